@@ -16,7 +16,7 @@ mod sources;
 #[path = "tidy/words.rs"]
 mod words;
 
-use crates::{crate_edges, crate_sizes, layers, without_datafusion};
+use crates::{crate_edges, crate_sizes, without_datafusion};
 use sources::Tree;
 use std::path::Path;
 use words::{honest_tests, no_machine, tools_at_home};
@@ -56,7 +56,7 @@ const RULES: &[Rule] = &[
     Rule {
         name: "layers",
         why: "a folder that knows only those below it can be read, tested and replaced without those above",
-        check: layers,
+        check: modules::layers,
     },
     Rule {
         name: "tools at home",

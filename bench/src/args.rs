@@ -1,6 +1,7 @@
 //! What the user may choose.
 
 use crate::cluster::Mode;
+use crate::growth::GrowthArgs;
 use anyhow::{Context, Result, ensure};
 use clap::{Parser, Subcommand};
 use std::path::PathBuf;
@@ -26,6 +27,8 @@ pub enum Command {
     Scale(ScaleArgs),
     /// Processor time of each server in seven workloads, and what follows for more machines.
     ScaleOut(ScaleOutArgs),
+    /// What more tables, chunks, roles and clients cost, in processor time.
+    Growth(GrowthArgs),
     /// Commits per second and their latency, with one coordinator and with three.
     Commits(CommitsArgs),
     /// Writers that meet, under PostgreSQL's pgbench: readings with their devices, counters, a queue, transfers.

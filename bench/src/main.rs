@@ -4,6 +4,7 @@
 //! `pgbench` what writers that meet do, `replicas` what copies, moves and backups cost, `aggregates` what continuous aggregates cost and save; `ticks` times as-of
 //! joins, `lines` ingest by line protocol, `import` that of files, `foreign-keys` what such a key costs a row, `large` jobs larger than memory.
 //! `scale-out` shows how the work divides among servers. `live` queries rows as they arrive, and `metrics` measures remote write and PromQL.
+//! `growth` shows what more tables, chunks, roles and clients cost.
 //!
 //! It is not a test, and it speaks what clients speak. Only `kernels` calls our code directly, to measure the vector loops.
 //!
@@ -18,6 +19,8 @@ mod commits;
 mod dashboard;
 mod flamegraph;
 mod foreign_keys;
+mod growth;
+mod http;
 mod import;
 mod kernels;
 mod large;
@@ -30,6 +33,7 @@ mod profile;
 mod replicas;
 mod report;
 mod scale_out;
+mod servers;
 mod timing;
 mod workload;
 
@@ -65,6 +69,7 @@ fn main() -> Result<()> {
         Command::Large(args) => runtime.block_on(large::run(&args)),
         Command::Scale(args) => runtime.block_on(scale(args)),
         Command::ScaleOut(args) => runtime.block_on(scale_out::run(&args)),
+        Command::Growth(args) => runtime.block_on(growth::run(&args)),
         Command::Commits(args) => runtime.block_on(commits(args)),
         Command::Pgbench(args) => runtime.block_on(pgbench::run(&args)),
         Command::Replicas(args) => runtime.block_on(replicas::run(&args)),

@@ -312,6 +312,10 @@ pub struct Embedded {
     /// Do not add the two built-in nodes to the cluster: add_data_node('dn1', host => …) does it
     #[arg(long, env = "SERIATIM_NO_ATTACH")]
     pub no_attach: bool,
+
+    /// For tests: the clock is ahead by the seconds in this file
+    #[arg(long, hide = true, value_name = "FILE")]
+    pub test_clock_file: Option<PathBuf>,
 }
 
 #[derive(clap::Args)]

@@ -2,6 +2,7 @@
 //! Open the data, bind the ports, say where, serve, close in the opposite order.
 
 use crate::copy_dir::CopyDir;
+use crate::fast_clock::FastClock;
 use crate::drain::{POLL_INTERVAL, Signals, StopTimeout, stop_when_removed};
 use crate::http::console::ThisProcess;
 use crate::http::health::{Standing, refusal};
@@ -84,7 +85,11 @@ impl Cluster {
         let files = security::Files { data_dir: options.data_dir.clone(), trust: options.trust, tls: tls.clone() };
         let configuration = files.open()?;
         security::watch(&configuration, &stop)?;
-        let world = World::real();
+        let mut world = World::real();
+        if let Some(file) = &options.test_clock_file {
+            // The watch over the disks keeps the real clock, or it would take a jump for a hung write.
+            world.clock = FastClock::following(file.clone());
+        }
         let listener = bind(options.sql_addr, "--sql-addr").await?;
         let sql_addr = listener.local_addr()?;
         let local = Arc::new(LocalNodes::open(&world, &options).await?);
@@ -345,6 +350,7 @@ pub async fn embedded(args: args::Embedded) -> anyhow::Result<()> {
     let timeout = args.sql.stop;
     let write_memory_bytes = args.write_memory.bytes();
     let mut options = ClusterOptions::from_args(args.sql)?;
+    options.test_clock_file = args.test_clock_file;
     // Built-in nodes share one disk.
     options.core.replicas.imbalance_bytes_max = None;
     serve_sql(ClusterOptions { attach: !args.no_attach, write_memory_bytes, ..options }, timeout).await

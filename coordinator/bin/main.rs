@@ -2,7 +2,7 @@
 //! and coordinator together.
 //!
 //! `args` what can be said on the command line · `memory`, `group` and `replication` more of its flags · `log_filter` what is
-//! logged · `machine` what the machine has · `allocator` what memory is kept ·
+//! logged · `machine` what the machine has · `allocator` what memory is kept · `fast_clock` the clock of the soak test ·
 //! `zones` its time zone rules · `serve` what all processes share · `data_node` a data node ·
 //! `cluster` processes with SQL, `local_nodes` the data nodes in them, `server` one on each of several machines · `lease_loop` their
 //! leases and the leader's duties · `copy_dir` the files of COPY · `security` certificates and files that say who may come in ·
@@ -17,6 +17,7 @@ mod copy_dir;
 mod data_node;
 mod demo;
 mod drain;
+mod fast_clock;
 mod group;
 mod http;
 mod inspect;

@@ -5,7 +5,7 @@ use arrow::array::{Float64Array, Int32Array, RecordBatch, TimestampMicrosecondAr
 use arrow::compute::{concat_batches, take_record_batch};
 use arrow::util::pretty::pretty_format_batches;
 use definitions::placement::slots_of;
-use definitions::{ChunkDef, ColumnDef, Hypertable, Settings, SpaceDimension, TableDef};
+use definitions::{ChunkDef, ColumnDef, Hypertable, Settings, SpaceDimension, TableChunks, TableDef};
 use exec::EngineOptions;
 use futures::{StreamExt, TryStreamExt};
 use planner::{Engine, Nodes, QueryContext, Relation, Relations};
@@ -134,7 +134,7 @@ async fn load<N: DataNode>(nodes: BTreeMap<NodeName, Arc<N>>) -> Arc<World> {
         node.prepare(txn(1)).await.unwrap();
         node.commit(txn(1), CommitSeq(1), CommitMode::Prepared).await.unwrap();
     }
-    let table = Relation::Table { def: Arc::new(def), chunks: Arc::new(defs) };
+    let table = Relation::Table { def: Arc::new(def), chunks: TableChunks::Listed(Arc::new(defs)) };
     Arc::new(World { nodes, table })
 }
 
@@ -223,7 +223,7 @@ async fn a_snapshot_before_the_commit_sees_nothing_and_the_writer_sees_its_own()
     assert_eq!(query(&world, count, true, CommitSeq(1)).await.unwrap(), ["| n    |", "| 1000 |"]);
 
     let Relation::Table { def, chunks } = &world.table else { panic!("a table") };
-    let chunk = &chunks[0];
+    let chunk = &chunks.all()[0];
     let rows = self::chunks(def).remove(0).1;
     let write = ChunkWrite {
         chunk: chunk.preferred().id,

@@ -20,13 +20,16 @@ pub enum IndexTerms {
     Scalars,
 }
 
-/// All indexes that a node is to have.
+/// The indexes that a node is to have.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndexList {
     /// The leader's epoch, and a number that grows within it. A node ignores a list that is older than the one it has.
     pub version: (u64, u64),
     /// The keys of each table, and its replicas on the node.
     pub tables: Vec<(Vec<IndexKey>, Vec<ReplicaId>)>,
+    /// Replicas that it does not name keep their indexes. Since wire version 24, and only after a complete list.
+    #[serde(default)]
+    pub is_partial: bool,
 }
 
 /// The size of a replica's files for one key.

@@ -1,6 +1,7 @@
 //! Record batches as Arrow IPC stream bytes: whole bodies for writes, a growing stream for results.
 //!
-//! A body begins with its schema, which takes longer to write and to read than a few rows. Threads remember the last ones.
+//! A body begins with its schema, which takes longer to write and to read than a few rows. So the process remembers the
+//! schemas of small bodies.
 
 use crate::footprint::with_own_views;
 use crate::{Error, SqlState};
@@ -8,38 +9,55 @@ use arrow::array::RecordBatch;
 use arrow::buffer::Buffer;
 use arrow::datatypes::{DataType, SchemaRef};
 use arrow::error::ArrowError;
-use arrow::ipc::reader::StreamDecoder;
-use arrow::ipc::writer::{StreamEncoder, StreamWriter};
+use arrow::ipc::reader::{StreamDecoder, read_record_batch};
+use arrow::ipc::writer::{
+    DictionaryTracker, IpcDataGenerator, IpcWriteContext, IpcWriteOptions, StreamEncoder, StreamWriter, write_message,
+};
+use arrow::ipc::{MetadataVersion, root_as_message};
 use bytes::Bytes;
+use parking_lot::RwLock;
 use std::cell::RefCell;
-use std::collections::VecDeque;
+use std::hash::Hash;
+use std::sync::LazyLock;
 
-/// Schemas that a thread remembers, of tables that are written to at the same time.
-const SCHEMAS_MAX: usize = 8;
-/// Of the bodies after which they do: what writes and reads a larger one keeps memory like it.
-const REMEMBERED_BYTES_MAX: usize = 64 << 10;
+/// In a larger body the schema does not matter, but another copy of the rows would.
+const SMALL_BYTES_MAX: usize = 64 << 10;
+/// That of the widest type. Arrow's default of 64 would make most of a small body padding.
+const SMALL_ALIGNMENT: usize = 16;
+/// A schema takes about this many times as much memory as its encoding.
+const SCHEMA_EXPANSION: usize = 8;
 /// A batch of this many rows is measured first, so that its body is not copied as it grows.
 const MEASURED_ROWS_MIN: usize = 256;
 /// Behind the last batch: no further message.
 const END: [u8; 8] = [0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0];
 
+/// The head of a body is its encoded schema.
+static HEADS: LazyLock<RwLock<SchemaCache<SchemaRef, Bytes>>> = LazyLock::new(SchemaCache::new);
+static SCHEMAS: LazyLock<RwLock<SchemaCache<Bytes, SchemaRef>>> = LazyLock::new(SchemaCache::new);
+
 thread_local! {
-    static WRITTEN: RefCell<VecDeque<KnownWriter>> = const { RefCell::new(VecDeque::new()) };
-    static READ: RefCell<VecDeque<KnownReader>> = const { RefCell::new(VecDeque::new()) };
+    static SCRATCH: RefCell<IpcWriteContext> = RefCell::default();
 }
 
-/// A writer behind its schema.
-struct KnownWriter {
-    schema: SchemaRef,
-    /// The schema as it is written.
-    head: Vec<u8>,
-    stream: StreamWriter<Vec<u8>>,
+/// A full cache starts again empty.
+struct SchemaCache<K, V> {
+    entries: foldhash::HashMap<K, V>,
+    bytes: usize,
 }
 
-/// A reader behind its schema.
-struct KnownReader {
-    head: Bytes,
-    decoder: BatchDecoder,
+impl<K: Hash + Eq, V> SchemaCache<K, V> {
+    fn new() -> RwLock<Self> {
+        RwLock::new(SchemaCache { entries: Default::default(), bytes: 0 })
+    }
+
+    fn insert(&mut self, key: K, value: V, head_bytes: usize) {
+        if self.bytes > crate::budget::share(64, 4 << 20..=128 << 20) {
+            self.entries.clear();
+            self.bytes = 0;
+        }
+        self.bytes += head_bytes * SCHEMA_EXPANSION;
+        self.entries.insert(key, value);
+    }
 }
 
 fn damaged(error: ArrowError) -> Error {
@@ -55,31 +73,48 @@ fn unwritable(error: ArrowError) -> Error {
 /// # Errors
 /// When Arrow cannot encode the batch; never for the types Seriatim stores.
 pub fn encode_body(batch: &RecordBatch) -> Result<Bytes, Error> {
-    let schema = batch.schema_ref();
-    let is_same = |known: &KnownWriter| SchemaRef::ptr_eq(&known.schema, schema) || known.schema == *schema;
-    let known = WRITTEN.with_borrow_mut(|known| known.iter().position(is_same).and_then(|at| known.remove(at)));
-    let mut writer = match known {
-        Some(known) => known,
+    let batch = with_own_views(batch)?;
+    let bytes = if batch.num_rows() < MEASURED_ROWS_MIN { 0 } else { crate::footprint::bytes_of(&batch) };
+    let is_small = bytes <= SMALL_BYTES_MAX && is_one_message(&batch);
+    let body = if is_small { encode_small(&batch) } else { encode_stream(&batch, bytes) };
+    body.map(Bytes::from).map_err(unwritable)
+}
+
+fn encode_stream(batch: &RecordBatch, bytes: usize) -> Result<Vec<u8>, ArrowError> {
+    let mut stream = StreamWriter::try_new(Vec::new(), batch.schema_ref())?;
+    // Each column adds a bitmap of NULLs, padding and its part of the header.
+    stream.get_mut().reserve(bytes + batch.num_columns() * (batch.num_rows() / 8 + 512));
+    stream.write(batch)?;
+    stream.into_inner()
+}
+
+fn encode_small(batch: &RecordBatch) -> Result<Vec<u8>, ArrowError> {
+    let options = IpcWriteOptions::try_new(SMALL_ALIGNMENT, false, MetadataVersion::V5)?;
+    let known = HEADS.read().entries.get(batch.schema_ref()).cloned();
+    let head = match known {
+        Some(head) => head,
         None => {
-            let mut stream = StreamWriter::try_new(Vec::new(), schema).map_err(unwritable)?;
-            let head = std::mem::take(stream.get_mut());
-            KnownWriter { schema: SchemaRef::clone(schema), head, stream }
+            let stream = StreamWriter::try_new_with_options(Vec::new(), batch.schema_ref(), options.clone())?;
+            let head = Bytes::copy_from_slice(stream.get_ref());
+            HEADS.write().insert(batch.schema(), head.clone(), head.len());
+            head
         }
     };
-    if batch.num_rows() >= MEASURED_ROWS_MIN {
-        // Each column adds a bitmap of NULLs, padding and its part of the header.
-        let added_bytes = batch.num_columns() * (batch.num_rows() / 8 + 512);
-        writer.stream.get_mut().reserve(writer.head.len() + crate::footprint::bytes_of(batch) + added_bytes);
-    }
-    writer.stream.get_mut().extend_from_slice(&writer.head);
-    writer.stream.write(with_own_views(batch)?.as_ref()).map_err(unwritable)?;
-    let mut bytes = std::mem::take(writer.stream.get_mut());
-    bytes.extend_from_slice(&END);
-    // Values that are sent once and meant later would be missing in the next body.
-    if bytes.len() <= REMEMBERED_BYTES_MAX && !schema.fields().iter().any(|field| has_dictionary(field.data_type())) {
-        WRITTEN.with_borrow_mut(|known| remember(known, writer));
-    }
-    Ok(bytes.into())
+    let (_, rows) = SCRATCH.with_borrow_mut(|scratch| {
+        IpcDataGenerator::default().encode(batch, &mut DictionaryTracker::new(false), &options, scratch)
+    })?;
+    // The rest is for prefixes, padding, the end, and the rules of an upsert.
+    let added_bytes = 4 * SMALL_ALIGNMENT + batch.num_columns();
+    let mut body = Vec::with_capacity(head.len() + rows.ipc_message.len() + rows.arrow_data.len() + added_bytes);
+    body.extend_from_slice(&head);
+    write_message(&mut body, rows, &options)?;
+    body.extend_from_slice(&END);
+    Ok(body)
+}
+
+/// Dictionaries travel in messages of their own.
+fn is_one_message(batch: &RecordBatch) -> bool {
+    !batch.schema_ref().fields().iter().any(|field| has_dictionary(field.data_type()))
 }
 
 fn has_dictionary(ty: &DataType) -> bool {
@@ -90,47 +125,40 @@ fn has_dictionary(ty: &DataType) -> bool {
     }
 }
 
-/// The one that was used last comes first.
-fn remember<T>(known: &mut VecDeque<T>, one: T) {
-    known.truncate(SCHEMAS_MAX - 1);
-    known.push_front(one);
-}
-
 /// The batch of [`encode_body`]. The arrays point into `body`, except those that do not lie there as their type wants.
 ///
 /// # Errors
 /// `DATA_CORRUPTED` unless the bytes hold exactly one batch.
 pub fn decode_body(body: Bytes) -> Result<RecordBatch, Error> {
-    let Some((head, end)) = parts(&body) else { return only_batch(BatchDecoder::default().decode(body)?) };
-    let is_same = |known: &KnownReader| known.head == body[..head];
-    let known = READ.with_borrow_mut(|known| known.iter().position(is_same).and_then(|at| known.remove(at)));
-    let mut reader = match known {
-        Some(known) => known,
-        None => {
-            let mut decoder = BatchDecoder::default();
-            // It points into nothing, and keeps no body.
-            let head = Bytes::copy_from_slice(&body[..head]);
-            if !decoder.decode(head.clone())?.is_empty() {
-                return Err(Error::new(SqlState::DATA_CORRUPTED, "an IPC body begins with its schema"));
-            }
-            KnownReader { head, decoder }
-        }
-    };
-    let batch = only_batch(reader.decoder.decode(body.slice(head..end))?)?;
-    // One with a dictionary would find it there the next time.
-    if end <= REMEMBERED_BYTES_MAX && !batch.schema_ref().fields().iter().any(|field| has_dictionary(field.data_type()))
-    {
-        READ.with_borrow_mut(|known| remember(known, reader));
+    let head = split_header(&body).map(|(_, rest)| &body[..body.len() - rest.len()]);
+    let known = head.and_then(|head| Some((head.len(), SchemaRef::clone(SCHEMAS.read().entries.get(head)?))));
+    let is_new = known.is_none();
+    if let Some(batch) = known.and_then(|(start, schema)| decode_known(&body, start, schema)) {
+        return Ok(batch);
+    }
+    let batch = only_batch(BatchDecoder::default().decode(body.clone())?)?;
+    if let Some(head) = head.filter(|_| is_new && is_one_message(&batch)) {
+        // A slice would keep the whole body.
+        SCHEMAS.write().insert(Bytes::copy_from_slice(head), batch.schema(), head.len());
     }
     Ok(batch)
 }
 
-/// Where the schema of a body ends, and its last batch.
-fn parts(body: &[u8]) -> Option<(usize, usize)> {
-    let length = body.strip_prefix(&END[..4])?.first_chunk::<4>()?;
-    let head = u32::from_le_bytes(*length) as usize + END.len();
-    let end = body.len().checked_sub(END.len())?;
-    (head <= end && body[end..] == END).then_some((head, end))
+/// `None` unless exactly one sound batch follows `start`.
+fn decode_known(body: &Bytes, start: usize, schema: SchemaRef) -> Option<RecordBatch> {
+    let (header, values) = split_header(body[start..].strip_suffix(&END)?)?;
+    let message = root_as_message(header).ok().filter(|message| message.bodyLength() == values.len() as i64)?;
+    // Arrow would copy each misaligned buffer by itself.
+    let is_copied = values.len() <= SMALL_BYTES_MAX && !values.as_ptr().cast::<u64>().is_aligned();
+    let values = if is_copied { Buffer::from_slice_ref(values) } else { Buffer::from(body.slice_ref(values)) };
+    read_record_batch(&values, message.header_as_record_batch()?, schema, &Default::default(), None, &message.version())
+        .ok()
+}
+
+/// The header of the first message, and all that follows it.
+fn split_header(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (length, rest) = bytes.strip_prefix(&END[..4])?.split_first_chunk::<4>()?;
+    rest.split_at_checked(u32::from_le_bytes(*length) as usize)
 }
 
 fn only_batch(mut batches: Vec<RecordBatch>) -> Result<RecordBatch, Error> {
@@ -235,6 +263,7 @@ mod tests {
     #[test]
     fn a_cut_body_is_refused() {
         let body = encode_body(&batch(&[1, 2, 3])).unwrap();
+        decode_body(body.clone()).unwrap();
         for length in 0..body.len() - END.len() {
             assert!(decode_body(body.slice(..length)).is_err(), "the first {length} of {} bytes", body.len());
         }
@@ -244,23 +273,28 @@ mod tests {
     }
 
     #[test]
-    fn bodies_are_the_same_whatever_was_written_before() {
+    fn the_schemas_of_many_tables_are_decoded_once_and_bodies_stay_as_arrow_writes_them() {
         let whole = |batch: &RecordBatch| {
-            let mut encoder = BatchEncoder::new(&batch.schema()).unwrap();
-            [Bytes::from(encoder.encode(batch).unwrap().concat()), encoder.finish().unwrap()].concat()
+            let options = IpcWriteOptions::try_new(SMALL_ALIGNMENT, false, MetadataVersion::V5).unwrap();
+            let mut stream = StreamWriter::try_new_with_options(Vec::new(), batch.schema_ref(), options).unwrap();
+            stream.write(batch).unwrap();
+            stream.into_inner().unwrap()
         };
-        let named = |name: &str, values: Vec<i64>| {
-            let column: arrow::array::ArrayRef = Arc::new(Int64Array::from(values));
-            RecordBatch::try_from_iter([(name.to_owned(), column)]).unwrap()
-        };
+        let mut first = Vec::new();
         for round in 0..3 {
-            for table in 0..2 * SCHEMAS_MAX as i64 {
-                let rows = named(&format!("c{table}"), vec![round, table]);
+            for table in 0..300 {
+                let columns = batch(&[round, table as i64]).columns().to_vec();
+                let rows =
+                    RecordBatch::try_from_iter([format!("c{table}"), "b".to_owned()].into_iter().zip(columns)).unwrap();
                 let body = encode_body(&rows).unwrap();
                 assert_eq!(body, whole(&rows));
-                assert_eq!(decode_body(body).unwrap(), rows);
+                let offset = table % 16;
+                let decoded =
+                    decode_body(Bytes::from([&[0; 16][..offset], &body[..]].concat()).slice(offset..)).unwrap();
+                assert_eq!(decoded, rows);
+                first.extend((round == 0).then(|| decoded.schema()));
+                assert!(Arc::ptr_eq(&first[table], decoded.schema_ref()));
             }
-            assert_eq!(encode_body(&batch(&[round])).unwrap(), whole(&batch(&[round])));
         }
     }
 }

@@ -9,6 +9,7 @@
 //! - All disk access goes through `vfs`; the clock and chance come as `proto::Clock` and `proto::Rng`.
 //! - Every byte read back was checksummed; damage is an error that names file and offset, never missing rows.
 //! - After a failed fsync nothing is retried: the store stops (`store`).
+//! - Only a start walks all chunks. Background work follows what has changed (`agenda`).
 //! - Memory is bounded by `StoreOptions::delta_bytes_max`, and a transaction is not: its rows spill (`store::spill`).
 //!   Removals of sealed rows are kept in memory beside it: a bit per row of a segment at most, and merging lets them go.
 //!
@@ -35,19 +36,19 @@
 //! - Rows are removed where they are, by position, instead of by key: the writer pays nothing while rows are read, and
 //!   a moved row is found out (40001). Would change: many conflicts between updates and sealing.
 
-pub mod manifest;
 pub mod participant;
 pub mod store;
 pub mod verify;
 
 mod deletes;
 mod delta;
-mod dump;
-mod keys;
 mod series_index;
 
-pub use dump::dump_segment;
+use segment::keys;
+
+pub use manifest;
 pub use replication::ExportHead;
+pub use segment::dump_segment;
 pub use segment::projection::ScanColumn;
 pub use store::{ChunkScan, Frames, Import, ScanRequest, Store, StoreOptions};
 pub use verify::{Problem, verify};

@@ -2,7 +2,8 @@
 
 use crate::{StorageError, Store};
 use proto::failpoint::has_bug;
-use proto::{Changed, ChunkWrite, Resolved, Round, SubTxn, TxnId, TxnOutcome, WriteKind};
+use proto::{Changed, ChunkWrite, ReplicaId, Resolved, Round, SubTxn, TxnId, TxnOutcome, WriteKind};
+use std::borrow::Borrow;
 
 /// Looks up the row of a write by key, and computes its successor. `None` declines.
 pub type Resolve<'a> = dyn Fn(TxnId, &ChunkWrite) -> Option<Resolved> + Send + Sync + 'a;
@@ -83,4 +84,19 @@ pub fn change(
         changed.predecessor = store.predecessor(txn);
     }
     Ok(Some(changed))
+}
+
+/// As `NodeTransactions::staged`. A replica is looked at only when its turn has come, because that may open its files.
+pub fn staged(
+    store: impl Borrow<Store>,
+    txn: TxnId,
+    replicas: Vec<ReplicaId>,
+) -> impl Iterator<Item = Result<ChunkWrite, StorageError>> {
+    replicas.into_iter().flat_map(move |replica| {
+        let (writes, error) = match store.borrow().staged(txn, replica) {
+            Ok(writes) => (Some(writes), None),
+            Err(error) => (None, Some(Err(error))),
+        };
+        writes.into_iter().flatten().chain(error)
+    })
 }

@@ -14,6 +14,7 @@
 //! - `SERIATIM_COMPAT`: the commit whose data directories `compat::record` writes.
 //! - `SERIATIM_BINARY`: the server to start instead of the one that is built with the tests, such as a release build.
 //! - `SERIATIM_LOAD_SECONDS`, `SERIATIM_LOAD_RATE`: how long and how hard `mixed_load` runs.
+//! - `SERIATIM_SOAK_TABLES`, `SERIATIM_SOAK_WEEKS`, `SERIATIM_SOAK_CHUNKS`: the sizes of `soak`.
 //! - `SERIATIM_FULL_SIZE`: `capacity` runs at the size that the docs speak of.
 //! - `SERIATIM_FAULTS`: how many machines die in `replicas::servers`.
 //! - `SERIATIM_ZABBIX`, `SERIATIM_DBT`: where `applications` finds these programs; `tests/applications/run` sets them.
@@ -63,6 +64,7 @@ mod shell;
 mod shortcuts;
 mod simulation;
 mod slt;
+mod soak;
 mod texts;
 mod tsbs;
 mod tutorial;

@@ -37,6 +37,27 @@ pub fn cycles(tree: &Tree) -> Vec<String> {
     found
 }
 
+/// Folders of a crate from the top down. None imports one above it.
+const LAYERS: &[(&str, &[&str])] = &[("engine/exec/src/", &["operators", "fragment"])];
+
+pub fn layers(tree: &Tree) -> Vec<String> {
+    let mut found = Vec::new();
+    for (root, folders) in LAYERS {
+        for (level, folder) in folders.iter().enumerate() {
+            let inside = format!("{root}{folder}/");
+            let files = tree.rust().filter(|file| file.is_under(&inside) && !file.is_test()).collect::<Vec<_>>();
+            assert!(!files.is_empty(), "there is no {inside}");
+            for (file, (number, line)) in
+                files.iter().flat_map(|file| file.product_lines().map(move |line| (file, line)))
+            {
+                let above = folders[..level].iter().filter(|above| line.contains(&format!("crate::{above}::")));
+                found.extend(above.map(|above| format!("{}:{number}: {folder} must not import {above}", file.path)));
+            }
+        }
+    }
+    found
+}
+
 fn module_of(file: &str) -> Path<'_> {
     file.trim_end_matches(".rs").split('/').filter(|name| !["lib", "main", "mod"].contains(name)).collect()
 }

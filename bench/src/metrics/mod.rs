@@ -1,16 +1,15 @@
 //! Remote write and PromQL, beside Prometheus and VictoriaMetrics: the same `samples` go to each server, which then answers the same `panels`.
 
-mod http;
 mod panels;
 mod peers;
 mod samples;
 
 use crate::args::MetricsArgs;
 use crate::cluster::{Cluster, Mode, joint_peak_mib, processor_time};
+use crate::http::Connection;
 use crate::load::{connect, value};
 use crate::report::cell;
 use anyhow::{Result, ensure};
-use http::Connection;
 use panels::Panel;
 use peers::Peer;
 use samples::Scrapes;

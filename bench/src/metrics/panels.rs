@@ -1,7 +1,7 @@
 //! The requests of a dashboard for node_exporter: its variables, panels of one host, and panels of all hosts.
 
-use super::http::Connection;
 use super::samples::{INTERVAL_S, Scrapes, instance};
+use crate::http::Connection;
 use crate::report::Timing;
 use anyhow::{Context, Result};
 use serde_json::Value;

@@ -1,7 +1,7 @@
 //! Prometheus and VictoriaMetrics as processes on loopback.
 
-use super::http::Connection;
 use crate::cluster::free_addrs;
+use crate::http::Connection;
 use anyhow::{Context, Result, bail};
 use std::net::SocketAddr;
 use std::path::Path;

@@ -1,19 +1,18 @@
 //! How the work of a cluster divides among its servers. One machine cannot show a speed-up, so this measures processor time.
 //!
-//! `servers` starts the clusters, `workloads` has the requests, and `projection` calculates the figures for more machines.
+//! `workloads` has the requests, and `projection` calculates the figures for more machines.
 
 mod projection;
-mod servers;
 mod workloads;
 
 use crate::args::ScaleOutArgs;
 use crate::load::{connect, value};
+use crate::servers::{Server, Servers, VOTERS};
 use anyhow::{Result, ensure};
 use futures::future::try_join_all;
 use projection::Cost;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use servers::{Server, Servers, VOTERS};
 use std::sync::atomic::AtomicUsize;
 use std::time::{Duration, Instant};
 use workloads::{Connection, Workload};

@@ -1,8 +1,8 @@
 //! The seven workloads, on tables of 300 hosts that report ten metrics every ten seconds.
 
-use super::servers::Server;
 use crate::lines;
 use crate::load::connect;
+use crate::servers::Server;
 use crate::workload::calendar;
 use anyhow::{Result, ensure};
 use bytes::Bytes;

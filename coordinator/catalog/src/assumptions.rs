@@ -12,7 +12,6 @@ use crate::{
 use definitions::{ChunkDef, ColumnDef, Replica, TableDef};
 use proto::failpoint::has_bug;
 use proto::{NodeName, ReplicaId, Result, TableId};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use tree::{Dependencies, replace_type};
 use types::{PgType, UserType};
@@ -92,8 +91,8 @@ impl CatalogState {
 
     /// Those of a node's replicas that no table lists. A catalog of an earlier release may list one that is also garbage.
     pub fn unlisted(&self, node: &NodeName, mut replicas: Vec<ReplicaId>) -> Vec<ReplicaId> {
-        let listed = self.all_chunks().filter_map(|chunk| Some(chunk.replica_on(node)?.id)).collect::<BTreeSet<_>>();
-        replicas.retain(|id| !listed.contains(id));
+        let listed = |id: ReplicaId| Some(self.chunk_of_replica(id)?.replica_on(node)?.id);
+        replicas.retain(|id| listed(*id) != Some(*id));
         replicas
     }
 
@@ -194,7 +193,9 @@ impl CatalogState {
             Object::Type(oid) => {
                 let has_it =
                     |column: &ColumnDef| column.ty.innermost().0.as_user_type().is_some_and(|it| it.oid == oid);
-                relations.extend(self.tables().filter(|table| table.columns.iter().any(has_it)).map(|table| table.id));
+                relations.extend(
+                    self.tables_using(object).filter(|table| table.columns.iter().any(has_it)).map(|table| table.id),
+                );
                 parts.extend(self.declared_with(oid));
             }
             Object::Column(..) | Object::PrimaryKey(_) | Object::Routine(_) => {}

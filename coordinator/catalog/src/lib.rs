@@ -8,6 +8,7 @@
 //!
 //! From the bottom up:
 //! - `objects/` has the definitions, `state` one version of all of them, and `change/` what can happen to that.
+//! - `index/` finds objects by name, owner and use, so that no statement walks the catalog.
 //! - `schema/`, `access/` and `placement/` have the rules of one subject each. `apply/` routes a change to them.
 //! - `claims` and `assumptions` keep concurrent changes apart, and `publish` shows the newest state. `past` has the earlier ones.
 //! - `restore` and `extract/` take over the catalog of a backup, or a part of it.
@@ -28,6 +29,8 @@ mod change;
 mod claims;
 pub mod errors;
 mod extract;
+mod index;
+mod indexed;
 mod objects;
 mod past;
 mod placement;
@@ -49,13 +52,14 @@ pub use change::{
     Restored, RoleAlteration, ServerChange, SettingScope, Subject,
 };
 pub use claims::{Access, Claims};
+pub use definitions::{ChunkIndex, ChunkKey, Slice};
 pub use extract::{Numbers, SelectedTable, Selection};
+pub use indexed::{Indexed, Tag};
 pub use objects::{
-    Action, Age, ArgumentDef, BackupId, BackupPolicy, Call, ChunkIndex, ChunkKey, ColumnNames, DATABASE_OWNER,
-    Database, DefaultGrant, DomainDef, Extension, FIRST_USER_JOB, FunctionDef, Grant, Grantee, Grants, HintPlace,
-    Hints, Job, JobRun, JobRuns, NodeDef, Privilege, Restorer, Right, Rights, Role, Schema, Securable, SequenceDef,
-    SequencePosition, ServerDef, Servers, Slice, Span, TypeDef, ViewDef, everybody, node_of_member, predefined,
-    sequence_of,
+    Action, Age, ArgumentDef, BackupId, BackupPolicy, Call, ColumnNames, DATABASE_OWNER, Database, DefaultGrant,
+    DomainDef, Extension, FIRST_USER_JOB, FunctionDef, Grant, Grantee, Grants, HeldRoles, HintPlace, Hints, Job,
+    JobRun, JobRuns, NodeDef, Privilege, Restorer, Right, Rights, Role, Schema, Securable, SequenceDef,
+    SequencePosition, ServerDef, Servers, Span, TypeDef, ViewDef, everybody, node_of_member, predefined, sequence_of,
 };
 pub use past::{PastCatalog, Versions};
 pub use placement::{Loss, Placement, VACANT, is_second_copy};

@@ -1,15 +1,15 @@
-//! Earlier versions of the catalog. Few are kept whole, because each has its own copy of every map that was changed. The others are
-//! made again from the changes, so that memory grows with those and not with the size of the catalog.
+//! Earlier versions of the catalog. Few are kept whole, because a version takes several times the memory of its changes. The
+//! others are made again from the changes.
 
 use crate::temporary::is_temporary;
-use crate::{CatalogChange, CatalogState, ChunkKey};
+use crate::{CatalogChange, CatalogState};
 use definitions::{ChunkDef, Replica};
 use proto::{ChunkId, CommitSeq, Error, Result, SqlState, TableId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 /// A whole version is kept after so many changes.
-const REPLAYED_MAX: usize = 1024;
+const REPLAYED_MAX: usize = 128;
 
 pub struct Versions {
     /// Ascending, and never empty.
@@ -138,19 +138,14 @@ impl PastCatalog {
         let mut then = Arc::unwrap_or_clone(self.base);
         self.commits.iter().try_for_each(|(seq, changes)| then.replay(*seq, changes))?;
         then.secured_since = self.secured_since;
-        for (table, chunks) in Arc::clone(&then.chunks).iter() {
-            if today.chunks.get(table).is_some_and(|now| Arc::ptr_eq(now, chunks)) {
-                continue;
-            }
-            for chunk in chunks.iter().filter(|chunk| today.chunk(ChunkKey::of(chunk)).is_none()) {
-                if then.table_by_id(*table).is_none_or(|table| is_temporary(&table.schema)) {
-                    Arc::make_mut(&mut then.chunks).remove(table);
-                    // One that something depends on stays, without rows.
-                    let _ = then.apply(&CatalogChange::DropTable(*table));
-                    break;
-                }
-                let last = self.placed_since.get(&chunk.id).unwrap_or(chunk);
+        for changed in today.changed_chunks(&then) {
+            let (Some(chunk), None) = changed else { continue };
+            if then.table_by_id(chunk.table).is_some_and(|table| !is_temporary(&table.schema)) {
+                let last = self.placed_since.get(&chunk.id).unwrap_or(&chunk);
                 then.replace_chunk(chunk.with(remaining_replicas(last, today)?));
+            } else if then.chunks.remove(&chunk.table).is_some() {
+                // One that something depends on stays, without rows.
+                let _ = then.apply(&CatalogChange::DropTable(chunk.table));
             }
         }
         Ok(Arc::new(then))
@@ -176,12 +171,13 @@ impl CatalogState {
     pub fn replay(&mut self, seq: CommitSeq, changes: &[CatalogChange]) -> Result<()> {
         let is_new_with_rows = |change: &CatalogChange| matches!(change, CatalogChange::AddChunk(chunk) if self.table_by_id(chunk.table).is_none());
         let rewrites = changes.iter().any(is_new_with_rows);
+        let before = (!self.hints.is_empty()).then(|| self.clone());
         self.seq = self.seq.max(seq);
         changes.iter().try_for_each(|change| self.apply(change))?;
         if rewrites {
             self.rewritten = self.seq;
         }
-        self.end_useless_hints();
+        self.end_useless_hints(before.as_ref());
         Ok(())
     }
 

@@ -1,8 +1,8 @@
 //! The backups that a cluster remembers, and the catalog of a backup in another cluster: its databases, roles, definitions and
 //! chunks on this cluster's nodes.
 
-use crate::{BackupId, CatalogState, ChunkIndex, Restorer, errors};
-use definitions::{Hypertable, Replica};
+use crate::{BackupId, CatalogState, Restorer, Tag, errors};
+use definitions::{ChunkDef, Hypertable, Replica};
 use proto::{Error, NodeName, ReplicaId, Result, SqlState};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -62,8 +62,8 @@ impl CatalogState {
             .hint("Wait until `seriatim restore` has succeeded. If it was interrupted, run it again."))
     }
 
-    /// The backup's catalog with this cluster's nodes, and with empty replicas there. Chunks keep their numbers, hence their
-    /// names. No table gets a lower replication factor than this cluster's default, or a higher one than it has nodes.
+    /// The backup's catalog with this cluster's nodes, and apart from it the chunks, with empty replicas there. They keep their
+    /// numbers, hence their names. No table gets a lower replication factor than this cluster's default, or a higher one than it has nodes.
     ///
     /// # Errors
     /// TS170 without data nodes.
@@ -72,15 +72,15 @@ impl CatalogState {
         mut backup: CatalogState,
         restorer: Restorer,
         replica_id: impl Fn() -> ReplicaId,
-    ) -> Result<CatalogState> {
-        let nodes = self.nodes_for_restore()?;
+    ) -> Result<(CatalogState, Vec<Arc<ChunkDef>>)> {
+        let (nodes, mut all_placed) = (self.nodes_for_restore()?, Vec::new());
         (backup.restorer, backup.backups, backup.last_backup_us) = (Some(restorer), Arc::default(), None);
         backup.replication_factor = Some(self.fitting_factor(backup.default_replication_factor(), &nodes));
         // A copy for a trial must not write the newest backup of its original's destination.
-        for job in Arc::make_mut(&mut backup.jobs).values_mut().filter(|job| job.backup().is_some()) {
-            Arc::make_mut(job).scheduled = false;
-            Arc::make_mut(&mut backup.job_runs).remove(&job.id);
-            Arc::make_mut(&mut backup.job_logs).remove(&job.id);
+        backup.jobs.edit_with(Tag::Backup, |job| job.scheduled = false);
+        for job in backup.jobs.keys_with(Tag::Backup) {
+            backup.job_runs.remove(&job);
+            backup.job_logs.remove(&job);
         }
         // Who might use every node there may use every node here.
         let usage = backup.nodes().map(|node| node.usage.clone()).reduce(|all, more| &all & &more).unwrap_or_default();
@@ -101,15 +101,15 @@ impl CatalogState {
                         nodes.take(placement.factor).map(|node| Replica::new(node.clone(), replica_id())).collect(),
                     ))
                 });
-            let placed = ChunkIndex::from(placed.collect::<Vec<_>>());
-            Arc::make_mut(&mut backup.chunks).insert(id, Arc::new(placed));
+            all_placed.extend(placed);
         }
+        backup.chunks = Default::default();
         // Who restores must be able to come in again.
         if let (Ok(here), Ok(there)) = (self.role("postgres"), backup.edit_role("postgres")) {
             there.verifier.clone_from(&here.verifier);
             there.configured_verifiers.clone_from(&here.configured_verifiers);
         }
-        Ok(backup)
+        Ok((backup, all_placed))
     }
 
     /// # Errors
@@ -157,7 +157,7 @@ impl CatalogState {
         self.mock_secret = self.mock_secret.or(former.mock_secret);
         self.servers = Arc::clone(&former.servers);
         (self.garbage_databases, self.secured_since) = Default::default();
-        self.hints = Arc::clone(&former.hints);
+        self.hints = former.hints.clone();
         self.end_hints(|_, _| true);
         self.forget_refresh_points();
         self.next_oid = self.next_oid.max(former.next_oid);

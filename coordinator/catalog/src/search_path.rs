@@ -57,19 +57,16 @@ pub fn find_chunk<'a>(
     schema: Option<&str>,
     name: &str,
 ) -> Option<(&'a Arc<TableDef>, &'a Arc<ChunkDef>)> {
-    let (prefix, number) = name.strip_suffix("_chunk")?.rsplit_once('_')?;
+    let (_, number) = name.strip_suffix("_chunk")?.rsplit_once('_')?;
     let id = proto::ChunkId(number.parse().ok()?);
     if find(catalog, database, search_path, schema, name).is_some() {
         return None;
     }
-    in_schemas(search_path, schema, |schema| {
-        catalog.tables().filter(|table| table.database == database).find_map(|table| {
-            let own =
-                table.hypertable.as_ref().filter(|own| own.chunk_prefix == prefix && own.chunk_schema == schema)?;
-            let chunk = catalog.chunks(table.id).get(id).filter(|chunk| chunk.name(own) == name)?;
-            catalog.aggregate_in(table.id).is_none().then_some((table, chunk))
-        })
-    })
+    let chunk = catalog.chunk_by_id(id)?;
+    let table = catalog.table_by_id(chunk.table).filter(|table| table.database == database)?;
+    let own =
+        table.hypertable.as_ref().filter(|own| chunk.name(own) == name && catalog.aggregate_in(table.id).is_none())?;
+    in_schemas(search_path, schema, |schema| (own.chunk_schema == schema).then_some((table, chunk)))
 }
 
 /// What `find` finds in the named schema, or else in the first schema of the path that has it.

@@ -1,11 +1,12 @@
 //! One version of the catalog. Cloning is cheap (shared maps), so that every transaction has its own to change.
 
-use crate::objects::{Settings, predefined_role};
+use crate::objects::{Reach, Roles, Settings, predefined_role};
 use crate::{
     BackupId, ChunkIndex, ColumnNames, Database, DomainDef, Extension, FIRST_USER_JOB, FunctionDef, Grantee, Grants,
-    Hints, Job, JobRun, JobRuns, NodeDef, Restorer, Role, SequenceDef, Servers, TypeDef, ViewDef, errors,
+    HeldRoles, Hints, Indexed, Job, JobRun, JobRuns, NodeDef, Restorer, Role, SequenceDef, Servers, TypeDef, ViewDef,
+    errors,
 };
-use definitions::TableDef;
+use definitions::{SharedMap, TableDef};
 use proto::{ClusterId, CommitSeq, NodeName, ReplicaId, Result, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,43 +51,43 @@ pub struct CatalogState {
     pub(crate) rewound: CommitSeq,
     /// `ALTER SYSTEM SET`.
     pub(crate) settings: Arc<Settings>,
-    pub(crate) databases: Arc<BTreeMap<String, Arc<Database>>>,
-    pub(crate) roles: Arc<BTreeMap<String, Arc<Role>>>,
+    pub(crate) databases: SharedMap<String, Arc<Database>>,
+    pub(crate) roles: Roles,
     pub(crate) nodes: Arc<BTreeMap<NodeName, Arc<NodeDef>>>,
-    pub(crate) tables: Arc<BTreeMap<TableId, Arc<TableDef>>>,
-    pub(crate) views: Arc<BTreeMap<TableId, Arc<ViewDef>>>,
-    pub(crate) grants: Arc<BTreeMap<TableId, Arc<Grants>>>,
-    pub(crate) chunks: Arc<BTreeMap<TableId, Arc<ChunkIndex>>>,
+    pub(crate) tables: Indexed<TableId, Arc<TableDef>>,
+    pub(crate) views: Indexed<TableId, Arc<ViewDef>>,
+    pub(crate) grants: Indexed<TableId, Arc<Grants>>,
+    pub(crate) chunks: Indexed<TableId, Arc<ChunkIndex>>,
     /// Dropped chunks whose files a node still has, with the commit that dropped them.
-    pub(crate) garbage: Arc<BTreeMap<NodeName, BTreeMap<ReplicaId, CommitSeq>>>,
+    pub(crate) garbage: Arc<BTreeMap<NodeName, SharedMap<ReplicaId, CommitSeq>>>,
     /// The oid of the database that each of them was in, where that is known.
     #[serde(default)]
-    pub(crate) garbage_databases: Arc<BTreeMap<ReplicaId, u32>>,
+    pub(crate) garbage_databases: SharedMap<ReplicaId, u32>,
     #[serde(default)]
-    pub(crate) hints: Arc<BTreeMap<proto::ChunkId, Hints>>,
+    pub(crate) hints: SharedMap<proto::ChunkId, Hints>,
     #[serde(default)]
-    pub(crate) sequences: Arc<BTreeMap<TableId, Arc<SequenceDef>>>,
+    pub(crate) sequences: Indexed<TableId, Arc<SequenceDef>>,
     #[serde(default)]
-    pub(crate) enums: Arc<BTreeMap<u32, Arc<TypeDef>>>,
+    pub(crate) enums: Indexed<u32, Arc<TypeDef>>,
     #[serde(default)]
-    pub(crate) domains: Arc<BTreeMap<u32, Arc<DomainDef>>>,
+    pub(crate) domains: Indexed<u32, Arc<DomainDef>>,
     /// Of what does not keep its own: class, oid and part, with the text.
     #[serde(default)]
-    pub(crate) comments: Arc<BTreeMap<String, String>>,
+    pub(crate) comments: SharedMap<String, String>,
     #[serde(default)]
-    pub(crate) functions: Arc<BTreeMap<u32, Arc<FunctionDef>>>,
+    pub(crate) functions: Indexed<u32, Arc<FunctionDef>>,
     #[serde(default)]
-    pub(crate) jobs: Arc<BTreeMap<u32, Arc<Job>>>,
+    pub(crate) jobs: Indexed<u32, Arc<Job>>,
     #[serde(default)]
     pub(crate) next_job: u32,
     /// Of the jobs that ran.
     #[serde(default)]
-    pub(crate) job_runs: Arc<BTreeMap<u32, JobRuns>>,
+    pub(crate) job_runs: SharedMap<u32, JobRuns>,
     /// Their last runs, the oldest first.
     #[serde(default)]
-    pub(crate) job_logs: Arc<BTreeMap<u32, Arc<Vec<JobRun>>>>,
+    pub(crate) job_logs: SharedMap<u32, Arc<Vec<JobRun>>>,
     #[serde(default)]
-    pub(crate) aggregates: Arc<BTreeMap<TableId, Arc<definitions::continuous::ContinuousDef>>>,
+    pub(crate) aggregates: Indexed<TableId, Arc<definitions::continuous::ContinuousDef>>,
     #[serde(default)]
     pub(crate) rewritten: CommitSeq,
     #[serde(default)]
@@ -183,6 +184,8 @@ impl CatalogState {
         ];
         let superuser =
             Role { login: true, superuser: true, create_db: true, create_role: true, ..Role::new(10, "postgres") };
+        let mut roles = Roles::default();
+        roles.edit().insert(superuser.name.clone(), Arc::new(superuser));
         CatalogState {
             cluster,
             cluster_version: 0,
@@ -199,27 +202,27 @@ impl CatalogState {
             mock_secret: None,
             rewound: CommitSeq::ZERO,
             settings: Arc::default(),
-            databases: Arc::new(databases.into_iter().map(|database| (database.name.clone(), database)).collect()),
-            roles: Arc::new([("postgres".to_owned(), Arc::new(superuser))].into()),
+            databases: databases.into_iter().map(|database| (database.name.clone(), database)).collect(),
+            roles,
             nodes: Arc::default(),
-            tables: Arc::default(),
-            views: Arc::default(),
-            grants: Arc::default(),
-            chunks: Arc::default(),
+            tables: Indexed::default(),
+            views: Indexed::default(),
+            grants: Indexed::default(),
+            chunks: Indexed::default(),
             secured_since: BTreeSet::new(),
             garbage: Arc::default(),
-            garbage_databases: Arc::default(),
-            hints: Arc::default(),
-            sequences: Arc::default(),
-            enums: Arc::default(),
-            domains: Arc::default(),
-            comments: Arc::default(),
-            functions: Arc::default(),
-            jobs: Arc::default(),
+            garbage_databases: SharedMap::default(),
+            hints: SharedMap::default(),
+            sequences: Indexed::default(),
+            enums: Indexed::default(),
+            domains: Indexed::default(),
+            comments: SharedMap::default(),
+            functions: Indexed::default(),
+            jobs: Indexed::default(),
             next_job: FIRST_USER_JOB,
-            job_runs: Arc::default(),
-            job_logs: Arc::default(),
-            aggregates: Arc::default(),
+            job_runs: SharedMap::default(),
+            job_logs: SharedMap::default(),
+            aggregates: Indexed::default(),
             rewritten: CommitSeq::ZERO,
             servers: Arc::default(),
             outdated_policies: BTreeSet::new(),
@@ -317,33 +320,13 @@ impl CatalogState {
     }
 
     /// `role` itself, and all roles it is directly or indirectly a member of.
-    pub fn memberships(&self, role: &str) -> Vec<String> {
-        self.roles_above(role, |_| true)
+    pub fn memberships(&self, role: &str) -> HeldRoles {
+        self.roles.held_by(role, Reach::Memberships)
     }
 
     /// Those of them whose privileges it has without SET ROLE.
-    pub fn inherited(&self, role: &str) -> Vec<String> {
-        self.roles_above(role, |role| role.inherit)
-    }
-
-    fn roles_above(&self, role: &str, passes: impl Fn(&Role) -> bool) -> Vec<String> {
-        let mut held = vec![role.to_owned()];
-        let mut next = 0;
-        while let Some(name) = held.get(next).cloned() {
-            next += 1;
-            let above = self
-                .role(&name)
-                .ok()
-                .filter(|role| passes(role))
-                .map(|role| role.member_of.clone())
-                .unwrap_or_default();
-            above.into_iter().for_each(|name| {
-                if !held.contains(&name) {
-                    held.push(name);
-                }
-            });
-        }
-        held
+    pub fn inherited(&self, role: &str) -> HeldRoles {
+        self.roles.held_by(role, Reach::Inheritance)
     }
 
     pub fn nodes(&self) -> impl Iterator<Item = &Arc<NodeDef>> {
@@ -427,7 +410,7 @@ impl CatalogState {
     }
 
     /// By the job's number.
-    pub fn job_runs(&self) -> &BTreeMap<u32, JobRuns> {
+    pub fn job_runs(&self) -> &SharedMap<u32, JobRuns> {
         &self.job_runs
     }
 
@@ -436,7 +419,7 @@ impl CatalogState {
     }
 
     /// Per node: chunks to remove, each with the commit that dropped it.
-    pub fn garbage(&self) -> &BTreeMap<NodeName, BTreeMap<ReplicaId, CommitSeq>> {
+    pub fn garbage(&self) -> &BTreeMap<NodeName, SharedMap<ReplicaId, CommitSeq>> {
         &self.garbage
     }
 

@@ -7,7 +7,7 @@ use proto::{ChunkId, ClusterId, ColumnId, CommitSeq, NodeName, SlotSet, SqlState
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-fn node(name: &str) -> NodeDef {
+pub(crate) fn node(name: &str) -> NodeDef {
     NodeDef {
         oid: 16_384,
         name: name.into(),
@@ -23,7 +23,7 @@ fn node(name: &str) -> NodeDef {
     }
 }
 
-fn chunk(id: u32, start: i64, hash_slice: usize) -> Arc<ChunkDef> {
+pub(crate) fn chunk(id: u32, start: i64, hash_slice: usize) -> Arc<ChunkDef> {
     Arc::new(ChunkDef {
         id: ChunkId(id),
         table: TableId(20_000),
@@ -36,7 +36,7 @@ fn chunk(id: u32, start: i64, hash_slice: usize) -> Arc<ChunkDef> {
 }
 
 /// In the form of an earlier release, which needs no binder.
-fn view(oid: u32, name: &str, depends_on: &[u32]) -> ViewDef {
+pub(crate) fn view(oid: u32, name: &str, depends_on: &[u32]) -> ViewDef {
     let reads = depends_on.iter().map(|oid| format!(r#""{oid}": []"#)).collect::<Vec<_>>().join(", ");
     let place =
         format!(r#""id": {oid}, "database": "postgres", "schema": "public", "name": "{name}", "owner": "postgres""#);
@@ -115,7 +115,7 @@ fn no_new_commit_lists_garbage_but_an_old_record_that_does_is_replayed() {
     assert_eq!(state.check_new_commit(&[add()]).unwrap_err().code, SqlState::SERIALIZATION_FAILURE);
 }
 
-fn empty() -> CatalogState {
+pub(crate) fn empty() -> CatalogState {
     CatalogState::new(ClusterId([1; 16]))
 }
 
@@ -160,7 +160,7 @@ fn by_temp() -> Compression {
     Compression { segment_by: vec![ColumnId(3)], order_by: vec![by_time] }
 }
 
-fn retention(id: u32) -> Job {
+pub(crate) fn retention(id: u32) -> Job {
     let action = Action::Retention(Age::OfRows(Span { months: 1, ..Span::default() }));
     Job {
         next_start_us: Some(7),

@@ -85,19 +85,29 @@ impl Nodes {
 
     /// What the nodes say of the chunks' replicas; those of a node that is down are missing.
     pub async fn stats(&self, chunks: Vec<&Arc<ChunkDef>>) -> BTreeMap<ReplicaId, ChunkStats> {
-        let mut by_node = BTreeMap::<NodeName, Vec<ReplicaId>>::new();
-        for replica in chunks.iter().flat_map(|chunk| &chunk.replicas) {
-            by_node.entry(replica.node.clone()).or_default().push(replica.id);
-        }
         let answers =
-            by_node.into_iter().map(|(name, replicas)| async move { self.link(&name)?.chunk_stats(replicas).await });
+            Self::by_node(&chunks).map(|(name, replicas)| async move { self.link(&name)?.chunk_stats(replicas).await });
         join_all(answers).await.into_iter().flatten().flatten().map(|stats| (stats.chunk, stats)).collect()
     }
 
     /// Those of a node that is down are missing.
-    pub async fn index_sizes(&self) -> Vec<proto::IndexSize> {
-        let links = self.all();
-        join_all(links.iter().map(Link::index_sizes)).await.into_iter().flatten().flatten().collect()
+    pub async fn index_sizes(&self, chunks: Vec<&Arc<ChunkDef>>) -> Vec<proto::IndexSize> {
+        let answers = Self::by_node(&chunks).map(|(name, mut replicas)| async move {
+            replicas.sort_unstable();
+            let mut sizes = self.link(&name).ok()?.index_sizes(replicas.clone()).await.ok()?;
+            // A node of the previous release answers for all its replicas.
+            sizes.retain(|size| replicas.binary_search(&size.replica).is_ok());
+            Some(sizes)
+        });
+        join_all(answers).await.into_iter().flatten().flatten().collect()
+    }
+
+    fn by_node(chunks: &[&Arc<ChunkDef>]) -> impl Iterator<Item = (NodeName, Vec<ReplicaId>)> + use<> {
+        let mut by_node = BTreeMap::<NodeName, Vec<ReplicaId>>::new();
+        for replica in chunks.iter().flat_map(|chunk| &chunk.replicas) {
+            by_node.entry(replica.node.clone()).or_default().push(replica.id);
+        }
+        by_node.into_iter()
     }
 
     /// Seals the replicas that are in sync, in the order of the layout. One whose node is down seals by itself later.

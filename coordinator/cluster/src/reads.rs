@@ -10,7 +10,6 @@ use parking_lot::Mutex;
 use proto::{ChunkId, CommitSeq, ReplicaId, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};
-use std::sync::Arc;
 
 /// What a transaction has read, on whatever thread.
 #[derive(Default)]
@@ -26,9 +25,9 @@ struct Read {
 }
 
 impl Reads {
-    /// A statement may read these, each from the replica that it prefers.
-    pub fn note_choice(&self, chunks: &[Arc<ChunkDef>]) {
-        self.0.lock().chunk_of.extend(chunks.iter().map(|chunk| (chunk.preferred().id, chunk.id)));
+    /// A statement may read this chunk, from the replica that it prefers.
+    pub fn note_choice(&self, chunk: &ChunkDef) {
+        self.0.lock().chunk_of.insert(chunk.preferred().id, chunk.id);
     }
 
     /// A node reads these.

@@ -12,11 +12,12 @@ use parking_lot::Mutex;
 use proto::CommitSeq;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::watch;
 
 pub struct Sequence {
     state: Mutex<State>,
-    snapshot: watch::Sender<CommitSeq>,
+    snapshot: AtomicU64,
     readers: Arc<Readers>,
 }
 
@@ -80,6 +81,8 @@ impl Drop for Snapshot {
 struct State {
     last: u64,
     open: BTreeSet<u64>,
+    /// Each is dropped when snapshots include its sequence, which wakes only those who wait for that one.
+    awaited: BTreeMap<CommitSeq, watch::Sender<()>>,
 }
 
 impl State {
@@ -93,8 +96,8 @@ impl State {
 impl Sequence {
     pub fn new(epoch: u64) -> Sequence {
         let CommitSeq(last) = CommitSeq::before(epoch);
-        let snapshot = watch::Sender::new(CommitSeq(last));
-        Sequence { state: Mutex::new(State { last, open: BTreeSet::new() }), snapshot, readers: Arc::default() }
+        let state = Mutex::new(State { last, open: BTreeSet::new(), awaited: BTreeMap::new() });
+        Sequence { state, snapshot: AtomicU64::new(last), readers: Arc::default() }
     }
 
     /// The next commit. Hides it and all that follow until it is closed.
@@ -110,18 +113,26 @@ impl Sequence {
     pub fn close(&self, seq: CommitSeq) {
         let mut state = self.state.lock();
         state.open.remove(&seq.0);
-        self.snapshot.send_replace(state.snapshot());
+        self.publish(&mut state);
     }
 
     /// A node has seen this sequence: later ones must be above it.
     pub fn raise_to(&self, seq: CommitSeq) {
         let mut state = self.state.lock();
         state.last = state.last.max(seq.0);
-        self.snapshot.send_replace(state.snapshot());
+        self.publish(&mut state);
+    }
+
+    fn publish(&self, state: &mut State) {
+        let snapshot = state.snapshot();
+        self.snapshot.store(snapshot.0, Ordering::SeqCst);
+        while let Some(passed) = state.awaited.first_entry().filter(|first| *first.key() <= snapshot) {
+            passed.remove();
+        }
     }
 
     pub fn snapshot(&self) -> CommitSeq {
-        *self.snapshot.borrow()
+        CommitSeq(self.snapshot.load(Ordering::SeqCst))
     }
 
     /// The same, for somebody who reads it.
@@ -162,9 +173,15 @@ impl Sequence {
 
     /// Waits until snapshots include `seq`.
     pub async fn passed(&self, seq: CommitSeq) {
-        let mut snapshots = self.snapshot.subscribe();
-        // The sender lives in self, so that waiting cannot fail.
-        let _ = snapshots.wait_for(|snapshot| *snapshot >= seq).await;
+        let mut awaited = {
+            let mut state = self.state.lock();
+            if state.snapshot() >= seq {
+                return;
+            }
+            state.awaited.entry(seq).or_default().subscribe()
+        };
+        // Nothing is ever sent.
+        let _ = awaited.changed().await;
     }
 }
 

@@ -215,7 +215,7 @@ impl dyn Context {
     pub(crate) async fn check_member_of(&mut self, role: &str) -> Result<()> {
         let catalog = self.catalog().await;
         catalog.role(role)?;
-        match self.is_superuser().await || catalog.memberships(self.current_user()).iter().any(|held| held == role) {
+        match self.is_superuser().await || catalog.memberships(self.current_user()).contains(role) {
             true => Ok(()),
             false => Err(no_privilege(format!("must be member of role \"{role}\""))),
         }

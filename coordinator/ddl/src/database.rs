@@ -8,8 +8,9 @@ use crate::removal::dependents;
 use crate::removal::drop::{self, Kind};
 use crate::{Context, database_options, sequence};
 use catalog::{
-    CatalogChange, CatalogState, Database, Extension, Object, Relation, Right, Rights, Schema, SettingScope,
+    CatalogChange, CatalogState, Database, Extension, Object, Relation, Right, Rights, Schema, SettingScope, Tag,
 };
+use definitions::SharedMap;
 use pgcatalog::extensions::{AVAILABLE, served_part};
 use pgcatalog::is_system_schema;
 use proto::{Error, Result, SqlState};
@@ -177,7 +178,7 @@ pub async fn create_schema(session: &mut dyn Context, create: &CreateSchemaStmt)
     }
     session.check_member_of(&owner).await?;
     let rights = Some(Rights::new());
-    let schema = Schema { oid: session.new_oid(), owner, relations: BTreeMap::new(), comment: None, rights };
+    let schema = Schema { oid: session.new_oid(), owner, relations: SharedMap::new(), comment: None, rights };
     session.change(CatalogChange::CreateSchema { database, name, schema }).await?;
     Ok("CREATE SCHEMA")
 }
@@ -224,17 +225,17 @@ pub async fn drop_schema(session: &mut dyn Context, name: &str, if_exists: bool,
         }
         // Some may have gone with a table.
         let left = session.catalog().await;
-        for own in left.functions(&database).filter(|own| own.schema == name) {
+        for own in left.functions_with(Tag::Schema(&database, name)) {
             dependents::drop_dependents(session, Object::Routine(own.oid)).await?;
             session.change(CatalogChange::DropFunction(own.oid)).await?;
         }
-        for own in catalog.user_types(&database).filter(|own| own.schema == name) {
+        for own in catalog.types_with(Tag::Schema(&database, name)) {
             dependents::drop_dependents(session, Object::Type(own.ty.oid)).await?;
             session.change(CatalogChange::DropEnum(own.ty.oid)).await?;
         }
         // Some may have gone with a function or a type.
         let catalog = session.catalog().await;
-        for own in catalog.domains(&database).filter(|own| own.schema == name) {
+        for own in catalog.domains_with(Tag::Schema(&database, name)) {
             dependents::drop_dependents(session, Object::Type(own.oid)).await?;
             session.change(CatalogChange::DropDomain(own.oid)).await?;
         }
@@ -283,7 +284,7 @@ pub async fn drop_extension(session: &mut dyn Context, name: String, if_exists: 
         let missing = undefined_object(format!("extension \"{name}\" does not exist"));
         return skip_or(session, if_exists, missing);
     }
-    let hypertables = catalog.tables().filter(|table| table.database == database && table.hypertable.is_some());
+    let hypertables = catalog.tables_with(Tag::Hypertables(&database));
     if name == "timescaledb" && hypertables.count() > 0 {
         return Err(
             Error::unsupported("DROP EXTENSION while there are hypertables").hint("Drop the hypertables first.")

@@ -3,7 +3,7 @@
 use crate::Context;
 use crate::caller::Name;
 use crate::errors::{no_column, no_relation, not_changeable, unchangeable_chunk, wrong_object};
-use catalog::{CatalogState, Relation, errors};
+use catalog::{CatalogState, Relation, Tag, errors};
 use cluster::locks::Mode;
 use definitions::{ColumnDef, TableDef};
 use proto::{Error, Result, TableId};
@@ -88,9 +88,9 @@ pub fn table_with<'a>(session: &dyn Context, catalog: &'a CatalogState, name: &N
     let has = |table: &TableDef| {
         table.key(&name.1).is_some() || table.indexes.iter().any(|index| index.name == name.1) || is_implied(table)
     };
-    schemas.iter().find_map(|schema| {
-        catalog.tables().find(|table| table.database == session.database() && table.schema == *schema && has(table))
-    })
+    schemas
+        .iter()
+        .find_map(|schema| catalog.tables_with(Tag::Part(session.database(), schema, &name.1)).find(|table| has(table)))
 }
 
 /// `CURRENT_USER` and its like are who asks.

@@ -8,7 +8,7 @@ use crate::removal::{dependents, drop};
 use crate::{Context, database, sequence};
 use catalog::{
     CatalogChange, CatalogState, DefaultGrant, DomainDef, FunctionDef, Grant, Grantee, Object, Privilege, Relation,
-    TypeDef,
+    Tag, TypeDef,
 };
 use definitions::policy::PolicyDef;
 use proto::Result;
@@ -49,22 +49,31 @@ async fn reassign(session: &mut dyn Context, role: &str, to: &str) -> Result<()>
 
 fn changes_of_owner(catalog: &CatalogState, database: &str, role: &str, to: &str) -> Result<Vec<CatalogChange>> {
     let is_own = |of: &str, owner: &str| of == database && owner == role;
-    let tables = catalog.tables().filter(|table| is_own(&table.database, &table.owner)).map(|table| table.id);
-    let views = catalog.views().filter(|view| is_own(&view.database, &view.owner)).map(|view| view.id);
-    let sequences = catalog.sequences().filter(|one| is_own(&one.database, &one.owner)).map(|sequence| sequence.id);
+    let tables = catalog
+        .tables_with(Tag::Role(role))
+        .filter(|table| is_own(&table.database, &table.owner))
+        .map(|table| table.id);
+    let views =
+        catalog.views_with(Tag::Role(role)).filter(|view| is_own(&view.database, &view.owner)).map(|view| view.id);
+    let sequences = catalog
+        .sequences_with(Tag::Role(role))
+        .filter(|one| is_own(&one.database, &one.owner))
+        .map(|sequence| sequence.id);
     let relations = tables.chain(views).chain(sequences);
     let mut changes =
         relations.map(|relation| CatalogChange::SetOwner { relation, owner: to.to_owned() }).collect::<Vec<_>>();
-    for own in catalog.functions(database).filter(|own| own.owner == role) {
+    for own in catalog.functions_with(Tag::Role(role)).filter(|own| own.database == database && own.owner == role) {
         changes.push(CatalogChange::AlterFunction(FunctionDef { owner: to.to_owned(), ..own.as_ref().clone() }));
     }
-    for own in catalog.user_types(database).filter(|own| own.owner == role) {
+    for own in catalog.types_with(Tag::Role(role)).filter(|own| own.database == database) {
         changes.push(CatalogChange::AlterEnum(TypeDef { owner: to.to_owned(), ..own.as_ref().clone() }));
     }
-    for own in catalog.domains(database).filter(|own| own.owner == role) {
+    for own in catalog.domains_with(Tag::Role(role)).filter(|own| own.database == database) {
         changes.push(CatalogChange::PutDomain(DomainDef { owner: to.to_owned(), ..own.as_ref().clone() }));
     }
-    for (name, _) in catalog.database(database)?.schemas.iter().filter(|(_, schema)| schema.owner == role) {
+    for (name, _) in
+        catalog.database(database)?.schemas.with(Tag::Role(role)).filter(|(_, schema)| schema.owner == role)
+    {
         let (database, name, owner) = (database.to_owned(), name.clone(), to.to_owned());
         changes.push(CatalogChange::SetSchemaOwner { database, name, owner });
     }
@@ -78,7 +87,10 @@ fn changes_of_owner(catalog: &CatalogState, database: &str, role: &str, to: &str
 async fn drop_owned(session: &mut dyn Context, role: &str, cascade: bool) -> Result<()> {
     let database = session.database().to_owned();
     let before = session.catalog().await;
-    for own in before.functions(&database).filter(|own| own.owner == role && own.row_types().next().is_some()) {
+    for own in before
+        .functions_with(Tag::Role(role))
+        .filter(|own| own.database == database && own.owner == role && own.row_types().next().is_some())
+    {
         if cascade {
             dependents::drop_dependents(session, Object::Routine(own.oid)).await?;
         }
@@ -92,8 +104,12 @@ async fn drop_owned(session: &mut dyn Context, role: &str, cascade: bool) -> Res
         }
     }
     let catalog = session.catalog().await;
-    let functions = catalog.functions(&database).filter(|own| own.owner == role).map(|own| Object::Routine(own.oid));
-    let enums = catalog.user_types(&database).filter(|own| own.owner == role).map(|own| Object::Type(own.ty.oid));
+    let functions = catalog
+        .functions_with(Tag::Role(role))
+        .filter(|own| own.database == database && own.owner == role)
+        .map(|own| Object::Routine(own.oid));
+    let enums =
+        catalog.types_with(Tag::Role(role)).filter(|own| own.database == database).map(|own| Object::Type(own.ty.oid));
     for object in functions.chain(enums).filter(|_| cascade).collect::<Vec<_>>() {
         dependents::drop_dependents(session, object).await?;
     }
@@ -116,8 +132,11 @@ fn first_owned(catalog: &CatalogState, database: &str, role: &str) -> Option<Fou
         let (_, schema, name) = relation.place();
         (drop::Kind::of(catalog, relation), (Some(schema.to_owned()), name.to_owned()))
     };
-    let sequences = catalog.sequences().filter(|sequence| !sequence.is_identity);
-    let relations = catalog.views().map(Relation::View).chain(catalog.tables().map(Relation::Table));
+    let sequences = catalog.sequences_with(Tag::Role(role)).filter(|sequence| !sequence.is_identity);
+    let relations = catalog
+        .views_with(Tag::Role(role))
+        .map(Relation::View)
+        .chain(catalog.tables_with(Tag::Role(role)).map(Relation::Table));
     relations.chain(sequences.map(Relation::Sequence)).find(is_own).map(named)
 }
 
@@ -125,23 +144,20 @@ fn first_owned(catalog: &CatalogState, database: &str, role: &str) -> Option<Fou
 fn left_behind(catalog: &CatalogState, database: &str, role: &str) -> Result<(Vec<String>, Vec<CatalogChange>)> {
     let (found, own) = (catalog.database(database)?, Grantee::Role(role.to_owned()));
     // A function may be declared with a domain, and the check of a domain may call a function.
-    let functions = catalog.functions(database).filter(|function| function.owner == role);
+    let functions = catalog.functions_with(Tag::Role(role)).filter(|own| own.database == database && own.owner == role);
     let (over_domains, functions): (Vec<_>, Vec<_>) = functions.partition(|own| own.domains().any(|it| it.is_some()));
-    let enums = catalog.user_types(database).filter(|own| own.owner == role);
-    let domains = catalog.domains(database).filter(|own| own.owner == role);
+    let enums = catalog.types_with(Tag::Role(role)).filter(|own| own.database == database);
+    let domains = catalog.domains_with(Tag::Role(role)).filter(|own| own.database == database);
     let mut changes = over_domains.iter().map(|function| CatalogChange::DropFunction(function.oid)).collect::<Vec<_>>();
     changes.extend(domains.map(|own| CatalogChange::DropDomain(own.oid)));
     changes.extend(functions.iter().map(|function| CatalogChange::DropFunction(function.oid)));
     changes.extend(enums.map(|own| CatalogChange::DropEnum(own.ty.oid)));
-    for object in catalog.granted(database).filter(|object| catalog.owner_of(*object) != Some(role)) {
+    for object in catalog.granted(database, role).filter(|object| catalog.owner_of(*object) != Some(role)) {
         let granted = catalog.grants(object).0.iter().filter(|grant| grant.grantee == own);
         let whole = granted.map(|grant| Grant { is_grantable: false, ..grant.clone() });
         changes.extend(whole.map(|grant| CatalogChange::RemoveGrant { object, grant, cascade: true }));
     }
-    for (table, policy) in catalog
-        .policies()
-        .filter(|(table, policy)| table.database == database && policy.roles.iter().any(|name| name == role))
-    {
+    for (table, policy) in catalog.policies_for(role).filter(|(table, _)| table.database == database) {
         let roles = policy.roles.iter().filter(|name| *name != role).cloned().collect::<Vec<_>>();
         changes.push(match roles.is_empty() {
             true => CatalogChange::DropPolicy { table: table.id, policy: policy.oid },
@@ -156,7 +172,7 @@ fn left_behind(catalog: &CatalogState, database: &str, role: &str) -> Result<(Ve
     let of_database = found.rights.iter().flatten().map(|right| (None, right));
     let of_schemas = found
         .schemas
-        .iter()
+        .with(Tag::Role(role))
         .flat_map(|(name, schema)| schema.rights.iter().flatten().map(move |right| (Some(name.clone()), right)));
     for (schema, (grantee, right)) in of_database.chain(of_schemas).filter(|(_, (grantee, _))| *grantee == own) {
         let (database, grantee) = (database.to_owned(), grantee.clone());
@@ -166,6 +182,6 @@ fn left_behind(catalog: &CatalogState, database: &str, role: &str) -> Result<(Ve
         let (database, grant) = (database.to_owned(), grant.clone());
         changes.push(CatalogChange::SetDefaultGrant { database, grant, held: false });
     }
-    let schemas = found.schemas.iter().filter(|(_, schema)| schema.owner == role);
+    let schemas = found.schemas.with(Tag::Role(role)).filter(|(_, schema)| schema.owner == role);
     Ok((schemas.map(|(name, _)| name.clone()).collect(), changes))
 }

@@ -29,5 +29,5 @@ pub use handle::{BackupDestination, Cluster, Succession};
 pub use locks::{Locks, RowName, RowTurn};
 pub use transaction::{
     ChangeView, ExportedSnapshot, KeyUse, KeyedChange, ReplicaChoice, Savepoint, SequenceUser, StatementLinks,
-    Transaction, Watch, Watched, redefined,
+    TableRows, Transaction, Watch, Watched, redefined,
 };

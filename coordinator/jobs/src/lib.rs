@@ -15,6 +15,7 @@ mod policy;
 mod scheduler;
 #[cfg(test)]
 mod tests;
+mod timetable;
 
 pub use history::History;
 pub use policy::due_chunks;

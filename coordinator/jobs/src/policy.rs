@@ -18,9 +18,10 @@ pub fn due_chunks(catalog: &CatalogState, job: &Job, now: i64) -> Result<Due> {
     let Some((table, hypertable)) = found else {
         return Err(Error::new(SqlState::HYPERTABLE_NOT_EXIST, "configuration hypertable id not found"));
     };
+    let bound = age.before(now);
     let is_old = |chunk: &ChunkDef| match age {
-        Age::OfRows(_) | Age::Units(_) => chunk.time.end() <= age.before(now),
-        Age::SinceMade(_) => chunk.created_us < age.before(now),
+        Age::OfRows(_) | Age::Units(_) => chunk.time.end() <= bound,
+        Age::SinceMade(_) => chunk.created_us < bound,
     };
     let wanted = |chunk: &ChunkDef| match job.action {
         Action::Retention(_) => is_old(chunk),
@@ -32,6 +33,7 @@ pub fn due_chunks(catalog: &CatalogState, job: &Job, now: i64) -> Result<Due> {
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
             .hint("Enable compression with ALTER TABLE … SET (timescaledb.compress), or remove the policy."));
     }
-    let chunks = catalog.chunks(table.id).iter().filter(|chunk| wanted(chunk)).cloned().collect();
+    let latest = if matches!(age, Age::SinceMade(_)) { i64::MAX } else { bound };
+    let chunks = catalog.chunks(table.id).between(i64::MIN, latest).filter(|chunk| wanted(chunk)).cloned().collect();
     Ok((table, chunks))
 }

@@ -1,5 +1,6 @@
 //! Runs jobs when they are due.
 
+use super::timetable::Timetable;
 use super::{History, due_chunks};
 use catalog::{Action, Age, CatalogChange, Job};
 use futures::future::BoxFuture;
@@ -41,7 +42,7 @@ impl Scheduler {
 
     /// Until stopped. Runs under way are given up then; what they committed stays.
     pub async fn run(self, stop: CancellationToken) {
-        let (mut tasks, mut running) = (JoinSet::new(), HashMap::new());
+        let (mut tasks, mut running, mut timetable) = (JoinSet::new(), HashMap::new(), Timetable::default());
         // Each job that is due starts once in a round, as soon as there is room.
         let (mut round, mut checks) = (Vec::new(), tokio::time::interval(CHECK_INTERVAL));
         checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -50,7 +51,7 @@ impl Scheduler {
             tokio::select! {
                 () = stop.cancelled() => return tasks.shutdown().await,
                 _ = checks.tick() => {
-                    round = self.due();
+                    round = self.due(&mut timetable);
                     round.retain(|due| running.values().all(|job| job != due));
                 }
                 Some(ended) = tasks.join_next_with_id() => {
@@ -66,17 +67,12 @@ impl Scheduler {
 
     /// The longest waiting first. Those that are recorded as running are among them. None is due while this
     /// coordinator's clock may be wrong.
-    pub(super) fn due(&self) -> Vec<u32> {
-        if !self.cluster.is_clock_trusted() {
+    pub(super) fn due(&self, timetable: &mut Timetable) -> Vec<u32> {
+        let catalog = self.cluster.catalog();
+        if !self.cluster.is_clock_trusted() || catalog.is_restoring() {
             return Vec::new();
         }
-        let (catalog, now_us) = (self.cluster.catalog(), self.clock.now_us());
-        let starts = catalog
-            .jobs()
-            .filter_map(|job| Some((History::of(&catalog, job.id).unwrap_or_default().due_us(job, now_us)?, job.id)));
-        let mut due = starts.filter(|(start, _)| *start <= now_us && !catalog.is_restoring()).collect::<Vec<_>>();
-        due.sort_unstable();
-        due.into_iter().map(|(_, job)| job).collect()
+        timetable.due(&catalog, self.clock.now_us())
     }
 
     /// To a job that is due, and that no task of this scheduler runs.

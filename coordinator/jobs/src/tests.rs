@@ -89,7 +89,7 @@ fn weeks(count: i32) -> Age {
 
 impl Scheduler {
     async fn run_due(&self) {
-        for job in self.due() {
+        for job in self.due(&mut Default::default()) {
             self.attend(job).await;
         }
     }

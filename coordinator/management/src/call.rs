@@ -9,7 +9,7 @@ use crate::tables::{label, new_table};
 use cluster::locks::Mode;
 use ddl::{Commits, Context, NewHypertable};
 use definitions::TableDef;
-use pgcatalog::{Row, Value, chunk_oid};
+use pgcatalog::{Row, Value};
 use proto::{Result, TableId};
 use std::sync::Arc;
 use tree::signatures::Kind;
@@ -24,7 +24,7 @@ pub async fn lock_for(session: &mut dyn Context, args: &Arguments) -> Result<()>
     let Some((lock, oid)) = function_of(args).lock.zip(args.first_oid()) else { return Ok(()) };
     let catalog = session.catalog().await;
     let id = catalog.aggregates().get(&TableId(oid)).map_or(TableId(oid), |aggregate| aggregate.partials);
-    let of_chunk = || catalog.table_by_id(catalog.all_chunks().find(|chunk| chunk_oid(chunk.id) == oid)?.table);
+    let of_chunk = || catalog.table_by_id(catalog.chunk_by_oid(oid)?.table);
     let table = if args.takes("uncompressed_chunk") { of_chunk() } else { catalog.table_by_id(id) };
     let Some(table) = table else { return Ok(()) };
     let mode = match lock {

@@ -61,7 +61,9 @@ fn selected(host: &mut Host<'_>, args: &Arguments) -> Result<Selection> {
     let time = table.column_by_id(hypertable.time_column).expect("a hypertable keeps its time column");
     let window = Window::of(host, args, &time.ty)?;
     let catalog = host.catalog();
-    let chunks = catalog.chunks(table.id).iter().filter(|chunk| window.holds(chunk)).cloned().collect();
+    let near =
+        catalog.chunks(table.id).between(window.newer_than.unwrap_or(i64::MIN), window.older_than.unwrap_or(i64::MAX));
+    let chunks = near.filter(|chunk| window.holds(chunk)).cloned().collect();
     Ok((table, hypertable, chunks, window.is_open()))
 }
 

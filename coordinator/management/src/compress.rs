@@ -80,8 +80,8 @@ struct Sizes {
 }
 
 impl Sizes {
-    fn of(host: &Host<'_>, replica: ReplicaId) -> Sizes {
-        let stats = host.statistics.stats().get(&replica);
+    fn of(host: &Host<'_>, chunk: &ChunkDef, replica: ReplicaId) -> Sizes {
+        let stats = host.statistics.replica_stats(chunk, replica);
         stats.map_or(Sizes::default(), |stats| Sizes { before: stats.raw_bytes, after: stats.disk_bytes })
     }
 
@@ -114,7 +114,7 @@ fn chunks_of(host: &mut Host<'_>, args: &Arguments) -> Result<(Hypertable, Chunk
 
 /// A chunk's sizes on each node, or on all together where sizes are not reported by node.
 fn parts<'a>(host: &Host<'_>, hypertable: &Hypertable, chunk: &'a ChunkDef) -> Vec<(Option<&'a NodeName>, Sizes)> {
-    let sizes = |id| if chunk.compressed { Sizes::of(host, id) } else { Sizes::default() };
+    let sizes = |id| if chunk.compressed { Sizes::of(host, chunk, id) } else { Sizes::default() };
     let replicas = chunk.in_sync().map(|replica| (Some(&replica.node), sizes(replica.id)));
     match hypertable.reports_by_node() {
         true => replicas.collect(),

@@ -6,7 +6,6 @@ use cluster::admin::ReplicaGoal;
 use ddl::errors::{invalid_value, no_privilege, undefined_object, wrong_object};
 use ddl::{Context, Upkeep};
 use definitions::{ChunkDef, Hypertable, TableDef};
-use pgcatalog::chunk_oid;
 use proto::{Error, NodeName, Result, SqlState, TableId, TimeRange};
 use service::Notice;
 use std::sync::Arc;
@@ -118,8 +117,8 @@ impl Host<'_> {
     pub(crate) fn chunk(&mut self, oid: Option<u32>) -> Result<(Arc<TableDef>, Hypertable, Arc<ChunkDef>)> {
         let catalog = self.catalog();
         let oid = oid.ok_or_else(|| invalid_value("chunk cannot be NULL"))?;
-        let found = catalog.tables().filter(|table| table.database == self.session.database()).find_map(|table| {
-            let chunk = catalog.chunks(table.id).iter().find(|chunk| chunk_oid(chunk.id) == oid)?;
+        let found = catalog.chunk_by_oid(oid).and_then(|chunk| {
+            let table = catalog.table_by_id(chunk.table).filter(|table| table.database == self.session.database())?;
             Some((table.clone(), table.hypertable.clone()?, chunk.clone()))
         });
         found.ok_or_else(|| {

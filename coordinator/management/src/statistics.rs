@@ -1,34 +1,47 @@
 //! The sizes and row counts of a database's chunks, asked from the nodes at most once for each statement.
 
 use crate::host::wait;
-use catalog::CatalogState;
+use catalog::{CatalogState, Tag};
 use definitions::ChunkDef;
 use gateway::Cluster;
-use proto::{ChunkStats, IndexSize, ReplicaId};
-use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, OnceLock};
+use parking_lot::Mutex;
+use proto::{ChunkId, ChunkStats, IndexSize, ReplicaId, TableId};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+/// A statement about so many tables never asks about others.
+const FEW_TABLES: usize = 8;
 
 pub struct Statistics {
     cluster: Arc<Cluster>,
     catalog: Arc<CatalogState>,
     database: String,
-    stats: OnceLock<BTreeMap<ReplicaId, ChunkStats>>,
-    /// Sorted by replica.
-    index_sizes: OnceLock<Vec<IndexSize>>,
+    stats: Mutex<Answers<BTreeMap<ReplicaId, ChunkStats>>>,
+    index_sizes: Mutex<Answers<BTreeMap<ReplicaId, Vec<IndexSize>>>>,
+}
+
+/// What the nodes were asked about, and what they said.
+#[derive(Default)]
+struct Answers<T> {
+    tables: BTreeSet<TableId>,
+    chunks: BTreeSet<ChunkId>,
+    said: T,
 }
 
 impl Statistics {
     pub fn new(cluster: Arc<Cluster>, catalog: Arc<CatalogState>, database: String) -> Statistics {
-        Statistics { cluster, catalog, database, stats: OnceLock::new(), index_sizes: OnceLock::new() }
+        Statistics { cluster, catalog, database, stats: Mutex::default(), index_sizes: Mutex::default() }
     }
 
-    /// What the nodes say of this database's chunks; those of a node that is down are missing.
-    pub fn stats(&self) -> &BTreeMap<ReplicaId, ChunkStats> {
-        self.stats.get_or_init(|| {
-            let tables = self.catalog.tables().filter(|table| table.database == self.database);
-            let chunks = tables.flat_map(|table| self.catalog.chunks(table.id).iter()).collect();
-            tokio::task::block_in_place(|| wait(self.cluster.nodes().stats(chunks)))
-        })
+    /// `None` if its node is down.
+    pub fn replica_stats(&self, chunk: &ChunkDef, replica: ReplicaId) -> Option<ChunkStats> {
+        let mut known = self.stats.lock();
+        if let Some(chunks) = self.next_question(chunk, &mut known) {
+            known
+                .said
+                .extend(tokio::task::block_in_place(|| wait(self.cluster.nodes().stats(chunks.iter().collect()))));
+        }
+        known.said.get(&replica).copied()
     }
 
     /// The bytes that the index with this oid, or all indexes, take for one of the chunk's replicas.
@@ -37,13 +50,18 @@ impl Statistics {
         if keys.is_empty() {
             return 0;
         }
-        let sizes = self.index_sizes.get_or_init(|| {
-            let mut sizes = tokio::task::block_in_place(|| wait(self.cluster.nodes().index_sizes()));
-            sizes.sort_by_key(|size| size.replica);
-            sizes
-        });
-        let own = sizes[sizes.partition_point(|size| size.replica < replica)..].iter();
-        own.take_while(|size| size.replica == replica)
+        let mut known = self.index_sizes.lock();
+        if let Some(chunks) = self.next_question(chunk, &mut known) {
+            for size in tokio::task::block_in_place(|| wait(self.cluster.nodes().index_sizes(chunks.iter().collect())))
+            {
+                known.said.entry(size.replica).or_default().push(size);
+            }
+        }
+        known
+            .said
+            .get(&replica)
+            .into_iter()
+            .flatten()
             .filter(|size| keys.contains(&size.key))
             .map(|size| size.bytes)
             .sum()
@@ -56,35 +74,52 @@ impl Statistics {
 
     /// Of all replicas and their indexes.
     pub fn database_bytes(&self) -> u64 {
-        let tables = self.catalog.tables().filter(|table| table.database == self.database);
-        let chunks = tables.flat_map(|table| self.catalog.chunks(table.id).iter());
-        let indexes = chunks
-            .flat_map(|chunk| chunk.replicas.iter().map(move |replica| self.index_bytes(chunk, replica.id, None)));
-        self.stats().values().map(bytes_of).chain(indexes).sum()
+        let chunks = self
+            .catalog
+            .tables_with(Tag::Database(&self.database))
+            .flat_map(|table| self.catalog.chunks(table.id).iter());
+        let replicas = chunks.flat_map(|chunk| chunk.replicas.iter().map(move |replica| (chunk, replica.id)));
+        replicas
+            .map(|(chunk, id)| {
+                self.replica_stats(chunk, id).as_ref().map_or(0, bytes_of) + self.index_bytes(chunk, id, None)
+            })
+            .sum()
     }
 
     /// As `SystemCatalog::row_counts`.
-    pub fn row_counts(&self) -> HashMap<u32, u64> {
+    pub fn row_counts(&self, oids: &[u32]) -> HashMap<u32, u64> {
         let rows_of = |chunk: &Arc<ChunkDef>| {
             // A node does not list a chunk that has never had rows.
             let is_reached = || chunk.in_sync().any(|replica| self.cluster.nodes().is_sound(replica));
             self.chunk_stats(chunk).map(|stats| stats.rows).or_else(|| is_reached().then_some(0))
         };
-        let mut counts = HashMap::new();
-        for table in self.catalog.tables().filter(|table| table.database == self.database) {
-            counts.extend(
-                self.catalog.chunks(table.id).iter().filter_map(|chunk| Some((chunk.id.oid(), rows_of(chunk)?))),
-            );
-            counts.extend(
-                self.catalog.chunks_in(table.id).map(rows_of).sum::<Option<u64>>().map(|rows| (table.id.0, rows)),
-            );
-        }
-        counts
+        let own = |id: TableId| self.catalog.table_by_id(id).filter(|table| table.database == self.database);
+        let count = |oid: u32| match self.catalog.chunk_by_oid(oid) {
+            Some(chunk) => own(chunk.table).and_then(|_| rows_of(chunk)),
+            None => self.catalog.chunks_in(own(TableId(oid))?.id).map(rows_of).sum(),
+        };
+        oids.iter().filter_map(|oid| Some((*oid, count(*oid)?))).collect()
     }
 
     /// Of one of its replicas that are in sync.
-    pub fn chunk_stats(&self, chunk: &ChunkDef) -> Option<&ChunkStats> {
-        chunk.in_sync().find_map(|replica| self.stats().get(&replica.id))
+    pub fn chunk_stats(&self, chunk: &ChunkDef) -> Option<ChunkStats> {
+        chunk.in_sync().find_map(|replica| self.replica_stats(chunk, replica.id))
+    }
+
+    /// What to ask the nodes about, unless they were asked about this chunk. The first question is about it alone. Later ones are about
+    /// its table, and about as many others as before, so that a statement over all tables makes few calls.
+    fn next_question<T>(&self, chunk: &ChunkDef, known: &mut Answers<T>) -> Option<Vec<Arc<ChunkDef>>> {
+        let mut chunks = known.chunks.insert(chunk.id).then(|| vec![Arc::new(chunk.clone())])?;
+        if known.chunks.len() > 1 {
+            let all = self.catalog.tables_with(Tag::Database(&self.database)).map(|table| table.id);
+            let others =
+                all.filter(|id| !known.tables.contains(id)).take(known.tables.len().saturating_sub(FEW_TABLES));
+            for table in others.chain([chunk.table]).collect::<Vec<_>>() {
+                known.tables.insert(table);
+                chunks.extend(self.catalog.chunks(table).iter().filter(|other| known.chunks.insert(other.id)).cloned());
+            }
+        }
+        Some(chunks)
     }
 }
 

@@ -5,11 +5,12 @@
 //! privileges.
 
 use super::{
-    BatchSink, Connector, Gathered, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn, OwnSettings,
-    PointTables, PointTarget, Prepared, RowStream, SeriesQuery, SqlSession, Startup, Statement, Statements,
+    BatchSink, Connector, Gathered, Inbox, KnownPoints, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn,
+    OwnSettings, PointTables, Points, Prepared, RowStream, SeriesQuery, SqlSession, Startup, Statement, Statements,
     TcpSettings, TransactionStatus,
 };
 use arrow::array::{Array, AsArray, RecordBatch};
+use arrow::datatypes::DataType;
 use datafusion::scalar::ScalarValue;
 use futures::future::{BoxFuture, ready};
 use proto::{Error, Result, Shortcuts, SqlState};
@@ -48,6 +49,20 @@ fn check_parameters(values: &[ScalarValue]) -> Result<()> {
     })
 }
 
+fn check_points(points: &Points) -> Result<()> {
+    check_text(&points.table)?;
+    points.columns.iter().try_for_each(|(column, values)| {
+        check_text(&column.name)?;
+        match values.data_type() {
+            DataType::Utf8 if has_nul(values.as_ref()) => {
+                Err(nul_character().context(format!("column {}", column.name)))
+            }
+            ty if ty.is_primitive() || matches!(ty, DataType::Utf8 | DataType::Boolean) => Ok(()),
+            ty => Err(Error::internal(format!("points cannot have values of type {ty}"))),
+        }
+    })
+}
+
 /// Whether a column, in the Arrow type of its PostgreSQL type, has a text with a NUL character. The bytes of all its rows are
 /// searched at once; a hit is then confirmed row by row, since it may lie under a NULL.
 fn has_nul(array: &dyn Array) -> bool {
@@ -75,11 +90,15 @@ impl PointTables for Checked {
         })
     }
 
-    fn writable_columns<'a>(&'a mut self, schema: &'a str, table: &'a str) -> BoxFuture<'a, Result<Vec<OutputColumn>>> {
+    fn writable_columns<'a>(
+        &'a mut self,
+        schema: &'a str,
+        tables: &'a [&'a str],
+    ) -> BoxFuture<'a, Result<Vec<Result<Vec<OutputColumn>>>>> {
         Box::pin(async move {
             check_text(schema)?;
-            check_text(table)?;
-            self.0.points()?.writable_columns(schema, table).await
+            tables.iter().try_for_each(|table| check_text(table))?;
+            self.0.points()?.writable_columns(schema, tables).await
         })
     }
 
@@ -95,12 +114,16 @@ impl PointTables for Checked {
         Box::pin(async move { self.0.points()?.begin_adding_columns().await })
     }
 
-    fn open_points(&mut self, target: PointTarget) -> BoxFuture<'_, Result<Box<dyn BatchSink>>> {
+    fn write_points<'a>(
+        &'a mut self,
+        schema: &'a str,
+        tables: &'a [Points],
+        known: KnownPoints,
+    ) -> BoxFuture<'a, Result<Vec<usize>>> {
         Box::pin(async move {
-            check_text(&target.table)?;
-            target.columns.iter().try_for_each(|name| check_text(name))?;
-            let sink = self.0.points()?.open_points(target).await?;
-            Ok(Box::new(CheckedSink(sink)) as Box<dyn BatchSink>)
+            check_text(schema)?;
+            tables.iter().try_for_each(check_points)?;
+            self.0.points()?.write_points(schema, tables, known).await
         })
     }
 

@@ -39,7 +39,7 @@ pub use endpoints::{OfferRequest, OfferedRows};
 pub use notice::{Notice, Severity};
 pub use notification::{Inbox, Notification};
 pub use outcome::{BatchSink, CopyBlock, CopyFormat, CopySink, CopyStream, Outcome, RowStream, Tag};
-pub use points::{PointTables, PointTarget, SeriesQuery};
+pub use points::{KnownPoints, PointTables, Points, SeriesQuery};
 pub use resources::Spool;
 pub use sql_session::{
     Authentication, Connector, Gathered, OwnSettings, REPORTED_PARAMETERS, SqlSession, Startup, TcpSettings,

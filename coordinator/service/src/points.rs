@@ -1,6 +1,7 @@
 //! What the front ends of agents need of a session beyond SQL. A point is a row that is known by its series and its time.
 
-use crate::{BatchSink, OutputColumn, RowStream};
+use crate::{OutputColumn, RowStream};
+use arrow::array::ArrayRef;
 use futures::future::BoxFuture;
 use proto::{Result, Shortcuts};
 
@@ -10,11 +11,16 @@ pub trait PointTables: Send {
     /// The names of a relation's columns, or none if it is no table or a stranger's. Every role may know them.
     fn column_names<'a>(&'a mut self, schema: &'a str, table: &'a str) -> BoxFuture<'a, Result<Vec<String>>>;
 
-    /// The columns that can be written. Call `SqlSession::fail` afterwards.
+    /// For each table, the columns that can be written. Such tables stay locked for writing until the transaction ends. The others
+    /// get the error of `check_owner` or of a COPY, or `42809` if they are no tables.
     ///
     /// # Errors
-    /// Those of `check_owner`, and of a COPY into the table.
-    fn writable_columns<'a>(&'a mut self, schema: &'a str, table: &'a str) -> BoxFuture<'a, Result<Vec<OutputColumn>>>;
+    /// Those of waiting for a lock; `25006` or `55000` if nothing may be written.
+    fn writable_columns<'a>(
+        &'a mut self,
+        schema: &'a str,
+        tables: &'a [&'a str],
+    ) -> BoxFuture<'a, Result<Vec<Result<Vec<OutputColumn>>>>>;
 
     /// Comes before a statement of our own that writes to the table.
     ///
@@ -26,12 +32,17 @@ pub trait PointTables: Send {
     /// or a dump, so that one new field cannot stop all agents.
     fn begin_adding_columns(&mut self) -> BoxFuture<'_, Result<()>>;
 
-    /// As `SqlSession::ingest`. Where the table and the role's privileges allow it, a row replaces the stored row with its key,
-    /// and keeps the stored value wherever it has none.
+    /// As `SqlSession::ingest` into all tables at once. Where a table and the role's privileges allow it, a row replaces the stored
+    /// row with its key, and keeps the stored value wherever it has none. Returns the positions of the tables that it has left out.
     ///
     /// # Errors
-    /// The sink gives `23505` for a row that it has not replaced. `ON CONFLICT` may still do that.
-    fn open_points(&mut self, target: PointTarget) -> BoxFuture<'_, Result<Box<dyn BatchSink>>>;
+    /// `23505` for a row that it has not replaced. `ON CONFLICT` may still do that.
+    fn write_points<'a>(
+        &'a mut self,
+        schema: &'a str,
+        tables: &'a [Points],
+        known: KnownPoints,
+    ) -> BoxFuture<'a, Result<Vec<usize>>>;
 
     fn allowed_shortcuts(&mut self) -> Result<Shortcuts>;
 
@@ -46,10 +57,22 @@ pub trait PointTables: Send {
     fn stored_series(&mut self, wanted: SeriesQuery) -> BoxFuture<'_, Result<RowStream>>;
 }
 
-pub struct PointTarget {
-    pub schema: &'static str,
+/// What the caller expects of points that are stored already. It decides which tables with a key are left to its `ON CONFLICT`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum KnownPoints {
+    /// No table is left out.
+    Unlikely,
+    /// Tables are left out if their nodes cannot replace rows.
+    Likely,
+    /// All are left out, because the nodes have failed to replace a row.
+    NotReplaced,
+}
+
+/// Rows for one table, no two of them with the same key.
+pub struct Points {
     pub table: String,
-    pub columns: Vec<String>,
+    /// Each array holds numbers, times, booleans or `Utf8`.
+    pub columns: Vec<(OutputColumn, ArrayRef)>,
     /// Those of the columns that identify a point.
     pub key: Vec<&'static str>,
     /// A column of `jsonb` that the server itself has printed in the stored form. It is not parsed again.

@@ -3,13 +3,15 @@
 //!
 //! At the higher levels the transaction may have acted on its snapshot, so the statement fails with `40001`. Only after a deadlock
 //! does it run again there too, on the same snapshot.
+//!
+//! Losers run again one at a time, in the queue at their rows. Otherwise each commit would make all of them lose once more.
 
 use crate::client::Client;
 use crate::nesting::Nesting;
 use crate::transaction::TransactionState;
 use crate::transaction::block::StatementStart;
-use gateway::Savepoint;
-use proto::{Error, Result, SqlState};
+use gateway::{RowName, RowTurn, Savepoint};
+use proto::{Error, Result, Shortcut, SqlState};
 use std::time::Duration;
 
 /// Each time somebody else has committed. Beyond it something else is wrong.
@@ -23,6 +25,8 @@ const OWN_DEADLOCKS_MAX: u32 = 30;
 const DUPLICATES_MAX: u32 = 12;
 /// Races that are repeated at once.
 const PATIENT_AFTER: u32 = 3;
+/// After so many races, a statement that does not name its rows queues with all such losers in its table.
+const QUEUED_AFTER: u32 = 2;
 
 /// Where a statement began.
 pub struct Start {
@@ -35,6 +39,8 @@ pub struct Start {
     /// The latest races in a row that ended with a duplicate key.
     duplicates: u32,
     deadlocks: u32,
+    /// Its place in the queue at its rows.
+    pub turn: Option<RowTurn>,
 }
 
 impl Start {
@@ -60,7 +66,23 @@ impl Start {
         };
         let (block, notices_count) = (txn.block.statement_start(&txn.variables), client.notices.len());
         let advisory_locks_count = txn.block.advisory_locks.len();
-        Ok(Start { place, block, notices_count, advisory_locks_count, races: 0, duplicates: 0, deadlocks: 0 })
+        Ok(Start {
+            place,
+            block,
+            notices_count,
+            advisory_locks_count,
+            races: 0,
+            duplicates: 0,
+            deadlocks: 0,
+            turn: None,
+        })
+    }
+
+    /// The statement has changed or locked rows, so the next in its queue waits for the end of the transaction.
+    pub async fn keep_turn(&mut self, txn: &mut TransactionState) {
+        if self.turn.is_some() {
+            txn.handle().lock().await.keep_turns(self.turn.take());
+        }
     }
 
     /// Rolls back what the statement has done, unless it is a part of another.
@@ -128,9 +150,19 @@ impl Start {
         if tries > PATIENT_AFTER {
             tokio::time::sleep(Duration::from_millis(1 << (tries - PATIENT_AFTER).min(5))).await;
         }
-        match reads_committed {
-            true => transaction.lock().await.refresh(),
-            false => Ok(()),
+        if !reads_committed {
+            return Ok(());
         }
+        let mut transaction = transaction.lock().await;
+        if let Some(table) = transaction.take_contended()
+            && self.races >= QUEUED_AFTER
+            && txn.variables.shortcuts().allows(Shortcut::RowQueues)
+        {
+            self.turn.get_or_insert_with(|| transaction.join_queue(RowName::Table(table)));
+        }
+        if let Some(turn) = &mut self.turn {
+            Box::pin(turn.wait_again(self.races, txn.lock_timeout())).await?;
+        }
+        transaction.refresh()
     }
 }

@@ -20,9 +20,10 @@ pub fn check_carried(catalog: &CatalogState, login_user: &str, settings: &OwnSet
     if let Some(role) = held("role") {
         check_role(catalog, &user, &role)?;
     }
-    let may_be_superuser = catalog.is_superuser(login_user)
-        || catalog.memberships(login_user).iter().any(|role| catalog.is_superuser(role));
-    settings.keys().try_for_each(|name| check_settable(name, may_be_superuser))
+    let may_be_superuser = || catalog.memberships(login_user).iter().any(|role| catalog.is_superuser(role));
+    settings
+        .keys()
+        .try_for_each(|name| check_settable(name, false).or_else(|_| check_settable(name, may_be_superuser())))
 }
 
 /// Returns the stored form of the user.
@@ -55,7 +56,7 @@ pub fn check_role(catalog: &CatalogState, user: &str, role: &str) -> Result<Stri
         return Ok(role.to_owned());
     }
     let stored = identified(catalog, role)?;
-    match catalog.is_superuser(user) || catalog.memberships(user).iter().any(|member| member == role) {
+    match catalog.is_superuser(user) || catalog.memberships(user).contains(role) {
         true => Ok(stored),
         false => {
             let message = format!("permission denied to set role \"{role}\"");

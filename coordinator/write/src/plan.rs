@@ -10,6 +10,7 @@ use crate::statements::change::{self, ChangePlan};
 use crate::statements::constants::{Constants, Rows, rows_count};
 use crate::statements::insert::{self, InsertPlan, Way};
 use crate::statements::merge::{self, MergePlan};
+use crate::statements::row_key::RowKey;
 use crate::target::Target;
 use crate::writer::Writer;
 use arrow::array::RecordBatch;
@@ -32,6 +33,8 @@ const RENEWALS_MAX: usize = 100;
 pub struct WritePlan {
     pub has_several_rows: bool,
     pub action: Action,
+    /// The only rows that it may change.
+    row_key: Option<RowKey>,
     returning: Option<Returning>,
     params: Vec<PgType>,
     /// `None` for an INSERT of constants, which the binder has not seen, and for a part of another statement.
@@ -74,6 +77,7 @@ pub async fn prepare(
             params: constants.params().to_vec(),
             calls_session: defines_calls(&target.table),
             action: Action::Insert(InsertPlan::of_constants(target, constants)),
+            row_key: None,
             returning: None,
             basis: None,
             variables: Arc::clone(variables),
@@ -100,7 +104,15 @@ pub async fn plan_of(session: &mut Session, bound: &BoundWrite, is_for_client: b
         tree::Action::Merge(own) => Action::Merge(merge::prepare(session, bound, own, target).await?),
     };
     let calls_session = defines_calls(&table) || action.queries().iter().any(|query| query.prepared.calls_session());
+    let row_key = match &bound.write.action {
+        tree::Action::Insert(own) => RowKey::of_upsert(&table, own),
+        tree::Action::Change(own) if !own.is_joined && own.cursor.is_none() => {
+            RowKey::of(&table, &bound.write.target.columns, own.filter.as_ref())
+        }
+        tree::Action::Change(_) | tree::Action::Merge(_) => None,
+    };
     let plan = WritePlan {
+        row_key,
         calls_session,
         returning: Returning::prepare(session, bound, &table, is_for_client).await?,
         action,
@@ -173,9 +185,9 @@ impl WritePlan {
         rows.take(RowCoercion::new(table, context).schema()).map(Some)
     }
 
-    /// Waits in the queue at the only row that it may change, if there is one.
+    /// Waits in the queue at the rows that it may change, if it names them.
     pub async fn turn(&self, session: &mut Session, params: &[ScalarValue]) -> Result<Option<RowTurn>> {
-        let Action::Change(ChangePlan { row_key: Some(key), .. }) = &self.action else { return Ok(None) };
+        let Some(key) = &self.row_key else { return Ok(None) };
         key.turn(session, params).await
     }
 

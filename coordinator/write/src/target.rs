@@ -44,7 +44,9 @@ pub fn writable(
     }
 }
 
-fn table_of<'a>(found: Found<'a>) -> Result<&'a Arc<TableDef>> {
+/// # Errors
+/// `55000` for a view, and `42809` for any other relation whose rows cannot be written.
+pub fn table_of<'a>(found: Found<'a>) -> Result<&'a Arc<TableDef>> {
     let (code, message) = match found {
         Found::Table(table) if table.query.is_none() => return Ok(table),
         Found::Table(_) => (SqlState::WRONG_OBJECT_TYPE, "cannot change materialized view"),
@@ -231,10 +233,18 @@ impl Target {
             let role = session.current_user().to_owned();
             session.hidden_keys().note(&catalog, &role, &self.table);
         }
+        self.check_rights_of(session.current_user(), &catalog)
+    }
+
+    /// As `check_rights`, but it notes nothing.
+    ///
+    /// # Errors
+    /// `42501`.
+    pub fn check_rights_of(&self, user: &str, catalog: &CatalogState) -> Result<()> {
         if self.reader == Reader::System {
             return Ok(());
         }
-        let (mut role, named) = (session.current_user(), self.views.first().copied().unwrap_or(self.table.id));
+        let (mut role, named) = (user, self.views.first().copied().unwrap_or(self.table.id));
         if let Some(found) = catalog.relation_by_id(named).filter(|_| !catalog.may_reach(role, named)) {
             let text = format!("permission denied for schema {}", found.place().1);
             return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
@@ -243,7 +253,7 @@ impl Target {
             if !self.needs.iter().all(|(privilege, _)| catalog.may(role, view.id(), *privilege)) {
                 return Err(catalog.denied(Securable::Relation(view.id())));
             }
-            role = view.definer().unwrap_or(session.current_user());
+            role = view.definer().unwrap_or(user);
         }
         let id = self.table.id;
         match self.needs.iter().all(|(privilege, columns)| catalog.may_with_columns(role, id, *privilege, columns)) {
@@ -266,8 +276,8 @@ impl Target {
 
     /// Its rows with their addresses, in the chunks of the transaction's view of the catalog.
     pub fn relation(&self, catalog: &CatalogState, only: Vec<Narrowing>) -> (RelationName, Relation) {
-        let chunks = catalog.chunks_in(self.table.id).cloned().collect();
-        let relation = Relation::Target { def: self.table.clone(), chunks: Arc::new(chunks), only: Arc::new(only) };
+        let chunks = catalog.table_chunks(&self.table);
+        let relation = Relation::Target { def: self.table.clone(), chunks, only: Arc::new(only) };
         (RelationName::Target(self.table.id), relation)
     }
 

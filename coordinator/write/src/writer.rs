@@ -163,7 +163,24 @@ impl Writer {
 
     /// Carries rows from their BEFORE triggers to staging. Several `parts` are returned and staged in the order of their last
     /// carried column. Without a session, foreign keys are checked at the commit.
-    pub async fn write(&mut self, mut session: Option<&mut Session>, parts: Vec<Changes>) -> Result<()> {
+    pub async fn write(&mut self, session: Option<&mut Session>, parts: Vec<Changes>) -> Result<()> {
+        match self.pass(session, parts).await? {
+            Some(rows) if rows.progress != Progress::Staged => self.stage(rows).await,
+            _ => Ok(()),
+        }
+    }
+
+    /// As `write` of new rows after `begin_load`, but the caller stages what is left of them.
+    pub async fn pass_new(&mut self, rows: RecordBatch, progress: Progress) -> Result<Option<RecordBatch>> {
+        Ok(self.pass(None, vec![Changes::inserted(rows, progress)]).await?.and_then(|rows| rows.new))
+    }
+
+    /// Whether any trigger, generated column or constraint sees the rows before they are staged.
+    pub fn has_rules(&self) -> bool {
+        self.events.iter().any(|event| event.rules.is_some())
+    }
+
+    async fn pass(&mut self, mut session: Option<&mut Session>, parts: Vec<Changes>) -> Result<Option<Changes>> {
         let mut all: Option<Changes> = None;
         for rows in parts {
             let rows = self.admit(session.as_deref_mut(), rows).await?;
@@ -181,10 +198,10 @@ impl Writer {
         if let (Some(session), Staging::Direct) = (session, &self.staging) {
             session.state().fired.lock().has_unstored_rows = false;
         }
-        let Some(rows) = all else { return Ok(()) };
+        let Some(rows) = all else { return Ok(None) };
         self.rows_count += rows.count() as u64;
         self.returned.iter_mut().try_for_each(|returned| returned.push(&rows))?;
-        if rows.progress == Progress::Staged { Ok(()) } else { self.stage(rows).await }
+        Ok(Some(rows))
     }
 
     /// The first step of `write`. ON CONFLICT takes it ahead of the others, because it compares the rows that come out of it.

@@ -5,7 +5,7 @@
 
 use crate::table::{ColumnStatistics, TableStatistics, kind_of};
 use datafusion::common::runtime::SpawnedTask;
-use definitions::{ChunkDef, TableDef};
+use definitions::{ChunkDef, TableChunks, TableDef};
 use futures::future::join_all;
 use parking_lot::Mutex;
 use proto::statistics::{ColumnSample, Sample, SampleRequest, ScalarKind};
@@ -54,7 +54,7 @@ impl Freshness {
 /// What a statement wants to know about a table.
 pub struct Demand {
     pub table: Arc<TableDef>,
-    pub chunks: Arc<Vec<Arc<ChunkDef>>>,
+    pub chunks: TableChunks,
     pub columns: BTreeSet<ColumnId>,
     pub snapshot: CommitSeq,
     pub freshness: Freshness,
@@ -83,14 +83,14 @@ impl Entry {
     }
 
     fn serves(&self, demand: &Demand, now: Duration) -> bool {
-        let recent = RECENT + RECENT_PER_CHUNK * demand.chunks.len() as u32;
+        let recent = RECENT + RECENT_PER_CHUNK * demand.chunks.count() as u32;
         let age_max = match demand.freshness {
             Freshness::Known => recent * 10,
             Freshness::Recent => recent,
             Freshness::Current => Duration::ZERO,
         };
         let is_current = self.snapshot >= demand.snapshot
-            && self.chunks_count == demand.chunks.len()
+            && self.chunks_count == demand.chunks.count()
             && self.statistics.borrow().is_complete;
         (is_current || now.saturating_sub(self.started) < age_max)
             && (self.columns.is_superset(&demand.columns) || self.columns.len() >= COLUMNS_MAX)
@@ -114,11 +114,12 @@ impl StatisticsCache {
         let added = &demand.columns - &columns;
         let room = COLUMNS_MAX - columns.len();
         columns.extend(added.into_iter().take(room));
-        let names = demand.chunks.iter().map(|chunk| &chunk.preferred().node).collect::<BTreeSet<_>>();
+        let chunks = demand.chunks.all();
+        let names = chunks.iter().map(|chunk| &chunk.preferred().node).collect::<BTreeSet<_>>();
         let sampled = columns.iter().filter_map(|id| Some((*id, kind_of(&demand.table.column_by_id(*id)?.ty)?)));
         let refresh = Refresh {
             nodes: names.into_iter().map(|name| (name.clone(), connect(name))).collect(),
-            chunks: Arc::clone(&demand.chunks),
+            chunks,
             columns: sampled.collect(),
             clock: Arc::clone(&self.clock),
         };
@@ -127,7 +128,7 @@ impl StatisticsCache {
             let statistics = refresh.run(TableStatistics::clone(&known)).await;
             sender.send_replace(Arc::new(statistics));
         });
-        let (snapshot, chunks_count) = (demand.snapshot, demand.chunks.len());
+        let (snapshot, chunks_count) = (demand.snapshot, demand.chunks.count());
         tables.insert(demand.table.id, Entry { started: now, snapshot, chunks_count, columns, statistics, _task });
         if tables.len() > TABLES_MAX {
             let oldest = tables.iter().min_by_key(|(_, entry)| entry.started).map(|(id, _)| *id);
@@ -153,7 +154,7 @@ impl StatisticsCache {
 
 struct Refresh {
     nodes: Vec<(NodeName, Option<Arc<dyn NodeQueries>>)>,
-    chunks: Arc<Vec<Arc<ChunkDef>>>,
+    chunks: Vec<Arc<ChunkDef>>,
     columns: Vec<(ColumnId, ScalarKind)>,
     clock: Arc<dyn Clock>,
 }

@@ -5,7 +5,8 @@
 //! `partition` has declarative partitioning, and `trigger` has triggers. `index_keys` says what the nodes build for an index.
 //! `chunk` has chunks and their replicas, and `placement` says which hash slot a row belongs to. `view`, `policy` and
 //! `continuous` describe views, row-level policies and continuous aggregates. `settings` are those of a statement, and `cache`
-//! says which of them a cached plan depends on.
+//! says which of them a cached plan depends on. `chunk_index` finds the chunks of a table, `table_chunks` hands them to a
+//! statement, and `shared/` has the maps that versions of the catalog share.
 //!
 //! It changes nothing and plans nothing: the catalog decides who may change a definition, and the planner reads it.
 //!
@@ -15,6 +16,7 @@
 
 pub mod cache;
 pub mod chunk;
+mod chunk_index;
 mod column_domain;
 pub mod computed_key;
 pub mod constraint;
@@ -27,19 +29,24 @@ pub mod placement;
 pub mod policy;
 pub mod series_key;
 mod settings;
+mod shared;
 pub mod table;
+mod table_chunks;
 mod trigger;
 pub mod view;
 
 pub use cache::{SettingsKey, Stage};
 pub use chunk::{ChunkDef, Replica, ReplicaState};
+pub use chunk_index::{ChunkIndex, ChunkKey, Slice};
 pub use column_domain::ColumnDomain;
 pub use constraint::{CheckDef, Constraint, ExclusionOperator, IndexDef, IndexItem};
 pub use date_parsing::DateParsingContext;
 pub use demand::Demand;
 pub use settings::{AggregateUse, Settings, Shuffling};
+pub use shared::{SharedMap, SharedSet};
 pub use table::{
     ColumnDef, ColumnSource, Compression, Dimension, DimensionKind, ForeignKeyDef, Hypertable, KeyDef, KeyKind,
     Ordering, ReferenceAction, SpaceDimension, TableDef,
 };
+pub use table_chunks::TableChunks;
 pub use trigger::{Firing, TriggerDef};

@@ -14,7 +14,7 @@
 //! - `series` puts a directory of the series between row groups and page index,
 //! - `blocks` tells where the checksums are that every read is verified against.
 //!
-//! `index` keeps Bloom filters of its pages in other files.
+//! `index` keeps Bloom filters of its pages in other files. `keys` compares unique keys, and makes the predicates that find them.
 //!
 //! The crate knows nothing of transactions, the log or the manifest, which belong to `storage`.
 //!
@@ -24,12 +24,14 @@
 
 pub mod address;
 pub mod decimals;
+pub mod keys;
 pub mod projection;
 
 mod blocks;
 mod check;
 mod columns;
 mod dictionary;
+mod dump;
 mod encode;
 mod index;
 mod matching;
@@ -50,6 +52,7 @@ mod texts;
 mod write;
 
 pub use columns::{comparable, storable};
+pub use dump::dump_segment;
 pub use encodings::PAGE_ROWS;
 pub use index::{PageIndex, ValueFilter, build_index, check_index, index_file_name};
 pub use matching::{by_code, matches, matches_rows};
@@ -78,6 +81,7 @@ use proto::{ColumnId, ColumnPredicate, CommitSeq, ReplicaId, ScanTally};
 use serde::{Deserialize, Serialize};
 use series_search::Series;
 use std::collections::{HashMap, VecDeque};
+use std::hash::Hash;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, Weak};
@@ -140,6 +144,8 @@ pub struct Segment {
     pub record: SegmentRecord,
     path: PathBuf,
     opened: Mutex<Option<Arc<OpenSegment>>>,
+    /// `OpenSegment::shape_hash`, kept by the first who needs it. It outlives the open file.
+    pub shape_hash: OnceLock<u128>,
     /// The indexes that scans use. The store adds and removes them.
     pub indexes: Arc<Mutex<Vec<Arc<PageIndex>>>>,
 }
@@ -165,15 +171,19 @@ pub struct OpenSegment {
 
 impl Segment {
     pub fn new(record: SegmentRecord, dir: &Path, chunk: ReplicaId) -> Arc<Segment> {
-        let path = dir.join(record.file_name(chunk));
-        Arc::new(Segment { record, path, indexes: Arc::default(), opened: Mutex::new(None) })
+        Segment::at(dir.join(record.file_name(chunk)), record)
+    }
+
+    fn at(path: PathBuf, record: SegmentRecord) -> Arc<Segment> {
+        let (opened, shape_hash, indexes) = Default::default();
+        Arc::new(Segment { record, path, opened, shape_hash, indexes })
     }
 
     /// A spilled segment as a commit adds it to its chunk.
     pub fn committed(&self, seq: CommitSeq) -> Arc<Segment> {
         assert!(self.record.is_spilled, "other segments have their commits in the file");
         let record = SegmentRecord { seq_min: seq.0, seq_max: seq.0, ..self.record.clone() };
-        Arc::new(Segment { record, path: self.path.clone(), indexes: Arc::default(), opened: Mutex::new(None) })
+        Segment::at(self.path.clone(), record)
     }
 
     pub fn path(&self) -> &Path {
@@ -259,6 +269,12 @@ impl OpenSegment {
         let shape = columns
             .filter_map(|(column, field)| Some((column.id?, columns::restored_type(column.stored, field.data_type()))));
         shape.collect()
+    }
+
+    pub fn shape_hash(&self) -> u128 {
+        let mut hasher = xxhash_rust::xxh3::Xxh3::new();
+        self.shape().hash(&mut hasher);
+        hasher.digest128()
     }
 
     /// The directory of series, if there is one and a predicate is about their keys.

@@ -7,12 +7,14 @@ use super::column::{Column, Form, compact};
 use super::dictionary::Dictionary;
 use super::uuids;
 use super::watermarks::{Arrival, Stamp, Watermarks};
-use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
+use arrow::array::{Array, ArrayRef, AsArray, PrimitiveArray, RecordBatch, downcast_primitive_array};
+use arrow::buffer::{BooleanBuffer, Buffer};
 use arrow::compute::concat;
-use arrow::datatypes::UInt32Type;
+use arrow::datatypes::{ArrowPrimitiveType, UInt32Type};
 use parking_lot::Mutex;
 use proto::{ChunkLayout, ColumnId, ReplicaId};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -22,6 +24,8 @@ const TEXT_BYTES_MAX: usize = 2 << 10;
 /// time applies while more than an eighth of the budget is used.
 const IDLE_MAX: Duration = Duration::from_secs(150);
 const CROWDED_IDLE_MAX: Duration = Duration::from_secs(10);
+/// How many chunks one call of `expire` looks at.
+const SWEPT_MAX: usize = 512;
 
 type Entry = (Arc<Intake>, Option<Duration>);
 
@@ -29,7 +33,9 @@ type Entry = (Arc<Intake>, Option<Duration>);
 pub(crate) struct Intakes {
     budget: Arc<Budget>,
     /// Each with the time at which `expire` first saw it after its last write.
-    chunks: Mutex<HashMap<ReplicaId, Entry>>,
+    chunks: Mutex<BTreeMap<ReplicaId, Entry>>,
+    /// The chunk with which `expire` goes on.
+    swept_until: AtomicU32,
 }
 
 pub(super) struct Intake {
@@ -40,7 +46,7 @@ pub(super) struct Intake {
 
 impl Intakes {
     pub(crate) fn new(bytes_max: usize) -> Intakes {
-        Intakes { budget: Arc::new(Budget::new(bytes_max)), chunks: Mutex::default() }
+        Intakes { budget: Arc::new(Budget::new(bytes_max)), ..Intakes::default() }
     }
 
     /// At most the budget, even if the last writes went beyond it.
@@ -62,13 +68,19 @@ impl Intakes {
         self.chunks.lock().get(&chunk).map(|(intake, _)| Arc::clone(intake))
     }
 
-    /// Forgets idle chunks whose dictionaries no block uses.
+    /// Forgets idle chunks whose dictionaries no block uses. Any reader may drop the last block, so they are looked at in turn.
     pub(crate) fn expire(&self, now: Duration) {
         let idle_max = if self.budget.used() > self.budget.max / 8 { CROWDED_IDLE_MAX } else { IDLE_MAX };
-        self.chunks.lock().retain(|_, (intake, idle_since)| {
-            now < *idle_since.get_or_insert(now) + idle_max
-                || intake.dictionaries.lock().values().any(|dictionary| dictionary.strong_count() > 0)
-        });
+        let mut chunks = self.chunks.lock();
+        let first = ReplicaId(self.swept_until.load(Ordering::Relaxed));
+        let (mut rest, mut idle) = (chunks.range_mut(first..), Vec::new());
+        for (id, (intake, idle_since)) in rest.by_ref().take(SWEPT_MAX) {
+            let is_used = now < *idle_since.get_or_insert(now) + idle_max
+                || intake.dictionaries.lock().values().any(|dictionary| dictionary.strong_count() > 0);
+            idle.extend((!is_used).then_some(*id));
+        }
+        self.swept_until.store(rest.next().map_or(0, |(id, _)| id.0), Ordering::Relaxed);
+        idle.iter().for_each(|id| drop(chunks.remove(id)));
     }
 
     /// After a seal or a spill of these blocks, gives up what was of little use to them.
@@ -127,9 +139,7 @@ impl Intake {
                 return Column::new(Arc::new(numbers), Form::Uuid);
             }
         }
-        // Arrow does not copy a single array.
-        let copy = concat(&[array.as_ref(), array.slice(0, 0).as_ref()]).expect("it is as large as the array");
-        Column::new(compact(copy), Form::Plain)
+        Column::new(copied(array.as_ref()), Form::Plain)
     }
 
     fn dictionary(&self, id: ColumnId) -> Arc<Dictionary> {
@@ -154,4 +164,20 @@ impl Intake {
         watermarks.take_if(|watermarks| is_over || !watermarks.is_for(key, time, &columns));
         watermarks.get_or_insert_with(|| Watermarks::new(key, time, &columns, &self.budget)).raise(&columns)
     }
+}
+
+fn copied(array: &dyn Array) -> ArrayRef {
+    downcast_primitive_array!(
+        array => copied_numbers(array),
+        // Arrow does not copy a single array.
+        _ => compact(concat(&[array, array.slice(0, 0).as_ref()]).expect("it is as large as the array"))
+    )
+}
+
+fn copied_numbers<T: ArrowPrimitiveType>(array: &PrimitiveArray<T>) -> ArrayRef {
+    let nulls = array
+        .nulls()
+        .map(|nulls| BooleanBuffer::new(Buffer::from_slice_ref(nulls.validity()), nulls.offset(), nulls.len()));
+    let copy = PrimitiveArray::<T>::new(array.values().to_vec().into(), nulls.map(Into::into));
+    Arc::new(copy.with_data_type(array.data_type().clone()))
 }

@@ -183,6 +183,7 @@ impl Delta {
     /// Forgets what was committed before a position of the log.
     pub(crate) fn forget_before(&mut self, before: Lsn) {
         self.keep_without(|write| write.commit_lsn < before);
+        self.blocks.shrink_to_fit();
     }
 
     fn keep_without(&mut self, leaves: impl Fn(&DeltaWrite) -> bool) {

@@ -65,6 +65,11 @@ impl Retired {
         self.groups.iter().map(|group| group.removed_by.1).max()
     }
 
+    /// The lowest horizon at which a group expires.
+    pub(crate) fn first_expiry(&self) -> Option<CommitSeq> {
+        self.groups.iter().map(|group| group.removed_by.1).min()
+    }
+
     /// At least the blocks with a row that was removed after this commit.
     pub(crate) fn removed_after(&self, seq: CommitSeq) -> impl Iterator<Item = &DeltaBlock> {
         self.groups.iter().filter(move |group| group.removed_by.1 > seq).flat_map(|group| group.rows.blocks())

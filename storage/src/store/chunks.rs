@@ -62,7 +62,7 @@ impl Store {
 
     /// All chunks that hold rows here.
     pub fn chunks(&self) -> Vec<ReplicaId> {
-        let mut chunks = self.core.state.lock().chunks.keys().copied().collect::<Vec<_>>();
+        let mut chunks = self.core.state.lock().chunks.walk().map(|(id, _)| id).collect::<Vec<_>>();
         chunks.sort();
         chunks
     }
@@ -83,12 +83,12 @@ impl Store {
         }
         let edit = Edit { dropped: fresh.iter().copied().collect(), ..Edit::default() };
         // It is done to make room.
-        core.with_reserve(|| core.edit_manifest(&mut durable, None, edit.clone()))?;
+        core.with_reserve(|| core.edit_manifest(&mut durable, edit.clone()))?;
         let mut files = Vec::new();
         {
             let mut state = core.state.lock();
-            state.dropped = durable.dropped.clone();
             for id in &fresh {
+                state.dropped.insert(*id);
                 state.damaged.remove(id);
                 if let Some(chunk) = state.chunks.remove(id) {
                     state.bytes -= chunk.delta_bytes();

@@ -62,9 +62,9 @@ impl Store {
                 if state.staged(txn, id).is_some_and(|own| own.rows_of(*part).is_some()) {
                     continue;
                 }
-                let others = state.txns.iter().filter(|(other, _)| **other != txn);
+                let others = state.txns.near_rows(id, *part, rows).into_iter().filter(|(other, _)| *other != txn);
                 let mut removed =
-                    others.filter_map(|(other, entry)| Some((*other, entry.staged.get(&id)?.removed().get(part)?)));
+                    others.filter_map(|(other, entry)| Some((other, entry.staged.get(&id)?.removed().get(part)?)));
                 if let Some((holder, _)) = removed.find(|(_, removed)| !removed.is_disjoint(rows)) {
                     return Err(StorageError::LockTimeout { chunk: id, holder: Some(holder) });
                 }
@@ -148,11 +148,11 @@ impl Core {
 
 /// Another open transaction that removes or locks one of the rows.
 fn claimant(state: &State, txn: TxnId, id: ReplicaId, part: Part, rows: &RoaringBitmap, shared: bool) -> Option<TxnId> {
-    let others = state.txns.iter().filter(|(other, _)| **other != txn);
+    let others = state.txns.near_rows(id, part, rows).into_iter().filter(|(other, _)| *other != txn);
     let mut claiming = others.filter(|(_, entry)| {
         let removed = entry.staged.get(&id).and_then(|staged| staged.removed().get(&part));
         let locked = entry.locks.iter().filter(|lock| lock.chunk == id && !(shared && lock.shared));
         removed.into_iter().chain(locked.filter_map(|lock| lock.rows.of(part))).any(|other| !other.is_disjoint(rows))
     });
-    claiming.next().map(|(other, _)| *other)
+    claiming.next().map(|(other, _)| other)
 }

@@ -1,17 +1,19 @@
 //! Keeps the index files in step with the segments and with the leader's list of indexes.
 //!
-//! A thread of its own does this after each edit of the manifest, so a seal never waits for an index. It does not matter whether a
+//! A thread of its own does this for the chunks that have changed, so a seal never waits for an index. It does not matter whether a
 //! segment was sealed, compacted, copied or restored. The manifest does not list index files: a file gets its name only when it is
 //! complete and durable, and whatever a crash loses is built again. After a start nothing happens until the list has arrived.
 
+use super::state::Job;
 use super::{Core, Store};
 use crate::error::{Result, SYNC, StorageError};
+use agenda::{Point, Ranking, Watch};
 use crossbeam::channel::{Receiver, Sender};
 use parking_lot::Mutex;
 use proto::{IndexKey, IndexList, IndexSize, ReplicaId};
 use segment::{OpenSegment, PageIndex, Segment, build_index, index_file_name};
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +25,9 @@ const ROUND_FILES_MAX: usize = 16;
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 
 pub(super) struct Indexing {
-    list: Mutex<Option<Arc<IndexList>>>,
+    wanted: Mutex<Wanted>,
+    /// Chunks that are to have other indexes, or have one that could not be read.
+    outdated: Arc<Mutex<BTreeSet<ReplicaId>>>,
     /// Held for a round, and taken before all other locks of the store.
     progress: Mutex<Progress>,
     wake: Sender<()>,
@@ -31,20 +35,31 @@ pub(super) struct Indexing {
 }
 
 #[derive(Default)]
+struct Wanted {
+    /// That of the last list. `None` until a complete one has arrived.
+    version: Option<(u64, u64)>,
+    keys: HashMap<ReplicaId, Arc<[IndexKey]>>,
+}
+
+#[derive(Default)]
 struct Progress {
-    /// How many files the directory has, once it has been swept.
-    files_count: Option<usize>,
-    /// When files could not be built.
-    failed: HashMap<PathBuf, Duration>,
+    /// The files of an earlier process have been opened or removed.
+    is_swept: bool,
+    /// All files, which outlive their segments until the next round.
+    files: HashMap<ReplicaId, Vec<Arc<PageIndex>>>,
+    /// The chunks that lack a file, by the number of the newest such segment.
+    lacking: Ranking<u64>,
+    /// When to try again the files that could not be built.
+    failed: HashMap<ReplicaId, HashMap<PathBuf, Duration>>,
 }
 
 /// An index that a segment lacks, and the path of its file.
-type Missing<'a> = (Arc<Segment>, &'a IndexKey, PathBuf);
+type Missing = (Arc<Segment>, IndexKey, PathBuf);
 
 impl Indexing {
     pub(super) fn new() -> Indexing {
         let (wake, woken) = crossbeam::channel::bounded(1);
-        Indexing { list: Mutex::default(), progress: Mutex::default(), wake, woken }
+        Indexing { wanted: Mutex::default(), outdated: Arc::default(), progress: Mutex::default(), wake, woken }
     }
 
     pub(super) fn wake(&self) {
@@ -55,11 +70,28 @@ impl Indexing {
 impl Store {
     /// Says which indexes the chunks are to have, unless a newer list has arrived. Does not wait for their files.
     pub fn set_indexes(&self, list: IndexList) {
-        let mut known = self.core.indexing.list.lock();
-        if known.as_ref().is_none_or(|known| known.version <= list.version) {
-            *known = Some(Arc::new(list));
-            self.core.indexing.wake();
+        let indexing = &self.core.indexing;
+        let mut wanted = indexing.wanted.lock();
+        if wanted.version.map_or(list.is_partial, |known| list.version < known) {
+            return;
         }
+        wanted.version = Some(list.version);
+        let mut unnamed = if list.is_partial { HashMap::new() } else { std::mem::take(&mut wanted.keys) };
+        let mut outdated = indexing.outdated.lock();
+        for (keys, replicas) in list.tables {
+            let keys = Arc::<[IndexKey]>::from(keys);
+            for id in replicas {
+                let former = match keys.is_empty() {
+                    true => wanted.keys.remove(&id),
+                    false => wanted.keys.insert(id, Arc::clone(&keys)),
+                };
+                if former.or(unnamed.remove(&id)).unwrap_or_default() != keys {
+                    outdated.insert(id);
+                }
+            }
+        }
+        outdated.extend(unnamed.into_keys());
+        indexing.wake();
     }
 
     /// Removes the index files that are no longer needed, and builds some that are missing. Returns how many it built.
@@ -68,9 +100,11 @@ impl Store {
         self.core.index_due()
     }
 
-    pub fn index_sizes(&self) -> Vec<IndexSize> {
+    /// An empty list asks for all chunks.
+    pub fn index_sizes(&self, chunks: Vec<ReplicaId>) -> Vec<IndexSize> {
         let mut sizes = BTreeMap::<(ReplicaId, IndexKey), u64>::new();
-        for (id, segments) in self.core.segments_by_chunk() {
+        for id in BTreeSet::from_iter(if chunks.is_empty() { self.chunks() } else { chunks }) {
+            let segments = self.core.indexable(id);
             for index in segments.iter().flat_map(|segment| segment.indexes.lock().clone()) {
                 *sizes.entry((id, index.key().clone())).or_default() += index.bytes();
             }
@@ -82,93 +116,117 @@ impl Store {
 impl Core {
     pub(super) fn index_due(&self) -> Result<usize> {
         let mut progress = self.indexing.progress.lock();
-        let list = self.indexing.list.lock().clone();
-        let Some(list) = list.filter(|list| !list.tables.is_empty() || progress.files_count != Some(0)) else {
+        if self.indexing.wanted.lock().version.is_none() {
             return Ok(0);
-        };
+        }
         // An edit of the manifest has reached the chunks when its lock is released.
         drop(self.durable.lock());
-        let (used, mut missing) = self.attach_indexes(&list, progress.files_count.is_none());
-        if progress.files_count != Some(used.len()) {
-            self.sweep_indexes(&used)?;
-            progress.files_count = Some(used.len());
+        let watch = self.watch(&self.state.lock());
+        let mut agenda = self.state.lock().chunks.take_agenda(Job::Indexing, &watch);
+        agenda.append(&mut self.indexing.outdated.lock());
+        for id in agenda {
+            self.attach_indexes(&mut progress, id, &watch);
         }
-        let (now, mut built) = (self.clock.elapsed(), 0);
-        progress.failed.retain(|_, since| now < *since + RETRY_DELAY);
-        missing.retain(|(_, _, path)| !progress.failed.contains_key(path));
-        missing.sort_by_key(|(segment, ..)| Reverse(segment.record.number));
-        if missing.len() > ROUND_FILES_MAX {
-            self.indexing.wake();
+        if !progress.is_swept {
+            let used = progress.files.values().flatten().map(|index| index.path()).collect::<HashSet<_>>();
+            let files = index_files(self.vfs.as_ref(), &self.dir)?;
+            files.iter().filter(|path| !used.contains(path.as_path())).for_each(|path| self.remove_later(path));
+            progress.is_swept = true;
         }
-        for (segment, key, path) in missing.into_iter().take(ROUND_FILES_MAX) {
-            match self.write_index(&segment, key, &path) {
-                Ok(index) => {
-                    segment.indexes.lock().push(Arc::new(index));
-                    built += 1;
-                }
-                Err(error) => {
-                    self.vfs.remove(&path.with_file_name(NEW_FILE)).ok();
-                    // The store may be closing, or a compaction may have replaced the segment.
-                    if self.check().is_ok() && self.vfs.exists(segment.path()).unwrap_or(true) {
-                        proto::mark!("retry: an index file could not be built");
-                        tracing::warn!(file = %path.display(), %error, "an index file could not be built");
-                    }
-                    progress.failed.insert(path, now);
-                }
+        let (mut tried, mut built) = (0, 0);
+        while let Some(id) = progress.lacking.last() {
+            if tried == ROUND_FILES_MAX {
+                self.indexing.wake();
+                break;
+            }
+            for missing in self.attach_indexes(&mut progress, id, &watch).into_iter().take(ROUND_FILES_MAX - tried) {
+                tried += 1;
+                built += usize::from(self.add_index(&mut progress, id, missing));
             }
         }
-        progress.files_count = Some(used.len() + built);
         Ok(built)
     }
 
-    fn segments_by_chunk(&self) -> Vec<(ReplicaId, Arc<Vec<Arc<Segment>>>)> {
+    fn indexable(&self, id: ReplicaId) -> Arc<Vec<Arc<Segment>>> {
         let state = self.state.lock();
-        let open = state.chunks.iter().filter(|(_, chunk)| chunk.damage.is_none());
-        open.map(|(id, chunk)| (*id, Arc::clone(&chunk.segments))).collect()
+        let open = state.chunks.get(&id).filter(|chunk| chunk.damage.is_none());
+        open.map(|chunk| Arc::clone(&chunk.segments)).unwrap_or_default()
     }
 
-    /// Leaves each segment with the sound indexes that the list names. Returns these, and those that are missing. The first round
-    /// also opens the files that are there.
-    fn attach_indexes<'a>(&self, list: &'a IndexList, is_first: bool) -> (Vec<Arc<PageIndex>>, Vec<Missing<'a>>) {
-        let wanted = list.tables.iter().flat_map(|(keys, replicas)| replicas.iter().map(move |id| (*id, &keys[..])));
-        let (wanted, mut used, mut missing) = (wanted.collect::<HashMap<_, _>>(), Vec::new(), Vec::new());
-        for (id, segments) in self.segments_by_chunk() {
-            let keys: &'a [IndexKey] = wanted.get(&id).copied().unwrap_or_default();
-            for segment in segments.iter() {
-                let (had, mut kept) = (segment.indexes.lock().clone(), Vec::new());
-                for key in keys {
-                    match had.iter().find(|index| index.key() == key) {
-                        Some(index) if !index.is_damaged() => {
-                            kept.push(Arc::clone(index));
-                            continue;
-                        }
-                        Some(index) => {
-                            proto::mark!("recovery: an unreadable index file is built again");
-                            tracing::warn!(file = %index.path().display(), "an unreadable index file is built again")
-                        }
-                        None => {}
+    /// Leaves each segment of the chunk with the sound indexes that the list names, and removes its other files. The first round
+    /// also opens the files that are there. Returns those to be built, the newest first.
+    fn attach_indexes(&self, progress: &mut Progress, id: ReplicaId, watch: &Watch) -> Vec<Missing> {
+        let is_dropped = self.state.lock().dropped.contains(id);
+        let keys = match is_dropped {
+            true => self.indexing.wanted.lock().keys.remove(&id),
+            false => self.indexing.wanted.lock().keys.get(&id).cloned(),
+        };
+        let (keys, mut used, mut missing) = (keys.unwrap_or_default(), Vec::new(), Vec::<Missing>::new());
+        let mut failed = progress.failed.remove(&id).unwrap_or_default();
+        failed.retain(|_, retry| !watch.has_reached(Point::Time(*retry)));
+        for segment in self.indexable(id).iter() {
+            let (had, mut kept) = (segment.indexes.lock().clone(), Vec::new());
+            for key in keys.iter() {
+                match had.iter().find(|index| index.key() == key) {
+                    Some(index) if !index.is_damaged() => {
+                        kept.push(Arc::clone(index));
+                        continue;
                     }
-                    let path = self.dir.join(INDEXES_DIR).join(index_file_name(id, &segment.record, key));
-                    match is_first.then(|| PageIndex::open(&self.vfs, &path, &segment.record, key)) {
-                        Some(Ok(index)) => kept.push(Arc::new(index)),
-                        _ => missing.push((Arc::clone(segment), key, path)),
+                    Some(index) => {
+                        proto::mark!("recovery: an unreadable index file is built again");
+                        tracing::warn!(file = %index.path().display(), "an unreadable index file is built again")
                     }
+                    None => {}
                 }
-                used.extend(kept.iter().cloned());
-                *segment.indexes.lock() = kept;
+                let path = self.dir.join(INDEXES_DIR).join(index_file_name(id, &segment.record, key));
+                match (!progress.is_swept).then(|| self.open_index(id, segment, key, &path)) {
+                    Some(Ok(index)) => kept.push(index),
+                    _ if failed.contains_key(&path) => {}
+                    _ => missing.push((Arc::clone(segment), key.clone(), path)),
+                }
+            }
+            used.extend(kept.iter().cloned());
+            *segment.indexes.lock() = kept;
+        }
+        let paths = used.iter().map(|index| index.path().as_os_str()).collect::<HashSet<_>>();
+        let former = progress.files.remove(&id).into_iter().flatten();
+        former.filter(|it| !paths.contains(it.path().as_os_str())).for_each(|it| self.remove_later(it.path()));
+        progress.files.extend((!used.is_empty()).then_some((id, used)));
+        progress.failed.extend((!failed.is_empty()).then_some((id, failed)));
+        missing.sort_by_key(|(segment, ..)| Reverse(segment.record.number));
+        progress.lacking.set(id, missing.first().map(|(segment, ..)| segment.record.number));
+        self.state.lock().chunks.defer(Job::Indexing, id, watch);
+        missing
+    }
+
+    /// Whether the file could be built.
+    fn add_index(&self, progress: &mut Progress, id: ReplicaId, (segment, key, path): Missing) -> bool {
+        match self.write_index(&segment, &key, &path).and_then(|()| self.open_index(id, &segment, &key, &path)) {
+            Ok(index) => {
+                segment.indexes.lock().push(Arc::clone(&index));
+                progress.files.entry(id).or_default().push(index);
+                true
+            }
+            Err(error) => {
+                self.vfs.remove(&path.with_file_name(NEW_FILE)).or_else(|_| self.vfs.remove(&path)).ok();
+                // The store may be closing, or a compaction may have replaced the segment.
+                if self.check().is_ok() && self.vfs.exists(segment.path()).unwrap_or(true) {
+                    proto::mark!("retry: an index file could not be built");
+                    tracing::warn!(file = %path.display(), %error, "an index file could not be built");
+                }
+                progress.failed.entry(id).or_default().insert(path, self.clock.elapsed() + RETRY_DELAY);
+                false
             }
         }
-        (used, missing)
     }
 
-    fn sweep_indexes(&self, used: &[Arc<PageIndex>]) -> Result<()> {
-        let used = used.iter().map(|index| index.path()).collect::<HashSet<_>>();
-        let files = index_files(self.vfs.as_ref(), &self.dir)?;
-        files.iter().filter(|path| !used.contains(path.as_path())).for_each(|path| self.remove_later(path));
-        Ok(())
+    fn open_index(&self, id: ReplicaId, segment: &Segment, key: &IndexKey, path: &Path) -> Result<Arc<PageIndex>> {
+        let outdated = Arc::clone(&self.indexing.outdated);
+        let on_damage = Box::new(move || outdated.lock().extend([id]));
+        PageIndex::open(&self.vfs, path, &segment.record, key, on_damage).map(Arc::new)
     }
 
-    fn write_index(&self, segment: &Segment, key: &IndexKey, path: &Path) -> Result<PageIndex> {
+    fn write_index(&self, segment: &Segment, key: &IndexKey, path: &Path) -> Result<()> {
         self.check()?;
         let (vfs, dir, new) = (self.vfs.as_ref(), self.dir.join(INDEXES_DIR), path.with_file_name(NEW_FILE));
         // Old segments must not push those that queries use out of `files`.
@@ -182,8 +240,7 @@ impl Core {
             file.append(&[bytes]).map_err(StorageError::io("write", &new))
         })?;
         file.sync().map_err(StorageError::io(SYNC, &new))?;
-        vfs.rename(&new, path).map_err(StorageError::io("rename", &new))?;
-        PageIndex::open(&self.vfs, path, &segment.record, key)
+        vfs.rename(&new, path).map_err(StorageError::io("rename", &new))
     }
 }
 

@@ -31,7 +31,7 @@ pub(super) struct Memory {
     excess_bytes: usize,
     /// A seal is running, and much more is due.
     pub(super) is_behind: bool,
-    /// The bytes in use when the sealing thread last looked for work.
+    /// The unsealed bytes of all chunks when the sealing thread last looked for work.
     pub(super) reviewed_bytes: usize,
 }
 
@@ -46,17 +46,18 @@ impl Core {
 
     /// The transaction that should spill now.
     pub(super) fn over_share(&self, state: &State) -> Option<TxnId> {
-        if state.bytes <= self.share_bytes() {
+        let (max, open) = (self.options.delta_bytes_max, state.bytes.saturating_sub(state.chunks.delta_bytes()));
+        // Mostly all transactions together are small, and the chunks that they have written to need no look.
+        if state.bytes <= self.share_bytes() || open <= self.share_bytes() && 2 * open + self.intakes.bytes() <= max {
             return None;
         }
         let (mut largest, mut spillable, mut fixed) = (None, 0, self.intakes.bytes());
-        for (txn, entry) in &state.txns {
+        for (txn, entry) in state.txns.iter() {
             let bytes = entry.spillable_bytes();
             largest = largest.max(Some((bytes, *txn)));
             spillable += bytes;
             fixed += entry.bytes.saturating_sub(bytes);
         }
-        let max = self.options.delta_bytes_max;
         let is_crowded = spillable > (max.saturating_sub(fixed) / 2).max(max / SMALL_PART);
         largest.filter(|(bytes, _)| is_crowded || *bytes > self.share_bytes()).map(|(_, txn)| txn)
     }
@@ -131,7 +132,7 @@ impl Core {
     }
 
     fn full(&self, state: &State) -> StorageError {
-        let committed = state.chunks.values().map(|chunk| chunk.delta_bytes()).sum::<usize>();
+        let committed = state.chunks.delta_bytes();
         let open = state.bytes.saturating_sub(committed);
         let mut holders = format!(
             "Committed rows that wait to be sealed hold {} kB, and open transactions hold {} kB.",

@@ -20,7 +20,7 @@
 //! - A chunk of which a listed file is missing, or whose deletes file is damaged, is closed and its files are left alone.
 //! - After a failed fsync, or a panic of the sealing thread, the store is poisoned: every call fails.
 //!
-//! Locks, in the order they are taken: `merging` (one merge at a time), `sealing` (one seal at a time, and none while a
+//! Locks, in the order they are taken: `seal_queue` or `merging` (one merge at a time), `sealing` (one seal at a time, and none while a
 //! merge ends), `durable` (the manifest), `state`. No disk access under `state`. With `spilling` or `resetting`, only `state`
 //! is taken.
 
@@ -60,6 +60,7 @@ use crate::delta::Intakes;
 use crate::error::{Result, StorageError};
 use crate::manifest::{Edit, ManifestFile};
 use crate::vfs::{DirLock, Vfs};
+use agenda::Sizes;
 use parking_lot::{Condvar, Mutex};
 use proto::{Clock, CommitSeq, NodeIdentity, NodeStatus, ReplicaId, Rng, ScanTally, TxnId};
 use segment::{OpenFiles, OpenSegment, Segment};
@@ -157,7 +158,10 @@ struct Core {
     series: Arc<crate::series_index::SeriesCache>,
     last_points: Mutex<read::last_points::LastPointCache>,
     indexing: indexes::Indexing,
-    merging: Mutex<()>,
+    /// Held for a round of seals.
+    seal_queue: Mutex<maintenance::seal_queue::SealQueue>,
+    /// It has the memory that the sealed history of each chunk takes (`expiry`).
+    merging: Mutex<Sizes>,
     sealing: Mutex<()>,
     /// One spill at a time, as each needs a second copy of its rows.
     spilling: Mutex<()>,
@@ -240,7 +244,7 @@ impl Store {
             }
             None => {}
         }
-        self.core.edit_manifest(&mut durable, None, Edit { identity: Some(identity.clone()), ..Edit::default() })?;
+        self.core.edit_manifest(&mut durable, Edit { identity: Some(identity.clone()), ..Edit::default() })?;
         self.core.state.lock().identity = Some(identity);
         Ok(())
     }
@@ -261,7 +265,7 @@ impl Store {
                 self.core.log.mark()?;
                 // The mark vouches for all before it, and the manifest for the mark.
                 let mut durable = self.core.durable.lock();
-                self.core.edit_manifest(&mut durable, None, Edit::default())?;
+                self.core.edit_manifest(&mut durable, Edit::default())?;
                 durable.checkpoint()
             }),
         }

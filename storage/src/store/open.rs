@@ -4,7 +4,7 @@
 use super::maintenance::background;
 use super::private_segment::PrivateSegment;
 use super::record::{Kind, decode};
-use super::state::{Chunk, Damage, Ended, Phase, StagedRemoval, StagedWrite, State, Txn};
+use super::state::{Chunk, ChunkMap, Damage, Ended, Phase, StagedRemoval, StagedWrite, State, Txn, TxnMap};
 use super::{Core, LOG_DIR, SEGMENTS_DIR, Store, StoreOptions, format};
 use crate::deletes::{self, Part, Removal, RowSet};
 use crate::delta::{DeltaRows, Intakes};
@@ -15,7 +15,7 @@ use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
 use proto::{Clock, CommitSeq, Rng, SubTxn, WriteKind, failpoint};
 use segment::{OpenFiles, Segment};
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
@@ -23,6 +23,8 @@ use std::sync::{Arc, OnceLock};
 use wal::{Log, LogOptions, Lsn, Reserve};
 
 const LOCK_FILE: &str = "LOCK";
+/// Between checkpoints of the manifest. Tests make few edits, and should meet checkpoints.
+const EDITS_BYTES_MIN: u64 = if cfg!(test) { 3 << 10 } else { 1 << 20 };
 
 pub(super) fn open(
     vfs: Arc<dyn Vfs>,
@@ -33,7 +35,7 @@ pub(super) fn open(
 ) -> Result<Store> {
     vfs.create_dir(dir).map_err(StorageError::io("create", dir))?;
     let lock = lock(vfs.as_ref(), dir)?;
-    let manifest = ManifestFile::open(Arc::clone(&vfs), dir, load_or_make(vfs.as_ref(), rng, dir)?)?;
+    let manifest = ManifestFile::open(Arc::clone(&vfs), dir, load_or_make(vfs.as_ref(), rng, dir)?, EDITS_BYTES_MIN)?;
     let segments_dir = dir.join(SEGMENTS_DIR);
     let there = vfs.list(&segments_dir).map_err(StorageError::io("list", &segments_dir))?;
     let there = there.into_iter().collect::<BTreeSet<_>>();
@@ -52,7 +54,7 @@ pub(super) fn open(
     close_incomplete(&mut state, &there);
     failpoint::pass("d9");
     // A manifest that lists files which are not there may be an old one: then the others are not known to be useless.
-    if state.chunks.values().all(|chunk| chunk.damage.is_none()) {
+    if state.chunks.walk().all(|(_, chunk)| chunk.damage.is_none()) {
         remove_unlisted(vfs.as_ref(), &segments_dir, &manifest, &state, &there)?;
     }
 
@@ -71,7 +73,8 @@ pub(super) fn open(
         intakes,
         last_points: Mutex::default(),
         sealed_keys: Mutex::default(),
-        merging: Mutex::new(()),
+        seal_queue: Mutex::default(),
+        merging: Mutex::default(),
         sealing: Mutex::new(()),
         spilling: Mutex::new(()),
         resetting: Mutex::new(()),
@@ -123,7 +126,8 @@ fn load_or_make(vfs: &dyn Vfs, rng: &dyn Rng, dir: &Path) -> Result<Stored> {
 
 /// Closes the chunks that lack the file of a segment that the log has added to them.
 fn close_incomplete(state: &mut State, there: &BTreeSet<String>) {
-    for (id, chunk) in &mut state.chunks {
+    for id in &state.chunks.walk().map(|(id, _)| id).collect::<Vec<_>>() {
+        let chunk = state.chunks.get_mut(id).expect("it was just listed");
         if let Some(missing) =
             chunk.adopted.iter().find(|adopted| !there.contains(&adopted.segment.record.file_name(*id)))
         {
@@ -145,7 +149,7 @@ fn remove_unlisted(
     there: &BTreeSet<String>,
 ) -> Result<()> {
     let mut listed = manifest.chunks.iter().flat_map(|(id, chunk)| chunk.file_names(*id)).collect::<BTreeSet<_>>();
-    for id in state.chunks.keys().copied().chain(state.txns.values().flat_map(|txn| txn.chunks())) {
+    for id in state.chunks.walk().map(|(id, _)| id).chain(state.txns.values().flat_map(|txn| txn.chunks())) {
         listed.extend(state.all_segments(id).map(|segment| segment.record.file_name(id)));
     }
     for name in there.difference(&listed) {
@@ -158,7 +162,8 @@ fn remove_unlisted(
 
 fn listed(vfs: &dyn Vfs, dir: &Path, manifest: &Manifest, there: &BTreeSet<String>) -> State {
     let segments_dir = dir.join(SEGMENTS_DIR);
-    let chunks = manifest.chunks.iter().map(|(id, record)| {
+    let mut chunks = ChunkMap::default();
+    for (id, record) in &manifest.chunks {
         let segments = record.segments.iter().map(|segment| Segment::new(segment.clone(), &segments_dir, *id));
         let mut chunk = Chunk::new(record.layout.clone());
         chunk.sealed_before = record.sealed_before;
@@ -180,19 +185,18 @@ fn listed(vfs: &dyn Vfs, dir: &Path, manifest: &Manifest, there: &BTreeSet<Strin
             proto::mark!("recovery: a listed file is missing or damaged");
             tracing::error!(chunk = %id, %error, "a chunk is closed");
         }
-        (*id, chunk)
-    });
-    let chunks = chunks.collect::<HashMap<_, _>>();
+        chunks.insert(*id, chunk);
+    }
     State {
         identity: manifest.identity.clone(),
         incarnation: manifest.incarnation,
-        damaged: chunks.iter().filter(|(_, chunk)| chunk.damage.is_some()).map(|(id, _)| *id).collect(),
+        damaged: chunks.walk().filter(|(_, chunk)| chunk.damage.is_some()).map(|(id, _)| id).collect(),
         importing: BTreeSet::new(),
         last_recovered: CommitSeq::ZERO,
         vacuumed_at_start: manifest.vacuumed,
         chunks,
         dropped: manifest.dropped.clone(),
-        txns: BTreeMap::new(),
+        txns: TxnMap::default(),
         // Only what the log itself says while it is replayed: the manifest also remembers commits that are replayed.
         ended: Ended::default(),
         epoch_max: manifest.epoch_max,
@@ -206,7 +210,8 @@ fn listed(vfs: &dyn Vfs, dir: &Path, manifest: &Manifest, there: &BTreeSet<Strin
         oldest_snapshot: CommitSeq::ZERO,
         oldest_read: CommitSeq::ZERO,
         vacuumed: manifest.vacuumed,
-        vacuumable: BTreeSet::new(),
+        log_starts: Default::default(),
+        unlisted_horizons: BTreeSet::new(),
     }
 }
 

@@ -36,9 +36,9 @@ impl State {
                 staged.segments().iter().for_each(|private| self.garbage.add(private.segment.path()));
                 continue;
             }
-            if let Some(layout) = staged.layout() {
+            if let Some(layout) = staged.layout().filter(|_| self.chunks.get(&id).is_none()) {
                 let horizon = self.vacuumed_at_start;
-                self.chunks.entry(id).or_insert_with(|| Chunk { horizon, ..Chunk::new(layout.clone()) });
+                self.chunks.insert(id, Chunk { horizon, ..Chunk::new(layout.clone()) });
             }
             let Some(chunk) = self.chunks.get_mut(&id).filter(|chunk| commit_lsn >= chunk.sealed_before) else {
                 continue;
@@ -55,9 +55,7 @@ impl State {
             }
             staged.blocks().iter().for_each(|block| chunk.delta.push(block.committed(seq, first_lsn, commit_lsn)));
             for StagedRemoval { removal, .. } in staged.take_removals() {
-                if chunk.remove(&removal, seq) {
-                    self.vacuumable.insert(id);
-                }
+                chunk.remove(&removal, seq);
                 chunk.last_removed = chunk.last_removed.max(seq);
                 chunk.removals_bytes += removal.bytes;
                 chunk.removals.push(DeltaRemoval { removal, seq, first_lsn, commit_lsn });

@@ -117,7 +117,7 @@ impl State {
     /// Makes the removals and locks of all transactions follow committed rows that were sealed.
     pub(super) fn relocate(&mut self, relocation: &Relocation) {
         self.relocations.count += 1;
-        for entry in self.txns.values_mut() {
+        for (_, entry) in self.txns.filter_mut(|entry| entry.claims(relocation.chunk).next().is_some()) {
             if entry.relocate(relocation) {
                 assert!(entry.is_unlogged(), "rows stay where they are while the log needs their addresses");
                 self.bytes -= entry.bytes;

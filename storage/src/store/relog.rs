@@ -110,12 +110,11 @@ impl Core {
         {
             let mut state = self.state.lock();
             let (end, lag_max) = (self.log.end(), LAG_SHARES * self.share_bytes() as u64);
-            for (txn, entry) in &mut state.txns {
-                if entry.may_spill() && end.0.saturating_sub(entry.first_lsn.0) > lag_max {
-                    entry.unlog();
-                    entry.first_lsn = end;
-                    resets.push(entry.record(*txn, Kind::Reset));
-                }
+            let lags = |entry: &Txn| entry.may_spill() && end.0.saturating_sub(entry.first_lsn.0) > lag_max;
+            for (txn, entry) in state.txns.filter_mut(lags) {
+                entry.unlog();
+                entry.first_lsn = end;
+                resets.push(entry.record(*txn, Kind::Reset));
             }
         }
         // The same state writes the same log.
@@ -160,8 +159,11 @@ impl Changes {
 impl State {
     /// Whether a seal is about to give new addresses to rows that the transaction removes or locks.
     fn claims_moving_rows(&self, txn: TxnId) -> bool {
-        self.chunks.iter().filter(|(_, chunk)| chunk.moves()).any(|(id, chunk)| {
-            self.txns[&txn].claims(*id).flat_map(|rows| &rows.parts).any(|(part, _)| chunk.is_moving(*part))
+        let entry = &self.txns[&txn];
+        let mut claimed = entry.chunks().chain(entry.locks.iter().map(|lock| lock.chunk));
+        claimed.any(|id| {
+            let Some(chunk) = self.chunks.get(&id).filter(|chunk| chunk.moves()) else { return false };
+            entry.claims(id).flat_map(|rows| &rows.parts).any(|(part, _)| chunk.is_moving(*part))
         })
     }
 }

@@ -237,7 +237,7 @@ impl Core {
             ..ChunkEdit::new(id, sealing.layout.clone())
         };
         let edit = Edit { chunks: vec![sealed], ..Edit::default() };
-        if let Err(error) = self.edit_manifest(&mut durable, Some((id, before)), edit) {
+        if let Err(error) = self.edit_manifest(&mut durable, edit) {
             if error.is_disk_full() {
                 self.remove_written(&written);
             }
@@ -282,6 +282,7 @@ impl Chunk {
         self.retired.forget_before(before);
         Arc::make_mut(&mut self.deletes).extend(carried);
         self.removals.retain(|removal| removal.commit_lsn >= before);
+        self.removals.shrink_to_fit();
         self.removals_bytes = self.removals.iter().map(|removal| removal.removal.bytes).sum();
         self.adopted.retain(|adopted| adopted.commit_lsn >= before);
         self.sealed_before = before;
@@ -291,7 +292,10 @@ impl Chunk {
 /// Unlogs the transactions that remove or lock unsealed rows of the chunk, and have not voted.
 fn unlog_claimants(state: &mut State, id: ReplicaId) {
     let chunk = state.chunks.get(&id);
-    state.txns.values_mut().filter(|entry| entry.may_spill() && claims_delta(chunk, id, entry)).for_each(Txn::unlog);
+    state
+        .txns
+        .filter_mut(|entry| entry.may_spill() && claims_delta(chunk, id, entry))
+        .for_each(|(_, entry)| entry.unlog());
 }
 
 fn claims_delta(chunk: Option<&Chunk>, id: ReplicaId, txn: &Txn) -> bool {

@@ -146,9 +146,8 @@ impl State {
     /// The chunk's segments, and the private ones of all transactions.
     pub(super) fn all_segments(&self, id: ReplicaId) -> impl Iterator<Item = &Arc<Segment>> {
         let committed = self.chunks.get(&id).into_iter().flat_map(|chunk| chunk.segments.iter());
-        let private =
-            self.txns.values().filter_map(move |txn| txn.staged.get(&id)).flat_map(|staged| staged.segments());
-        committed.chain(private.map(|private| &private.segment))
+        let private = self.txns.unindexed().into_values().filter_map(move |txn| txn.staged.get(&id));
+        committed.chain(private.flat_map(|staged| staged.segments()).map(|private| &private.segment))
     }
 
     fn spillable(&self, txn: TxnId) -> Option<Spilling> {

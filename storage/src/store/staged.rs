@@ -209,6 +209,10 @@ impl StagedChunk {
         self.arriving.iter().map(|write| &write.rows)
     }
 
+    pub(super) fn in_memory(&self) -> impl Iterator<Item = &Arc<DeltaRows>> {
+        self.blocks().iter().map(|block| &block.rows).chain(self.arriving())
+    }
+
     pub(super) fn blocks(&self) -> &[DeltaBlock] {
         self.delta.blocks()
     }

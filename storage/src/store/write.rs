@@ -252,6 +252,7 @@ impl Core {
         loop {
             probes.iter_mut().try_for_each(|probe| self.search(txn, &staging.writes[probe.write].1, probe))?;
             let mut state = self.state.lock();
+            state.txns.update_index();
             let mut outdated = false;
             self.wait_while_busy(&mut state, txn, self.clock.elapsed(), |state| {
                 self.may_stage(state, txn, &staging)?;

@@ -10,11 +10,13 @@
 //! - an open file can be read after its name was removed.
 
 mod real;
+mod scratch;
 mod sim;
 #[cfg(test)]
 mod tests;
 
 pub use real::RealVfs;
+pub use scratch::ScratchVfs;
 pub use sim::{Fault, Loss, SimVfs, Strike};
 
 use std::io;

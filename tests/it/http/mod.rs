@@ -4,6 +4,7 @@
 mod admission;
 mod console;
 mod lines;
+mod many_tables;
 mod metrics;
 mod neighbours;
 mod overwrites;

@@ -250,9 +250,9 @@ calls! {
         Retry outcome(txn: TxnId) -> TxnOutcome;
     ]
 
-    async fn staged(&self, txn: TxnId, replica: ReplicaId) -> Result<WriteStream> {
+    async fn staged(&self, txn: TxnId, replicas: Vec<ReplicaId>) -> Result<WriteStream> {
         self.unless_swallowed("staged").await;
-        self.stream(move |node| async move { node.staged(txn, replica).await }).await
+        self.stream(move |node| async move { node.staged(txn, replicas).await }).await
     }
 }
 
@@ -272,7 +272,7 @@ calls! {
         Retry advance_horizon(horizon: CommitSeq, oldest_read: CommitSeq) -> ();
         Retry chunk_stats(chunks: Vec<ReplicaId>) -> Vec<ChunkStats>;
         Retry set_indexes(list: proto::IndexList) -> ();
-        Retry index_sizes() -> Vec<proto::IndexSize>;
+        Retry index_sizes(chunks: Vec<ReplicaId>) -> Vec<proto::IndexSize>;
         Retry changed_series(request: ChangesRequest) -> Vec<ChangedSeries>;
         Retry last_commits(chunks: Vec<ReplicaId>) -> Vec<CommitSeq>;
         Retry seal_chunks(chunks: Vec<ReplicaId>, layout: ChunkLayout) -> ();

@@ -222,7 +222,6 @@ async fn a_row_that_was_not_changed_or_was_given_back_is_free() {
     let server = Server::start().await;
     let (a, b) = (server.connect().await, server.connect().await);
     a.run("CREATE TABLE jobs (id bigint PRIMARY KEY, n bigint); INSERT INTO jobs VALUES (1, 0), (2, 0)").await;
-    // With a lock_timeout it would not queue.
     b.run("SET statement_timeout = '10s'").await;
     let harmless = [
         "UPDATE jobs SET n = 7 WHERE id = 1 AND n < 0",

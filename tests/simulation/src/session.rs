@@ -46,6 +46,12 @@ impl Session {
         txn.cluster().locks().acquire(Wanted { owner: self.owner, object, mode, term }, None).await
     }
 
+    pub async fn lock_all(&self, txn: &mut Transaction, tables: &[TableId], mode: Mode) -> Result<()> {
+        let (owner, term) = (self.owner, Term::Transaction(txn.id().number));
+        let wanted = tables.iter().map(|table| Wanted { owner, object: Object::Table(*table), mode, term }).collect();
+        txn.cluster().locks().acquire_tables(wanted, None).await.map(drop)
+    }
+
     pub async fn commit(&self, txn: Transaction) -> Result<CommitSeq> {
         self.world.note_critical_step(Host::Server(self.server));
         let (id, cluster, began) = (txn.id(), Arc::clone(txn.cluster()), now());
@@ -101,10 +107,9 @@ pub async fn scan(
 ) -> Result<Vec<(ChunkId, RecordBatch)>> {
     let (cluster, snapshot, mut all) = (Arc::clone(txn.cluster()), txn.snapshot().seq(), Vec::new());
     let own = txn.own_changes().await?;
-    let mut chunks =
-        Arc::new(txn.catalog().chunks(table).iter().filter(|it| is_wanted(it)).cloned().collect::<Vec<_>>());
     let choice = txn.replica_choice_showing(own).await?;
-    choice.apply(None, &mut chunks);
+    let chunks =
+        txn.catalog().chunks(table).iter().filter(|it| is_wanted(it)).map(|it| choice.of(it)).collect::<Vec<_>>();
     for chunk in chunks.iter() {
         let link = choice.links().link(&chunk.preferred().node)?;
         let batches = tables::fetch(&link, cluster.next_query(), chunk.preferred().id, snapshot, own).await;

@@ -11,7 +11,7 @@ use catalog::testing::WEEK_US;
 use cluster::locks::Mode;
 use definitions::TableDef;
 use gateway::ingest::Addresses;
-use gateway::{Cluster, KeyedChange, Transaction, redefined};
+use gateway::{Cluster, KeyedChange, RowName, TableRows, Transaction, redefined};
 use proto::upsert::{ColumnRule, Overwrite};
 use proto::{Error, Result, SqlState, TableId};
 use std::sync::Arc;
@@ -138,12 +138,29 @@ impl Block<'_> {
             return self.query(id).await;
         }
         let (table, key, change) = (self.open(id, Mode::RowExclusive).await?, any_key(id), one_of(&Change::ALL));
+        if !self.is_repeatable_read && percent(30) {
+            self.take_turn(key).await?;
+        }
         match between(0..10) {
             0 => self.insert(&table, key).await,
-            1..4 => self.overwrite(&table, key).await,
+            1 => self.write_all().await,
+            2..4 => self.overwrite(&table, key).await,
             4 => self.change_by_address(&table, key, change).await,
             _ => self.change_by_key(&table, key, change).await,
         }
+    }
+
+    /// Several keys share each queue.
+    async fn take_turn(&mut self, key: Key) -> Result<()> {
+        let mut turn = self.txn.join_queue(RowName::Key(key.time_us as u64));
+        if percent(50) {
+            turn.wait(None).await?;
+        } else {
+            turn.wait_again(1, None).await?;
+        }
+        self.txn.keep_turns([turn]);
+        self.txn.refresh()?;
+        self.txn.align_snapshot().await
     }
 
     async fn query(&mut self, id: TableId) -> Result<()> {
@@ -164,13 +181,47 @@ impl Block<'_> {
     async fn overwrite(&mut self, table: &TableDef, key: Key) -> Result<()> {
         let mut rows = [key, any_key(table.id)].map(|key| (key, Row::new(self.new_value()))).to_vec();
         rows.dedup_by_key(|(key, _)| *key);
-        let rule = |id| if id == tables::ORIGIN { ColumnRule::Stored } else { ColumnRule::New };
-        let rules = table.columns.iter().map(|column| rule(column.id)).collect();
-        let overwrite = Overwrite { snapshot: self.txn.snapshot().seq(), rules };
+        let overwrite = self.rules(table);
         self.txn.upsert(table, tables::batch(table, &rows), &overwrite).await?;
         self.notes.steps.extend(rows.into_iter().map(|(key, row)| Step::Write(key, Change::Upsert, row.value)));
         self.count("upsert on the nodes");
         Ok(())
+    }
+
+    /// As an agent's request: a row for each of several tables. Most are upserts.
+    async fn write_all(&mut self) -> Result<()> {
+        let (ids, mut rows) = (self.tables(), Vec::new());
+        self.session.lock_all(&mut self.txn, &ids, Mode::RowExclusive).await?;
+        for id in ids {
+            let table = self.open(id, Mode::RowExclusive).await?;
+            let overwrite = percent(85).then(|| self.rules(&table));
+            rows.push((table, any_key(id), self.new_value(), overwrite));
+        }
+        let all = rows
+            .iter()
+            .map(|(table, key, value, overwrite)| TableRows {
+                table,
+                rows: tables::batch(table, &[(*key, Row::new(*value))]),
+                overwrite: overwrite.as_ref(),
+            })
+            .collect::<Vec<_>>();
+        self.txn.write_all(&all).await?;
+        for (_, key, value, overwrite) in &rows {
+            match overwrite {
+                Some(_) => self.notes.steps.push(Step::Write(*key, Change::Upsert, *value)),
+                None => self.note_change(*key, None, Change::Upsert, *value),
+            }
+        }
+        self.count("write to several tables");
+        Ok(())
+    }
+
+    fn rules(&self, table: &TableDef) -> Overwrite {
+        let rule = |id| if id == tables::ORIGIN { ColumnRule::Stored } else { ColumnRule::New };
+        Overwrite {
+            snapshot: self.txn.snapshot().seq(),
+            rules: table.columns.iter().map(|column| rule(column.id)).collect(),
+        }
     }
 
     async fn change_by_key(&mut self, table: &TableDef, key: Key, change: Change) -> Result<()> {

@@ -3,7 +3,7 @@
 //! An owner needs no grant and may grant everything. Each other grantor has his grant option from the owner, through any number
 //! of others: what loses that chain goes with it, or keeps it from being cut.
 
-use crate::{CatalogState, Grant, Grants, Privilege, Securable, errors};
+use crate::{CatalogState, Grant, Grants, Privilege, Securable, Tag, errors};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use std::sync::{Arc, LazyLock};
 
@@ -16,11 +16,13 @@ impl CatalogState {
         }
     }
 
-    /// All in a database on which something is granted.
-    pub fn granted<'a>(&'a self, database: &'a str) -> impl Iterator<Item = Securable> {
-        let is_here = move |id: &&TableId| self.relation_by_id(**id).is_some_and(|found| found.place().0 == database);
-        let relations = self.grants.keys().filter(is_here).map(|id| Securable::Relation(*id));
-        relations.chain(self.functions(database).map(|function| Securable::Function(function.oid)))
+    /// The objects in a database whose grants name the role.
+    pub fn granted<'a>(&'a self, database: &'a str, role: &'a str) -> impl Iterator<Item = Securable> {
+        let is_here = move |id: &TableId| self.relation_by_id(*id).is_some_and(|found| found.place().0 == database);
+        let relations = self.grants.keys_with(Tag::Role(role)).into_iter().filter(is_here).map(Securable::Relation);
+        let functions =
+            self.functions_with(Tag::Role(role)).filter(move |own| own.database == database && own.grants.names(role));
+        relations.chain(functions.map(|function| Securable::Function(function.oid)))
     }
 
     pub fn owner_of(&self, object: Securable) -> Option<&str> {
@@ -44,7 +46,7 @@ impl CatalogState {
 
     /// Whether the role is a superuser, or has the privileges of the owner.
     pub fn acts_as(&self, role: &str, owner: &str) -> bool {
-        role == owner || self.is_superuser(role) || self.inherited(role).iter().any(|held| held == owner)
+        role == owner || self.is_superuser(role) || self.inherited(role).contains(owner)
     }
 
     pub fn is_superuser(&self, role: &str) -> bool {
@@ -67,13 +69,13 @@ impl CatalogState {
             Securable::Function(oid) => self.functions.get(&oid).map(|function| function.database.as_str()),
         };
         let held = self.inherited_in(role, database.unwrap_or_default());
-        held.iter().any(|role| role == owner)
+        held.contains(owner)
             || self.grants(object).allow(&held, privilege, column)
-            || held.iter().any(|role| match role.as_str() {
-                "pg_read_all_data" => privilege == Privilege::Select,
-                "pg_write_all_data" => matches!(privilege, Privilege::Insert | Privilege::Update | Privilege::Delete),
+            || match privilege {
+                Privilege::Select => held.contains("pg_read_all_data"),
+                Privilege::Insert | Privilege::Update | Privilege::Delete => held.contains("pg_write_all_data"),
                 _ => false,
-            })
+            }
     }
 
     /// With all of these columns; where none is given, with any.
@@ -96,10 +98,10 @@ impl CatalogState {
         match object {
             Securable::Relation(id) => {
                 self.relation_by_id(id).ok_or_else(|| errors::no_relation(id))?;
-                Ok(Arc::make_mut(Arc::make_mut(&mut self.grants).entry(id).or_default()))
+                Ok(Arc::make_mut(self.grants.get_or_default(id)))
             }
             Securable::Function(oid) => {
-                let function = Arc::make_mut(&mut self.functions).get_mut(&oid);
+                let function = self.functions.get_mut(&oid);
                 Ok(&mut Arc::make_mut(function.ok_or_else(|| errors::changed_meanwhile("the function"))?).grants)
             }
         }

@@ -4,30 +4,34 @@
 //! What has been dropped since keeps the rights that it had, for the roles that still exist. A view or a function with a new owner
 //! also gets its later definition, because the former owner's code must not run with the new owner's rights.
 
-use crate::{CatalogState, Database, FunctionDef, Grantee, Grants, ViewDef};
+use crate::indexed::Tagged;
+use crate::{CatalogState, Database, FunctionDef, Grantee, Grants, Indexed, Schema, Tag, ViewDef};
 use definitions::TableDef;
 use proto::TableId;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use tree::Stored;
 
 impl CatalogState {
     /// The result is for checks and plans. It must not be changed or stored.
     pub fn with_rights_of(&self, later: &CatalogState) -> CatalogState {
-        let mut merged = CatalogState { roles: Arc::clone(&later.roles), ..self.clone() };
+        let mut merged = CatalogState { roles: later.roles.clone(), ..self.clone() };
         let owner = |former: &str, now: Option<&String>| match (now, self.role(former)) {
             (Some(now), _) => now.clone(),
             (None, Ok(role)) => later.name_of_held(former, role.oid).into_owned(),
             (None, Err(_)) => former.to_owned(),
         };
-        revise(&mut merged.databases, &later.databases, |database, now| {
-            now.filter(|now| now.oid == database.oid).map(|now| with_rights_of_database(database, now))
-        });
-        revise(&mut merged.nodes, &later.nodes, |node, now| {
-            let (mut node, now) = (node.clone(), now.filter(|now| now.oid == node.oid)?);
-            (node.owner, node.usage) = (now.owner.clone(), now.usage.clone());
-            Some(node)
-        });
+        for (name, database, now) in self.databases.differences(&later.databases) {
+            if let Some((database, now)) = database.zip(now).filter(|(database, now)| now.oid == database.oid) {
+                merged.databases.insert(name.clone(), Arc::new(with_rights_of_database(database, now)));
+            }
+        }
+        for node in Arc::make_mut(&mut merged.nodes).values_mut() {
+            if let Some(now) = later.nodes.get(&node.name).filter(|now| now.oid == node.oid && !Arc::ptr_eq(now, node))
+            {
+                let node = Arc::make_mut(node);
+                (node.owner, node.usage) = (now.owner.clone(), now.usage.clone());
+            }
+        }
         revise(&mut merged.tables, &later.tables, |table, now| {
             let mut table = table.clone();
             table.owner = owner(&table.owner, now.map(|now| &now.owner));
@@ -38,7 +42,7 @@ impl CatalogState {
                 (table.security.is_enabled, table.security.is_forced) =
                     (now.security.is_enabled, now.security.is_forced);
             }
-            Some(table)
+            table
         });
         revise(&mut merged.views, &later.views, |view, now| {
             let mut view = match now.filter(|now| now.owner != view.owner) {
@@ -49,12 +53,12 @@ impl CatalogState {
             if let Some(now) = now {
                 (view.is_barrier, view.is_invoker) = (now.is_barrier, now.is_invoker);
             }
-            Some(view)
+            view
         });
         revise(&mut merged.sequences, &later.sequences, |sequence, now| {
             let mut sequence = sequence.clone();
             sequence.owner = owner(&sequence.owner, now.map(|now| &now.owner));
-            Some(sequence)
+            sequence
         });
         revise(&mut merged.functions, &later.functions, |function, now| {
             let mut function = match now.filter(|now| now.owner != function.owner) {
@@ -66,27 +70,30 @@ impl CatalogState {
             function.owner = owner(&function.owner, now.map(|now| &now.owner));
             function.grants = now.map_or_else(|| self.still_held(&function.grants, later), |now| now.grants.clone());
             function.is_definer &= now.is_none_or(|now| now.is_definer);
-            Some(function)
+            function
         });
         revise(&mut merged.enums, &later.enums, |ty, now| {
             let mut ty = ty.clone();
             ty.owner = owner(&ty.owner, now.map(|now| &now.owner));
-            Some(ty)
+            ty
         });
         revise(&mut merged.domains, &later.domains, |domain, now| {
             let mut domain = domain.clone();
             domain.owner = owner(&domain.owner, now.map(|now| &now.owner));
-            Some(domain)
+            domain
         });
-        merged.grants = Arc::clone(&later.grants);
-        for (id, grants) in self.grants.iter().filter(|(id, _)| later.relation_by_id(**id).is_none()) {
-            Arc::make_mut(&mut merged.grants).insert(*id, Arc::new(self.still_held(grants, later)));
+        merged.grants = later.grants.clone();
+        for (id, grants, _) in self.grants.differences(&later.grants) {
+            if let Some(grants) = grants.filter(|_| later.relation_by_id(*id).is_none()) {
+                merged.grants.insert(*id, Arc::new(self.still_held(grants, later)));
+            }
         }
         let is_outdated = |id: &TableId| match later.tables.get(id) {
             Some(now) => !self.fits_policies_of(now),
             None => self.outdated_policies.contains(id),
         };
-        merged.outdated_policies = self.tables.keys().copied().filter(is_outdated).collect();
+        let changed = later.changed_tables(self).into_iter().filter(|id| self.tables.contains_key(id));
+        merged.outdated_policies = changed.filter(is_outdated).collect();
         merged
     }
 
@@ -119,32 +126,30 @@ impl CatalogState {
     }
 }
 
-/// Calls `revised` for each object that has changed or is gone, with its later version. `None` leaves the object as it is.
-fn revise<K: Ord + Clone, V>(
-    objects: &mut Arc<BTreeMap<K, Arc<V>>>,
-    later: &Arc<BTreeMap<K, Arc<V>>>,
-    revised: impl Fn(&V, Option<&V>) -> Option<V>,
+/// Calls `revised` for each object that has changed or is gone, with its later version.
+fn revise<K: Ord + Clone, V: Tagged + PartialEq>(
+    objects: &mut Indexed<K, Arc<V>>,
+    later: &Indexed<K, Arc<V>>,
+    revised: impl Fn(&V, Option<&V>) -> V,
 ) {
-    if Arc::ptr_eq(objects, later) {
-        return;
-    }
-    for (key, object) in Arc::make_mut(objects) {
-        let now = later.get(key);
-        if !now.is_some_and(|now| Arc::ptr_eq(now, object))
-            && let Some(new) = revised(&**object, now.map(|now| &**now))
-        {
-            *object = Arc::new(new);
+    for (key, object, now) in objects.clone().differences(later) {
+        if let Some(object) = object {
+            objects.insert(key.clone(), Arc::new(revised(object, now.map(|now| &**now))));
         }
     }
 }
 
 fn with_rights_of_database(database: &Database, later: &Database) -> Database {
-    let mut database = database.clone();
-    (database.owner, database.rights) = (later.owner.clone(), later.rights.clone());
-    for schema in database.schemas.values_mut() {
-        if let Some(now) = later.schemas.values().find(|now| now.oid == schema.oid) {
-            (schema.owner, schema.rights) = (now.owner.clone(), now.rights.clone());
+    let mut merged = Database { owner: later.owner.clone(), rights: later.rights.clone(), ..database.clone() };
+    for (name, schema, _) in database.schemas.differences(&later.schemas) {
+        if let Some(schema) = schema
+            && let Some(now) = later.schemas.values_with(Tag::Oid(schema.oid)).next()
+        {
+            merged.schemas.insert(
+                name.clone(),
+                Schema { owner: now.owner.clone(), rights: now.rights.clone(), ..schema.clone() },
+            );
         }
     }
-    database
+    merged
 }

@@ -1,14 +1,16 @@
 //! Row-level policies in the catalog, and whom they apply to.
 
-use crate::{CatalogState, Grantee};
+use crate::{CatalogState, Grantee, Tag};
 use definitions::TableDef;
 use definitions::policy::PolicyDef;
 use proto::{Error, Result, SqlState, TableId};
 
 impl CatalogState {
-    /// Of all databases, with their tables.
-    pub fn policies(&self) -> impl Iterator<Item = (&TableDef, &PolicyDef)> {
-        self.tables.values().flat_map(|table| table.security.policies.iter().map(move |policy| (&**table, policy)))
+    /// Those that name the role, in all databases, with their tables.
+    pub fn policies_for<'a>(&'a self, role: &'a str) -> impl Iterator<Item = (&'a TableDef, &'a PolicyDef)> {
+        let tables = self.tables_with(Tag::Role(role));
+        let all = tables.flat_map(|table| table.security.policies.iter().map(move |policy| (&**table, policy)));
+        all.filter(move |(_, policy)| policy.roles.iter().any(|name| name == role))
     }
 
     /// Whether the role sees and writes only the rows that the table's policies allow. The owner is the one in this catalog, because

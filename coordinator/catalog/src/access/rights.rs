@@ -3,9 +3,10 @@
 //! A database or schema that was made before these rights were kept has none: everybody may do everything with it, as then,
 //! until somebody grants or revokes.
 
-use crate::objects::predefined_role;
+use crate::objects::{granted_to, is_granted, predefined_role};
 use crate::{
-    CatalogState, DATABASE_OWNER, DefaultGrant, Grant, Grantee, Grants, Privilege, Right, Rights, errors, everybody,
+    CatalogState, DATABASE_OWNER, DefaultGrant, Grant, Grantee, Grants, HeldRoles, Privilege, Right, Rights, Tag,
+    errors, everybody,
 };
 use proto::{Result, TableId};
 use std::borrow::Cow;
@@ -24,12 +25,10 @@ impl CatalogState {
     }
 
     /// As [`CatalogState::inherited`], with [`crate::DATABASE_OWNER`] for those who inherit from the owner of this database.
-    pub fn inherited_in(&self, role: &str, database: &str) -> Vec<String> {
+    pub fn inherited_in(&self, role: &str, database: &str) -> HeldRoles {
         let mut held = self.inherited(role);
         let owner = self.databases.get(database).and_then(|database| self.roles.get(&database.owner));
-        if owner.is_some_and(|owner| owner.inherit && held.contains(&owner.name)) {
-            held.push(DATABASE_OWNER.to_owned());
-        }
+        held.owns_database = owner.is_some_and(|owner| owner.inherit && held.contains(&owner.name));
         held
     }
 
@@ -40,15 +39,15 @@ impl CatalogState {
         }
         let held = self.inherited_in(role, database);
         self.is_owner(&held, owner, database)
-            || held.iter().any(|role| rights.contains(&(Grantee::Role(role.clone()), wanted)))
+            || is_granted(rights, |(grantee, _)| grantee, &held, |(_, right)| *right == wanted)
     }
 
-    fn is_owner(&self, held: &[String], owner: &str, database: &str) -> bool {
+    fn is_owner(&self, held: &HeldRoles, owner: &str, database: &str) -> bool {
         let owner = match owner {
             DATABASE_OWNER => self.databases.get(database).map_or(owner, |database| database.owner.as_str()),
             owner => owner,
         };
-        held.iter().any(|role| role == owner)
+        held.contains(owner)
     }
 
     /// Whether a role may do this with a database; not so with one that is not there.
@@ -63,8 +62,7 @@ impl CatalogState {
         let Some(found) = found else { return true };
         let reads_all = || {
             let held = self.inherited(role);
-            wanted == Right::Usage
-                && held.iter().any(|role| matches!(role.as_str(), "pg_read_all_data" | "pg_write_all_data"))
+            wanted == Right::Usage && (held.contains("pg_read_all_data") || held.contains("pg_write_all_data"))
         };
         self.holds(role, &found.owner, database, found.rights.as_ref(), wanted) || reads_all()
     }
@@ -153,16 +151,12 @@ impl CatalogState {
         let Some(found) = self.relation_by_id(relation) else { return };
         let ((database, schema, _), owner) = (found.place(), found.owner());
         let Some(database) = self.databases.get(database) else { return };
-        let is_meant = |grant: &&DefaultGrant| {
-            grant.maker == owner
-                && grant.of_sequences == of_sequences
-                && grant.privilege != Privilege::Execute
-                && grant.schema.as_deref().is_none_or(|name| name == schema)
-        };
-        let granted = database.default_grants.iter().filter(is_meant);
+        let is_meant =
+            |grant: &&DefaultGrant| grant.of_sequences == of_sequences && grant.privilege != Privilege::Execute;
+        let granted = database.defaults_of(owner, schema).filter(is_meant);
         let granted = granted.map(|grant| Grant::plain(grant.grantee.clone(), grant.privilege)).collect::<Vec<_>>();
         if !granted.is_empty() {
-            let grants = Arc::make_mut(&mut self.grants).entry(relation).or_default();
+            let grants = self.grants.get_or_default(relation);
             Arc::make_mut(grants).0.extend(granted);
         }
     }
@@ -170,11 +164,8 @@ impl CatalogState {
     /// What a function that the role makes there is granted.
     pub fn function_defaults(&self, database: &str, schema: &str, maker: &str) -> Result<Grants> {
         let database = self.database(database)?;
-        let is_meant = |grant: &&DefaultGrant| {
-            (grant.maker.as_str(), grant.privilege) == (maker, Privilege::Execute)
-                && grant.schema.as_deref().is_none_or(|name| name == schema)
-        };
-        let grantees = database.default_grants.iter().filter(is_meant).map(|grant| grant.grantee.clone());
+        let is_meant = |grant: &&DefaultGrant| grant.privilege == Privilege::Execute;
+        let grantees = database.defaults_of(maker, schema).filter(is_meant).map(|grant| grant.grantee.clone());
         let everybody = (!database.private_makers.contains(maker)).then_some(Grantee::Public);
         Ok(Grants(grantees.chain(everybody).map(|grantee| Grant::plain(grantee, Privilege::Execute)).collect()))
     }
@@ -182,23 +173,25 @@ impl CatalogState {
     /// What keeps a role from being dropped: what it was granted here, or promised.
     pub(crate) fn rights_held(&self, role: &str) -> Vec<String> {
         let grantee = Grantee::Role(role.to_owned());
-        let has = |rights: &Option<Rights>| rights.iter().flatten().any(|(held_by, _)| *held_by == grantee);
+        let has = |rights: &Option<Rights>| {
+            rights.iter().any(|rights| granted_to(rights, |(grantee, _)| grantee, Some(role)).next().is_some())
+        };
         let mut held = Vec::new();
         for database in self.databases.values() {
             if has(&database.rights) {
                 held.push(format!("privileges for database {}", database.name));
             }
-            let schemas = database.schemas.iter().filter(|(_, schema)| has(&schema.rights));
+            let schemas = database.schemas.with(Tag::Role(role)).filter(|(_, schema)| has(&schema.rights));
             held.extend(schemas.map(|(name, _)| format!("privileges for schema {name}")));
             if database.private_makers.contains(role)
                 || database.default_grants.iter().any(|grant| grant.maker == role || grant.grantee == grantee)
             {
                 held.push(format!("default privileges in database {}", database.name));
             }
-            let granted = self.granted(&database.name).filter(|object| self.grants(*object).names(role));
+            let granted = self.granted(&database.name, role);
             held.extend(granted.map(|object| format!("privileges for {}", self.described(object))));
         }
-        let policies = self.policies().filter(|(_, policy)| policy.roles.iter().any(|name| name == role));
+        let policies = self.policies_for(role);
         held.extend(
             policies.map(|(table, policy)| format!("target of policy {} on table {}", policy.name, table.name)),
         );

@@ -3,9 +3,10 @@
 //! Everybody may create in `public`, so a name proves nothing. Whoever owns a table gets the rows that are written to it, and
 //! its triggers, defaults and checks run as the writer. A statement that names the relation itself is not checked.
 
-use crate::{CatalogState, Part, Relation, expressions};
+use crate::{CatalogState, Part, Relation, Tag, expressions, predefined};
 use definitions::TableDef;
 use proto::{Error, Result, SqlState};
+use std::collections::BTreeSet;
 use tree::{Call, ExprKind, Stored, Volatility};
 use types::{PgType, quote_ident};
 
@@ -64,7 +65,7 @@ impl CatalogState {
             || matches!(relation, Relation::Table(table) if took_usage(table))
             || self.is_known(role, owner, database)
             || self.all_behind(owner, |other| self.role(other).is_ok_and(|other| !other.login))
-            || self.tables.values().any(|table| is_placed(table)))
+            || self.tables_with(Tag::Role(owner)).any(|table| is_placed(table)))
     }
 
     fn check_trusted(&self, role: &str, relation: Relation<'_>, has_code: impl FnOnce() -> bool) -> Result<()> {
@@ -97,15 +98,21 @@ impl CatalogState {
     }
 
     fn is_member_of(&self, member: &str, group: &str) -> bool {
-        self.memberships(member).iter().any(|held| held == group)
+        self.memberships(member).contains(group)
     }
 
     /// Asks about the owner and its members, except for mere groups. A role without members may have been able to log in before.
     fn all_behind(&self, owner: &str, holds: impl Fn(&str) -> bool) -> bool {
-        let has_members = |name: &str| self.roles().any(|other| other.member_of.iter().any(|held| held == name));
-        self.roles()
-            .filter(|other| self.is_member_of(&other.name, owner) && (other.login || !has_members(&other.name)))
-            .all(|other| holds(&other.name))
+        let (mut waiting, mut seen) = (vec![owner], BTreeSet::from([owner]));
+        while let Some(name) = waiting.pop() {
+            let built_in = predefined().filter(|role| role.member_of.contains(name));
+            let mut members = self.roles_with(Tag::Role(name)).chain(built_in).peekable();
+            if self.roles.get(name).is_some_and(|role| role.login || members.peek().is_none()) && !holds(name) {
+                return false;
+            }
+            waiting.extend(members.map(|member| member.name.as_str()).filter(|member| seen.insert(member)));
+        }
+        true
     }
 
     /// Whether everybody who can act as the owner is related to the role, or is appointed.

@@ -1,7 +1,7 @@
 //! Changes of jobs, and the record of their runs.
 
-use crate::{CatalogState, Job, JobRun, JobRuns, errors};
-use proto::{Result, SqlState, TableId};
+use crate::{CatalogState, Job, JobRun, JobRuns, Tag, errors};
+use proto::{Result, SqlState};
 use std::sync::Arc;
 
 /// Of each job, so many of the runs that succeeded are kept, and so many of those that failed.
@@ -16,48 +16,43 @@ impl CatalogState {
         if let Some(policy) = job.backup() {
             self.database(&policy.database)?;
             self.role(&policy.owner)?;
-            if self.jobs().filter_map(|other| other.backup()).any(|other| other.name == policy.name) {
+            if self.jobs_with(Tag::Backup).filter_map(|other| other.backup()).any(|other| other.name == policy.name) {
                 return Err(errors::exists(SqlState::DUPLICATE_OBJECT, "backup policy", &policy.name));
             }
         }
-        let of_table = self.jobs.values().filter(|other| job.table.is_some() && other.table == job.table);
-        if of_table.into_iter().any(|other| other.action.conflicts_with(&job.action)) {
+        if job
+            .table
+            .iter()
+            .flat_map(|table| self.jobs_with(Tag::Uses(table.0)))
+            .any(|other| other.action.conflicts_with(&job.action))
+        {
             return Err(errors::changed_meanwhile("the set of policies"));
         }
-        Arc::make_mut(&mut self.jobs).insert(job.id, Arc::new(job.clone()));
+        self.jobs.insert(job.id, Arc::new(job.clone()));
         self.next_job = self.next_job().max(job.id + 1);
         Ok(())
     }
 
     pub(crate) fn alter_job(&mut self, job: &Job) -> Result<()> {
-        let jobs = Arc::make_mut(&mut self.jobs);
-        let known = jobs.get_mut(&job.id).ok_or_else(|| errors::no_job(job.id))?;
+        let known = self.jobs.get_mut(&job.id).ok_or_else(|| errors::no_job(job.id))?;
         *known = Arc::new(job.clone());
         Ok(())
     }
 
     pub(crate) fn drop_job(&mut self, id: u32) -> Result<()> {
-        Arc::make_mut(&mut self.jobs).remove(&id).ok_or_else(|| errors::no_job(id))?;
-        self.forget_runs();
-        Ok(())
+        self.forget_job(id).map(drop).ok_or_else(|| errors::no_job(id))
     }
 
-    /// Those of a table that goes.
-    pub(crate) fn forget_jobs(&mut self, table: TableId) {
-        self.retain_jobs(|job| job.table != Some(table));
-    }
-
-    pub(crate) fn retain_jobs(&mut self, stays: impl Fn(&Job) -> bool) {
-        if !self.jobs.values().all(|job| stays(job)) {
-            Arc::make_mut(&mut self.jobs).retain(|_, job| stays(job));
-            self.forget_runs();
+    pub(crate) fn forget_jobs(&mut self, tag: Tag<'_>) {
+        for id in self.jobs.keys_with(tag) {
+            self.forget_job(id);
         }
     }
 
-    fn forget_runs(&mut self) {
-        let jobs = Arc::clone(&self.jobs);
-        Arc::make_mut(&mut self.job_runs).retain(|job, _| jobs.contains_key(job));
-        Arc::make_mut(&mut self.job_logs).retain(|job, _| jobs.contains_key(job));
+    fn forget_job(&mut self, id: u32) -> Option<Arc<Job>> {
+        self.job_runs.remove(&id);
+        self.job_logs.remove(&id);
+        self.jobs.remove(&id)
     }
 
     pub(crate) fn end_run(&mut self, job: u32, run: &JobRun, runs: &JobRuns) -> Result<()> {
@@ -66,20 +61,21 @@ impl CatalogState {
             return Err(errors::changed_meanwhile("the run of the job"));
         }
         self.record_runs(job, runs);
-        let log = Arc::make_mut(Arc::make_mut(&mut self.job_logs).entry(job).or_default());
+        let mut log = self.job_logs.remove(&job).map(Arc::unwrap_or_clone).unwrap_or_default();
         log.push(run.clone());
         if let Some(oldest) =
             (0..log.len()).rev().filter(|at| log[*at].error.is_some() == run.error.is_some()).nth(RUNS_KEPT)
         {
             log.remove(oldest);
         }
+        self.job_logs.insert(job, Arc::new(log));
         Ok(())
     }
 
     pub(crate) fn record_runs(&mut self, job: u32, runs: &JobRuns) {
         let known = self.job_runs.get(&job).map_or(0, |known| known.count());
         if self.jobs.contains_key(&job) && runs.count() >= known {
-            Arc::make_mut(&mut self.job_runs).insert(job, runs.clone());
+            self.job_runs.insert(job, runs.clone());
         }
     }
 }

@@ -10,8 +10,8 @@ mod tables;
 
 use crate::objects::Settings;
 use crate::{
-    Action, CatalogChange, CatalogState, Database, DefaultGrant, Grantee, NodeAlteration, NodeDef, Role,
-    RoleAlteration, SettingScope, errors,
+    CatalogChange, CatalogState, Database, DefaultGrant, Grantee, NodeAlteration, NodeDef, Role, RoleAlteration,
+    SettingScope, Tag, errors,
 };
 use definitions::Replica;
 use proto::{CommitSeq, Error, NodeName, ReplicaId, Result, SqlState, TableId};
@@ -36,7 +36,9 @@ impl CatalogState {
         self.check_in_tree(change)?;
         self.apply_alone(change)?;
         self.follow_in_tree(change)?;
-        self.follow_in_partials(change)
+        self.follow_in_partials(change)?;
+        self.settle_indexes();
+        Ok(())
     }
 
     fn apply_alone(&mut self, change: &CatalogChange) -> Result<()> {
@@ -97,7 +99,7 @@ impl CatalogState {
             C::SetAdminOption { role, member, held } => {
                 let member = self.edit_role(member)?;
                 member.admin_of.remove(role);
-                member.admin_of.extend(member.member_of.get(role).filter(|_| *held).cloned());
+                member.admin_of.extend((*held && member.member_of.contains(role)).then(|| role.clone()));
                 Ok(())
             }
             C::AddGrant { object, grant } => self.add_grant(*object, grant),
@@ -189,12 +191,12 @@ impl CatalogState {
     }
 
     pub(crate) fn edit_database(&mut self, name: &str) -> Result<&mut Database> {
-        let database = Arc::make_mut(&mut self.databases).get_mut(name);
+        let database = self.databases.get_mut(name);
         database.map(Arc::make_mut).ok_or_else(|| errors::no_database(name))
     }
 
     pub(crate) fn edit_role(&mut self, name: &str) -> Result<&mut Role> {
-        let role = Arc::make_mut(&mut self.roles).get_mut(name);
+        let role = self.roles.edit().get_mut(name);
         role.map(Arc::make_mut).ok_or_else(|| errors::no_role(name))
     }
 
@@ -215,7 +217,7 @@ impl CatalogState {
             return Err(errors::exists(SqlState::DUPLICATE_DATABASE, "database", &database.name));
         }
         self.role(&database.owner)?;
-        Arc::make_mut(&mut self.databases).insert(database.name.clone(), Arc::new(database.clone()));
+        self.databases.insert(database.name.clone(), Arc::new(database.clone()));
         self.oid_taken(database.oid);
         Ok(())
     }
@@ -224,30 +226,25 @@ impl CatalogState {
         if self.database(name)?.is_template {
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, "cannot drop a template database"));
         }
-        if let Some(job) = self.jobs().find(|job| job.backup().is_some_and(|policy| policy.database == name)) {
+        if let Some(job) =
+            self.jobs_with(Tag::Backup).find(|job| job.backup().is_some_and(|policy| policy.database == name))
+        {
             let detail = format!("Job {} of this database backs up the whole cluster.", job.id);
             return Err(errors::still_needed(&format!("database {name}"), detail).hint("Remove it with delete_job()."));
         }
-        let of_tables = self.tables.values().filter(|table| table.database == name);
-        let tables = of_tables.map(|table| table.id).collect::<Vec<_>>();
-        let of_views = self.views.values().filter(|view| view.database == name);
-        let views = of_views.map(|view| view.id).collect::<Vec<_>>();
-        tables.into_iter().for_each(|id| self.forget_table(id));
-        views.into_iter().for_each(|id| self.forget_view(id));
-        let of_sequences = self.sequences.values().filter(|sequence| sequence.database == name);
-        let sequences = of_sequences.map(|sequence| sequence.id).collect::<Vec<_>>();
-        sequences.into_iter().for_each(|id| self.forget_sequence(id));
-        Arc::make_mut(&mut self.enums).retain(|_, own| own.database != name);
-        Arc::make_mut(&mut self.domains).retain(|_, own| own.database != name);
-        Arc::make_mut(&mut self.functions).retain(|_, own| own.database != name);
-        self.retain_jobs(|job| !matches!(&job.action, Action::Call(call) if call.database == name));
-        Arc::make_mut(&mut self.databases).remove(name);
-        for role in Arc::make_mut(&mut self.roles).values_mut() {
-            if role.database_settings.contains_key(name) || role.saved_queries.contains_key(name) {
-                Arc::make_mut(role).database_settings.remove(name);
-                Arc::make_mut(role).saved_queries.remove(name);
-            }
-        }
+        let within = Tag::Database(name);
+        self.tables.keys_with(within).into_iter().for_each(|id| self.forget_table(id));
+        self.views.keys_with(within).into_iter().for_each(|id| self.forget_view(id));
+        self.sequences.keys_with(within).into_iter().for_each(|id| self.forget_sequence(id));
+        self.enums.remove_with(within);
+        self.domains.remove_with(within);
+        self.functions.remove_with(within);
+        self.forget_jobs(within);
+        self.databases.remove(name);
+        self.roles.edit().edit_with(within, |role| {
+            role.database_settings.remove(name);
+            role.saved_queries.remove(name);
+        });
         Ok(())
     }
 
@@ -259,34 +256,24 @@ impl CatalogState {
         let schema = schemas.remove(name).ok_or_else(|| errors::no_schema(name))?;
         let relations = schema.relations.values().copied().collect::<Vec<_>>();
         schemas.insert(to.to_owned(), schema);
-        let defaults = std::mem::take(&mut self.edit_database(database)?.default_grants).into_iter();
-        let renamed = defaults.map(|grant| match grant.schema.as_deref() == Some(name) {
-            true => DefaultGrant { schema: Some(to.to_owned()), ..grant },
-            false => grant,
-        });
-        let renamed = renamed.collect();
-        self.edit_database(database)?.default_grants = renamed;
+        let defaults = &mut self.edit_database(database)?.default_grants;
+        for grant in defaults.clone().iter().filter(|grant| grant.schema.as_deref() == Some(name)) {
+            defaults.remove(grant);
+            defaults.insert(DefaultGrant { schema: Some(to.to_owned()), ..grant.clone() });
+        }
         for relation in relations {
             self.set_schema_name(relation, to)?;
         }
-        let hypertables = self.tables().filter(|table| table.database == database && table.hypertable.is_some());
-        for id in hypertables.map(|table| table.id).collect::<Vec<_>>() {
+        let callers = self.tables.keys_by_prefix(Tag::Calls(database, name, ""));
+        for id in self.tables.keys_with(Tag::ChunkSchema(database, name)).into_iter().chain(callers) {
             let own = self.edit_hypertable(id)?;
             let schemas = own.integer_now.iter_mut().map(|(schema, _)| schema).chain([&mut own.chunk_schema]);
             schemas.filter(|schema| schema.as_str() == name).for_each(|schema| to.clone_into(schema));
         }
-        let enums = Arc::make_mut(&mut self.enums).values_mut();
-        for own in enums.filter(|own| own.database == database && own.schema == name) {
-            to.clone_into(&mut Arc::make_mut(own).schema);
-        }
-        let domains = Arc::make_mut(&mut self.domains).values_mut();
-        for own in domains.filter(|own| own.database == database && own.schema == name) {
-            to.clone_into(&mut Arc::make_mut(own).schema);
-        }
-        let functions = Arc::make_mut(&mut self.functions).values_mut();
-        for own in functions.filter(|own| own.database == database && own.schema == name) {
-            to.clone_into(&mut Arc::make_mut(own).schema);
-        }
+        let within = Tag::Schema(database, name);
+        self.enums.edit_with(within, |own| to.clone_into(&mut own.schema));
+        self.domains.edit_with(within, |own| to.clone_into(&mut own.schema));
+        self.functions.edit_with(within, |own| to.clone_into(&mut own.schema));
         Ok(())
     }
 
@@ -296,11 +283,11 @@ impl CatalogState {
             Some(found) => format!("{} {name}.{} depends on schema {name}", found.kind(), found.name()),
             None => format!("relation {id} depends on schema {name}"),
         };
-        let types = self.user_types(database).filter(|own| own.schema == name);
-        let domains = self.domains(database).filter(|own| own.schema == name).map(|own| &own.name);
+        let types = self.types_with(Tag::Schema(database, name));
+        let domains = self.domains_with(Tag::Schema(database, name)).map(|own| &own.name);
         let types = types.map(|own| &own.ty.name).chain(domains);
         let types = types.map(|own| format!("type {name}.{own} depends on schema {name}"));
-        let functions = self.functions(database).filter(|own| own.schema == name);
+        let functions = self.functions_with(Tag::Schema(database, name));
         let functions = functions.map(|own| format!("function {name}.{} depends on schema {name}", own.signature()));
         let detail =
             schema.relations.values().map(depends).chain(types).chain(functions).collect::<Vec<_>>().join("\n");
@@ -337,7 +324,7 @@ impl CatalogState {
             return Err(errors::exists(SqlState::DUPLICATE_OBJECT, "role", &role.name));
         }
         role.member_of.iter().try_for_each(|name| self.role(name).map(drop))?;
-        Arc::make_mut(&mut self.roles).insert(role.name.clone(), Arc::new(role.clone()));
+        self.roles.edit().insert(role.name.clone(), Arc::new(role.clone()));
         self.oid_taken(role.oid);
         Ok(())
     }
@@ -369,7 +356,7 @@ impl CatalogState {
         let databases = self.databases.values().filter(|database| database.owner == name);
         let mut detail = databases.map(|database| format!("owner of database {}", database.name)).collect::<Vec<_>>();
         for database in self.databases.values() {
-            let schemas = database.schemas.iter().filter(|(_, schema)| schema.owner == name);
+            let schemas = database.schemas.with(Tag::Role(name)).filter(|(_, schema)| schema.owner == name);
             detail.extend(schemas.map(|(schema, _)| format!("owner of schema {schema}")));
         }
         let nodes = self.nodes.values();
@@ -377,29 +364,29 @@ impl CatalogState {
         let grantee = Grantee::Role(name.to_owned());
         let used = self.nodes.values().filter(|node| node.usage.contains(&grantee));
         detail.extend(used.map(|node| format!("privileges for server {}", node.name)));
-        let tables = self.tables.values().filter(|table| table.owner == name);
+        let tables = self.tables.values_with(Tag::Role(name)).filter(|table| table.owner == name);
         detail.extend(tables.map(|table| format!("owner of table {}", table.name)));
-        let views = self.views.values().filter(|view| view.owner == name);
+        let views = self.views.values_with(Tag::Role(name));
         detail.extend(views.map(|view| format!("owner of view {}", view.name)));
-        let sequences = self.sequences.values().filter(|sequence| sequence.owner == name);
+        let sequences = self.sequences.values_with(Tag::Role(name));
         detail.extend(sequences.map(|sequence| format!("owner of sequence {}", sequence.name)));
-        let types = self.enums.values().filter(|own| own.owner == name);
-        let domains = self.domains.values().filter(|own| own.owner == name).map(|own| &own.name);
+        let types = self.enums.values_with(Tag::Role(name));
+        let domains = self.domains.values_with(Tag::Role(name)).map(|own| &own.name);
         detail.extend(types.map(|own| &own.ty.name).chain(domains).map(|own| format!("owner of type {own}")));
-        let jobs = self.jobs.values().filter(|job| job.own_place().is_some_and(|(_, owner)| owner == name));
+        let jobs = self.jobs.values_with(Tag::Role(name));
         detail.extend(jobs.map(|job| format!("owner of job {}", job.id)));
-        let functions = self.functions.values().filter(|own| own.owner == name);
+        let functions = self.functions.values_with(Tag::Role(name)).filter(|own| own.owner == name);
         detail.extend(functions.map(|own| format!("owner of function {}", own.signature())));
         detail.extend(self.rights_held(name));
         if !detail.is_empty() {
             let text = format!("role \"{name}\" cannot be dropped because some objects depend on it");
             return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, text).detail(detail.join("\n")));
         }
-        let roles = Arc::make_mut(&mut self.roles);
+        let roles = self.roles.edit();
         roles.remove(name);
-        roles.values_mut().filter(|role| role.member_of.contains(name)).for_each(|role| {
-            Arc::make_mut(role).member_of.remove(name);
-            Arc::make_mut(role).admin_of.remove(name);
+        roles.edit_with(Tag::Role(name), |member| {
+            member.member_of.remove(name);
+            member.admin_of.remove(name);
         });
         Ok(())
     }
@@ -407,7 +394,7 @@ impl CatalogState {
     fn grant_role(&mut self, role: &str, member: &str) -> Result<()> {
         self.role(role)?;
         self.role(member)?;
-        if self.memberships(role).iter().any(|name| name == member) {
+        if self.memberships(role).contains(member) {
             let text = format!("role \"{member}\" is a member of role \"{role}\"");
             return Err(Error::new(SqlState::new("0LP01"), text));
         }
@@ -459,7 +446,8 @@ impl CatalogState {
         }
         self.end_hints(|_, hints| hints.place.node == *name);
         Arc::make_mut(&mut self.nodes).remove(name);
-        Arc::make_mut(&mut self.garbage).remove(name);
+        let garbage = Vec::from_iter(self.garbage.get(name).into_iter().flat_map(|own| own.keys().copied()));
+        self.forget_garbage(name, &garbage);
         self.forget_second_node(name);
         Ok(())
     }
@@ -473,7 +461,9 @@ impl CatalogState {
         if of_node.is_empty() {
             garbage.remove(node);
         }
-        Arc::make_mut(&mut self.garbage_databases).retain(|id, _| garbage.values().any(|own| own.contains_key(id)));
+        for id in chunks.iter().filter(|id| !garbage.values().any(|own| own.contains_key(*id))) {
+            self.garbage_databases.remove(id);
+        }
     }
 
     /// The replicas are those of a chunk that the table has lost.
@@ -481,8 +471,7 @@ impl CatalogState {
         self.add_garbage(replicas);
         let permanent = self.tables.get(&table).filter(|table| !crate::temporary::is_temporary(&table.schema));
         if let Some(database) = permanent.and_then(|table| self.databases.get(&table.database)) {
-            Arc::make_mut(&mut self.garbage_databases)
-                .extend(replicas.iter().map(|replica| (replica.id, database.oid)));
+            self.garbage_databases.extend(replicas.iter().map(|replica| (replica.id, database.oid)));
         }
     }
 

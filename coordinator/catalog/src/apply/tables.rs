@@ -2,8 +2,8 @@
 
 use super::constraints::check_partitioned;
 use crate::{
-    CatalogChange, CatalogState, ColumnAlteration, CommentTarget, Grant, Object, Relation, Securable, ViewDef, errors,
-    expressions,
+    CatalogChange, CatalogState, ColumnAlteration, CommentTarget, Grant, Object, Relation, Securable, Tag, ViewDef,
+    errors, expressions,
 };
 use definitions::{ChunkDef, ColumnDef, Compression, Hypertable, IndexItem, TableDef};
 use proto::{ChunkId, ColumnId, Error, Result, SqlState, TableId};
@@ -141,12 +141,12 @@ impl CatalogState {
     }
 
     pub(crate) fn edit_table(&mut self, id: TableId) -> Result<&mut TableDef> {
-        let table = Arc::make_mut(&mut self.tables).get_mut(&id);
+        let table = self.tables.get_mut(&id);
         table.map(Arc::make_mut).ok_or_else(|| errors::no_relation(id))
     }
 
     fn edit_view(&mut self, id: TableId) -> Result<&mut ViewDef> {
-        let view = Arc::make_mut(&mut self.views).get_mut(&id);
+        let view = self.views.get_mut(&id);
         view.map(Arc::make_mut).ok_or_else(|| errors::no_relation(id))
     }
 
@@ -175,7 +175,7 @@ impl CatalogState {
 
     /// Indexes share the name space of relations.
     pub fn has_key(&self, database: &str, schema: &str, name: &str) -> bool {
-        let mut tables = self.tables.values().filter(|table| table.database == database && table.schema == schema);
+        let mut tables = self.tables_with(Tag::Part(database, schema, name));
         tables.any(|table| table.key(name).is_some() || table.indexes.iter().any(|index| index.name == name))
     }
 
@@ -199,7 +199,7 @@ impl CatalogState {
             }
         }
         self.add_relation(&table.database, &table.schema, &table.name, table.id)?;
-        Arc::make_mut(&mut self.tables).insert(table.id, Arc::new(table.clone()));
+        self.tables.insert(table.id, Arc::new(table.clone()));
         let oids = table.keys.iter().map(|key| key.oid).chain(table.checks.iter().map(|check| check.oid));
         self.oid_taken(oids.chain(table.indexes.iter().map(|index| index.oid)).fold(table.id.0, u32::max));
         if let Some(hypertable) = &table.hypertable {
@@ -223,24 +223,24 @@ impl CatalogState {
         self.forget_partitions(id);
         self.discard_chunks(id);
         self.forget_foreign_keys(id, |_| true);
-        Arc::make_mut(&mut self.grants).remove(&id);
-        self.forget_jobs(id);
+        self.grants.remove(&id);
+        self.forget_jobs(Tag::Uses(id.0));
         self.owned_sequences(id, None).iter().for_each(|sequence| self.forget_sequence(sequence.id));
-        if let Some(table) = Arc::make_mut(&mut self.tables).remove(&id) {
+        if let Some(table) = self.tables.remove(&id) {
             self.remove_relation(&table.database, &table.schema, &table.name);
         }
     }
 
     pub(crate) fn forget_view(&mut self, id: TableId) {
         self.forget_aggregate(id);
-        Arc::make_mut(&mut self.grants).remove(&id);
-        if let Some(view) = Arc::make_mut(&mut self.views).remove(&id) {
+        self.grants.remove(&id);
+        if let Some(view) = self.views.remove(&id) {
             self.remove_relation(&view.database, &view.schema, &view.name);
         }
     }
 
     fn discard_chunks(&mut self, id: TableId) {
-        let Some(chunks) = Arc::make_mut(&mut self.chunks).remove(&id) else { return };
+        let Some(chunks) = self.chunks.remove(&id) else { return };
         chunks.iter().for_each(|chunk| self.add_garbage_of(chunk.table, &chunk.replicas));
     }
 
@@ -339,7 +339,7 @@ impl CatalogState {
         self.role(&view.owner)?;
         self.check_there(view.query.reads())?;
         self.add_relation(&view.database, &view.schema, &view.name, view.id)?;
-        Arc::make_mut(&mut self.views).insert(view.id, Arc::new(view.clone()));
+        self.views.insert(view.id, Arc::new(view.clone()));
         self.oid_taken(view.id.0);
         Ok(())
     }
@@ -404,7 +404,7 @@ impl CatalogState {
     fn set_comment(&mut self, target: &CommentTarget, text: &Option<String>) -> Result<()> {
         let comment = match target {
             CommentTarget::Object { class, oid, part } => {
-                let (comments, key) = (Arc::make_mut(&mut self.comments), format!("{class} {oid} {part}"));
+                let (comments, key) = (&mut self.comments, format!("{class} {oid} {part}"));
                 match text {
                     Some(text) => comments.insert(key, text.clone()),
                     None => comments.remove(&key),
@@ -431,7 +431,7 @@ impl CatalogState {
         if let Some(conflict) = self.chunks(chunk.table).conflict(chunk) {
             return Err(errors::changed_meanwhile("the table's partitioning").detail(conflict));
         }
-        let chunks = Arc::make_mut(&mut self.chunks).entry(chunk.table).or_default();
+        let chunks = self.chunks.get_or_default(chunk.table);
         Arc::make_mut(chunks).insert(Arc::clone(chunk));
         self.next_chunk = self.next_chunk.max(chunk.id.0 + 1);
         self.replica_ids_taken(&chunk.replicas);
@@ -439,7 +439,7 @@ impl CatalogState {
     }
 
     fn drop_chunk(&mut self, table: TableId, id: ChunkId) -> Result<()> {
-        let chunks = Arc::make_mut(&mut self.chunks).get_mut(&table);
+        let chunks = self.chunks.get_mut(&table);
         let chunk = chunks.and_then(|chunks| Arc::make_mut(chunks).remove(id));
         let chunk = chunk.ok_or_else(|| errors::changed_meanwhile(&format!("chunk {id}")))?;
         self.follow_dropped_chunk(&chunk);

@@ -6,9 +6,9 @@ use crate::{
     CatalogChange, CatalogState, DATABASE_OWNER, Database, Grant, Grantee, Grants, Right, Rights, Role, Schema,
     Securable, SettingScope, errors,
 };
-use definitions::TableDef;
+use definitions::{SharedMap, TableDef};
 use proto::Result;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 impl Extraction<'_> {
     /// The privileges on an object that goes from one schema to another. A privilege may have been without effect because its
@@ -114,7 +114,7 @@ impl Extraction<'_> {
 
     fn schema(&mut self, former: &Schema) -> Schema {
         self.note_roles(&former.owner, &former.rights);
-        Schema { oid: self.new.oid(former.oid), relations: BTreeMap::new(), ..former.clone() }
+        Schema { oid: self.new.oid(former.oid), relations: SharedMap::new(), ..former.clone() }
     }
 
     fn note_roles(&mut self, owner: &str, rights: &Option<Rights>) {

@@ -57,7 +57,7 @@ impl Extraction<'_> {
             self.new.oids.insert(role.oid, target.role(&role.name).map_or_else(|_| numbers.oid(), |now| now.oid));
         }
         let database = target.database(&self.selection.new_database).ok();
-        for (name, schema) in &backup.database(&self.selection.database)?.schemas {
+        for (name, schema) in backup.database(&self.selection.database)?.schemas.iter() {
             let now = database.and_then(|database| database.schemas.get(name));
             self.new.oids.insert(schema.oid, now.map_or_else(|| numbers.oid(), |now| now.oid));
         }

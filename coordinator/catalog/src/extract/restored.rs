@@ -27,22 +27,21 @@ impl CatalogState {
         }
         for view in &restored.views {
             next.add_relation(&view.database, &view.schema, &view.name, view.id)?;
-            Arc::make_mut(&mut next.views).insert(view.id, Arc::new(view.clone()));
+            next.views.insert(view.id, Arc::new(view.clone()));
         }
         for sequence in &restored.sequences {
             next.add_relation(&sequence.database, &sequence.schema, &sequence.name, sequence.id)?;
-            Arc::make_mut(&mut next.sequences).insert(sequence.id, Arc::new(sequence.clone()));
+            next.sequences.insert(sequence.id, Arc::new(sequence.clone()));
         }
         for table in &restored.tables {
-            Arc::make_mut(&mut next.tables).insert(table.id, Arc::new(table.clone()));
+            next.tables.insert(table.id, Arc::new(table.clone()));
             if let Some(hypertable) = &table.hypertable {
                 hypertable.data_nodes.iter().try_for_each(|node| self.node(node).map(drop))?;
                 next.next_hypertable = next.next_hypertable.max(hypertable.id + 1);
             }
         }
-        Arc::make_mut(&mut next.aggregates)
-            .extend(restored.aggregates.iter().map(|it| (it.view, Arc::new(it.clone()))));
-        Arc::make_mut(&mut next.grants).extend(restored.grants.iter().map(|(id, it)| (*id, Arc::new(it.clone()))));
+        restored.aggregates.iter().for_each(|it| next.aggregates.insert(it.view, Arc::new(it.clone())));
+        restored.grants.iter().for_each(|(id, it)| next.grants.insert(*id, Arc::new(it.clone())));
         let has_types = restored.types.iter().all(|ty| next.type_by_oid(ty.oid).is_some_and(|def| def.ty == *ty));
         if !has_types || !restored.tables.iter().all(|table| next.has_objects_of(table)) {
             return Err(errors::changed_meanwhile("an object that the restored table uses"));

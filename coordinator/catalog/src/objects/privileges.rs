@@ -1,13 +1,44 @@
 //! What can be granted, on what, and to whom.
 
+use super::memberships::HeldRoles;
+use definitions::SharedSet;
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Grantee {
     Public,
     Role(String),
+}
+
+impl Grantee {
+    /// `None` for everybody. Grantees are ordered as these are.
+    pub(crate) fn name(&self) -> Option<&str> {
+        if let Grantee::Role(name) = self { Some(name) } else { None }
+    }
+}
+
+/// The entries for one grantee, in a set that is ordered by grantee.
+pub(crate) fn granted_to<'a, T: Ord + Clone>(
+    all: &'a SharedSet<T>,
+    grantee: fn(&T) -> &Grantee,
+    name: Option<&'a str>,
+) -> impl Iterator<Item = &'a T> {
+    all.seek(|entry| grantee(entry).name() < name).take_while(move |entry| grantee(entry).name() == name)
+}
+
+/// Whether such a set has a wanted entry for everybody or for one of the roles. It walks the roles and the entries in step. Either
+/// walk alone gives the answer, so this costs only the shorter one.
+pub(crate) fn is_granted<T: Ord + Clone>(
+    all: &SharedSet<T>,
+    grantee: fn(&T) -> &Grantee,
+    roles: &HeldRoles,
+    is_wanted: impl Fn(&T) -> bool,
+) -> bool {
+    [None].into_iter().chain(roles.iter().map(Some)).zip(all).any(|(name, entry)| {
+        (is_wanted(entry) && grantee(entry).name().is_none_or(|name| roles.contains(name)))
+            || granted_to(all, grantee, name).any(&is_wanted)
+    })
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -86,13 +117,6 @@ impl Grant {
     fn covers(&self, privilege: Privilege, column: Option<ColumnId>) -> bool {
         self.privilege == privilege && (self.column.is_none() || self.column == column)
     }
-
-    fn is_for(&self, roles: &[String]) -> bool {
-        match &self.grantee {
-            Grantee::Public => true,
-            Grantee::Role(name) => roles.contains(name),
-        }
-    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,31 +126,26 @@ pub enum Securable {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct Grants(pub BTreeSet<Grant>);
+pub struct Grants(pub SharedSet<Grant>);
 
 impl Grants {
     /// Of a function on which nothing was granted or revoked.
     pub fn of_new_function() -> Grants {
-        Grants([Grant::plain(Grantee::Public, Privilege::Execute)].into())
+        Grants(SharedSet::from_iter([Grant::plain(Grantee::Public, Privilege::Execute)]))
     }
 
     /// Whether one of the roles has it, on the whole or on this column.
-    pub fn allow(&self, roles: &[String], privilege: Privilege, column: Option<ColumnId>) -> bool {
-        self.0.iter().any(|grant| grant.covers(privilege, column) && grant.is_for(roles))
+    pub fn allow(&self, roles: &HeldRoles, privilege: Privilege, column: Option<ColumnId>) -> bool {
+        is_granted(&self.0, |grant| &grant.grantee, roles, |grant| grant.covers(privilege, column))
     }
 
-    /// The first of the roles that may pass it on.
-    pub fn grantor<'a>(
-        &self,
-        roles: &'a [String],
-        privilege: Privilege,
-        column: Option<ColumnId>,
-    ) -> Option<&'a String> {
-        let passes = |role: &&String| {
-            let is_option = |grant: &&Grant| grant.is_grantable && grant.covers(privilege, column);
-            self.0.iter().filter(is_option).any(|grant| grant.is_for(std::slice::from_ref(role)))
-        };
-        roles.iter().find(passes)
+    /// Whether the role itself has the grant option.
+    pub fn may_pass_on(&self, role: &str, privilege: Privilege, column: Option<ColumnId>) -> bool {
+        self.to(None).chain(self.to(Some(role))).any(|grant| grant.is_grantable && grant.covers(privilege, column))
+    }
+
+    fn to<'a>(&'a self, name: Option<&'a str>) -> impl Iterator<Item = &'a Grant> {
+        granted_to(&self.0, |grant| &grant.grantee, name)
     }
 
     pub fn names(&self, role: &str) -> bool {
@@ -146,15 +165,16 @@ impl Grants {
 
     /// With `is_grantable` only the option goes. What goes on the whole goes on the columns too.
     pub(crate) fn remove(&mut self, revoked: &Grant, cascade: bool) -> Result<()> {
-        let is_meant = |grant: &Grant| {
-            (&grant.grantee, &grant.grantor) == (&revoked.grantee, &revoked.grantor)
-                && revoked.covers(grant.privilege, grant.column)
-        };
-        let left = self.0.iter().filter_map(|grant| match is_meant(grant) {
-            true => revoked.is_grantable.then(|| Grant { is_grantable: false, ..grant.clone() }),
-            false => Some(grant.clone()),
-        });
-        let (proven, unproven) = Grants::proven(left.collect());
+        let is_meant =
+            |grant: &&Grant| grant.grantor == revoked.grantor && revoked.covers(grant.privilege, grant.column);
+        let (mut left, mut loses_option) = (self.clone(), false);
+        for grant in self.to(revoked.grantee.name()).filter(is_meant) {
+            left.0.remove(grant);
+            left.0.extend(revoked.is_grantable.then(|| Grant { is_grantable: false, ..grant.clone() }));
+            loses_option |= grant.is_grantable;
+        }
+        let (proven, unproven) =
+            if loses_option { Grants::proven(left.0.iter().cloned().collect()) } else { (left, Vec::new()) };
         if !unproven.is_empty() && !cascade {
             let error = Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, "dependent privileges exist");
             return Err(error.hint("Use CASCADE to revoke them too."));
@@ -173,7 +193,7 @@ impl Grants {
     }
 
     pub(crate) fn entitle(&self, grant: &Grant) -> bool {
-        grant.grantor.is_none() || self.grantor(grant.grantor.as_slice(), grant.privilege, grant.column).is_some()
+        grant.grantor.as_ref().is_none_or(|grantor| self.may_pass_on(grantor, grant.privilege, grant.column))
     }
 }
 
@@ -190,7 +210,7 @@ pub enum Right {
 }
 
 /// Beside those of the owner.
-pub type Rights = BTreeSet<(Grantee, Right)>;
+pub type Rights = SharedSet<(Grantee, Right)>;
 
 /// A privilege on relations that a role will make.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

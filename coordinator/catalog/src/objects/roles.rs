@@ -1,7 +1,8 @@
 //! Roles, and those that every cluster has.
 
+use definitions::SharedSet;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 /// Holds the schema `public` of every database; the database's owner is its only member.
@@ -43,10 +44,10 @@ pub struct Role {
     pub connection_limit: i32,
     /// Microseconds since 1970-01-01 UTC.
     pub valid_until_us: Option<i64>,
-    pub member_of: BTreeSet<String>,
+    pub member_of: SharedSet<String>,
     /// Those of them that it may grant to others.
     #[serde(default)]
-    pub admin_of: BTreeSet<String>,
+    pub admin_of: SharedSet<String>,
     /// Row-level policies do not apply to it.
     #[serde(default)]
     pub bypass_rls: bool,
@@ -78,8 +79,8 @@ impl Role {
             inherit: true,
             connection_limit: -1,
             valid_until_us: None,
-            member_of: BTreeSet::new(),
-            admin_of: BTreeSet::new(),
+            member_of: SharedSet::new(),
+            admin_of: SharedSet::new(),
             bypass_rls: false,
             replication: false,
             settings: Settings::new(),

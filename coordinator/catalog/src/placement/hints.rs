@@ -59,22 +59,40 @@ impl CatalogState {
         self.node(&place.node)?;
         self.replica_ids_taken(&place.replicas());
         let hints = Hints { chunk, place: place.clone(), after: CommitSeq(self.seq.0 - 1) };
-        if let Some(former) = Arc::make_mut(&mut self.hints).insert(chunk.id, hints) {
+        if let Some(former) = self.hints.insert(chunk.id, hints) {
             self.add_garbage(&former.place.replicas());
         }
         Ok(())
     }
 
     pub(crate) fn end_hints(&mut self, ends: impl Fn(&CatalogState, &Hints) -> bool) {
-        let ended = self.hints.values().filter(|hints| ends(self, hints)).cloned().collect::<Vec<_>>();
-        for hints in ended {
-            Arc::make_mut(&mut self.hints).remove(&hints.chunk.id);
-            self.add_garbage(&hints.place.replicas());
+        self.end_hints_of(Vec::from_iter(self.hints.keys().copied()), ends);
+    }
+
+    pub(crate) fn end_hints_of(
+        &mut self,
+        chunks: impl IntoIterator<Item = ChunkId>,
+        ends: impl Fn(&CatalogState, &Hints) -> bool,
+    ) {
+        for chunk in chunks {
+            if self.hints(chunk).is_some_and(|hints| ends(self, hints))
+                && let Some(hints) = self.hints.remove(&chunk)
+            {
+                self.add_garbage(&hints.place.replicas());
+            }
         }
     }
 
-    pub(crate) fn end_useless_hints(&mut self) {
-        self.end_hints(|catalog, hints| {
+    /// After a commit. The hints that the catalog had `before` it were useful, and stay so unless they or their chunks have changed.
+    pub(crate) fn end_useless_hints(&mut self, before: Option<&CatalogState>) {
+        let changed: Vec<ChunkId> = match before {
+            None => self.hints.keys().copied().collect(),
+            Some(before) => {
+                let chunks = self.changed_chunks(before).into_iter().filter_map(|(old, _)| Some(old?.id));
+                chunks.chain(self.hints.differences(&before.hints).into_iter().map(|(id, ..)| *id)).collect()
+            }
+        };
+        self.end_hints_of(changed, |catalog, hints| {
             let is_useful = catalog.chunk(hints.chunk).is_some_and(|chunk| {
                 chunk.in_sync().count() == 1 && chunk.replicas.iter().any(|replica| hints.complete(replica))
             });

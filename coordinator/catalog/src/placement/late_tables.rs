@@ -21,12 +21,7 @@ impl CatalogState {
         Ok(())
     }
 
-    /// What the servers' coming and going would have done to the hypertables that it has missed.
-    pub fn overdue_placements(&self) -> Vec<CatalogChange> {
-        self.tables().flat_map(|table| self.overdue_placement(table)).collect()
-    }
-
-    /// The same for the catalog after these changes, if they make a hypertable.
+    /// As `overdue_placement`, for the hypertables that these changes make.
     pub fn overdue_placements_after(&self, changes: &[CatalogChange]) -> Vec<CatalogChange> {
         use CatalogChange as C;
         let places = |change: &CatalogChange| {
@@ -37,7 +32,11 @@ impl CatalogState {
         }
         let mut after = self.clone();
         // Changes that are refused here are refused in their commit too.
-        after.apply_commit(self.seq(), changes).map(|()| after.overdue_placements()).unwrap_or_default()
+        if after.replay(self.seq(), changes).is_err() {
+            return Vec::new();
+        }
+        let changed = after.changed_tables(self).into_iter().filter_map(|id| after.table_by_id(id));
+        changed.flat_map(|table| after.overdue_placement(table)).collect()
     }
 
     /// How many replicas each chunk of the table should have, even if its factor does not say so yet.
@@ -47,7 +46,8 @@ impl CatalogState {
         self.placement(table).factor.max(if table.hypertable.as_ref().is_some_and(is_stranded) { 2 } else { 1 })
     }
 
-    fn overdue_placement(&self, table: &TableDef) -> Vec<CatalogChange> {
+    /// What the servers' coming and going would have done to a hypertable that it has missed.
+    pub fn overdue_placement(&self, table: &TableDef) -> Vec<CatalogChange> {
         let Some(own) = table.hypertable.as_ref().filter(|own| own.distributed) else { return Vec::new() };
         let (kept, missed) =
             (own.data_nodes.iter().filter(|node| self.node(node).is_ok()), self.missed_nodes(&table.owner, own));
@@ -147,9 +147,9 @@ mod tests {
         let own = table.hypertable.as_mut().unwrap();
         (own.had_all_nodes, own.hides_nodes) = (had_all_nodes, hides_nodes);
         commit(&mut catalog, &[CatalogChange::CreateTable(table.clone())]);
-        let (overdue, due_factor) = (catalog.overdue_placements(), catalog.due_factor(&table));
+        let (overdue, due_factor) = (catalog.overdue_placement(&catalog.tables[&TABLE]), catalog.due_factor(&table));
         commit(&mut catalog, &overdue);
-        assert!(catalog.overdue_placements().is_empty());
+        assert!(catalog.overdue_placement(&catalog.tables[&TABLE]).is_empty());
         let own = catalog.table_by_id(TABLE).unwrap().hypertable.as_ref().unwrap();
         assert_eq!(usize::from(own.replication_factor), due_factor);
         (own.data_nodes.len(), own.replication_factor, own.space.as_ref().unwrap().hash_slices)
@@ -175,6 +175,6 @@ mod tests {
         table.hypertable.as_mut().unwrap().hides_nodes = true;
         let detach = CatalogChange::SetDataNodes { table: TABLE, nodes: vec!["dn1".into()] };
         commit(&mut catalog, &[CatalogChange::CreateTable(table), detach]);
-        assert!(catalog.overdue_placements().is_empty());
+        assert!(catalog.overdue_placement(&catalog.tables[&TABLE]).is_empty());
     }
 }

@@ -116,7 +116,7 @@ impl CatalogState {
         match change {
             ReplicaChange::BeginHints(place) => return self.begin_hints(key, place),
             ReplicaChange::EndHints => {
-                self.end_hints(|_, hints| hints.place.chunks.rows == id);
+                self.end_hints_of([key.id], |_, hints| hints.place.chunks.rows == id);
                 return Ok(());
             }
             _ => {}
@@ -193,7 +193,7 @@ impl CatalogState {
     }
 
     pub(crate) fn replace_chunk(&mut self, chunk: ChunkDef) {
-        let chunks = Arc::make_mut(&mut self.chunks).get_mut(&chunk.table).expect("the table has this chunk");
+        let chunks = self.chunks.get_mut(&chunk.table).expect("the table has this chunk");
         Arc::make_mut(chunks).replace(chunk);
     }
 }

@@ -3,9 +3,9 @@
 //! No schema lists the table of partials, so that no statement can write to it or change it. It follows the view's owner and the
 //! placement of the hypertable.
 
-use crate::{CatalogChange, CatalogState, ChunkKey, errors};
+use crate::{CatalogChange, CatalogState, ChunkKey, Tag, errors};
 use definitions::continuous::{ContinuousDef, Coverage};
-use definitions::{ChunkDef, TableDef};
+use definitions::{ChunkDef, SharedMap, TableDef};
 use proto::{CommitSeq, Result, TableId, TimeRanges};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ const CHANGED_FUNCTIONS: [&str; 6] = ["upper", "lower", "initcap", "~~*", "!~~*"
 
 impl CatalogState {
     /// By their views. One comes after the one that it is built on.
-    pub fn aggregates(&self) -> &BTreeMap<TableId, Arc<ContinuousDef>> {
+    pub fn aggregates(&self) -> &SharedMap<TableId, Arc<ContinuousDef>> {
         &self.aggregates
     }
 
@@ -30,12 +30,12 @@ impl CatalogState {
 
     /// Those over the hypertable, and those over these.
     pub fn aggregates_over(&self, hypertable: TableId) -> impl Iterator<Item = &Arc<ContinuousDef>> {
-        self.aggregates.values().filter(move |aggregate| aggregate.hypertable == hypertable)
+        self.aggregates_with(Tag::Uses(hypertable.0)).filter(move |aggregate| aggregate.hypertable == hypertable)
     }
 
     /// The one whose partials the table holds.
     pub fn aggregate_in(&self, partials: TableId) -> Option<&Arc<ContinuousDef>> {
-        self.aggregates.values().find(|aggregate| aggregate.partials == partials)
+        self.aggregates_with(Tag::Uses(partials.0)).find(|aggregate| aggregate.partials == partials)
     }
 
     /// The name that users know the table by: for partials, that of their aggregate.
@@ -50,14 +50,15 @@ impl CatalogState {
 
     /// Whether dropping chunks of the table is any aggregate's concern.
     pub fn is_aggregated(&self, table: TableId) -> bool {
-        self.aggregates.values().any(|aggregate| [aggregate.hypertable, aggregate.partials].contains(&table))
+        self.aggregates_with(Tag::Uses(table.0))
+            .any(|aggregate| [aggregate.hypertable, aggregate.partials].contains(&table))
     }
 
     /// The spans in which the aggregate's source may have rows.
     pub fn extent(&self, aggregate: &ContinuousDef) -> TimeRanges {
         aggregate.bucket.spans_around(&match self.aggregates.get(&aggregate.source) {
             Some(lower) => lower.bucket.starts_of(&self.extent(lower).union(&lower.coverage.irreplaceable())),
-            None => self.chunks(aggregate.hypertable).slices().map(|slice| slice.time).collect(),
+            None => self.chunks(aggregate.hypertable).times().clone(),
         })
     }
 
@@ -83,10 +84,7 @@ impl CatalogState {
     pub(crate) fn forget_former_partials(&mut self) {
         let views =
             self.aggregates.values().filter(|it| self.has_former_partials(it)).map(|it| it.view).collect::<Vec<_>>();
-        self.edit_coverages(
-            |aggregate| views.contains(&aggregate.view),
-            |aggregate| Coverage { refreshed: CommitSeq::ZERO, ..aggregate.coverage.clone() },
-        );
+        self.edit_coverages(views, |aggregate| Coverage { refreshed: CommitSeq::ZERO, ..aggregate.coverage.clone() });
     }
 
     /// The last commit whose changes of the catalog make sense only together with its rows: who reads by this catalog must see it.
@@ -107,8 +105,8 @@ impl CatalogState {
         {
             return Err(errors::changed_meanwhile("the continuous aggregate or its hypertable"));
         }
-        Arc::make_mut(&mut self.tables).insert(partials.id, Arc::new(partials.clone()));
-        Arc::make_mut(&mut self.aggregates).insert(aggregate.view, Arc::new(aggregate.clone()));
+        self.tables.insert(partials.id, Arc::new(partials.clone()));
+        self.aggregates.insert(aggregate.view, Arc::new(aggregate.clone()));
         self.oid_taken(partials.id.0);
         self.next_hypertable = partials.hypertable.iter().fold(self.next_hypertable, |next, own| next.max(own.id + 1));
         Ok(())
@@ -121,7 +119,7 @@ impl CatalogState {
         let former = &self.aggregate(view)?.coverage;
         let erased = former.irreplaceable().without(&coverage.irreplaceable()).intersection(&coverage.kept());
         let imported = coverage.imported.buckets.without(&former.imported.buckets);
-        self.edit_coverages(|aggregate| aggregate.view == view, |_| coverage.clone());
+        self.edit_coverages([view], |_| coverage.clone());
         self.follow_history(view, erased.union(&imported));
         self.rewritten = self.seq;
         Ok(())
@@ -133,21 +131,26 @@ impl CatalogState {
             return;
         }
         let mut changed = BTreeMap::from([(view, spans)]);
-        for upper in self.aggregates.values() {
+        for upper in self.aggregates_over(self.aggregates[&view].hypertable) {
             if let Some((lower, spans)) = self.aggregates.get(&upper.source).zip(changed.get(&upper.source)) {
                 let spans = upper.bucket.spans_around(&lower.bucket.starts_of(spans));
                 changed.insert(upper.view, spans);
             }
         }
-        self.edit_coverages(
-            |upper| changed.contains_key(&upper.source),
-            |upper| Coverage { stale: upper.coverage.stale.union(&changed[&upper.view]), ..upper.coverage.clone() },
-        );
+        self.edit_coverages(changed.keys().copied().filter(|upper| *upper != view), |upper| Coverage {
+            stale: upper.coverage.stale.union(&changed[&upper.view]),
+            ..upper.coverage.clone()
+        });
     }
 
     /// Each gets the next version.
-    fn edit_coverages(&mut self, which: impl Fn(&ContinuousDef) -> bool, edited: impl Fn(&ContinuousDef) -> Coverage) {
-        for aggregate in Arc::make_mut(&mut self.aggregates).values_mut().filter(|aggregate| which(aggregate)) {
+    fn edit_coverages(
+        &mut self,
+        views: impl IntoIterator<Item = TableId>,
+        edited: impl Fn(&ContinuousDef) -> Coverage,
+    ) {
+        for view in views {
+            let Some(aggregate) = self.aggregates.get_mut(&view) else { continue };
             let coverage = Coverage { version: aggregate.coverage.version + 1, ..edited(aggregate) };
             Arc::make_mut(aggregate).coverage = coverage;
         }
@@ -155,25 +158,22 @@ impl CatalogState {
 
     /// What was made of its rows goes with them, unless the same transaction says that it is history now.
     pub(crate) fn follow_dropped_chunk(&mut self, chunk: &ChunkDef) {
-        self.edit_coverages(
-            |aggregate| [aggregate.hypertable, aggregate.partials].contains(&chunk.table),
-            |aggregate| Coverage {
-                stale: aggregate.coverage.stale.union(&aggregate.spans_of(&chunk.time.into())),
-                ..aggregate.coverage.clone()
-            },
-        );
+        self.edit_coverages(self.aggregates.keys_with(Tag::Uses(chunk.table.0)), |aggregate| Coverage {
+            stale: aggregate.coverage.stale.union(&aggregate.spans_of(&chunk.time.into())),
+            ..aggregate.coverage.clone()
+        });
     }
 
     /// Commits of another cluster mean nothing here: all is computed again, but for history.
     pub(crate) fn forget_refresh_points(&mut self) {
-        self.edit_coverages(
-            |_| true,
-            |aggregate| Coverage { refreshed: CommitSeq::ZERO, ..aggregate.coverage.clone() },
-        );
+        self.edit_coverages(Vec::from_iter(self.aggregates.keys().copied()), |aggregate| Coverage {
+            refreshed: CommitSeq::ZERO,
+            ..aggregate.coverage.clone()
+        });
     }
 
     pub(crate) fn forget_aggregate(&mut self, view: TableId) {
-        if let Some(aggregate) = Arc::make_mut(&mut self.aggregates).remove(&view) {
+        if let Some(aggregate) = self.aggregates.remove(&view) {
             self.forget_table(aggregate.partials);
         }
     }
@@ -181,27 +181,30 @@ impl CatalogState {
     /// Behind a change that was applied: the same for the partials that depend on what it changed.
     pub(crate) fn follow_in_partials(&mut self, change: &CatalogChange) -> Result<()> {
         use CatalogChange as C;
-        for aggregate in Arc::clone(&self.aggregates).values() {
-            let (source, table) = (aggregate.hypertable, aggregate.partials);
+        let concerned: Vec<_> = match change {
+            C::SetOwner { relation, .. } => self.aggregates.get(relation).cloned().into_iter().collect(),
+            C::SetDataNodes { table, .. }
+            | C::SetHashSlices { table, .. }
+            | C::SetReplicationFactor { table: Some(table), .. }
+            | C::SetIntegerNow { table, .. }
+            | C::Truncate(table) => self.aggregates_over(*table).cloned().collect(),
+            _ => return Ok(()),
+        };
+        for aggregate in &concerned {
+            let table = aggregate.partials;
             let has_space = || self.partials_of(aggregate).hypertable.iter().any(|own| own.space.is_some());
             let same = match change {
-                C::SetOwner { relation, owner } if *relation == aggregate.view => {
-                    C::SetOwner { relation: table, owner: owner.clone() }
-                }
-                C::SetDataNodes { table: of, nodes } if *of == source => {
-                    C::SetDataNodes { table, nodes: nodes.clone() }
-                }
-                C::SetHashSlices { table: of, hash_slices } if *of == source && has_space() => {
+                C::SetOwner { owner, .. } => C::SetOwner { relation: table, owner: owner.clone() },
+                C::SetDataNodes { nodes, .. } => C::SetDataNodes { table, nodes: nodes.clone() },
+                C::SetHashSlices { hash_slices, .. } if has_space() => {
                     C::SetHashSlices { table, hash_slices: *hash_slices }
                 }
-                C::SetReplicationFactor { table: of, factor } if *of == Some(source) => {
+                C::SetReplicationFactor { factor, .. } => {
                     C::SetReplicationFactor { table: Some(table), factor: *factor }
                 }
-                C::SetIntegerNow { table: of, function } if *of == source => {
-                    C::SetIntegerNow { table, function: function.clone() }
-                }
-                C::Truncate(of) if *of == source => {
-                    self.edit_coverages(|other| other.view == aggregate.view, |_| Coverage::default());
+                C::SetIntegerNow { function, .. } => C::SetIntegerNow { table, function: function.clone() },
+                C::Truncate(_) => {
+                    self.edit_coverages([aggregate.view], |_| Coverage::default());
                     C::Truncate(table)
                 }
                 _ => continue,

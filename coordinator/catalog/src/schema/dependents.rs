@@ -1,9 +1,11 @@
 //! What depends on an object, so that it either keeps the object from being dropped, or goes with it.
 
 use super::expressions::expressions;
-use crate::{CatalogChange, CatalogState, ColumnAlteration, DomainDef, FunctionDef, Part, Relation, errors};
+use crate::{CatalogChange, CatalogState, ColumnAlteration, DomainDef, FunctionDef, Part, Relation, Tag, errors};
 use definitions::TableDef;
 use proto::{ColumnId, Result, TableId};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use tree::{Dependencies, Stored};
 use types::PgType;
 
@@ -29,6 +31,14 @@ pub struct Dependent {
 }
 
 impl Object {
+    /// Whatever uses it has this tag, except for the table of a column.
+    pub(crate) fn tag(self) -> Tag<'static> {
+        match self {
+            Object::Relation(table) | Object::Column(table, _) | Object::PrimaryKey(table) => Tag::Uses(table.0),
+            Object::Type(oid) | Object::Routine(oid) => Tag::Uses(oid),
+        }
+    }
+
     pub fn is_among(self, dependencies: &Dependencies) -> bool {
         match self {
             Object::Relation(id) => dependencies.has_relation(id),
@@ -57,11 +67,20 @@ impl Object {
 }
 
 impl CatalogState {
+    /// The tables that may use the object, by oid.
+    pub fn tables_using(&self, object: Object) -> impl Iterator<Item = &Arc<TableDef>> {
+        let mut ids = BTreeSet::from_iter(self.tables.keys_with(object.tag()));
+        if let Object::Column(table, _) = object {
+            ids.insert(table);
+        }
+        ids.into_iter().filter_map(|id| self.table_by_id(id))
+    }
+
     /// The parts of tables and of domains that use the object. A relation's own parts are not among them.
     pub fn dependent_parts(&self, object: Object) -> Vec<Dependent> {
-        let tables = self.tables.values().filter(|table| object != Object::Relation(table.id));
+        let tables = self.tables_using(object).filter(|table| object != Object::Relation(table.id));
         let parts = tables.flat_map(|table| object.dependents_in(table));
-        let domains = self.domains.values().filter_map(|domain| of_domain(domain, object));
+        let domains = self.domains_with(object.tag()).filter_map(|domain| of_domain(domain, object));
         parts.chain(domains).chain(self.functions_of_rows(object)).collect()
     }
 
@@ -72,20 +91,23 @@ impl CatalogState {
             return Vec::new();
         }
 
-        self.functions.values().filter(|def| def.row_types().any(|own| own == id)).map(|def| of_function(def)).collect()
+        self.functions_with(object.tag())
+            .filter(|def| def.row_types().any(|own| own == id))
+            .map(|def| of_function(def))
+            .collect()
     }
 
     /// The functions and domains that are declared with a type. They have a copy of it, and the logs of earlier releases drop
     /// enums that such objects use, so applying a change does not look for them.
     pub fn declared_with(&self, oid: u32) -> Vec<Dependent> {
         let is_it = |ty: &PgType| ty.innermost().0.as_user_type().is_some_and(|own| own.oid == oid);
-        let functions = self.functions.values().filter(|def| {
+        let functions = self.functions_with(Tag::Uses(oid)).filter(|def| {
             let mut arguments = def.arguments.iter().map(|argument| &argument.ty);
             arguments.any(is_it)
                 || def.domains().flatten().any(|domain| domain.oid == oid)
                 || (def.row_of.is_none() && def.columns.iter().any(|(_, ty)| is_it(ty)))
         });
-        let domains = self.domains.values().filter(|domain| is_it(&domain.ty)).map(|domain| Dependent {
+        let domains = self.domains_with(Tag::Uses(oid)).filter(|domain| is_it(&domain.ty)).map(|domain| Dependent {
             described: format!("type {}", domain.name),
             is_automatic: false,
             removal: CatalogChange::DropDomain(domain.oid),
@@ -95,8 +117,9 @@ impl CatalogState {
 
     /// The other views and materialized views that use the object.
     pub fn dependent_views(&self, object: Object) -> Vec<Relation<'_>> {
-        let views = self.views.values().map(|view| (Relation::View(view), &view.query));
-        let materialized = self.tables.values().filter_map(|it| Some((Relation::Table(it), &it.query.as_ref()?.query)));
+        let views = self.views_with(object.tag()).map(|view| (Relation::View(view), &view.query));
+        let materialized =
+            self.tables_using(object).filter_map(|it| Some((Relation::Table(it), &it.query.as_ref()?.query)));
         let using = views.chain(materialized).filter(|(_, query)| object.is_among(query.dependencies()));
         using.map(|(view, _)| view).filter(|view| object != Object::Relation(view.id())).collect()
     }

@@ -2,13 +2,13 @@
 //! constraints, which stay when the domain is dropped.
 
 use super::dependents::Object;
-use crate::{CatalogState, DomainDef, errors};
+use crate::{CatalogState, DomainDef, Tag, errors};
 use proto::{Result, SqlState};
 use std::sync::Arc;
 
 impl CatalogState {
     pub fn domains<'a>(&'a self, database: &'a str) -> impl Iterator<Item = &'a Arc<DomainDef>> {
-        self.domains.values().filter(move |own| own.database == database)
+        self.domains_with(Tag::Database(database))
     }
 
     pub fn domain(&self, oid: u32) -> Option<&Arc<DomainDef>> {
@@ -16,7 +16,7 @@ impl CatalogState {
     }
 
     pub fn find_domain(&self, database: &str, schema: &str, name: &str) -> Option<&Arc<DomainDef>> {
-        self.domains.values().find(|own| own.database == database && own.schema == schema && own.name == name)
+        self.domains_with(Tag::Place(database, schema, name)).next()
     }
 
     /// Makes it, or makes it anew under its oid.
@@ -30,7 +30,7 @@ impl CatalogState {
         if is_taken || self.find_user_type(&def.database, &def.schema, &def.name).is_some() {
             return Err(errors::exists(SqlState::DUPLICATE_OBJECT, "type", &def.name));
         }
-        Arc::make_mut(&mut self.domains).insert(def.oid, Arc::new(def.clone()));
+        self.domains.insert(def.oid, Arc::new(def.clone()));
         def.checks.iter().map(|check| check.oid).chain([def.oid]).for_each(|oid| self.oid_taken(oid));
         Ok(())
     }
@@ -41,7 +41,7 @@ impl CatalogState {
             let unused = self.check_unused(Object::Type(oid), &format!("type {}", domain.name), functions);
             unused.map_err(|error| error.hint("Drop these functions first."))?;
         }
-        let found = Arc::make_mut(&mut self.domains).remove(&oid);
+        let found = self.domains.remove(&oid);
         found.map(drop).ok_or_else(|| errors::changed_meanwhile("the domain"))
     }
 }

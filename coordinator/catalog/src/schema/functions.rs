@@ -1,7 +1,7 @@
 //! How functions and procedures are found, created and dropped.
 
 use super::dependents::Object;
-use crate::{CatalogState, FunctionDef, Relation, errors};
+use crate::{CatalogState, FunctionDef, Relation, Tag, errors};
 use proto::{Result, SqlState};
 use std::sync::Arc;
 use tree::{Dependencies, replace_type};
@@ -19,7 +19,7 @@ pub fn row_fields(relation: Relation) -> Option<Vec<(String, PgType)>> {
 
 impl CatalogState {
     pub fn functions<'a>(&'a self, database: &'a str) -> impl Iterator<Item = &'a Arc<FunctionDef>> {
-        self.functions.values().filter(move |own| own.database == database)
+        self.functions_with(Tag::Database(database))
     }
 
     pub fn function(&self, oid: u32) -> Option<&Arc<FunctionDef>> {
@@ -59,7 +59,7 @@ impl CatalogState {
         schema: &'a str,
         name: &'a str,
     ) -> impl Iterator<Item = &'a Arc<FunctionDef>> {
-        self.functions(database).filter(move |own| own.schema == schema && own.name == name)
+        self.functions_with(Tag::Place(database, schema, name))
     }
 
     pub(crate) fn create_function(&mut self, def: &FunctionDef) -> Result<()> {
@@ -73,7 +73,7 @@ impl CatalogState {
             let text = format!("function \"{}\" already exists with same argument types", def.name);
             return Err(proto::Error::new(SqlState::new("42723"), text));
         }
-        Arc::make_mut(&mut self.functions).insert(def.oid, Arc::new(def.clone()));
+        self.functions.insert(def.oid, Arc::new(def.clone()));
         self.oid_taken(def.oid);
         Ok(())
     }
@@ -87,7 +87,7 @@ impl CatalogState {
         if let Some(def) = self.functions.get(&oid) {
             self.check_unused(Object::Routine(oid), &format!("function {}", def.signature()), Vec::new())?;
         }
-        let gone = Arc::make_mut(&mut self.functions).remove(&oid);
+        let gone = self.functions.remove(&oid);
         gone.map(drop).ok_or_else(|| errors::changed_meanwhile("the function"))
     }
 }

@@ -3,7 +3,7 @@
 //! As in TimescaleDB, a job looks its routine up by name at each run, so that the routine can be dropped and created again. It
 //! runs what it finds with its owner's rights. Such a name is therefore closed to roles that the job's owner does not trust.
 
-use crate::{Action, CatalogChange, CatalogState, FunctionDef};
+use crate::{CatalogChange, CatalogState, FunctionDef, Tag};
 use proto::{Error, Result, SqlState};
 
 impl CatalogState {
@@ -19,7 +19,11 @@ impl CatalogState {
             };
             if !self.owns_schema(&def.owner, &def.database, &def.schema)
                 && let Some(caller) = self.callers_of(def).find(|caller| !self.trusts(caller, &def.owner))
-                && !self.functions.values().map(|other| &**other).chain(accepted.iter().copied()).any(had_name)
+                && !self
+                    .functions_named(&def.database, &def.schema, &def.name)
+                    .map(|other| &**other)
+                    .chain(accepted.iter().copied())
+                    .any(had_name)
             {
                 let text = format!("permission denied for the name {}.{}", def.schema, def.name);
                 return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text)
@@ -33,15 +37,9 @@ impl CatalogState {
 
     /// The roles whose jobs call a routine of this name.
     fn callers_of<'a>(&'a self, def: &'a FunctionDef) -> impl Iterator<Item = &'a String> {
-        let of_jobs = self.jobs.values().filter_map(|job| {
-            let Action::Call(call) = &job.action else { return None };
-            let is_check = call.check.iter().any(|(schema, name)| is_named(def, &call.database, schema, name));
-            (is_check || is_named(def, &call.database, &call.schema, &call.name)).then_some(&call.owner)
-        });
-        of_jobs.chain(self.tables.values().filter_map(|table| {
-            let (schema, name) = table.hypertable.as_ref()?.integer_now.as_ref()?;
-            is_named(def, &table.database, schema, name).then_some(&table.owner)
-        }))
+        let calls = Tag::Calls(&def.database, &def.schema, &def.name);
+        let of_jobs = self.jobs_with(calls).filter_map(|job| Some(job.own_place()?.1));
+        of_jobs.chain(self.tables_with(calls).map(|table| &table.owner))
     }
 }
 

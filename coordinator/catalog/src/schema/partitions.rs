@@ -1,12 +1,11 @@
 //! Trees of partitions (`definitions::partition`): how they are walked and changed, and the changes of a table that all
 //! partitions below it follow. Copies of constraints, indexes and triggers need oids and names, so DDL makes those.
 
-use super::expressions::expressions;
+use super::dependents::Object;
 use crate::{CatalogChange, CatalogState, ColumnAlteration, PartitionChange, errors};
 use definitions::partition::{Bound, KeyItem, Partition};
-use definitions::{ChunkDef, ColumnDef, ColumnSource, Demand, ForeignKeyDef, KeyDef, KeyKind, TableDef};
+use definitions::{ChunkDef, ColumnDef, ColumnSource, Demand, ForeignKeyDef, KeyDef, KeyKind, TableChunks, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Schemes nest in the stored catalog, whose reader limits the depth.
@@ -43,6 +42,14 @@ impl CatalogState {
         self.tree(table).into_iter().flat_map(|table| self.chunks(table.id).iter())
     }
 
+    /// The same for a statement that reads some of them.
+    pub fn table_chunks(&self, table: &TableDef) -> TableChunks {
+        match table.hypertable {
+            Some(_) => TableChunks::indexed(self.chunks(table.id)),
+            None => self.chunks_in(table.id).cloned().collect(),
+        }
+    }
+
     /// Whether the table may have rows.
     pub fn has_chunks(&self, table: TableId) -> bool {
         self.chunks_in(table).next().is_some()
@@ -64,19 +71,18 @@ impl CatalogState {
     /// The partitions below a table that cannot simply go with it, the lowest first: something uses them, or they refer to it.
     pub fn entangled_partitions(&self, table: TableId) -> Vec<TableId> {
         let Some(def) = self.table_by_id(table).filter(|def| def.is_partitioned()) else { return Vec::new() };
-        let stored = self.tables().flat_map(|other| expressions(other)).map(|(_, stored)| stored);
-        let stored = stored.chain(self.domains.values().flat_map(|domain| domain.expressions()));
-        let materialized = self.tables().filter_map(|other| Some(&other.query.as_ref()?.query));
-        let queries = self.views().map(|view| &view.query).chain(materialized);
-        let mut used = self.functions.values().flat_map(|function| function.row_types()).collect::<BTreeSet<_>>();
-        for named in stored.map(|stored| stored.dependencies()).chain(queries.map(|query| query.dependencies())) {
-            used.extend(named.relations.keys().chain(&named.named).copied());
-        }
+        let is_used = |id: TableId| {
+            let object = Object::Relation(id);
+            let mut of_domains = self.domains_with(object.tag()).flat_map(|domain| domain.expressions());
+            self.is_queried(object)
+                || of_domains.any(|stored| object.is_among(stored.dependencies()))
+                || self.functions_with(object.tag()).any(|function| function.row_types().any(|own| own == id))
+        };
         self.tree_ids(table)
             .into_iter()
             .skip(1)
             .rev()
-            .filter(|id| used.contains(id) || def.referenced_by.contains(id))
+            .filter(|id| is_used(*id) || def.referenced_by.contains(id))
             .collect()
     }
 

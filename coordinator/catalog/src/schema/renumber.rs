@@ -43,8 +43,8 @@ impl CatalogState {
     }
 
     /// Whether a stored query names it.
-    fn is_queried(&self, object: Object) -> bool {
-        let mut stored = self.tables().flat_map(|table| expressions(table));
+    pub(super) fn is_queried(&self, object: Object) -> bool {
+        let mut stored = self.tables_using(object).flat_map(|table| expressions(table));
         !self.dependent_views(object).is_empty() || stored.any(|(_, stored)| object.is_among(stored.dependencies()))
     }
 }

@@ -1,7 +1,7 @@
 //! How sequences are found, changed and dropped.
 
 use super::dependents::Object;
-use crate::{CatalogState, SequenceDef, SequencePosition, errors};
+use crate::{CatalogState, SequenceDef, SequencePosition, Tag, errors};
 use proto::{ColumnId, Result, TableId};
 use std::sync::Arc;
 
@@ -17,11 +17,14 @@ impl CatalogState {
     /// Those that go with a table, or with a column of it.
     pub fn owned_sequences(&self, table: TableId, column: Option<ColumnId>) -> Vec<Arc<SequenceDef>> {
         let owned = |(of, at): (TableId, ColumnId)| of == table && column.is_none_or(|column| column == at);
-        self.sequences.values().filter(|sequence| sequence.owned_by.is_some_and(owned)).cloned().collect()
+        self.sequences_with(Tag::Uses(table.0))
+            .filter(|sequence| sequence.owned_by.is_some_and(owned))
+            .cloned()
+            .collect()
     }
 
     pub(crate) fn edit_sequence(&mut self, id: TableId) -> Result<&mut SequenceDef> {
-        let sequence = Arc::make_mut(&mut self.sequences).get_mut(&id);
+        let sequence = self.sequences.get_mut(&id);
         sequence.map(Arc::make_mut).ok_or_else(|| errors::no_relation(id))
     }
 
@@ -30,7 +33,7 @@ impl CatalogState {
         self.role(&sequence.owner)?;
         self.check_owning_column(sequence)?;
         self.add_relation(&sequence.database, &sequence.schema, &sequence.name, sequence.id)?;
-        Arc::make_mut(&mut self.sequences).insert(sequence.id, Arc::new(sequence.clone()));
+        self.sequences.insert(sequence.id, Arc::new(sequence.clone()));
         self.oid_taken(sequence.id.0);
         Ok(())
     }
@@ -58,8 +61,8 @@ impl CatalogState {
     }
 
     pub(crate) fn forget_sequence(&mut self, id: TableId) {
-        Arc::make_mut(&mut self.grants).remove(&id);
-        if let Some(sequence) = Arc::make_mut(&mut self.sequences).remove(&id) {
+        self.grants.remove(&id);
+        if let Some(sequence) = self.sequences.remove(&id) {
             self.remove_relation(&sequence.database, &sequence.schema, &sequence.name);
         }
     }

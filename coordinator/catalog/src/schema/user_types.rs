@@ -2,7 +2,7 @@
 
 use super::dependents::Object;
 use super::expressions::{expressions, expressions_mut};
-use crate::{CatalogState, TypeDef, errors};
+use crate::{CatalogState, Tag, TypeDef, errors};
 use definitions::view::ViewQuery;
 use proto::{Result, SqlState};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use types::PgType;
 
 impl CatalogState {
     pub fn user_types<'a>(&'a self, database: &'a str) -> impl Iterator<Item = &'a Arc<TypeDef>> {
-        self.enums.values().filter(move |own| own.database == database)
+        self.types_with(Tag::Database(database))
     }
 
     pub fn type_by_oid(&self, oid: u32) -> Option<&Arc<TypeDef>> {
@@ -20,12 +20,13 @@ impl CatalogState {
     }
 
     pub fn find_user_type(&self, database: &str, schema: &str, name: &str) -> Option<&Arc<TypeDef>> {
-        self.enums.values().find(|own| own.database == database && own.schema == schema && own.ty.name == name)
+        self.types_with(Tag::Place(database, schema, name)).next()
     }
 
     /// Tables with columns of the type, or of arrays of it.
     pub fn tables_with_type(&self, oid: u32) -> Vec<(String, String)> {
-        let columns = self.tables.values().flat_map(|table| table.columns.iter().map(move |column| (table, column)));
+        let columns =
+            self.tables_with(Tag::Uses(oid)).flat_map(|table| table.columns.iter().map(move |column| (table, column)));
         let columns = columns.filter(|(_, column)| oid_of(&column.ty) == Some(oid));
         columns.map(|(table, column)| (table.name.clone(), column.name.clone())).collect()
     }
@@ -40,7 +41,7 @@ impl CatalogState {
         if is_domain || self.find_user_type(&def.database, &def.schema, &def.ty.name).is_some() {
             return Err(errors::exists(SqlState::DUPLICATE_OBJECT, "type", &def.ty.name));
         }
-        Arc::make_mut(&mut self.enums).insert(def.ty.oid, Arc::new(def.clone()));
+        self.enums.insert(def.ty.oid, Arc::new(def.clone()));
         self.oid_taken(def.ty.oid.max(def.ty.array_oid));
         Ok(())
     }
@@ -51,7 +52,7 @@ impl CatalogState {
         if is_renamed && self.find_user_type(&def.database, &def.schema, &def.ty.name).is_some() {
             return Err(errors::exists(SqlState::DUPLICATE_OBJECT, "type", &def.ty.name));
         }
-        Arc::make_mut(&mut self.enums).insert(def.ty.oid, Arc::new(def.clone()));
+        self.enums.insert(def.ty.oid, Arc::new(def.clone()));
         let oid = def.ty.oid;
         // No label is ever dropped, so one that is gone was renamed.
         let mut pairs = before.ty.labels.iter().zip(&def.ty.labels);
@@ -66,28 +67,29 @@ impl CatalogState {
             true => stored.with_type(&def.ty, renamed).map(|new| *stored = new),
             false => Ok(()),
         };
-        for table in Arc::make_mut(&mut self.tables).values_mut().filter(|table| has_it(table)).map(Arc::make_mut) {
-            table.columns.iter_mut().for_each(|column| replace_type(&mut column.ty, &def.ty));
-            expressions_mut(table).into_iter().try_for_each(|(_, stored)| follow(stored))?;
-        }
-        for domain in Arc::make_mut(&mut self.domains).values_mut().map(Arc::make_mut) {
+        let users = Tag::Uses(oid);
+        self.tables.try_edit_with(users, |table| {
+            if has_it(table) {
+                table.columns.iter_mut().for_each(|column| replace_type(&mut column.ty, &def.ty));
+            }
+            expressions_mut(table).into_iter().try_for_each(|(_, stored)| follow(stored))
+        })?;
+        self.domains.try_edit_with(users, |domain| {
             replace_type(&mut domain.ty, &def.ty);
-            domain.expressions_mut().try_for_each(follow)?;
-        }
+            domain.expressions_mut().try_for_each(follow)
+        })?;
         let Some(renamed) = renamed else { return Ok(()) };
-        for function in Arc::make_mut(&mut self.functions).values_mut().map(Arc::make_mut) {
-            function.arguments.iter_mut().filter_map(|argument| argument.default.as_mut()).try_for_each(follow)?;
-        }
-        let is_user = |query: &ViewQuery| query.dependencies().types.contains(&oid);
-        let views = Arc::make_mut(&mut self.views).values_mut().filter(|view| is_user(&view.query));
-        let tables = Arc::make_mut(&mut self.tables)
-            .values_mut()
-            .filter(|table| table.query.as_ref().is_some_and(|own| is_user(&own.query)));
-        let materialized = tables.filter_map(|table| Some(&mut Arc::make_mut(table).query.as_mut()?.query));
-        for query in views.map(|view| &mut Arc::make_mut(view).query).chain(materialized) {
-            *query = with_large_stack(|| query.bound()?.with_label(renamed).map(ViewQuery::new))?;
-        }
-        Ok(())
+        self.functions.try_edit_with(users, |function| {
+            function.arguments.iter_mut().filter_map(|argument| argument.default.as_mut()).try_for_each(follow)
+        })?;
+        let relabel = |query: &mut ViewQuery| {
+            if query.dependencies().types.contains(&oid) {
+                *query = with_large_stack(|| query.bound()?.with_label(renamed).map(ViewQuery::new))?;
+            }
+            Ok(())
+        };
+        self.views.try_edit_with(users, |view| relabel(&mut view.query))?;
+        self.tables.try_edit_with(users, |table| table.query.iter_mut().try_for_each(|own| relabel(&mut own.query)))
     }
 
     pub(crate) fn drop_type(&mut self, oid: u32) -> Result<()> {
@@ -95,7 +97,7 @@ impl CatalogState {
         let columns = self.tables_with_type(oid).into_iter();
         let columns = columns.map(|(table, column)| format!("column {column} of table {table}"));
         self.check_unused(Object::Type(oid), &format!("type {}", def.ty.name), columns.collect())?;
-        Arc::make_mut(&mut self.enums).remove(&oid);
+        self.enums.remove(&oid);
         Ok(())
     }
 }

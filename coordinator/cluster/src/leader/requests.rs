@@ -127,13 +127,24 @@ pub enum Request {
         sequence: Box<SequenceDef>,
         count: usize,
     },
+    /// Takes a lock that only makes writers take turns, and that is shared rather than cause a deadlock. It fails with `55P03`
+    /// when its queue has stood still for `patience`. A long queue may do so for longer, up to `limit`.
+    TakeTurn {
+        turn: Wanted,
+        patience: Duration,
+        limit: Option<Duration>,
+    },
+    /// Takes locks up to the first that is not free. `Count`: how many it has taken.
+    TryLocks(Vec<Wanted>),
 }
 
 impl Request {
     /// What takes the request back, if it has succeeded and its caller is gone.
     pub fn undo(&self) -> Option<Notice> {
         match self {
-            Request::Lock { wanted, .. } => Some(Notice::Unlock(wanted.clone())),
+            Request::Lock { wanted, .. } | Request::TakeTurn { turn: wanted, .. } => {
+                Some(Notice::Unlock(wanted.clone()))
+            }
             _ => None,
         }
     }
@@ -203,6 +214,7 @@ pub enum Answer {
         pin: u64,
     },
     Admin(#[serde(with = "proto::json")] Box<AdminAnswer>),
+    Count(usize),
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]

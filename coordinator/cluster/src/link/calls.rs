@@ -80,8 +80,8 @@ impl NodeTransactions for Link {
         self.call(limit, Reaction::Retry, |node| async move { node.check_unremoved(txn, rows).await }).await
     }
 
-    async fn staged(&self, txn: TxnId, replica: ReplicaId) -> Result<WriteStream> {
-        self.stream(|node| async move { node.staged(txn, replica).await }).await
+    async fn staged(&self, txn: TxnId, replicas: Vec<ReplicaId>) -> Result<WriteStream> {
+        self.stream(|node| async move { node.staged(txn, replicas).await }).await
     }
 
     async fn discard(&self, txn: TxnId, subs: Range<SubTxn>) -> Result<()> {
@@ -161,8 +161,8 @@ impl NodeChunks for Link {
         self.ask(|node| async move { node.set_indexes(list).await }).await
     }
 
-    async fn index_sizes(&self) -> Result<Vec<proto::IndexSize>> {
-        self.ask(|node| async move { node.index_sizes().await }).await
+    async fn index_sizes(&self, chunks: Vec<ReplicaId>) -> Result<Vec<proto::IndexSize>> {
+        self.ask(|node| async move { node.index_sizes(chunks).await }).await
     }
 
     async fn changed_series(&self, request: ChangesRequest) -> Result<Vec<ChangedSeries>> {

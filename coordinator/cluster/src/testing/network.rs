@@ -339,7 +339,7 @@ impl NodeTransactions for FakeNode {
         Ok(())
     }
 
-    async fn staged(&self, _: TxnId, _: ReplicaId) -> Result<WriteStream> {
+    async fn staged(&self, _: TxnId, _: Vec<ReplicaId>) -> Result<WriteStream> {
         Err(not_modelled())
     }
 
@@ -436,7 +436,7 @@ impl NodeChunks for FakeNode {
         Ok(())
     }
 
-    async fn index_sizes(&self) -> Result<Vec<IndexSize>> {
+    async fn index_sizes(&self, _: Vec<ReplicaId>) -> Result<Vec<IndexSize>> {
         Ok(Vec::new())
     }
 

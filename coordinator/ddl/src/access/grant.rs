@@ -6,7 +6,7 @@ use crate::Context;
 use crate::context::done;
 use crate::errors::{no_privilege, no_relation, no_schema, not_allowed, syntax_error, undefined_column, wrong_object};
 use crate::routine::function;
-use catalog::{CatalogChange, CatalogState, DATABASE_OWNER, Grant, Grantee, Privilege, Relation, Securable};
+use catalog::{CatalogChange, CatalogState, DATABASE_OWNER, Grant, Grantee, Privilege, Relation, Securable, Tag};
 use proto::{ColumnId, Error, NodeName, Result, SqlState};
 use service::{Notice, Outcome};
 use syntax::ast::{AccessPriv, GrantStmt, Granted, Ident, PrivTarget};
@@ -163,13 +163,17 @@ async fn on_server(
 /// `42704` for an unknown role, `42501` without that right.
 pub(crate) fn check_administers(catalog: &CatalogState, user: &str, role: &str) -> Result<()> {
     let (user, target) = (catalog.role(user)?, catalog.role(role)?);
-    let held = catalog.memberships(&user.name);
-    let is_admin = held.iter().any(|held| catalog.role(held).is_ok_and(|held| held.admin_of.contains(role)));
+    let is_admin = || {
+        catalog
+            .memberships(&user.name)
+            .iter()
+            .any(|held| catalog.role(held).is_ok_and(|held| held.admin_of.contains(role)))
+    };
     let message = if user.superuser {
         return Ok(());
     } else if target.superuser {
         "must be superuser to alter superusers".to_owned()
-    } else if user.create_role || is_admin {
+    } else if user.create_role || is_admin() {
         return Ok(());
     } else {
         format!("must have admin option on role \"{role}\"")
@@ -247,8 +251,8 @@ async fn securables(session: &mut dyn Context, objects: &PrivTarget) -> Result<V
                     let meant = relations.filter(|one| matches!(one, Relation::Sequence(_)) == (*kind == "sequence"));
                     found.extend(meant.map(|one| Securable::Relation(one.id())));
                 } else {
-                    let meant = catalog.functions(session.database());
-                    let meant = meant.filter(|own| own.schema == *name && is_of(kind, own.is_procedure));
+                    let meant = catalog.functions_with(Tag::Schema(session.database(), name));
+                    let meant = meant.filter(|own| is_of(kind, own.is_procedure));
                     found.extend(meant.map(|own| Securable::Function(own.oid)));
                 }
             }
@@ -304,7 +308,9 @@ async fn on_object(
     for (privilege, column) in wanted.iter().copied() {
         let grantor = match catalog.acts_as(&user, owner) {
             true => None,
-            false if let Some(grantor) = grants.grantor(&held, privilege, column) => Some(grantor.clone()),
+            false if let Some(grantor) = held.iter().find(|role| grants.may_pass_on(role, privilege, column)) => {
+                Some(grantor.to_owned())
+            }
             false if grants.0.iter().any(|grant| grants.allow(&held, grant.privilege, grant.column)) => continue,
             false => return Err(catalog.denied(object)),
         };

@@ -290,7 +290,9 @@ fn check_readers(catalog: &CatalogState, table: &TableDef, column: &ColumnDef) -
     if let Some(view) = catalog.dependent_views(object).first() {
         return refused("by a view or rule", format!("rule _RETURN on {} {}", view.kind(), view.name()));
     }
-    match catalog.policies().find(|(of, policy)| policy.conditions().any(|it| object.is_used_by(of, it))) {
+    let mut policies =
+        catalog.tables_using(object).flat_map(|of| of.security.policies.iter().map(move |policy| (of, policy)));
+    match policies.find(|(of, policy)| policy.conditions().any(|it| object.is_used_by(of, it))) {
         Some((of, policy)) => refused("in a policy definition", Part::Policy(policy.oid).described(of)),
         None => Ok(()),
     }

@@ -4,7 +4,7 @@
 use crate::constraint::checks;
 use crate::{Context, validation};
 use binder::Violation;
-use catalog::{CatalogChange, CatalogState, ColumnAlteration, DomainDef};
+use catalog::{CatalogChange, CatalogState, ColumnAlteration, DomainDef, Tag};
 use definitions::{CheckDef, ColumnDef, ColumnDomain, ColumnSource, DimensionKind, TableDef};
 use proto::{ColumnId, Error, Result, TableId};
 use tree::{Constant, DomainRef, Expr, ExprKind, Stored};
@@ -53,7 +53,10 @@ pub fn of_cast(catalog: &CatalogState, database: &str, expr: &Expr) -> Option<Do
     else {
         return None;
     };
-    let [def] = catalog.domains(database).filter(|def| def.name == *name).collect::<Vec<_>>()[..] else { return None };
+    let [def] = catalog.domains_with(Tag::Name(name)).filter(|def| def.database == database).collect::<Vec<_>>()[..]
+    else {
+        return None;
+    };
     let domain = DomainRef { oid: def.oid, dimensions: expr.ty.innermost().1.checked_sub(def.ty.innermost().1)? };
     domain.over(&def.ty).same_as(&expr.ty).then_some(domain)
 }

@@ -131,9 +131,7 @@ pub async fn drop_dependants(session: &mut dyn Context, relation: TableId, casca
     let mut next = 0;
     while let Some(id) = order.get(next).copied() {
         next += 1;
-        let views = catalog.views().map(|view| (view.id, &view.query));
-        let materialized = catalog.tables().filter_map(|table| Some((table.id, &table.query.as_ref()?.query)));
-        for (reader, _) in views.chain(materialized).filter(|(_, query)| query.dependencies().has_relation(id)) {
+        for reader in catalog.dependent_views(Object::Relation(id)).iter().map(Relation::id) {
             if !order.contains(&reader) {
                 order.push(reader);
             }

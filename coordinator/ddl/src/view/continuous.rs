@@ -9,7 +9,7 @@ use crate::lookup::skip_or;
 use crate::new_relation::{id_at, new_table};
 use crate::{Context, Partials, Refresh, Upkeep};
 use arrow::array::new_null_array;
-use catalog::{CatalogChange, CatalogState, ChunkKey, Relation, ViewDef, temporary};
+use catalog::{CatalogChange, CatalogState, ChunkKey, Relation, Tag, ViewDef, temporary};
 use definitions::continuous::{ContinuousDef, Coverage, Imported};
 use definitions::{ColumnDef, Compression, DateParsingContext, Hypertable, Ordering, SpaceDimension, TableDef};
 use futures::TryStreamExt;
@@ -89,7 +89,8 @@ pub async fn create(session: &mut dyn Context, create: &ViewStmt, options: &Opti
         }
         Some(found) if create.or_replace => {
             let former = Former::of(session, &catalog, found).await?;
-            if session.catalog().await.aggregates().values().any(|upper| upper.source == found.id()) {
+            if session.catalog().await.aggregates_with(Tag::Uses(found.id().0)).any(|upper| upper.source == found.id())
+            {
                 let text = format!("cannot replace continuous aggregate \"{name}\" because others are built on it");
                 return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, text));
             }

@@ -75,7 +75,7 @@ impl Partials {
         }
         let context = session.query_context().await?;
         let layout = Layout::of_view(aggregate.view, aggregate.source, &context)?;
-        Ok(layout.outdated(aggregate, &catalog.chunks(aggregate.partials).iter().map(|chunk| chunk.time).collect()))
+        Ok(layout.outdated(aggregate, catalog.chunks(aggregate.partials).times()))
     }
 
     pub async fn query(&self, session: &mut dyn Context, query: Maintenance) -> Result<RowStream> {

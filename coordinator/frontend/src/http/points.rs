@@ -1,19 +1,19 @@
 //! Tables of points: hypertables that are made and widened as agents write. A point is known by its series and its time, and writing
 //! it again replaces the values that it brings, so that a request may be repeated. The nodes do that as they check the keys. Where
-//! they cannot, as for a table with triggers, the request is written again with `ON CONFLICT`.
+//! they cannot, as for a table with triggers, the request is written again, with `ON CONFLICT` for those tables.
 
 use super::client::Client;
 use super::prometheus::{RecentDescriptions, SeriesCache};
 use super::request::Request;
 use super::series_limit::SeriesLimits;
 use crate::quoted;
-use arrow::array::{ArrayRef, RecordBatch};
+use arrow::array::ArrayRef;
 use datafusion::common::utils::SingleRowListArrayBuilder;
 use exec::client::incoming;
 pub use lineprotocol::{KEY, NANOS, SERIES, TIME};
 use parking_lot::RwLock;
 use proto::{Clock, Error, Result, SqlState};
-use service::{OutputColumn, PointTarget};
+use service::{KnownPoints, OutputColumn, Points};
 use types::PgType;
 
 pub const SCHEMA: &str = "public";
@@ -22,14 +22,11 @@ pub const SCHEMA: &str = "public";
 const TRIES_MAX: usize = 8;
 /// Of one statement, which keeps what it changes in the memory of queries.
 const UPSERT_ROWS_MAX: usize = 16_384;
+/// Tables that one transaction creates or widens. If one of them fails, each is tried by itself.
+const DEFINED_TOGETHER_MAX: usize = 100;
 
-/// Rows for one table, no two of them with the same key.
-pub struct Points {
-    pub table: String,
-    pub columns: Vec<(OutputColumn, ArrayRef)>,
-    /// As `PointTarget::normalized`.
-    pub normalized: Option<&'static str>,
-}
+/// The columns that points have, each with the type that it gets if it is new.
+pub type Wanted<'a> = [(&'a str, PgType)];
 
 /// What a server remembers from one write to the next.
 #[derive(Default)]
@@ -81,21 +78,73 @@ pub async fn column_names(client: &mut Client, table: &str) -> Result<Vec<String
 /// `42P01` if there is no such table, `42809` if the name is something else's; `42501` if the role does not trust its
 /// owner; `55000` while the cluster takes no writes.
 pub async fn columns(client: &mut Client, table: &str) -> Result<Vec<OutputColumn>> {
-    let sql_session = client.worker.sql_session();
-    let found = sql_session.points()?.writable_columns(SCHEMA, table).await;
-    sql_session.fail().await;
-    // A view is refused with the same code as a write during a restore, which is worth sending again.
-    if found.as_ref().is_err_and(|error| error.code == SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE) {
-        let sql = format!(
-            "SELECT c.relname::text FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
-             WHERE n.nspname = '{SCHEMA}' AND c.relname = {} AND c.relkind = 'v'",
-            literal(table)
-        );
-        if !client.texts(&sql).await?.is_empty() {
-            return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("cannot insert into view \"{table}\"")));
+    let found = locked_columns(client, &[table]).await;
+    client.worker.sql_session().fail().await;
+    found?.pop().expect("each table has an answer")
+}
+
+/// As `columns` for each table. Their locks stay with the transaction, so that `store` need not ask for them again.
+async fn locked_columns(client: &mut Client, tables: &[&str]) -> Result<Vec<Result<Vec<OutputColumn>>>> {
+    let mut tries = 1..TRIES_MAX;
+    loop {
+        let (mut watch, sql_session) = (client.worker.watch(&client.gone), client.worker.sql_session());
+        let error = match watch.guard(sql_session.points()?.writable_columns(SCHEMA, tables)).await {
+            Err(error) => error,
+            found => return found,
+        };
+        sql_session.fail().await;
+        back_off(tries.next().filter(|_| is_race(&error)).ok_or(error)?).await;
+    }
+}
+
+/// As `defined` for many tables at once. `None` for a table that has to be passed to `defined`, which also tells what is wrong.
+///
+/// # Errors
+/// Those that concern all tables.
+pub async fn all_defined(
+    client: &mut Client,
+    tables: &[&str],
+    wanted: &[&Wanted<'_>],
+) -> Result<Vec<Option<Vec<OutputColumn>>>> {
+    let mut found = locked_columns(client, tables).await?;
+    let (mut creations, mut additions) = (Vec::new(), Vec::new());
+    for ((table, wanted), found) in tables.iter().zip(wanted).zip(&found) {
+        match found {
+            Ok(columns) => additions.extend(addition(table, &lacking(wanted, columns))),
+            Err(error) if error.code == SqlState::UNDEFINED_TABLE => creations.push(creation(table, wanted, None)),
+            Err(_) => {}
         }
     }
-    found
+    if creations.is_empty() && additions.is_empty() {
+        return Ok(found.into_iter().map(Result::ok).collect());
+    }
+    client.worker.sql_session().fail().await;
+    for statements in creations.chunks(DEFINED_TOGETHER_MAX) {
+        try_together(client, statements).await?;
+    }
+    for statements in additions.chunks(DEFINED_TOGETHER_MAX) {
+        client.worker.sql_session().points()?.begin_adding_columns().await?;
+        try_together(client, statements).await?;
+    }
+    found = locked_columns(client, tables).await?;
+    Ok(found
+        .into_iter()
+        .zip(wanted)
+        .map(|(found, wanted)| found.ok().filter(|columns| lacking(wanted, columns).is_empty()))
+        .collect())
+}
+
+/// Runs DDL in one transaction. It fails only if trying again would ignore a cancel or a timeout.
+async fn try_together(client: &mut Client, statements: &[String]) -> Result<()> {
+    let done = client.run(&statements.join("; "), Vec::new()).await;
+    match client.end(done).await {
+        Err(error) if error.code.as_str().starts_with("57") || error.code == SqlState::LOCK_NOT_AVAILABLE => Err(error),
+        Err(_) => {
+            proto::mark!("retry: the tables of an agent are defined one by one");
+            Ok(())
+        }
+        Ok(()) => Ok(()),
+    }
 }
 
 /// The table's columns, once it has the `wanted` ones. A table that somebody else made gets neither the key nor the constraint.
@@ -105,36 +154,22 @@ pub async fn columns(client: &mut Client, table: &str) -> Result<Vec<OutputColum
 pub async fn defined(
     client: &mut Client,
     table: &str,
-    wanted: &[(&str, PgType)],
+    wanted: &Wanted<'_>,
     constraint: Option<String>,
 ) -> Result<Vec<OutputColumn>> {
-    let (name, declared) =
-        (qualified(table), |(name, ty): &(&str, PgType)| format!("{} {}", quoted(name), ty.in_sql()));
     let (mut was_taken, mut existing) = (false, Vec::<String>::new());
     for tries_count in 0..TRIES_MAX {
         let statements = match columns(client, table).await {
             Ok(columns) => {
-                let lacking = wanted
-                    .iter()
-                    .filter(|(name, _)| ![SERIES, NANOS].contains(name) && columns.iter().all(|own| own.name != *name))
-                    .collect::<Vec<_>>();
+                let lacking = lacking(wanted, &columns);
                 if let Some((name, _)) = lacking.iter().find(|(name, _)| existing.iter().any(|own| own == *name)) {
                     return Err(Error::new(SqlState::new("428C9"), format!("column \"{name}\" is a generated column")));
                 }
-                let additions =
-                    lacking.into_iter().map(|column| format!("ADD COLUMN {}", declared(column))).collect::<Vec<_>>();
-                if additions.is_empty() {
-                    return Ok(columns);
-                }
+                let Some(statement) = addition(table, &lacking) else { return Ok(columns) };
                 client.worker.sql_session().points()?.begin_adding_columns().await?;
-                format!("ALTER TABLE {name} {}", additions.join(", "))
+                statement
             }
-            Err(error) if error.code == SqlState::UNDEFINED_TABLE => format!(
-                "CREATE TABLE {name} ({}, PRIMARY KEY ({})); SELECT pg_catalog.create_distributed_hypertable({}, '{TIME}', '{SERIES}')",
-                wanted.iter().map(declared).chain(constraint.clone()).collect::<Vec<_>>().join(", "),
-                key_among(wanted.iter().map(|(name, _)| *name)),
-                literal(&name)
-            ),
+            Err(error) if error.code == SqlState::UNDEFINED_TABLE => creation(table, wanted, constraint.clone()),
             Err(error) => return Err(error),
         };
         let done = client.run(&statements, Vec::new()).await;
@@ -150,6 +185,35 @@ pub async fn defined(
         existing = column_names(client, table).await?;
     }
     Err(busy(table))
+}
+
+fn lacking<'a>(wanted: &Wanted<'a>, columns: &[OutputColumn]) -> Vec<(&'a str, PgType)> {
+    let mut last = 0;
+    let mut has = |name: &str| {
+        // Mostly they come in the table's order.
+        let found = (last..columns.len()).chain(0..last).find(|at| columns[*at].name == name);
+        found.map(|at| last = at).is_some()
+    };
+    wanted.iter().filter(|(name, _)| ![SERIES, NANOS].contains(name) && !has(name)).cloned().collect()
+}
+
+fn creation(table: &str, wanted: &Wanted<'_>, constraint: Option<String>) -> String {
+    let name = qualified(table);
+    format!(
+        "CREATE TABLE {name} ({}, PRIMARY KEY ({})); SELECT pg_catalog.create_distributed_hypertable({}, '{TIME}', '{SERIES}')",
+        wanted.iter().map(declaration).chain(constraint).collect::<Vec<_>>().join(", "),
+        key_among(wanted.iter().map(|(name, _)| *name)),
+        literal(&name)
+    )
+}
+
+fn addition(table: &str, lacking: &Wanted<'_>) -> Option<String> {
+    let actions = lacking.iter().map(|column| format!("ADD COLUMN {}", declaration(column))).collect::<Vec<_>>();
+    (!actions.is_empty()).then(|| format!("ALTER TABLE {} {}", qualified(table), actions.join(", ")))
+}
+
+fn declaration((name, ty): &(&str, PgType)) -> String {
+    format!("{} {}", quoted(name), ty.in_sql())
 }
 
 /// Whether the name is taken by a relation that the role does not trust with its rows.
@@ -168,30 +232,37 @@ fn key_among<'a>(names: impl Iterator<Item = &'a str> + Clone) -> String {
     KEY.into_iter().filter(|key| names.clone().any(|name| name == *key)).map(quoted).collect::<Vec<_>>().join(", ")
 }
 
+/// Points have a key only if they have a series.
+pub fn with_key(table: &str, columns: Vec<(OutputColumn, ArrayRef)>) -> Points {
+    let has = |key: &str| columns.iter().any(|(column, _)| column.name == key);
+    let key = KEY.into_iter().filter(|key| has(key) && has(SERIES)).collect();
+    Points { table: table.to_owned(), columns, key, normalized: None }
+}
+
 /// In one transaction, which happens once under an `idempotency_key`.
 ///
 /// # Errors
 /// Of the tables' constraints, and of the commit.
 pub async fn store(client: &mut Client, tables: &[Points], idempotency_key: Option<&str>) -> Result<()> {
-    let (mut has_known, mut tries) = (false, 1..TRIES_MAX);
+    let (mut known, mut tries) = (KnownPoints::Unlikely, 1..TRIES_MAX);
     loop {
         let written = async {
             if let Some(key) = idempotency_key {
                 client.run(&format!("SET seriatim.idempotency_key = {}", literal(key)), Vec::new()).await?;
             }
-            for points in tables {
-                match has_known && points.columns.iter().any(|(column, _)| column.name == SERIES) {
-                    true => points.upsert(client).await?,
-                    false => points.write(client).await?,
-                }
+            let (mut watch, sql_session) = (client.worker.watch(&client.gone), client.worker.sql_session());
+            let left_out = watch.guard(sql_session.points()?.write_points(SCHEMA, tables, known)).await?;
+            drop(watch);
+            for at in left_out {
+                upsert(client, &tables[at]).await?;
             }
             Ok(())
         };
         let written = written.await;
         match client.end(written).await {
-            Err(error) if error.code == SqlState::UNIQUE_VIOLATION && !has_known => {
+            Err(error) if error.code == SqlState::UNIQUE_VIOLATION && known != KnownPoints::NotReplaced => {
                 proto::mark!("retry: the points of an agent met their keys");
-                has_known = true
+                known = if known == KnownPoints::Unlikely { KnownPoints::Likely } else { KnownPoints::NotReplaced }
             }
             Err(error)
                 if is_race(&error)
@@ -204,61 +275,45 @@ pub async fn store(client: &mut Client, tables: &[Points], idempotency_key: Opti
     }
 }
 
-impl Points {
-    async fn write(&self, client: &mut Client) -> Result<()> {
-        let (mut watch, sql_session) = (client.worker.watch(&client.gone), client.worker.sql_session());
-        let columns = self.columns.iter().map(|(column, _)| column.name.clone()).collect::<Vec<_>>();
-        let has = |key: &str| columns.iter().any(|name| name == key);
-        let key = KEY.into_iter().filter(|key| has(key) && has(SERIES)).collect();
-        let target =
-            PointTarget { schema: SCHEMA, table: self.table.clone(), columns, key, normalized: self.normalized };
-        let context = sql_session.time_context();
-        let written = async {
-            let mut sink = sql_session.points()?.open_points(target).await?;
-            let mut arrays = Vec::new();
-            for ((_, values), column) in self.columns.iter().zip(sink.columns()) {
-                arrays.push((column.name.clone(), incoming(values, &column.ty, &context)?));
-            }
-            sink.write(RecordBatch::try_from_iter(arrays).map_err(|error| Error::internal(error.to_string()))?).await?;
-            sink.finish().await.map(drop)
+async fn upsert(client: &mut Client, points: &Points) -> Result<()> {
+    client.worker.sql_session().points()?.check_owner(SCHEMA, &points.table).await?;
+    let rows_count = points.columns.first().map_or(0, |(_, values)| values.len());
+    for first in (0..rows_count).step_by(UPSERT_ROWS_MAX) {
+        upsert_rows(client, points, first, UPSERT_ROWS_MAX.min(rows_count - first)).await?;
+    }
+    Ok(())
+}
+
+async fn upsert_rows(client: &mut Client, points: &Points, first: usize, count: usize) -> Result<()> {
+    let context = client.worker.sql_session().time_context();
+    let (mut names, mut sources, mut updates, mut arrays) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    for (column, values) in &points.columns {
+        let name = quoted(&column.name);
+        let sent_as = PgType::from_arrow(values.data_type()).map_or(PgType::Text, |ty| ty.without_modifiers());
+        arrays.push(
+            SingleRowListArrayBuilder::new(incoming(&values.slice(first, count), &sent_as, &context)?)
+                .build_list_scalar(),
+        );
+        // An enum's name may not be on the search path; its column takes the text as it is.
+        let cast = match column.ty.innermost().0 {
+            PgType::Enum(_) => String::new(),
+            _ => format!("::{}", column.ty.in_sql()),
         };
-        watch.guard(written).await
+        sources.push(format!("pg_catalog.unnest(${}::{}[]){cast} AS {name}", arrays.len(), sent_as.in_sql()));
+        updates.extend(
+            (!KEY.contains(&column.name.as_str())).then(|| format!("{name} = coalesce(excluded.{name}, known.{name})")),
+        );
+        names.push(name);
     }
-
-    async fn upsert(&self, client: &mut Client) -> Result<()> {
-        client.worker.sql_session().points()?.check_owner(SCHEMA, &self.table).await?;
-        let rows_count = self.columns.first().map_or(0, |(_, values)| values.len());
-        for first in (0..rows_count).step_by(UPSERT_ROWS_MAX) {
-            self.upsert_rows(client, first, UPSERT_ROWS_MAX.min(rows_count - first)).await?;
-        }
-        Ok(())
-    }
-
-    async fn upsert_rows(&self, client: &mut Client, first: usize, count: usize) -> Result<()> {
-        let context = client.worker.sql_session().time_context();
-        let (mut names, mut sources, mut updates, mut arrays) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-        for (column, values) in &self.columns {
-            let name = quoted(&column.name);
-            let sent_as = PgType::from_arrow(values.data_type()).map_or(PgType::Text, |ty| ty.without_modifiers());
-            arrays.push(
-                SingleRowListArrayBuilder::new(incoming(&values.slice(first, count), &sent_as, &context)?)
-                    .build_list_scalar(),
-            );
-            // An enum's name may not be on the search path; its column takes the text as it is.
-            let cast = match column.ty.innermost().0 {
-                PgType::Enum(_) => String::new(),
-                _ => format!("::{}", column.ty.in_sql()),
-            };
-            sources.push(format!("pg_catalog.unnest(${}::{}[]){cast} AS {name}", arrays.len(), sent_as.in_sql()));
-            updates.extend(
-                (!KEY.contains(&column.name.as_str()))
-                    .then(|| format!("{name} = coalesce(excluded.{name}, known.{name})")),
-            );
-            names.push(name);
-        }
-        let (table, key) =
-            (qualified(&self.table), key_among(self.columns.iter().map(|(column, _)| column.name.as_str())));
-        let [names, sources, updates] = [names, sources, updates].map(|list| list.join(", "));
-        client.run(&format!("INSERT INTO {table} AS known ({names}) SELECT {sources} ON CONFLICT ({key}) DO UPDATE SET {updates}"), arrays).await
-    }
+    let (table, key) =
+        (qualified(&points.table), key_among(points.columns.iter().map(|(column, _)| column.name.as_str())));
+    let [names, sources, updates] = [names, sources, updates].map(|list| list.join(", "));
+    client
+        .run(
+            &format!(
+                "INSERT INTO {table} AS known ({names}) SELECT {sources} ON CONFLICT ({key}) DO UPDATE SET {updates}"
+            ),
+            arrays,
+        )
+        .await
 }

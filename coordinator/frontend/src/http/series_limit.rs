@@ -46,6 +46,13 @@ pub struct Refusal<'a> {
     pub example: String,
 }
 
+/// Whether the caller has found that the role may write to the table.
+#[derive(PartialEq)]
+pub enum Rights {
+    Checked,
+    Unchecked,
+}
+
 /// `None`: all points may be written. `keys` is called only if the role has a limit.
 ///
 /// # Errors
@@ -54,6 +61,7 @@ pub async fn admit<'a>(
     client: &mut Client,
     context: &WriteContext<'_>,
     table: &str,
+    rights: Rights,
     keys: impl FnOnce() -> Vec<PointKey<'a>>,
 ) -> Result<Option<Refusal<'a>>> {
     let Some(per_hour) = client.worker.sql_session().points()?.new_series_per_hour() else { return Ok(None) };
@@ -63,7 +71,9 @@ pub async fn admit<'a>(
         return Ok(None);
     }
     // Only a role that may write can make a series known.
-    points::columns(client, table.name).await?;
+    if rights == Rights::Unchecked {
+        points::columns(client, table.name).await?;
+    }
     let day_before = |time: Option<i64>| time.unwrap_or(i64::MAX).min(context.clock.now_us()) - DAY_US;
     let (first, last) = (keys.iter().map(|key| key.1).min(), keys.iter().map(|key| key.1).max());
     table.load(client, day_before(last)).await;

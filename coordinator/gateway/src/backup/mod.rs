@@ -20,6 +20,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// A restore adds so many chunks in one commit. All at once may not fit into a record of the log.
+const RESTORED_CHUNKS_MAX: usize = 1000;
+
 #[derive(Serialize, Deserialize)]
 pub struct CatalogBackup {
     /// That of a coordinator's directory.
@@ -73,11 +76,10 @@ impl Transaction {
     /// As `catalog_backup`.
     pub async fn unchanged_chunks(&mut self, after: CommitSeq) -> Result<Vec<u8>> {
         let CatalogBackup { snapshot, catalog, .. } = self.catalog_backup()?;
-        let mut chunks = Arc::new(catalog.all_chunks().cloned().collect::<Vec<_>>());
-        self.replica_choice().await?.apply(None, &mut chunks);
+        let choice = self.replica_choice().await?;
         let mut by_node = BTreeMap::<NodeName, (Vec<ChunkId>, Vec<ReplicaId>)>::new();
         if (self.followed.rewound()..=snapshot).contains(&after) {
-            for chunk in chunks.iter() {
+            for chunk in catalog.all_chunks().map(|chunk| choice.of(chunk)) {
                 by_node.entry(chunk.preferred().node.clone()).or_default().extend([(chunk.id, chunk.preferred().id)]);
             }
         }
@@ -98,10 +100,9 @@ impl Transaction {
     pub async fn chunk_backup(&mut self, table: TableId, chunk: ChunkId, after: CommitSeq) -> Result<FrameStream> {
         let CatalogBackup { snapshot, catalog, .. } = self.catalog_backup()?;
         let chunk = catalog.chunks(table).get(chunk).ok_or_else(|| errors::changed_meanwhile("the chunk"))?;
-        let mut chosen = Arc::new(vec![Arc::clone(chunk)]);
-        self.replica_choice().await?.apply(None, &mut chosen);
+        let chosen = self.replica_choice().await?.of(chunk);
         let after = if (self.followed.rewound()..=snapshot).contains(&after) { after } else { CommitSeq::ZERO };
-        let replica = chosen[0].preferred();
+        let replica = chosen.preferred();
         let (cluster, chunk) = (Arc::clone(&self.cluster), Arc::clone(chunk));
         let link = cluster.nodes.link(&replica.node)?;
         let failure = move |error: Error| Arc::clone(&cluster).export_failure(Arc::clone(&chunk), error);
@@ -145,7 +146,14 @@ impl Cluster {
     /// # Errors
     /// 55000 unless this cluster is new, or was left in the middle of a restore.
     pub async fn begin_restore(self: &Arc<Self>, backup: CatalogBackup, restorer: Restorer) -> Result<()> {
-        let fitted = self.catalog().fitted(Arc::unwrap_or_clone(backup.catalog), restorer, || self.new_replica_id())?;
-        self.change(vec![CatalogChange::BeginRestore(Box::new(fitted))]).await
+        let (fitted, chunks) =
+            self.catalog().fitted(Arc::unwrap_or_clone(backup.catalog), restorer, || self.new_replica_id())?;
+        self.change(vec![CatalogChange::BeginRestore(Box::new(fitted))]).await?;
+        for chunks in chunks.chunks(RESTORED_CHUNKS_MAX) {
+            let added = chunks.iter().cloned().map(CatalogChange::AddChunk);
+            let changes = std::iter::once(CatalogChange::ContinueRestore(restorer)).chain(added).collect();
+            self.change(changes).await?;
+        }
+        Ok(())
     }
 }

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use definitions::ChunkDef;
 use proto::footprint::slices;
 use proto::ipc::encode_body;
+use proto::upsert::Overwrite;
 use proto::{ChunkLayout, ChunkWrite, Error, MESSAGE_BYTES_MAX, NodeName, Result, SqlState, WriteKind};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -53,18 +54,18 @@ impl Blocks {
         &mut self,
         layout: &ChunkLayout,
         routed: Vec<(Arc<ChunkDef>, RecordBatch)>,
+        overwrite: Option<&Overwrite>,
         ranked: bool,
     ) -> Result<()> {
         for (chunk, rows) in routed {
             for piece in slices(rows, block_bytes()) {
                 let body = checked_body(encode_body(&piece)?)?;
+                let (kind, body) = match overwrite {
+                    Some(overwrite) => (WriteKind::Upsert, overwrite.encode(body)),
+                    None => (WriteKind::Insert, body),
+                };
                 for (rank, replica) in chunk.replicas.iter().enumerate() {
-                    let write = ChunkWrite {
-                        chunk: replica.id,
-                        layout: layout.clone(),
-                        kind: WriteKind::Insert,
-                        body: body.clone(),
-                    };
+                    let write = ChunkWrite { chunk: replica.id, layout: layout.clone(), kind, body: body.clone() };
                     self.add(&chunk, if ranked { rank } else { 0 }, &replica.node, write);
                 }
             }

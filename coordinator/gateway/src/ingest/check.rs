@@ -3,6 +3,7 @@
 use arrow::array::{Array, RecordBatch};
 use definitions::TableDef;
 use proto::{Error, Result, SqlState};
+use std::sync::Arc;
 
 /// The batch under the table's own schema, whose fields carry the column ids.
 ///
@@ -15,7 +16,11 @@ pub fn check(table: &TableDef, batch: RecordBatch) -> Result<RecordBatch> {
         return Err(mismatch(format!("{} columns instead of {}", batch.num_columns(), table.columns.len())));
     }
     check_nulls(table, |index| batch.column(index).logical_null_count() > 0)?;
-    RecordBatch::try_new(table.schema(), batch.columns().to_vec()).map_err(|e| mismatch(e.to_string()))
+    let schema = table.schema();
+    if Arc::ptr_eq(&schema, batch.schema_ref()) {
+        return Ok(batch);
+    }
+    RecordBatch::try_new(schema, batch.columns().to_vec()).map_err(|e| mismatch(e.to_string()))
 }
 
 /// # Errors

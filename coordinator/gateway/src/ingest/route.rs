@@ -30,6 +30,14 @@ pub fn route(
         return Ok(vec![(chunk_at(0, NULL_SLOT)?, batch)]);
     };
     let (times, slots) = dimensions(table, hypertable, &batch)?;
+    let first = chunk_at(times.value(0), slots.as_ref().map_or(NULL_SLOT, |slots| slots[0]))?;
+    if slots.iter().flatten().all(|slot| first.slots.contains(*slot))
+        && times.values().iter().all(|time| first.time.contains(*time))
+    {
+        return Ok(vec![(first, batch)]);
+    }
+    let mut first = Some(first);
+    let chunk_at = &mut |time, slot| first.take().map_or_else(|| chunk_at(time, slot), Ok);
     let mut found = Found { slices: Vec::new(), chunks: Vec::new(), numbers: BTreeMap::new(), last: 0 };
     let mut number_of_row = Vec::with_capacity(times.len());
     for (row, time) in times.values().iter().enumerate() {
@@ -44,7 +52,10 @@ pub fn route(
 /// # Errors
 /// As `route`.
 pub(crate) fn missing_chunks(table: &TableDef, batch: &RecordBatch, chunks: &ChunkIndex) -> Result<Vec<(i64, Slot)>> {
-    let Some(hypertable) = &table.hypertable else { return Ok(vec![(0, NULL_SLOT)]) };
+    let Some(hypertable) = &table.hypertable else {
+        let is_missing = batch.num_rows() > 0 && chunks.find(0, NULL_SLOT).is_none();
+        return Ok(Vec::from_iter(is_missing.then_some((0, NULL_SLOT))));
+    };
     let (times, slots) = dimensions(table, hypertable, batch)?;
     let hash_slices = hypertable.space.as_ref().map_or(1, |space| usize::from(space.hash_slices)).clamp(1, SLOTS_COUNT);
     let mut hash_slice_of = [0; SLOTS_COUNT];
@@ -148,9 +159,6 @@ fn split(
     chunks: Vec<Arc<ChunkDef>>,
     number_of_row: &[u32],
 ) -> Result<Vec<(Arc<ChunkDef>, RecordBatch)>> {
-    if chunks.len() == 1 {
-        return Ok(chunks.into_iter().map(|chunk| (chunk, batch.clone())).collect());
-    }
     let mut rows_of_chunk = vec![Vec::new(); chunks.len()];
     for (row, number) in number_of_row.iter().enumerate() {
         rows_of_chunk[*number as usize].push(row as u32);

@@ -23,6 +23,8 @@ use std::time::Duration;
 
 /// Owners that are no session.
 const NAMELESS: u64 = 1 << 32;
+/// The first cluster version whose leader knows [`Request::TryLocks`].
+const TRY_LOCKS_VERSION: u32 = 24;
 
 pub struct Locks {
     mirror: Arc<Mirror>,
@@ -32,7 +34,7 @@ pub struct Locks {
     clock: AtomicU64,
     /// Sessions that may hold locks of their own.
     sessions: Mutex<BTreeSet<Owner>>,
-    pub row_queues: Arc<RowQueues>,
+    row_queues: RowQueues,
 }
 
 impl Locks {
@@ -44,7 +46,7 @@ impl Locks {
             next_nameless,
             clock: AtomicU64::new(0),
             sessions: Mutex::default(),
-            row_queues: Arc::default(),
+            row_queues: RowQueues::default(),
         }
     }
 
@@ -94,20 +96,37 @@ impl Locks {
     ///
     /// # Errors
     /// As [`Locks::acquire`].
-    pub(crate) async fn acquire_all(&self, wanted: &[Wanted], limit: Option<Duration>) -> Result<()> {
-        for lock in &wanted[self.try_all(wanted).await?..] {
-            self.acquire(lock.clone(), limit).await?;
+    pub(crate) async fn acquire_all(&self, mut wanted: &[Wanted], limit: Option<Duration>) -> Result<()> {
+        while let [busy, rest @ ..] = &wanted[self.try_all(wanted).await?..] {
+            self.acquire(busy.clone(), limit).await?;
+            wanted = rest;
         }
         Ok(())
     }
 
+    /// As `acquire_all`, for table locks, some of which their transaction may have. Returns whether it lacked any.
+    ///
+    /// # Errors
+    /// As [`Locks::acquire`].
+    pub async fn acquire_tables(&self, mut wanted: Vec<Wanted>, limit: Option<Duration>) -> Result<bool> {
+        wanted.retain(|lock| !self.holds(lock));
+        self.acquire_all(&wanted, limit).await?;
+        for lock in &wanted {
+            self.with_held_locks(lock, BTreeSet::insert);
+        }
+        self.mirror.check().map(|()| !wanted.is_empty())
+    }
+
     /// Takes them up to the first that is not free, in one round trip. Returns how many it has taken.
     pub(crate) async fn try_all(&self, wanted: &[Wanted]) -> Result<usize> {
-        let mut tries = Vec::new();
-        for lock in wanted {
-            self.note_holder(lock);
-            tries.push(self.leader.call(Request::TryLock(lock.clone())));
+        wanted.iter().for_each(|lock| self.note_holder(lock));
+        if wanted.len() > 1 && self.mirror.catalog.current().cluster_version() >= TRY_LOCKS_VERSION {
+            let Answer::Count(count) = self.leader.call(Request::TryLocks(wanted.to_vec())).await? else {
+                return Err(wrong_answer());
+            };
+            return Ok(count);
         }
+        let tries = wanted.iter().map(|lock| self.leader.call(Request::TryLock(lock.clone()))).collect::<Vec<_>>();
         let answers = try_join_all(tries).await?;
         let are_taken = answers.into_iter().map(|answer| matches!(answer, Answer::Flag(true))).collect::<Vec<_>>();
         let first = are_taken.iter().take_while(|is_taken| **is_taken).count();
@@ -207,7 +226,7 @@ impl Locks {
     }
 
     /// Before ROLLBACK TO: whoever waits in line behind the transaction then waits only for the rows that it keeps. A statement that
-    /// merely runs again keeps its turn.
+    /// merely runs again keeps its turn, unless it has to queue first.
     pub fn release_turns(&self, txn: u64) {
         let turns = self.mirror.running.lock().open.get_mut(&txn).map(|open| std::mem::take(&mut open.turns));
         turns.into_iter().flatten().for_each(|turn| self.leader.notify(Notice::Unlock(turn)));

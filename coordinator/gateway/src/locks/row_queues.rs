@@ -1,99 +1,153 @@
-//! Queues at hot rows. Writers that want the same row would each read it, be refused by its node, wait, and begin again; in a
-//! queue here each reads it once, when its turn has come. It is an optimization only: the nodes' locks decide, and who waits
-//! too long goes on without a turn.
+//! Queues at hot rows. Writers that want the same row would each read it, be refused by its node, wait, and begin again. In a
+//! queue each reads it once, when its turn has come.
+//!
+//! A statement that is the only one on its server to name its rows goes ahead, and the leader hears nothing. Any other, and one that
+//! has lost a race, takes its turn at the leader, where the writers of all servers wait in order.
+//!
+//! This is an optimization only, and the nodes' locks decide. The wait may be for rows that the statement would not see, so it goes
+//! on without a turn when the queue stands still.
 
+use super::Locks;
+use cluster::leader::{Notice, Request};
+use cluster::locks::{Mode, Object, Owner, Term, Wanted};
 use cluster::runtime::timeout;
 use parking_lot::Mutex;
+use proto::{Result, SqlState, TableId};
 use std::collections::{HashMap, HashSet};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Such a wait is no part of the search for deadlocks, and may be for a row that the statement would not see.
-const WAIT_MAX: Duration = Duration::from_millis(100);
+/// For how long a short queue may stand still. It doubles with each of a statement's first lost races.
+const PATIENCE: Duration = Duration::from_millis(100);
+const DOUBLINGS_MAX: u32 = 4;
+/// The patience is at most this part of `lock_timeout`, which begins only when a node has refused the statement.
+const TIMEOUT_PART: u32 = 8;
+/// The first cluster version whose leader has these queues. Before it, each server has only its own.
+const TURNS_VERSION: u32 = 24;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum RowName {
-    /// A hash of its table and the values of a unique key.
+    /// A hash of a table, and of the values that some of its columns have.
     Key(u64),
     /// Chunk, part and row of one version.
     Address((i64, i64, i64)),
+    /// Any rows of the table, for statements that name none and keep losing races.
+    Table(TableId),
 }
 
-#[derive(Default)]
-pub struct RowQueues(Mutex<HashMap<RowName, Queue>>);
+pub(super) type RowQueues = Mutex<HashMap<RowName, Queue>>;
 
-struct Queue {
-    turn: Arc<Semaphore>,
+pub(super) struct Queue {
+    /// Held by a member that has gone ahead without the leader.
+    ahead: Arc<Semaphore>,
     /// Who has the turn, and those who wait.
     members: usize,
 }
 
-/// A place in a queue, given up when it is dropped.
+/// A transaction's place in a queue, given up when it is dropped.
 pub struct RowTurn {
-    queues: Arc<RowQueues>,
+    locks: Arc<Locks>,
     pub row: RowName,
+    txn: u64,
+    owner: Owner,
+    ahead: Arc<Semaphore>,
     permit: Option<OwnedSemaphorePermit>,
+    /// It has the leader's lock.
+    is_granted: bool,
 }
 
-impl RowQueues {
-    /// Waits for the turn, first come first served. `None` when that takes too long.
-    pub async fn enter(self: &Arc<Self>, row: RowName) -> Option<RowTurn> {
-        let (mut place, turn) = self.join(row);
-        if place.permit.is_none() {
-            place.permit = Some(timeout(WAIT_MAX, turn.acquire_owned()).await.ok()?.ok()?);
-        }
-        Some(place)
+impl Locks {
+    /// The rows at which somebody of this server has the turn now, or waits for it.
+    pub fn queued_rows(&self) -> HashSet<RowName> {
+        self.row_queues.lock().keys().copied().collect()
     }
 
-    /// `None` when somebody has the turn.
-    pub fn try_enter(self: &Arc<Self>, row: RowName) -> Option<RowTurn> {
-        Some(self.join(row).0).filter(|place| place.permit.is_some())
-    }
-
-    /// The rows at which somebody has the turn now.
-    pub fn taken(&self) -> HashSet<RowName> {
-        self.0.lock().keys().copied().collect()
-    }
-
-    fn join(self: &Arc<Self>, row: RowName) -> (RowTurn, Arc<Semaphore>) {
-        let mut queues = self.0.lock();
-        let queue = queues.entry(row).or_insert_with(|| Queue { turn: Arc::new(Semaphore::new(1)), members: 0 });
+    pub(crate) fn join_queue(self: &Arc<Self>, row: RowName, txn: u64, owner: Owner) -> RowTurn {
+        let mut queues = self.row_queues.lock();
+        let queue = queues.entry(row).or_insert_with(|| Queue { ahead: Arc::new(Semaphore::new(1)), members: 0 });
         queue.members += 1;
-        let permit = Arc::clone(&queue.turn).try_acquire_owned().ok();
-        (RowTurn { queues: Arc::clone(self), row, permit }, Arc::clone(&queue.turn))
+        let ahead = Arc::clone(&queue.ahead);
+        let permit = if queue.members == 1 { Arc::clone(&ahead).try_acquire_owned().ok() } else { None };
+        RowTurn { locks: Arc::clone(self), row, txn, owner, ahead, permit, is_granted: false }
+    }
+}
+
+impl RowTurn {
+    /// Whether it need not wait, because nobody else of this server was in the queue.
+    pub fn is_first(&self) -> bool {
+        self.permit.is_some()
+    }
+
+    /// Before a statement's first run: waits until it has the turn, or the queue stands still.
+    ///
+    /// # Errors
+    /// The lease has ended; 53200 when there are too many locks.
+    pub async fn wait(&mut self, lock_timeout: Option<Duration>) -> Result<()> {
+        if self.is_first() || self.leader_has_queues() && !Box::pin(self.ask_leader(PATIENCE, lock_timeout)).await? {
+            return Ok(());
+        }
+        let patience = lock_timeout.map_or(PATIENCE, |limit| PATIENCE.min(limit / TIMEOUT_PART));
+        let permit = timeout(patience, Arc::clone(&self.ahead).acquire_owned()).await;
+        self.permit = permit.ok().and_then(|permit| permit.ok()).filter(|_| !self.is_granted);
+        Ok(())
+    }
+
+    /// As [`RowTurn::wait`], for a statement that has lost so many `races`, and is rolled back.
+    ///
+    /// # Errors
+    /// As [`RowTurn::wait`].
+    pub async fn wait_again(&mut self, races: u32, lock_timeout: Option<Duration>) -> Result<()> {
+        if self.is_granted || !self.leader_has_queues() {
+            return Ok(());
+        }
+        self.permit = None;
+        self.is_granted = self.locks.try_all(&[self.wanted()]).await? == 1;
+        if !self.is_granted {
+            proto::mark!("retry: the loser of a race queues for its rows");
+            // Those who wait behind it for the row's former version follow it into this queue.
+            self.locks.release_turns(self.txn);
+            self.ask_leader(PATIENCE * (1 << races.min(DOUBLINGS_MAX)), lock_timeout).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether it has got the turn.
+    async fn ask_leader(&mut self, patience: Duration, lock_timeout: Option<Duration>) -> Result<bool> {
+        self.locks.announce(self.txn);
+        let limit = lock_timeout.map(|limit| limit / TIMEOUT_PART);
+        match self.locks.leader.call(Request::TakeTurn { turn: self.wanted(), patience, limit }).await {
+            Ok(_) => self.is_granted = true,
+            Err(error) if error.code == SqlState::LOCK_NOT_AVAILABLE => {
+                proto::mark!("retry: the queue at a row stands still");
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(self.is_granted)
+    }
+
+    fn leader_has_queues(&self) -> bool {
+        self.locks.mirror.catalog().cluster_version() >= TURNS_VERSION
+    }
+
+    fn wanted(&self) -> Wanted {
+        let object = Object::Row(BuildHasherDefault::<DefaultHasher>::new().hash_one(self.row));
+        Wanted { owner: self.owner, object, mode: Mode::Exclusive, term: Term::Transaction(self.txn) }
     }
 }
 
 impl Drop for RowTurn {
     fn drop(&mut self) {
-        let mut queues = self.queues.0.lock();
+        // Otherwise the end of the transaction releases it.
+        if self.is_granted && self.locks.mirror.running.lock().open.contains_key(&self.txn) {
+            self.locks.leader.notify(Notice::Unlock(self.wanted()));
+        }
+        let mut queues = self.locks.row_queues.lock();
         let queue = queues.get_mut(&self.row).expect("it is a member");
         queue.members -= 1;
         if queue.members == 0 {
             queues.remove(&self.row);
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use futures::FutureExt;
-
-    #[tokio::test]
-    async fn a_turn_goes_to_who_came_first_and_nobody_waits_for_ever() {
-        let (queues, row) = (Arc::<RowQueues>::default(), RowName::Key(7));
-        let first = queues.enter(row).await.unwrap();
-        let (mut second, mut third) = (Box::pin(queues.enter(row)), Box::pin(queues.enter(row)));
-        assert!((&mut second).now_or_never().is_none() && (&mut third).now_or_never().is_none());
-        assert!(queues.try_enter(RowName::Key(8)).is_some());
-        drop(first);
-        assert!(queues.try_enter(row).is_none(), "those who wait come first");
-        let second = second.await.unwrap();
-        assert!(third.await.is_none());
-        assert_eq!(queues.taken(), HashSet::from([row]));
-        drop(second);
-        assert!(queues.taken().is_empty());
     }
 }

@@ -9,7 +9,8 @@ use catalog::CatalogState;
 use cluster::locks::{Mode, Object, Owner, Term, Wanted};
 use cluster::runtime::sleep;
 use cluster::{Link, Reads};
-use proto::{ChunkWrite, CommitSeq, Error, NodeChunks, Result, SqlState, TxnId, WriteKind};
+use parking_lot::Mutex;
+use proto::{ChunkWrite, CommitSeq, Error, NodeChunks, Result, SqlState, TableId, TxnId, WriteKind};
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
@@ -36,12 +37,15 @@ pub(crate) struct Waiter {
     pub waits: bool,
     /// What a SERIALIZABLE transaction has read, with its snapshot and the catalog of that.
     pub reads: Option<(Arc<Reads>, CommitSeq, Arc<CatalogState>)>,
+    /// The table in which a node has last refused rows that somebody else had changed.
+    pub contended: Arc<Mutex<Option<TableId>>>,
     given_up: CancellationToken,
 }
 
 impl Waiter {
     pub(crate) fn new(locks: Arc<Locks>, epoch: u64, owner: Owner) -> Waiter {
-        Waiter { locks, epoch, owner, limit: None, waits: true, reads: None, given_up: CancellationToken::new() }
+        let (contended, given_up) = (Arc::default(), CancellationToken::new());
+        Waiter { locks, epoch, owner, limit: None, waits: true, reads: None, contended, given_up }
     }
 
     /// Nobody needs what it waits for any more: calls under way come back. Later ones wait again.
@@ -96,6 +100,10 @@ impl Waiter {
     /// The error to report for writes that a node has refused. After a duplicate key, the next snapshot shows the row that has it.
     /// A SERIALIZABLE transaction that may have read the key as absent gets `40001` instead.
     pub(crate) async fn refused(&self, link: &Link, writes: &[ChunkWrite], error: Error) -> Error {
+        // SKIP LOCKED and NOWAIT wait in no queue.
+        if error.code == SqlState::SERIALIZATION_FAILURE && self.limit != Some(Duration::ZERO) {
+            *self.contended.lock() = writes.first().map(|write| write.layout.table);
+        }
         if error.code != SqlState::UNIQUE_VIOLATION {
             return error;
         }

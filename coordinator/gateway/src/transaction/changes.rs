@@ -36,7 +36,7 @@ impl ChangeView {
     /// The times at which the transaction itself has changed the aggregate's hypertable.
     pub fn own_times(&self, catalog: &CatalogState, aggregate: &ContinuousDef) -> TimeRanges {
         let mut changed = Vec::new();
-        for chunk in catalog.chunks(aggregate.hypertable).iter() {
+        for chunk in catalog.chunks(aggregate.hypertable).only(self.own.keys()) {
             match self.own.get(&chunk.id).filter(|_| !has_bug("own-rows-missed")) {
                 None => {}
                 Some(Cells::All) => changed.push(chunk.time),
@@ -96,7 +96,10 @@ impl Transaction {
         if Arc::ptr_eq(&newest, &self.base) {
             return false;
         }
-        self.base.chunks_in(table).any(|chunk| !newest.chunks(chunk.table).contains(chunk))
+        self.base
+            .tree(table)
+            .iter()
+            .any(|table| self.base.chunks(table.id).missing_in(newest.chunks(table.id)).next().is_some())
     }
 
     /// Before a refresh: its snapshot's commits become durable, for a crash must not take back rows that partials count.
@@ -106,12 +109,16 @@ impl Transaction {
     /// Of the nodes that have changed chunks.
     pub async fn secure_changes(&mut self, aggregate: &ContinuousDef) -> Result<Vec<Arc<ChunkDef>>> {
         let times = self.cluster.changed(&self.base, aggregate).await;
-        let has_changed = |chunk: &&Arc<ChunkDef>| times.contains_key(&chunk.id);
-        let mut changed =
-            Arc::new(self.base.chunks(aggregate.hypertable).iter().filter(has_changed).cloned().collect::<Vec<_>>());
-        self.replica_choice().await?.apply(None, &mut changed);
-        self.cluster.leader.call(Request::SecureChanges(changed.to_vec())).await?;
-        Ok(Arc::unwrap_or_clone(changed))
+        let choice = self.replica_choice().await?;
+        let changed = self
+            .base
+            .chunks(aggregate.hypertable)
+            .only(times.keys())
+            .into_iter()
+            .map(|chunk| choice.of(chunk))
+            .collect::<Vec<_>>();
+        self.cluster.leader.call(Request::SecureChanges(changed.clone())).await?;
+        Ok(changed)
     }
 }
 
@@ -124,16 +131,14 @@ impl Cluster {
     /// The times that may have changed since the aggregate's refresh, for those chunks of `catalog` that have any.
     pub async fn changed(&self, catalog: &CatalogState, aggregate: &ContinuousDef) -> BTreeMap<ChunkId, TimeRanges> {
         let (table, before) = (aggregate.hypertable, self.catalog());
-        let mut answer = self.leader.call(Request::Changed { table, after: aggregate.coverage.refreshed }).await;
+        let answer = self.leader.call(Request::Changed { table, after: aggregate.coverage.refreshed }).await;
+        let (chunks, whole) = (catalog.chunks(table), |chunk: &Arc<ChunkDef>| (chunk.id, TimeRanges::from(chunk.time)));
+        let Ok(Answer::Changed(mut changed)) = answer else { return chunks.iter().map(whole).collect() };
+        changed.retain(|id, _| chunks.get(*id).is_some());
         // The leader has answered for the chunks of some catalog between these two.
-        let bounds = [before, self.catalog()];
-        let was_seen = |chunk: &ChunkDef| {
-            bounds.iter().all(|bound| std::ptr::eq(&**bound, catalog) || bound.chunks(table).contains(chunk))
-        };
-        let changed = catalog.chunks(table).iter().filter_map(|chunk| match &mut answer {
-            Ok(Answer::Changed(changed)) if was_seen(chunk) => changed.remove_entry(&chunk.id),
-            _ => Some((chunk.id, TimeRanges::from(chunk.time))),
-        });
-        changed.collect()
+        for bound in [before, self.catalog()] {
+            changed.extend(chunks.missing_in(bound.chunks(table)).map(whole));
+        }
+        changed
     }
 }

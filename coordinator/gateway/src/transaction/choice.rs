@@ -6,12 +6,12 @@ use super::journal::Noted;
 use super::state::Transaction;
 use crate::Cluster;
 use catalog::{CatalogState, ChunkKey};
-use cluster::Link;
 use cluster::errors::replicas_changed;
 use cluster::leader::Touched;
-use definitions::{ChunkDef, Replica};
+use cluster::{Link, Reads};
+use definitions::{ChunkDef, Replica, TableChunks};
 use proto::failpoint::has_bug;
-use proto::{NodeName, OwnChanges, Result, SubTxn};
+use proto::{NodeName, OwnChanges, Result, SubTxn, TableId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -96,19 +96,32 @@ impl Transaction {
 }
 
 impl ReplicaChoice {
-    /// The chunks, each preferring the replica to read as the nodes are now. Knowing the catalog that they are `listed_in` may save
-    /// looking them up.
-    pub fn apply(&self, listed_in: Option<&Arc<CatalogState>>, chunks: &mut Arc<Vec<Arc<ChunkDef>>>) {
-        let is_newest = listed_in.is_some_and(|catalog| Arc::ptr_eq(catalog, &self.catalog));
-        for at in 0..chunks.len() {
-            let chunk = &chunks[at];
-            let listed = if is_newest { chunk } else { self.catalog.chunk(ChunkKey::of(chunk)).unwrap_or(chunk) };
-            let chosen = self.choose(listed);
-            if chosen.id != chunk.preferred().id {
-                let chosen = Arc::new(chunk.with(vec![chosen.clone()]));
-                Arc::make_mut(chunks)[at] = chosen;
-            }
+    /// The chunk, preferring the replica to read as the nodes are now.
+    pub fn of(&self, chunk: &Arc<ChunkDef>) -> Arc<ChunkDef> {
+        self.as_listed(chunk, self.catalog.chunk(ChunkKey::of(chunk)).unwrap_or(chunk))
+    }
+
+    fn as_listed(&self, chunk: &Arc<ChunkDef>, listed: &ChunkDef) -> Arc<ChunkDef> {
+        let chosen = self.choose(listed);
+        if chosen.id == chunk.preferred().id { Arc::clone(chunk) } else { Arc::new(chunk.with(vec![chosen.clone()])) }
+    }
+
+    /// The same for those chunks of a table that the statement goes on to read. They are noted in `reads`.
+    pub fn of_table(self: &Arc<Self>, table: TableId, chunks: &TableChunks, reads: Option<Arc<Reads>>) -> TableChunks {
+        // A subquery may pick its chunks only after the statement has decided whether it can fail over.
+        if let TableChunks::Indexed(index, _) = chunks
+            && (index.is_replicated() || self.catalog.chunks(table).is_replicated())
+        {
+            self.has_alternatives.store(true, Ordering::Relaxed);
         }
+        let is_newest =
+            matches!(chunks, TableChunks::Indexed(index, _) if Arc::ptr_eq(index, self.catalog.chunks(table)));
+        let choice = Arc::clone(self);
+        chunks.choosing(move |chunk| {
+            let chosen = if is_newest { choice.as_listed(chunk, chunk) } else { choice.of(chunk) };
+            reads.iter().for_each(|reads| reads.note_choice(&chosen));
+            chosen
+        })
     }
 
     fn choose<'a>(&'a self, listed: &'a ChunkDef) -> &'a Replica {

@@ -1,5 +1,5 @@
 //! The chunks that a transaction's rows go to. Those that are missing are listed, fetched from the leader in one
-//! request, and added to the transaction's catalog. Then the rows are routed again.
+//! round trip, and added to the transaction's catalog. Then the rows are routed again.
 
 use super::journal::Noted;
 use super::state::Transaction;
@@ -10,43 +10,75 @@ use cluster::errors::wrong_answer;
 use cluster::leader::{Answer, IdKind, Notice, Request, Sites};
 use cluster::placement::{Site, plan_chunk};
 use definitions::{ChunkDef, TableDef};
+use futures::future::join_all;
 use proto::failpoint::has_bug;
 use proto::{ChunkId, Error, NodeName, Result, Slot, TableId};
 use std::sync::Arc;
 
+/// About how many columns and chunks the requests of one round trip describe.
+const ASKED_MAX: usize = 8192;
+
+/// The rows of each chunk of a table, with the chunk as `touch` gives it.
+type Routed = Vec<(Arc<ChunkDef>, RecordBatch)>;
+
 impl Transaction {
-    /// The rows of each chunk, with the chunk as `touch` gives it.
-    pub(crate) async fn route(
-        &mut self,
-        table: &TableDef,
-        batch: RecordBatch,
-    ) -> Result<Vec<(Arc<ChunkDef>, RecordBatch)>> {
-        loop {
+    pub(crate) async fn route(&mut self, batches: &[(&TableDef, &RecordBatch)]) -> Result<Vec<Routed>> {
+        let mut all = Vec::with_capacity(batches.len());
+        while let Some(&(table, batch)) = batches.get(all.len()) {
             let mut is_missing = false;
             let routed = route(table, batch.clone(), &mut |time, slot| {
                 let chunk = self.view.chunks(table.id).find(time, slot).cloned();
                 is_missing = chunk.is_none();
                 self.touch(&chunk.ok_or_else(|| Error::internal("a row has no chunk"))?)
             });
-            if !is_missing {
-                return routed;
+            if is_missing {
+                Box::pin(self.add_missing_chunks(&batches[all.len()..])).await?;
+            } else {
+                all.push(routed?);
             }
-            let points = missing_chunks(table, &batch, self.view.chunks(table.id))?;
-            Box::pin(self.add_chunks(table, points)).await?;
         }
+        Ok(all)
+    }
+
+    /// Adds chunks for the first batch, and for as many others as one round trip serves.
+    async fn add_missing_chunks(&mut self, batches: &[(&TableDef, &RecordBatch)]) -> Result<()> {
+        self.announce();
+        let (mut asked, mut asked_count) = (Vec::new(), 0);
+        for &(table, batch) in batches {
+            let points = missing_chunks(table, batch, self.view.chunks(table.id))?;
+            if points.is_empty() {
+                continue;
+            }
+            asked_count += table.columns.len() + points.len();
+            if self.has_truncated(table.id) && !has_bug("truncate-shares-chunks") {
+                points.into_iter().try_for_each(|point| self.add_private_chunk(table, point))?;
+            } else {
+                asked.push((table, points));
+            }
+            if asked_count >= ASKED_MAX {
+                break;
+            }
+        }
+        let mut calls = Vec::new();
+        for &(table, ref points) in &asked {
+            let (Placement { nodes, factor }, left_out) =
+                (self.view.placement(table), self.staging.left_out().keys().cloned().collect());
+            let sites = Box::new(Sites { table: table.clone(), nodes, factor, left_out, points: points.clone() });
+            calls.push(Request::NewChunks { txn: self.id.number, sites });
+        }
+        // They leave together only if they are all made first.
+        let calls = calls.into_iter().map(|request| self.cluster.leader.call(request)).collect::<Vec<_>>();
+        let (answers, mut outcome) = (join_all(calls).await, Ok(()));
+        // Even after an error, each chunk that the leader has given is either noted or released.
+        for ((table, points), answer) in asked.into_iter().zip(answers) {
+            outcome = outcome.and(answer.and_then(|answer| self.add_chunks(table, points, answer)));
+        }
+        outcome
     }
 
     /// On return there is a chunk at each of these times and slots.
-    async fn add_chunks(&mut self, table: &TableDef, points: Vec<(i64, Slot)>) -> Result<()> {
-        self.announce();
-        if self.has_truncated(table.id) && !has_bug("truncate-shares-chunks") {
-            return points.into_iter().try_for_each(|point| self.add_private_chunk(table, point));
-        }
-        let (Placement { nodes, factor }, left_out) =
-            (self.view.placement(table), self.staging.left_out().keys().cloned().collect());
-        let sites = Box::new(Sites { table: table.clone(), nodes, factor, left_out, points: points.clone() });
-        let request = Request::NewChunks { txn: self.id.number, sites };
-        let Answer::Chunks(chunks) = self.cluster.leader.call(request).await? else { return Err(wrong_answer()) };
+    fn add_chunks(&mut self, table: &TableDef, points: Vec<(i64, Slot)>, answer: Answer) -> Result<()> {
+        let Answer::Chunks(chunks) = answer else { return Err(wrong_answer()) };
         let mut unused = chunks.iter().map(|chunk| (table.id, chunk.id)).collect::<Vec<_>>();
         let added = points.into_iter().zip(chunks).try_for_each(|(point, chunk)| self.add_chunk(table, point, chunk));
         unused.retain(|chunk| !self.shared.contains(chunk));

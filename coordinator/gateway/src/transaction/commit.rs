@@ -96,7 +96,7 @@ impl Transaction {
                 Some(time) if is_time => time.to_rfc3339(),
                 _ => bound.to_string(),
             };
-            for chunk in self.base.chunks(id).iter().filter(|chunk| ids.contains(&chunk.id)) {
+            for chunk in self.base.chunks(id).only(&ids) {
                 let (name, start, end) = (chunk.name(hypertable), shown(chunk.time.start()), shown(chunk.time.end()));
                 tracing::info!(table = %self.base.shown_name(table), chunk = %name, %start, %end, job, "dropped a chunk");
             }

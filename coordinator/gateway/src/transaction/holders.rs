@@ -48,7 +48,9 @@ impl Transaction {
     /// When no node is up, one that is down: the write then says why.
     pub(crate) fn first_holders(&self, chunk: &Arc<ChunkDef>) -> Arc<ChunkDef> {
         let listed = self.followed.chunk(ChunkKey::of(chunk)).unwrap_or(chunk);
-        if listed.replicas.len() == 1 {
+        let holds = |replica: &Replica| replica.is_in_sync() && self.should_hold(listed, replica);
+        let replicas = &listed.replicas;
+        if replicas.len() == 1 || (replicas.is_sorted_by_key(|replica| replica.state) && replicas.iter().all(holds)) {
             return Arc::clone(listed);
         }
         let mut holders =
@@ -154,7 +156,7 @@ impl Transaction {
     async fn restage(&mut self, held: &ChunkDef, target: &Replica) -> Result<()> {
         let source = self.source_among(held);
         let link = self.cluster.nodes.link(&target.node)?;
-        let mut staged = self.cluster.nodes.link(&source.node)?.staged(self.id, source.id).await?;
+        let mut staged = self.cluster.nodes.link(&source.node)?.staged(self.id, vec![source.id]).await?;
         let mut has_claims = false;
         while let Some(write) = staged.try_next().await? {
             has_claims |= write.kind != WriteKind::Insert;

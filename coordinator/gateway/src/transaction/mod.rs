@@ -34,4 +34,4 @@ pub use savepoint::Savepoint;
 pub use snapshots::ExportedSnapshot;
 pub use state::Transaction;
 pub use watch::{Watch, Watched};
-pub use writes::redefined;
+pub use writes::{TableRows, redefined};

@@ -69,7 +69,7 @@ pub struct Transaction {
     pub(crate) notifications: Option<Notifications>,
     /// It need not be durable when `commit` returns.
     pub(crate) asynchronous: bool,
-    /// Those that its commit may take.
+    /// Those that `write_all` and its commit may take.
     pub shortcuts: Shortcuts,
     /// It has a client's writes, which must not commit during a restore. The cluster's own upkeep may.
     pub(crate) is_client_write: bool,
@@ -173,6 +173,21 @@ impl Transaction {
     /// Its statement has failed: what is on its way waits for nobody any more.
     pub fn give_up_waiting(&mut self) {
         self.staging.give_up_waiting();
+    }
+
+    /// A place at the end of the queue at these rows.
+    pub fn join_queue(&self, row: RowName) -> RowTurn {
+        self.cluster.locks.join_queue(row, self.id.number, self.owner)
+    }
+
+    /// The table in which it has lost a race since it was last asked.
+    pub fn take_contended(&mut self) -> Option<TableId> {
+        self.staging.waiter().contended.lock().take()
+    }
+
+    /// Whether it has written or locked rows of a table that others know.
+    pub fn has_touched(&self, table: TableId) -> bool {
+        self.keys.contains_key(&table)
     }
 
     pub fn has_turn(&self, row: RowName) -> bool {
@@ -362,8 +377,9 @@ impl Transaction {
     /// Removes it from the gateway's own tables. Returns whether it was announced.
     pub(crate) fn forget(&mut self) -> bool {
         self.ended = true;
+        let open = self.cluster.running.lock().open.remove(&self.id.number);
         self.turns.clear();
-        self.cluster.running.lock().open.remove(&self.id.number).is_some_and(|open| open.is_announced)
+        open.is_some_and(|open| open.is_announced)
     }
 }
 

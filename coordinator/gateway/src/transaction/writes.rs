@@ -1,7 +1,8 @@
 //! A transaction's rows, removals and locks on their way to the replicas of their chunks.
 //!
 //! Each replica judges unique keys and conflicting removals by itself. Where there is something to judge, they are asked one
-//! after the other, the primary first, so that two writers do not each win on one.
+//! after the other, the primary first, so that two writers do not each win on one. Only `write_all` asks in another order, and
+//! so it gives way to whomever it meets.
 
 use super::journal::Noted;
 use super::state::Transaction;
@@ -14,7 +15,9 @@ use cluster::errors::is_node_failure;
 use definitions::{ChunkDef, TableDef};
 use proto::metrics::METRICS;
 use proto::upsert::Overwrite;
-use proto::{ChunkWrite, Error, NodeName, NodeTransactions, Reaction, ReplicaId, Result, SqlState, WriteKind};
+use proto::{
+    ChunkWrite, Error, NodeName, NodeTransactions, Reaction, ReplicaId, Result, Shortcut, SqlState, WriteKind,
+};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::PgType;
@@ -23,6 +26,16 @@ use types::PgType;
 const CHUNKS_MAX: usize = 10_000;
 /// The first cluster version whose nodes store arrays of intervals.
 const INTERVAL_ARRAYS_VERSION: u32 = 24;
+/// The first whose nodes take upserts and inserts in one call.
+const MIXED_UPSERTS_VERSION: u32 = 24;
+
+/// New rows with all columns of their table, in its order.
+pub struct TableRows<'a> {
+    pub table: &'a TableDef,
+    pub rows: RecordBatch,
+    /// As in [`Transaction::upsert`].
+    pub overwrite: Option<&'a Overwrite>,
+}
 
 impl Transaction {
     /// Rows for `table`, whose columns the batch has in order. Some may still be on their way to the nodes on return;
@@ -31,11 +44,10 @@ impl Transaction {
     /// # Errors
     /// 23502 for NULL where none may be, the nodes' errors. After one, go back to a savepoint or abort.
     pub async fn write(&mut self, table: &TableDef, batch: RecordBatch) -> Result<u64> {
-        self.follow_replicas().await?;
-        let rows = batch.num_rows() as u64;
-        let blocks = self.routed(table, batch, table.checks_keys()).await?;
-        self.send(blocks).await?;
-        Ok(rows)
+        let rows_count = batch.num_rows() as u64;
+        self.send_rows(&[TableRows { table, rows: batch, overwrite: None }], table.checks_keys())
+            .await
+            .map(|()| rows_count)
     }
 
     /// Whether `upsert` may be called. Cursors follow rows by their addresses, which it does not learn.
@@ -49,61 +61,99 @@ impl Transaction {
     /// # Errors
     /// As `write` and `remove`. 23505 for a row that a node has not replaced.
     pub async fn upsert(&mut self, table: &TableDef, batch: RecordBatch, overwrite: &Overwrite) -> Result<u64> {
-        self.follow_replicas().await?;
-        let rows = batch.num_rows() as u64;
-        let mut blocks = self.routed(table, batch, true).await?;
-        for write in blocks.iter_mut().flat_map(|block| &mut block.writes) {
-            write.kind = WriteKind::Upsert;
-            write.body = overwrite.encode(std::mem::take(&mut write.body));
-        }
-        self.send(blocks).await.map(|()| rows)
+        let rows_count = batch.num_rows() as u64;
+        self.send_rows(&[TableRows { table, rows: batch, overwrite: Some(overwrite) }], true).await.map(|()| rows_count)
     }
 
-    async fn routed(&mut self, table: &TableDef, batch: RecordBatch, ranked: bool) -> Result<Vec<Block>> {
+    /// As `write` or `upsert` for each table, and on return all keys are checked. Each node gets one call, as far as a block holds
+    /// its rows. If another transaction holds one of the keys, the rows are rolled back and sent again, to the primaries first.
+    ///
+    /// # Errors
+    /// As `upsert`. If the future is dropped, the transaction must be aborted.
+    pub async fn write_all(&mut self, tables: &[TableRows<'_>]) -> Result<()> {
+        let is_mixed = tables.windows(2).any(|pair| pair[0].overwrite.is_some() != pair[1].overwrite.is_some());
+        let applies = !is_mixed || self.view.cluster_version() >= MIXED_UPSERTS_VERSION;
+        if !self.shortcuts.takes(Shortcut::CombinedWrites, applies) {
+            for one in tables.chunks(1) {
+                self.send_and_check(one, one[0].table.checks_keys()).await?;
+            }
+            return Ok(());
+        }
+        let before = self.savepoint().await?;
+        self.staging.waiter().waits = false;
+        let sent = self.send_and_check(tables, false).await;
+        self.staging.waiter().waits = true;
+        if sent.as_ref().is_err_and(|error| error.blocked_by().is_some()) {
+            proto::mark!("retry: combined writes met another transaction");
+            Box::pin(self.rollback_to(before)).await?;
+            return self.send_and_check(tables, true).await;
+        }
+        sent
+    }
+
+    async fn send_and_check(&mut self, tables: &[TableRows<'_>], ranked: bool) -> Result<()> {
+        self.send_rows(tables, ranked).await?;
+        if tables.iter().any(|rows| rows.table.checks_keys()) {
+            self.staging.flush().await?;
+        }
+        self.check_holders()
+    }
+
+    async fn send_rows(&mut self, tables: &[TableRows<'_>], ranked: bool) -> Result<()> {
+        self.follow_replicas().await?;
+        let blocks = self.routed(tables, ranked).await?;
+        self.send(blocks).await
+    }
+
+    async fn routed(&mut self, tables: &[TableRows<'_>], ranked: bool) -> Result<Vec<Block>> {
         let has_intervals =
             |ty: &PgType| matches!(ty, PgType::Array(_)) && *ty.innermost().0.unlimited() == PgType::Interval;
-        if table.columns.iter().any(|column| has_intervals(&column.ty)) {
-            self.view.check_version(INTERVAL_ARRAYS_VERSION, "storing an array of intervals")?;
-        }
-        METRICS.rows_written.add(batch.num_rows() as u64);
-        let mut blocks = Blocks::default();
-        if table.partition.is_empty() {
-            self.route_to_chunks(table, batch, ranked, &mut blocks).await?;
-        } else {
-            let parts = self.cluster.router(&self.view, table)?.split(&batch)?;
-            for (partition, rows) in parts {
-                self.route_to_chunks(&partition, rows, ranked, &mut blocks).await?;
+        let mut parts = Vec::with_capacity(tables.len());
+        for whole @ TableRows { table, rows, .. } in tables {
+            if table.columns.iter().any(|column| has_intervals(&column.ty)) {
+                self.view.check_version(INTERVAL_ARRAYS_VERSION, "storing an array of intervals")?;
             }
+            METRICS.rows_written.add(rows.num_rows() as u64);
+            if table.partition.is_empty() {
+                parts.push((whole, self.stored_form(table, rows.clone()).await?, None));
+                continue;
+            }
+            let split = self.cluster.router(&self.view, table)?.split(rows)?;
+            for (partition, rows) in split {
+                parts.push((whole, self.stored_form(&partition, rows).await?, Some(partition)));
+            }
+        }
+        let batches = parts
+            .iter()
+            .map(|(whole, rows, partition)| (partition.as_deref().unwrap_or(whole.table), rows))
+            .collect::<Vec<_>>();
+        let (all, mut blocks) = (self.route(&batches).await?, Blocks::default());
+        for (((table, rows), routed), (whole, ..)) in batches.into_iter().zip(all).zip(&parts) {
+            if !table.referenced_by.is_empty() {
+                self.cache_written_keys(table, rows);
+            }
+            self.note_times(table, &routed)?;
+            blocks.add_rows(&table.layout(), routed, whole.overwrite, ranked)?;
         }
         Ok(blocks.finish())
     }
 
-    async fn route_to_chunks(
-        &mut self,
-        table: &TableDef,
-        batch: RecordBatch,
-        ranked: bool,
-        blocks: &mut Blocks,
-    ) -> Result<()> {
+    /// Checks and notes the rows of a table that has no partitions, and adds their computed keys.
+    async fn stored_form(&mut self, table: &TableDef, batch: RecordBatch) -> Result<RecordBatch> {
         let batch = ingest::check(table, batch)?;
         self.note_unchecked(table, &batch);
         self.watches.note(self.staging.sub(), [Watched::Table(table.id)]);
-        let batch = self.cluster.with_computed_keys(table, batch).await?;
-        let referenced = (!table.referenced_by.is_empty()).then(|| batch.clone());
-        let routed = self.route(table, batch).await?;
-        if let Some(rows) = referenced {
-            self.cache_written_keys(table, &rows);
+        self.cluster.with_computed_keys(table, batch).await
+    }
+
+    fn note_times(&mut self, table: &TableDef, routed: &[(Arc<ChunkDef>, RecordBatch)]) -> Result<()> {
+        let Some((at, _)) = table.time_column() else { return Ok(()) };
+        let has_aggregates = self.has_aggregates(table);
+        for (chunk, rows) in routed {
+            let times = has_aggregates.then(|| definitions::continuous::times_of(rows.column(at))).transpose()?;
+            self.note_written(chunk, times.as_ref().map(|times| &times.values()[..]));
         }
-        if let Some((at, _)) = table.time_column() {
-            for (chunk, rows) in &routed {
-                let times = self
-                    .has_aggregates(table)
-                    .then(|| definitions::continuous::times_of(rows.column(at)))
-                    .transpose()?;
-                self.note_written(chunk, times.as_ref().map(|times| &times.values()[..]));
-            }
-        }
-        blocks.add_rows(&table.layout(), routed, ranked)
+        Ok(())
     }
 
     /// Only then is it worth knowing at which times rows change.
@@ -138,7 +188,7 @@ impl Transaction {
     /// As `remove` and `write`.
     pub async fn replace(&mut self, table: &TableDef, rows: &Addresses, new: RecordBatch) -> Result<()> {
         let mut removals = self.claims(table, rows, WriteKind::Delete).await?;
-        let blocks = self.routed(table, new, true).await?;
+        let blocks = self.routed(&[TableRows { table, rows: new, overwrite: None }], true).await?;
         let go_together = |(rank, (removal, block)): (usize, (&Block, &Block))| {
             [removal.rank, block.rank] == [rank; 2] && removal.node == block.node && block.has_room_for(&removal.writes)
         };
@@ -256,25 +306,21 @@ impl Transaction {
         Ok(blocks.finish())
     }
 
-    /// The chunk that each write's replica belongs to, or did when the statement began, and the replica's node. The writes are
-    /// sorted by replica.
+    /// The chunk that each write's replica belongs to, or did when the statement began, and the replica's node.
     pub(crate) fn chunks_of(
         &self,
         table: &TableDef,
         writes: &[ChunkWrite],
     ) -> BTreeMap<ReplicaId, (Arc<ChunkDef>, NodeName)> {
-        let mut found = BTreeMap::new();
-        for chunk in [&self.view, &self.followed].into_iter().flat_map(|catalog| catalog.chunks_in(table.id)) {
-            for replica in &chunk.replicas {
-                if writes.binary_search_by_key(&replica.id, |write| write.chunk).is_ok() {
-                    found.entry(replica.id).or_insert_with(|| (Arc::clone(chunk), replica.node.clone()));
-                }
-            }
-            if found.len() == writes.len() {
-                break;
-            }
-        }
-        found
+        let find = |id: ReplicaId| {
+            [&self.view, &self.followed].into_iter().find_map(|catalog| {
+                let chunk = catalog
+                    .chunk_of_replica(id)
+                    .filter(|chunk| catalog.ancestors(chunk.table).any(|it| it.id == table.id))?;
+                Some((id, (Arc::clone(chunk), chunk.replica(id)?.node.clone())))
+            })
+        };
+        writes.iter().filter_map(|write| find(write.chunk)).collect()
     }
 
     async fn send_claims(&mut self, claims: Vec<Block>) -> Result<()> {
@@ -329,7 +375,8 @@ impl Transaction {
     /// The snapshot still shows the rows of a chunk that was dropped since, but they must not be locked or count as duplicates.
     fn check_not_dropped(&self, chunk: &ChunkDef) -> Result<()> {
         let has_chunk = |catalog: &CatalogState| catalog.chunks(chunk.table).contains(chunk);
-        if has_chunk(&self.cluster.catalog()) || !has_chunk(&self.base) {
+        let newest = self.cluster.catalog();
+        if Arc::ptr_eq(&newest, &self.base) || has_chunk(&newest) || !has_chunk(&self.base) {
             return Ok(());
         }
         Err(Error::new(

@@ -5,7 +5,7 @@ use crate::arguments::{Arguments, void};
 use crate::continuous;
 use crate::host::Host;
 use crate::value::{instant, span};
-use catalog::{Action, Age, CatalogChange, Job, Span};
+use catalog::{Action, Age, CatalogChange, Job, Span, Tag};
 use ddl::errors::{duplicate_object, invalid_value, not_allowed, undefined_object};
 use ddl::skip_or;
 use definitions::{Hypertable, TableDef};
@@ -299,7 +299,7 @@ pub(crate) fn time_zone(args: &Arguments) -> Result<Option<String>> {
 
 fn existing(host: &mut Host<'_>, table: &TableDef, is_it: impl Fn(&Job) -> bool) -> Option<Arc<Job>> {
     let catalog = host.catalog();
-    catalog.jobs().find(|job| job.table == Some(table.id) && is_it(job)).cloned()
+    catalog.jobs_with(Tag::Uses(table.id.0)).find(|job| is_it(job)).cloned()
 }
 
 fn already(host: &mut Host<'_>, args: &Arguments, text: String, same: bool) -> Result<Vec<Row>> {

@@ -3,6 +3,7 @@
 use crate::arguments::Arguments;
 use crate::host::Host;
 use crate::statistics::bytes_of;
+use catalog::Tag;
 use definitions::ChunkDef;
 use functions::size_pretty;
 use pgcatalog::{Bytes, Row, Value};
@@ -13,9 +14,10 @@ use std::sync::Arc;
 
 /// Of each replica, with its node.
 fn replica_bytes<'a>(host: &Host<'_>, chunk: &'a ChunkDef) -> Vec<(&'a NodeName, Bytes)> {
-    let stats = host.statistics.stats();
-    let bytes =
-        |id| Bytes { index: host.statistics.index_bytes(chunk, id, None), table: stats.get(&id).map_or(0, bytes_of) };
+    let bytes = |id| Bytes {
+        index: host.statistics.index_bytes(chunk, id, None),
+        table: host.statistics.replica_stats(chunk, id).as_ref().map_or(0, bytes_of),
+    };
     chunk.replicas.iter().map(|replica| (&replica.node, bytes(replica.id))).collect()
 }
 
@@ -45,8 +47,8 @@ pub fn hypertable(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
 
 pub fn index(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let (catalog, oid, mut bytes) = (host.catalog(), args.oid("index_name"), 0);
-    let tables = catalog.tables().filter(|table| oid.is_some() && table.database == host.session.database());
-    for table in tables.filter(|table| !table.index_keys(oid).is_empty()) {
+    let tables = oid.into_iter().flat_map(|oid| catalog.tables_with(Tag::Oid(oid)));
+    for table in tables.filter(|table| table.database == host.session.database()) {
         for chunk in catalog.chunks(table.id).iter() {
             bytes +=
                 chunk.replicas.iter().map(|replica| host.statistics.index_bytes(chunk, replica.id, oid)).sum::<u64>();

@@ -22,6 +22,15 @@ impl Holdings {
                 self.note_holder(&wanted);
                 locks.try_acquire(&wanted).map(Answer::Flag)
             }
+            Request::TryLocks(all) => {
+                for (taken_count, wanted) in all.iter().enumerate() {
+                    self.note_holder(wanted);
+                    if !locks.try_acquire(wanted)? {
+                        return Ok(Answer::Count(taken_count));
+                    }
+                }
+                Ok(Answer::Count(all.len()))
+            }
             Request::Unlock(Wanted { owner, object, mode, term }) => {
                 Ok(Answer::Flag(locks.release(owner, &object, mode, term)))
             }
@@ -30,6 +39,9 @@ impl Holdings {
             }
             Request::WaitForRows { owner, blocker, since, turn, limit } => {
                 locks.wait_for_rows(owner, blocker, since, turn, limit).await.map(Answer::Waited)
+            }
+            Request::TakeTurn { turn, patience, limit } => {
+                Box::pin(locks.take_turn(turn, patience, limit)).await.map(done)
             }
             Request::RolledBack { txn, sub } => {
                 if let Ok(Some(key_ranges)) = self.with(txn, |held| held.key_ranges.clone()) {

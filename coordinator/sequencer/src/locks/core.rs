@@ -1,10 +1,25 @@
 //! Who holds and who waits for what. Decides, without waiting itself.
+//!
+//! Taking, awaiting and releasing a lock cost the same however many others hold or await it. Only the search for deadlocks visits
+//! all holders of an awaited lock, and it visits those who wait only if there may be a cycle.
 
 #[cfg(test)]
 mod tests;
 
 use cluster::locks::{Mode, Object, Owner, Term, Wanted};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Range;
+
+const MODES: [Mode; 8] = [
+    Mode::AccessShare,
+    Mode::RowShare,
+    Mode::RowExclusive,
+    Mode::ShareUpdateExclusive,
+    Mode::Share,
+    Mode::ShareRowExclusive,
+    Mode::Exclusive,
+    Mode::AccessExclusive,
+];
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Held {
@@ -18,12 +33,16 @@ pub struct Held {
 /// In the order in which they came.
 pub type Ticket = u64;
 
+type Owners<'a> = Box<dyn Iterator<Item = Owner> + 'a>;
+
 /// Why somebody waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Need {
     Exclusion,
     /// The lock only makes its users take turns, so two may have it if they would otherwise deadlock.
     Fairness,
+    /// As `Fairness`, for a short wait that may turn out to be needless. It is not listed.
+    Guess,
 }
 
 #[derive(Debug)]
@@ -34,17 +53,36 @@ struct Waiting {
     overtakes: bool,
 }
 
+/// Those who wait for one object.
+#[derive(Debug, Default)]
+struct Queue {
+    tickets: BTreeSet<(Mode, Ticket)>,
+    /// These overtake, or their owners hold the object or have other tickets. Any other is blocked if one before it in its mode is.
+    irregular: BTreeSet<Ticket>,
+}
+
+impl Queue {
+    fn before(&self, mode: Mode, end: Ticket) -> impl Iterator<Item = Ticket> {
+        self.tickets.range((mode, 0)..(mode, end)).map(|(_, ticket)| *ticket)
+    }
+}
+
 #[derive(Debug, Default)]
 pub struct Core {
+    /// Sorted by mode and owner.
     held: BTreeMap<Object, Vec<Held>>,
     /// Who holds what, so that it is found when one ends.
     owned: BTreeSet<(Owner, Object)>,
     held_count: usize,
     waiting: BTreeMap<Ticket, Waiting>,
+    queues: BTreeMap<Object, Queue>,
+    tickets: BTreeSet<(Owner, Ticket)>,
     /// Open transactions: whose they are, and when they last gave up rows.
     open: HashMap<u64, (Owner, u64)>,
     /// Counts tickets, and the times at which rows were given up.
     clock: u64,
+    #[cfg(test)]
+    visits: std::cell::Cell<usize>,
 }
 
 impl Core {
@@ -92,9 +130,13 @@ impl Core {
         self.held_count
     }
 
+    pub fn waiters_count(&self, object: &Object) -> usize {
+        self.queues.get(object).map_or(0, |queue| queue.tickets.len())
+    }
+
     /// Takes the lock, if nobody stands in the way.
     pub fn take(&mut self, wanted: &Wanted) -> bool {
-        let free = self.blockers(wanted, Ticket::MAX).is_empty();
+        let free = self.blockers(wanted, Ticket::MAX).next().is_none();
         if free {
             self.grant(wanted);
         }
@@ -104,26 +146,35 @@ impl Core {
     fn grant(&mut self, wanted: &Wanted) {
         let Wanted { owner, object, mode, term } = wanted;
         let held = self.held.entry(object.clone()).or_default();
-        let same = held.iter_mut().find(|held| (held.owner, held.mode, held.term) == (*owner, *mode, *term));
-        match same {
+        let own = positions(held, *mode, *owner);
+        match held[own.clone()].iter_mut().find(|held| held.term == *term) {
             Some(held) => held.count += 1,
             None => {
-                held.push(Held { owner: *owner, mode: *mode, term: *term, count: 1 });
+                held.insert(own.end, Held { owner: *owner, mode: *mode, term: *term, count: 1 });
                 self.held_count += 1;
                 self.owned.insert((*owner, object.clone()));
+                self.mark_irregular(*owner);
             }
         }
     }
 
-    /// After a lock on the object was given back.
-    fn forget(&mut self, owner: Owner, object: &Object) {
-        let held = self.held.get(object).map_or(&[][..], Vec::as_slice);
-        if !held.iter().any(|held| held.owner == owner) {
-            self.owned.remove(&(owner, object.clone()));
+    /// Removes the owner's locks on the object that are `ended`. Returns who got theirs by it.
+    fn remove(&mut self, owner: Owner, object: &Object, ended: impl Fn(&Held) -> bool) -> Vec<Ticket> {
+        let held = self.held.get_mut(object).expect("what is owned is held");
+        let mut kept_count = 0;
+        for mode in MODES {
+            let own = positions(held, mode, owner);
+            let removed_count = held.extract_if(own.clone(), |held| ended(held)).count();
+            self.held_count -= removed_count;
+            kept_count += own.len() - removed_count;
         }
         if held.is_empty() {
             self.held.remove(object);
         }
+        if kept_count == 0 {
+            self.owned.remove(&(owner, object.clone()));
+        }
+        self.admit(object)
     }
 
     /// Queues up. [`Core::reorder`] must follow.
@@ -133,25 +184,52 @@ impl Core {
     pub fn wait(&mut self, wanted: &Wanted, need: Need) -> Result<Ticket, Vec<Owner>> {
         self.clock += 1;
         self.waiting.insert(self.clock, Waiting { wanted: wanted.clone(), need, overtakes: false });
+        self.queues.entry(wanted.object.clone()).or_default().tickets.insert((wanted.mode, self.clock));
+        self.tickets.insert((wanted.owner, self.clock));
+        if self.holds(wanted) || self.tickets_of(wanted.owner).count() > 1 {
+            self.mark_irregular(wanted.owner);
+        }
         let Some(cycle) = self.cycle(self.clock, Core::impassable) else { return Ok(self.clock) };
-        self.waiting.remove(&self.clock);
+        self.dequeue(self.clock);
         Err(cycle)
+    }
+
+    fn mark_irregular(&mut self, owner: Owner) {
+        for ticket in self.tickets_of(owner).collect::<Vec<_>>() {
+            let queue = self.queues.get_mut(&self.waiting[&ticket].wanted.object);
+            queue.expect("a ticket is in its queue").irregular.insert(ticket);
+        }
+    }
+
+    fn dequeue(&mut self, ticket: Ticket) -> Option<Wanted> {
+        let wanted = self.waiting.remove(&ticket)?.wanted;
+        self.tickets.remove(&(wanted.owner, ticket));
+        let queue = self.queues.get_mut(&wanted.object).expect("a ticket is in its queue");
+        queue.tickets.remove(&(wanted.mode, ticket));
+        queue.irregular.remove(&ticket);
+        if queue.tickets.is_empty() {
+            self.queues.remove(&wanted.object);
+        }
+        Some(wanted)
     }
 
     /// Breaks the cycles that the new ticket has closed, by letting one waiter of each overtake. Returns those who got their locks.
     pub fn reorder(&mut self, ticket: Ticket) -> Vec<Ticket> {
         let mut admitted = Vec::new();
-        while let Some(cycle) = self.cycle(ticket, Core::blockers) {
-            let can_pass = |(ticket, Waiting { wanted, .. }): &(&Ticket, &Waiting)| {
-                let at = cycle.iter().position(|owner| *owner == wanted.owner);
-                at.map(|at| &cycle[(at + 1) % cycle.len()]).is_some_and(|next| {
-                    self.blockers(wanted, **ticket).contains(next) && !self.impassable(wanted, **ticket).contains(next)
-                })
+        while self.may_close_cycle(ticket)
+            && let Some(cycle) = self.cycle(ticket, Core::blockers)
+        {
+            let edges = cycle.iter().zip(cycle.iter().cycle().skip(1));
+            let waits = edges.flat_map(|(owner, next)| self.tickets_of(*owner).map(move |ticket| (ticket, *next)));
+            let can_pass = |&(ticket, next): &(Ticket, Owner)| {
+                let (wanted, is_next) = (self.wanted(ticket), |owner| owner == next);
+                self.blockers(wanted, ticket).any(is_next) && !self.impassable(wanted, ticket).any(is_next)
             };
-            let Some((&oldest, waiting)) = self.waiting.iter().find(can_pass) else { break };
+            let Some((oldest, _)) = waits.filter(can_pass).min() else { break };
             proto::mark!("retry: a waiter overtakes to avoid a deadlock");
-            let object = waiting.wanted.object.clone();
+            let Wanted { owner, object, .. } = self.wanted(oldest).clone();
             self.waiting.entry(oldest).and_modify(|waiting| waiting.overtakes = true);
+            self.mark_irregular(owner);
             admitted.extend(self.admit(&object));
         }
         admitted
@@ -164,21 +242,15 @@ impl Core {
 
     /// Takes it out of the queue. Who stood behind it may go on.
     pub fn leave(&mut self, ticket: Ticket) -> Vec<Ticket> {
-        self.waiting.remove(&ticket).map_or_else(Vec::new, |waiting| self.admit(&waiting.wanted.object))
+        self.dequeue(ticket).map_or_else(Vec::new, |wanted| self.admit(&wanted.object))
     }
 
     /// Gives one back. `None`: it is not held; else who got theirs by it.
     pub fn release(&mut self, owner: Owner, object: &Object, mode: Mode, term: Term) -> Option<Vec<Ticket>> {
         let all = self.held.get_mut(object)?;
-        let at = all.iter().position(|held| (held.owner, held.mode, held.term) == (owner, mode, term))?;
+        let at = positions(all, mode, owner).find(|at| all[*at].term == term)?;
         all[at].count -= 1;
-        if all[at].count > 0 {
-            return Some(Vec::new());
-        }
-        all.swap_remove(at);
-        self.held_count -= 1;
-        self.forget(owner, object);
-        Some(self.admit(object))
+        Some(self.remove(owner, object, |held| held.count == 0))
     }
 
     /// The owner's locks of one term are held for another from now on.
@@ -194,28 +266,23 @@ impl Core {
     pub fn release_all(&mut self, owner: Owner, term: Term) -> Vec<Ticket> {
         let owned = self.owned.range((owner, Object::Transaction(0))..).take_while(|(other, _)| *other == owner);
         let objects = owned.map(|(_, object)| object.clone()).collect::<Vec<_>>();
-        let mut admitted = Vec::new();
-        for object in objects {
-            let held = self.held.get_mut(&object).expect("what is owned is held");
-            let before = held.len();
-            held.retain(|held| held.owner != owner || held.term != term);
-            self.held_count -= before - held.len();
-            self.forget(owner, &object);
-            admitted.extend(self.admit(&object));
-        }
-        admitted
+        objects.iter().flat_map(|object| self.remove(owner, object, |held| held.term == term)).collect()
     }
 
     /// Gives the object to those whose turn it is; their tickets are used up. Nobody takes over a transaction.
     fn admit(&mut self, object: &Object) -> Vec<Ticket> {
-        let mut admitted = Vec::new();
-        if matches!(object, Object::Transaction(_)) {
-            return admitted;
+        let queue = self.queues.get(object).filter(|_| !matches!(object, Object::Transaction(_)));
+        let Some(queue) = queue else { return Vec::new() };
+        let mut candidates = queue.irregular.clone();
+        for mode in MODES {
+            let regular = queue.before(mode, Ticket::MAX).filter(|ticket| !queue.irregular.contains(ticket));
+            candidates.extend(regular.take_while(|ticket| self.is_free(*ticket)));
         }
-        for ticket in self.waiting_for(object) {
-            let wanted = self.waiting[&ticket].wanted.clone();
-            if self.blockers(&wanted, ticket).is_empty() {
-                self.waiting.remove(&ticket);
+        let mut admitted = Vec::new();
+        for ticket in candidates {
+            if self.is_free(ticket)
+                && let Some(wanted) = self.dequeue(ticket)
+            {
                 self.grant(&wanted);
                 admitted.push(ticket);
             }
@@ -223,72 +290,102 @@ impl Core {
         admitted
     }
 
-    fn queue(&self) -> impl Iterator<Item = (&Ticket, &Wanted)> {
-        self.waiting.iter().map(|(ticket, waiting)| (ticket, &waiting.wanted))
+    fn is_free(&self, ticket: Ticket) -> bool {
+        self.blockers(self.wanted(ticket), ticket).next().is_none()
+    }
+
+    fn holds(&self, wanted: &Wanted) -> bool {
+        self.owned.contains(&(wanted.owner, wanted.object.clone()))
+    }
+
+    fn wanted(&self, ticket: Ticket) -> &Wanted {
+        #[cfg(test)]
+        self.visits.set(self.visits.get() + 1);
+        &self.waiting[&ticket].wanted
+    }
+
+    fn tickets_of(&self, owner: Owner) -> impl Iterator<Item = Ticket> {
+        self.tickets.range((owner, 0)..(owner, Ticket::MAX)).map(|(_, ticket)| *ticket)
     }
 
     fn waiting_for(&self, object: &Object) -> Vec<Ticket> {
-        self.queue().filter(|(_, wanted)| wanted.object == *object).map(|(ticket, _)| *ticket).collect()
+        self.queues.get(object).into_iter().flat_map(|queue| &queue.tickets).map(|(_, ticket)| *ticket).collect()
     }
 
-    /// Whom the lock must wait for: those who hold it otherwise, and those who came before. Who holds the object already
+    /// Whom the lock must wait for: those who hold it otherwise, and then those who came before. Who holds the object already
     /// does not stand in line for more of it.
-    fn blockers(&self, wanted: &Wanted, ticket: Ticket) -> BTreeSet<Owner> {
+    fn blockers<'a>(&'a self, wanted: &'a Wanted, ticket: Ticket) -> Owners<'a> {
         if matches!(wanted.object, Object::Transaction(_)) || self.waiting.get(&ticket).is_some_and(|own| own.overtakes)
         {
             return self.impassable(wanted, ticket);
         }
-        let held = self.held.get(&wanted.object).map_or(&[][..], Vec::as_slice);
-        let in_line = !held.iter().any(|held| held.owner == wanted.owner);
-        let before = self.waiting.range(..ticket).map(|(_, other)| &other.wanted);
-        let before = before.filter(|other| in_line && other.object == wanted.object);
-        let others =
-            held.iter().map(|held| (held.owner, held.mode)).chain(before.map(|other| (other.owner, other.mode)));
-        let others = others.filter(|(owner, mode)| *owner != wanted.owner && wanted.mode.conflicts(*mode));
-        others.map(|(owner, _)| owner).collect()
+        let queue = self.queues.get(&wanted.object).filter(|_| !self.holds(wanted));
+        let before = queue
+            .into_iter()
+            .flat_map(move |queue| excluded_by(wanted.mode).flat_map(move |mode| queue.before(mode, ticket)));
+        let before = before.map(|other| self.wanted(other).owner).filter(|owner| *owner != wanted.owner);
+        Box::new(self.conflicting(wanted).map(|held| held.owner).chain(before))
     }
 
     /// The blockers that no order of the queue avoids.
-    fn impassable(&self, wanted: &Wanted, ticket: Ticket) -> BTreeSet<Owner> {
+    fn impassable<'a>(&'a self, wanted: &'a Wanted, ticket: Ticket) -> Owners<'a> {
         if let Object::Transaction(txn) = &wanted.object {
             // A waiter that has been woken up keeps its ticket until it runs.
             let holder = self.open.get(txn).filter(|(_, gave_up)| *gave_up < ticket);
-            return holder.map(|(owner, _)| *owner).into_iter().collect();
+            return Box::new(holder.map(|(owner, _)| *owner).into_iter());
         }
-        if self.waiting.get(&ticket).is_some_and(|own| own.need == Need::Fairness) {
-            return BTreeSet::new();
+        if self.waiting.get(&ticket).is_some_and(|own| own.need != Need::Exclusion) {
+            return Box::new(std::iter::empty());
         }
-        self.conflicting(wanted).map(|held| held.owner).collect()
+        Box::new(self.conflicting(wanted).map(|held| held.owner))
     }
 
     fn conflicting(&self, wanted: &Wanted) -> impl Iterator<Item = &Held> {
-        let held = self.held.get(&wanted.object).into_iter().flatten();
-        held.filter(|held| held.owner != wanted.owner && held.mode.conflicts(wanted.mode))
+        let all = self.held.get(&wanted.object).map_or(&[][..], Vec::as_slice);
+        let in_mode = move |mode| {
+            all[all.partition_point(|held| held.mode < mode)..].iter().take_while(move |held| held.mode == mode)
+        };
+        excluded_by(wanted.mode).flat_map(in_mode).filter(|held| held.owner != wanted.owner)
+    }
+
+    /// `false` only if the newest ticket is in no cycle. It skips regular waiters, since they lead only to the holders of their object.
+    fn may_close_cycle(&self, ticket: Ticket) -> bool {
+        let Some(Waiting { wanted, .. }) = self.waiting.get(&ticket) else { return false };
+        let (mut seen, mut next) = (BTreeSet::from([&wanted.object]), vec![&wanted.object]);
+        while let Some(object) = next.pop() {
+            let runner = if let Object::Transaction(txn) = object { self.owner_of(*txn) } else { None };
+            let holders = self.held.get(object).into_iter().flatten().map(|held| held.owner);
+            let irregular = self.queues[object].irregular.iter().map(|other| self.wanted(*other).owner);
+            for owner in holders.chain(runner).chain(irregular) {
+                if owner == wanted.owner {
+                    return true;
+                }
+                let awaited = self.tickets_of(owner).map(|other| &self.wanted(other).object);
+                next.extend(awaited.filter(|object| seen.insert(*object)));
+            }
+        }
+        false
     }
 
     /// The way through the wait-for graph along which the ticket's owner would wait for itself.
-    fn cycle(&self, ticket: Ticket, edges: fn(&Core, &Wanted, Ticket) -> BTreeSet<Owner>) -> Option<Vec<Owner>> {
-        let wanted = &self.waiting.get(&ticket)?.wanted;
-        let mut from: BTreeMap<Owner, Owner> = BTreeMap::new();
-        let mut next = edges(self, wanted, ticket).into_iter().map(|owner| (owner, wanted.owner)).collect::<Vec<_>>();
-        while let Some((owner, before)) = next.pop() {
-            if owner == wanted.owner {
-                let mut cycle = vec![before];
-                while cycle[cycle.len() - 1] != owner {
-                    cycle.push(from[&cycle[cycle.len() - 1]]);
+    fn cycle<'a>(
+        &'a self,
+        ticket: Ticket,
+        edges: fn(&'a Core, &'a Wanted, Ticket) -> Owners<'a>,
+    ) -> Option<Vec<Owner>> {
+        let wanted = self.wanted(ticket);
+        let (mut seen, mut path) = (BTreeSet::new(), vec![(wanted.owner, edges(self, wanted, ticket))]);
+        loop {
+            match path.last_mut()?.1.next() {
+                Some(owner) if owner == wanted.owner => return Some(path.iter().map(|(owner, _)| *owner).collect()),
+                Some(owner) if seen.insert(owner) => {
+                    let blockers = self.tickets_of(owner).flat_map(move |own| edges(self, self.wanted(own), own));
+                    path.push((owner, Box::new(blockers)));
                 }
-                cycle.reverse();
-                return Some(cycle);
-            }
-            if from.contains_key(&owner) {
-                continue;
-            }
-            from.insert(owner, before);
-            for (ticket, other) in self.queue().filter(|(_, other)| other.owner == owner) {
-                next.extend(edges(self, other, *ticket).into_iter().map(|blocker| (blocker, owner)));
+                Some(_) => {}
+                None => drop(path.pop()),
             }
         }
-        None
     }
 
     pub fn owner_of(&self, txn: u64) -> Option<Owner> {
@@ -296,12 +393,16 @@ impl Core {
     }
 
     pub fn awaited(&self) -> Vec<Wanted> {
-        self.queue().map(|(_, wanted)| wanted.clone()).collect()
+        self.waiting
+            .values()
+            .filter(|waiting| waiting.need != Need::Guess)
+            .map(|waiting| waiting.wanted.clone())
+            .collect()
     }
 
     pub fn blockers_of(&self, owner: Owner) -> BTreeSet<Owner> {
-        let own = self.queue().filter(|(_, wanted)| wanted.owner == owner);
-        own.flat_map(|(ticket, wanted)| self.blockers(wanted, *ticket)).collect()
+        let own = self.tickets_of(owner).filter(|ticket| self.waiting[ticket].need != Need::Guess);
+        own.flat_map(|ticket| self.blockers(self.wanted(ticket), ticket)).collect()
     }
 
     /// For `pg_locks`: what is held, and what is waited for.
@@ -315,6 +416,16 @@ impl Core {
             let object = Object::Transaction(*txn);
             (Wanted { owner: *owner, object, mode: Mode::Exclusive, term: Term::Transaction(*txn) }, true)
         });
-        held.chain(open).chain(self.queue().map(|(_, wanted)| (wanted.clone(), false))).collect()
+        held.chain(open).chain(self.awaited().into_iter().map(|wanted| (wanted, false))).collect()
     }
+}
+
+fn excluded_by(mode: Mode) -> impl Iterator<Item = Mode> {
+    MODES.into_iter().filter(move |other| mode.conflicts(*other))
+}
+
+/// Where the owner's locks in this mode are, or would be, among those on one object.
+fn positions(all: &[Held], mode: Mode, owner: Owner) -> Range<usize> {
+    let start = all.partition_point(|held| (held.mode, held.owner) < (mode, owner));
+    start..start + all[start..].iter().take_while(|held| (held.mode, held.owner) == (mode, owner)).count()
 }

@@ -22,6 +22,11 @@ use tokio::sync::Notify;
 
 /// Locks that may be held at a time.
 const LOCKS_MAX: usize = 1_000_000;
+/// Each waiter ahead adds this to the patience for a turn. So nobody looks at a long queue more often than at a short one, and a
+/// slow commit does not break it up.
+const PATIENCE_PER_WAITER: Duration = Duration::from_millis(10);
+/// A wait for a turn is listed if so many are ahead.
+const LONG_QUEUE: usize = 8;
 
 #[derive(Default)]
 pub(crate) struct LockTable {
@@ -129,7 +134,7 @@ impl LockTable {
             return Ok(None);
         }
         if let Some(turn) = turn {
-            self.acquire_for(Need::Fairness, turn, limit).await?;
+            self.acquire_for(Need::Fairness, turn, limit, || false).await?;
         }
         self.wait_for_end(owner, txn, since, limit).await?;
         Ok(Some(self.now()))
@@ -140,10 +145,28 @@ impl LockTable {
     /// # Errors
     /// 40P01 when its holder waits for the owner, 55P03 when the time is over, 53200 when there are too many.
     pub async fn acquire(&self, wanted: Wanted, limit: Option<Duration>) -> Result<()> {
-        self.acquire_for(Need::Exclusion, wanted, limit).await
+        self.acquire_for(Need::Exclusion, wanted, limit, || false).await
     }
 
-    async fn acquire_for(&self, need: Need, wanted: Wanted, limit: Option<Duration>) -> Result<()> {
+    /// See [`cluster::leader::Request::TakeTurn`].
+    pub(crate) async fn take_turn(&self, turn: Wanted, patience: Duration, limit: Option<Duration>) -> Result<()> {
+        let ahead = self.state.lock().core.waiters_count(&turn.object);
+        let need = if ahead < LONG_QUEUE { Need::Guess } else { Need::Fairness };
+        let patience = (patience + PATIENCE_PER_WAITER * ahead as u32).min(limit.unwrap_or(Duration::MAX));
+        let holders = || self.state.lock().core.conflicting_transactions(&turn);
+        let mut known = holders();
+        let has_moved = || std::mem::replace(&mut known, holders()) != known;
+        self.acquire_for(need, turn.clone(), Some(patience), has_moved).await
+    }
+
+    /// The `limit` begins anew for as long as it `goes_on`.
+    async fn acquire_for(
+        &self,
+        need: Need,
+        wanted: Wanted,
+        limit: Option<Duration>,
+        mut goes_on: impl FnMut() -> bool,
+    ) -> Result<()> {
         let (mut place, woken) = {
             let mut state = self.state.lock();
             check_room(&state.core)?;
@@ -157,7 +180,11 @@ impl LockTable {
             place.unclaimed = Some(wanted);
             (place, woken)
         };
-        in_time(limit, woken.notified()).await?;
+        while let Err(error) = in_time(limit, woken.notified()).await {
+            if !goes_on() {
+                return Err(error);
+            }
+        }
         // Nothing would release a lock that came after the end of its transaction.
         if place
             .unclaimed

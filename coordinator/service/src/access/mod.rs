@@ -39,8 +39,8 @@ pub struct Claim<'a> {
     pub user: &'a str,
     pub database: &'a str,
     pub origin: &'a Origin,
-    /// All roles it is a member of, itself included; empty for one that does not exist.
-    pub memberships: &'a [String],
+    /// Whether it is this role or a member of it. That never holds for a user who does not exist.
+    pub is_member: &'a dyn Fn(&str) -> bool,
     /// `None`: no password will do.
     pub verifier: Option<Verifier>,
 }
@@ -89,7 +89,7 @@ impl Access {
     pub fn authentication(&self, claim: Claim<'_>, mock: impl FnOnce() -> Verifier) -> Authentication {
         let now = Arc::clone(&self.rules.read());
         let (rules, surroundings) = &*now;
-        let Claim { user, database, origin, memberships, verifier } = claim;
+        let Claim { user, database, origin, is_member, verifier } = claim;
         if self.delays.is_full(user, origin) {
             let message = format!("too many wrong passwords for user \"{user}\"");
             return Authentication::Refuse(Error::new(SqlState::INVALID_AUTHORIZATION, message));
@@ -98,7 +98,7 @@ impl Access {
         let encryption = if origin.tls.is_some() { "SSL encryption" } else { "no encryption" };
         let who = format!("host \"{host}\", user \"{user}\", database \"{database}\", {encryption}");
         let refused = |message: String| Authentication::Refuse(Error::new(SqlState::INVALID_AUTHORIZATION, message));
-        let Some(rule) = rules.find(user, database, origin, memberships, surroundings) else {
+        let Some(rule) = rules.find(user, database, origin, is_member, surroundings) else {
             return refused(format!("no pg_hba.conf entry for {who}"));
         };
         let shown = origin.tls.as_ref().and_then(|tls| tls.client.as_deref());

@@ -129,10 +129,9 @@ impl Rules {
         user: &str,
         database: &str,
         origin: &Origin,
-        memberships: &[String],
+        is_member: &dyn Fn(&str) -> bool,
         surroundings: &Surroundings,
     ) -> Option<&Rule> {
-        let is_member = |role: &str| memberships.iter().any(|held| held == role);
         self.0.iter().find(|rule| {
             let connection = match rule.encryption {
                 Encryption::Any | Encryption::NoGss => true,

@@ -92,7 +92,13 @@ fn clients_are_let_in_and_refused_as_by_postgres() {
                 user => vec![user.to_owned()],
             };
             let verifier = (user != "nobody").then(|| verifier.clone());
-            let claim = Claim { user, database, origin: &origin, memberships: &memberships, verifier };
+            let claim = Claim {
+                user,
+                database,
+                origin: &origin,
+                is_member: &|role| memberships.iter().any(|held| held == role),
+                verifier,
+            };
             let ours = match access.authentication(claim, || Verifier::mock(b"secret", user)) {
                 Authentication::Trust => "trust".to_owned(),
                 Authentication::Scram { .. } => "scram".to_owned(),
@@ -134,7 +140,7 @@ fn who_guesses_waits_longer_each_time_and_nobody_else_does() {
     assert_eq!((wait("a", "2001:db8::1"), wait("a", "2001:db8::ffff:1")), (100, 200), "one network");
 
     let refused = |user| {
-        let claim = Claim { user, database: "d", origin: &from("10.0.0.1"), memberships: &[], verifier: None };
+        let claim = Claim { user, database: "d", origin: &from("10.0.0.1"), is_member: &|_| false, verifier: None };
         matches!(access.authentication(claim, || Verifier::mock(b"s", user)), Authentication::Refuse(_))
     };
     let guesses = (0..16).map(|_| access.delays.delay("c", &from("10.0.0.1"))).collect::<Vec<_>>();

@@ -107,7 +107,7 @@ async fn signal(
     let catalog = cluster.catalog();
     if !catalog.is_superuser(txn.current_user()) {
         let held = catalog.inherited(txn.current_user());
-        let signals_all = held.iter().any(|role| role == "pg_signal_backend");
+        let signals_all = held.contains("pg_signal_backend");
         let owner = registry.owner_of(&cluster, pid).await?;
         if !owner.is_some_and(|owner| held.contains(&owner) || (signals_all && !catalog.is_superuser(&owner))) {
             let message = "must be a member of the role whose process is being terminated";

@@ -75,6 +75,7 @@ async fn run_plan(
     }
     let plan = renewed.as_ref().unwrap_or(prepared);
     let mut start = Start::from_here(&mut session.txn, &session.client, &session.nesting, plan.never_races()).await?;
+    start.turn = turn;
     session.autocommit.begin(&mut session.txn, plan).await;
     loop {
         let plan = renewed.as_ref().unwrap_or(prepared);
@@ -84,8 +85,8 @@ async fn run_plan(
                     let Session { cursors, txn, .. } = session;
                     Box::pin(current_of::tell_cursors(cursors, txn, plan, params, run.successors.take())).await?;
                 }
-                if turn.is_some() && run.rows_count > 0 {
-                    session.txn.handle().lock().await.keep_turns(turn);
+                if run.rows_count > 0 {
+                    start.keep_turn(&mut session.txn).await;
                 }
                 // They look after their own races.
                 if !session.nesting.parts.is_running() {

@@ -161,6 +161,7 @@ pub async fn run(
         let error = match attempt(session, plan, params, &mut last_part).await {
             Ok(outcome) => {
                 prepared.renewal.keep(current);
+                start.keep_turn(&mut session.txn).await;
                 return Box::pin(write::run_deferred_checks(session, false)).await.map(|()| outcome);
             }
             Err(error) => error,

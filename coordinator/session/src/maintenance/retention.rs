@@ -2,7 +2,7 @@
 //! the rows that go become history. Where these are clean and nothing else is in their spans, only the catalog changes.
 
 use crate::session::Session;
-use catalog::CatalogChange;
+use catalog::{CatalogChange, Tag};
 use cluster::locks::Mode;
 use ddl::{Commits, Context, Partials, Refresh};
 use definitions::ChunkDef;
@@ -44,14 +44,11 @@ impl Session {
         Context::look_anew(self).await?;
         let catalog = self.txn.catalog().await;
         let source = catalog.aggregate_in(table).map_or(table, |own| own.view);
-        let concerned = catalog
-            .aggregates()
-            .values()
-            .filter(|other| [other.hypertable, other.source, other.view].contains(&source));
+        let concerned = catalog.aggregate_in(table).into_iter().chain(catalog.aggregates_with(Tag::Uses(source.0)));
         let views = concerned.map(|aggregate| aggregate.view).collect::<Vec<_>>();
         // What was never refreshed may be too much for one transaction.
         let notices_count = self.client.notices.len();
-        for aggregate in catalog.aggregates().values() {
+        for aggregate in catalog.aggregates_with(Tag::Uses(source.0)).collect::<Vec<_>>() {
             if aggregate.source == source && commits == Commits::AsItGoes {
                 let window = aggregate.bucket.buckets_within(&times.iter().copied().collect());
                 self.refresh_aggregate(Refresh { view: aggregate.view, window, force: false }, commits).await?;

@@ -8,6 +8,7 @@ use crate::session::Session;
 use crate::statements::cache::{CacheKey, Cacheable, SharedPlan, lacks_constants};
 use crate::statements::plan::{Plan, Typed};
 use crate::statements::{dispatch, prepared};
+use catalog::Tag;
 use datafusion::scalar::ScalarValue;
 use futures::{StreamExt, TryStreamExt};
 use proto::{Error, Result};
@@ -191,7 +192,9 @@ pub fn placed(txn: &TransactionState, error: Error) -> Error {
     let error = txn.block.hidden_keys.conceal(error);
     let Some(name) = error.violates().filter(|_| error.place.is_none()).map(str::to_owned) else { return error };
     let catalog = txn.cluster.catalog();
-    let mut having = catalog.tables().filter(|table| table.database == txn.database && table.key(&name).is_some());
+    let mut having = catalog
+        .tables_with(Tag::PartName(&name))
+        .filter(|table| table.database == txn.database && table.key(&name).is_some());
     match (having.next(), having.next()) {
         (Some(table), None) => error.of_table(&table.schema, &table.name, None),
         _ => error,

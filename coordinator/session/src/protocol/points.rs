@@ -13,8 +13,7 @@ use definitions::TableDef;
 use futures::future::BoxFuture;
 use proto::{Error, Result, Shortcuts, SqlState};
 use registry::failover::{guarded_batches, unless_ended};
-use service::{BatchSink, OutputColumn, PointTables, PointTarget, RowStream, SeriesQuery};
-use state::TransactionState;
+use service::{BatchSink, KnownPoints, OutputColumn, PointTables, Points, RowStream, SeriesQuery};
 use std::sync::Arc;
 use tree::{ArrayTest, Body, Builder, Coercion, Comparison, Distinct, Expr, ExprKind, FromItem, RelationName};
 use types::PgType;
@@ -32,14 +31,26 @@ impl PointTables for Session {
         })
     }
 
-    fn writable_columns<'a>(&'a mut self, schema: &'a str, table: &'a str) -> BoxFuture<'a, Result<Vec<OutputColumn>>> {
-        Box::pin(async move { Ok(self.open_trusted(schema, table, Vec::new(), None).await?.columns().to_vec()) })
+    fn writable_columns<'a>(
+        &'a mut self,
+        schema: &'a str,
+        tables: &'a [&'a str],
+    ) -> BoxFuture<'a, Result<Vec<Result<Vec<OutputColumn>>>>> {
+        Box::pin(async move {
+            let Some(first) = tables.first() else { return Ok(Vec::new()) };
+            self.begin_call().await?;
+            self.txn.note_activity(&label(first, tables.len()));
+            let cluster = Arc::clone(&self.txn.cluster);
+            unless_ended(&cluster, copy::points::writable_columns(self, schema, tables)).await
+        })
     }
 
     fn check_owner<'a>(&'a mut self, schema: &'a str, table: &'a str) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             self.begin_call().await?;
-            check_trusted_target(&mut self.txn, &(Some(schema.to_owned()), table.to_owned())).await
+            let catalog = self.txn.catalog().await;
+            let found = self.txn.find(&catalog, &(Some(schema.to_owned()), table.to_owned()));
+            found.map_or(Ok(()), |found| catalog.check_trusted_target(self.txn.current_user(), found))
         })
     }
 
@@ -51,10 +62,26 @@ impl PointTables for Session {
         })
     }
 
-    fn open_points(&mut self, target: PointTarget) -> BoxFuture<'_, Result<Box<dyn BatchSink>>> {
-        Box::pin(
-            async move { self.open_trusted(target.schema, &target.table, target.columns.clone(), Some(&target)).await },
-        )
+    fn write_points<'a>(
+        &'a mut self,
+        schema: &'a str,
+        tables: &'a [Points],
+        known: KnownPoints,
+    ) -> BoxFuture<'a, Result<Vec<usize>>> {
+        Box::pin(async move {
+            let Some(first) = tables.first() else { return Ok(Vec::new()) };
+            self.begin_call().await?;
+            let text = Arc::<str>::from(label(&first.table, tables.len()));
+            self.txn.note_activity(&text);
+            let (execution, cluster) = (self.client.start_execution(&self.txn, &text), Arc::clone(&self.txn.cluster));
+            let counts = unless_ended(&cluster, copy::points::write(self, schema, tables, known)).await?;
+            if let Some(execution) = execution {
+                let written =
+                    tables.iter().zip(&counts).filter_map(|(points, count)| Some((label(&points.table, 1), (*count)?)));
+                execution.finish_as(&written.collect::<Vec<_>>());
+            }
+            Ok((0..counts.len()).filter(|at| counts[*at].is_none()).collect())
+        })
     }
 
     fn allowed_shortcuts(&mut self) -> Result<Shortcuts> {
@@ -92,37 +119,12 @@ impl Session {
         columns: Vec<String>,
     ) -> Result<Box<dyn BatchSink>> {
         self.begin_call().await?;
-        self.open_sink("Flight SQL", &(schema.map(str::to_owned), table.to_owned()), columns, None).await
-    }
-
-    async fn open_trusted(
-        &mut self,
-        schema: &str,
-        table: &str,
-        columns: Vec<String>,
-        points: Option<&PointTarget>,
-    ) -> Result<Box<dyn BatchSink>> {
-        self.begin_call().await?;
-        let name = (Some(schema.to_owned()), table.to_owned());
-        check_trusted_target(&mut self.txn, &name).await?;
-        let sink = self.open_sink("HTTP", &name, columns, points).await?;
-        // The table may have changed while its lock was awaited.
-        check_trusted_target(&mut self.txn, &name).await?;
-        Ok(sink)
-    }
-
-    async fn open_sink(
-        &mut self,
-        protocol: &str,
-        name: &(Option<String>, String),
-        columns: Vec<String>,
-        points: Option<&PointTarget>,
-    ) -> Result<Box<dyn BatchSink>> {
-        let text = Arc::<str>::from(format!("{protocol} write to {}", pgcatalog::quote_ident(&name.1)));
+        let name = (schema.map(str::to_owned), table.to_owned());
+        let text = Arc::<str>::from(format!("Flight SQL write to {}", pgcatalog::quote_ident(table)));
         self.txn.note_activity(&text);
         let execution = self.client.start_execution(&self.txn, &text);
         let cluster = Arc::clone(&self.txn.cluster);
-        let sink = unless_ended(&cluster, copy::columns_in(self, name, columns, points)).await?;
+        let sink = unless_ended(&cluster, copy::columns_in(self, &name, columns)).await?;
         let sink = guarded_batches(&cluster, sink);
         Ok(match execution {
             Some(execution) => execution.follow_batches(sink),
@@ -161,7 +163,8 @@ fn series_query(table: &TableDef, wanted: SeriesQuery) -> Result<(BoundQuery, Ve
     Ok((BoundQuery { parameters, ..BoundQuery::of(query) }, values))
 }
 
-async fn check_trusted_target(txn: &mut TransactionState, name: &(Option<String>, String)) -> Result<()> {
-    let catalog = txn.catalog().await;
-    txn.find(&catalog, name).map_or(Ok(()), |found| catalog.check_trusted_target(txn.current_user(), found))
+/// What monitoring shows for a write to `tables_count` tables.
+fn label(first: &str, tables_count: usize) -> String {
+    let text = ["HTTP write to ", &pgcatalog::quote_ident(first)].concat();
+    if tables_count > 1 { format!("{text} and {} more", tables_count - 1) } else { text }
 }

@@ -8,7 +8,7 @@ use crate::scope::relations::StatementRelations;
 use arrow::array::{AsArray, BooleanArray};
 use cluster::locks::Mode;
 use definitions::TableDef;
-use proto::{Error, Result, SqlState, WriteKind};
+use proto::{Error, ReplicaId, Result, SqlState, WriteKind};
 use semantics::host::{Answer, HostCall};
 use state::TransactionState;
 use std::sync::Arc;
@@ -69,9 +69,10 @@ pub async fn answer(
 /// The locked table that has this replica.
 fn table_of(relations: &StatementRelations, replica: i64) -> Result<Arc<TableDef>> {
     let tables = relations.locked.lock().tables.clone();
+    let chunk = u32::try_from(replica).ok().and_then(|id| relations.catalog.chunk_of_replica(ReplicaId(id)));
     let has_replica = |table: &&Arc<TableDef>| {
-        let mut replicas = relations.catalog.chunks_in(table.id).flat_map(|chunk| &chunk.replicas);
-        tables.iter().all(|other| other.id == table.id) || replicas.any(|own| i64::from(own.id.0) == replica)
+        tables.iter().all(|other| other.id == table.id)
+            || chunk.is_some_and(|chunk| relations.catalog.ancestors(chunk.table).any(|above| above.id == table.id))
     };
     let moved = || Error::new(SqlState::SERIALIZATION_FAILURE, "a row to be locked was moved to another replica");
     tables.iter().find(has_replica).cloned().ok_or_else(moved)

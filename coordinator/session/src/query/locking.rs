@@ -27,7 +27,7 @@ use std::sync::Arc;
 use syntax::ast::{LockClauseStrength, SelectStmt};
 use tree::LockStrength;
 use types::PgType;
-use write::{Basis, LocalRelations, QueryPlan, Target, identity_columns, is_unchanged};
+use write::{Basis, LocalRelations, QueryPlan, RowKey, Target, identity_columns, is_unchanged};
 
 /// After so many waits for keys, a statement keeps each key that it gets, so that a stream of referring rows cannot starve it.
 const KEY_WAITS_MAX: usize = 8;
@@ -43,6 +43,8 @@ pub struct LockingPlan {
     identities: Option<Vec<Vec<ColumnId>>>,
     /// They come last in the query.
     keys: LockedKeys,
+    /// The rows at which it queues.
+    row_key: Option<RowKey>,
     basis: Basis,
     variables: Arc<Variables>,
     renewal: Renewal<LockingPlan>,
@@ -115,6 +117,12 @@ async fn prepare_for(
         });
         identities.collect()
     });
+    let row_key = match (&targets[..], waiting) {
+        ([(target, WriteKind::Lock)], Waiting::Wait) if target.reader() == tree::Reader::Session => {
+            RowKey::of_query(&target.table, &target.columns, &bound.query)
+        }
+        _ => None,
+    };
     let mut keys = LockedKeys::default();
     let spares_keys = query.locks.iter().any(|lock| lock.strength == LockClauseStrength::NoKeyUpdate);
     for (target, _) in targets.iter().filter(|(_, kind)| *kind == WriteKind::Lock && !spares_keys) {
@@ -130,6 +138,7 @@ async fn prepare_for(
         waiting,
         identities,
         keys,
+        row_key,
         basis,
         variables: Arc::clone(variables),
         renewal: Renewal::default(),
@@ -213,6 +222,9 @@ async fn locked_rows(
         target.lock(session, Mode::RowShare).await?;
     }
     let mut start = Start::from_here(&mut session.txn, &session.client, &session.nesting, false).await?;
+    if let Some(key) = &plan.row_key {
+        start.turn = key.turn(session, params).await?;
+    }
     let (mut current, mut waits_count) = (plan.renewal.take(), 0);
     let locked = loop {
         current = renewed(session, query, plan, current).await?;
@@ -229,6 +241,7 @@ async fn locked_rows(
             (Some(_), Waiting::NoWait) => return Err(row_is_held(&plan.targets[0].0.table)),
             (Some(busy), Waiting::Wait) => busy,
         };
+        start.turn = None;
         start.roll_back(&mut session.txn, &mut session.client).await?;
         let locks = Arc::clone(session.txn.cluster.locks());
         locks.acquire(busy.clone(), session.txn.lock_timeout()).await?;
@@ -240,6 +253,9 @@ async fn locked_rows(
         session.txn.refresh().await?;
     };
     plan.renewal.keep(current);
+    if !locked.is_empty() {
+        start.keep_turn(&mut session.txn).await;
+    }
     Ok(locked)
 }
 
@@ -294,7 +310,7 @@ async fn attempt(session: &mut Session, plan: &LockingPlan, params: &[ScalarValu
     // These may be changed by the time they are tried, and would make the statement begin again.
     let mut held = HashSet::new();
     if plan.skips_by_turns(&session.txn) {
-        held = session.txn.cluster.locks().row_queues.taken();
+        held = session.txn.cluster.locks().queued_rows();
         // A transaction gives up its turns when it skips a row, and must not then take them for another's.
         let transaction = session.txn.handle();
         let transaction = transaction.lock().await;
@@ -376,7 +392,7 @@ async fn candidates(
     if !plan.skips_by_turns(txn) || addresses.len() != batch.num_rows() {
         return Ok(rows.take(count).map(|row| (row as u32, None)).collect());
     }
-    let (queues, transaction) = (Arc::clone(&txn.cluster.locks().row_queues), txn.handle());
+    let transaction = txn.handle();
     let transaction = transaction.lock().await;
     // A join may show one row several times.
     let mut own = HashSet::new();
@@ -385,7 +401,7 @@ async fn candidates(
         if own.contains(&name) || transaction.has_turn(name) {
             return Some((row as u32, None));
         }
-        let turn = if held.contains(&name) { None } else { queues.try_enter(name) }?;
+        let turn = (!held.contains(&name)).then(|| transaction.join_queue(name)).filter(RowTurn::is_first)?;
         own.insert(name);
         Some((row as u32, Some(turn)))
     };

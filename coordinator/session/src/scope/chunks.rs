@@ -40,7 +40,7 @@ impl StatementRelations {
 
     fn listed_chunks(&self, table: TableId, ids: &BTreeSet<ChunkId>) -> Option<Relation> {
         let Relation::Table { def, chunks } = self.opened(self.catalog.relation_by_id(table)?) else { return None };
-        let chunks = chunks.iter().filter(|chunk| ids.contains(&chunk.id)).cloned().collect::<Vec<_>>();
-        (chunks.len() == ids.len()).then(|| Relation::Table { def, chunks: Arc::new(chunks) })
+        let chunks = chunks.only(ids);
+        (chunks.count() == ids.len()).then_some(Relation::Table { def, chunks })
     }
 }

@@ -35,7 +35,7 @@ impl binder::Catalog for StatementRelations {
     }
 
     fn domain_by_oid(&self, oid: u32) -> Option<binder::Domain> {
-        let domain = self.catalog.domains(&self.database).find(|domain| domain.oid == oid)?;
+        let domain = self.catalog.domain(oid).filter(|domain| domain.database == self.database)?;
         let mut checks =
             domain.checks.iter().map(|check| (check.name.clone(), check.condition.clone())).collect::<Vec<_>>();
         checks.sort_by(|(left, _), (right, _)| left.cmp(right));
@@ -43,7 +43,7 @@ impl binder::Catalog for StatementRelations {
     }
 
     fn type_by_oid(&self, oid: u32) -> Option<UserType> {
-        self.catalog.user_types(&self.database).map(|own| &own.ty).find(|own| own.oid == oid).cloned()
+        self.catalog.type_by_oid(oid).filter(|own| own.database == self.database).map(|own| own.ty.clone())
     }
 
     fn routines(&self, schema: Option<&str>, name: &str) -> Result<Vec<(usize, Arc<binder::Routine>)>> {

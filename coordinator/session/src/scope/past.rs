@@ -6,7 +6,7 @@ use super::relations::StatementRelations;
 use catalog::row_security::Policies;
 use catalog::search_path::find;
 use catalog::temporary::is_temporary;
-use catalog::{CatalogState, Privilege, Relation as Found, Securable};
+use catalog::{CatalogState, Privilege, Relation as Found, Securable, Tag};
 use cluster::Snapshot;
 use datafusion::scalar::ScalarValue;
 use definitions::TableDef;
@@ -63,8 +63,7 @@ impl Present {
         {
             return Ok(Some(Relation::Restricted(Arc::new(part))));
         }
-        let mut chunks = Arc::new(then.chunks_in(def.id).cloned().collect::<Vec<_>>());
-        relations.replicas.apply(None, &mut chunks);
+        let chunks = relations.replicas.of_table(def.id, &then.table_chunks(&def), None);
         Ok(Some(Relation::Past { def, chunks, snapshot }))
     }
 }
@@ -146,7 +145,7 @@ fn visible_part(
 /// What a role of one catalog is called in another. One that was created again under its name is not the same.
 fn same_role(name: &str, from: &CatalogState, to: &CatalogState) -> Option<String> {
     let oid = from.role(name).ok()?.oid;
-    to.roles().find(|role| role.oid == oid).map(|role| role.name.clone())
+    to.roles_with(Tag::Oid(oid)).next().map(|role| role.name.clone())
 }
 
 /// A timestamp, or a negative interval from now; `None` for `now`.

@@ -8,10 +8,10 @@ use super::host::StatementHost;
 use super::locked::LockedRelations;
 use super::past::Present;
 use catalog::search_path::find;
-use catalog::{CatalogState, Privilege, Relation as Found, Securable};
+use catalog::{CatalogState, Privilege, Relation as Found, Securable, Tag};
 use cluster::{Reads, Snapshot};
-use definitions::TableDef;
 use definitions::continuous::ContinuousDef;
+use definitions::{SharedMap, TableDef};
 use functions::sequences::Sequences;
 use gateway::{ChangeView, ReplicaChoice};
 use parking_lot::Mutex;
@@ -20,7 +20,6 @@ use planner::{Aggregates, Relation, Relations};
 use proto::{Error, Result, SqlState, TableId, TimeRanges};
 use semantics::host::Host;
 use state::{Client, TransactionState};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use tree::{Reader, RelationName};
 use write::LocalRelations;
@@ -31,7 +30,7 @@ pub struct StatementRelations {
     pub database: String,
     pub search_path: Vec<String>,
     pub host: Arc<StatementHost>,
-    pub replicas: ReplicaChoice,
+    pub replicas: Arc<ReplicaChoice>,
     changes: ChangeView,
     /// Every table and view the statement named, for the check of its rights; those a definition named with their reader.
     named: Mutex<Vec<(TableId, Option<String>)>>,
@@ -61,7 +60,7 @@ impl StatementRelations {
         reads: Option<Arc<Reads>>,
     ) -> Result<StatementRelations> {
         let (catalog, transaction) = (Arc::clone(&host.system.catalog), txn.handle());
-        let replicas = transaction.lock().await.replica_choice_showing(host.own).await?;
+        let replicas = Arc::new(transaction.lock().await.replica_choice_showing(host.own).await?);
         let changes = transaction.lock().await.change_view();
         if let Some(reads) = &reads {
             own.iter().filter_map(|(_, relation)| relation.table()).for_each(|table| reads.note_table(table.id));
@@ -164,8 +163,7 @@ impl StatementRelations {
         match found {
             Found::Table(def) => {
                 self.reads.iter().for_each(|reads| reads.note_table(def.id));
-                let chunks = self.catalog.chunks_in(def.id).cloned().collect();
-                self.at_replicas(Relation::Table { def: def.clone(), chunks: Arc::new(chunks) }, Some(&self.catalog))
+                self.at_replicas(Relation::Table { def: def.clone(), chunks: self.catalog.table_chunks(def) })
             }
             Found::View(view) => Relation::View { id: view.id, query: view.query.clone() },
             Found::Sequence(sequence) => pgcatalog::sequence_rows(&*self.host.system, sequence.id),
@@ -173,10 +171,9 @@ impl StatementRelations {
     }
 
     /// With the replicas that are to be read.
-    fn at_replicas(&self, mut relation: Relation, listed_in: Option<&Arc<CatalogState>>) -> Relation {
-        if let Relation::Table { chunks, .. } | Relation::Target { chunks, .. } = &mut relation {
-            self.replicas.apply(listed_in, chunks);
-            self.reads.iter().for_each(|reads| reads.note_choice(chunks));
+    fn at_replicas(&self, mut relation: Relation) -> Relation {
+        if let Relation::Table { def, chunks } | Relation::Target { def, chunks, .. } = &mut relation {
+            *chunks = self.replicas.of_table(def.id, chunks, self.reads.clone());
         }
         relation
     }
@@ -189,12 +186,15 @@ fn by_partials<'a>(
     schema: Option<&str>,
     name: &str,
 ) -> Option<&'a Arc<ContinuousDef>> {
-    let place = (database, schema?, name);
-    catalog.aggregates().values().find(|aggregate| Found::Table(catalog.partials_of(aggregate)).place() == place)
+    catalog.tables_with(Tag::Place(database, schema?, name)).find_map(|table| catalog.aggregate_in(table.id))
 }
 
 impl Aggregates for StatementRelations {
-    fn all(&self) -> &BTreeMap<TableId, Arc<ContinuousDef>> {
+    fn using(&self, relation: TableId) -> Vec<&Arc<ContinuousDef>> {
+        self.catalog.aggregates_with(Tag::Uses(relation.0)).collect()
+    }
+
+    fn all(&self) -> &SharedMap<TableId, Arc<ContinuousDef>> {
         self.catalog.aggregates()
     }
 
@@ -244,7 +244,7 @@ impl Relations for StatementRelations {
 
     fn relation(&self, name: &RelationName) -> Option<Relation> {
         if let Some((_, own)) = self.own.iter().find(|(own, _)| own == name) {
-            return Some(self.at_replicas(own.clone(), None));
+            return Some(self.at_replicas(own.clone()));
         }
         if let RelationName::Locked(name) = name {
             return self.lockable(name);

@@ -89,8 +89,8 @@ impl Connector for SqlServer {
         let now_us = self.shared.clock.now_us();
         let usable = catalog.role(user).ok().filter(|role| role.valid_until_us.is_none_or(|until| now_us < until));
         let verifier = usable.and_then(|role| Verifier::parse(role.verifier.as_deref()?));
-        let memberships = if catalog.role(user).is_ok() { catalog.memberships(user) } else { Vec::new() };
-        let claim = Claim { user, database, origin, memberships: &memberships, verifier };
+        let is_member = &|role: &str| catalog.role(user).is_ok() && catalog.memberships(user).contains(role);
+        let claim = Claim { user, database, origin, is_member, verifier };
         let access = &self.shared.options.configuration.access;
         // A leader sets the secret before any server has a lease.
         access.authentication(claim, || Verifier::mock(&catalog.mock_secret().unwrap_or_default(), user))

@@ -10,6 +10,7 @@ use crate::session::Session;
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::Schema;
 use binder::{Environment, bind_expression};
+use catalog::Tag;
 use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
 use planner::TextForm;
@@ -56,7 +57,8 @@ pub async fn declared_types(txn: &mut TransactionState, oids: &[u32]) -> Vec<Opt
         types.push(match PgType::from_oid(oid) {
             None if oid != 0 => {
                 let catalog = txn.catalog().await;
-                let own = catalog.user_types(&txn.database).map(|def| PgType::from(def.ty.clone()));
+                let found = catalog.types_with(Tag::Oid(oid)).chain(catalog.type_by_oid(oid));
+                let own = found.filter(|def| def.database == txn.database).map(|def| PgType::from(def.ty.clone()));
                 own.flat_map(|ty| [PgType::Array(Box::new(ty.clone())), ty]).find(|ty| ty.oid() == oid)
             }
             built_in => built_in.filter(|ty| !ty.is_polymorphic()),

@@ -72,6 +72,30 @@ impl TransactionState {
         self.follow_definition(table).await
     }
 
+    /// As `lock_for_rows` for each, in one round trip to the leader if all are free. If that changes the session's catalog, the
+    /// caller must find its tables and call this again, because one of them may have another root now.
+    ///
+    /// # Errors
+    /// As `lock_for_rows`.
+    pub async fn lock_all_for_rows(&mut self, tables: &[&TableDef], mode: Mode) -> Result<()> {
+        let (term, catalog, owner) = (self.term().await, self.catalog().await, self.lock_owner());
+        let wanted = tables
+            .iter()
+            .map(|table| Wanted { owner, object: Object::Table(catalog.root_of(table.id)), mode, term })
+            .collect();
+        let (locks, limit) = (self.cluster.locks().clone(), self.lock_timeout());
+        if !locks.acquire_tables(wanted, limit).await? {
+            return Ok(());
+        }
+        if self.block.may_look_anew() {
+            return self.handle().lock().await.refresh();
+        }
+        for table in tables {
+            self.follow_definition(table).await?;
+        }
+        Ok(())
+    }
+
     /// Under the table's lock: takes a new snapshot only if the table has been redefined.
     ///
     /// # Errors

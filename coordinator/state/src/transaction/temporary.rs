@@ -3,11 +3,11 @@
 
 use super::TransactionState;
 use catalog::temporary::PREFIX;
-use catalog::{CatalogChange, CatalogState, FunctionDef, Object, Relation, Right, Schema};
+use catalog::{CatalogChange, CatalogState, FunctionDef, Object, Relation, Right, Schema, Tag};
+use definitions::SharedMap;
 use gateway::{Cluster, Transaction};
 use proto::failpoint::has_bug;
 use proto::{Error, Result, SqlState, TableId};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use syntax::ast::OnCommitAction;
 
@@ -48,7 +48,7 @@ pub async fn schema(txn: &mut TransactionState) -> Result<String> {
         let schema = Schema {
             oid: txn.cluster.new_oid(),
             owner: OWNER.to_owned(),
-            relations: BTreeMap::new(),
+            relations: SharedMap::new(),
             comment: None,
             rights: None,
         };
@@ -132,7 +132,7 @@ fn drop_schema(transaction: &mut Transaction, database: &str, schema: &str) -> R
     let catalog = transaction.catalog().clone();
     let Some(found) = catalog.database(database)?.schemas.get(schema) else { return Ok(()) };
     found.relations.values().try_for_each(|relation| drop_one(transaction, database, *relation))?;
-    drop_functions(transaction, database, |function| function.schema == schema)?;
+    drop_functions(transaction, database, Tag::Schema(database, schema), |_| true)?;
     transaction.change(CatalogChange::DropSchema { database: database.to_owned(), name: schema.to_owned() })
 }
 
@@ -140,11 +140,12 @@ fn drop_schema(transaction: &mut Transaction, database: &str, schema: &str) -> R
 fn drop_functions(
     transaction: &mut Transaction,
     database: &str,
+    among: Tag<'_>,
     is_chosen: impl Fn(&FunctionDef) -> bool,
 ) -> Result<()> {
     loop {
         let catalog = transaction.catalog().clone();
-        let Some(function) = catalog.functions(database).find(|function| is_chosen(function)) else { return Ok(()) };
+        let Some(function) = catalog.functions_with(among).find(|function| is_chosen(function)) else { return Ok(()) };
         match catalog.dependent_views(Object::Routine(function.oid)).first() {
             Some(view) => drop_one(transaction, database, view.id())?,
             None => transaction.change(CatalogChange::DropFunction(function.oid))?,
@@ -179,7 +180,7 @@ fn drop_one(transaction: &mut Transaction, database: &str, relation: TableId) ->
             Some(Relation::Sequence(_)) => transaction.change(CatalogChange::DropSequence(id))?,
             None => {}
         }
-        drop_functions(transaction, database, |function| function.row_types().any(|used| used == id))?;
+        drop_functions(transaction, database, Tag::Uses(id.0), |function| function.row_types().any(|used| used == id))?;
     }
     Ok(())
 }

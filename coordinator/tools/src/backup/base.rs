@@ -1,9 +1,11 @@
 //! The backup that a new one builds on, and which of its layers the new one keeps.
 
+use super::groups;
 use super::layer::{Damaged, check_size};
 use super::manifest::{Entry, Manifest};
 use super::repository::Repository;
 use catalog::BackupId;
+use futures::future::try_join_all;
 use gateway::CatalogBackup;
 use proto::{ChunkId, CommitSeq};
 use std::collections::BTreeMap;
@@ -57,7 +59,9 @@ impl Base {
                 Ok(manifest) => {
                     let sizes = repository.files(&format!("chunks/{}", origin.cluster)).await?;
                     let (id, snapshot, times_us) = (origin.id, origin.snapshot, [entry.time_us, backup.time_us]);
-                    return Ok(Some(Base { id, snapshot, manifest, sizes, reading, times_us }));
+                    let mut base = Base { id, snapshot, manifest, sizes, reading, times_us };
+                    base.forget_damaged(repository, backup).await?;
+                    return Ok(Some(base));
                 }
                 Err(damage) => tracing::warn!("{damage}; this backup does not build on it"),
             }
@@ -66,17 +70,33 @@ impl Base {
     }
 
     /// The chunk's layers; `None` if the base lacks the chunk or one of them is damaged.
-    pub async fn chain(&self, repository: &Repository, chunk: ChunkId) -> anyhow::Result<Option<Chain>> {
-        let Some(layers) = self.manifest.layers.get(&chunk) else { return Ok(None) };
+    pub fn chain(&self, chunk: ChunkId) -> Option<Chain> {
+        Some(Chain { layers: self.manifest.layers.get(&chunk)?.clone(), until: self.snapshot })
+    }
+
+    /// Checks the chunks that the new backup has.
+    async fn forget_damaged(&mut self, repository: &Repository, backup: &CatalogBackup) -> anyhow::Result<()> {
+        let chunks = backup.catalog.all_chunks().map(|chunk| chunk.id).collect::<Vec<_>>();
+        for group in groups::of(&chunks, |chunk| self.manifest.bytes_of(*chunk)) {
+            let verdicts = try_join_all(group.iter().map(|chunk| self.is_sound(repository, *chunk))).await?;
+            for (chunk, _) in group.iter().zip(verdicts).filter(|(_, is_sound)| !is_sound) {
+                self.manifest.layers.remove(chunk);
+            }
+        }
+        Ok(())
+    }
+
+    async fn is_sound(&self, repository: &Repository, chunk: ChunkId) -> anyhow::Result<bool> {
+        let Some(layers) = self.manifest.layers.get(&chunk) else { return Ok(false) };
         for layer in layers {
             if let Err(damage) = Damaged::apart(self.check(repository, layer, self.reads(chunk)).await)? {
                 tracing::warn!(
                     "{damage}; the chunk is written again, but earlier backups that need this file stay damaged"
                 );
-                return Ok(None);
+                return Ok(false);
             }
         }
-        Ok(Some(Chain { layers: layers.clone(), until: self.snapshot }))
+        Ok(true)
     }
 
     /// Makes room for another layer, which then has the commits of those that are taken off too.

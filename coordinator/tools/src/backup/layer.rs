@@ -112,8 +112,13 @@ impl LayerWriter {
         Ok(())
     }
 
+    /// Of the frames so far.
+    pub fn digest(&self) -> Digest {
+        Digest { bytes: self.bytes, xxh3: self.hash.digest() }
+    }
+
     /// The layer is durable on return.
-    pub async fn finish(&mut self) -> anyhow::Result<Digest> {
+    pub async fn finish(&mut self) -> anyhow::Result<()> {
         let rest = self.buffer.split().freeze();
         if self.upload.is_none() {
             self.store.put(&self.path, rest.into()).await?;
@@ -125,7 +130,7 @@ impl LayerWriter {
             upload.complete().await?;
         }
         self.upload = None;
-        Ok(Digest { bytes: self.bytes, xxh3: self.hash.digest() })
+        Ok(())
     }
 
     pub async fn abort(&mut self) -> anyhow::Result<()> {

@@ -27,6 +27,12 @@ impl Manifest {
     pub fn decoded(&self) -> anyhow::Result<CatalogBackup> {
         Ok(CatalogBackup::decode(self.catalog.as_bytes())?)
     }
+
+    /// Of the chunk's layers together. An unknown size counts as the largest.
+    pub fn bytes_of(&self, chunk: ChunkId) -> u64 {
+        let bytes = |layer: &String| self.digests.get(layer).map_or(u64::MAX, |digest| digest.bytes);
+        self.layers.get(&chunk).into_iter().flatten().map(bytes).fold(0, u64::saturating_add)
+    }
 }
 
 /// A backup as the name of its manifest describes it, so that backups can be ordered without reading them. The derived order

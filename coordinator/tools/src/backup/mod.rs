@@ -7,7 +7,8 @@
 //! `verify` does the first half of that for every backup, without a cluster. `prune` removes old backups.
 //!
 //! `command` and `scheduled` make a backup for the command line and for a job · `source` is the cluster as both read it · `base` is
-//! the backup that a new one builds on · `key` encrypts · `selection` names one table or database · `gaps` describes missing rows.
+//! the backup that a new one builds on · `key` encrypts · `selection` names one table or database · `gaps` describes missing rows ·
+//! `groups` says which files are handled at once.
 //!
 //! Invariants
 //! - A backup builds only on one that the cluster knows as part of its own history, and only on layers that it has checked.
@@ -17,6 +18,7 @@
 mod base;
 mod command;
 mod gaps;
+mod groups;
 mod key;
 mod layer;
 mod manifest;

@@ -81,9 +81,7 @@ async fn remove_unused_layers(repository: &Repository, cluster: ClusterId) -> an
             }
         }
     }
-    for layer in unused.keys() {
-        repository.remove(layer).await?;
-    }
+    repository.remove_all(&unused.into_keys().collect::<Vec<_>>()).await?;
     for file in unfinished {
         if let Err(error) = block_in_place(|| std::fs::remove_file(file))
             && error.kind() != ErrorKind::NotFound

@@ -9,6 +9,7 @@
 //!
 //! Backups of format 15 and before have `backups/<time in microseconds>.json.gz`, and no id in the names of their layers.
 
+use super::groups;
 use super::key::{Key, decrypt_manifest, encrypt_manifest};
 use super::layer::{Damaged, Digest, LayerReader, LayerWriter};
 use super::manifest::{Entry, Manifest};
@@ -16,6 +17,7 @@ use anyhow::{Context, ensure};
 use flate2::Compression;
 use flate2::read::{GzDecoder, GzEncoder};
 use futures::TryStreamExt;
+use futures::future::try_join_all;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
@@ -162,6 +164,14 @@ impl Repository {
             Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// As `remove`, in any order.
+    pub async fn remove_all(&self, paths: &[String]) -> anyhow::Result<()> {
+        for group in paths.chunks(groups::COUNT_MAX) {
+            try_join_all(group.iter().map(|path| self.remove(path))).await?;
+        }
+        Ok(())
     }
 
     /// The files that were being written below this folder when a backup was killed, or are being written now. They are named

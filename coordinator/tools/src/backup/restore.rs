@@ -1,8 +1,9 @@
-//! Filling a cluster from a backup: the catalog, then chunk by chunk. Nobody reads or writes the tables until all is there. A
+//! Filling a cluster from a backup: the catalog, then table by table. Nobody reads or writes the tables until all is there. A
 //! whole cluster is closed meanwhile and takes many transactions. One table or one database is a single transaction.
 
 use super::Restore;
 use super::gaps::described;
+use super::groups;
 use super::layer::Damaged;
 use super::manifest::{Entry, Manifest};
 use super::repository::Repository;
@@ -10,11 +11,13 @@ use super::scratch::Scratch;
 use super::source::copied;
 use anyhow::{Context, bail};
 use arrow::array::{Array, AsArray, RecordBatch};
+use arrow::compute::concat_batches;
 use arrow::datatypes::TimestampMicrosecondType;
 use bytes::Bytes;
 use catalog::CatalogState;
 use definitions::{ChunkDef, TableDef};
 use futures::SinkExt;
+use futures::future::try_join_all;
 use gateway::PartialRestore;
 use proto::{CommitSeq, ReplicaId};
 use std::io::{IsTerminal, Write};
@@ -27,6 +30,8 @@ use types::{ColumnBuilder, PgType, TimeContext};
 /// Of one transaction: far less than the smallest node keeps in memory.
 const BATCH_BYTES: u64 = 8 << 20;
 const BATCH_ROWS_MAX: u64 = 128 << 10;
+/// Small chunks of a table share a transaction, up to this many.
+const BATCH_CHUNKS_MAX: usize = 500;
 const POLICY_HINT: &str = "; for those of a backup policy, append the policy's name to the path";
 const SKIP_HINT: &str = "--skip-damaged restores the other chunks";
 
@@ -81,36 +86,131 @@ async fn restore(args: &Restore, repository: &Repository, entry: &Entry) -> anyh
         }
         None => target.send("RESTORE CATALOG", manifest.catalog.clone().into()).await?,
     };
-    let (mut rows, mut skipped) = (0, 0);
-    for (done, chunk) in chunks.iter().enumerate() {
-        if std::io::stderr().is_terminal() {
-            write!(std::io::stderr(), "{done} of {} chunks, {rows} rows\r", chunks.len())?;
-        }
-        let (id, table) =
-            (ReplicaId::first_of(chunk.id), catalog.table_by_id(chunk.table).context("a chunk has no table")?);
-        let assembled = match manifest.layers.get(&chunk.id) {
-            Some(layers) => Damaged::apart(scratch.assemble(repository, &manifest, layers, id).await)?,
-            None => Err(Damaged("it was unavailable when the backup was made".to_owned())),
-        };
-        match assembled {
-            Ok(()) => {
-                rows += send_rows(&target, table, scan(&scratch.store, id, table)?)
-                    .await
-                    .with_context(|| format!("cannot restore table {}", table.name))?;
-            }
-            Err(damage) if args.skip_damaged => {
-                skipped += 1;
-                writeln!(std::io::stdout(), "left out {}: {damage}", described(&catalog, chunk))?;
-            }
-            Err(damage) => bail!("cannot restore {}: {damage}; {SKIP_HINT}", described(&catalog, chunk)),
-        }
-        scratch.store.drop_chunks(&[id])?;
+    let mut reader = Reader {
+        repository,
+        manifest: &manifest,
+        catalog: &catalog,
+        scratch,
+        skips_damaged: args.skip_damaged,
+        chunks_count: chunks.len(),
+        done_count: 0,
+        skipped_count: 0,
+        rows_count: 0,
+    };
+    for table in &tables {
+        reader.send_table(&target, table).await?;
     }
+    let (rows, skipped) = (reader.rows_count, reader.skipped_count);
     for note in target.end(&catalog).await? {
         writeln!(std::io::stdout(), "note: {note}")?;
     }
     let left_out = if skipped > 0 { format!("; {skipped} chunks were left out") } else { String::new() };
     Ok(writeln!(std::io::stdout(), "restored {entry}: {} chunks, {rows} rows{left_out}", chunks.len() - skipped)?)
+}
+
+/// Reads the rows of a backup, and counts them.
+struct Reader<'a> {
+    repository: &'a Repository,
+    manifest: &'a Manifest,
+    catalog: &'a CatalogState,
+    scratch: Scratch,
+    skips_damaged: bool,
+    chunks_count: usize,
+    done_count: usize,
+    skipped_count: usize,
+    rows_count: u64,
+}
+
+impl Reader<'_> {
+    async fn send_table(&mut self, target: &Target, table: &TableDef) -> anyhow::Result<()> {
+        let (catalog, failure) = (self.catalog, || format!("cannot restore table {}", table.name));
+        let (chunks, mut unsent) = (catalog.chunks(table.id).iter().collect::<Vec<_>>(), Unsent::default());
+        for group in groups::of(&chunks, |chunk| self.manifest.bytes_of(chunk.id)) {
+            if std::io::stderr().is_terminal() {
+                let Reader { done_count, chunks_count, rows_count, .. } = self;
+                write!(std::io::stderr(), "{done_count} of {chunks_count} chunks, {rows_count} rows\r")?;
+            }
+            // The store remembers consecutive ids as one range.
+            let ids = (1..=group.len()).map(|at| ReplicaId((self.done_count + at) as u32)).collect::<Vec<_>>();
+            let assembled = try_join_all(group.iter().zip(&ids).map(|(chunk, id)| self.assemble(chunk, *id))).await?;
+            let mut scans = Vec::new();
+            for ((chunk, id), assembled) in group.iter().zip(&ids).zip(assembled) {
+                match assembled {
+                    Ok(()) => scans.push(scan(&self.scratch.store, *id, table)?),
+                    Err(damage) if self.skips_damaged => {
+                        self.skipped_count += 1;
+                        writeln!(std::io::stdout(), "left out {}: {damage}", described(catalog, chunk))?;
+                    }
+                    Err(damage) => bail!("cannot restore {}: {damage}; {SKIP_HINT}", described(catalog, chunk)),
+                }
+            }
+            unsent = self.send_scans(target, table, scans, unsent).await.with_context(failure)?;
+            self.scratch.store.drop_chunks(&ids)?;
+            self.done_count += group.len();
+        }
+        self.rows_count += target.send_rows(table, unsent.take()?).await.with_context(failure)?;
+        Ok(())
+    }
+
+    async fn assemble(&self, chunk: &ChunkDef, id: ReplicaId) -> anyhow::Result<Result<(), Damaged>> {
+        match self.manifest.layers.get(&chunk.id) {
+            Some(layers) => Damaged::apart(self.scratch.assemble(self.repository, self.manifest, layers, id).await),
+            None => Ok(Err(Damaged("it was unavailable when the backup was made".to_owned()))),
+        }
+    }
+
+    /// The next batch is read while the server takes one. Gives the rows that wait for more.
+    async fn send_scans(
+        &mut self,
+        target: &Target,
+        table: &TableDef,
+        scans: Vec<ChunkScan>,
+        mut unsent: Unsent,
+    ) -> anyhow::Result<Unsent> {
+        let (read, mut encoded) = tokio::sync::mpsc::channel(1);
+        let reading = tokio::task::spawn_blocking(move || {
+            for batch in scans.into_iter().flatten() {
+                let batch = batch?;
+                if !unsent.has_room_for(&batch) {
+                    read.blocking_send(unsent.take()?)?;
+                }
+                unsent.push(batch);
+            }
+            anyhow::Ok(unsent)
+        });
+        while let Some(bodies) = encoded.recv().await {
+            self.rows_count += target.send_rows(table, bodies).await?;
+        }
+        reading.await?
+    }
+}
+
+/// Batches of one table that are sent as one.
+#[derive(Default)]
+struct Unsent {
+    batches: Vec<RecordBatch>,
+    rows_count: u64,
+    bytes: u64,
+}
+
+impl Unsent {
+    fn has_room_for(&self, batch: &RecordBatch) -> bool {
+        self.batches.len() < BATCH_CHUNKS_MAX
+            && self.rows_count + batch.num_rows() as u64 <= BATCH_ROWS_MAX
+            && self.bytes + batch.get_array_memory_size() as u64 <= BATCH_BYTES
+    }
+
+    fn push(&mut self, batch: RecordBatch) {
+        self.rows_count += batch.num_rows() as u64;
+        self.bytes += batch.get_array_memory_size() as u64;
+        self.batches.push(batch);
+    }
+
+    fn take(&mut self) -> anyhow::Result<Vec<Bytes>> {
+        let batches = std::mem::take(self).batches;
+        let Some(first) = batches.first() else { return Ok(Vec::new()) };
+        bodies_of(&concat_batches(first.schema_ref(), &batches)?)
+    }
 }
 
 /// What the chunks lack, as far as that shows without reading them.
@@ -154,23 +254,6 @@ fn scan(store: &Store, chunk: ReplicaId, table: &TableDef) -> anyhow::Result<Chu
     Ok(store.scan(ScanRequest::new(chunk, CommitSeq::MAX, columns, batch_rows))?)
 }
 
-/// The next batch is read while the server takes one.
-async fn send_rows(target: &Target, table: &TableDef, batches: ChunkScan) -> anyhow::Result<u64> {
-    let (read, mut bodies) = tokio::sync::mpsc::channel(1);
-    let encoded = |batch: Result<RecordBatch, _>| bodies_of(&batch?);
-    let reading = tokio::task::spawn_blocking(move || {
-        batches.map(encoded).try_for_each(|parts| read.blocking_send(parts)).is_ok()
-    });
-    let mut rows = 0;
-    while let Some(parts) = bodies.recv().await {
-        for body in parts? {
-            rows += target.send(&format!("RESTORE ROWS OF {}", table.id), body).await?;
-        }
-    }
-    reading.await?;
-    Ok(rows)
-}
-
 /// Encodes a batch in parts of at most `BATCH_BYTES`. The scan knows only the average size of a row, and the long ones
 /// may be next to each other.
 fn bodies_of(batch: &RecordBatch) -> anyhow::Result<Vec<Bytes>> {
@@ -200,6 +283,14 @@ struct Target {
 }
 
 impl Target {
+    async fn send_rows(&self, table: &TableDef, bodies: Vec<Bytes>) -> anyhow::Result<u64> {
+        let mut rows = 0;
+        for body in bodies {
+            rows += self.send(&format!("RESTORE ROWS OF {}", table.id), body).await?;
+        }
+        Ok(rows)
+    }
+
     /// In a restore of the whole cluster, the bytes are committed on return.
     async fn send(&self, statement: &str, bytes: Bytes) -> anyhow::Result<u64> {
         if self.is_partial {

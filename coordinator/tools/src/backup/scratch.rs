@@ -1,4 +1,4 @@
-//! A store in `TMPDIR`, in which the layers of one chunk at a time are put together.
+//! A store in `TMPDIR`, in which the layers of one chunk, or of a few small ones, are put together.
 
 use super::layer::Damaged;
 use super::manifest::Manifest;
@@ -6,7 +6,8 @@ use super::repository::Repository;
 use anyhow::Context;
 use proto::{ReplicaId, SystemClock, SystemRng};
 use std::sync::Arc;
-use storage::{RealVfs, StorageError, Store, StoreOptions};
+use storage::vfs::ScratchVfs;
+use storage::{StorageError, Store, StoreOptions};
 use tempfile::TempDir;
 use tokio::task::block_in_place;
 
@@ -20,7 +21,7 @@ impl Scratch {
     pub fn new() -> anyhow::Result<Scratch> {
         let dir = tempfile::Builder::new().prefix("seriatim-restore-").tempdir();
         let dir = dir.context("cannot make a scratch folder in TMPDIR")?;
-        let (vfs, clock, rng) = (Arc::new(RealVfs), Arc::new(SystemClock::new()), Arc::new(SystemRng));
+        let (vfs, clock, rng) = (Arc::new(ScratchVfs), Arc::new(SystemClock::new()), Arc::new(SystemRng));
         let options = StoreOptions { background: false, reserve_bytes: 0, ..StoreOptions::default() };
         Ok(Scratch { store: Store::open(vfs, clock, rng, dir.path(), options)?, _dir: dir })
     }

@@ -2,6 +2,7 @@
 
 use super::base::{Base, Chain, Reading};
 use super::gaps::described;
+use super::groups;
 use super::key::Key;
 use super::layer::LayerWriter;
 use super::manifest::{Entry, Manifest};
@@ -17,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 use storage::ExportHead;
-use tokio::task::block_in_place;
+use tokio::task::{JoinSet, block_in_place};
 use tokio_util::sync::CancellationToken;
 
 /// Those of an export without commits: its beginning and its end.
@@ -68,7 +69,8 @@ pub async fn run(mut source: SnapshotReader, plan: &Plan, stop: &CancellationTok
     let repository = block_in_place(|| Repository::create(&plan.place, plan.key.clone(), cluster))?;
     // SQL has no unsigned integers.
     let id = BackupId(SystemRng.next_u64() >> 1);
-    let mut writer = Writer { source, repository, cluster, id, manifest, files: Vec::new(), layer: None };
+    let mut writer =
+        Writer { source, repository, cluster, id, manifest, files: Vec::new(), layer: None, finishing: JoinSet::new() };
     let written = unless_stopped(stop, writer.write(plan, &backup)).await;
     if written.is_err() {
         // The first failure is the one to report.
@@ -97,6 +99,8 @@ struct Writer {
     files: Vec<String>,
     /// The layer that was begun last. It is kept here so that its upload can be aborted after a signal.
     layer: Option<LayerWriter>,
+    /// Small layers become durable here while the next chunks are read.
+    finishing: JoinSet<anyhow::Result<()>>,
 }
 
 impl Writer {
@@ -159,6 +163,7 @@ impl Writer {
         let chunks = backup.catalog.all_chunks().collect::<Vec<_>>();
         written.chunks_count = chunks.len();
         for chunk in chunks {
+            self.wait_for_layers(groups::COUNT_MAX - 1).await?;
             let error = match self.chunk(chunk, base, unchanged.contains(&chunk.id)).await {
                 Ok(bytes) => {
                     written.changed_count += usize::from(bytes > 0);
@@ -178,14 +183,14 @@ impl Writer {
             self.manifest.left_out.insert(chunk.id);
             written.gaps.push(gap);
         }
-        Ok(())
+        self.wait_for_layers(0).await
     }
 
     /// Adds the chunk to the manifest. Gives the bytes written.
     async fn chunk(&mut self, chunk: &ChunkDef, base: Option<&Base>, is_unchanged: bool) -> anyhow::Result<u64> {
         let mut chain = Chain::default();
         if let Some(base) = base
-            && let Some(earlier) = base.chain(&self.repository, chunk.id).await?
+            && let Some(earlier) = base.chain(chunk.id)
         {
             chain = if is_unchanged { earlier } else { base.shortened(earlier) };
         }
@@ -230,8 +235,8 @@ impl Writer {
             while let Some(frame) = frames.try_next().await? {
                 layer.push(&frame).await?;
             }
-            let digest = layer.finish().await?;
-            self.repository.make_private(&path);
+            let digest = layer.digest();
+            self.finish_layer(path.clone()).await?;
             self.manifest.digests.insert(path.clone(), digest);
             (added, bytes) = (Some(path), digest.bytes);
         }
@@ -240,6 +245,32 @@ impl Writer {
         }
         chain.layers.extend(added);
         Ok(bytes)
+    }
+
+    /// The layer is durable after `wait_for_layers(0)`.
+    async fn finish_layer(&mut self, path: String) -> anyhow::Result<()> {
+        let repository = self.repository.clone();
+        if let Some(mut small) = self.layer.take_if(|layer| layer.digest().bytes <= groups::SMALL_BYTES_MAX) {
+            self.finishing.spawn(async move {
+                small.finish().await.with_context(|| format!("cannot write {path}"))?;
+                repository.make_private(&path);
+                Ok(())
+            });
+        } else if let Some(large) = &mut self.layer {
+            large.finish().await?;
+            repository.make_private(&path);
+        }
+        Ok(())
+    }
+
+    /// Waits until at most so many layers are not durable yet.
+    async fn wait_for_layers(&mut self, count_max: usize) -> anyhow::Result<()> {
+        while self.finishing.len() > count_max
+            && let Some(finished) = self.finishing.join_next().await
+        {
+            finished??;
+        }
+        Ok(())
     }
 
     /// After the cluster has failed to send a chunk.
@@ -258,9 +289,12 @@ impl Writer {
     /// The manifest goes first, if there is one, and nothing else goes while it stays.
     async fn clean_up(&mut self) -> anyhow::Result<()> {
         let aborted = self.abort_layer().await;
-        while let Some(path) = self.files.pop() {
-            self.repository.remove(&path).await?;
+        // A layer that is on its way would arrive after its removal.
+        while self.finishing.join_next().await.is_some() {}
+        if let Some(last) = self.files.pop() {
+            self.repository.remove(&last).await?;
         }
+        self.repository.remove_all(&self.files).await?;
         aborted
     }
 }

@@ -3,6 +3,7 @@
 use crate::constraints::foreign_keys::check_pending;
 use crate::context::Session;
 use crate::rules::pending_keys::Timing;
+use catalog::Tag;
 use definitions::Constraint;
 use proto::{Error, Result, SqlState};
 use service::Notice;
@@ -23,8 +24,7 @@ pub async fn set_constraints(
     let mut oids = Vec::new();
     for (schema, name) in names.unwrap_or_default() {
         let in_schema = |schema: &String| {
-            let tables =
-                catalog.tables().filter(|table| table.database == session.caller().database && table.schema == *schema);
+            let tables = catalog.tables_with(Tag::Part(session.caller().database, schema, name));
             // `None` for one that is not deferrable.
             let found = tables.filter_map(|table| match table.constraint(name) {
                 Some(Constraint::ForeignKey(key)) => Some(key.is_deferrable().then_some(key.oid)),

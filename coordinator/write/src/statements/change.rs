@@ -6,7 +6,6 @@ use crate::context::{QueryPlan, Session, View};
 use crate::event::{Changes, Event, Writing};
 use crate::statements::keyed::{KeyedPlan, KeyedStatement};
 use crate::statements::new_row::{NewRow, updated};
-use crate::statements::row_key::RowKey;
 use crate::target::Target;
 use crate::writer::Writer;
 use binder::BoundWrite;
@@ -26,8 +25,6 @@ const ADDRESS: usize = 3;
 pub struct ChangePlan {
     pub target: Target,
     pub query: QueryPlan,
-    /// The only row that it may change.
-    pub(crate) row_key: Option<RowKey>,
     keyed: Option<KeyedPlan>,
     /// A row may be met several times.
     joined: bool,
@@ -98,7 +95,6 @@ pub(crate) async fn prepare(
     Ok(ChangePlan {
         cursor: change.cursor.clone(),
         query: session.prepare(Arc::new(select), &own).await?,
-        row_key: change.filter.as_ref().filter(|_| !change.is_joined).and_then(|filter| RowKey::of(table, row, filter)),
         keyed: KeyedWrite::of_change(table, &bound.write.target, change)
             .filter(|_| returning.is_none_or(|returning| returning.carried.is_empty()))
             .map(KeyedPlan::new),

@@ -8,4 +8,4 @@ pub mod insert;
 mod keyed;
 pub mod merge;
 mod new_row;
-mod row_key;
+pub mod row_key;

@@ -15,7 +15,7 @@ mod bucket;
 
 pub use bucket::{Bucket, WallClock};
 
-use crate::DateParsingContext;
+use crate::{DateParsingContext, SharedMap};
 use arrow::array::{Array, AsArray, Int64Array};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Date32Type, Int64Type, TimeUnit};
@@ -23,7 +23,6 @@ use parking_lot::Mutex;
 use proto::{ColumnId, CommitSeq, Error, Result, TableId, TimeRanges};
 use serde::{Deserialize, Serialize};
 use std::any::Any;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::calendar::US_PER_DAY;
 
@@ -132,7 +131,7 @@ impl Imported {
 impl ContinuousDef {
     /// Whether its source can change without a change of the hypertable, because a lower aggregate has a join. Real-time readers
     /// then take all live partials as dirty. A refresh does not: it follows the hypertable alone.
-    pub fn has_untracked_source(&self, all: &BTreeMap<TableId, Arc<ContinuousDef>>) -> bool {
+    pub fn has_untracked_source(&self, all: &SharedMap<TableId, Arc<ContinuousDef>>) -> bool {
         all.get(&self.source).is_some_and(|lower| lower.bucket_column.is_none() || lower.has_untracked_source(all))
     }
 

@@ -4,6 +4,7 @@
 use super::compile::positions;
 use definitions::Constraint::{Check, ForeignKey, Key};
 use definitions::{ColumnDef, Demand, TableDef};
+use proto::ColumnId;
 use proto::upsert::ColumnRule;
 use tree::{Column, Conflict, Expr, ExprKind, Target};
 
@@ -18,10 +19,10 @@ pub fn conflict_rules(table: &TableDef, target: &Target, conflict: &Conflict) ->
 }
 
 /// The rules for points that have the `given` columns. `None` if they need a query, or if the table has another key.
-pub fn point_rules(table: &TableDef, given: &[ColumnDef], key: &[&str]) -> Option<Vec<ColumnRule>> {
+pub fn point_rules(table: &TableDef, given: &[ColumnId], key: &[&str]) -> Option<Vec<ColumnRule>> {
     let own = &table.keys.first()?.columns;
     table.columns.iter().all(|column| own.contains(&column.id) == key.contains(&column.name.as_str())).then_some(())?;
-    let rule = |column: &ColumnDef| match given.iter().any(|given| given.id == column.id) {
+    let rule = |column: &ColumnDef| match given.contains(&column.id) {
         true => ColumnRule::NewUnlessNull,
         false => ColumnRule::Stored,
     };

@@ -22,7 +22,7 @@ use datafusion::datasource::provider_as_source;
 use datafusion::logical_expr::expr::Alias;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, LogicalPlanBuilder, Union, ident, not};
 use definitions::continuous::{ContinuousDef, Imported};
-use definitions::{ChunkDef, TableDef};
+use definitions::{TableChunks, TableDef};
 use functions::error::raise;
 use functions::scalar::cast_to;
 use lowering::lower::numbered_name;
@@ -178,8 +178,7 @@ impl Rewriter<'_> {
         let rows = match source {
             LogicalPlan::TableScan(scan) => {
                 let (def, chunks) = table(self.scope.relation(&name_of(&scan.table_name)))?;
-                let some = only
-                    .map(|only| Arc::new(chunks.iter().filter(|chunk| only.contains(&chunk.id)).cloned().collect()));
+                let some = only.map(|only| chunks.only(only));
                 self.scan(def, some.unwrap_or(chunks), HypertableProvider::new)?
             }
             lower => self.rewritten(lower.inputs()[0].clone(), Freshness::RealTime)?,
@@ -187,14 +186,14 @@ impl Rewriter<'_> {
         LogicalPlanBuilder::from(rows).alias(SOURCE)?.build()
     }
 
-    fn scan(&self, def: Arc<TableDef>, chunks: Arc<Vec<Arc<ChunkDef>>>, provider: NewProvider) -> Result<LogicalPlan> {
+    fn scan(&self, def: Arc<TableDef>, chunks: TableChunks, provider: NewProvider) -> Result<LogicalPlan> {
         let name = RelationName::Chunks(def.id);
         self.scope.bring(name.clone(), Relation::Table { def: Arc::clone(&def), chunks });
         LogicalPlanBuilder::scan(reference(&name), provider_as_source(Arc::new(provider(name, def))), None)?.build()
     }
 }
 
-type Table = (Arc<TableDef>, Arc<Vec<Arc<ChunkDef>>>);
+type Table = (Arc<TableDef>, TableChunks);
 
 fn table(relation: Option<Relation>) -> Result<Table> {
     match relation {

@@ -7,6 +7,7 @@ use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Expr;
 use definitions::continuous::{Bucket, ContinuousDef};
 use proto::{TableId, TimeRanges};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use tree::RelationName;
 
@@ -85,7 +86,7 @@ impl Basis {
 fn statuses(scope: &Scope) -> Vec<Status> {
     let Some(aggregates) = scope.context.relations.aggregates() else { return Vec::new() };
     let times = |id| match table(id, scope) {
-        Some(Relation::Table { chunks, .. }) => chunks.iter().map(|chunk| chunk.time).collect(),
+        Some(Relation::Table { chunks, .. }) => chunks.times(),
         _ => TimeRanges::default(),
     };
     let status = |aggregate: &Arc<ContinuousDef>| Status {
@@ -102,6 +103,13 @@ fn table(id: TableId, scope: &Scope) -> Option<Relation> {
 
 /// The aggregates that a statement over the relations of `scope` may read.
 pub(super) fn candidates(scope: &Scope) -> impl Iterator<Item = &Arc<ContinuousDef>> {
-    let all = scope.context.relations.aggregates().into_iter().flat_map(|aggregates| aggregates.all().values());
-    all.filter(|aggregate| scope.reads(aggregate.hypertable))
+    let mut found = BTreeMap::new();
+    if let Some(aggregates) = scope.context.relations.aggregates().filter(|aggregates| !aggregates.all().is_empty()) {
+        for table in scope.tables_read() {
+            found.extend(
+                aggregates.using(table).into_iter().filter(|it| it.hypertable == table).map(|it| (it.view, it)),
+            );
+        }
+    }
+    found.into_values()
 }

@@ -51,7 +51,7 @@ impl Rewriter<'_> {
             return TimeRanges::default();
         }
         let stored = match self.aggregates.unchecked(&RelationName::unchecked(aggregate.partials)) {
-            Some(Relation::Table { chunks, .. }) => chunks.iter().map(|chunk| chunk.time).collect(),
+            Some(Relation::Table { chunks, .. }) => chunks.times(),
             _ => TimeRanges::default(),
         };
         layout.outdated(aggregate, &stored)

@@ -49,7 +49,7 @@ pub(crate) fn rewritten(
     let rewriter = Rewriter { values, ..Rewriter::new(state, scope)? };
     let source =
         |it: &Arc<ContinuousDef>| reference(&RelationName::Id { id: it.source, reader: Reader::OwnerOf(it.view) });
-    let sources = rewriter.aggregates.all().values().map(source).collect();
+    let sources = candidates(scope).map(source).collect();
     let plan = rewriter.rewritten(unsealed(plan.clone(), state, sources)?, Freshness::AsDeclared)?;
     let windows = rewriter.windows.take();
     let sealed =
@@ -188,12 +188,12 @@ impl<'a> Rewriter<'a> {
         let Relation::Table { def, chunks } = self.scope.relation(&name)? else { return None };
         let aggregates = self
             .aggregates
-            .all()
-            .values()
+            .using(def.id)
+            .into_iter()
             .map(Arc::as_ref)
             .filter(|aggregate| aggregate.source == def.id)
             .collect::<Vec<_>>();
-        (!aggregates.is_empty()).then(|| (aggregates, chunks.iter().map(|chunk| chunk.time).collect()))
+        (!aggregates.is_empty()).then(|| (aggregates, chunks.times()))
     }
 
     fn automatic<'b>(

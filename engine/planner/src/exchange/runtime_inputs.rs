@@ -233,7 +233,7 @@ fn narrow(
         let scan = node.downcast_ref::<ChunkScan>();
         let told = scan.and_then(|scan| Some((scan, predicates.get(&scan.scan)?, scan.source.as_ref()?)));
         if let Some((scan, more, source)) = told {
-            let surviving = bounds::surviving(&source.table, &source.chunks, more);
+            let surviving = bounds::surviving(&source.table, &source.chunks.iter().cloned().collect(), more);
             let told = more.iter().map(|predicate| Learnt {
                 predicate: predicate.clone(),
                 scan: scan.scan,

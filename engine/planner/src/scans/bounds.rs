@@ -8,7 +8,7 @@ use datafusion::common::ScalarValue;
 use datafusion::logical_expr::expr::InList;
 use datafusion::logical_expr::{Between, BinaryExpr, Expr, Operator};
 use definitions::placement::slot_of_value;
-use definitions::{ChunkDef, Hypertable, TableDef};
+use definitions::{ChunkDef, Hypertable, TableChunks, TableDef};
 use exec::fragment::parameter;
 use functions::internal::in_set;
 use functions::time::uuid_v7;
@@ -229,23 +229,15 @@ fn timestamp_us(value: &ScalarValue) -> Option<Scalar> {
 }
 
 /// The chunks that may hold rows satisfying all `predicates`.
-pub(crate) fn surviving(
-    table: &TableDef,
-    chunks: &[Arc<ChunkDef>],
-    predicates: &[ColumnPredicate],
-) -> Vec<Arc<ChunkDef>> {
+pub(crate) fn surviving(table: &TableDef, chunks: &TableChunks, predicates: &[ColumnPredicate]) -> Vec<Arc<ChunkDef>> {
     if let Some(scheme) = table.partition.scheme.as_ref().filter(|_| !predicates.is_empty()) {
         let partitions = scheme.surviving(table, predicates);
-        return chunks.iter().filter(|chunk| partitions.contains(&chunk.table)).cloned().collect();
+        return chunks.matching(&[], |chunk| partitions.contains(&chunk.table));
     }
-    let Some(hypertable) = &table.hypertable else { return chunks.to_vec() };
+    let Some(hypertable) = &table.hypertable else { return chunks.all() };
     let times = time_bounds(table, hypertable, predicates);
     let slots = slot_bounds(hypertable, predicates);
-    let survives = |chunk: &&Arc<ChunkDef>| {
-        times.iter().all(|times| times.has_any_of(chunk.time.start(), chunk.time.end() - 1))
-            && slots.iter().all(|set| set.overlaps(&chunk.slots))
-    };
-    chunks.iter().filter(survives).cloned().collect()
+    chunks.matching(&times, |chunk| slots.iter().all(|set| set.overlaps(&chunk.slots)))
 }
 
 /// Bounds on the time dimension, in the units of chunk ranges.

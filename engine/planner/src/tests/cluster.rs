@@ -15,7 +15,7 @@ use async_trait::async_trait;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use definitions::placement::slots_of;
 use definitions::view::ViewQuery;
-use definitions::{ChunkDef, ColumnDef, Hypertable, Settings, Shuffling, SpaceDimension, TableDef};
+use definitions::{ChunkDef, ColumnDef, Hypertable, Settings, Shuffling, SpaceDimension, TableChunks, TableDef};
 use exec::fragment::scan::ChunkScan;
 use exec::{ChunkRequest, ChunkRows, ChunkStore, EngineOptions, Executor};
 use futures::TryStreamExt;
@@ -322,7 +322,7 @@ impl Cluster {
                 compressed: false,
             }));
         }
-        let relation = Relation::Table { def: Arc::new(def.clone()), chunks: Arc::new(chunks) };
+        let relation = Relation::Table { def: Arc::new(def.clone()), chunks: TableChunks::Listed(Arc::new(chunks)) };
         self.relations.lock().insert(def.name, relation);
     }
 
@@ -339,7 +339,7 @@ impl Cluster {
             compressed: false,
         };
         self.stores[&node.into()].chunks.lock().insert(chunk.preferred().id, rows.clone());
-        let relation = Relation::Table { def: Arc::new(def), chunks: Arc::new(vec![Arc::new(chunk)]) };
+        let relation = Relation::Table { def: Arc::new(def), chunks: TableChunks::from_iter([Arc::new(chunk)]) };
         self.relations.lock().insert(name.to_owned(), relation);
     }
 

@@ -112,12 +112,12 @@ async fn a_slot_on_two_nodes_forbids_complete_groups() {
     let cluster = Cluster::new(&["dn1", "dn2"]);
     let relation = cluster.relations.lock().get("conditions").cloned().unwrap();
     let crate::Relation::Table { def, chunks } = relation else { panic!("a table") };
-    let mut moved: Vec<_> = chunks.iter().map(|chunk| definitions::ChunkDef::clone(chunk)).collect();
+    let mut moved: Vec<_> = chunks.all().iter().map(|chunk| definitions::ChunkDef::clone(chunk)).collect();
     let other = if moved[0].replicas[0].node.as_str() == "dn1" { "dn2" } else { "dn1" };
     let rows = cluster.stores[&moved[0].replicas[0].node].chunks.lock().remove(&moved[0].replicas[0].id).unwrap();
     cluster.stores[&other.into()].chunks.lock().insert(moved[0].replicas[0].id, rows);
     moved[0].replicas[0].node = other.into();
-    let chunks = Arc::new(moved.into_iter().map(Arc::new).collect::<Vec<_>>());
+    let chunks = moved.into_iter().map(Arc::new).collect();
     cluster.relations.lock().insert("conditions".into(), crate::Relation::Table { def, chunks });
 
     let sql = "SELECT device, count(*) FROM conditions GROUP BY device";

@@ -5,6 +5,7 @@ use crate::Relation;
 use arrow::array::AsArray;
 use arrow::datatypes::Int64Type;
 use datafusion::common::ScalarValue;
+use definitions::TableChunks;
 use futures::{StreamExt, TryStreamExt};
 use proto::{Error, NodeName, SqlState};
 use std::sync::Arc;
@@ -86,7 +87,7 @@ async fn a_prepared_statement_sees_chunks_made_since() {
 
     let mut changed = def;
     changed.columns[2].ty = PgType::Text;
-    let relation = Relation::Table { def: Arc::new(changed), chunks: Arc::default() };
+    let relation = Relation::Table { def: Arc::new(changed), chunks: TableChunks::from_iter([]) };
     cluster.relations.lock().insert("conditions".into(), relation);
     let error = cluster.engine.run(&prepared, &[], &cluster.context(true)).await.err().unwrap();
     assert_eq!(

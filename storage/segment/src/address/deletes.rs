@@ -105,9 +105,12 @@ impl PartDeletes {
         self.by_seq.range(..=until).next_back().map(|(seq, _)| *seq)
     }
 
-    /// How many rows a snapshot does not see.
-    pub fn hidden_count(&self, snapshot: CommitSeq) -> u64 {
-        self.by_seq.range(..=snapshot).map(|(_, rows)| rows.len()).sum()
+    /// Each commit, with the number of rows that were removed up to it.
+    pub fn running_counts(&self) -> impl Iterator<Item = (CommitSeq, u64)> {
+        self.by_seq.iter().scan(0, |count, (seq, rows)| {
+            *count += rows.len();
+            Some((*seq, *count))
+        })
     }
 
     /// The removals that are left when some removed rows are gone for good; positions close the gaps.

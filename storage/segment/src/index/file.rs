@@ -47,6 +47,7 @@ pub struct PageIndex {
     bytes: u64,
     footer: Footer,
     is_damaged: AtomicBool,
+    on_damage: Box<dyn Fn() + Send + Sync>,
 }
 
 /// The name depends on the segment's checksum, because a crash can give the segment's number to other rows.
@@ -83,15 +84,24 @@ impl Footer {
 }
 
 impl PageIndex {
+    /// A lookup that fails calls `on_damage`.
+    ///
     /// # Errors
     /// The disk's; `Damaged` also for the file of another segment or key.
-    pub fn open(vfs: &Arc<dyn Vfs>, path: &Path, record: &SegmentRecord, key: &IndexKey) -> Result<PageIndex> {
+    pub fn open(
+        vfs: &Arc<dyn Vfs>,
+        path: &Path,
+        record: &SegmentRecord,
+        key: &IndexKey,
+        on_damage: Box<dyn Fn() + Send + Sync>,
+    ) -> Result<PageIndex> {
         let file = vfs.open(path).map_err(StorageError::io("open", path))?;
         let (footer, bytes) = Footer::read(file.as_ref(), path)?;
         if footer.key != *key || footer.segment_crc != record.tail_crc {
             return Err(StorageError::damaged(path, 0, "the index belongs to another segment or column"));
         }
-        Ok(PageIndex { vfs: Arc::clone(vfs), path: path.to_owned(), bytes, footer, is_damaged: AtomicBool::new(false) })
+        let is_damaged = AtomicBool::new(false);
+        Ok(PageIndex { vfs: Arc::clone(vfs), path: path.to_owned(), bytes, footer, is_damaged, on_damage })
     }
 
     pub fn key(&self) -> &IndexKey {
@@ -117,6 +127,7 @@ impl PageIndex {
         for stripe in self.footer.stripes.iter().filter(|stripe| group.contains(&stripe.rows.start)) {
             let Some(pages) = self.pages(stripe, lookup, tally) else {
                 self.is_damaged.store(true, Ordering::Relaxed);
+                (self.on_damage)();
                 return None;
             };
             for (page, start) in stripe.rows.clone().step_by(PAGE_ROWS).enumerate() {

@@ -10,7 +10,7 @@ use crate::keys::KeyRows;
 use crate::store::Core;
 use crate::store::conflicts::Staging;
 use crate::store::key_index::{Entry, KeyIndexes};
-use crate::store::state::{StagedWrite, State};
+use crate::store::state::{Found, StagedWrite, State};
 use arrow::array::{AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Field, Int64Type};
 use parking_lot::Mutex;
@@ -49,7 +49,7 @@ pub(in crate::store) struct Probe {
 /// # Errors
 /// `Duplicate` when two of the new rows have one key.
 pub(in crate::store) fn probes(staging: &Staging) -> Result<Vec<Probe>> {
-    let mut probes = Vec::<Probe>::new();
+    let (mut probes, mut by_chunk) = (Vec::<Probe>::new(), HashMap::<_, Vec<usize>>::new());
     for (at, (_, write)) in staging.writes.iter().enumerate() {
         for key in &write.layout.keys {
             if key.columns.iter().any(|id| write.rows.column(*id).is_none()) {
@@ -63,13 +63,13 @@ pub(in crate::store) fn probes(staging: &Staging) -> Result<Vec<Probe>> {
             {
                 return Err(probe.violation(row));
             }
-            let before =
-                probes.iter().filter(|other| other.write != at && staging.writes[other.write].1.chunk == write.chunk);
-            for other in before.filter(|other| other.key == *key) {
+            let before = by_chunk.entry(write.chunk).or_default();
+            for other in before.iter().map(|at| &probes[*at]).filter(|other| other.write != at && other.key == *key) {
                 if let Some((row, _)) = probe.matches(write, &other.written)?.first() {
                     return Err(probe.violation(*row));
                 }
             }
+            before.push(probes.len());
             probes.push(probe);
         }
     }
@@ -105,6 +105,12 @@ impl Probe {
         time.is_none()
             || rows.time_column != time
             || overlap(rows.time, self.suspect_times(|arrival| arrival.covers(rows.stamp.as_ref())))
+    }
+
+    /// The open transactions that may add one of the keys.
+    pub(in crate::store) fn rivals<'a>(&self, state: &'a State, write: &StagedWrite) -> Result<Found<'a>> {
+        let keys = || (write.rows.len() < UNLOCKED_ROWS_MIN).then(|| self.rows()).transpose();
+        state.txns.near_keys(write.chunk, &self.key.columns, keys)
     }
 
     /// The segments that may have one of the keys, and have not been searched yet.
@@ -158,11 +164,10 @@ impl Core {
         let segments = probe.unsearched(&state, write).cloned().collect::<Vec<_>>();
         let deletes = chunk.map(|chunk| Arc::clone(&chunk.deletes)).unwrap_or_default();
         let indexes = state.txns.get(&txn).map(|entry| Arc::clone(&entry.key_indexes));
-        let staged = state.txns.values().filter_map(|entry| entry.staged.get(&write.chunk));
+        let staged = probe.rivals(&state, write)?.into_values().filter_map(|entry| entry.staged.get(&write.chunk));
         let committed = chunk.into_iter().flat_map(|chunk| chunk.delta.blocks());
-        let blocks = staged.clone().flat_map(|staged| staged.blocks()).chain(committed).map(|block| &block.rows);
-        let blocks =
-            blocks.chain(staged.flat_map(|staged| staged.arriving())).filter(|rows| probe.concerns(write, rows));
+        let blocks = staged.flat_map(|staged| staged.in_memory()).chain(committed.map(|block| &block.rows));
+        let blocks = blocks.filter(|rows| probe.concerns(write, rows));
         let is_unhashed =
             |rows: &DeltaRows| rows.len() >= UNLOCKED_ROWS_MIN && rows.key_hashes(&probe.key.columns).is_none();
         let blocks = blocks.filter(|rows| write.rows.len() >= UNLOCKED_ROWS_MIN || is_unhashed(rows));

@@ -9,7 +9,7 @@
 //! - rows of another open transaction: wait for its end, even if it has removed them, since it may roll that back.
 
 use super::key_search::Probe;
-use crate::deletes::Part;
+use crate::deletes::{Part, Removal};
 use crate::error::{Result, StorageError};
 use crate::store::Core;
 use crate::store::conflicts::{Busy, Staging};
@@ -26,9 +26,14 @@ impl Core {
         staging: &Staging,
         probes: &[Probe],
     ) -> Result<Option<Busy>> {
+        let mut of_chunks = foldhash::HashMap::<_, Vec<&Removal>>::default();
+        for (chunk, removal) in &staging.removals {
+            of_chunks.entry(*chunk).or_default().push(removal);
+        }
         for probe in probes {
             let (_, write) = &staging.writes[probe.write];
-            let look = Look { state, txn, staging, write, probe };
+            let removals = of_chunks.get(&write.chunk).map_or(&[][..], Vec::as_slice);
+            let look = Look { state, txn, removals, write, probe };
             if let Some(busy) = look.staged()? {
                 return Ok(Some(busy));
             }
@@ -44,7 +49,8 @@ impl Core {
 struct Look<'a> {
     state: &'a State,
     txn: TxnId,
-    staging: &'a Staging,
+    /// What the same call removes from the write's chunk.
+    removals: &'a [&'a Removal],
     write: &'a StagedWrite,
     probe: &'a Probe,
 }
@@ -52,7 +58,7 @@ struct Look<'a> {
 impl Look<'_> {
     /// Against rows that open transactions add.
     fn staged(&self) -> Result<Option<Busy>> {
-        for (id, entry) in &self.state.txns {
+        for (id, entry) in &self.probe.rivals(self.state, self.write)? {
             let Some(staged) = entry.staged.get(&self.write.chunk) else { continue };
             let logged = staged.blocks().iter().map(|block| (&block.rows, Some(block)));
             for (rows, block) in logged.chain(staged.arriving().map(|rows| (rows, None))) {
@@ -121,7 +127,8 @@ impl Look<'_> {
         if self.removed_now(part, old) {
             return Ok(None);
         }
-        let mut removers = self.state.txns.iter().filter(|(_, entry)| self.removed_by(entry, part, old));
+        let near = self.state.txns.near_rows(self.write.chunk, part, [old]);
+        let mut removers = near.iter().filter(|(_, entry)| self.removed_by(entry, part, old));
         match removers.next() {
             Some((id, _)) if *id == self.txn => Ok(None),
             Some((id, _)) => Ok(Some(self.busy(*id))),
@@ -135,8 +142,7 @@ impl Look<'_> {
 
     /// By the same `stage` call.
     fn removed_now(&self, part: Part, row: u32) -> bool {
-        let mut here = self.staging.removals.iter().filter(|(chunk, _)| *chunk == self.write.chunk);
-        here.any(|(_, removal)| removal.contains(part, row))
+        self.removals.iter().any(|removal| removal.contains(part, row))
     }
 
     fn busy(&self, holder: TxnId) -> Busy {

@@ -54,7 +54,7 @@ impl Replaced {
 }
 
 impl Store {
-    /// As `add`, for writes that are all upserts.
+    /// As `add`, for upserts and inserts.
     pub(in crate::store) fn add_upserts(&self, txn: TxnId, sub: SubTxn, mut inserts: Vec<ChunkWrite>) -> Result<()> {
         let overwrites = inserts.iter_mut().map(into_insert).collect::<Result<Vec<_>>>()?;
         let mut refused: Option<(Vec<ChunkWrite>, StorageError)> = None;
@@ -77,13 +77,19 @@ impl Store {
     }
 }
 
-fn into_insert(write: &mut ChunkWrite) -> Result<Overwrite> {
+/// `None` if it is an insert already.
+fn into_insert(write: &mut ChunkWrite) -> Result<Option<Overwrite>> {
+    if write.kind == WriteKind::Insert {
+        return Ok(None);
+    }
     let is_valid = write.kind == WriteKind::Upsert && write.layout.keys.len() == 1;
     let Some((overwrite, body)) = Overwrite::decode(&write.body).filter(|_| is_valid) else {
-        return Err(StorageError::BadWrite("upserts come by themselves, each with its rules and one key".to_owned()));
+        return Err(StorageError::BadWrite(
+            "upserts come only with inserts, and each has its rules and one key".to_owned(),
+        ));
     };
     (write.kind, write.body) = (WriteKind::Insert, body);
-    Ok(overwrite)
+    Ok(Some(overwrite))
 }
 
 impl Core {
@@ -91,14 +97,15 @@ impl Core {
     fn resolve_upserts(
         &self,
         txn: TxnId,
-        overwrites: &[Overwrite],
+        overwrites: &[Option<Overwrite>],
         writes: &mut Vec<ChunkWrite>,
         staging: &mut Staging,
     ) -> Result<Vec<Probe>> {
         let (mut probes, mut room_bytes) = (probes(staging)?, KEPT_BYTES_MAX);
         for probe in &mut probes {
             let at = probe.write;
-            let (write, Overwrite { snapshot, rules }) = (&mut staging.writes[at].1, &overwrites[at]);
+            let Some(Overwrite { snapshot, rules }) = &overwrites[at] else { continue };
+            let write = &mut staging.writes[at].1;
             self.search(txn, write, probe)?;
             let mut replaced = self.replaced(txn, write, probe, *snapshot)?;
             if replaced.is_empty() {

@@ -3,12 +3,10 @@
 
 use crate::error::{Result, StorageError};
 use crate::manifest::Edit;
-use crate::store::seal::Cause;
-use crate::store::state::{Chunk, State};
+use crate::store::state::State;
 use crate::store::{Core, Store};
+use agenda::{Point, Watch};
 use crossbeam::channel::Receiver;
-use proto::{ReplicaId, TableId};
-use std::collections::{HashMap, HashSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -26,20 +24,6 @@ const LOW_PRIORITY: u8 = 35;
 const SYNC_THREAD: &str = "seriatim-sync";
 /// Beyond this part of the memory unsealed rows count as much, however little is left.
 const PRESSED_PART_MIN: usize = 16;
-/// A chunk is sealed when it keeps so many times the write memory in the log.
-const LOG_LAG_FACTOR: u64 = 4;
-/// A chunk without writes is sealed after this time, which is longer than usual intervals between samples. The second time
-/// applies if the writers of its table have moved on to a later chunk.
-const IDLE_TIME: Duration = Duration::from_secs(90);
-const SUPERSEDED_IDLE_TIME: Duration = Duration::from_secs(3);
-/// It must have this part of `seal_bytes`, so that late rows do not make tiny segments.
-const IDLE_PART_MIN: usize = 64;
-/// What a seal needs for each row, however narrow, to sort and encode it.
-const SEAL_ROW_BYTES: usize = 80;
-/// A segment with so many rows for each series stores little else, and has a directory of series.
-const SERIES_ROWS_MIN: usize = 18;
-/// Sealing is behind when so many times `seal_bytes` are due.
-const BACKLOG_FACTOR: usize = 2;
 
 impl Store {
     /// Seals the chunks that are due by size, by age, or because memory runs short. How many there were. Also spills one
@@ -113,11 +97,16 @@ fn lower_priority() {
 }
 
 impl Core {
+    /// Whether a commit should wake the sealing thread.
     pub(in crate::store) fn any_due(&self, state: &State) -> bool {
-        // Mostly one look is enough, however many chunks there are.
-        let full = |chunk: &Chunk| chunk.delta_bytes() >= self.options.seal_bytes;
-        let has_grown = state.bytes > state.memory.reviewed_bytes + self.options.seal_bytes / 16;
-        has_grown || self.pressed(state) || state.bytes >= self.options.seal_bytes && state.chunks.values().any(full)
+        state.chunks.delta_bytes() > state.memory.reviewed_bytes + self.options.seal_bytes / 16 || self.pressed(state)
+    }
+
+    /// The present, for a job that is about to look at its agenda.
+    pub(in crate::store) fn watch(&self, state: &State) -> Watch {
+        let now = self.clock.elapsed();
+        let horizon = Point::Horizon(state.horizon(now, self.options.snapshot_age_max));
+        Watch::at([Point::Time(now), Point::LogEnd(self.log.end()), horizon, Point::OldestRead(state.oldest_read)])
     }
 
     fn alive(&self) -> bool {
@@ -142,11 +131,7 @@ impl Core {
     /// Memory runs short because of what could be sealed: rows are moved even if somebody may hold their addresses. What
     /// open transactions have staged only leaves less room; no seal frees it.
     pub(in crate::store) fn pressed(&self, state: &State) -> bool {
-        let max = self.options.delta_bytes_max;
-        if state.bytes <= max / PRESSED_PART_MIN {
-            return false;
-        }
-        let sealable = state.chunks.values().map(|chunk| chunk.delta_bytes()).sum::<usize>();
+        let (max, sealable) = (self.options.delta_bytes_max, state.chunks.delta_bytes());
         let room = max.saturating_sub(state.bytes.saturating_sub(sealable) + self.intakes.bytes());
         sealable > (room / 2).max(max / PRESSED_PART_MIN)
     }
@@ -160,16 +145,15 @@ impl Core {
         if matches!(spilled, Ok(true)) {
             self.wake.try_send(()).ok();
         }
-        let (mut sealed, mut tried) = (0, HashSet::new());
-        while let Some((chunk, pressed)) = self.most_due(&tried) {
-            if self.closing.load(Ordering::SeqCst) {
-                break;
-            }
-            let outcome = self.seal(chunk, if pressed { Cause::Pressed } else { Cause::Due });
+        let (mut sealed, mut queue) = (0, self.seal_queue.lock());
+        queue.begin_round(&mut self.state.lock());
+        while !self.closing.load(Ordering::SeqCst)
+            && let Some((chunk, cause)) = self.next_seal(&mut queue)
+        {
+            let outcome = self.seal(chunk, cause);
             self.state.lock().memory.is_behind = false;
             self.changed.notify_all();
             sealed += usize::from(outcome?);
-            tried.insert(chunk);
         }
         self.trim_log()?;
         spilled.map(|_| sealed)
@@ -177,64 +161,10 @@ impl Core {
 
     /// Cuts off the log's first files when all that needed them was vacuumed: no seal comes to do it.
     fn trim_log(&self) -> Result<()> {
-        let needed = self.state.lock().log_needed(None).unwrap_or_else(|| self.log.end());
+        let needed = self.state.lock().log_needed(&Edit::default()).unwrap_or_else(|| self.log.end());
         match needed.0.saturating_sub(self.log.start().0) > self.options.log_segment_bytes_max {
-            true => self.edit_manifest(&mut self.durable.lock(), None, Edit::default()),
+            true => self.edit_manifest(&mut self.durable.lock(), Edit::default()),
             false => Ok(()),
         }
-    }
-
-    /// Whether the rows take `seal_bytes`. Dictionary-encoded rows count as that once they would take more both decoded and during
-    /// their seal, unless their series are still short.
-    fn is_full(&self, chunk: &Chunk) -> bool {
-        let (blocks, max) = (chunk.delta.blocks().iter().map(|block| &block.rows), self.options.seal_bytes);
-        let (rows, plain_bytes) =
-            blocks.fold((0, 0), |(count, bytes), rows| (count + rows.len(), bytes + rows.plain_bytes));
-        let series_count = chunk.delta.blocks().last().map_or(0, |block| block.rows.series_count());
-        chunk.delta_bytes() >= max
-            || (plain_bytes / 2 >= max && rows * SEAL_ROW_BYTES >= max && rows >= SERIES_ROWS_MIN * series_count)
-    }
-
-    /// Whether nobody seems to write to the chunk any more. `starts` has the latest start of a delta for each table.
-    fn is_idle(&self, chunk: &Chunk, now: Duration, starts: &HashMap<TableId, i64>) -> bool {
-        let end = chunk.delta.blocks().last().and_then(|block| block.rows.time);
-        let is_superseded = end.zip(starts.get(&chunk.layout.table)).is_some_and(|((_, end), start)| end < *start);
-        let (time, lsn) = chunk.last_write;
-        // A bulk load fills many chunks in a few seconds.
-        let is_overtaken = self.log.end().0.saturating_sub(lsn.0) > self.options.seal_bytes as u64 / 2;
-        chunk.delta_bytes() >= self.options.seal_bytes / IDLE_PART_MIN
-            && (now >= time + IDLE_TIME || is_superseded && (is_overtaken || now >= time + SUPERSEDED_IDLE_TIME))
-    }
-
-    fn most_due(&self, tried: &HashSet<ReplicaId>) -> Option<(ReplicaId, bool)> {
-        let mut state = self.state.lock();
-        let mut starts = HashMap::<TableId, i64>::new();
-        for chunk in state.chunks.values() {
-            if let Some((start, _)) = chunk.delta.blocks().first().and_then(|block| block.rows.time) {
-                starts.entry(chunk.layout.table).and_modify(|latest| *latest = start.max(*latest)).or_insert(start);
-            }
-        }
-        let (now, pressed) = (self.clock.elapsed(), self.pressed(&state));
-        let log_kept =
-            Lsn(self.log.end().0.saturating_sub(LOG_LAG_FACTOR.saturating_mul(self.options.delta_bytes_max as u64)));
-        let due = state.chunks.iter().filter(|(id, chunk)| {
-            let aged = now.saturating_sub(chunk.delta_since) >= self.options.seal_age;
-            let is_large = self.is_full(chunk) || !chunk.adopted.is_empty();
-            let due = (aged || is_large || self.is_idle(chunk, now, &starts)) && chunk.pinned_until <= now;
-            // A chunk that is changed all the time is pinned all the time: without an end to that, it would keep the log
-            // of the whole node for ever.
-            let overdue = now.saturating_sub(chunk.delta_since) >= self.options.seal_age + 2 * self.options.address_pin
-                || chunk.delta_bytes() >= 2 * self.options.seal_bytes
-                || chunk.retired.bytes() > self.options.seal_bytes / 2
-                || chunk.retired.log_positions().any(|(commit_lsn, _)| commit_lsn < log_kept)
-                || chunk.delta.writes().next().is_some_and(|write| write.commit_lsn < log_kept)
-                || chunk.removals.first().is_some_and(|removal| removal.commit_lsn < log_kept);
-            chunk.unsealed() && chunk.damage.is_none() && !tried.contains(*id) && (pressed || due || overdue)
-        });
-        let due = due.map(|(id, chunk)| (chunk.delta_bytes(), *id)).collect::<Vec<_>>();
-        let due_bytes = due.iter().map(|(bytes, _)| bytes).sum::<usize>();
-        state.memory.is_behind = !pressed && due_bytes / BACKLOG_FACTOR >= self.options.seal_bytes;
-        state.memory.reviewed_bytes = state.bytes;
-        due.into_iter().max().map(|(_, id)| (id, pressed))
     }
 }

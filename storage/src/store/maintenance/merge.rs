@@ -12,15 +12,16 @@
 use crate::deletes::{self, ChunkDeletes, DeletesRecord, Part, PartDeletes, PartView};
 use crate::error::{Result, SYNC, StorageError};
 use crate::manifest::{ChunkEdit, Edit, Replaced};
-use crate::store::state::{Chunk, State};
+use crate::store::state::{Chunk, Job, State};
 use crate::store::{Core, Store};
+use agenda::{Point, Watch};
 use arrow::array::{Array, AsArray, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array};
 use arrow::compute::{cast, partition, take};
 use arrow::datatypes::{DataType, Field, Int64Type, Schema, UInt32Type};
 use proto::metrics::METRICS;
 use proto::{ChunkLayout, ColumnId, CommitSeq, ReplicaId, ScanTally};
 use segment::projection::{Projection, ScanColumn};
-use segment::{OpenSegment, READ_ROWS, SEQ, Segment, SegmentRecord, SegmentRows, SegmentScan, Seqs, Shape};
+use segment::{OpenSegment, READ_ROWS, SEQ, Segment, SegmentRecord, SegmentRows, SegmentScan, Seqs};
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -76,33 +77,49 @@ struct Merged {
 
 impl Core {
     pub(in crate::store) fn merge_due(&self) -> Result<usize> {
-        let _one_at_a_time = self.merging.lock();
-        let chunks = {
+        let mut history = self.merging.lock();
+        let (agenda, watch) = {
             let mut state = self.state.lock();
             state.mark(self.clock.elapsed(), self.options.snapshot_age_max);
-            let mut chunks = state.chunks.keys().copied().collect::<Vec<_>>();
-            chunks.sort();
-            chunks
+            let watch = self.watch(&state);
+            (state.chunks.take_agenda(Job::Compaction, &watch), watch)
         };
-        let (mut merged, mut failure, surplus) = (0, None, self.over_budget());
-        for id in chunks {
-            while !self.closing.load(Ordering::SeqCst) {
-                let due = self.expired(id, surplus).transpose().or_else(|| self.mergeable(id).transpose()).transpose();
-                match due.and_then(|due| due.map_or(Ok(false), |merging| self.merge(id, &merging))) {
-                    Ok(true) => merged += 1,
-                    Ok(false) => break,
-                    Err(error) => {
-                        if let Some(chunk) = self.state.lock().chunks.get_mut(&id) {
-                            chunk.unmergeable = !error.is_disk_full();
-                        }
-                        self.note_damage(id, &error);
-                        failure.get_or_insert(error);
-                        break;
-                    }
+        let (mut merged, mut failure) = (0, None);
+        let mut compact = |id, surplus| {
+            let outcome = self.compact(id, surplus, &watch);
+            let mut state = self.state.lock();
+            state.chunks.defer(Job::Compaction, id, &watch);
+            outcome.unwrap_or_else(|error| {
+                if let Some(chunk) = state.chunks.get_mut(&id) {
+                    chunk.unmergeable = !error.is_disk_full();
                 }
+                drop(state);
+                self.note_damage(id, &error);
+                failure.get_or_insert(error);
+                false
+            })
+        };
+        for id in agenda {
+            while compact(id, CommitSeq::ZERO) {
+                merged += 1;
             }
         }
+        while self.over_budget(&mut history).is_some_and(|(id, surplus)| compact(id, surplus)) {
+            merged += 1;
+        }
         failure.map_or(Ok(merged), Err)
+    }
+
+    /// Whether a compaction was due, and has been done. The history up to `surplus` goes even if the horizon has not passed it.
+    pub(in crate::store) fn compact(&self, id: ReplicaId, surplus: CommitSeq, watch: &Watch) -> Result<bool> {
+        if self.closing.load(Ordering::SeqCst) {
+            return Ok(false);
+        }
+        let due = self.expired(id, surplus, watch).transpose().or_else(|| self.mergeable(id, watch).transpose());
+        let Some(merging) = due.transpose()? else { return Ok(false) };
+        // Something may stand in its way.
+        watch.poll();
+        self.merge(id, &merging)
     }
 
     /// Whether nothing stood in the way.
@@ -130,7 +147,7 @@ impl Core {
     }
 
     /// `None` when nothing is due.
-    fn mergeable(&self, id: ReplicaId) -> Result<Option<Merging>> {
+    fn mergeable(&self, id: ReplicaId, watch: &Watch) -> Result<Option<Merging>> {
         let now = self.clock.elapsed();
         let (layout, segments, deletes, horizon, small_bytes) = {
             let state = self.state.lock();
@@ -138,30 +155,39 @@ impl Core {
                 return Ok(None);
             };
             let horizon = state.horizon(now, self.options.snapshot_age_max);
-            let small_bytes = if now < chunk.delta_since + FILLING_TIME { FILLING_SMALL_BYTES } else { SMALL_BYTES };
-            if is_held(&state, id, now, &self.options)
-                || due(&chunk.segments, &chunk.deletes, horizon, small_bytes, &self.options).is_empty()
-            {
+            let is_filling = chunk.segments.len() >= self.options.merge_segments_min
+                && !watch.has_reached(Point::Time(chunk.delta_since + FILLING_TIME));
+            let small_bytes = if is_filling { FILLING_SMALL_BYTES } else { SMALL_BYTES };
+            if due(&chunk.segments, &chunk.deletes, watch, small_bytes, &self.options).is_empty() {
                 return Ok(None);
             }
-            let claimed = claimed(&state, id);
+            if is_held(&state, id, now, &self.options) {
+                watch.poll();
+                return Ok(None);
+            }
+            let claimed = watch_claimed(&state, id, watch);
             let free = |segment: &&Arc<Segment>| !claimed.contains(&Part::segment(segment.record.number));
             let segments = chunk.segments.iter().filter(free).cloned().collect::<Vec<_>>();
             (chunk.layout.clone(), segments, Arc::clone(&chunk.deletes), horizon, small_bytes)
         };
-        let mut shapes: Vec<(Shape, Vec<Arc<Segment>>)> = Vec::new();
+        let mut shapes: Vec<(u128, Vec<Arc<Segment>>)> = Vec::new();
         for segment in segments {
-            let shape = segment.open(self.vfs.as_ref(), &self.files, &ScanTally::default())?.shape();
+            let shape = match segment.shape_hash.get() {
+                Some(known) => *known,
+                None => {
+                    let Some(open) = self.open_segment(id, &segment, &ScanTally::default())? else { return Ok(None) };
+                    *segment.shape_hash.get_or_init(|| open.shape_hash())
+                }
+            };
             match shapes.iter_mut().find(|(other, _)| *other == shape) {
                 Some((_, same)) => same.push(segment),
                 None => shapes.push((shape, vec![segment])),
             }
         }
-        let chosen = shapes.iter().map(|(_, same)| due(same, &deletes, horizon, small_bytes, &self.options));
+        let chosen = shapes.iter().map(|(_, same)| due(same, &deletes, watch, small_bytes, &self.options));
         let Some(chosen) = chosen.into_iter().find(|chosen| !chosen.is_empty()) else { return Ok(None) };
-        let inputs = chosen.iter().map(|segment| segment.open(self.vfs.as_ref(), &self.files, &ScanTally::default()));
-        let inputs = inputs.collect::<Result<Vec<_>>>()?;
-        Ok(Some(Merging::new(layout, false, inputs, &deletes, horizon)))
+        let inputs = self.open_segments(id, chosen.iter(), &ScanTally::default())?;
+        Ok(inputs.map(|inputs| Merging::new(layout, false, inputs, &deletes, horizon)))
     }
 
     /// Puts the new segment in the place of the old ones; whether nothing stood in the way.
@@ -231,7 +257,7 @@ impl Core {
             ..ChunkEdit::new(id, layout.clone())
         };
         let edit = Edit { chunks: vec![compacted], ..Edit::default() };
-        if let Err(error) = self.edit_manifest(&mut durable, None, edit) {
+        if let Err(error) = self.edit_manifest(&mut durable, edit) {
             if error.is_disk_full() {
                 deletes_file.iter().for_each(|file| drop(self.vfs.remove(&dir.join(file.file_name(id)))));
             }
@@ -286,11 +312,14 @@ impl Merging {
             let gone = deletes.as_ref().map(|deletes| deletes.hidden(self.horizon)).filter(|gone| !gone.is_empty());
             let left_out = deletes.as_ref().and_then(|deletes| deletes.last_commit(self.horizon));
             gathered.left_out = gathered.left_out.max(left_out.unwrap_or(CommitSeq::ZERO));
+            let count = input.record.rows - gone.as_ref().map_or(0, |gone| gone.len());
+            if count == 0 {
+                continue;
+            }
             let left = deletes.as_ref().map(|deletes| match &gone {
                 Some(gone) => deletes.leaving_out(gone),
                 None => PartDeletes::clone(deletes),
             });
-            let count = input.record.rows - gone.as_ref().map_or(0, |gone| gone.len());
             gathered.deletes.push((count as usize, left));
             let view = PartView { chunk: id, part: Part::segment(input.record.number), hidden: gone };
             read(input, view, &mut gathered.rows)?;
@@ -375,11 +404,19 @@ pub(in crate::store) fn claimed(state: &State, id: ReplicaId) -> HashSet<Part> {
     staged.chain(unsealed).flat_map(|removal| removal.parts.iter().map(|(part, _)| *part)).chain(adopted).collect()
 }
 
+/// As `claimed`. A rollback ends claims without changing the chunk.
+pub(super) fn watch_claimed(state: &State, id: ReplicaId, watch: &Watch) -> HashSet<Part> {
+    if state.txns.values().any(|txn| txn.claims(id).next().is_some()) {
+        watch.poll();
+    }
+    claimed(state, id)
+}
+
 /// The segments to merge now, of some that may be merged; none when none are due.
 fn due(
     segments: &[Arc<Segment>],
     deletes: &ChunkDeletes,
-    horizon: CommitSeq,
+    watch: &Watch,
     small_bytes: u64,
     options: &crate::store::StoreOptions,
 ) -> Vec<Arc<Segment>> {
@@ -387,7 +424,8 @@ fn due(
     let worn = segments.iter().filter(|segment| !is_emptied(segment)).find(|segment| {
         let is_much = |count: u64| count * REMOVED_PART > segment.record.rows;
         let removed = deletes.get(&Part::segment(segment.record.number));
-        removed.is_some_and(|removed| is_much(removed.all().len()) && is_much(removed.hidden_count(horizon)))
+        let counts = removed.filter(|it| is_much(it.all().len())).into_iter().flat_map(|it| it.running_counts());
+        counts.take_while(|(seq, _)| watch.has_reached(Point::Horizon(*seq))).any(|(_, count)| is_much(count))
     });
     if let Some(worn) = worn {
         return vec![Arc::clone(worn)];

@@ -4,4 +4,5 @@ pub(super) mod background;
 mod expiry;
 pub(super) mod merge;
 pub(super) mod reorder;
+pub(super) mod seal_queue;
 pub(super) mod vacuum;

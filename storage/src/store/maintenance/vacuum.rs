@@ -8,7 +8,8 @@
 use crate::deletes::{Part, Removal};
 use crate::error::StorageError;
 use crate::store::Store;
-use crate::store::state::{Chunk, State};
+use crate::store::state::{Chunk, Job, State};
+use agenda::{Point, Watch};
 use proto::{CommitSeq, TxnId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,8 +19,11 @@ impl Store {
     /// No snapshot older than `horizon` is read any more, nor will be. Only reads of the past use one older than `oldest_read`.
     pub fn advance_horizon(&self, horizon: CommitSeq, oldest_read: CommitSeq) -> Result<(), StorageError> {
         self.core.check()?;
-        let any = self.core.state.lock().vacuum(horizon, oldest_read);
-        if any {
+        let mut state = self.core.state.lock();
+        state.oldest_snapshot = state.oldest_snapshot.max(horizon);
+        state.oldest_read = state.oldest_snapshot.max(oldest_read);
+        let watch = self.core.watch(&state);
+        if state.vacuum(&watch) {
             self.core.changed.notify_all();
         }
         Ok(())
@@ -28,21 +32,17 @@ impl Store {
 
 impl State {
     /// Whether memory was freed.
-    fn vacuum(&mut self, horizon: CommitSeq, oldest_read: CommitSeq) -> bool {
-        self.oldest_snapshot = self.oldest_snapshot.max(horizon);
-        self.oldest_read = self.oldest_snapshot.max(oldest_read);
+    fn vacuum(&mut self, watch: &Watch) -> bool {
         let bytes_before = self.bytes;
-        for id in std::mem::take(&mut self.vacuumable) {
-            let Some(chunk) = self.chunks.get_mut(&id) else { continue };
-            // A seal in progress counts on finding what it took.
-            if !chunk.moves() {
+        for id in self.chunks.take_agenda(Job::Vacuum, watch) {
+            if self.chunks.get(&id).is_some_and(|chunk| chunk.needs_vacuum(watch))
+                && let Some(chunk) = self.chunks.get_mut(&id)
+            {
                 let bytes = chunk.delta_bytes();
                 self.vacuumed = self.vacuumed.max(chunk.vacuum(self.oldest_snapshot, self.oldest_read));
                 self.bytes = self.bytes + chunk.delta_bytes() - bytes;
             }
-            if !chunk.dead.is_empty() || !chunk.retired.is_empty() {
-                self.vacuumable.insert(id);
-            }
+            self.chunks.defer(Job::Vacuum, id, watch);
         }
         self.bytes < bytes_before
     }
@@ -68,6 +68,13 @@ impl State {
 }
 
 impl Chunk {
+    fn needs_vacuum(&self, watch: &Watch) -> bool {
+        let has_dead = self.dead.first().is_some_and(|(seq, _)| watch.has_reached(Point::OldestRead(*seq)));
+        let has_expired = self.retired.first_expiry().is_some_and(|seq| watch.has_reached(Point::Horizon(seq)));
+        // A seal in progress counts on finding what it took.
+        !self.moves() && (has_dead || has_expired)
+    }
+
     /// Returns the last commit whose removals have gone with their rows.
     fn vacuum(&mut self, horizon: CommitSeq, oldest_read: CommitSeq) -> CommitSeq {
         let mut forgotten = self.retired.expire(horizon).unwrap_or_default();

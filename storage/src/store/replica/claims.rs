@@ -54,12 +54,16 @@ impl Store {
     /// When the transaction is not here, or lacks something.
     pub fn staged(&self, txn: TxnId, id: ReplicaId) -> Result<impl Iterator<Item = Result<ChunkWrite>> + use<>> {
         let segments = |state: &State| state.chunks.get(&id).map(|chunk| Arc::clone(&chunk.segments));
+        let has_claims = |state: &State| state.txns.get(&txn).is_some_and(|entry| entry.claims(id).next().is_some());
         let (history, state) = loop {
             let before = segments(&self.core.state.lock());
-            let history = self.core.history(id, None, |_, _| true)?;
+            let needs_segments = has_claims(&self.core.state.lock());
+            let history = self.core.history(id, None, |_, _| needs_segments)?;
             let state = self.core.state.lock();
             // A seal in between may have given the claimed rows addresses that this history lacks.
-            if segments(&state).as_ref().map(Arc::as_ptr) == before.as_ref().map(Arc::as_ptr) {
+            if segments(&state).as_ref().map(Arc::as_ptr) == before.as_ref().map(Arc::as_ptr)
+                && has_claims(&state) == needs_segments
+            {
                 break (history, state);
             }
         };
@@ -199,7 +203,7 @@ impl Core {
     /// What open transactions hold in the chunk, as far as it matters to the write.
     fn claims(&self, txn: TxnId, write: &ChunkWrite) -> Vec<(Claim, Arc<Removal>)> {
         let mut claims = Vec::new();
-        for (holder, entry) in &self.state.lock().txns {
+        for (holder, entry) in self.state.lock().txns.iter() {
             let claim = |own| if *holder == txn { own } else { Claim::Others };
             let removals = entry.removals(write.chunk).iter();
             claims.extend(removals.map(|staged| (claim(Claim::OwnRemoval), Arc::clone(&staged.removal))));

@@ -27,7 +27,7 @@ fn address(store: &Store, own: u64, number: i64) -> Address {
 /// That all memory counted is held by chunks and open transactions, and what those count is what they hold.
 fn check_memory(store: &Store) {
     let state = store.core.state.lock();
-    let chunks = state.chunks.values().map(|chunk| chunk.delta_bytes()).sum::<usize>();
+    let chunks = state.chunks.walk().map(|(_, chunk)| chunk.delta_bytes()).sum::<usize>();
     assert_eq!(state.bytes, chunks + state.txns.values().map(|txn| txn.bytes).sum::<usize>());
     for txn in state.txns.values() {
         assert_eq!(txn.bytes, txn.staged.values().map(|staged| staged.bytes()).sum::<usize>());

@@ -11,7 +11,7 @@ use segment::PAGE_ROWS;
 
 fn list(version: u64, columns: &[ColumnId]) -> IndexList {
     let keys = columns.iter().map(|column| IndexKey { column: *column, terms: IndexTerms::Value });
-    IndexList { version: (1, version), tables: vec![(keys.collect(), vec![ReplicaId(1)])] }
+    IndexList { version: (1, version), tables: vec![(keys.collect(), vec![ReplicaId(1)])], is_partial: false }
 }
 
 /// One segment, in which the numbers are distinct and in no order.
@@ -54,7 +54,7 @@ fn an_index_skips_pages_until_it_is_dropped() {
         assert!(look_up(&store, row).rows_read <= PAGE_ROWS as u64);
     }
     let on_disk = files(&vfs).iter().map(|path| vfs.contents(path).unwrap().len() as u64).sum::<u64>();
-    assert_eq!(store.index_sizes().iter().map(|size| size.bytes).sum::<u64>(), on_disk);
+    assert_eq!(store.index_sizes(vec![ReplicaId(1)]).iter().map(|size| size.bytes).sum::<u64>(), on_disk);
 
     drop(store);
     let store = open(&vfs);
@@ -68,7 +68,7 @@ fn an_index_skips_pages_until_it_is_dropped() {
     assert_eq!((store.index_due().unwrap(), files(&vfs).len()), (1, 1));
     assert!(files(&vfs) != former && look_up(&store, &rows[77]).rows_skipped_by_index > 0);
 
-    store.set_indexes(IndexList { version: (2, 0), tables: Vec::new() });
+    store.set_indexes(IndexList { version: (2, 0), ..IndexList::default() });
     assert_eq!((store.index_due().unwrap(), files(&vfs).len()), (0, 0));
     assert_eq!(look_up(&store, &rows[77]).rows_skipped_by_index, 0);
 }
@@ -111,9 +111,23 @@ fn a_build_that_is_cut_short_is_done_again() {
         store.set_indexes(list(1, &[NUMBER]));
         store.index_due().unwrap();
         look_up(&store, &rows[5]);
-        assert_eq!((store.index_sizes().len(), files(&vfs).len()), (1, 1), "{fault:?}");
+        assert_eq!((store.index_sizes(Vec::new()).len(), files(&vfs).len()), (1, 1), "{fault:?}");
         drop(store);
         assert_eq!(verify(&vfs, Path::new(DIR)), [], "{fault:?}");
+    }
+}
+
+#[test]
+fn a_build_that_has_failed_is_tried_again_a_minute_later() {
+    let vfs = SimVfs::new(1);
+    let (store, clock) = merging::open_with_clock(&vfs);
+    merging::seal_many(&store, 1..=1);
+    store.set_indexes(list(1, &[NUMBER]));
+    vfs.set_fault(Fault::Full(0));
+    for (seconds, built) in [(0, 0), (59, 0), (60, 1)] {
+        clock.0.store(seconds, Ordering::SeqCst);
+        assert_eq!(store.index_due().unwrap(), built, "after {seconds} s");
+        vfs.heal();
     }
 }
 

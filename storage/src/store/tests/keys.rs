@@ -45,6 +45,27 @@ fn a_key_is_there_once_wherever_its_row_is() {
 }
 
 #[test]
+fn a_write_is_compared_only_with_the_open_transactions_that_it_meets() {
+    let ((_vfs, store), chunk) = (new_store(), ReplicaId(1));
+    let rows = (0..50).map(|number| row(number, "a", 1.0, number)).collect::<Vec<_>>();
+    add(&store, 100, &rows).unwrap();
+    for (number, row) in (0..).zip(rows) {
+        let update = vec![removal(1, &[address(&store, number)]), keyed(1, &[row])];
+        store.stage(txn(number as u64 + 1), SubTxn::FIRST, update).unwrap();
+    }
+    let mut state = store.core.state.lock();
+    state.txns.update_index();
+    let staged = state.staged(txn(7), chunk).unwrap();
+    let (part, removed) = staged.removed().first_key_value().unwrap();
+    let by_key = state.txns.near_keys(chunk, &[HOST, TIME], || staged.blocks()[0].rows.key_rows(&[HOST, TIME]));
+    for found in [state.txns.near_rows(chunk, *part, removed), by_key.unwrap()] {
+        assert_eq!(Vec::from_iter(found.into_keys()), [txn(7)]);
+    }
+    let by_new_key = state.txns.near_keys(chunk, &[HOST], || staged.blocks()[0].rows.key_rows(&[HOST]));
+    assert_eq!(by_new_key.unwrap().len(), 50);
+}
+
+#[test]
 fn null_equals_nothing() {
     let (_vfs, store) = new_store();
     let none = |number| Row { host: None, ..row(1, "", 1.0, number) };

@@ -147,6 +147,16 @@ fn a_removal_in_progress_is_not_overtaken() {
 }
 
 #[test]
+fn a_rollback_frees_segments_for_compaction() {
+    let (store, _) = open_with_clock(&SimVfs::new(1));
+    seal_many(&store, 1..=4);
+    stage_removal(&store, 5, |row| row.number == Some(1003));
+    assert_eq!(store.merge_due().unwrap(), 0);
+    store.abort(txn(5)).unwrap();
+    assert_eq!(store.merge_due().unwrap(), 1);
+}
+
+#[test]
 fn held_addresses_keep_segments_apart() {
     let vfs = SimVfs::new(1);
     let clock = Arc::new(TestClock(AtomicU64::new(0)));

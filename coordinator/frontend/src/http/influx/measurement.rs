@@ -1,16 +1,16 @@
 //! The lines of one measurement on their way into columns. A column's type is the table's, or that of its first value.
 
 use super::Rejected;
-use crate::http::points::{NANOS, Points, SERIES, TIME};
+use crate::http::points::{NANOS, SERIES, TIME, with_key};
 use crate::http::series_limit::{PointKey, Refusal};
 use arrow::array::{
-    ArrayRef, BooleanArray, Decimal128Array, Float64Array, Int16Array, Int64Array, StringArray,
+    ArrayRef, BooleanArray, Decimal128Array, Float64Array, Int16Array, Int64Array, StringArray, StringBuilder,
     TimestampMicrosecondArray,
 };
 use foldhash::{HashMap, HashMapExt};
-use lineprotocol::{KEYS_MAX, Line, Result, Value};
+use lineprotocol::{KEY, KEYS_MAX, Line, Result, Value};
 use proto::metrics::METRICS;
-use service::OutputColumn;
+use service::{OutputColumn, Points};
 use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;
@@ -50,6 +50,10 @@ impl<'a> Measurement<'a> {
         let room = KEYS_MAX - self.columns.len();
         if names.clone().count() > room && names.filter(|name| !self.positions.contains_key(*name)).count() > room {
             return Err("the measurement has too many tags and fields");
+        }
+        if self.columns.is_empty() {
+            self.columns.reserve(line.tags.len() + line.fields.len());
+            self.positions.reserve(self.columns.capacity());
         }
         let start = self.series.len();
         line.push_series(&mut self.series);
@@ -95,7 +99,7 @@ impl<'a> Measurement<'a> {
     pub fn points(
         &self,
         table: &str,
-        columns: &[OutputColumn],
+        columns: Vec<OutputColumn>,
         refusal: Option<Refusal<'_>>,
         rejected: &mut Rejected,
     ) -> Option<Points> {
@@ -141,8 +145,9 @@ impl<'a> Measurement<'a> {
                 _ => own(column)?.array(&rows, keys.len())?,
             })
         };
-        let columns = columns.iter().filter_map(|column| Some((column.clone(), array(column)?))).collect();
-        (!keys.is_empty()).then(|| Points { table: table.to_owned(), columns, normalized: None })
+        let mut filled = Vec::with_capacity(self.columns.len() + KEY.len());
+        filled.extend(columns.into_iter().filter_map(|column| array(&column).map(|array| (column, array))));
+        (!keys.is_empty()).then(|| with_key(table, filled))
     }
 }
 
@@ -163,7 +168,12 @@ impl Column<'_> {
             Value::Float(_) => Arc::new(all!(Float).map(Option::<&_>::copied).collect::<Float64Array>()),
             Value::Integer(_) => Arc::new(all!(Integer).map(Option::<&_>::copied).collect::<Int64Array>()),
             Value::Boolean(_) => Arc::new(all!(Boolean).map(Option::<&_>::copied).collect::<BooleanArray>()),
-            Value::Text(_) => Arc::new(all!(Text).collect::<StringArray>()),
+            Value::Text(_) => {
+                let mut texts =
+                    StringBuilder::with_capacity(rows_count, all!(Text).flatten().map(|text| text.len()).sum());
+                texts.extend(all!(Text));
+                Arc::new(texts.finish())
+            }
             Value::Unsigned(_) => {
                 let numbers = all!(Unsigned).map(|value| value.copied().map(i128::from)).collect::<Decimal128Array>();
                 Arc::new(numbers.with_data_type(arrow::datatypes::DataType::Decimal128(20, 0)))

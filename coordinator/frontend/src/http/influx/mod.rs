@@ -7,7 +7,7 @@ use super::answer::{failure, in_json, invalid, too_large};
 use super::client::Client;
 use super::memory::Memory;
 use super::points::{self, SERIES, WriteContext};
-use super::series_limit;
+use super::series_limit::{self, Rights};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use lineprotocol::{Line, Lines};
@@ -93,24 +93,32 @@ pub async fn write(client: &mut Client, api: Api, context: &WriteContext<'_>, bo
         Some("false") => false,
         Some(other) => return Err(invalid(format!("invalid accept_partial \"{other}\": use true or false"))),
     };
-    let (mut rejected, mut tables) = (Rejected::default(), Vec::new());
+    let (mut rejected, mut accepted) = (Rejected::default(), Vec::new());
     let now_ns = context.clock.now_us().saturating_mul(1000);
     let lines = Lines::new(body, unit_ns, now_ns - now_ns % unit_ns.unwrap_or(1));
     client.memory.grow(body.len() * TEXT_COPIES)?;
     let all = block_in_place(|| measurements(lines, &mut rejected, &mut client.memory))?;
-    for (name, measurement) in all {
-        match points::defined(client, &name, &measurement.wanted(), None).await {
+    let (names, wanted): (Vec<_>, Vec<_>) =
+        all.iter().map(|(name, measurement)| (&**name, measurement.wanted())).unzip();
+    let wanted = wanted.iter().map(Vec::as_slice).collect::<Vec<_>>();
+    let defined = points::all_defined(client, &names, &wanted).await?;
+    for ((name, measurement), columns) in all.iter().zip(defined) {
+        let columns = match columns {
+            Some(columns) => Ok(columns),
+            None => points::defined(client, name, &measurement.wanted(), None).await,
+        };
+        match columns {
             Ok(columns) => {
                 let has_series = columns.iter().any(|column| column.name == SERIES);
                 let keys = || if has_series { measurement.keys() } else { Vec::new() };
-                let refusal = series_limit::admit(client, context, &name, keys).await?;
-                tables.extend(block_in_place(|| measurement.points(&name, &columns, refusal, &mut rejected)));
+                let refusal = series_limit::admit(client, context, name, Rights::Checked, keys).await?;
+                accepted.push((name, measurement, columns, refusal));
             }
             Err(error) => {
                 let spares_others = match error.code.as_str() {
                     // The name is not that of a table, a column is generated, or the table would have too many columns.
                     "42809" | "428C9" | "42P07" | "42710" | "54011" => true,
-                    "42501" => points::is_distrusted(client, &name).await?,
+                    "42501" => points::is_distrusted(client, name).await?,
                     _ => false,
                 };
                 if !spares_others {
@@ -120,6 +128,15 @@ pub async fn write(client: &mut Client, api: Api, context: &WriteContext<'_>, bo
             }
         }
     }
+    let tables = block_in_place(|| {
+        accepted
+            .into_iter()
+            .filter_map(|(name, measurement, columns, refusal)| {
+                measurement.points(name, columns, refusal, &mut rejected)
+            })
+            .collect::<Vec<_>>()
+    });
+    drop(all);
     if accepts_partial || rejected.count == 0 {
         points::store(client, &tables, request.header("idempotency-key")).await?;
     }

@@ -5,15 +5,15 @@ use super::series_texts::SeriesTexts;
 use super::{STALE_BITS, TIMES_MS, table};
 use crate::http::client::Client;
 use crate::http::memory::Memory;
-use crate::http::points::{self, Points, SERIES, TIME, WriteContext};
-use crate::http::series_limit;
+use crate::http::points::{self, SERIES, TIME, WriteContext};
+use crate::http::series_limit::{self, Rights};
 use arrow::array::{ArrayRef, BooleanArray, Float64Array, StringBuilder, TimestampMicrosecondArray};
 use arrow::compute::filter;
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 use proto::metrics::METRICS;
 use proto::{Error, Result};
-use service::OutputColumn;
+use service::{OutputColumn, Points};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::hash::BuildHasher;
@@ -176,10 +176,11 @@ impl Samples {
         }
         let (name, series) = (table::defined(client).await?, self.series.finish());
         let keys = || series.iter().flatten().zip(self.times_us.iter().copied()).collect::<Vec<_>>();
-        let limited = series_limit::admit(client, context, name, keys).await?.map(|refusal| Limited {
-            kept: BooleanArray::from_unary(&series, |series| !refusal.series.contains(series)),
-            reason: format!("{}; one of those left out is {}", refusal.reason, refusal.example),
-        });
+        let limited =
+            series_limit::admit(client, context, name, Rights::Unchecked, keys).await?.map(|refusal| Limited {
+                kept: BooleanArray::from_unary(&series, |series| !refusal.series.contains(series)),
+                reason: format!("{}; one of those left out is {}", refusal.reason, refusal.example),
+            });
         let values =
             Float64Array::from_iter(self.values.iter().map(|value| (value.to_bits() != STALE_BITS).then_some(*value)));
         let mut arrays: [ArrayRef; 5] = [
@@ -200,7 +201,7 @@ impl Samples {
             None => metadata::keep(client, context, self.descriptions).await,
         }
         let columns = COLUMNS.map(|(name, ty)| OutputColumn::computed(name, ty)).into_iter().zip(arrays).collect();
-        let points = Points { table: name.to_owned(), columns, normalized: Some(LABELS) };
+        let points = Points { normalized: Some(LABELS), ..points::with_key(name, columns) };
         points::store(client, &[points], context.request.header("idempotency-key")).await.map(|()| limited)
     }
 }

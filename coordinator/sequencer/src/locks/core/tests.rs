@@ -5,17 +5,6 @@ use cluster::locks::AdvisoryKey;
 
 const TERM: Term = Term::Transaction(1);
 
-const MODES: [Mode; 8] = [
-    Mode::AccessShare,
-    Mode::RowShare,
-    Mode::RowExclusive,
-    Mode::ShareUpdateExclusive,
-    Mode::Share,
-    Mode::ShareRowExclusive,
-    Mode::Exclusive,
-    Mode::AccessExclusive,
-];
-
 fn wanted(owner: u64, key: i64, mode: Mode) -> Wanted {
     let object = Object::Advisory { database: "d".to_owned(), key: AdvisoryKey::Whole(key) };
     Wanted { owner: Owner(owner), object, mode, term: TERM }
@@ -113,7 +102,7 @@ fn nobody_waits_for_ever_and_nobody_is_refused_without_a_cycle() {
     let (mut deadlocks, mut waits) = (0, 0);
     for seed in 0..3000 {
         let (mut dice, mut core) = (Dice(seed), Core::default());
-        let mut asleep = BTreeMap::new();
+        let mut asleep = BTreeMap::<u64, Ticket>::new();
         (0..OWNERS).for_each(|owner| core.begin(owner, Owner(owner)));
         // Who waited for a transaction leaves the queue when it has ended.
         let end = |core: &mut Core, asleep: &mut BTreeMap<u64, Ticket>, owner: u64| {
@@ -149,11 +138,14 @@ fn nobody_waits_for_ever_and_nobody_is_refused_without_a_cycle() {
                 Err(cycle) => {
                     deadlocks += 1;
                     assert_eq!(cycle[0], wish.owner, "seed {seed}");
-                    let waiting = |of: Owner| core.queue().find(|(_, other)| other.owner == of);
                     for (at, owner) in cycle.iter().enumerate() {
                         let next = cycle[(at + 1) % cycle.len()];
-                        let (ticket, wish) = if at == 0 { (&Ticket::MAX, &wish) } else { waiting(*owner).unwrap() };
-                        assert!(core.impassable(wish, *ticket).contains(&next), "seed {seed}: {cycle:?}");
+                        let (ticket, wish) = if at == 0 {
+                            (Ticket::MAX, &wish)
+                        } else {
+                            (asleep[&owner.0], core.wanted(asleep[&owner.0]))
+                        };
+                        assert!(core.impassable(wish, ticket).any(|other| other == next), "seed {seed}: {cycle:?}");
                     }
                 }
             }
@@ -171,4 +163,65 @@ fn nobody_waits_for_ever_and_nobody_is_refused_without_a_cycle() {
         }
     }
     assert!(deadlocks > 1000 && waits > 10_000, "{deadlocks} deadlocks, {waits} waits");
+}
+
+/// The blockers of a waiter for an advisory lock, without any index.
+fn walked_blockers(core: &Core, ticket: Ticket) -> BTreeSet<Owner> {
+    let Waiting { wanted, need, overtakes } = &core.waiting[&ticket];
+    let held = core.held.get(&wanted.object).into_iter().flatten();
+    let mut others = held.map(|held| (held.owner, held.mode)).collect::<Vec<_>>();
+    if *overtakes && *need != Need::Exclusion {
+        others.clear();
+    } else if !overtakes && others.iter().all(|(owner, _)| *owner != wanted.owner) {
+        let before = core.waiting.range(..ticket).map(|(_, other)| &other.wanted);
+        others.extend(before.filter(|other| other.object == wanted.object).map(|other| (other.owner, other.mode)));
+    }
+    others.retain(|(owner, mode)| *owner != wanted.owner && mode.conflicts(wanted.mode));
+    others.into_iter().map(|(owner, _)| owner).collect()
+}
+
+/// Here an owner may wait for several locks at once, and may give up.
+#[test]
+fn the_indexes_agree_with_a_walk_of_all_locks() {
+    for seed in 0..300 {
+        let (mut dice, mut core) = (Dice(seed), Core::default());
+        for _ in 0..60 {
+            let wish = wanted(dice.below(OWNERS), dice.below(3) as i64, MODES[dice.below(8) as usize]);
+            let own = core.tickets_of(wish.owner).collect::<Vec<_>>();
+            if dice.below(4) == 0 {
+                own.into_iter().for_each(|ticket| drop(core.leave(ticket)));
+                core.release_all(wish.owner, TERM);
+            } else if own.iter().all(|ticket| core.wanted(*ticket).object != wish.object)
+                && !core.take(&wish)
+                && let Ok(ticket) = core.wait(&wish, [Need::Exclusion, Need::Fairness][dice.below(2) as usize])
+            {
+                assert!(core.may_close_cycle(ticket) || core.cycle(ticket, Core::blockers).is_none(), "seed {seed}");
+                core.reorder(ticket);
+            }
+            for (ticket, waiting) in &core.waiting {
+                let walked = walked_blockers(&core, *ticket);
+                assert!(!walked.is_empty(), "seed {seed}: {waiting:?} was not admitted");
+                assert_eq!(BTreeSet::from_iter(core.blockers(&waiting.wanted, *ticket)), walked, "seed {seed}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_turn_visits_no_more_waiters_in_a_long_queue() {
+    let visits = |count: u64| {
+        let mut core = Core::default();
+        for owner in 0..count {
+            core.visits.set(0);
+            assert!(core.take(&wanted(owner, 1, Mode::RowExclusive)));
+            let turn = wanted(owner, 2, Mode::Exclusive);
+            if !core.take(&turn) {
+                let ticket = core.wait(&turn, Need::Fairness).unwrap();
+                assert!(core.reorder(ticket).is_empty());
+            }
+        }
+        assert_eq!(core.release_all(Owner(0), TERM).len(), 1);
+        core.visits.get()
+    };
+    assert_eq!(visits(300), visits(4));
 }

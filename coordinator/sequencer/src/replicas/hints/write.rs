@@ -11,7 +11,7 @@ use cluster::runtime::sleep;
 use futures::TryStreamExt;
 use futures::future::join_all;
 use proto::failpoint::has_bug;
-use proto::{CommitSeq, Error, NodeName, NodeTransactions, Reaction, Result, SqlState, SubTxn, TxnId};
+use proto::{CommitSeq, Error, NodeName, NodeTransactions, Reaction, ReplicaId, Result, SqlState, SubTxn, TxnId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +23,8 @@ const GRACE_MAX: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Smaller hints are gathered into one call.
 const BLOCK_BYTES: usize = 1 << 20;
+/// The first cluster version whose nodes read several replicas back in one call.
+const SEVERAL_REPLICAS_VERSION: u32 = 24;
 
 /// The transaction that holds a commit's hints on one node.
 pub(super) struct Companion {
@@ -123,10 +125,12 @@ async fn prepare(sequencer: &Arc<Sequencer>, txn: TxnId, link: &Link, needed: &[
     let generation = link.generation().ok_or_else(|| Failure::OfTarget(down(link.name())))?;
     let (own, sub) = (sequencer.own_txn(), SubTxn::FIRST);
     let (mut block, mut block_bytes, mut continues) = (Vec::new(), 0, false);
-    for Needed { source, place, .. } in needed {
-        let holder = sequencer.nodes.link(&source.node).map_err(Failure::OfSource)?;
-        let mut writes = holder.staged(txn, source.id).await.map_err(Failure::OfSource)?;
+    let places = needed.iter().map(|needed| (needed.source.id, &needed.place)).collect::<BTreeMap<_, _>>();
+    for (node, replicas) in reads(needed, sequencer.catalog().cluster_version()) {
+        let holder = sequencer.nodes.link(node).map_err(Failure::OfSource)?;
+        let mut writes = holder.staged(txn, replicas).await.map_err(Failure::OfSource)?;
         while let Some(write) = writes.try_next().await.map_err(Failure::OfSource)? {
+            let place = places.get(&write.chunk).expect("a node answers for the replicas that it was asked for");
             let Some(hint) = place.chunks.hint_for(write).map_err(|error| Failure::OfSource(error.into()))? else {
                 continue;
             };
@@ -146,4 +150,12 @@ async fn prepare(sequencer: &Arc<Sequencer>, txn: TxnId, link: &Link, needed: &[
     }
     let places = needed.iter().map(|needed| Arc::clone(&needed.place)).collect();
     Ok(Companion { txn: own, link: link.clone(), generation, places })
+}
+
+/// The node and the replicas of each call that reads changes back.
+fn reads(needed: &[Needed], cluster_version: u32) -> Vec<(&NodeName, Vec<ReplicaId>)> {
+    let mut sources = needed.iter().map(|needed| (&needed.source.node, needed.source.id)).collect::<Vec<_>>();
+    sources.sort_unstable();
+    let calls = sources.chunk_by(|a, b| a.0 == b.0 && cluster_version >= SEVERAL_REPLICAS_VERSION);
+    calls.map(|call| (call[0].0, call.iter().map(|(_, replica)| *replica).collect())).collect()
 }

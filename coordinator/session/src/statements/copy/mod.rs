@@ -2,6 +2,7 @@
 
 mod file;
 mod parquet_format;
+pub mod points;
 
 use crate::query;
 use crate::routines::statement::rows_of_any;
@@ -11,7 +12,7 @@ use arrow::array::{ArrayRef, AsArray, RecordBatch, new_null_array};
 use arrow::compute::filter_record_batch;
 use binder::{BoundQuery, Environment, bind_copy_condition};
 use bytes::Bytes;
-use catalog::{Privilege, Relation};
+use catalog::Relation;
 use cluster::locks::Mode;
 use definitions::{ColumnDef, ColumnSource, TableDef};
 use file::CopyFile;
@@ -21,9 +22,8 @@ use gateway::ingest::ScatteredRows;
 use parquet_format::Upload;
 use pgcatalog::privileges::HiddenKeys;
 use planner::{Bindable, ForClient};
-use proto::upsert::ColumnRule;
-use proto::{Error, Result, SqlState};
-use service::{BatchSink, CopyBlock, CopyFormat, CopySink, CopyStream, Outcome, OutputColumn, PointTarget, RowStream};
+use proto::{ColumnId, Error, Result, SqlState};
+use service::{BatchSink, CopyBlock, CopyFormat, CopySink, CopyStream, Outcome, OutputColumn, RowStream};
 use state::TransactionState;
 use std::sync::Arc;
 use syntax::ast::{CopySource, CopyStmt, Expr, Ident};
@@ -98,8 +98,7 @@ async fn copy_out(session: &mut Session, source: &CopySource, form: CopyForm) ->
 async fn given_columns(txn: &mut TransactionState, name: &(Option<String>, String)) -> Vec<String> {
     let catalog = txn.catalog().await;
     let Some(Relation::Table(table)) = txn.find(&catalog, name) else { return Vec::new() };
-    let is_given = |column: &&ColumnDef| !matches!(column.source, ColumnSource::Computed(_));
-    table.columns.iter().filter(is_given).map(|column| column.name.clone()).collect()
+    table.columns.iter().filter(|column| !is_computed(column)).map(|column| column.name.clone()).collect()
 }
 
 /// These columns of all rows; all columns if none is named.
@@ -171,23 +170,11 @@ pub async fn columns_in(
     session: &mut Session,
     name: &(Option<String>, String),
     names: Vec<String>,
-    points: Option<&PointTarget>,
 ) -> Result<Box<dyn BatchSink>> {
-    let mut target = Target::open(session, name, names, None, points).await?;
-    let mut read_as = target.columns.clone();
-    if let Some(points) = points {
-        let rules = point_rules(&mut session.txn, &target.table, &target.columns, &points.key).await;
-        target.writer.overwrite(session, rules, None).await?;
-        for column in &mut read_as {
-            if column.ty == PgType::Jsonb && points.normalized == Some(column.name.as_str()) {
-                column.ty = PgType::Text;
-            }
-        }
-    }
+    let target = Target::open(session, name, names, None).await?;
     let column = |column: &ColumnDef| OutputColumn::computed(column.name.clone(), column.ty.clone());
     let columns = target.columns.iter().map(column).collect();
-    let context = session.txn.times()?;
-    Ok(Box::new(ColumnSink { target, columns, read_as, context }))
+    Ok(Box::new(ColumnSink { target, columns }))
 }
 
 async fn copy_in(
@@ -198,7 +185,7 @@ async fn copy_in(
     condition: Option<&Expr>,
 ) -> Result<Outcome> {
     let is_listed = !names.is_empty();
-    let target = Target::open(session, name, names, condition, None).await?;
+    let target = Target::open(session, name, names, condition).await?;
     let context = session.txn.times()?;
     let typed = target.columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect::<Vec<_>>();
     let parser = Some(match form {
@@ -221,9 +208,10 @@ async fn copy_in(
 async fn defaults(
     session: &mut Session,
     table: &TableDef,
-    given: &[ColumnDef],
+    given: &[ColumnId],
 ) -> Result<Option<(Vec<usize>, RowExpressions)>> {
-    let others = table.columns.iter().enumerate().filter(|(_, column)| given.iter().all(|own| own.id != column.id));
+    let others =
+        table.columns.iter().enumerate().filter(|(_, column)| column.default.is_some() && !given.contains(&column.id));
     let (places, defaults): (Vec<_>, Vec<_>) =
         others.filter_map(|(at, column)| Some((at, column.default.as_ref()?))).unzip();
     match places.is_empty() {
@@ -267,7 +255,6 @@ impl Target {
         name: &(Option<String>, String),
         names: Vec<String>,
         condition: Option<&Expr>,
-        points: Option<&PointTarget>,
     ) -> Result<Target> {
         let table = write::Target::of_copy(session, name).await?.table;
         session.txn.lock_for_rows(&table, Mode::RowExclusive).await?;
@@ -275,25 +262,21 @@ impl Target {
         let table = write::Target::of_copy(session, name).await?.table;
         session.txn.lock_table(&table, Mode::RowExclusive, true).await?;
         let mut columns = target_columns(&table, names.clone())?;
-        let is_computed = |column: &ColumnDef| matches!(column.source, ColumnSource::Computed(_));
         if let Some(column) = columns.iter().find(|column| !names.is_empty() && is_computed(column)) {
-            let text = format!("column \"{}\" is a generated column", column.name);
-            let detail = "Generated columns cannot be used in COPY.";
-            return Err(Error::new(SqlState::new("42P10"), text).detail(detail));
+            return Err(generated_column(column));
         }
         columns.retain(|column| !is_computed(column));
         let target = write::Target::inserting(Arc::clone(&table), &columns);
         target.check_rights(session).await?;
         target.refuse_policies(session, "COPY FROM").await?;
-        let defaults = defaults(session, &table, &columns).await?;
+        let given = columns.iter().map(|column| column.id).collect::<Vec<_>>();
+        let defaults = defaults(session, &table, &given).await?;
         let filter = match condition {
             Some(condition) => Some(filter(session, &table, condition).await?),
             None => None,
         };
-        // Where the server has printed the labels, it has printed the series keys, too.
-        let has_keys = points.is_some_and(|points| points.normalized.is_some());
         let mut writer = Writer::new(session, &table);
-        let progress = writer.begin_load(session, &target, has_keys).await?;
+        let progress = writer.begin_load(session, &target, false).await?;
         let (context, hidden_keys) = (session.txn.times()?, session.txn.block.hidden_keys.clone());
         let scattered = ScatteredRows::new(&table);
         Ok(Target { table, columns, defaults, filter, context, hidden_keys, scattered, writer, progress })
@@ -345,9 +328,6 @@ impl Target {
 struct ColumnSink {
     target: Target,
     columns: Vec<OutputColumn>,
-    /// The same columns, with `text` for one that comes in its stored form.
-    read_as: Vec<ColumnDef>,
-    context: TimeContext,
 }
 
 impl BatchSink for ColumnSink {
@@ -357,7 +337,7 @@ impl BatchSink for ColumnSink {
 
     fn write(&mut self, batch: RecordBatch) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
-            let fitted = fitted(&self.read_as, &batch, self.context)?;
+            let fitted = fitted(&self.target.columns, &batch, self.target.context)?;
             self.target.store(&fitted).await
         })
     }
@@ -433,17 +413,11 @@ impl CopySink for Sink {
     }
 }
 
-/// `None` unless the nodes can overwrite these points, and the role has the privileges that `ON CONFLICT` would take.
-async fn point_rules(
-    txn: &mut TransactionState,
-    table: &TableDef,
-    given: &[ColumnDef],
-    key: &[&str],
-) -> Option<Vec<ColumnRule>> {
-    let catalog = txn.catalog().await;
-    let ids = given.iter().map(|column| column.id).collect::<Vec<_>>();
-    let is_allowed = [Privilege::Select, Privilege::Update]
-        .into_iter()
-        .all(|privilege| catalog.may_with_columns(txn.current_user(), table.id, privilege, &ids));
-    exec::change::point_rules(table, given, key).filter(|_| is_allowed)
+fn is_computed(column: &ColumnDef) -> bool {
+    matches!(column.source, ColumnSource::Computed(_))
+}
+
+fn generated_column(column: &ColumnDef) -> Error {
+    let text = format!("column \"{}\" is a generated column", column.name);
+    Error::new(SqlState::new("42P10"), text).detail("Generated columns cannot be used in COPY.")
 }

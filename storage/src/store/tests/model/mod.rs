@@ -4,6 +4,7 @@
 //!
 //! `SERIATIM_SEED` replays one life, `SERIATIM_ROUNDS` makes more of them.
 
+mod derived;
 mod interruption;
 mod survey;
 mod twin;
@@ -136,7 +137,7 @@ impl Life {
 
     fn live(mut self) -> Counts {
         for _ in 0..STEPS {
-            match self.dice.below(37) {
+            match self.dice.below(39) {
                 0..=6 => self.insert(),
                 7..=8 => self.prepare(),
                 9..=11 => self.commit(),
@@ -146,6 +147,7 @@ impl Life {
                 17 => self.restart(),
                 18 => self.cut_power_within(),
                 19 => self.spill(),
+                37..=38 => self.index(),
                 36 => self.relieve(),
                 20..=25 => self.delete(),
                 26..=28 => self.merge(),
@@ -158,6 +160,7 @@ impl Life {
             if self.dice.below(2) == 0 {
                 let chunk = self.any_chunk();
                 self.check(chunk);
+                self.check_derived();
             }
         }
         (0..CHUNKS as u32).for_each(|chunk| self.check(chunk));
@@ -176,14 +179,10 @@ impl Life {
     }
 
     fn open(&mut self) {
-        self.store = Some(
-            open_at(
-                &self.vfs,
-                StoreOptions { merge_segments_min: 2, spill_bytes: self.spill_bytes, ..options() },
-                &self.clock,
-            )
-            .unwrap(),
-        );
+        let options = StoreOptions { merge_segments_min: 2, spill_bytes: self.spill_bytes, ..options() };
+        let seal_bytes = [2 << 10, 16 << 10, options.seal_bytes][self.dice.below(3) as usize];
+        self.store = Some(open_at(&self.vfs, StoreOptions { seal_bytes, ..options }, &self.clock).unwrap());
+        self.twin.indexes = None;
     }
 
     fn any_chunk(&mut self) -> u32 {

@@ -58,6 +58,8 @@ pub(super) struct Kept {
 
 #[derive(Default)]
 pub(super) struct Twin {
+    /// What the running store was told to index. `None`: it has no complete list.
+    pub(super) indexes: Option<BTreeMap<ReplicaId, Vec<proto::IndexKey>>>,
     pub(super) committed: Vec<Kept>,
     pub(super) staged: BTreeMap<u64, Work>,
     pub(super) prepared: BTreeMap<u64, Work>,

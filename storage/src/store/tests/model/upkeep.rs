@@ -7,6 +7,7 @@ impl Life {
         let chunk = ReplicaId(self.any_chunk());
         if self.store().seal(chunk).unwrap() {
             self.counts.add("seal");
+            self.check_listed_horizons();
         }
     }
 
@@ -83,6 +84,7 @@ impl Life {
         for _ in 0..self.store().merge_due().unwrap() {
             self.counts.add("merge");
         }
+        self.check_compacted();
     }
 
     /// Older snapshots are not read any more.
@@ -95,6 +97,7 @@ impl Life {
         self.twin.floor = self.dice.below(self.seq + 1).max(self.twin.floor);
         let oldest_read = CommitSeq(self.seq.saturating_sub(self.dice.below(3)));
         self.store().advance_horizon(CommitSeq(self.twin.floor), oldest_read).unwrap();
+        self.check_vacuumed();
         if unsealed(self) < before {
             self.counts.add("vacuum");
         }

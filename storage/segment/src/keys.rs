@@ -4,6 +4,7 @@
 //! 1.50 equals 1.5.
 //! Values of different types are compared in the type of the rows to be added.
 
+use crate::decimals;
 use crate::error::{Result, StorageError};
 use arrow::array::{Array, ArrayRef, AsArray, make_comparator};
 use arrow::compute::{SortOptions, cast, max, min};
@@ -11,7 +12,6 @@ use arrow::datatypes::{DataType, Float32Type, Float64Type, Int64Type};
 use arrow::row::{RowConverter, SortField};
 use proto::numeric::comparable;
 use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar, UniqueKey};
-use segment::decimals;
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use xxhash_rust::xxh3::xxh3_64;
@@ -19,12 +19,12 @@ use xxhash_rust::xxh3::xxh3_64;
 /// Values of a text column that a search in segments names one by one; with more it goes by their range.
 const VALUES_MAX: usize = 64;
 /// Searches for fewer keys are not worth a Bloom filter.
-const FILTERED_ROWS_MIN: usize = if cfg!(test) { 3 } else { 64 };
+const FILTERED_ROWS_MIN: usize = if cfg!(debug_assertions) { 3 } else { 64 };
 const ROWS_PER_FILTER_WORD: usize = 4;
 
-pub(crate) type KeyHashes = Arc<SortedHashes>;
+pub type KeyHashes = Arc<SortedHashes>;
 
-pub(crate) struct SortedHashes {
+pub struct SortedHashes {
     /// The hash and the number of each row without NULL, ordered by hash.
     rows: Box<[(u64, u32)]>,
     /// A Bloom filter, made by the first large search. With many series, most blocks of a write's time have none of its keys.
@@ -51,7 +51,7 @@ fn filter_bits(hash: u64, words_count: usize) -> (usize, u64) {
 }
 
 /// The key columns of a batch, and their rows by hash.
-pub(crate) struct KeyRows {
+pub struct KeyRows {
     /// As they came.
     given: Vec<ArrayRef>,
     /// Equal values have equal bits.
@@ -60,7 +60,7 @@ pub(crate) struct KeyRows {
 }
 
 impl KeyRows {
-    pub(crate) fn new(given: Vec<ArrayRef>) -> Result<KeyRows> {
+    pub fn new(given: Vec<ArrayRef>) -> Result<KeyRows> {
         let columns = given.iter().map(|column| comparable(column)).collect::<Vec<_>>();
         let fields = columns.iter().map(|column| SortField::new(column.data_type().clone())).collect();
         let rows = RowConverter::new(fields)?.convert_columns(&columns)?;
@@ -72,24 +72,24 @@ impl KeyRows {
     }
 
     /// The hash and the number of each row without NULL, ordered by hash.
-    pub(crate) fn hashes(&self) -> &[(u64, u32)] {
+    pub fn hashes(&self) -> &[(u64, u32)] {
         &self.hashes.rows
     }
 
-    pub(crate) fn shared_hashes(&self) -> KeyHashes {
+    pub fn shared_hashes(&self) -> KeyHashes {
         Arc::clone(&self.hashes)
     }
 
-    pub(crate) fn has_types<'a>(&'a self, types: impl Iterator<Item = &'a DataType>) -> bool {
+    pub fn has_types<'a>(&'a self, types: impl Iterator<Item = &'a DataType>) -> bool {
         self.given.iter().map(|column| column.data_type()).eq(types)
     }
 
-    pub(crate) fn types(&self) -> Vec<DataType> {
+    pub fn types(&self) -> Vec<DataType> {
         self.given.iter().map(|column| column.data_type().clone()).collect()
     }
 
     /// The same rows in the types of others.
-    pub(crate) fn with_types_of(self: &Arc<Self>, others: &KeyRows) -> Result<Arc<KeyRows>> {
+    pub fn with_types_of(self: &Arc<Self>, others: &KeyRows) -> Result<Arc<KeyRows>> {
         let mut pairs = self.given.iter().zip(&others.given);
         if pairs.all(|(a, b)| a.data_type() == b.data_type()) {
             return Ok(Arc::clone(self));
@@ -99,7 +99,7 @@ impl KeyRows {
     }
 
     /// Two rows with one key, if there are any.
-    pub(crate) fn twins(&self) -> Result<Option<(u32, u32)>> {
+    pub fn twins(&self) -> Result<Option<(u32, u32)>> {
         if self.hashes().windows(2).all(|pair| pair[0].0 != pair[1].0) {
             return Ok(None);
         }
@@ -111,7 +111,7 @@ impl KeyRows {
     }
 
     /// Pairs of rows, one of each side, with one key. The types are the same on both sides.
-    pub(crate) fn matches(&self, other: &KeyRows) -> Result<Vec<(u32, u32)>> {
+    pub fn matches(&self, other: &KeyRows) -> Result<Vec<(u32, u32)>> {
         let mut candidates = same_hashes(&self.hashes, &other.hashes);
         if !candidates.is_empty() {
             let equal = self.equality(&other.columns)?;
@@ -121,7 +121,7 @@ impl KeyRows {
     }
 
     /// As `matches`, for other rows of which only the hashes are at hand. `read` gives the key columns of some of them.
-    pub(crate) fn matches_by(
+    pub fn matches_by(
         &self,
         hashes: &SortedHashes,
         read: impl FnOnce(Vec<u32>) -> Vec<ArrayRef>,
@@ -144,7 +144,7 @@ impl KeyRows {
     }
 
     /// What rows with one of these keys satisfy.
-    pub(crate) fn predicates(&self, key: &[ColumnId]) -> Result<Vec<ColumnPredicate>> {
+    pub fn predicates(&self, key: &[ColumnId]) -> Result<Vec<ColumnPredicate>> {
         let kinds = key.iter().zip(&self.columns).filter_map(|(id, values)| {
             let kind = bounds(values).transpose()?;
             Some(kind.map(|kind| ColumnPredicate { column: *id, kind }))
@@ -153,7 +153,7 @@ impl KeyRows {
     }
 
     /// The violation that a row of these would be.
-    pub(crate) fn violation(&self, key: &UniqueKey, names: &[String], row: u32) -> StorageError {
+    pub fn violation(&self, key: &UniqueKey, names: &[String], row: u32) -> StorageError {
         let named = names.iter().zip(&self.given).filter(|(name, _)| !name.is_empty());
         let (names, values): (Vec<_>, Vec<_>) = named.map(|(name, all)| (&**name, shown(all, row as usize))).unzip();
         let detail = format!("Key ({})=({}) already exists.", names.join(", "), values.join(", "));
@@ -180,11 +180,11 @@ fn same_hashes(a: &SortedHashes, b: &SortedHashes) -> Vec<(u32, u32)> {
 }
 
 /// Bounds of a column's values as scans prune by them; `None` for types they do not prune by.
-pub(crate) fn bounds(values: &ArrayRef) -> Result<Option<PredicateKind>> {
+pub fn bounds(values: &ArrayRef) -> Result<Option<PredicateKind>> {
     use DataType::*;
     match values.data_type() {
         Int8 | Int16 | Int32 | Int64 | Date32 | Timestamp(..) | Time64(_)
-            if segment::comparable(values.data_type()) =>
+            if crate::comparable(values.data_type()) =>
         {
             let integers = cast(values, &Int64)?;
             let integers = integers.as_primitive::<Int64Type>();

@@ -9,55 +9,55 @@ use wal::Lsn;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Edit {
-    pub(crate) identity: Option<NodeIdentity>,
-    pub(crate) chunks: Vec<ChunkEdit>,
+pub struct Edit {
+    pub identity: Option<NodeIdentity>,
+    pub chunks: Vec<ChunkEdit>,
     /// These replace all that is listed of their chunks.
-    pub(crate) imported: Vec<(ReplicaId, ChunkRecord)>,
-    pub(crate) dropped: Vec<ReplicaId>,
+    pub imported: Vec<(ReplicaId, ChunkRecord)>,
+    pub dropped: Vec<ReplicaId>,
     /// The store fills it in.
-    pub(crate) progress: Progress,
+    pub progress: Progress,
 }
 
 /// It lists the chunk if that is new.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct ChunkEdit {
-    pub(crate) id: ReplicaId,
-    pub(crate) layout: ChunkLayout,
-    pub(crate) sealed_before: Option<Lsn>,
+pub struct ChunkEdit {
+    pub id: ReplicaId,
+    pub layout: ChunkLayout,
+    pub sealed_before: Option<Lsn>,
     /// Numbers of segments.
-    pub(crate) removed: Vec<u64>,
-    pub(crate) added: Vec<SegmentRecord>,
-    pub(crate) deletes: Option<Replaced>,
+    pub removed: Vec<u64>,
+    pub added: Vec<SegmentRecord>,
+    pub deletes: Option<Replaced>,
     /// The chunk's horizon is raised to it.
-    pub(crate) horizon: CommitSeq,
+    pub horizon: CommitSeq,
 }
 
 /// The chunk has another deletes file, or none any more.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Replaced {
-    pub(crate) by: Option<DeletesRecord>,
+pub struct Replaced {
+    pub by: Option<DeletesRecord>,
 }
 
 /// Where the store stood when an edit was made. Most fields replace those of `Manifest`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Progress {
-    pub(crate) epoch_max: u64,
-    pub(crate) commit_seq_max: CommitSeq,
-    pub(crate) segment_next: u64,
-    pub(crate) log_needed: Lsn,
-    pub(crate) log_end: Lsn,
-    pub(crate) vacuumed: CommitSeq,
+pub struct Progress {
+    pub epoch_max: u64,
+    pub commit_seq_max: CommitSeq,
+    pub segment_next: u64,
+    pub log_needed: Lsn,
+    pub log_end: Lsn,
+    pub vacuumed: CommitSeq,
     /// So many of the manifest's youngest commits stay, and `committed` follows them.
-    pub(crate) committed_kept: usize,
-    pub(crate) committed: Vec<(TxnId, CommitSeq)>,
+    pub committed_kept: usize,
+    pub committed: Vec<(TxnId, CommitSeq)>,
     /// Those that have risen.
-    pub(crate) horizons: Vec<(ReplicaId, CommitSeq)>,
+    pub horizons: Vec<(ReplicaId, CommitSeq)>,
 }
 
 impl ChunkEdit {
     /// It changes nothing but the layout.
-    pub(crate) fn new(id: ReplicaId, layout: ChunkLayout) -> ChunkEdit {
+    pub fn new(id: ReplicaId, layout: ChunkLayout) -> ChunkEdit {
         let (removed, added) = (Vec::new(), Vec::new());
         ChunkEdit { id, layout, sealed_before: None, removed, added, deletes: None, horizon: CommitSeq::ZERO }
     }
@@ -111,7 +111,7 @@ impl Manifest {
     }
 
     /// How many of the first of these commits are the last that the manifest has.
-    pub(crate) fn known_commits(&self, commits: &[(TxnId, CommitSeq)]) -> usize {
+    pub fn known_commits(&self, commits: &[(TxnId, CommitSeq)]) -> usize {
         let known = commits.iter().rposition(|commit| Some(commit) == self.committed.last()).map_or(0, |at| at + 1);
         if self.committed.ends_with(&commits[..known]) { known } else { 0 }
     }

@@ -16,32 +16,32 @@
 //! witness's version is damaged. Bad bytes after that version are a torn tail.
 
 use super::{Edit, FILE, FORMAT_VERSION, FORMAT_VERSION_MIN, Manifest};
-use crate::error::{Result, SYNC, StorageError};
-use crate::vfs::{Vfs, VfsFile, read_all};
 use crc32c::crc32c_append;
 use proto::failpoint;
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use vfs::{Vfs, VfsFile, read_all};
+use wal::error::{Result, SYNC, StorageError};
 
 const MAGIC: &[u8; 8] = b"SERIMAN1";
 const HEADER_BYTES: usize = 24;
 const EDIT_HEADER_BYTES: usize = 12;
 const NEW_FILE: &str = "MANIFEST.new";
 const WITNESS_PREFIX: &str = "VERSION-";
-/// Fewer bytes of edits are not worth a checkpoint. Tests make few edits, and should meet checkpoints.
-const EDITS_BYTES_MIN: u64 = if cfg!(test) { 3 << 10 } else { 1 << 20 };
 
 /// The manifest of an open store.
-pub(crate) struct ManifestFile {
+pub struct ManifestFile {
     vfs: Arc<dyn Vfs>,
     dir: PathBuf,
     stored: Stored,
+    /// Fewer bytes of edits are not worth a checkpoint.
+    edits_bytes_min: u64,
 }
 
 /// What a directory has of its manifest.
-pub(crate) struct Stored {
-    pub(crate) manifest: Manifest,
+pub struct Stored {
+    pub manifest: Manifest,
     file: Arc<dyn VfsFile>,
     checkpoint_bytes: u64,
     edits_bytes: u64,
@@ -52,8 +52,8 @@ pub(crate) struct Stored {
 
 impl ManifestFile {
     /// All that was read is durable on return.
-    pub(crate) fn open(vfs: Arc<dyn Vfs>, dir: &Path, stored: Stored) -> Result<ManifestFile> {
-        let mut opened = ManifestFile { vfs, dir: dir.to_owned(), stored };
+    pub fn open(vfs: Arc<dyn Vfs>, dir: &Path, stored: Stored, edits_bytes_min: u64) -> Result<ManifestFile> {
+        let mut opened = ManifestFile { vfs, dir: dir.to_owned(), stored, edits_bytes_min };
         if !opened.stored.is_appendable {
             opened.replace()?;
         }
@@ -66,7 +66,7 @@ impl ManifestFile {
     /// # Errors
     /// The disk's. Whether the edit is there is then unknown, unless the disk was full: then it is not. After an unknown
     /// outcome, further edits are refused, because they would follow bytes that a crash can take.
-    pub(crate) fn append(&mut self, edit: Edit) -> Result<()> {
+    pub fn append(&mut self, edit: Edit) -> Result<()> {
         if !self.stored.is_appendable {
             return Err(StorageError::Poisoned("the manifest could not be written".to_owned()));
         }
@@ -91,7 +91,7 @@ impl ManifestFile {
         stored.file.sync().map_err(StorageError::io(SYNC, &path))?;
         stored.edits_bytes += (EDIT_HEADER_BYTES + payload.len()) as u64;
         stored.manifest.apply(edit);
-        let is_due = stored.edits_bytes > stored.checkpoint_bytes.max(EDITS_BYTES_MIN);
+        let is_due = stored.edits_bytes > stored.checkpoint_bytes.max(self.edits_bytes_min);
         failpoint::pass("d6");
         self.confirm()?;
         failpoint::pass("d7");
@@ -99,7 +99,7 @@ impl ManifestFile {
     }
 
     /// Replaces the edits with a checkpoint, unless the disk has no room for one.
-    pub(crate) fn checkpoint(&mut self) -> Result<()> {
+    pub fn checkpoint(&mut self) -> Result<()> {
         self.replace().or_else(|error| match error.is_disk_full() {
             true => {
                 self.vfs.remove(&self.dir.join(NEW_FILE)).ok();
@@ -147,7 +147,7 @@ impl Deref for ManifestFile {
 
 impl Stored {
     /// Changes nothing. `None` when there is no manifest in `dir`.
-    pub(crate) fn read(vfs: &dyn Vfs, dir: &Path) -> Result<Option<Stored>> {
+    pub fn read(vfs: &dyn Vfs, dir: &Path) -> Result<Option<Stored>> {
         let path = dir.join(FILE);
         if !vfs.exists(&path).map_err(StorageError::io("look for", &path))? {
             return Ok(None);
@@ -184,7 +184,7 @@ impl Manifest {
     ///
     /// # Errors
     /// The disk's. Which of the two files is there is then unknown, unless the disk was full: then it is the old one.
-    pub(crate) fn save(&self, vfs: &dyn Vfs, dir: &Path) -> Result<Stored> {
+    pub fn save(&self, vfs: &dyn Vfs, dir: &Path) -> Result<Stored> {
         let payload = serde_json::to_vec(self).expect("a manifest is plain data with integer and text keys");
         let (format, length) = (FORMAT_VERSION.to_le_bytes(), (payload.len() as u64).to_le_bytes());
         let crc = checksum([&format, &length, &payload]).to_le_bytes();

@@ -1,10 +1,10 @@
 //! The manifest's file under crashes and damage, and what an edit costs.
 
 use super::*;
-use crate::vfs::{Fault, SimVfs};
 use proto::TableId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use vfs::{Fault, SimVfs};
 
 const DIR: &str = "/n";
 
@@ -18,7 +18,7 @@ fn made(seed: u64) -> (SimVfs, ManifestFile) {
 
 fn open(vfs: &SimVfs) -> Result<ManifestFile> {
     let stored = Stored::read(vfs, Path::new(DIR))?.unwrap();
-    ManifestFile::open(Arc::new(vfs.clone()), Path::new(DIR), stored)
+    ManifestFile::open(Arc::new(vfs.clone()), Path::new(DIR), stored, 3 << 10)
 }
 
 fn new_chunk(id: u32) -> Edit {

@@ -29,6 +29,11 @@ impl Connection {
         self.send(request.header("content-encoding", "snappy").body(body.into())?).await.map(drop)
     }
 
+    /// Line protocol, with times in seconds.
+    pub async fn write_lines(&mut self, lines: String) -> Result<()> {
+        self.send(Request::post("/write?db=postgres&precision=s").body(lines.into())?).await.map(drop)
+    }
+
     async fn send(&mut self, mut request: Request<Body>) -> Result<Bytes> {
         request.headers_mut().insert("host", "localhost".parse()?);
         self.0.ready().await?;

@@ -2,31 +2,38 @@
 //! removed, and how far this covers the log.
 //!
 //! A change is an `edit`, which is appended to the `file`. So a seal writes what it adds, however many chunks there are.
+//! The removed rows of each chunk are in a file of their own (`deletes`). What an edit says, and when it is made, is up to `storage`.
+//!
+//! Invariants
+//! - An edit is atomic, and changes the manifest in memory only once it is durable.
+//! - Every byte that is read was checksummed. The loss of a durable edit is reported as damage, never taken for a torn tail.
+
+pub mod deletes;
 
 mod edit;
 mod file;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use edit::{ChunkEdit, Edit, Progress, Replaced};
-pub(crate) use file::{ManifestFile, Stored};
+pub use edit::{ChunkEdit, Edit, Progress, Replaced};
+pub use file::{ManifestFile, Stored};
 
 use crate::deletes::DeletesRecord;
-use crate::error::{Result, StorageError};
-use crate::vfs::Vfs;
 use proto::{ChunkLayout, CommitSeq, NodeIdentity, ReplicaId, TxnId};
 use segment::SegmentRecord;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
+use vfs::Vfs;
 use wal::Lsn;
+use wal::error::{Result, StorageError};
 
 /// 5: edits follow the manifest's checkpoint, and transactions have private segments.
 /// 4: columns of `numeric` are kept as `proto::numeric`; before, as decimals.
-pub(crate) const FORMAT_VERSION: u32 = 5;
+pub const FORMAT_VERSION: u32 = 5;
 /// The first that this build reads.
-pub(crate) const FORMAT_VERSION_MIN: u32 = 3;
+pub const FORMAT_VERSION_MIN: u32 = 3;
 pub const FILE: &str = "MANIFEST";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,7 +81,7 @@ pub struct ChunkRecord {
 
 impl ChunkRecord {
     /// Of all its files.
-    pub(crate) fn file_names(&self, id: ReplicaId) -> impl Iterator<Item = String> {
+    pub fn file_names(&self, id: ReplicaId) -> impl Iterator<Item = String> {
         let segments = self.segments.iter().map(move |segment| segment.file_name(id));
         segments.chain(self.deletes.iter().map(move |deletes| deletes.file_name(id)))
     }
@@ -85,7 +92,7 @@ impl ChunkRecord {
 pub struct ChunkSet(BTreeMap<u32, u32>);
 
 impl Manifest {
-    pub(crate) fn new(incarnation: u64) -> Manifest {
+    pub fn new(incarnation: u64) -> Manifest {
         Manifest {
             version: 0,
             incarnation,
@@ -104,12 +111,12 @@ impl Manifest {
     }
 
     /// `None` when there is no manifest in `dir`.
-    pub(crate) fn load(vfs: &dyn Vfs, dir: &Path) -> Result<Option<Manifest>> {
+    pub fn load(vfs: &dyn Vfs, dir: &Path) -> Result<Option<Manifest>> {
         Ok(Stored::read(vfs, dir)?.map(|stored| stored.manifest))
     }
 
     /// Whether the log holds what is nowhere else.
-    pub(crate) fn check_log(&self, dir: &Path, log: Range<Lsn>) -> Result<()> {
+    pub fn check_log(&self, dir: &Path, log: Range<Lsn>) -> Result<()> {
         if log.start > self.log_needed || log.end < self.log_needed {
             let (from, to) = (log.start.0, log.end.0);
             let reason =

@@ -16,6 +16,7 @@ pub const VOTERS: usize = 3;
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub struct Server {
+    command: Command,
     process: Child,
     pub url: String,
     pub http_addr: SocketAddr,
@@ -23,6 +24,8 @@ pub struct Server {
 
 pub struct Servers {
     pub all: Vec<Server>,
+    /// The addresses of the first three.
+    peers: String,
     dir: TempDir,
 }
 
@@ -30,18 +33,23 @@ impl Servers {
     /// The first three found the cluster, and the others join it.
     pub async fn start(binary: &Path, scratch: &Path, count: usize) -> Result<Servers> {
         let dir = tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(scratch)?;
-        let mut servers = Servers { all: Vec::new(), dir };
-        let peers = (0..count).map(|_| Ok(free_addr()?.to_string())).collect::<Result<Vec<_>>>()?;
+        let peers = (0..VOTERS).map(|_| Ok(free_addr()?.to_string())).collect::<Result<Vec<_>>>()?.join(",");
+        let mut servers = Servers { all: Vec::new(), peers: peers.clone(), dir };
         for number in 1..=VOTERS {
-            servers.spawn(binary, &["--peers", &peers[..VOTERS].join(","), "--member", &number.to_string()])?;
+            servers.spawn(binary, &["--peers", &peers, "--member", &number.to_string()])?;
         }
         servers.until_ready().await?;
-        for own in &peers[VOTERS..] {
-            servers.spawn(binary, &["--join", &peers[0], "--advertise", own])?;
-            // One at a time, so that their numbers follow this order.
-            servers.until_ready().await?;
+        for _ in VOTERS..count {
+            servers.join(binary).await?;
         }
         Ok(servers)
+    }
+
+    /// Adds a server and waits for it, so that their numbers follow their order.
+    pub async fn join(&mut self, binary: &Path) -> Result<()> {
+        let peers = self.peers.clone();
+        self.spawn(binary, &["--join", &peers, "--advertise", &free_addr()?.to_string()])?;
+        self.until_ready().await
     }
 
     fn spawn(&mut self, binary: &Path, flags: &[&str]) -> Result<()> {
@@ -53,9 +61,10 @@ impl Servers {
         for (flag, addr) in [("--sql-addr", sql_addr), ("--http-addr", http_addr), ("--node-addr", free_addr()?)] {
             command.arg(flag).arg(addr.to_string());
         }
-        let process = command.stdin(Stdio::null()).stdout(Stdio::null()).spawn();
+        let process =
+            command.stdin(Stdio::null()).stdout(Stdio::null()).spawn().with_context(|| binary.display().to_string())?;
         let url = format!("host={} port={} user=postgres dbname=postgres", sql_addr.ip(), sql_addr.port());
-        self.all.push(Server { process: process.with_context(|| binary.display().to_string())?, url, http_addr });
+        self.all.push(Server { command, process, url, http_addr });
         Ok(())
     }
 
@@ -90,6 +99,10 @@ impl Servers {
         bail!("no server leads")
     }
 
+    pub fn ids(&self) -> Vec<u32> {
+        self.all.iter().map(|server| server.process.id()).collect()
+    }
+
     /// The processor time of each server so far.
     pub fn seconds(&self) -> Result<Vec<f64>> {
         self.all.iter().map(|server| Ok(processor_time(server.process.id())?.as_secs_f64())).collect()
@@ -97,6 +110,18 @@ impl Servers {
 }
 
 impl Server {
+    pub fn kill(&mut self) {
+        // Both fail only when it has ended already.
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+
+    /// After `kill`, on the same directory and addresses.
+    pub fn start_again(&mut self) -> Result<()> {
+        self.process = self.command.spawn()?;
+        Ok(())
+    }
+
     /// The processor time of the thread that writes the coordinator's log.
     pub fn raft_seconds(&self) -> Result<f64> {
         for thread in std::fs::read_dir(format!("/proc/{}/task", self.process.id()))? {
@@ -112,9 +137,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // Both fail only when it has ended already.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+        self.kill();
     }
 }
 

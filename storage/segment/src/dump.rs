@@ -2,12 +2,12 @@
 //! file: it looks at metadata only and checks no block (`verify` does).
 
 use crate::error::{Result, StorageError};
-use crate::vfs::{Vfs, read_all};
 use bytes::Bytes;
 use parquet::file::metadata::{ParquetMetaData, ParquetMetaDataReader};
 use proto::data_node::FIELD_ID;
 use std::fmt::Write;
 use std::path::Path;
+use vfs::{Vfs, read_all};
 
 /// Rows, order, row groups, and for each column its id, types, encodings and bytes.
 ///

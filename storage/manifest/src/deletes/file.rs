@@ -12,14 +12,14 @@
 //! Sets are ordered by segment and sequence.
 
 use super::{ChunkDeletes, Part};
-use crate::error::{Result, SYNC, StorageError};
-use crate::vfs::{Vfs, read_all};
 use crc32c::{crc32c, crc32c_append};
 use proto::{CommitSeq, ReplicaId};
 use roaring::RoaringBitmap;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::sync::Arc;
+use vfs::{Vfs, read_all};
+use wal::error::{Result, SYNC, StorageError};
 
 const MAGIC: &[u8; 8] = b"SERIDEL1";
 const VERSION: u32 = 1;
@@ -44,7 +44,7 @@ impl DeletesRecord {
     }
 }
 
-pub(crate) fn file_name(chunk: ReplicaId, number: u64) -> String {
+pub fn file_name(chunk: ReplicaId, number: u64) -> String {
     format!("{chunk}-{number}.deletes")
 }
 
@@ -52,7 +52,7 @@ pub(crate) fn file_name(chunk: ReplicaId, number: u64) -> String {
 ///
 /// # Errors
 /// The disk's. The file may then be there in part; nobody lists it.
-pub(crate) fn write(
+pub fn write(
     vfs: &dyn Vfs,
     dir: &Path,
     chunk: ReplicaId,
@@ -73,7 +73,7 @@ pub(crate) fn write(
 
 /// # Errors
 /// `Damaged` naming the file.
-pub(crate) fn load(vfs: &dyn Vfs, dir: &Path, chunk: ReplicaId, record: &DeletesRecord) -> Result<ChunkDeletes> {
+pub fn load(vfs: &dyn Vfs, dir: &Path, chunk: ReplicaId, record: &DeletesRecord) -> Result<ChunkDeletes> {
     let path = dir.join(record.file_name(chunk));
     let file = vfs.open(&path).map_err(StorageError::io("open", &path))?;
     let bytes = read_all(file.as_ref()).map_err(StorageError::io("read", &path))?;

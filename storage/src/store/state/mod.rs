@@ -1,5 +1,11 @@
 //! The store's memory: chunks, open transactions, and the outcomes of recent ones. No disk access in here.
 
+mod chunk_map;
+mod txn_map;
+
+pub(super) use chunk_map::{ChunkMap, Job};
+pub(super) use txn_map::{Found, TxnMap};
+
 use super::key_index::KeyIndexes;
 use super::memory::Memory;
 use super::private_segment::{Adopted, Garbage};
@@ -11,6 +17,7 @@ use crate::deletes::{ChunkDeletes, DeletesRecord, DeltaRemoval, Part, Removal};
 use crate::delta::{Delta, DeltaRows, Retired};
 use crate::error::{Result, StorageError};
 use crate::manifest::ChunkSet;
+use agenda::Ranking;
 use parking_lot::Mutex;
 use proto::{ChunkLayout, CommitSeq, NodeIdentity, QueryId, ReplicaId, SubTxn, TxnId};
 use roaring::RoaringBitmap;
@@ -34,10 +41,12 @@ const COMMITTED_KEPT: usize = 4096;
 pub(super) struct State {
     pub(super) identity: Option<NodeIdentity>,
     pub(super) incarnation: u64,
-    pub(super) chunks: HashMap<ReplicaId, Chunk>,
+    pub(super) chunks: ChunkMap,
+    /// From where on each chunk needs the log, and the chunks whose horizon the manifest may lack. `log_needed` updates both.
+    pub(super) log_starts: Ranking<Lsn>,
+    pub(super) unlisted_horizons: BTreeSet<ReplicaId>,
     pub(super) dropped: ChunkSet,
-    /// Sorted, so that a write which meets several of them always waits for the same one.
-    pub(super) txns: BTreeMap<TxnId, Txn>,
+    pub(super) txns: TxnMap,
     pub(super) ended: Ended,
     pub(super) epoch_max: u64,
     pub(super) commit_seq_max: CommitSeq,
@@ -58,8 +67,6 @@ pub(super) struct State {
     pub(super) oldest_read: CommitSeq,
     /// The youngest commit whose removals left memory with their rows.
     pub(super) vacuumed: CommitSeq,
-    /// Chunks with dead or retired writes.
-    pub(super) vacuumable: BTreeSet<ReplicaId>,
     /// `vacuumed` when the store was opened: the horizon of chunks of which nothing was left then.
     pub(super) vacuumed_at_start: CommitSeq,
     /// Chunks of which a file was found damaged or missing, closed ones among them.
@@ -276,15 +283,14 @@ impl Chunk {
         self.delta.bytes() + self.retired.bytes() + self.removals_bytes
     }
 
-    /// Hides rows from snapshots at or above the commit. Whether a write of the delta has none left.
-    pub(super) fn remove(&mut self, removal: &Removal, seq: CommitSeq) -> bool {
+    /// Hides rows from snapshots at or above the commit.
+    pub(super) fn remove(&mut self, removal: &Removal, seq: CommitSeq) {
         let there = removal.parts.iter().all(|(part, _)| self.rows_of(*part).is_some());
         assert!(there, "what a transaction removes stays where it is");
         for (part, rows) in removal.parts.iter().filter(|(part, _)| part.is_segment()) {
             Arc::make_mut(Arc::make_mut(&mut self.deletes).entry(*part).or_default()).add(seq, rows);
         }
         self.dead.extend(self.delta.remove(removal, seq));
-        !self.dead.is_empty()
     }
 
     /// Whether there is anything that only the log keeps.
@@ -396,9 +402,10 @@ impl State {
         if self.dropped.contains(id) {
             return Err(StorageError::ChunkDropped(id));
         }
-        let in_doubt = self.txns.iter().filter(|(_, txn)| txn.in_doubt() && txn.chunks().any(|chunk| chunk == id));
+        let in_doubt =
+            self.txns.unindexed().into_iter().filter(|(_, txn)| txn.in_doubt() && txn.staged.contains_key(&id));
         // The oldest, so that the same state says the same.
-        if let Some(txn) = in_doubt.map(|(txn, _)| *txn).min() {
+        if let Some(txn) = in_doubt.map(|(txn, _)| txn).min() {
             return Err(StorageError::InDoubt { chunk: id, txn });
         }
         if let Some(txn) = reader.filter(|txn| self.ended.get(*txn) == Some(None)) {
@@ -410,19 +417,6 @@ impl State {
     /// Rows of the chunk that were removed up to this commit may be gone, even if nothing else is left of it.
     pub(super) fn horizon_of(&self, id: ReplicaId) -> CommitSeq {
         self.chunks.get(&id).map_or(self.vacuumed_at_start, |chunk| chunk.horizon)
-    }
-
-    /// The log is needed from here on; `None` when nothing in memory needs it. What is `leaving` does not count.
-    pub(super) fn log_needed(&self, leaving: Option<(ReplicaId, Lsn)>) -> Option<Lsn> {
-        let delta = self.chunks.iter().flat_map(|(id, chunk)| {
-            let writes = chunk.delta.writes().map(|write| (write.commit_lsn, write.first_lsn));
-            let removals = chunk.removals.iter().map(|removal| (removal.commit_lsn, removal.first_lsn));
-            let adopted = chunk.adopted.iter().map(|adopted| (adopted.commit_lsn, adopted.first_lsn));
-            let staying = move |commit: Lsn| leaving.is_none_or(|(chunk, before)| *id != chunk || commit >= before);
-            let all = writes.chain(removals).chain(adopted).chain(chunk.retired.log_positions());
-            all.filter(move |(commit, _)| staying(*commit)).map(|(_, first)| first)
-        });
-        self.txns.values().map(|txn| txn.first_lsn).chain(delta).min()
     }
 
     /// Notes the time of the youngest commit, now and then.
@@ -455,11 +449,18 @@ impl State {
 pub(super) struct Ended {
     outcomes: HashMap<TxnId, Option<CommitSeq>>,
     order: VecDeque<TxnId>,
+    /// The youngest commits, oldest first.
+    commits: VecDeque<(TxnId, CommitSeq)>,
 }
 
 impl Ended {
     pub(super) fn insert(&mut self, txn: TxnId, outcome: Option<CommitSeq>) {
-        if self.outcomes.insert(txn, outcome).is_some() {
+        let former = self.outcomes.insert(txn, outcome);
+        if let Some(seq) = outcome.filter(|_| former != Some(outcome)) {
+            self.commits.push_back((txn, seq));
+            self.commits.drain(..self.commits.len().saturating_sub(COMMITTED_KEPT));
+        }
+        if former.is_some() {
             return;
         }
         self.order.push_back(txn);
@@ -476,15 +477,11 @@ impl Ended {
 
     /// All of them, oldest first.
     pub(super) fn into_iter(self) -> impl Iterator<Item = (TxnId, Option<CommitSeq>)> {
-        let Ended { outcomes, order } = self;
+        let Ended { outcomes, order, .. } = self;
         order.into_iter().map(move |txn| (txn, outcomes[&txn]))
     }
 
-    /// The youngest commits, oldest first.
-    pub(super) fn committed(&self) -> Vec<(TxnId, CommitSeq)> {
-        let committed = self.order.iter().rev().filter_map(|txn| Some((*txn, self.outcomes[txn]?)));
-        let mut kept = committed.take(COMMITTED_KEPT).collect::<Vec<_>>();
-        kept.reverse();
-        kept
+    pub(super) fn committed(&mut self) -> &[(TxnId, CommitSeq)] {
+        self.commits.make_contiguous()
     }
 }

@@ -1,0 +1,128 @@
+//! Questions that cost their answers, however large the catalog is: which objects have a tag, and which have changed.
+
+use crate::indexed::Tag;
+use crate::{CatalogState, DomainDef, FunctionDef, Job, Role, SequenceDef, TypeDef, ViewDef, predefined};
+use definitions::continuous::ContinuousDef;
+use definitions::{ChunkDef, TableDef};
+use proto::{ChunkId, ReplicaId, TableId};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The old and the new version of a chunk.
+type ChangedChunk = (Option<Arc<ChunkDef>>, Option<Arc<ChunkDef>>);
+
+impl CatalogState {
+    pub fn tables_with<'a>(&'a self, tag: Tag<'_>) -> impl Iterator<Item = &'a Arc<TableDef>> + use<'a> {
+        self.tables.values_with(tag)
+    }
+
+    pub fn views_with<'a>(&'a self, tag: Tag<'_>) -> impl Iterator<Item = &'a Arc<ViewDef>> + use<'a> {
+        self.views.values_with(tag)
+    }
+
+    pub fn sequences_with<'a>(&'a self, tag: Tag<'_>) -> impl Iterator<Item = &'a Arc<SequenceDef>> + use<'a> {
+        self.sequences.values_with(tag)
+    }
+
+    pub fn functions_with<'a>(&'a self, tag: Tag<'_>) -> impl Iterator<Item = &'a Arc<FunctionDef>> + use<'a> {
+        self.functions.values_with(tag)
+    }
+
+    pub fn types_with<'a>(&'a self, tag: Tag<'_>) -> impl Iterator<Item = &'a Arc<TypeDef>> + use<'a> {
+        self.enums.values_with(tag)
+    }
+
+    pub fn domains_with<'a>(&'a self, tag: Tag<'_>) -> impl Iterator<Item = &'a Arc<DomainDef>> + use<'a> {
+        self.domains.values_with(tag)
+    }
+
+    pub fn jobs_with<'a>(&'a self, tag: Tag<'_>) -> impl Iterator<Item = &'a Arc<Job>> + use<'a> {
+        self.jobs.values_with(tag)
+    }
+
+    pub fn roles_with<'a>(&'a self, tag: Tag<'_>) -> impl Iterator<Item = &'a Arc<Role>> + use<'a> {
+        self.roles.values_with(tag)
+    }
+
+    pub fn aggregates_with<'a>(&'a self, tag: Tag<'_>) -> impl Iterator<Item = &'a Arc<ContinuousDef>> + use<'a> {
+        self.aggregates.values_with(tag)
+    }
+
+    pub fn role_by_oid(&self, oid: u32) -> Option<&Arc<Role>> {
+        self.roles_with(Tag::Oid(oid)).next().or_else(|| predefined().find(|role| role.oid == oid))
+    }
+
+    pub fn chunk_by_id(&self, id: ChunkId) -> Option<&Arc<ChunkDef>> {
+        self.chunks.values_with(Tag::Chunk(id)).find_map(|chunks| chunks.get(id))
+    }
+
+    pub fn chunk_by_oid(&self, oid: u32) -> Option<&Arc<ChunkDef>> {
+        self.chunk_by_id(ChunkId(oid.checked_sub(ChunkId(0).oid())?))
+    }
+
+    /// The chunk that lists this replica.
+    pub fn chunk_of_replica(&self, id: ReplicaId) -> Option<&Arc<ChunkDef>> {
+        self.chunks.values_with(Tag::Replica(id)).find_map(|chunks| chunks.by_replica(id))
+    }
+
+    /// The lowest name of a relation or of a table's part, in any database, that is not before `start`.
+    pub fn next_name(&self, start: &str) -> Option<String> {
+        let (name, of_part) = (Tag::Name(start), self.tables.next_name(Tag::PartName(start)));
+        [self.tables.next_name(name), self.views.next_name(name), self.sequences.next_name(name), of_part]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    /// The schemas of the database's chunks, each with the first hypertable that names it.
+    pub fn chunk_schemas<'a>(&'a self, database: &str) -> impl Iterator<Item = (&'a str, TableId)> + use<'a> {
+        let firsts = self.tables.firsts_by_prefix(Tag::ChunkSchema(database, "")).into_iter();
+        firsts.filter_map(|table| Some((table.hypertable.as_ref()?.chunk_schema.as_str(), table.id)))
+    }
+
+    /// Those of `comments` that have this oid.
+    pub fn comments_about(&self, oid: u32) -> impl Iterator<Item = (&str, u32, u32, &str)> {
+        let class_from = |start: String| self.comments.iter_from(&start).next()?.0.split(' ').next();
+        // A space follows the class in a key, and `!` is the next character.
+        let classes = std::iter::successors(class_from(String::new()), move |class| class_from(format!("{class}!")));
+        classes.flat_map(move |class| {
+            let prefix = format!("{class} {oid} ");
+            let rest = self.comments.iter_from(&prefix);
+            rest.map_while(move |(key, text)| {
+                Some((class, oid, key.strip_prefix(&prefix)?.parse().ok()?, text.as_str()))
+            })
+        })
+    }
+
+    /// The tables that were added, altered or dropped since.
+    pub fn changed_tables(&self, older: &CatalogState) -> Vec<TableId> {
+        self.tables.differences(&older.tables).into_iter().map(|(id, ..)| *id).collect()
+    }
+
+    /// The same for chunks, by table and id.
+    pub fn changed_chunks(&self, older: &CatalogState) -> Vec<ChangedChunk> {
+        let tables = self.chunks.differences(&older.chunks).into_iter();
+        let chunks = tables.flat_map(|(id, ..)| older.chunks(*id).by_id().differences(self.chunks(*id).by_id()));
+        chunks.map(|(_, old, new)| (old.cloned(), new.cloned())).collect()
+    }
+
+    /// The same for jobs. One that has started or ended a run counts too.
+    pub fn changed_jobs(&self, older: &CatalogState) -> BTreeSet<u32> {
+        let altered = self.jobs.differences(&older.jobs).into_iter().map(|(id, ..)| *id);
+        altered.chain(self.job_runs.differences(&older.job_runs).into_iter().map(|(id, ..)| *id)).collect()
+    }
+
+    pub(crate) fn settle_indexes(&mut self) {
+        self.tables.settle();
+        self.views.settle();
+        self.sequences.settle();
+        self.functions.settle();
+        self.enums.settle();
+        self.domains.settle();
+        self.jobs.settle();
+        self.roles.settle();
+        self.aggregates.settle();
+        self.grants.settle();
+        self.chunks.settle();
+    }
+}

@@ -1,0 +1,192 @@
+//! Random changes. After each, the indexes must equal rebuilt ones, and lookups must find what a walk over the catalog finds.
+
+use crate::testing::{WEEK_US, conditions};
+use crate::tests::{chunk, empty, node, retention, view};
+use crate::*;
+use definitions::{ChunkDef, IndexDef, TableDef};
+use proto::{ChunkId, ColumnId, CommitSeq, ReplicaId, TableId, TimeRanges};
+use rand::rngs::StdRng;
+use rand::seq::IteratorRandom;
+use rand::{Rng, SeedableRng};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use types::PgType;
+
+const DATABASE: &str = "postgres";
+/// Of roles, schemas, relations and indexes alike, so that they collide.
+const NAMES: [&str; 6] = ["a", "ab", "b", "c", "d", "public"];
+
+#[test]
+fn lookups_find_what_a_walk_finds() {
+    let seed = std::env::var("SERIATIM_SEED").map_or_else(|_| rand::random(), |seed| seed.parse().unwrap());
+    println!("SERIATIM_SEED={seed}");
+    let mut rng = StdRng::seed_from_u64(seed);
+    for _ in 0..std::env::var("SERIATIM_ROUNDS").map_or(1, |rounds| rounds.parse().unwrap()) {
+        let mut catalog = empty();
+        catalog.apply_commit(CommitSeq(1), &["dn1", "dn2"].map(|name| CatalogChange::AddNode(node(name)))).unwrap();
+        for oid in 20_000..21_000 {
+            let before = catalog.clone();
+            let Some(change) = random_change(&catalog, oid, &mut rng) else { continue };
+            if catalog.apply(&change).is_err() {
+                assert!(catalog == before, "{change:?} has left a trace");
+                continue;
+            }
+            let rebuilt: CatalogState = serde_json::from_str(&serde_json::to_string(&catalog).unwrap()).unwrap();
+            assert!(catalog == rebuilt, "an index is wrong after {change:?}");
+            check_relations(&catalog);
+            check_roles(&catalog);
+            check_chunks(&catalog, &before, &mut rng);
+        }
+    }
+}
+
+fn random_change(catalog: &CatalogState, oid: u32, rng: &mut StdRng) -> Option<CatalogChange> {
+    use CatalogChange as C;
+    let [name, other, role] = [(); 3].map(|()| NAMES[rng.random_range(0..NAMES.len())].to_owned());
+    let (database, grantee) = (DATABASE.to_owned(), Grantee::Role(role.clone()));
+    let table = catalog.tables.keys().copied().choose(rng);
+    let relation = catalog.tables.keys().chain(catalog.views.keys()).copied().choose(rng);
+    let (stored, sequence) = (catalog.all_chunks().choose(rng), catalog.sequences().choose(rng));
+    let grant = Grant {
+        is_grantable: rng.random(),
+        grantor: rng.random_bool(0.3).then(|| other.clone()),
+        ..Grant::plain(grantee.clone(), Privilege::Select)
+    };
+    Some(match rng.random_range(0..34) {
+        0 => C::CreateRole(Role::new(oid, &role)),
+        1 => C::DropRole(role),
+        2 | 3 => C::GrantRole { role, member: other },
+        4 => C::RevokeRole { role, member: other },
+        5 => C::AlterRole {
+            name,
+            alteration: RoleAlteration { inherit: Some(rng.random()), login: Some(rng.random()), ..Default::default() },
+        },
+        6 => C::CreateSchema {
+            database,
+            name,
+            schema: Schema { oid, owner: role, relations: Default::default(), comment: None, rights: None },
+        },
+        7 => C::RenameSchema { database, name, to: other },
+        8 => C::SetRight { database, schema: Some(name), grantee, right: Right::Usage, held: rng.random() },
+        9..=11 => C::CreateTable(TableDef { name, schema: other, ..conditions(oid, &["dn1"]) }),
+        12 => C::DropTable(table?),
+        13 => C::CreateView(ViewDef { schema: other, ..view(oid, &name, &[relation?.0]) }),
+        14 => C::DropView(relation?),
+        15 => C::RenameRelation { relation: relation?, name },
+        16 => C::SetOwner { relation: relation?, owner: role },
+        17 => C::AddIndex { table: table?, index: IndexDef::new(oid, name, Vec::new()) },
+        18 => C::DropIndex { table: table?, index: name },
+        19 | 20 => C::AddGrant { object: Securable::Relation(relation?), grant },
+        21 => C::RemoveGrant { object: Securable::Relation(relation?), grant, cascade: true },
+        22 => C::AddJob(Job { table: Some(table?), ..retention(oid) }),
+        23 => C::CreateSequence(SequenceDef {
+            id: TableId(oid),
+            database,
+            schema: other,
+            name,
+            owner: role,
+            ty: PgType::Int8,
+            start: 1,
+            increment: 1,
+            min: 1,
+            max: 9,
+            cycle: false,
+            cache: 1,
+            owned_by: Some((table?, ColumnId(2))),
+            is_identity: false,
+            position: SequencePosition { last: 1, is_called: false },
+            comment: None,
+        }),
+        24 => {
+            let alteration =
+                ColumnAlteration { default: Some(sequence?.default(&PgType::Int4).ok()), ..Default::default() };
+            C::AlterColumn { table: table?, column: ColumnId(2), alteration }
+        }
+        25 => C::DropChunk { table: stored?.table, chunk: stored?.id },
+        26 => C::MarkChunk { table: stored?.table, chunk: stored?.id, compressed: rng.random() },
+        27 => ReplicaChange::Add { node: "dn2".into(), instead_of: None }.of(stored?, ReplicaId(oid)),
+        28 => ReplicaChange::Remove.of(stored?, stored?.replicas.last()?.id),
+        29 => C::Truncate(table?),
+        _ => {
+            let new = chunk(oid, rng.random_range(0..8) * WEEK_US, rng.random_range(0..2));
+            C::AddChunk(Arc::new(ChunkDef { table: table?, ..ChunkDef::clone(&new) }))
+        }
+    })
+}
+
+fn check_relations(catalog: &CatalogState) {
+    for (schema, name) in NAMES.into_iter().flat_map(|schema| NAMES.map(|name| (schema, name))) {
+        let mut indexes = catalog.tables().filter(|table| table.schema == schema).flat_map(|table| &table.indexes);
+        assert_eq!(catalog.has_key(DATABASE, schema, name), indexes.any(|index| index.name == name));
+    }
+    for &id in catalog.tables.keys().chain(catalog.views.keys()).chain(catalog.sequences.keys()) {
+        let object = Object::Relation(id);
+        let views = catalog.views().filter(|view| view.query.reads().contains(&id)).map(Relation::View);
+        assert_eq!(catalog.dependent_views(object), Vec::from_iter(views));
+        assert_eq!(
+            catalog.dependent_parts(object),
+            Vec::from_iter(catalog.tables().flat_map(|table| object.dependents_in(table)))
+        );
+        let owned = catalog.sequences().filter(|sequence| sequence.owned_by.is_some_and(|(table, _)| table == id));
+        assert!(catalog.owned_sequences(id, None).iter().eq(owned));
+        assert!(catalog.jobs_with(Tag::Uses(id.0)).eq(catalog.jobs().filter(|job| job.table == Some(id))));
+    }
+}
+
+fn reaches(catalog: &CatalogState, member: &str, role: &str, must_inherit: bool) -> bool {
+    let passing = catalog.role(member).ok().filter(|member| member.inherit || !must_inherit);
+    member == role
+        || passing.iter().flat_map(|it| &it.member_of).any(|above| reaches(catalog, above, role, must_inherit))
+}
+
+fn check_roles(catalog: &CatalogState) {
+    let is_member = |member: &str, role: &str| reaches(catalog, member, role, false);
+    for role in NAMES {
+        let is_related = |other: &str| is_member(role, other) || is_member(other, role);
+        for other in NAMES {
+            assert_eq!(catalog.memberships(role).contains(other), is_member(role, other));
+            let is_person = |it: &Role| it.login || catalog.roles().all(|any| !any.member_of.contains(&it.name));
+            let mut behind = catalog.roles().filter(|it| is_member(&it.name, other) && is_person(it));
+            assert_eq!(catalog.trusts(role, other), is_related(other) && behind.all(|it| is_related(&it.name)));
+        }
+        let objects = catalog.grants.keys().map(|id| Securable::Relation(*id)).collect::<Vec<_>>();
+        for &object in &objects {
+            let grants = catalog.grants(object);
+            let mut holders = grants.0.iter().filter_map(|grant| grant.grantee.name()).chain(catalog.owner_of(object));
+            assert_eq!(
+                catalog.may_on(role, object, Privilege::Select, None),
+                holders.any(|holder| reaches(catalog, role, holder, true))
+            );
+            assert!(grants.0.iter().all(|grant| grants.entitle(grant)));
+        }
+        assert!(catalog.granted(DATABASE, role).eq(objects.into_iter().filter(|it| catalog.grants(*it).names(role))));
+        assert!(catalog.tables_with(Tag::Role(role)).eq(catalog.tables().filter(|table| table.owner == role)));
+    }
+}
+
+fn check_chunks(catalog: &CatalogState, before: &CatalogState, rng: &mut StdRng) {
+    let find = |catalog: &CatalogState, id: ChunkId| catalog.all_chunks().find(|chunk| chunk.id == id).cloned();
+    let all = || catalog.all_chunks().chain(before.all_chunks());
+    let ids = all().map(|chunk| (chunk.table, chunk.id)).collect::<BTreeSet<_>>();
+    let versions = ids.iter().map(|(_, id)| (find(before, *id), find(catalog, *id)));
+    assert_eq!(catalog.changed_chunks(before), Vec::from_iter(versions.filter(|(old, new)| old != new)));
+    for chunk in all() {
+        let now = find(catalog, chunk.id);
+        assert_eq!(catalog.chunk_by_oid(chunk.id.oid()), now.as_ref());
+        for replica in &chunk.replicas {
+            assert_eq!(
+                catalog.chunk_of_replica(replica.id),
+                now.as_ref().filter(|now| now.replica(replica.id).is_some())
+            );
+        }
+    }
+    for table in catalog.tables() {
+        let (indexed, listed) =
+            (catalog.table_chunks(table), definitions::TableChunks::from_iter(catalog.chunks_in(table.id).cloned()));
+        let [a, b, c, d] = [(); 4].map(|()| rng.random_range(-1..10) * WEEK_US + rng.random_range(-1..2));
+        let bounds =
+            [TimeRanges::between(a, b).union(&TimeRanges::between(c, c + 1)), TimeRanges::between(i64::MIN, d)];
+        assert_eq!(indexed.matching(&bounds, |_| true), listed.matching(&bounds, |_| true));
+        assert_eq!(indexed.times(), listed.times());
+    }
+}

@@ -1,0 +1,89 @@
+//! What the store's jobs have learned from their agendas, against a walk of all chunks.
+
+use super::*;
+use crate::deletes::{Part, emptied_by};
+use crate::store::indexes::index_files;
+use proto::{IndexKey, IndexList, IndexTerms};
+use std::collections::BTreeSet;
+
+impl Life {
+    pub(super) fn check_derived(&self) {
+        let core = &self.store().core;
+        let (mut queue, mut history) = (core.seal_queue.lock(), core.merging.lock());
+        core.over_budget(&mut history);
+        let mut state = core.state.lock();
+        // It compares its answer with a walk.
+        state.log_needed(&Edit::default());
+        queue.begin_round(&mut state);
+        core.update_seal_queue(&mut queue, &mut state);
+
+        let chunks = || state.chunks.walk().map(|(_, chunk)| chunk);
+        assert_eq!(state.chunks.delta_bytes(), chunks().map(|chunk| chunk.delta_bytes()).sum::<usize>());
+        let latest = chunks().filter_map(|chunk| Some(chunk.delta.blocks().first()?.rows.time?.0)).max();
+        for chunk in chunks() {
+            let end = chunk.delta.blocks().last().and_then(|block| Some(block.rows.time?.1));
+            assert_eq!(queue.is_superseded(chunk), end.is_some() && end < latest);
+        }
+        let due = state.chunks.walk().filter(|(_, it)| it.unsealed() && core.is_due(it, &queue, &core.watch(&state)));
+        let due = due.map(|(id, chunk)| (chunk.delta_bytes(), id)).collect::<BTreeSet<_>>();
+        assert_eq!(queue.due.total(), due.iter().map(|(bytes, _)| bytes).sum::<usize>());
+        assert_eq!(queue.due.largest(), due.last().map(|(_, id)| *id));
+
+        let emptied_bytes = |until: CommitSeq| {
+            let all = chunks().flat_map(|chunk| chunk.segments.iter().map(move |it| (&chunk.deletes, &it.record)));
+            let emptied = all.filter(|(deletes, record)| emptied_by(deletes, record).is_some_and(|seq| seq <= until));
+            emptied.map(|(deletes, record)| deletes[&Part::segment(record.number)].bytes()).sum::<usize>()
+        };
+        // A segment stays counted if the oldest read falls below it again.
+        assert!((emptied_bytes(state.oldest_read)..=emptied_bytes(CommitSeq::MAX)).contains(&history.total()));
+    }
+
+    pub(super) fn check_compacted(&self) {
+        let core = &self.store().core;
+        let watch = core.watch(&core.state.lock());
+        for id in self.store().chunks() {
+            assert!(!core.compact(id, CommitSeq::ZERO, &watch).unwrap(), "chunk {id} was overlooked");
+        }
+    }
+
+    pub(super) fn check_vacuumed(&self) {
+        let state = self.store().core.state.lock();
+        for (_, chunk) in state.chunks.walk() {
+            assert!(chunk.dead.iter().all(|(seq, _)| *seq > state.oldest_read));
+            assert!(chunk.retired.first_expiry().is_none_or(|seq| seq > state.oldest_snapshot));
+        }
+    }
+
+    /// After an edit of the manifest.
+    pub(super) fn check_listed_horizons(&self) {
+        let core = &self.store().core;
+        for (id, listed) in &core.durable.lock().chunks {
+            assert_eq!(listed.horizon, core.state.lock().chunks[id].horizon);
+        }
+    }
+
+    /// Sends a list of indexes, after which the disk must have exactly their files.
+    pub(super) fn index(&mut self) {
+        let columns = [NUMBER, HOST].into_iter().filter(|_| self.dice.below(2) == 0);
+        let keys = columns.map(|column| IndexKey { column, terms: IndexTerms::Value }).collect::<Vec<_>>();
+        let chunks = (0..CHUNKS as u32).filter(|_| self.dice.below(2) == 0).map(ReplicaId).collect::<Vec<_>>();
+        let is_partial = self.twin.indexes.is_some() && self.dice.below(3) > 0;
+        let mut wanted = self.twin.indexes.take().filter(|_| is_partial).unwrap_or_default();
+        wanted.extend(chunks.iter().map(|id| (*id, keys.clone())));
+        self.store().set_indexes(IndexList { version: (1, self.seq), tables: vec![(keys, chunks)], is_partial });
+        while self.store().index_due().unwrap() > 0 {
+            self.counts.add("index build");
+        }
+        let mut needed = BTreeSet::new();
+        for (id, chunk) in self.store().core.state.lock().chunks.walk() {
+            for segment in chunk.segments.iter() {
+                let indexes = segment.indexes.lock();
+                let keys = indexes.iter().map(|index| index.key()).collect::<BTreeSet<_>>();
+                assert_eq!(keys, wanted.get(&id).into_iter().flatten().collect());
+                needed.extend(indexes.iter().map(|index| index.path().to_owned()));
+            }
+        }
+        assert_eq!(BTreeSet::from_iter(index_files(&self.vfs, Path::new(DIR)).unwrap()), needed);
+        self.twin.indexes = Some(wanted);
+    }
+}

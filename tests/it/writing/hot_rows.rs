@@ -1,0 +1,70 @@
+//! Many writers of one row, on three servers: each runs its statement about once, and a wait in their queue can still be ended.
+
+use crate::cluster::{Machines, Session, connect};
+use crate::writing::locks::begun;
+use futures::future::join_all;
+
+const WRITERS: i64 = 30;
+const UPDATE: &str = "UPDATE t SET n = n + 1 WHERE id = 1";
+
+async fn start() -> (Machines, Vec<Session>) {
+    let ((machines, _), mut sessions) = (Machines::three(&[]).await, Vec::new());
+    for number in 0..WRITERS as usize {
+        sessions.push(connect(&machines.config(number % 3)).await.unwrap());
+    }
+    sessions[0].run("CREATE TABLE t (id int PRIMARY KEY, name text, n int, run bigint); CREATE SEQUENCE runs").await;
+    sessions[0].run("INSERT INTO t VALUES (1, 'a', 0), (2, 'b', 0)").await;
+    (machines, sessions)
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn writers_of_one_row_take_turns_instead_of_running_again() {
+    const EACH: i64 = 2;
+    let (_machines, sessions) = start().await;
+    // A rollback does not undo `nextval`, so it counts the runs.
+    let set = "SET n = t.n + 1, run = nextval('runs')";
+    for (statement, runs_max) in [
+        (format!("BEGIN; SET LOCAL lock_timeout = '1min'; UPDATE t {set} WHERE id = 1 AND n >= 0; COMMIT"), 2),
+        (format!("UPDATE t {set} WHERE name = 'a'"), 2),
+        (format!("INSERT INTO t VALUES (1) ON CONFLICT (id) DO UPDATE {set}"), 2),
+        (format!("SELECT nextval('runs') FROM t WHERE id = 1 FOR UPDATE; {UPDATE}"), 2),
+        (format!("MERGE INTO t USING (VALUES (1)) s (id) ON t.id = s.id WHEN MATCHED THEN UPDATE {set}"), 5),
+    ] {
+        sessions[0].run("UPDATE t SET n = 0; SELECT setval('runs', 1)").await;
+        let writers = sessions.iter().map(async |session| {
+            for _ in 0..EACH {
+                session.run(&statement).await;
+            }
+        });
+        join_all(writers).await;
+        assert_eq!(sessions[0].number("SELECT sum(n) FROM t").await, WRITERS * EACH, "{statement}");
+        let runs = sessions[0].number("SELECT nextval('runs') - 2").await;
+        assert!(runs <= runs_max * WRITERS * EACH, "{runs} runs of {statement}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn timeouts_cancels_and_deadlocks_end_a_wait_among_many_writers() {
+    let (_machines, mut sessions) = start().await;
+    let [holder, other] = [(); 2].map(|()| sessions.pop().unwrap());
+    let pid = sessions[0].number("SELECT pg_backend_pid()").await;
+    holder.run(&format!("BEGIN; {UPDATE}")).await;
+    let writers = sessions.into_iter().map(|session| begun(session, UPDATE)).collect::<Vec<_>>();
+    for (setting, code) in [("statement_timeout", "57014"), ("lock_timeout", "55P03")] {
+        other.run(&format!("SET {setting} = '200ms'")).await;
+        assert_eq!(other.code(UPDATE).await, code);
+        other.run("RESET ALL").await;
+    }
+    while other.number("SELECT count(*) FROM pg_locks WHERE NOT granted").await < WRITERS - 2 {}
+    other.run(&format!("SELECT pg_cancel_backend({pid})")).await;
+
+    other.run("BEGIN; UPDATE t SET n = n + 1 WHERE id = 2").await;
+    let finish = async |session: &Session, id: i32| {
+        session.code(&format!("UPDATE t SET n = n + 1 WHERE id = {id}; COMMIT")).await
+    };
+    let (first, second) = tokio::join!(finish(&holder, 2), finish(&other, 1));
+    assert_eq!(first + &second, "40P01");
+    let ended = join_all(writers).await.into_iter().map(Result::unwrap).collect::<Vec<_>>();
+    assert_eq!(ended.iter().map(|(_, code)| code.as_str()).collect::<String>(), "57014");
+    assert_eq!(ended[0].0.number("SELECT n FROM t WHERE id = 1").await, WRITERS - 2);
+}
