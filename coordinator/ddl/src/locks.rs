@@ -73,7 +73,7 @@ impl Locks {
     /// A statement on an old snapshot must not drop or empty an object that has got another name since.
     async fn check_names(&self, session: &mut dyn Context) -> Result<()> {
         let (seen, transaction) = (session.catalog().await, session.transaction());
-        let (_, newest) = transaction.lock().await.newest()?;
+        let newest = transaction.lock().await.newest_catalog()?;
         for (target, _) in &self.0 {
             if target.find(session, &seen).is_some_and(|meant| target.find(session, &newest) != Some(meant)) {
                 return Err(catalog::errors::changed_meanwhile("an object of the statement"));

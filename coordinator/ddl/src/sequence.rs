@@ -338,7 +338,7 @@ async fn locked(session: &mut dyn Context, sequence: &SequenceDef) -> Result<(Ar
     let (transaction, limit) = (session.transaction(), session.caller().variables.lock_timeout());
     let mut transaction = transaction.lock().await;
     let position = transaction.lock_sequence(sequence, limit).await?;
-    let (_, catalog) = transaction.newest()?;
+    let catalog = transaction.newest_catalog()?;
     let newest = catalog.sequence(sequence.id).ok_or_else(|| no_relation(&(None, sequence.name.clone())))?;
     Ok((Arc::clone(newest), position))
 }

@@ -52,6 +52,28 @@ async fn who_refers_and_who_deletes_do_not_miss_each_other() {
     assert_eq!(a.value("SELECT string_agg(device::text, ',') FROM readings").await, "3");
 }
 
+/// A new table shows in the catalog a moment before its commit shows in snapshots.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_statement_finds_a_new_reference_while_tables_are_created() {
+    let server = Server::start().await;
+    let (a, b) = (server.connect().await, server.connect().await);
+    a.run(TABLES).await;
+    a.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM readings; SAVEPOINT s").await;
+    b.run("INSERT INTO readings VALUES (1, 1)").await;
+    let deleting = async {
+        for _ in 0..100 {
+            assert_eq!(a.code("DELETE FROM devices WHERE id = 1").await, "40001");
+            a.run("ROLLBACK TO s").await;
+        }
+    };
+    let creating = async {
+        for number in 0..100 {
+            b.run(&format!("CREATE TABLE other_{number} (n integer); INSERT INTO other_{number} VALUES (1)")).await;
+        }
+    };
+    tokio::join!(deleting, creating);
+}
+
 /// Two transactions that see the data as it was before.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn an_old_snapshot_hides_no_key_that_went() {

@@ -217,11 +217,8 @@ impl Transaction {
     pub fn refresh(&mut self) -> Result<()> {
         let snapshot = self.cluster.sequence.read_again(&self.snapshot);
         let base = self.cluster.catalog.current();
-        if !Arc::ptr_eq(&base, &self.base) {
-            self.view = self.view_over(&base)?;
-            self.base = base;
-        }
-        self.snapshot = snapshot;
+        self.view = self.view_over(&base)?;
+        (self.base, self.snapshot) = (base, snapshot);
         Ok(())
     }
 
@@ -236,17 +233,26 @@ impl Transaction {
         wait(self.cluster.leader.call(Request::CheckReads(reads.at(snapshot.seq(), &base)))).map(drop)
     }
 
-    /// The snapshot and the catalog that `refresh` would give it. It keeps its own.
+    /// The snapshot and the catalog that `refresh` and `align_snapshot` would give it. It keeps its own.
     ///
     /// # Errors
-    /// As `refresh`.
-    pub fn newest(&self) -> Result<(Arc<Snapshot>, Arc<CatalogState>)> {
-        let snapshot = self.cluster.sequence.read_again(&self.snapshot);
+    /// As those.
+    pub async fn newest(&mut self) -> Result<(Arc<Snapshot>, Arc<CatalogState>)> {
+        let mut snapshot = self.cluster.sequence.read_again(&self.snapshot);
         let base = self.cluster.catalog.current();
-        Ok((snapshot, if Arc::ptr_eq(&base, &self.base) { Arc::clone(&self.view) } else { self.view_over(&base)? }))
+        align(&self.cluster, &mut snapshot, &base).await?;
+        Ok((snapshot, self.view_over(&base)?))
+    }
+
+    /// As `newest`, for a caller that reads no rows.
+    pub fn newest_catalog(&self) -> Result<Arc<CatalogState>> {
+        self.view_over(&self.cluster.catalog.current())
     }
 
     fn view_over(&self, base: &Arc<CatalogState>) -> Result<Arc<CatalogState>> {
+        if Arc::ptr_eq(base, &self.base) {
+            return Ok(Arc::clone(&self.view));
+        }
         if self.changes.is_empty() {
             return Ok(Arc::clone(base));
         }
@@ -284,12 +290,7 @@ impl Transaction {
     /// # Errors
     /// When that commit will not show here any more.
     pub async fn align_snapshot(&mut self) -> Result<()> {
-        let rewritten = self.base.rewritten();
-        if self.snapshot.seq() < rewritten {
-            self.cluster.leader.call(Request::AwaitVisible(rewritten)).await?;
-            self.snapshot = self.snapshot.later(rewritten);
-        }
-        Ok(())
+        align(&self.cluster, &mut self.snapshot, &self.base).await
     }
 
     /// Changes the catalog as this transaction sees it; everybody else sees it after the commit.
@@ -402,4 +403,14 @@ impl Cluster {
         changes.into_iter().try_for_each(|change| transaction.change(change))?;
         transaction.commit().await.map(drop)
     }
+}
+
+/// Moves the snapshot up to the last commit of the catalog that has filled a table anew.
+async fn align(cluster: &Cluster, snapshot: &mut Arc<Snapshot>, catalog: &CatalogState) -> Result<()> {
+    let rewritten = catalog.rewritten();
+    if snapshot.seq() < rewritten {
+        cluster.leader.call(Request::AwaitVisible(rewritten)).await?;
+        *snapshot = snapshot.later(rewritten);
+    }
+    Ok(())
 }

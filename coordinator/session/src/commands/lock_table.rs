@@ -32,7 +32,7 @@ pub async fn run(txn: &mut TransactionState, nesting: &Nesting, lock: &LockStmt)
         let (name, mut locked) = (target.schema_and_name(), None);
         // After a wait, the name may stand for another table, or for none.
         loop {
-            let (seen, newest) = (txn.catalog().await, txn.handle().lock().await.newest()?.1);
+            let (seen, newest) = (txn.catalog().await, txn.handle().lock().await.newest_catalog()?);
             // A lock on a table that only an old snapshot shows would keep nobody out of its successor.
             let table = lockable(txn, &seen, &name, mode)?;
             let table = lockable(txn, &newest, &name, mode).unwrap_or(table);

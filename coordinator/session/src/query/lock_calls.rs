@@ -28,8 +28,8 @@ pub async fn lock_tables(txn: &mut TransactionState, relations: &StatementRelati
         let needs_newest = runs_again && !txn.has_locked(&table, Mode::RowShare).await;
         txn.lock_table(&table, Mode::RowShare, true).await?;
         txn.follow_definition(&table).await?;
-        let transaction = transaction.lock().await;
-        let is_outdated = needs_newest && transaction.snapshot().seq() < transaction.newest()?.0.seq();
+        let mut transaction = transaction.lock().await;
+        let is_outdated = needs_newest && transaction.snapshot().seq() < transaction.newest().await?.0.seq();
         if is_outdated || !Arc::ptr_eq(&planned, transaction.catalog()) {
             return Err(gateway::redefined(&table.name));
         }

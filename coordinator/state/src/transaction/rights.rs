@@ -59,7 +59,7 @@ impl TransactionState {
             Some(known) if is_same(&known.newest, &newest) => Arc::clone(&known.merged),
             _ => {
                 // If its own changes no longer fit, the transaction is going to fail at its commit.
-                let later = transaction.newest().map_or_else(|_| Arc::clone(&newest), |(_, later)| later);
+                let later = transaction.newest_catalog().unwrap_or_else(|_| Arc::clone(&newest));
                 // What is dropped keeps the last rights that the transaction has seen.
                 Arc::new(known.as_ref().map_or(view, |known| &known.merged).with_rights_of(&later))
             }

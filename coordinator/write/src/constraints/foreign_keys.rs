@@ -122,15 +122,14 @@ async fn newest_tables(session: &mut Session, keys: &Keys) -> Result<Option<Tabl
         return Ok(None);
     }
     let (known, transaction) = (tables(session, keys).await, session.transaction());
-    let transaction = transaction.lock().await;
-    let (snapshot, catalog) = transaction.newest()?;
+    let mut transaction = transaction.lock().await;
+    let (snapshot, catalog) = transaction.newest().await?;
     let Some((known, newest)) = known.zip(tables_in(&catalog, keys)) else { return Ok(None) };
     let keeps = |known: &TableDef, newest: &TableDef, columns: &[ColumnId]| {
         columns.iter().all(|id| known.column_by_id(*id) == newest.column_by_id(*id))
     };
     let is_alike = keeps(&known.0, &newest.0, &keys.key.columns) && keeps(&known.1, &newest.1, &keys.key.referenced);
-    // The catalog shows a rewritten table a moment before snapshots show its rows.
-    let is_ahead = snapshot.seq() > transaction.snapshot().seq() && snapshot.seq() >= catalog.rewritten();
+    let is_ahead = snapshot.seq() > transaction.snapshot().seq();
     Ok((is_alike && is_ahead).then_some(newest))
 }
 

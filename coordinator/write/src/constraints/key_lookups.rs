@@ -130,7 +130,7 @@ impl KeyRows {
         if wanted == Wanted::Rows || place.is_newest {
             let mut catalog = session.catalog().await;
             if place.is_newest {
-                let (snapshot, newest) = session.transaction().lock().await.newest()?;
+                let (snapshot, newest) = session.transaction().lock().await.newest().await?;
                 (view, catalog) = (View::At(snapshot), newest);
             }
             own.push(Target::of_system(Arc::clone(place.table), "r").relation(&catalog, Vec::new()));

@@ -67,7 +67,9 @@ pub(super) async fn sorted_values(
     let plan = prepared(session, &exclusion.table, query, &whole).await?;
     let (view, catalog) = match visibility {
         Visibility::Statement => (View::OwnWrites, catalog),
-        Visibility::Newest => session.transaction().lock().await.newest().map(|(at, newest)| (View::At(at), newest))?,
+        Visibility::Newest => {
+            session.transaction().lock().await.newest().await.map(|(at, newest)| (View::At(at), newest))?
+        }
     };
     session.query(&plan, &parameters.values, &vec![target.relation(&catalog, nearby.keys)], view).await
 }

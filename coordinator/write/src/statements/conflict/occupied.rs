@@ -36,7 +36,7 @@ pub(super) async fn note(session: &mut Session, upsert: &Upsert<'_>, arbiter: us
     }
     if !are_unchanged {
         // A key that is there now was taken during the statement, so its next remover need not be waited for.
-        let (snapshot, catalog) = transaction.lock().await.newest()?;
+        let (snapshot, catalog) = transaction.lock().await.newest().await?;
         let own = upsert.relations(&catalog, &rows, key).await?;
         located =
             rows.new_empty().filled(session.query(locator, upsert.params, &own, View::At(snapshot)).await?).await?;
