@@ -14,6 +14,11 @@ pub fn resident_bytes() -> Option<u64> {
     field_bytes(&std::fs::read_to_string("/proc/self/status").ok()?, "VmRSS:")
 }
 
+/// The same without the program's code.
+pub fn anonymous_bytes() -> Option<u64> {
+    field_bytes(&std::fs::read_to_string("/proc/self/status").ok()?, "RssAnon:")
+}
+
 /// Segments, connections and what queries spill are open files. Most systems give a process few unless it asks for more.
 pub fn allow_open_files() {
     if let Err(error) = rlimit::increase_nofile_limit(u64::MAX) {

@@ -122,15 +122,19 @@ fn run(args: Args) -> anyhow::Result<()> {
         Command::Completions(shell) => return manual::completions(shell),
         Command::Man(pages) => return manual::man_pages(pages),
         Command::Cert(cert) => return security::certificates(cert),
-        Command::Demo(demo) => Some(&demo.budget),
-        Command::Embedded(embedded) => Some(&embedded.sql.budget),
-        Command::Server(server) => Some(&server.sql.budget),
-        Command::Coordinator(coordinator) => Some(&coordinator.sql.budget),
-        Command::Node(node) => Some(&node.budget),
+        Command::Demo(demo) => Some((&demo.budget, None, None)),
+        Command::Embedded(embedded) => {
+            Some((&embedded.sql.budget, Some(&embedded.sql.query_memory), Some(&embedded.write_memory)))
+        }
+        Command::Server(server) => {
+            Some((&server.sql.budget, Some(&server.sql.query_memory), Some(&server.write_memory)))
+        }
+        Command::Coordinator(coordinator) => Some((&coordinator.sql.budget, Some(&coordinator.sql.query_memory), None)),
+        Command::Node(node) => Some((&node.budget, Some(&node.query_memory), Some(&node.write_memory))),
         _ => None,
     };
-    if let Some(budget) = budget {
-        budget.apply(args.config.as_deref());
+    if let Some((budget, queries, writes)) = budget {
+        budget.apply(args.config.as_deref(), queries, writes);
         tracing::info!("starting seriatim {}", proto::version::build());
     }
     if !matches!(

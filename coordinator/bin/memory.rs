@@ -15,6 +15,8 @@ const BUDGET_BYTES_MIN: usize = 256 << 20;
 const DEFAULT_BUDGET_BYTES_MAX: usize = 8 << 30;
 /// A restart replays what write memory held, so more would mostly make that slower.
 const DEFAULT_WRITE_BYTES_MAX: usize = 1 << 30;
+/// About so much of the program's code is resident.
+const CODE_BYTES: usize = 100 << 20;
 
 #[derive(clap::Args)]
 pub struct Budget {
@@ -26,9 +28,16 @@ pub struct Budget {
 
 impl Budget {
     /// It comes before everything that takes a share, and may start the program again. `config` is the file of `--config`.
-    pub fn apply(&self, config: Option<&Path>) {
+    pub fn apply(&self, config: Option<&Path>, queries: Option<&QueryMemory>, writes: Option<&WriteMemory>) {
         allocator::fit_to(self.bytes(), config);
         budget::set(self.bytes());
+        // Flags that raise a share add to the budget. A process may have two pools for queries.
+        let raised_bytes = 2 * queries.map_or(0, QueryMemory::bytes).saturating_sub(default_query_memory_bytes())
+            + writes.map_or(0, WriteMemory::bytes).saturating_sub(default_write_memory_bytes());
+        // The rest of the extra quarter is for what grows without asking.
+        let margin_bytes = (self.bytes() / 4).saturating_sub(CODE_BYTES) / 3;
+        let bytes = self.bytes().saturating_add(raised_bytes + margin_bytes);
+        budget::Limit { bytes, resident_bytes: || machine::anonymous_bytes().unwrap_or(0) as usize }.set();
     }
 
     pub fn bytes(&self) -> usize {

@@ -84,7 +84,7 @@ impl Default for EngineOptions {
 }
 
 pub fn runtime(options: &EngineOptions) -> Arc<RuntimeEnv> {
-    let pool = Arc::new(SharedMemory::new(options.memory_bytes));
+    let pool = Arc::new(SharedMemory::of_process(options.memory_bytes));
     let build = |disk| RuntimeEnvBuilder::new().with_memory_pool(pool.clone()).with_disk_manager_builder(disk).build();
     let disabled = DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled);
     let runtime = options.spill.as_ref().and_then(|spill| {
@@ -181,7 +181,7 @@ impl Executor {
         let (settings, runtime) = (settings_of(request), self.runtime_of(request));
         let (meter, reports) = self.meters.of(request.query);
         let context = task(
-            config(&settings),
+            config(&settings).with_extension(Arc::clone(&meter)),
             &meter.measuring(&runtime),
             Scheduling { clock: Arc::clone(&self.clock), admission: admission.cloned() },
         );

@@ -18,6 +18,7 @@ use datafusion::common::Result;
 use datafusion::error::DataFusionError;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryLimit, MemoryPool, MemoryReservation};
 use parking_lot::Mutex;
+use proto::budget::{self, Pressure};
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::fmt;
@@ -52,6 +53,8 @@ struct State {
     /// How many of those that can spill hold anything.
     holders: usize,
     huge_pages: Demand,
+    /// `None` for a pool that is a part of another.
+    in_process: Option<budget::Held>,
 }
 
 #[derive(Debug)]
@@ -70,13 +73,20 @@ impl SharedMemory {
         SharedMemory { bytes_max, state: Mutex::default() }
     }
 
-    fn may_grow(&self, state: &State, reservation: &MemoryReservation, additional: usize) -> bool {
+    /// A pool that counts against the limit of the process, and gives way to its pressure.
+    pub fn of_process(bytes_max: usize) -> SharedMemory {
+        let state = State { in_process: Some(budget::Held::default()), ..State::default() };
+        SharedMemory { bytes_max, state: Mutex::new(state) }
+    }
+
+    fn may_grow(&self, state: &State, reservation: &MemoryReservation, additional: usize, pressure: Pressure) -> bool {
         let consumer = reservation.consumer();
         let used = state.used.saturating_add(additional);
         if !consumer.can_spill() {
             let little = additional <= self.bytes_max / LITTLE_PART;
             let is_tiny = reservation.size().saturating_add(additional) <= TINY_BYTES.min(self.bytes_max / LITTLE_PART);
-            return is_tiny || used <= self.bytes_max + if little { self.bytes_max / BEYOND_PART } else { 0 };
+            let bytes_max = self.bytes_max + if little { self.bytes_max / BEYOND_PART } else { 0 };
+            return is_tiny || (used <= bytes_max && pressure < Pressure::Critical);
         }
         if used > self.bytes_max {
             return false;
@@ -88,7 +98,7 @@ impl SharedMemory {
         // With little in its hands it would not spill, but fail; so would a merge of what it has spilled, for which it has
         // another reservation.
         let little = reservation.size() == 0 || reservation.size() < part / 2;
-        used <= room(self.bytes_max) || held < part || little
+        little || (pressure == Pressure::Low && (used <= room(self.bytes_max) || held < part))
     }
 }
 
@@ -104,8 +114,7 @@ impl State {
             self.holders += usize::from(held.bytes == 0);
         }
         held.bytes += bytes;
-        self.used += bytes;
-        self.huge_pages.follow(self.used);
+        self.set_used(self.used + bytes);
     }
 
     fn shrink(&mut self, consumer: &MemoryConsumer, bytes: usize) {
@@ -114,11 +123,18 @@ impl State {
         }
         let held = self.held.get_mut(&consumer.id()).expect("it grew before it shrinks");
         held.bytes -= bytes;
-        self.used -= bytes;
-        self.huge_pages.follow(self.used);
         if consumer.can_spill() {
             self.spillable -= bytes;
             self.holders -= usize::from(held.bytes == 0);
+        }
+        self.set_used(self.used - bytes);
+    }
+
+    fn set_used(&mut self, bytes: usize) {
+        self.used = bytes;
+        self.huge_pages.follow(bytes);
+        if let Some(held) = &mut self.in_process {
+            held.resize(bytes);
         }
     }
 
@@ -150,19 +166,24 @@ impl MemoryPool for SharedMemory {
 
     fn try_grow(&self, reservation: &MemoryReservation, additional: usize) -> Result<()> {
         let (mut state, consumer) = (self.state.lock(), reservation.consumer());
-        if self.may_grow(&state, reservation, additional) {
+        let pressure = match state.in_process {
+            Some(_) => Pressure::of_growth(reservation.size(), additional),
+            None => Pressure::Low,
+        };
+        if self.may_grow(&state, reservation, additional, pressure) {
             state.grow(consumer, additional);
             return Ok(());
         }
         // By this kind of error operators know that it is time to spill.
         Err(DataFusionError::ResourcesExhausted(format!(
-            "{} holds {} kB and wants {} kB more; queries use {} of {} kB, most of it {}.",
+            "{} holds {} kB and wants {} kB more; queries use {} of {} kB, most of it {}.{}",
             consumer.name(),
             reservation.size() >> 10,
             additional.div_ceil(1 << 10),
             state.used >> 10,
             self.bytes_max >> 10,
             state.largest(),
+            if pressure == Pressure::Low { "" } else { " The process has used up its --memory." },
         )))
     }
 

@@ -1,10 +1,12 @@
 //! The memory budget of this process, from which its caches and buffers take their bounds.
 //!
 //! Like the allocator, it belongs to the process. The binary sets it before it builds anything; libraries and tests run without one.
-//! What a client can make large is counted in a `pool` before it is allocated.
+//! What a client can make large is counted in a `pool` before it is allocated. All pools together stay within the `limit`.
 
+mod limit;
 mod pool;
 
+pub use limit::{Held, Limit, Pressure};
 pub use pool::{ARRAYS, Charge, PATTERNS, Pool, READS, WRITES};
 
 use std::ops::RangeInclusive;

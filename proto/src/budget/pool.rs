@@ -1,5 +1,6 @@
 //! Shares of the budget for what requests take outside of a query's operators. Memory is charged first and allocated afterwards.
 
+use super::{Held, Pressure};
 use crate::{Error, Result, SqlState};
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -34,6 +35,7 @@ pub struct Charge {
     bytes: usize,
     /// A little more than `bytes`, so that most growth does not touch the pool.
     reserved_bytes: usize,
+    held: Held,
 }
 
 impl Pool {
@@ -42,7 +44,7 @@ impl Pool {
     }
 
     pub fn empty_charge(&'static self) -> Charge {
-        Charge { pool: self, bytes: 0, reserved_bytes: 0 }
+        Charge { pool: self, bytes: 0, reserved_bytes: 0, held: Held::default() }
     }
 
     /// # Errors
@@ -72,6 +74,7 @@ impl Charge {
         if self.bytes < self.reserved_bytes / 2 {
             self.pool.reserved_bytes.fetch_sub(self.reserved_bytes - self.bytes, Ordering::Relaxed);
             self.reserved_bytes = self.bytes;
+            self.held.resize(self.bytes);
         }
     }
 
@@ -89,6 +92,9 @@ impl Charge {
             return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text).hint("Make it smaller, or raise --memory."));
         }
         let more_bytes = (bytes + bytes / 16).min(pool_bytes) - self.reserved_bytes;
+        if bytes > SMALL_BYTES_MAX {
+            Pressure::of_growth(self.reserved_bytes, more_bytes).check(purpose)?;
+        }
         let bytes_max = pool_bytes + pool_bytes / if bytes <= SMALL_BYTES_MAX { 4 } else { 8 };
         if reserved_bytes.fetch_add(more_bytes, Ordering::Relaxed) + more_bytes > bytes_max {
             reserved_bytes.fetch_sub(more_bytes, Ordering::Relaxed);
@@ -96,6 +102,7 @@ impl Charge {
             return Err(Error::new(SqlState::OUT_OF_MEMORY, text).hint("Send fewer at a time, or raise --memory."));
         }
         self.reserved_bytes += more_bytes;
+        self.held.resize(self.reserved_bytes);
         Ok(())
     }
 }

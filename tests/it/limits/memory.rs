@@ -1,6 +1,9 @@
 //! What loads cost when memory is short.
 
-use crate::cluster::{Cluster, Shape};
+use crate::cluster::{Cluster, Shape, error_of};
+use bytes::Bytes;
+use futures::SinkExt;
+use futures::future::join_all;
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_backfill_in_random_order_logs_little_more_than_one_in_order() {
@@ -58,4 +61,50 @@ async fn a_load_larger_than_the_budget_stays_within_it() {
     }
     assert_eq!(session.value("SELECT count(*) FROM wide").await, "50000");
     assert!(cluster.peak_memory_mib() <= 640, "{} MiB", cluster.peak_memory_mib());
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it needs many loads"]
+async fn many_loads_together_gather_little_input() {
+    let cluster = Cluster::start_with(Shape::Embedded, &["--memory", "1GiB", "--write-memory-mib", "16"]).await;
+    let sessions = join_all((0..80).map(|_| cluster.connect())).await;
+    sessions[0].run("CREATE TABLE t (body text)").await;
+    let line = Bytes::from("x".repeat(50_000) + "\n");
+    for format in ["text", "parquet"] {
+        let (sql, before) = (format!("COPY t FROM STDIN (FORMAT {format}) WHERE false"), cluster.peak_memory_mib());
+        let mut sinks = Vec::new();
+        for session in &sessions {
+            sinks.push(Box::pin(session.client.copy_in::<_, Bytes>(&sql).await.unwrap()));
+        }
+        for at in 0..40 * sinks.len() {
+            sinks[at % sessions.len()].send(line.clone()).await.unwrap();
+        }
+        for ended in join_all(sinks.iter_mut().map(|sink| sink.as_mut().finish())).await {
+            assert_eq!(ended.is_ok(), format == "text", "only the end shows that this is no Parquet file");
+        }
+        let grown_mib = cluster.peak_memory_mib() - before;
+        assert!(grown_mib < 120, "{format}: {grown_mib} MiB");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it fills the budget"]
+async fn unread_results_are_limited_and_leave_room_for_small_ones() {
+    const LARGE: &str = "SELECT repeat('x', 200) || n FROM generate_series(1, 100000) n";
+    let cluster = Cluster::start_with(Shape::Embedded, &["--memory", "256MiB"]).await;
+    let session = cluster.connect().await;
+    session.run("BEGIN").await;
+    for number in 0..200 {
+        let opening = format!("SAVEPOINT s; DECLARE c{number} CURSOR FOR {LARGE}; FETCH 1 FROM c{number}");
+        if let Err(error) = session.try_rows(&opening).await {
+            assert_eq!(error_of(&error).code().code(), "53200");
+            session.run("ROLLBACK TO s").await;
+            assert_eq!(session.rows("SELECT n FROM generate_series(1, 10) n").await.len(), 10);
+            assert_eq!(session.rows("FETCH ALL c0").await.len(), 99_999);
+            session.run("COMMIT").await;
+            assert_eq!(session.rows(LARGE).await.len(), 100_000);
+            return;
+        }
+    }
+    panic!("no cursor was refused");
 }

@@ -79,8 +79,8 @@ async fn idle_cursors_and_waits_for_a_lock_do_not_keep_its_holder_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn a_window_holds_one_partition_at_a_time_and_counts_it() {
-    let cluster = Cluster::start_with(Shape::Embedded, &["--query-memory-mib", "16"]).await;
+async fn a_window_partition_may_exceed_query_memory_but_not_the_budget() {
+    let cluster = Cluster::start_with(Shape::Embedded, &["--query-memory-mib", "16", "--memory", "256MiB"]).await;
     let session = cluster.connect().await;
     let query = |window: &str| {
         format!(
@@ -93,7 +93,8 @@ async fn a_window_holds_one_partition_at_a_time_and_counts_it() {
         let found = session.rows(&query(&format!("PARTITION BY n / {rows_count}"))).await;
         assert_eq!(found, [[Some((102_400 * rows_count).to_string()), Some("206".to_owned())]]);
     }
-    for window in ["", "ORDER BY n / 200000", "ROWS BETWEEN CURRENT ROW AND 200000 FOLLOWING"] {
-        assert_eq!(session.code(&query(window)).await, "53200", "{window}");
+    assert_eq!(session.lines(&query("")).await, ["10485760000|206"]);
+    for window in ["", "ROWS BETWEEN CURRENT ROW AND 200000 FOLLOWING"] {
+        assert_eq!(session.code(&query(window).replace("200)", "4000)")).await, "53200", "{window}");
     }
 }

@@ -10,6 +10,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use proto::budget::{Held, Pressure};
 use proto::{Error, Result, SqlState};
 use std::collections::HashMap;
 use std::pin::Pin;
@@ -24,6 +25,9 @@ pub(super) const SMALL_BYTES_MAX: usize = 256 << 10;
 
 /// The most that is read at a time, and the least that must arrive within each `pause_max`.
 const STEP_BYTES: usize = 64 << 10;
+
+/// How often a waiting message checks whether the process has memory again.
+const PRESSURE_PAUSE: Duration = Duration::from_millis(50);
 
 /// The memory for the large messages of all connections.
 pub(super) struct MessageMemory {
@@ -44,6 +48,7 @@ pub(super) struct Allowance {
 #[derive(Debug)]
 pub(super) struct Reservation {
     _permits: [OwnedSemaphorePermit; 2],
+    _held: Held,
 }
 
 impl MessageMemory {
@@ -74,7 +79,11 @@ impl Allowance {
         let (all, wait_max) = (Arc::clone(&memory.all), memory.pause_max * 3 / 2);
         let acquired = async move {
             let of_role = role.acquire_many_owned(bytes).await.ok()?;
-            Some(Reservation { _permits: [of_role, all.acquire_many_owned(bytes).await.ok()?] })
+            let of_all = all.acquire_many_owned(bytes).await.ok()?;
+            while Pressure::of_growth(0, bytes as usize) == Pressure::Critical {
+                sleep(PRESSURE_PAUSE).await;
+            }
+            Some(Reservation { _permits: [of_role, of_all], _held: Held::new(bytes as usize) })
         };
         timeout(wait_max, acquired).await.ok().flatten().ok_or_else(|| {
             Error::new(SqlState::OUT_OF_MEMORY, format!("out of memory for a message of {bytes} bytes"))

@@ -198,6 +198,7 @@ impl Engine {
         config.set_extension::<Box<dyn ScanRunner>>(Arc::new(Box::new(self.clone())));
         if let Some((scope, meter)) = config.get_extension::<Scope>().zip(self.meter.as_ref()) {
             scope.meter.get_or_init(|| Arc::clone(meter));
+            config.set_extension(Arc::clone(meter));
         }
         let measuring = self.meter.as_ref().map(|meter| meter.measuring(&self.runtime));
         Planned { plan, task: task(config, measuring.as_ref().unwrap_or(&self.runtime), self.scheduling()), small }

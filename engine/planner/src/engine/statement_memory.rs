@@ -5,6 +5,7 @@ use arrow::array::{Array, RecordBatch};
 use datafusion::common::ScalarValue;
 use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryConsumer, MemoryPool, MemoryReservation};
 use functions::error::from_datafusion;
+use proto::budget::Pressure;
 use proto::footprint::{bytes_of, detached};
 use proto::{Error, Result, SqlState};
 use resources::spool::COLUMN_BYTES;
@@ -59,6 +60,7 @@ impl StatementMemory {
     /// # Errors
     /// `53200` when there is not as much left.
     pub fn reserve(&self, bytes: usize) -> Result<Memory> {
+        Pressure::of_growth(0, bytes.min(self.bytes_max)).check("a long statement")?;
         let reservation = MemoryConsumer::new("a statement").register(&self.pool);
         if reservation.try_grow(bytes).is_ok() {
             return Ok(Memory(reservation));

@@ -2,6 +2,7 @@
 
 use super::Profile;
 use proto::MemoryShare;
+use proto::budget::Pressure;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,8 +15,8 @@ const GUESS: u32 = WHOLE / 2;
 pub(super) const TRIALS_MAX: usize = 2;
 /// After this time, a trial ends if another query wants one.
 pub(super) const TRIAL_TIME: Duration = Duration::from_millis(200);
-/// The rows that a trial holds back.
-const TRIAL_BYTES_MAX: usize = 1 << 20;
+/// The rows that a query holds back.
+pub(super) const HELD_BYTES_MAX: usize = 1 << 20;
 /// A query is idle if its reader has not asked for so long. The reader of a large query or result may take longer.
 pub(super) const IDLE_AFTER: Duration = Duration::from_millis(250);
 pub(super) const LARGE_IDLE_AFTER: Duration = Duration::from_secs(1);
@@ -71,20 +72,33 @@ struct Entry {
 
 pub(super) struct Core {
     places: u32,
+    pressure: fn() -> Pressure,
     /// In the order of arrival.
     entries: BTreeMap<u64, Entry>,
     last_id: u64,
 }
 
 impl Core {
-    pub fn new(places: u32) -> Core {
-        Core { places, entries: BTreeMap::new(), last_id: 0 }
+    pub fn new(places: u32, pressure: fn() -> Pressure) -> Core {
+        Core { places, pressure, entries: BTreeMap::new(), last_id: 0 }
     }
 
     /// If so, a new query begins whatever its profile is.
     pub fn is_calm(&self) -> bool {
         self.entries.len() < self.places as usize
             && self.entries.values().all(|entry| entry.stage == Stage::Running && entry.memory() == 0)
+            && (self.pressure)() == Pressure::Low
+    }
+
+    /// Whether memory is short, and many queries keep theirs because nobody reads their rows. Waiting for them is of no use.
+    pub fn has_too_many_unread(&self, now: Duration) -> bool {
+        let patience = match (self.pressure)() {
+            Pressure::Low => return false,
+            Pressure::High => PATIENCE / 2,
+            Pressure::Critical => Duration::ZERO,
+        };
+        let is_unread = |entry: &&Entry| entry.progress.has_answered && now >= entry.idle_from + patience;
+        self.entries.values().filter(is_unread).count() >= self.places as usize
     }
 
     pub fn entries_count(&self) -> usize {
@@ -123,7 +137,7 @@ impl Core {
     /// Returns whether the query was put back into the queue. It must then drop its work, and call `schedule`.
     pub fn report(&mut self, id: u64, progress: Progress, now: Duration) -> bool {
         let entry = self.entry(id);
-        let is_large = progress.peak > 0 || progress.result_bytes > TRIAL_BYTES_MAX;
+        let is_large = progress.peak > 0 || progress.result_bytes > HELD_BYTES_MAX;
         entry.idle_from = now + if is_large { LARGE_IDLE_AFTER } else { IDLE_AFTER };
         entry.progress = Progress { peak: entry.progress.peak.max(progress.peak), ..progress };
         if progress.has_answered || !self.should_yield(id, now) {
@@ -150,7 +164,7 @@ impl Core {
         }
         if entry.stage == Stage::Trial {
             let is_wanted = || self.entries.values().any(|other| other.wants_trial(entry.is_repeatable()));
-            return peak > 0 || result_bytes > TRIAL_BYTES_MAX || (age > TRIAL_TIME && is_wanted());
+            return peak > 0 || result_bytes > HELD_BYTES_MAX || (age > TRIAL_TIME && is_wanted());
         }
         // Its need at least doubles each time, which bounds how often it runs.
         if peak <= 2 * entry.need || age > REQUEUED_AGE_MAX {
@@ -185,6 +199,11 @@ impl Core {
         }
         if queued.is_empty() {
             return;
+        }
+        if (self.pressure)() > Pressure::Low {
+            // No place is free, and idle queries count too.
+            let running = self.entries.values().filter(|entry| entry.stage == Stage::Running && !entry.has_bypassed);
+            (places.amount, places.newest) = (places.amount.max(self.places), running.map(|entry| entry.began).max());
         }
         let mut has_memory = true;
         for (id, need) in queued {

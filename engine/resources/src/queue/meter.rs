@@ -53,7 +53,13 @@ impl Meter {
     }
 
     fn grow(&self, additional: usize) {
-        let bytes = self.bytes.fetch_add(additional, Ordering::Relaxed) + additional;
+        self.bytes.fetch_add(additional, Ordering::Relaxed);
+        self.note_unreserved(0);
+    }
+
+    /// The query holds so much beside its reservations.
+    pub fn note_unreserved(&self, bytes: usize) {
+        let bytes = self.bytes.load(Ordering::Relaxed) + bytes;
         if bytes > (self.pool_bytes / LARGE_PART).clamp(LARGE_BYTES_MIN, LARGE_BYTES_MAX) {
             self.note_bytes(bytes);
         }

@@ -4,6 +4,7 @@
 //! 2. Nobody knows its memory in advance, so a `meter` watches it, here and on the nodes. If it gets *large* and does not fit beside
 //!    the older queries, it drops its work and goes back into the queue. Waiting queries of the same shape learn their need from it.
 //! 3. A query that has to wait gets a *trial*, which is enough for a short one to finish.
+//! 4. While the whole process is short of memory, queries begin one at a time. If many results are unread too, large ones are refused.
 //!
 //! `core` has the rules, and this file applies them to a stream of rows.
 //!
@@ -19,14 +20,15 @@ mod meter;
 
 pub use meter::{Meter, Meters};
 
-use self::core::{Core, Progress, Stage};
+use self::core::{Core, HELD_BYTES_MAX, Progress, Stage};
 use crate::bytes_of;
 use crate::workers::Rows;
 use arrow::array::RecordBatch;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
+use proto::budget::Pressure;
 use proto::metrics::METRICS;
-use proto::{Clock, MemoryShare, Result, SqlState};
+use proto::{Clock, Error, MemoryShare, Result, SqlState};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
@@ -73,7 +75,7 @@ pub struct Queue {
 impl Queue {
     pub fn new(pool_bytes: usize, clock: Arc<dyn Clock>) -> Arc<Queue> {
         let places = (pool_bytes / PLACE_BYTES).clamp(PLACES_MIN, PLACES_MAX);
-        Arc::new(Queue { core: Mutex::new(Core::new(places as u32)), pool_bytes, clock })
+        Arc::new(Queue { core: Mutex::new(Core::new(places as u32, Pressure::now)), pool_bytes, clock })
     }
 
     /// For all runs of one query.
@@ -102,7 +104,7 @@ struct Turn {
 
 enum Event {
     Rows(RecordBatch),
-    End(Option<proto::Error>),
+    End(Option<Error>),
     /// Time has passed, or the query has grown.
     Tick,
 }
@@ -129,9 +131,15 @@ impl Turn {
                 let Turn { queue, id, wake, .. } = &mut self;
                 id.get_or_insert_with(|| queue.core.lock().begin(true, Arc::clone(wake), queue.clock.elapsed()));
             }
+            let must_be_small = end.is_none() && !held.is_empty() && self.has_too_many_unread();
+            if must_be_small && self.progress.result_bytes > HELD_BYTES_MAX {
+                return Err(Error::new(SqlState::OUT_OF_MEMORY, "out of memory for another large result")
+                    .detail("Many open cursors or slow clients have not read their rows.")
+                    .hint("Close some cursors, or raise --memory."));
+            }
             self.progress.has_answered = match end {
                 Some(_) => !self.progress.is_out_of_memory,
-                None => !held.is_empty() && !self.holds_rows_back(),
+                None => !held.is_empty() && !must_be_small && !self.holds_rows_back(),
             };
             if self.report() {
                 proto::mark!("retry: a query goes back into the queue");
@@ -199,6 +207,10 @@ impl Turn {
         event
     }
 
+    fn has_too_many_unread(&self) -> bool {
+        self.id.is_some() && self.queue.core.lock().has_too_many_unread(self.queue.clock.elapsed())
+    }
+
     /// A trial could not end once its reader had rows.
     fn holds_rows_back(&self) -> bool {
         self.progress.profile.is_some_and(|profile| profile.is_repeatable)
@@ -237,5 +249,7 @@ impl Drop for Turn {
     }
 }
 
+#[cfg(test)]
+mod stream_tests;
 #[cfg(test)]
 mod tests;

@@ -43,7 +43,7 @@ fn is_blocked(own: &Client, all: &[Client]) -> bool {
 
 /// Runs until all but the endless clients have ended.
 fn simulate(clients: &mut [Client]) -> Totals {
-    let (mut core, mut totals) = (Core::new(PLACES), Totals::default());
+    let (mut core, mut totals) = (Core::new(PLACES, || Pressure::Low), Totals::default());
     for now in (0..20_000).map(|step| STEP * step) {
         core.schedule(now);
         let ids =
@@ -127,7 +127,7 @@ fn endless_queries_delay_the_others_only_once() {
 
 #[test]
 fn a_query_that_ran_out_of_memory_beside_others_runs_once_more_alone() {
-    let (mut core, now) = (Core::new(PLACES), Duration::ZERO);
+    let (mut core, now) = (Core::new(PLACES, || Pressure::Low), Duration::ZERO);
     let [other, own] = [(); 2].map(|()| core.begin(false, Arc::default(), now));
     let profile = Some(Profile { shape: 0, values: 0, is_repeatable: true });
     let large = Progress { profile, peak: 10, ..Progress::default() };
@@ -143,15 +143,34 @@ fn a_query_that_ran_out_of_memory_beside_others_runs_once_more_alone() {
 }
 
 #[test]
-fn in_any_mix_every_query_ends_after_few_restarts() {
-    let first = std::env::var("SERIATIM_SEED").map_or(1_u64, |seed| seed.parse().unwrap());
-    for seed in first..first + 30 {
-        println!("SERIATIM_SEED={seed}");
-        let mut state = seed;
-        let mut below = |end: u32| {
+fn under_pressure_queries_begin_one_at_a_time_and_unread_results_are_limited() {
+    let mut core = Core::new(2, || Pressure::High);
+    let profile = Profile { shape: 0, values: 0, is_repeatable: true };
+    let ids = [(); 8].map(|()| core.enqueue(profile, Arc::default()));
+    for (round, id) in ids[..3].iter().enumerate() {
+        let now = PATIENCE * round as u32;
+        core.schedule(now);
+        assert_eq!(ids.iter().filter(|id| core.stage(**id) == Stage::Running).count(), round + 1);
+        assert_eq!(core.has_too_many_unread(now), round == 2);
+        core.report(*id, Progress { has_answered: true, ..Progress::default() }, now);
+    }
+}
+
+/// For each seed, a source of random numbers below a bound.
+pub(super) fn seeds() -> impl Iterator<Item = impl FnMut(u32) -> u32> {
+    let number = |name: &str, default: u64| std::env::var(name).map_or(default, |text| text.parse().unwrap());
+    (number("SERIATIM_SEED", 1)..).take(number("SERIATIM_ROUNDS", 30) as usize).map(|mut state: u64| {
+        println!("SERIATIM_SEED={state}");
+        move |end: u32| {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             (state >> 33) as u32 % end
-        };
+        }
+    })
+}
+
+#[test]
+fn in_any_mix_every_query_ends_after_few_restarts() {
+    for mut below in seeds() {
         let clients = (0..60).map(|at: u32| Client {
             arrives: STEP * below(40),
             has_effects: below(4) == 0,

@@ -72,12 +72,16 @@ impl Spool {
         Spool::new(&self.runtime)
     }
 
+    pub fn can_spill(&self) -> bool {
+        self.runtime.disk_manager.tmp_files_enabled()
+    }
+
     /// A file for bytes that are no rows, under the same limit of disk space.
     ///
     /// # Errors
     /// `53200` when spilling is turned off.
     pub fn scratch_file(&self) -> Result<ScratchFile> {
-        if !self.runtime.disk_manager.tmp_files_enabled() {
+        if !self.can_spill() {
             return Err(Error::new(SqlState::OUT_OF_MEMORY, "the statement needs a temporary file")
                 .hint("Allow temporary files with --spill-mib."));
         }

@@ -398,7 +398,7 @@ impl CopySink for Sink {
                 },
                 Some(Input::Binary(parser)) => self.store(parser.finish()?.into_iter().collect()).await?,
                 Some(Input::Parquet(mut upload)) => {
-                    let mut reader = upload.reader()?;
+                    let mut reader = upload.reader().await?;
                     while let Some(batch) = resources::interrupt::blocking(|| reader.next_batch())? {
                         let batch = fitted(&self.target.columns, &batch, self.target.context)?;
                         self.target.store(&batch).await?;

@@ -6,12 +6,23 @@ use exec::client::{Forms, outgoing};
 use futures::{StreamExt, TryStreamExt, stream};
 use planner::Memory;
 use proto::Result;
+use proto::budget::{self, Load};
 use resources::interrupt::{self, blocking};
 use resources::spool::{ScratchFile, Spool};
 use service::{CopyBlock, CopyStream, OutputColumn, RowStream};
+use std::sync::LazyLock;
+use std::time::Duration;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::timeout;
 
 /// Clients hold a whole message in memory.
 const MESSAGE_BYTES: usize = 256 << 10;
+/// One file is decoded at a time for so much of the budget.
+const READER_BYTES: usize = 128 << 20;
+/// After this time a file is decoded without a turn, because those ahead of it may wait for its locks.
+const TURN_WAIT_MAX: Duration = Duration::from_secs(30);
+
+static READERS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(budget::share(READER_BYTES, 2..=256)));
 
 pub fn encoded(columns: &[OutputColumn], rows: RowStream) -> Result<CopyStream> {
     let columns = columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect();
@@ -39,16 +50,20 @@ pub struct Upload {
     file: Option<ScratchFile>,
     /// The bytes after those of the file.
     tail: Vec<u8>,
+    load: Load,
+    _turn: Option<SemaphorePermit<'static>>,
 }
 
 impl Upload {
     pub fn new(target: ParquetTarget, spool: Spool, memory: Memory) -> Upload {
-        Upload { target, spool, memory, file: None, tail: Vec::new() }
+        Upload { target, spool, memory, file: None, tail: Vec::new(), load: Load::begin(), _turn: None }
     }
 
     pub fn push(&mut self, bytes: &[u8]) -> Result<()> {
         self.tail.extend_from_slice(bytes);
-        if self.tail.len() >= self.spool.portion_bytes() {
+        let portion_bytes = self.spool.portion_bytes();
+        let bytes_max = if self.spool.can_spill() { self.load.block_bytes(portion_bytes) } else { portion_bytes };
+        if self.tail.len() >= bytes_max {
             let file = self.file.take().map_or_else(|| self.spool.scratch_file(), Ok)?;
             blocking(|| self.file.insert(file).append(&std::mem::take(&mut self.tail)))?;
         }
@@ -56,7 +71,8 @@ impl Upload {
     }
 
     /// All bytes have come. The upload must outlive the reader.
-    pub fn reader(&mut self) -> Result<ParquetReader> {
+    pub async fn reader(&mut self) -> Result<ParquetReader> {
+        self._turn = timeout(TURN_WAIT_MAX, READERS.acquire()).await.ok().and_then(|turn| turn.ok());
         let (tail, target) = (std::mem::take(&mut self.tail), self.target.clone());
         let reserve = |bytes: usize| self.memory.grow(bytes);
         let limits = ParquetLimits {

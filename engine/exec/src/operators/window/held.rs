@@ -1,24 +1,32 @@
 //! The rows that windows hold. DataFusion counts none of them as memory, and reads its whole input for a function that needs
 //! only a whole window partition.
+//!
+//! They cannot spill, so they may take whatever the process has left. In the pool of queries they would starve the sorts around them.
 
-use crate::operators::buckets::{Batches, HELD_BYTES_MIN, taken, with_columns};
+use crate::operators::buckets::{Batches, taken, with_columns};
 use crate::operators::feed::Feed;
 use crate::operators::substitute::{Operator, Run, SubstituteExec};
 use arrow::array::{Array, RecordBatch};
 use arrow::compute::{SortColumn, concat, concat_batches};
 use datafusion::common::Result;
 use datafusion::common::utils::evaluate_partition_ranges;
-use datafusion::execution::memory_pool::MemoryConsumer;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::window::WindowExpr;
 use datafusion::physical_plan::execution_plan::replace_children_if_necessary;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
+use functions::error::raise;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
+use proto::budget::{Held, Pressure};
 use resources::bytes_of;
+use resources::queue::Meter;
 use semantics::plans::Plan;
 use std::ops::Range;
 use std::sync::Arc;
+
+/// A window that holds less is never refused.
+const SMALL_BYTES_MAX: usize = 4 << 20;
+const PURPOSE: &str = "a window partition";
 
 /// `None` unless `node` is one of DataFusion's windows.
 pub(crate) fn in_place_of(node: &Plan, input: &Plan) -> Option<Plan> {
@@ -35,19 +43,22 @@ pub(super) fn counted(
     context: &TaskContext,
     window: impl FnOnce(SendableRecordBatchStream) -> Result<SendableRecordBatchStream>,
 ) -> Result<SendableRecordBatchStream> {
-    let memory = Arc::new(MemoryConsumer::new("Window").register(context.memory_pool()));
-    let held = Arc::new(Mutex::new((0_usize, 0_usize)));
-    let (kept, leaving) = (Arc::clone(&memory), Arc::clone(&held));
+    let meter = context.session_config().get_extension::<Meter>();
+    let held = Arc::new(Mutex::new((0_usize, 0_usize, Held::default())));
+    let leaving = Arc::clone(&held);
     let enter = move |batch: Result<RecordBatch>| -> Result<RecordBatch> {
-        let (batch, (rows_count, bytes)) = (batch?, &mut *held.lock());
-        memory.try_resize(bytes.saturating_sub(HELD_BYTES_MIN))?;
+        let (batch, (rows_count, bytes, memory)) = (batch?, &mut *held.lock());
+        memory.resize(*bytes);
+        meter.iter().for_each(|meter| meter.note_unreserved(*bytes));
+        if *bytes > SMALL_BYTES_MAX {
+            Pressure::now().check(PURPOSE).map_err(raise)?;
+        }
         *rows_count += batch.num_rows();
         *bytes += bytes_of(&batch);
         Ok(batch)
     };
     let leave = move |batch: &RecordBatch| {
-        // The input may end long before the output.
-        let (_kept, (rows_count, bytes)) = (&kept, &mut *leaving.lock());
+        let (rows_count, bytes, _) = &mut *leaving.lock();
         let row_bytes = *bytes / (*rows_count).max(1);
         *rows_count = rows_count.saturating_sub(batch.num_rows());
         *bytes = *rows_count * row_bytes;
@@ -117,6 +128,10 @@ impl WholePartitions {
     fn computed(&self, batches: Vec<RecordBatch>, run: &Run) -> Result<Batches> {
         let Some(first) = batches.first() else { return Ok(stream::empty().boxed()) };
         let _busy = run.metrics.elapsed_compute().timer();
+        let copy_bytes = batches.iter().map(bytes_of).sum::<usize>();
+        if copy_bytes > SMALL_BYTES_MAX {
+            Pressure::of_growth(0, copy_bytes).check(PURPOSE).map_err(raise)?;
+        }
         let rows = concat_batches(first.schema_ref(), &batches)?;
         drop(batches);
         let (partitions, mut columns) = (self.partitions(&rows)?, rows.columns().to_vec());
