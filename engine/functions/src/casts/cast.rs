@@ -12,7 +12,7 @@ use arrow::array::{Array, ArrayRef, ArrowPrimitiveType, AsArray, Float32Array, F
 use arrow::compute::{CastOptions, cast, cast_with_options};
 use arrow::datatypes::{
     DataType, Date32Type, Field, FieldRef, Float32Type, Float64Type, Int16Type, Int32Type, Int64Type,
-    IntervalMonthDayNano, IntervalMonthDayNanoType, Time64MicrosecondType, TimestampMicrosecondType,
+    IntervalMonthDayNano, IntervalMonthDayNanoType, Time64MicrosecondType, TimestampMicrosecondType, UInt32Type,
 };
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{Expr, ReturnFieldArgs};
@@ -110,6 +110,12 @@ pub fn convert(value: &ArrayRef, to: &DataType, zone: Zone, now_us: i64) -> Resu
             literal::parse_array(texts.as_string::<i32>(), &ty, zone, now_us).map_err(raise)
         }
         (_, Class::Text) => text_form::cast_to_text(value, zone),
+        _ if let (Some(oids), DataType::Int32) = (value.as_primitive_opt::<UInt32Type>(), to) => {
+            Ok(Arc::new(oids.unary::<_, Int32Type>(u32::cast_signed)))
+        }
+        _ if let (Some(integers), DataType::UInt32) = (value.as_primitive_opt::<Int32Type>(), to) => {
+            Ok(Arc::new(integers.unary::<_, UInt32Type>(i32::cast_unsigned)))
+        }
         (Class::Float, Class::Integer) => float_to_integer(value, to),
         (Class::Numeric, Class::Integer) => numeric_to_integer(value, to),
         (Class::Numeric, Class::Float) => numeric_to_float(value, to),

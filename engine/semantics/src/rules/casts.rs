@@ -66,6 +66,10 @@ pub fn differs_from_arrow(from: &DataType, to: &DataType, zone: Zone) -> bool {
         (Class::Unknown, _) | (Class::Text, Class::Text) => false,
         (Class::Text, _) | (_, Class::Text) => true,
         (Class::Float | Class::Numeric, Class::Integer) | (Class::Float, Class::Numeric) => true,
+        // An oid and an integer have the same bits.
+        (Class::Integer, Class::Integer) => {
+            matches!((from, to), (DataType::UInt32, DataType::Int32) | (DataType::Int32, DataType::UInt32))
+        }
         // Arrow divides by a power of ten, and is off by the last bit then.
         (Class::Numeric, Class::Float) => true,
         (Class::Integer, Class::Numeric) => *to == NUMERIC,
