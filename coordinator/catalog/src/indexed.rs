@@ -19,7 +19,7 @@ pub enum Tag<'a> {
     /// Its name, in any database and schema.
     Name(&'a str),
     Place(&'a str, &'a str, &'a str),
-    /// A table has an index, constraint, trigger or policy with this name.
+    /// A table or domain has an index, constraint, trigger or policy with this name.
     PartName(&'a str),
     Part(&'a str, &'a str, &'a str),
     /// The oid of a role, a schema, an array type, or a part of a table or domain.
@@ -36,6 +36,8 @@ pub enum Tag<'a> {
     Uses(u32),
     /// A job or a hypertable calls the routine with this name.
     Calls(&'a str, &'a str, &'a str),
+    /// It is a view that calls a user-defined function.
+    Caller,
     /// It is a backup policy.
     Backup,
     Chunk(ChunkId),
@@ -69,6 +71,7 @@ impl Label {
             Tag::Backup => Label(13, 0, None),
             Tag::Chunk(id) => Label(14, id.0, None),
             Tag::Replica(id) => Label(15, id.0, None),
+            Tag::Caller => Label(16, 0, None),
         }
     }
 

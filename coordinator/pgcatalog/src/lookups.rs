@@ -1,12 +1,12 @@
 //! From a key to the objects whose rows can have it, through the indexes of the catalog. A lookup may find too much, but never
 //! too little.
 
-use crate::oids;
 use crate::privileges::{listed_role, listed_schema};
 use crate::schema::{self, RelationDef};
 use crate::selection::{Found, Selection};
 use crate::system::{SystemCatalog, View};
-use catalog::{CatalogState, Database, Relation, Tag};
+use crate::{oids, relations};
+use catalog::{CatalogState, Database, FunctionDef, Relation, Tag};
 use definitions::ChunkDef;
 use planner::{Allowed, Effort, Key};
 use proto::{ChunkId, TableId};
@@ -24,9 +24,23 @@ static MEANINGS: LazyLock<HashMap<u32, HashMap<usize, Meaning>>> = LazyLock::new
 /// What a column holds. Objects are given by oid or by name, according to its type.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Meaning {
-    /// The relation or chunk that the row is made of, or a part of it such as an index.
+    /// The object that the row is made of, or a part of it such as an index.
     Own,
-    /// The same, or the default of a column.
+    /// The same in `pg_class`.
+    Class,
+    /// The same, or zero in a row that is made of a domain.
+    Constrained,
+    /// The type or routine that the row is made of.
+    Object,
+    /// The name and the oid of the row's routine.
+    Specific,
+    /// The schema of the row's object.
+    Within,
+    /// The same where no row is made of a relation.
+    Home,
+    /// The role that owns the row's relation.
+    Owner,
+    /// As `Own`, or the default of a column.
     Default,
     /// The table whose chunk or partition the row is made of.
     Parent,
@@ -34,7 +48,7 @@ enum Meaning {
     Referenced,
     /// Anything that the row's relation depends on.
     Used,
-    /// It is zero in all rows that are made of relations.
+    /// As `Object`, but it is zero in all rows that are made of relations.
     Other,
     /// The number of the row's hypertable.
     Hypertable,
@@ -51,63 +65,94 @@ enum Meaning {
 
 pub(crate) fn effort(def: &RelationDef, key: Option<&Key>) -> Effort {
     let Some(meanings) = MEANINGS.get(&def.oid) else { return Effort::Fixed };
-    let count = |(column, allowed): &(usize, Allowed)| lookups_count(*meanings.get(column)?, allowed);
-    key.and_then(|key| key.iter().map(count).sum::<Option<usize>>()).map_or(Effort::Whole, Effort::Lookups)
+    let of_column = |(column, allowed): &(usize, Allowed)| effort_of(*meanings.get(column)?, allowed);
+    let efforts = key.and_then(|key| key.iter().map(of_column).collect::<Option<Vec<_>>>());
+    let has_relations =
+        meanings.values().any(|meaning| !matches!(meaning, Meaning::Object | Meaning::Specific | Meaning::Home));
+    efforts.into_iter().flatten().max().unwrap_or(if has_relations { Effort::Whole } else { Effort::Fixed })
+}
+
+pub(crate) fn names_schemas(def: &RelationDef, column: usize) -> bool {
+    matches!(
+        MEANINGS.get(&def.oid).and_then(|own| own.get(&column)),
+        Some(Meaning::Schema | Meaning::Within | Meaning::Home)
+    )
 }
 
 /// The objects of which the rows with this key are made.
 pub(crate) fn by_key(catalog: &dyn SystemCatalog, def: &RelationDef, key: &Key) -> Selection {
-    let Effort::Lookups(_) = effort(def, Some(key)) else { return Selection::ALL };
+    if matches!(effort(def, Some(key)), Effort::Fixed | Effort::Whole) {
+        return Selection::ALL;
+    }
     select(catalog, key.iter().map(|(column, allowed)| (MEANINGS[&def.oid][column], allowed)))
 }
 
-/// The relation or chunk that has this oid, or a part with it.
+/// The object that has this oid, or a part with it.
 pub(crate) fn by_oid(catalog: &dyn SystemCatalog, oid: impl Into<i64>) -> Selection {
     select(catalog, [(Meaning::Own, &Allowed::Numbers([oid.into()].into()))])
 }
 
-/// The same for a name, in all schemas.
+/// The same for the name of a relation or chunk, in all schemas.
 pub(crate) fn by_name(catalog: &dyn SystemCatalog, name: &str) -> Selection {
     select(catalog, [(Meaning::Own, &Allowed::Names([name.to_owned()].into()))])
 }
 
+pub(crate) fn routine(catalog: &dyn SystemCatalog, oid: u32) -> Option<Arc<FunctionDef>> {
+    by_oid(catalog, oid).routines(catalog).into_iter().find(|own| own.oid == oid)
+}
+
 /// `None` if no index leads to all such rows.
-fn lookups_count(meaning: Meaning, allowed: &Allowed) -> Option<usize> {
-    match allowed {
+fn effort_of(meaning: Meaning, allowed: &Allowed) -> Option<Effort> {
+    let count = match allowed {
+        Allowed::Visible => return (meaning == Meaning::Class).then_some(Effort::Schemas(2)),
         Allowed::Numbers(numbers) => {
             let common: &[u32] = match meaning {
-                Meaning::Referenced | Meaning::Other => &[0],
+                Meaning::Referenced | Meaning::Other | Meaning::Within | Meaning::Home => &[0],
+                Meaning::Owner => &[0, oids::DATABASE_OWNER],
                 Meaning::Used => &[oids::PLPGSQL_EXTENSION, oids::TIMESCALEDB_EXTENSION],
                 _ => &[],
             };
-            common.iter().all(|oid| !numbers.contains(&i64::from(*oid))).then_some(numbers.len())
+            common.iter().all(|oid| !numbers.contains(&i64::from(*oid))).then_some(numbers.len())?
         }
-        Allowed::Names(names) => Some(names.len()),
-        Allowed::Pattern(pattern) if pattern.iter().all(Option::is_some) => Some(1),
+        Allowed::Names(names) => names.len(),
         Allowed::Pattern(pattern) => {
             // Names that are made up of numbers are in no index.
             let may_end_in = |end: &str| {
                 let mut pairs = end.chars().rev().zip(pattern.iter().rev());
                 pattern.len() > end.len() && pairs.all(|(own, wanted)| wanted.is_none_or(|wanted| wanted == own))
             };
-            (!matches!(meaning, Meaning::Role | Meaning::Schema) && !may_end_in("_chunk") && !may_end_in("_not_null"))
-                .then_some(1)
+            let is_indexed = match meaning {
+                Meaning::Schema | Meaning::Within | Meaning::Home | Meaning::Owner | Meaning::Specific => false,
+                Meaning::Role | Meaning::Object => true,
+                _ => !may_end_in("_chunk") && !may_end_in("_not_null"),
+            };
+            is_indexed.then_some(1)?
         }
-    }
+    };
+    Some(match meaning {
+        Meaning::Within if count > 0 => Effort::Schemas(count),
+        Meaning::Home if count > 0 => Effort::Lookups(usize::MAX),
+        Meaning::Owner if count > 0 => Effort::Owners,
+        _ => Effort::Lookups(count),
+    })
 }
 
 fn select<'a>(catalog: &dyn SystemCatalog, wanted: impl IntoIterator<Item = (Meaning, &'a Allowed)>) -> Selection {
     let Some(state) = catalog.indexed() else { return Selection::ALL };
     let Ok(database) = state.database(&catalog.current_database()) else { return Selection::ALL };
     let mut search =
-        Search { state, database, relations: BTreeSet::new(), roles: BTreeMap::new(), found: Found::default() };
+        Search { catalog, state, database, objects: BTreeSet::new(), roles: BTreeMap::new(), found: Found::default() };
     for (meaning, allowed) in wanted {
         match allowed {
             Allowed::Numbers(numbers) => {
                 numbers.iter().filter_map(|it| u32::try_from(*it).ok()).for_each(|it| search.number(meaning, it));
             }
             Allowed::Names(names) => names.iter().for_each(|name| search.name(meaning, name)),
-            Allowed::Pattern(pattern) => spellings(state, pattern).iter().for_each(|name| search.name(meaning, name)),
+            Allowed::Pattern(pattern) => search.pattern(meaning, pattern),
+            Allowed::Visible => {
+                let path = catalog.search_path().into_iter().chain([schema::PG_CATALOG.to_owned()]);
+                path.for_each(|name| search.name(Meaning::Within, &name));
+            }
         }
     }
     Selection(Some(search.finish()))
@@ -132,10 +177,11 @@ fn spellings(state: &CatalogState, pattern: &[Option<char>]) -> Vec<String> {
 }
 
 struct Search<'a> {
+    catalog: &'a dyn SystemCatalog,
     state: &'a CatalogState,
     database: &'a Database,
-    /// Of any database. Some may not exist.
-    relations: BTreeSet<TableId>,
+    /// The oids of relations, types and routines of any database. Some may not exist.
+    objects: BTreeSet<u32>,
     roles: BTreeMap<&'a str, &'a Arc<catalog::Role>>,
     found: Found,
 }
@@ -145,7 +191,19 @@ impl<'a> Search<'a> {
         let state = self.state;
         self.found.oids.insert(number);
         match meaning {
-            Meaning::Other => {}
+            Meaning::Object | Meaning::Specific | Meaning::Other => {
+                self.objects.insert(number);
+                self.types_and_routines(Tag::Oid(number));
+            }
+            Meaning::Within | Meaning::Home => {
+                let selection = select(self.catalog, [(Meaning::Schema, &Allowed::Numbers([number.into()].into()))]);
+                let schemas = relations::schemas(&selection, self.catalog);
+                schemas.iter().filter(|own| own.oid == number).for_each(|own| self.name(meaning, &own.name));
+            }
+            Meaning::Owner => state.role_by_oid(number).into_iter().for_each(|role| self.name(meaning, &role.name)),
+            Meaning::Constrained if number == 0 => {
+                self.objects.extend(state.domains(&self.database.name).map(|domain| domain.oid));
+            }
             Meaning::Schema => {
                 let database = self.database;
                 database.schemas.with(Tag::Oid(number)).for_each(|(name, _)| self.name(meaning, name));
@@ -162,13 +220,19 @@ impl<'a> Search<'a> {
             Meaning::Default => {
                 let end = state.next_oid().max(state.next_chunk());
                 for owner in oids::owners_of_default(number).take_while(|owner| *owner <= end) {
-                    self.relations.insert(TableId(owner));
+                    self.objects.insert(owner);
                     self.chunks(state.chunk_by_id(ChunkId(owner)));
                 }
                 self.number(Meaning::Own, number);
             }
-            Meaning::Own | Meaning::Parent | Meaning::Referenced | Meaning::Used => {
+            Meaning::Own
+            | Meaning::Class
+            | Meaning::Constrained
+            | Meaning::Parent
+            | Meaning::Referenced
+            | Meaning::Used => {
                 self.chunks(state.chunk_by_oid(number));
+                self.objects.extend(state.domains_with(Tag::Oid(number)).map(|domain| domain.oid));
                 for oid in oids::stored(number) {
                     self.relation(meaning, TableId(oid));
                     state.tables_with(Tag::Oid(oid)).for_each(|table| self.relation(meaning, table.id));
@@ -178,21 +242,62 @@ impl<'a> Search<'a> {
     }
 
     fn name(&mut self, meaning: Meaning, name: &str) {
-        let state = self.state;
-        if matches!(meaning, Meaning::Role | Meaning::Group) {
-            return self.role(meaning, state.role(name).ok());
-        }
-        if meaning == Meaning::Schema {
-            let schema = self.database.schemas.get(name);
-            return self.found.schemas.extend(schema.map(|schema| (name.to_owned(), listed_schema(name, schema))));
-        }
+        let (state, database) = (self.state, self.database);
         let number_before = |end: &str, at: usize| name.strip_suffix(end)?.rsplit('_').nth(at)?.parse::<u32>().ok();
-        self.chunks(number_before("_chunk", 0).and_then(|id| state.chunk_by_id(ChunkId(id))));
-        let tables = state.tables_with(Tag::Name(name)).chain(state.tables_with(Tag::PartName(name)));
-        (tables.map(|table| table.id))
-            .chain(state.views_with(Tag::Name(name)).map(|view| view.id))
-            .chain(state.sequences_with(Tag::Name(name)).map(|sequence| sequence.id))
-            .chain(number_before("_not_null", 1).map(TableId))
+        match meaning {
+            Meaning::Role | Meaning::Group => self.role(meaning, state.role(name).ok()),
+            Meaning::Schema => {
+                let schema = database.schemas.get(name);
+                self.found.schemas.extend(schema.map(|schema| (name.to_owned(), listed_schema(name, schema))));
+            }
+            Meaning::Object => {
+                self.found.names.insert(name.to_owned());
+                self.types_and_routines(Tag::Name(name));
+                name.strip_prefix('_').into_iter().for_each(|element| self.types_and_routines(Tag::Name(element)));
+            }
+            Meaning::Specific => self.objects.extend(number_before("", 0)),
+            Meaning::Within | Meaning::Home => {
+                self.found.names.insert(name.to_owned());
+                self.types_and_routines(Tag::Schema(&database.name, name));
+                if meaning == Meaning::Within {
+                    self.relations(meaning, Tag::Schema(&database.name, name));
+                    self.relations(Meaning::Chunks, Tag::ChunkSchema(&database.name, name));
+                }
+            }
+            Meaning::Owner => self.relations(Meaning::Chunks, Tag::Role(name)),
+            _ => {
+                self.chunks(number_before("_chunk", 0).and_then(|id| state.chunk_by_id(ChunkId(id))));
+                self.objects.extend(number_before("_not_null", 1));
+                self.objects.extend(state.domains_with(Tag::PartName(name)).map(|domain| domain.oid));
+                self.relations(meaning, Tag::Name(name));
+                state.tables_with(Tag::PartName(name)).for_each(|table| self.relation(meaning, table.id));
+            }
+        }
+    }
+
+    fn pattern(&mut self, meaning: Meaning, pattern: &[Option<char>]) {
+        let mut names = spellings(self.state, pattern);
+        // Predefined roles, array types and TimescaleDB's functions are in no index.
+        if meaning == Meaning::Role {
+            names.extend(catalog::predefined().map(|role| role.name.clone()));
+        } else if meaning == Meaning::Object {
+            names.extend(pattern.get(1..).into_iter().flat_map(|element| spellings(self.state, element)));
+            self.found.names.insert("public".to_owned());
+        }
+        names.iter().for_each(|name| self.name(meaning, name));
+    }
+
+    fn types_and_routines(&mut self, tag: Tag<'_>) {
+        self.objects.extend(self.state.types_with(tag).map(|own| own.ty.oid));
+        self.objects.extend(self.state.domains_with(tag).map(|own| own.oid));
+        self.objects.extend(self.state.functions_with(tag).map(|own| own.oid));
+    }
+
+    fn relations(&mut self, meaning: Meaning, tag: Tag<'_>) {
+        let state = self.state;
+        (state.tables_with(tag).map(|table| table.id))
+            .chain(state.views_with(tag).map(|view| view.id))
+            .chain(state.sequences_with(tag).map(|sequence| sequence.id))
             .for_each(|id| self.relation(meaning, id));
     }
 
@@ -201,21 +306,20 @@ impl<'a> Search<'a> {
         let state = self.state;
         let aggregate = state.aggregates().get(&id).or_else(|| state.aggregate_in(id));
         for id in aggregate.map_or_else(|| vec![id], |own| vec![own.view, own.partials]) {
-            self.relations.insert(id);
+            self.objects.insert(id.0);
             let table = state.table_by_id(id).into_iter();
             match meaning {
                 Meaning::Parent | Meaning::Chunks => {
-                    self.relations.extend(table.flat_map(|table| table.partition.children()));
-                    self.chunks(state.chunks(id).iter());
+                    self.objects.extend(table.flat_map(|table| table.partition.children()).map(|child| child.0));
+                    self.found.with_chunks.insert(id);
                 }
                 Meaning::Referenced => {
-                    self.relations.extend(table.flat_map(|table| table.referenced_by.iter().copied()))
+                    self.objects.extend(table.flat_map(|table| table.referenced_by.iter()).map(|other| other.0));
                 }
                 Meaning::Used => {
-                    self.relations.extend(table.flat_map(|table| table.partition.children()));
-                    self.relations.extend(state.tables_with(Tag::Uses(id.0)).map(|table| table.id));
-                    self.relations.extend(state.views_with(Tag::Uses(id.0)).map(|view| view.id));
-                    self.relations.extend(state.sequences_with(Tag::Uses(id.0)).map(|sequence| sequence.id));
+                    self.objects.extend(table.flat_map(|table| table.partition.children()).map(|child| child.0));
+                    self.relations(Meaning::Own, Tag::Uses(id.0));
+                    self.types_and_routines(Tag::Uses(id.0));
                 }
                 _ => {}
             }
@@ -240,8 +344,17 @@ impl<'a> Search<'a> {
     }
 
     fn finish(self) -> Found {
-        let Search { state, database, relations, roles, mut found } = self;
-        for relation in relations.into_iter().filter_map(|id| state.relation_by_id(id)) {
+        let Search { state, database, mut objects, roles, mut found, .. } = self;
+        let domains = objects.iter().filter_map(|oid| state.domain(*oid));
+        found.domains = domains.filter(|own| own.database == database.name).cloned().collect();
+        // The row of a domain is made from that of its base type.
+        objects.extend(found.domains.iter().filter_map(|own| Some(own.ty.innermost().0.as_user_type()?.oid)));
+        for oid in objects {
+            let Some(relation) = state.relation_by_id(TableId(oid)) else {
+                found.user_types.extend(state.type_by_oid(oid).filter(|own| own.database == database.name).cloned());
+                found.routines.extend(state.function(oid).filter(|own| own.database == database.name).cloned());
+                continue;
+            };
             match relation {
                 _ if relation.place().0 != database.name => {}
                 Relation::Table(table) => {
@@ -264,6 +377,13 @@ fn parse(line: &str) -> Option<Vec<(u32, HashMap<usize, Meaning>)>> {
         let (name, meaning) = text.split_once(':').unwrap_or((text, "own"));
         let meaning = match meaning {
             "own" => Meaning::Own,
+            "class" => Meaning::Class,
+            "constrained" => Meaning::Constrained,
+            "object" => Meaning::Object,
+            "specific" => Meaning::Specific,
+            "within" => Meaning::Within,
+            "home" => Meaning::Home,
+            "owner" => Meaning::Owner,
             "default" => Meaning::Default,
             "parent" => Meaning::Parent,
             "referenced" => Meaning::Referenced,

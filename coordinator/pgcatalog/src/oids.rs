@@ -19,6 +19,7 @@ pub(crate) const PLPGSQL_EXTENSION: u32 = 13_559;
 /// Of rows that say what new relations are granted, which have no oids of their own.
 pub(crate) const DEFAULT_ACLS: u32 = 0x6100_0000;
 
+pub(crate) const DATABASE_OWNER: u32 = 6171;
 pub(crate) const HEAP: u32 = 2;
 pub(crate) const BTREE: u32 = 403;
 pub(crate) const DEFAULT_TABLESPACE: u32 = 1663;

@@ -206,7 +206,7 @@ pub fn name_of(grantee: &Grantee) -> &str {
 pub fn default_acls(database: &Database) -> Vec<(String, Option<String>, char, Vec<String>)> {
     let mut groups =
         database.private_makers.iter().map(|maker| ((maker, &None, 'f'), Vec::new())).collect::<BTreeMap<_, _>>();
-    for grant in &database.default_grants {
+    for grant in database.default_grants.iter() {
         let kind = match (grant.privilege, grant.of_sequences) {
             (Privilege::Execute, _) => 'f',
             (_, true) => 'S',

@@ -2,7 +2,7 @@
 //! many thousands are selected. Either way they come in the same order.
 
 use crate::system::{Role, Schema, SystemCatalog, View};
-use catalog::SequenceDef;
+use catalog::{DomainDef, FunctionDef, SequenceDef, TypeDef};
 use definitions::{ChunkDef, TableDef};
 use proto::{ChunkId, TableId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +16,12 @@ pub(crate) struct Found {
     pub tables: Vec<Arc<TableDef>>,
     pub views: Vec<View>,
     pub sequences: Vec<Arc<SequenceDef>>,
-    /// By table, and then by the start of their time.
+    pub routines: Vec<Arc<FunctionDef>>,
+    pub user_types: Vec<Arc<TypeDef>>,
+    pub domains: Vec<Arc<DomainDef>>,
+    /// The tables of which all chunks are selected.
+    pub with_chunks: BTreeSet<TableId>,
+    /// Single chunks by table, and then by the start of their time.
     pub chunks: BTreeMap<TableId, BTreeMap<(i64, ChunkId), Arc<ChunkDef>>>,
     /// By name.
     pub schemas: BTreeMap<String, Schema>,
@@ -24,6 +29,8 @@ pub(crate) struct Found {
     pub jobs: BTreeSet<u32>,
     /// The oids that were looked up.
     pub oids: BTreeSet<u32>,
+    /// The names of the types, routines and whole schemas that were looked up.
+    pub names: BTreeSet<String>,
 }
 
 impl Selection {
@@ -41,8 +48,25 @@ impl Selection {
         self.0.as_ref().map_or_else(|| catalog.sequences(), |found| found.sequences.clone())
     }
 
+    pub fn routines(&self, catalog: &dyn SystemCatalog) -> Vec<Arc<FunctionDef>> {
+        self.0.as_ref().map_or_else(|| catalog.routines(), |found| found.routines.clone())
+    }
+
+    pub fn user_types(&self, catalog: &dyn SystemCatalog) -> Vec<Arc<TypeDef>> {
+        self.0.as_ref().map_or_else(|| catalog.user_types(), |found| found.user_types.clone())
+    }
+
+    pub fn domains(&self, catalog: &dyn SystemCatalog) -> Vec<Arc<DomainDef>> {
+        self.0.as_ref().map_or_else(|| catalog.domains(), |found| found.domains.clone())
+    }
+
+    /// For an object that is in no index.
+    pub fn may_have(&self, oid: u32, schema: &str, name: &str) -> bool {
+        self.0.as_ref().is_none_or(|it| it.oids.contains(&oid) || it.names.contains(schema) || it.names.contains(name))
+    }
+
     pub fn chunks(&self, catalog: &dyn SystemCatalog, table: TableId) -> Vec<Arc<ChunkDef>> {
-        match &self.0 {
+        match self.0.as_ref().filter(|found| !found.with_chunks.contains(&table)) {
             Some(found) => found.chunks.get(&table).into_iter().flat_map(BTreeMap::values).cloned().collect(),
             None => catalog.chunks(table),
         }

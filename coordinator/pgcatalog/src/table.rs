@@ -42,6 +42,10 @@ impl CatalogTable for Table {
         lookups::effort(self.def, key)
     }
 
+    fn possible_names(&self, column: usize) -> Option<Vec<String>> {
+        lookups::names_schemas(self.def, column).then(|| relations::schema_names(self.catalogs.system()))
+    }
+
     fn rows(&self, columns: &[usize], key: Option<&Key>) -> Result<Vec<RecordBatch>> {
         if !self.is_readable {
             let kind = if self.def.kind == 'v' { "view" } else { "table" };

@@ -65,13 +65,21 @@ impl CatalogState {
         self.chunks.values_with(Tag::Replica(id)).find_map(|chunks| chunks.by_replica(id))
     }
 
-    /// The lowest name of a relation or of a table's part, in any database, that is not before `start`.
+    /// The lowest name of a relation, type, routine or role, or of a part of one, in any database, that is not before `start`.
     pub fn next_name(&self, start: &str) -> Option<String> {
-        let (name, of_part) = (Tag::Name(start), self.tables.next_name(Tag::PartName(start)));
-        [self.tables.next_name(name), self.views.next_name(name), self.sequences.next_name(name), of_part]
-            .into_iter()
-            .flatten()
-            .min()
+        let (name, part) = (Tag::Name(start), Tag::PartName(start));
+        let names = [
+            self.tables.next_name(name),
+            self.tables.next_name(part),
+            self.views.next_name(name),
+            self.sequences.next_name(name),
+            self.enums.next_name(name),
+            self.domains.next_name(name),
+            self.domains.next_name(part),
+            self.functions.next_name(name),
+            self.roles.seek(|own| own.as_str() < start).next().map(|(own, _)| own.clone()),
+        ];
+        names.into_iter().flatten().min()
     }
 
     /// The schemas of the database's chunks, each with the first hypertable that names it.
@@ -106,7 +114,21 @@ impl CatalogState {
         chunks.map(|(_, old, new)| (old.cloned(), new.cloned())).collect()
     }
 
-    /// The same for jobs. One that has started or ended a run counts too.
+    /// The tables for which `chunks_in` may have gained or lost a chunk since.
+    pub fn tables_with_other_chunks(&self, older: &CatalogState) -> BTreeSet<TableId> {
+        let versions = [older, self];
+        let owners = self.changed_chunks(older).into_iter().filter_map(|(old, new)| Some(old.xor(new)?.table));
+        let mut lowest = owners.collect::<BTreeSet<_>>();
+        for id in self.changed_tables(older) {
+            let parents = versions.map(|catalog| catalog.table_by_id(id)?.partition.parent());
+            if parents[0] != parents[1] && versions.iter().any(|catalog| catalog.has_chunks(id)) {
+                lowest.extend(parents.into_iter().flatten());
+            }
+        }
+        lowest.into_iter().flat_map(|id| older.ancestors(id).chain(self.ancestors(id))).map(|table| table.id).collect()
+    }
+
+    /// As `changed_tables`, for jobs. One that has started or ended a run counts too.
     pub fn changed_jobs(&self, older: &CatalogState) -> BTreeSet<u32> {
         let altered = self.jobs.differences(&older.jobs).into_iter().map(|(id, ..)| *id);
         altered.chain(self.job_runs.differences(&older.job_runs).into_iter().map(|(id, ..)| *id)).collect()

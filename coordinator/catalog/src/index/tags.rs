@@ -2,7 +2,8 @@
 
 use crate::indexed::{Tag, Tagged};
 use crate::{
-    Action, DomainDef, FunctionDef, Grantee, Grants, Job, Role, Schema, SequenceDef, TypeDef, ViewDef, expressions,
+    Action, DefaultGrant, DomainDef, FunctionDef, Grantee, Grants, Job, Role, Schema, SequenceDef, TypeDef, ViewDef,
+    expressions,
 };
 use definitions::continuous::ContinuousDef;
 use definitions::{ChunkIndex, SharedMap, TableDef};
@@ -46,6 +47,9 @@ impl Tagged for ViewDef {
     fn tags(&self, _: Option<&Self>, add: Add<'_>) {
         placed(&self.database, &self.schema, &self.name, &self.owner, add);
         used(self.query.dependencies(), add);
+        if !self.query.dependencies().routines.is_empty() {
+            add(Tag::Caller);
+        }
     }
 }
 
@@ -66,7 +70,7 @@ impl Tagged for TypeDef {
 impl Tagged for DomainDef {
     fn tags(&self, _: Option<&Self>, add: Add<'_>) {
         placed(&self.database, &self.schema, &self.name, &self.owner, add);
-        self.checks.iter().for_each(|check| add(Tag::Oid(check.oid)));
+        self.checks.iter().flat_map(|check| [Tag::Oid(check.oid), Tag::PartName(&check.name)]).for_each(&mut *add);
         self.expressions().for_each(|stored| used(stored.dependencies(), add));
         typed([&self.ty], add);
     }
@@ -130,6 +134,14 @@ impl Tagged for Grants {
             granted(&grant.grantee, add);
             grant.grantor.iter().for_each(|name| add(Tag::Role(name)));
         }
+    }
+}
+
+impl Tagged for DefaultGrant {
+    fn tags(&self, _: Option<&Self>, add: Add<'_>) {
+        add(Tag::Role(&self.maker));
+        granted(&self.grantee, add);
+        self.schema.iter().for_each(|name| add(Tag::Name(name)));
     }
 }
 

@@ -142,14 +142,14 @@ fn listed(catalogs: &Catalogs, oid: &Value) -> Option<ListedFunction> {
 }
 
 fn own(catalogs: &Catalogs, oid: &Value) -> Option<Arc<FunctionDef>> {
-    catalogs.system().routines().into_iter().find(|own| Some(i64::from(own.oid)) == oid.as_int())
+    lookups::routine(catalogs.system(), u32::try_from(oid.as_int()?).ok()?)
 }
 
 fn own_trigger(catalogs: &Catalogs, oid: &Value, pretty: bool) -> Option<String> {
     let tables = lookups::by_oid(catalogs.system(), oid.as_int()?).tables(catalogs.system());
     let all = tables.iter().flat_map(|table| table.triggers.iter().map(move |trigger| (table, trigger)));
     let (table, trigger) = all.into_iter().find(|(_, trigger)| Some(i64::from(trigger.oid)) == oid.as_int())?;
-    let function = catalogs.system().routines().into_iter().find(|own| own.oid == trigger.function)?;
+    let function = lookups::routine(catalogs.system(), trigger.function)?;
     let of = table.columns.iter().filter(|column| trigger.columns.contains(&column.id));
     let of = of.map(|column| quote_ident(&column.name)).collect::<Vec<_>>().join(", ");
     let update = if of.is_empty() { "UPDATE".to_owned() } else { format!("UPDATE OF {of}") };

@@ -2,7 +2,7 @@
 
 use crate::system::SystemCatalog;
 use crate::value::Value;
-use crate::{oids, schema};
+use crate::{lookups, oids, schema};
 use types::PgType;
 
 pub(super) fn int(n: impl Into<i64>) -> Value {
@@ -41,5 +41,6 @@ pub(super) fn data_type(ty: &PgType) -> String {
 /// The schema of a type, which for an array is that of its elements.
 pub(super) fn type_schema(catalog: &dyn SystemCatalog, ty: &PgType) -> Value {
     let Some(own) = ty.innermost().0.as_user_type() else { return Value::text("pg_catalog") };
-    Value::opt_text(catalog.user_types().iter().find(|def| def.ty.oid == own.oid).map(|def| &def.schema))
+    let types = lookups::by_oid(catalog, own.oid).user_types(catalog);
+    Value::opt_text(types.iter().find(|def| def.ty.oid == own.oid).map(|def| &def.schema))
 }

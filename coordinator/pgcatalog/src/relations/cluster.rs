@@ -311,7 +311,7 @@ fn locks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             Object::Transaction(number) => {
                 vec![("transactionid", Value::Int(number as i64 & 0xffff_ffff))]
             }
-            Object::Row(_) => Vec::new(),
+            Object::Row(_) | Object::RowQueue(..) => Vec::new(),
             Object::Job(job) => vec![("objid", int(job))],
             Object::Table(table) => {
                 vec![("relation", int(table.0))]

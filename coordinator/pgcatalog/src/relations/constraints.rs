@@ -96,7 +96,8 @@ pub(crate) fn constraint_definition(catalogs: &Catalogs, oid: i64, pretty: bool)
     let of_check = |check: &CheckDef, table: Option<&TableDef>| {
         format!("CHECK ({})", system.expression_text(&check.condition, table, pretty))
     };
-    let (tables, domains) = (lookups::by_oid(system, oid).tables(system), system.domains());
+    let selection = lookups::by_oid(system, oid);
+    let (tables, domains) = (selection.tables(system), selection.domains(system));
     let found =
         tables.iter().find_map(|table| Some((table, table.constraints().find(|it| constraint_oid(*it) == oid)?)));
     let Some((table, constraint)) = found else {

@@ -60,7 +60,7 @@ fn of_defaults(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 /// A function needs its domains and the tables whose rows it takes or returns, and a default or a check needs the functions that it calls.
 fn of_routines(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for own in catalog.routines() {
+    for own in fill.selection.routines(catalog) {
         let relations = own.arguments.iter().filter_map(|argument| argument.row_of).chain(own.row_of);
         rows.extend(relations.map(|relation| needs(fill, ("pg_proc", int(own.oid)), relation, "n")));
         rows.extend(own.domains().flatten().map(|domain| {
@@ -88,7 +88,7 @@ fn of_routines(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 /// A domain needs the enum or range type that it is based on.
 fn of_domains(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for domain in catalog.domains() {
+    for domain in fill.selection.domains(catalog) {
         let mut named = tree::Dependencies::default();
         named.note_type(&domain.ty);
         for base in &named.types {

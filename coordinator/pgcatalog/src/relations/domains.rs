@@ -6,12 +6,13 @@ use crate::schema::{Filler, column_of};
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
 use catalog::DomainDef;
+use std::sync::OnceLock;
 
 /// As the types they are made of, which are built in or among `enums`.
 pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog, enums: &[Row]) -> Vec<Row> {
-    let domains = catalog.domains();
-    let built_in = if domains.is_empty() { Vec::new() } else { super::recorded(fill.def) };
-    let rows = domains.into_iter().filter_map(|own| {
+    static BUILT_IN: OnceLock<Vec<Row>> = OnceLock::new();
+    let rows = fill.selection.domains(catalog).into_iter().filter_map(|own| {
+        let built_in = BUILT_IN.get_or_init(|| super::recorded(fill.def));
         let base = int(own.ty.oid());
         let mut row = built_in.iter().chain(enums).find(|row| row[column_of("pg_type", "oid")] == base)?.clone();
         for (name, value) in [
@@ -40,7 +41,7 @@ fn default(catalog: &dyn SystemCatalog, domain: &DomainDef) -> Value {
 
 pub(super) fn constraints(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for own in catalog.domains() {
+    for own in fill.selection.domains(catalog) {
         rows.extend(own.checks.iter().map(|check| {
             fill.row([
                 ("oid", int(check.oid)),
@@ -59,7 +60,7 @@ pub(super) fn constraints(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row
 
 /// `information_schema.domains`.
 pub(super) fn standard(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = catalog.domains().into_iter().map(|own| {
+    let rows = fill.selection.domains(catalog).into_iter().map(|own| {
         fill.row([
             ("domain_catalog", Value::text(catalog.current_database())),
             ("domain_schema", Value::text(&own.schema)),

@@ -133,7 +133,7 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
     let procedure = |oid: Value, name: &str, schema: &str, language: i32| {
         procedure_row(fill, oid, name, schema_oid(catalog, schema), language)
     };
-    for own in catalog.routines() {
+    for own in fill.selection.routines(catalog) {
         let language = if own.language == "sql" { SQL } else { PLPGSQL };
         let mut row = procedure(int(own.oid), &own.name, &own.schema, language);
         let all = parameters(&own);
@@ -182,6 +182,9 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
     }
     if catalog.timescaledb() {
         for (position, function) in catalog.functions().iter().enumerate() {
+            if !fill.selection.may_have(oids::function(position), "public", function.name) {
+                continue;
+            }
             let mut row = procedure(int(oids::function(position)), function.name, "public", C);
             let (arguments, names) = (&function.arguments, function.arguments.iter().map(|a| Value::text(a.name)));
             let optional = arguments.iter().filter(|argument| !argument.default.is_empty()).count();

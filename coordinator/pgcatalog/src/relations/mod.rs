@@ -31,7 +31,7 @@ pub(super) use constraints::constraint_definition;
 pub use constraints::constraint_oid;
 pub(super) use continuous::tables_with_partials;
 pub(super) use functions::{Parameter, parameters};
-pub(super) use model::{Index, indexes};
+pub(super) use model::{Index, indexes, schema_names, schemas};
 pub use sequences::sequence_rows;
 pub(crate) use sequences::serial_sequence;
 pub(crate) use timescale::{TIMESCALEDB_COMMENT, TIMESCALEDB_VERSION};

@@ -219,7 +219,7 @@ pub(super) fn system_schema_oid(name: &str) -> u32 {
 }
 
 /// The system's schemas, and then the selected ones.
-pub(super) fn schemas(selection: &Selection, catalog: &dyn SystemCatalog) -> Vec<Schema> {
+pub(crate) fn schemas(selection: &Selection, catalog: &dyn SystemCatalog) -> Vec<Schema> {
     let superuser = catalog.role_name(10).unwrap_or_else(|| "postgres".to_owned());
     let own = |oid, name: &str| Schema { oid, name: name.to_owned(), owner: superuser.clone(), acl: None };
     let mut schemas = system_schemas(catalog).map(|(oid, name)| own(oid, name)).collect::<Vec<_>>();
@@ -227,6 +227,13 @@ pub(super) fn schemas(selection: &Selection, catalog: &dyn SystemCatalog) -> Vec
     let known: Vec<String> = schemas.iter().map(|schema| schema.name.clone()).collect();
     schemas.extend(selection.schemas(catalog).into_iter().filter(|schema| !known.contains(&schema.name)));
     schemas
+}
+
+/// Each name that the schema of an object can have, with or without the extension.
+pub(crate) fn schema_names(catalog: &dyn SystemCatalog) -> Vec<String> {
+    let listed = schemas(&Selection::ALL, catalog).into_iter().map(|schema| schema.name);
+    let of_chunks = catalog.chunk_schemas().into_iter().map(|(name, _)| name);
+    listed.chain(of_chunks).chain(TIMESCALEDB_SCHEMAS.map(|(_, name)| name.to_owned())).collect()
 }
 
 /// The schemas that chunks are in although nobody created them, with their OIDs. Hypertables work without the extension,
@@ -253,5 +260,5 @@ pub(super) fn schema_oid(catalog: &dyn SystemCatalog, name: &str) -> i64 {
 
 /// 0 for an unknown name.
 pub(super) fn role_oid(catalog: &dyn SystemCatalog, name: &str) -> i64 {
-    catalog.role_oid(name).or((name == catalog::DATABASE_OWNER).then_some(6171)).map_or(0, i64::from)
+    catalog.role_oid(name).or((name == catalog::DATABASE_OWNER).then_some(oids::DATABASE_OWNER)).map_or(0, i64::from)
 }

@@ -2,10 +2,10 @@
 
 use super::cells::{data_type, type_schema, yes_or_no};
 use super::{Viewer, parameters};
-use crate::quote_ident;
 use crate::schema::Filler;
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
+use crate::{lookups, quote_ident};
 use catalog::FunctionDef;
 use definitions::{TableDef, TriggerDef};
 
@@ -23,8 +23,12 @@ fn result(own: &FunctionDef) -> Option<String> {
 
 pub(super) fn routines(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let viewer = Viewer::of(catalog);
-    let rows =
-        catalog.routines().into_iter().filter(|own| viewer.has_any("function", own.oid, &["EXECUTE"])).map(|own| {
+    let rows = fill
+        .selection
+        .routines(catalog)
+        .into_iter()
+        .filter(|own| viewer.has_any("function", own.oid, &["EXECUTE"]))
+        .map(|own| {
             let database = || Value::text(catalog.current_database());
             let is_own = viewer.acts_as(&own.owner);
             fill.row([
@@ -54,7 +58,9 @@ pub(super) fn routines(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 pub(super) fn arguments(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let (viewer, mut rows) = (Viewer::of(catalog), Vec::new());
     let database = || Value::text(catalog.current_database());
-    for own in catalog.routines().into_iter().filter(|own| viewer.has_any("function", own.oid, &["EXECUTE"])) {
+    for own in
+        fill.selection.routines(catalog).into_iter().filter(|own| viewer.has_any("function", own.oid, &["EXECUTE"]))
+    {
         for (at, parameter) in parameters(&own).into_iter().enumerate() {
             let mode = match parameter.mode {
                 'o' | 't' => "OUT",
@@ -100,12 +106,12 @@ fn order(table: &TableDef, trigger: &TriggerDef, event: &str) -> i64 {
 
 /// One for each event.
 pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let (functions, mut rows) = (catalog.routines(), Vec::new());
+    let mut rows = Vec::new();
     let database = || Value::text(catalog.current_database());
     let viewer = Viewer::of(catalog);
     for table in fill.selection.tables(catalog).into_iter().filter(|table| viewer.may_change(table.id.0)) {
         for trigger in &table.triggers {
-            let Some(function) = functions.iter().find(|own| own.oid == trigger.function) else {
+            let Some(function) = lookups::routine(catalog, trigger.function) else {
                 continue;
             };
             let in_path = catalog.search_path().contains(&function.schema);

@@ -144,7 +144,7 @@ fn relation_grants(fill: &Filler, catalog: &dyn SystemCatalog, of_columns: bool)
 
 fn routine_grants(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for own in catalog.routines() {
+    for own in fill.selection.routines(catalog) {
         let items = catalog.acl(own.oid, None).unwrap_or_else(|| acl::default('f', &own.owner));
         let object = [
             ("specific_catalog", catalog.current_database()),

@@ -17,7 +17,7 @@ const DEFAULT_COLLATION: u32 = 100;
 /// Each with its array type.
 pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for own in catalog.user_types() {
+    for own in fill.selection.user_types(catalog) {
         let common = |oid: u32, name: &str| {
             [
                 ("oid", int(oid)),
@@ -62,7 +62,7 @@ pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 pub(super) fn ranges(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for own in catalog.user_types() {
+    for own in fill.selection.user_types(catalog) {
         let Some(subtype) = own.ty.range.map(|range| range.subtype()) else { continue };
         let name = format!("{}_ops", subtype.internal_name());
         let class = static_rows("pg_opclass").find(|row| row[1] == BTREE && row[2] == name);
@@ -80,7 +80,7 @@ pub(super) fn ranges(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 pub(super) fn labels(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for own in catalog.user_types() {
+    for own in fill.selection.user_types(catalog) {
         rows.extend(own.ty.labels.iter().enumerate().map(|(place, label)| {
             fill.row([
                 // Nobody refers to a label by its oid.

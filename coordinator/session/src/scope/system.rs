@@ -265,7 +265,7 @@ impl SystemCatalog for System {
     }
 
     fn routines(&self) -> Vec<Arc<FunctionDef>> {
-        self.catalog.functions(&self.database).cloned().collect()
+        counted(self.catalog.functions(&self.database).cloned())
     }
 
     fn comments(&self, only: Option<&BTreeSet<u32>>) -> Vec<(String, u32, u32, String)> {
@@ -277,11 +277,11 @@ impl SystemCatalog for System {
     }
 
     fn domains(&self) -> Vec<Arc<DomainDef>> {
-        self.catalog.domains(&self.database).cloned().collect()
+        counted(self.catalog.domains(&self.database).cloned())
     }
 
     fn user_types(&self) -> Vec<Arc<TypeDef>> {
-        self.catalog.user_types(&self.database).cloned().collect()
+        counted(self.catalog.user_types(&self.database).cloned())
     }
 
     fn other_extensions(&self) -> Vec<(String, u32, String, String)> {
@@ -372,7 +372,7 @@ impl SystemCatalog for System {
     fn locks(&self) -> Vec<ListedLock> {
         let listed = self.cluster.locks().everything().unwrap_or_default().into_iter().map(|(wanted, granted)| {
             let database = match &wanted.object {
-                Object::Transaction(_) | Object::Row(_) => None,
+                Object::Transaction(_) | Object::Row(_) | Object::RowQueue(..) => None,
                 Object::Table(id) => self.catalog.relation_by_id(*id).map(|found| found.place().0.to_owned()),
                 Object::Job(job) => self.catalog.job(*job).and_then(|job| Some(self.catalog.job_owner(job)?.0.clone())),
                 Object::Advisory { database, .. } => Some(database.clone()),

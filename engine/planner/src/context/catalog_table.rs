@@ -18,6 +18,9 @@ pub trait CatalogTable: Send + Sync {
     /// What `rows` would take.
     fn effort(&self, key: Option<&Key>) -> Effort;
 
+    /// At least the values of a column, if they are known without making rows and none is NULL.
+    fn possible_names(&self, column: usize) -> Option<Vec<String>>;
+
     /// The `columns` of at least those rows that `key` allows.
     ///
     /// # Errors
@@ -35,6 +38,8 @@ pub enum Allowed {
     Names(BTreeSet<String>),
     /// The characters of a whole name, where `None` stands for any one.
     Pattern(Vec<Option<char>>),
+    /// The oids of the relations in the schemas of the search path.
+    Visible,
 }
 
 /// The scans of a plan are read in this order, because each may give keys to the later ones.
@@ -42,8 +47,12 @@ pub enum Allowed {
 pub enum Effort {
     /// So many values are looked up.
     Lookups(usize),
-    /// All rows are made, with any key.
+    /// The rows do not grow with the tables, chunks or roles.
     Fixed,
+    /// The contents of so many schemas are listed.
+    Schemas(usize),
+    /// All that some roles own is listed.
+    Owners,
     /// All rows are made, which another key would avoid.
     Whole,
 }
@@ -51,7 +60,7 @@ pub enum Effort {
 impl Allowed {
     pub(crate) fn has_name(&self, name: &str) -> bool {
         match self {
-            Allowed::Numbers(_) => false,
+            Allowed::Numbers(_) | Allowed::Visible => false,
             Allowed::Names(names) => names.contains(name),
             Allowed::Pattern(pattern) => {
                 name.chars().count() == pattern.len()

@@ -27,7 +27,7 @@ generate_subscripts(conkey, 1) AS place FROM pg_constraint LEFT JOIN pg_descript
 ON attnum = number AND attrelid = conrelid GROUP BY conname
 
 SELECT typname, checks FROM pg_type t LEFT JOIN (SELECT contypid, array_agg(pg_get_constraintdef(oid, true)) AS checks
-FROM pg_constraint WHERE contypid != 0 GROUP BY contypid) d ON t.oid = contypid WHERE typtype = 'd'
+FROM pg_constraint WHERE contypid != 0 GROUP BY contypid) d ON t.oid = contypid WHERE typname = 'positive'
 
 -- Django's constraints and sequences.
 SELECT conname, ARRAY(SELECT attname FROM unnest(conkey) WITH ORDINALITY k(number, place) JOIN pg_attribute ON number = attnum
@@ -49,7 +49,7 @@ JOIN pg_index ON t.oid = indrelid JOIN pg_class i ON indexrelid = i.oid LEFT JOI
 WHERE t.relname = 't_main' AND nspname = ANY (current_schemas(false))
 
 -- The types that drivers load.
-SELECT typname, relkind, attname FROM pg_type LEFT JOIN pg_class c ON c.oid = typrelid LEFT JOIN pg_attribute ON attrelid = typrelid WHERE typtype = 'e'
+SELECT typname, relkind, attname FROM pg_type LEFT JOIN pg_class c ON c.oid = typrelid LEFT JOIN pg_attribute ON attrelid = typrelid WHERE typname IN ('mood', '_mood')
 
 SELECT attname FROM pg_attribute WHERE attnum > 0 AND attrelid = (SELECT oid FROM pg_class WHERE relname = 'sites')
 
@@ -74,3 +74,18 @@ JOIN timescaledb_information.job_stats USING (job_id) WHERE h.hypertable_name = 
 
 SELECT ARRAY(SELECT g.rolname FROM pg_auth_members JOIN pg_roles g ON g.oid = roleid WHERE member = r.oid ORDER BY 1),
 shobj_description(oid, 'pg_authid') FROM pg_roles r WHERE rolname ~ '^(ann)$'
+
+-- Grafana's columns.
+SELECT column_name FROM information_schema.columns WHERE CASE WHEN cardinality(parse_ident('sites')) = 2
+THEN quote_ident(table_name) = (parse_ident('sites'))[2]
+ELSE quote_ident(table_name) = 'sites' AND quote_ident(table_schema) IN (SELECT unnest(current_schemas(false))) END
+
+SELECT relname, attname FROM pg_class c LEFT JOIN pg_namespace n ON relnamespace = n.oid JOIN pg_attribute ON attrelid = c.oid
+WHERE nspname ~ '^(other)$'
+
+SELECT tablename FROM pg_tables WHERE schemaname LIKE 'oth%' UNION ALL SELECT relname FROM pg_class WHERE relowner = 'ann'::regrole
+
+SELECT pg_get_functiondef(p.oid), obj_description(p.oid), typname, rolname FROM pg_proc p JOIN pg_type t ON t.oid = ANY (proargtypes), pg_roles
+WHERE proname LIKE 'first_of' AND rolname LIKE 'a_n'
+
+SELECT p.udt_name FROM information_schema.routines JOIN information_schema.parameters p USING (specific_name) WHERE routine_name = 'first_of'

@@ -27,6 +27,7 @@ async fn grow(session: &Session) {
             "CREATE ROLE bob; CREATE SCHEMA more;
              CREATE TABLE t_more (id serial PRIMARY KEY, up integer REFERENCES t_more CHECK (up > 0));
              CREATE VIEW t_view AS TABLE t_more; COMMENT ON VIEW t_view IS 'more'; COMMENT ON ROLE bob IS 'more';
+             CREATE FUNCTION more() RETURNS integer LANGUAGE sql AS 'SELECT 1'; CREATE DOMAIN much AS integer CHECK (VALUE > 9);
              CREATE TRIGGER more BEFORE INSERT ON t_more FOR EACH ROW EXECUTE FUNCTION keep();
              SELECT add_retention_policy('events', interval '100 years'); INSERT INTO events VALUES ('2025-01-01')",
         )
@@ -46,15 +47,16 @@ async fn sorted(session: &Session, sql: &str) -> Vec<Vec<Option<String>>> {
     rows
 }
 
+async fn counted(session: &Session, port: Port, sql: &str) -> (Vec<Vec<Option<String>>>, u64) {
+    let before = reads_count(port);
+    (sorted(session, sql).await, reads_count(port) - before)
+}
+
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn the_queries_of_clients_read_no_other_objects() {
     let queries = || include_str!("clients.sql").split("\n\n");
     let ((_few, few, few_port), (_more, more, more_port)) = (filled().await, filled().await);
     grow(&more).await;
-    let counted = async |session: &Session, port: Port, sql: &str| {
-        let before = reads_count(port);
-        (sorted(session, sql).await, reads_count(port) - before)
-    };
     let mut answers = Vec::new();
     for sql in queries() {
         let (expected, own) = (counted(&few, few_port, sql).await, counted(&more, more_port, sql).await);
@@ -66,6 +68,23 @@ async fn the_queries_of_clients_read_no_other_objects() {
         let (expected, plain_count) = counted(&more, more_port, sql).await;
         assert_eq!(rows, expected, "{sql}");
         assert!(!rows.is_empty() && count < plain_count, "{sql}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn lists_of_tables_and_types_read_no_chunks() {
+    let (_cluster, session, port) = filled().await;
+    let lists = [
+        "SELECT relname FROM pg_class c LEFT JOIN pg_namespace n ON n.oid = relnamespace WHERE pg_table_is_visible(c.oid)",
+        "SELECT relname FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname !~ '^_timescaledb'",
+        "SELECT tablename FROM pg_tables WHERE schemaname = ANY (current_schemas(false))",
+        "SELECT table_name FROM information_schema.tables WHERE quote_ident(table_schema) NOT IN ('a', 'b', 'c', '_timescaledb_internal')",
+        "SELECT typname, relkind FROM pg_type LEFT JOIN pg_class c ON c.oid = typrelid",
+    ];
+    for (sql, year) in lists.into_iter().zip(2000..) {
+        let expected = counted(&session, port, sql).await;
+        session.run(&format!("INSERT INTO readings VALUES ('{year}-01-01', 1)")).await;
+        assert_eq!(counted(&session, port, sql).await, expected, "{sql}");
     }
 }
 

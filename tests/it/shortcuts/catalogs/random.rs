@@ -19,6 +19,11 @@ const LEAVES: &[&str] = &[
     "SELECT refobjid a, objid b, deptype::text::name n FROM pg_depend WHERE deptype <> 'e'",
     "SELECT relid a, indexrelid b, relname n FROM pg_stat_user_indexes",
     "SELECT oid a, oid b, rolname n FROM pg_roles",
+    "SELECT oid a, nspowner b, nspname n FROM pg_namespace",
+    "SELECT relnamespace a, oid b, relname n FROM pg_class WHERE oid > 16000",
+    "SELECT relid a, relid b, schemaname n FROM pg_stat_user_tables",
+    "SELECT oid a, typnamespace b, typname n FROM pg_type WHERE oid > 16000",
+    "SELECT pronamespace a, prorettype b, proname n FROM pg_proc WHERE oid > 16000",
     "SELECT * FROM (VALUES (%o, %o, %n), (NULL, %o, NULL)) v(a, b, n)",
 ];
 
@@ -41,6 +46,7 @@ const QUERIES: &[&str] = &[
     "SELECT * FROM (%q) x ORDER BY a, b, n LIMIT 9 OFFSET 1",
     "SELECT coalesce(b, %o) a, nullif(a, %o) b, n FROM (%q) x",
     "SELECT unnest(ARRAY[a, b]) a, b, n FROM (%q) x",
+    "SELECT a, b, quote_ident(n) n FROM (%q) x",
     "(%q) %s (%q)",
     "WITH w AS MATERIALIZED (%q) SELECT x.a, y.b, y.n FROM w x JOIN w y ON %e WHERE %w",
 ];
@@ -53,6 +59,10 @@ const CONDITIONS: &[&str] = &[
     "x.n %! LIKE %n",
     "x.n LIKE overlay(%n PLACING '__' FROM 2)",
     "x.n ~ ('^(' || %n || '%r)$')",
+    "quote_ident(x.n) %! IN (quote_ident(%n), %n)",
+    "coalesce(x.n, %n) > %n",
+    "%! pg_table_is_visible(x.%c)",
+    "CASE WHEN %w THEN %w ELSE %w END",
     "(%w OR %w)",
     "(%w OR %w AND %w)",
     "x.%c IS %! NULL",
@@ -61,6 +71,7 @@ const CONDITIONS: &[&str] = &[
 const LINKS: &[&str] = &[
     "x.%c = y.%c",
     "x.n = y.n",
+    "x.n LIKE y.n",
     "(x.a = y.%c OR x.b = y.%c)",
     "x.%c IS NOT DISTINCT FROM y.%c",
     "y.%c = ANY (ARRAY[x.a] || x.b)",
@@ -129,13 +140,20 @@ async fn check_columns(session: &Session, dice: &Dice, percent: usize) {
             };
             let sql = format!("SELECT {column}, {shown} FROM {schema}.{relation}");
             let mut groups = BTreeMap::<_, Vec<_>>::new();
-            for row in sorted(session, &format!("{sql} WHERE {column} IS NOT NULL")).await {
+            for row in sorted(session, &sql).await.into_iter().filter(|row| row[0].is_some()) {
                 groups.entry(row[0].clone().unwrap()).or_default().push(row);
             }
             let cast = if ["hypertable", "chunk"].contains(&column) { "::regclass" } else { "" };
-            for (value, expected) in groups.into_iter().filter(|_| dice.percent(percent)) {
-                let sql = format!("{sql} WHERE {column} = '{value}'{cast}");
-                assert_eq!(sorted(session, &sql).await, expected, "{sql}");
+            // The built-in types and functions are many, and all alike.
+            let is_tried = || dice.percent(percent) && (groups.len() < 500 || dice.percent(percent.max(20)));
+            for (value, expected) in groups.iter().filter(|_| is_tried()) {
+                let equal = format!("{sql} WHERE {column} = '{value}'{cast}");
+                assert_eq!(sorted(session, &equal).await, *expected, "{equal}");
+                if column.ends_with("name") || column.ends_with("schema") {
+                    let like = format!("{sql} WHERE {column} LIKE overlay('{value}' PLACING '_' FROM 2)");
+                    let found = sorted(session, &like).await;
+                    assert!(expected.iter().all(|row| found.contains(row)), "{like}");
+                }
             }
         }
     }
@@ -161,7 +179,9 @@ async fn random_queries_answer_as_without_lookups() {
         check_columns(&session, &dice, 5).await;
         let oids = "SELECT indrelid FROM pg_index UNION ALL SELECT confrelid FROM pg_constraint UNION ALL SELECT inhrelid FROM pg_inherits";
         let oids = session.lines(&format!("{oids} ORDER BY 1")).await;
-        let names = session.lines("SELECT relname FROM pg_class WHERE oid > 16000 ORDER BY 1").await;
+        let names =
+            "SELECT relname FROM pg_class WHERE oid > 16000 UNION ALL SELECT nspname FROM pg_namespace ORDER BY 1";
+        let names = session.lines(names).await;
         let grammar = Grammar { dice, oids, names };
         for _ in 0..40 {
             let sql = grammar.expanded(&["%q", "SELECT * FROM (%q) x WHERE %w"], 2);

@@ -151,6 +151,8 @@ fn as_like(args: &[Expr], case_insensitive: bool) -> Result<Option<Expr>> {
         Some(body) => (true, body),
         None => (false, body),
     };
+    // psql puts each name in a group.
+    let body = body.strip_prefix('(').and_then(|rest| rest.strip_suffix(')')).unwrap_or(body);
     if !(1..=SHORT_PATTERN_BYTES_MAX).contains(&body.len()) || body.contains(|c: char| "\\^$.[]()|*+?{}".contains(c)) {
         return Ok(None);
     }

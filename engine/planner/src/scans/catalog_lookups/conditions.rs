@@ -5,7 +5,7 @@ use crate::parameters::is_parameter;
 use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::DFSchema;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
-use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, ScalarUDF, ident};
+use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, ScalarUDF, ident, when};
 use functions::arrays::quantified::ANY;
 use functions::internal::column_type::COLUMN_TYPE;
 use functions::internal::subquery::OUTCOME;
@@ -48,7 +48,14 @@ impl<'a> Operands<'a> {
             Expr::Literal(value, _) => Some(Source::Constant(value.clone())),
             _ => self.computed(expr),
         };
-        Origin { values: values.map(|source| graph.add(source)), places: Vec::new() }
+        let places = match expr {
+            Expr::ScalarFunction(call) if call.name() == "quote_ident" && is_built_in(&call.func) => {
+                let plain = self.origin(&call.args[0], graph).places.into_iter().filter(|place| !place.is_quoted);
+                plain.map(|place| Place { is_quoted: true, ..place }).collect()
+            }
+            _ => Vec::new(),
+        };
+        Origin { values: values.map(|source| graph.add(source)), places }
     }
 
     /// The values of any of the expressions.
@@ -72,21 +79,45 @@ impl<'a> Operands<'a> {
             Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) => {
                 return equal(&self.origin(left, graph), &self.origin(right, graph));
             }
+            Expr::Case(case) => {
+                let results = case.when_then_expr.iter().map(|(_, result)| result).chain(&case.else_expr);
+                let branches = results.map(|result| with_large_stack(|| self.clauses(result, graph)));
+                return branches.reduce(|left, right| either(&left, &right)).unwrap_or_default();
+            }
             Expr::InList(list) if !list.negated => (&*list.expr, self.union(&list.list, graph).map(Test::Among)),
             Expr::Like(like) if !like.negated && !like.case_insensitive && like.escape_char.is_none() => {
-                (&*like.expr, text_of(&like.pattern).and_then(|text| pattern(text, '_', "%")))
+                (&*like.expr, self.origin(&like.pattern, graph).values.map(Test::Like))
             }
             Expr::ScalarFunction(call) if is_built_in(&call.func) => match (call.name(), &call.args[..]) {
-                ("regexp_is_match", [text, regex]) => (text, text_of(regex).and_then(whole_name)),
+                ("regexp_is_match", [text, regex]) => (text, self.origin(regex, graph).values.map(Test::Regex)),
+                ("pg_table_is_visible", [oid]) => (oid, Some(Test::Visible)),
                 (ANY, [value, array, operator]) if text_of(operator) == Some("=") => {
                     let arrays = self.origin(array, graph).values;
                     (value, arrays.map(|arrays| Test::Among(graph.add(Source::Elements(arrays)))))
                 }
-                _ => return Vec::new(),
+                _ => (condition, None),
             },
-            _ => return Vec::new(),
+            _ => (condition, None),
         };
-        passing(&self.origin(operand, graph), test)
+        let tried = if matches!(test, Some(Test::Among(_))) { None } else { self.tried(condition, graph) };
+        let tested = test.map(|test| passing(&self.origin(operand, graph), Some(test)));
+        tested.into_iter().chain(tried).flatten().collect()
+    }
+
+    /// Any condition on a single column of names can be tried on each name that the column may have.
+    fn tried(self, condition: &Expr, graph: &mut Graph) -> Option<Vec<Clause>> {
+        let column = Expr::Column(condition.column_refs().into_iter().next()?.clone());
+        let (_, origin) = self.operand(&column).filter(|(field, _)| field.data_type().is_string())?;
+        let Source::Computed(expr, inputs) = self.computed(&when(condition.clone(), column).end().ok()?)? else {
+            return None;
+        };
+        let [(field, _)] = &inputs[..] else { return None };
+        let clauses = origin.places.iter().map(|place| {
+            let names = graph.add(Source::Possible(*place));
+            let passed = graph.add(Source::Computed(expr.clone(), vec![(Arc::clone(field), names)]));
+            Clause { scan: place.scan, tests: vec![(place.position, Test::AmongPossible(passed))] }
+        });
+        origin.places.iter().all(|place| !place.is_quoted).then(|| clauses.collect())
     }
 
     /// A column, or the result of a subquery.
@@ -142,7 +173,14 @@ pub(super) fn equal(left: &Origin, right: &Origin) -> Vec<Clause> {
 }
 
 fn passing(operand: &Origin, test: Option<Test>) -> Vec<Clause> {
-    let clause = |place: &Place| Some(Clause { scan: place.scan, tests: vec![(place.position, test.clone()?)] });
+    let clause = |place: &Place| {
+        let test = match test.clone()? {
+            test if !place.is_quoted => test,
+            Test::Among(names) => Test::Quoted(names),
+            _ => return None,
+        };
+        Some(Clause { scan: place.scan, tests: vec![(place.position, test)] })
+    };
     operand.places.iter().filter_map(clause).collect()
 }
 
@@ -171,22 +209,4 @@ fn is_built_in(function: &ScalarUDF) -> bool {
 
 fn text_of(expr: &Expr) -> Option<&str> {
     expr.as_literal()?.try_as_str()?
-}
-
-/// `^(name)$`, as psql writes it.
-fn whole_name(regex: &str) -> Option<Test> {
-    pattern(regex.strip_prefix("^(")?.strip_suffix(")$")?, '.', "^$[]()|*+?{}")
-}
-
-/// A pattern that has none of the `special` characters, and in which `any` stands for one character.
-fn pattern(text: &str, any: char, special: &str) -> Option<Test> {
-    let (mut characters, mut pattern) = (text.chars(), Vec::new());
-    while let Some(character) = characters.next() {
-        pattern.push(match character {
-            '\\' => Some(characters.next().filter(|next| [any, '\\'].contains(next) || special.contains(*next))?),
-            _ if special.contains(character) => return None,
-            _ => (character != any).then_some(character),
-        });
-    }
-    Some(Test::Like(pattern))
 }

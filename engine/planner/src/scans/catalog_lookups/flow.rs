@@ -106,7 +106,11 @@ impl Flow {
             let row = self.outer_rows.get(&outer_row_number(scan)?)?;
             return scan.projection.as_ref()?.iter().map(|at| row.get(*at).cloned()).collect();
         };
-        let places = (0..scan.projected_schema.fields().len()).map(|position| Place { scan: number, position });
+        let places = (0..scan.projected_schema.fields().len()).map(|position| Place {
+            scan: number,
+            position,
+            is_quoted: false,
+        });
         Some(places.map(|it| Origin { values: Some(self.graph.add(Source::Column(it))), places: vec![it] }).collect())
     }
 

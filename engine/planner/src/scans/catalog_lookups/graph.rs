@@ -27,6 +27,8 @@ pub(crate) struct Scan {
 pub(super) struct Place {
     pub scan: usize,
     pub position: usize,
+    /// Its values have passed through `quote_ident`.
+    pub is_quoted: bool,
 }
 
 /// Only those rows of the scan matter that pass one of the tests, each of the column at its position.
@@ -39,8 +41,12 @@ pub(super) struct Clause {
 #[derive(Debug, Clone)]
 pub(super) enum Test {
     Among(SourceId),
-    /// As `Allowed::Pattern`.
-    Like(Vec<Option<char>>),
+    /// The same, but computing the values is only worthwhile when nothing can be looked up.
+    AmongPossible(SourceId),
+    Quoted(SourceId),
+    Like(SourceId),
+    Regex(SourceId),
+    Visible,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -50,6 +56,8 @@ pub(super) struct SourceId(usize);
 #[derive(Debug)]
 pub(super) enum Source {
     Column(Place),
+    /// As `CatalogTable::possible_names`.
+    Possible(Place),
     Constant(ScalarValue),
     /// The results for all combinations of the inputs, which are the columns of the expression.
     Computed(Expr, Vec<(FieldRef, SourceId)>),
@@ -70,7 +78,7 @@ impl Graph {
     pub(super) fn add(&mut self, source: Source) -> SourceId {
         let scans = match &source {
             Source::Column(place) => BTreeSet::from([place.scan]),
-            Source::Constant(_) => BTreeSet::new(),
+            Source::Constant(_) | Source::Possible(_) => BTreeSet::new(),
             Source::Computed(_, inputs) => inputs.iter().flat_map(|(_, input)| self.scans_of(*input)).collect(),
             Source::Elements(arrays) => self.scans_of(*arrays).collect(),
             Source::Union(parts) => parts.iter().flat_map(|part| self.scans_of(*part)).collect(),

@@ -15,6 +15,7 @@ mod conditions;
 mod flow;
 mod graph;
 mod reading;
+mod spelling;
 
 pub(crate) use graph::{Graph, Scan};
 pub(crate) use reading::read;

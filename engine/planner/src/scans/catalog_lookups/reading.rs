@@ -1,6 +1,7 @@
 //! Reads the scans of a graph for one run. Each is read once, with the keys that are known by then.
 
 use super::graph::{Clause, Graph, Source, SourceId, Test};
+use super::spelling;
 use crate::context::{Allowed, CatalogTable, Effort, Key};
 use crate::parameters::with_values;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, RecordBatchOptions};
@@ -37,13 +38,15 @@ pub(crate) fn read(
     table_of: impl Fn(&RelationName) -> Result<Arc<dyn CatalogTable>>,
 ) -> Result<Vec<Vec<RecordBatch>>> {
     let tables = graph.scans.iter().map(|scan| table_of(&scan.relation)).collect::<Result<Vec<_>>>()?;
-    let mut run = Run { graph, parameters, options, rows: vec![None; tables.len()], values: HashMap::new() };
+    let mut run =
+        Run { graph, tables: &tables, parameters, options, rows: vec![None; tables.len()], values: HashMap::new() };
     let mut efforts = tables.iter().map(|table| table.effort(None)).collect::<Vec<Effort>>();
     // The best key of each scan comes first.
     let mut keys = vec![Vec::<Key>::new(); tables.len()];
     let mut waiting = graph.clauses.iter().collect::<Vec<_>>();
+    let mut lacks_keys = false;
     loop {
-        for clause in waiting.extract_if(.., |clause| run.is_ready(clause)).collect::<Vec<_>>() {
+        for clause in waiting.extract_if(.., |clause| run.is_ready(clause, lacks_keys)).collect::<Vec<_>>() {
             let (table, known) = (&tables[clause.scan], &mut keys[clause.scan]);
             let Some(key) = run.key(clause, &table.schema()) else { continue };
             let effort = table.effort(Some(&key));
@@ -54,6 +57,10 @@ pub(crate) fn read(
         let Some(next) = unread.min_by_key(|scan| (efforts[*scan], keys[*scan].is_empty())) else {
             return Ok(run.rows.into_iter().flatten().collect());
         };
+        if efforts[next] > Effort::Fixed && !lacks_keys {
+            lacks_keys = true;
+            continue;
+        }
         let (columns, keys) = (&graph.scans[next].columns, std::mem::take(&mut keys[next]));
         let batches = tables[next].rows(columns, keys.first()).map_err(raise)?;
         let wanted = |batch| keys.iter().try_fold(batch, |batch, key| filtered(&batch, columns, key));
@@ -64,6 +71,7 @@ pub(crate) fn read(
 
 struct Run<'a> {
     graph: &'a Graph,
+    tables: &'a [Arc<dyn CatalogTable>],
     parameters: &'a [ScalarValue],
     options: &'a ConfigOptions,
     /// Of the scans that have been read.
@@ -72,10 +80,13 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    fn is_ready(&self, clause: &Clause) -> bool {
+    fn is_ready(&self, clause: &Clause, lacks_keys: bool) -> bool {
         clause.tests.iter().all(|(_, test)| match test {
-            Test::Among(source) => self.graph.scans_of(*source).all(|scan| self.rows[scan].is_some()),
-            Test::Like(_) => true,
+            Test::Among(source) | Test::Quoted(source) | Test::Like(source) | Test::Regex(source) => {
+                self.graph.scans_of(*source).all(|scan| self.rows[scan].is_some())
+            }
+            Test::AmongPossible(_) => lacks_keys,
+            Test::Visible => true,
         })
     }
 
@@ -83,8 +94,13 @@ impl Run<'_> {
         let alternatives = clause.tests.iter().map(|(position, test)| {
             let column = self.graph.scans[clause.scan].columns[*position];
             let allowed = match (test, schema.field(column).data_type()) {
-                (Test::Like(pattern), DataType::Utf8) => Allowed::Pattern(pattern.clone()),
-                (Test::Among(source), DataType::Utf8) => {
+                (Test::Visible, _) if !self.graph.calls_session => Allowed::Visible,
+                (Test::Like(source), DataType::Utf8) => spelling::like(&self.only_text(*source)?)?,
+                (Test::Regex(source), DataType::Utf8) => spelling::regex(&self.only_text(*source)?)?,
+                (Test::Quoted(source), DataType::Utf8) => {
+                    Allowed::Names(self.converted(*source, |value| value.try_as_str()?.map(spelling::unquoted))?)
+                }
+                (Test::Among(source) | Test::AmongPossible(source), DataType::Utf8) => {
                     Allowed::Names(self.converted(*source, |value| Some(value.try_as_str()??.to_owned()))?)
                 }
                 (Test::Among(source), ty) if ty.is_integer() => Allowed::Numbers(self.converted(*source, number)?),
@@ -93,6 +109,10 @@ impl Run<'_> {
             Some((column, allowed))
         });
         alternatives.collect()
+    }
+
+    fn only_text(&mut self, id: SourceId) -> Option<String> {
+        self.values(id).filter(|values| values.len() == 1)?[0].try_as_str()?.map(str::to_owned)
     }
 
     fn converted<T, C: FromIterator<T>>(&mut self, id: SourceId, convert: fn(&ScalarValue) -> Option<T>) -> Option<C> {
@@ -115,6 +135,11 @@ impl Run<'_> {
             Source::Constant(value) => Some(vec![value.clone()]),
             Source::Column(place) => {
                 scalars(self.rows[place.scan].as_ref()?.iter().map(|batch| batch.column(place.position)))
+            }
+            Source::Possible(place) => {
+                let names =
+                    self.tables[place.scan].possible_names(self.graph.scans[place.scan].columns[place.position])?;
+                Some(names.into_iter().map(ScalarValue::from).collect())
             }
             Source::Union(parts) => {
                 Some(parts.iter().map(|part| self.values(*part)).collect::<Option<Vec<_>>>()?.concat())
@@ -180,12 +205,14 @@ fn number(value: &ScalarValue) -> Option<i64> {
     }
 }
 
-/// Exactly the rows that `key` allows, so that the others give no keys to further scans. `batch` has these `columns`.
+/// Drops the rows that `key` rules out, so that they give no keys to further scans. `batch` has these `columns`.
 fn filtered(batch: &RecordBatch, columns: &[usize], key: &Key) -> Result<RecordBatch> {
     let mut wanted = vec![false; batch.num_rows()];
     for (column, allowed) in key {
         let values = batch.column(columns.iter().position(|own| own == column).expect("a key's column is read"));
-        if let Allowed::Numbers(numbers) = allowed {
+        if *allowed == Allowed::Visible {
+            wanted.fill(true);
+        } else if let Allowed::Numbers(numbers) = allowed {
             let values = cast(values, &DataType::Int64)?;
             for (is_wanted, number) in wanted.iter_mut().zip(values.as_primitive::<Int64Type>()) {
                 *is_wanted |= number.is_some_and(|number| numbers.contains(&number));
