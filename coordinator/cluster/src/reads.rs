@@ -11,6 +11,9 @@ use proto::{ChunkId, CommitSeq, ReplicaId, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};
 
+/// From this cluster version on, every leader knows by itself which tables have gained or lost chunks.
+const TABLE_CHANGES_VERSION: u32 = 24;
+
 /// What a transaction has read, on whatever thread.
 #[derive(Default)]
 pub struct Reads(Mutex<Read>);
@@ -48,7 +51,11 @@ impl Reads {
     /// `base` is the catalog of the transaction's snapshot.
     pub fn at(&self, snapshot: CommitSeq, base: &CatalogState) -> ReadSet {
         let read = self.0.lock();
-        let tables = read.tables.iter().map(|table| (*table, chunk_ids(base, *table))).collect();
+        let listed = |table: TableId| match base.cluster_version() < TABLE_CHANGES_VERSION {
+            true => base.chunks_in(table).map(|chunk| chunk.id).collect(),
+            false => BTreeSet::new(),
+        };
+        let tables = read.tables.iter().map(|table| (*table, listed(*table))).collect();
         ReadSet { snapshot, chunks: read.chunks.clone(), tables }
     }
 }
@@ -58,7 +65,7 @@ impl Reads {
 pub struct ReadSet {
     pub snapshot: CommitSeq,
     pub chunks: BTreeSet<ChunkId>,
-    /// Each with the chunks that it had.
+    /// For a leader of the previous release, each comes with the chunks that it had.
     tables: Vec<(TableId, BTreeSet<ChunkId>)>,
 }
 
@@ -68,20 +75,15 @@ impl ReadSet {
         ReadSet { snapshot, chunks: BTreeSet::from([chunk]), tables: Vec::new() }
     }
 
-    /// Whether one of its tables has gained or lost a chunk.
-    pub fn has_other_chunks_in(&self, newest: &CatalogState) -> bool {
-        self.tables.iter().any(|(table, before)| *before != chunk_ids(newest, *table))
+    /// None of them may have gained or lost a chunk.
+    pub fn tables(&self) -> impl Iterator<Item = TableId> {
+        self.tables.iter().map(|(table, _)| *table)
     }
 
     /// What it has of these tables and their partitions. None of them is a partition itself.
     pub fn within(mut self, roots: &BTreeSet<TableId>, base: &CatalogState) -> ReadSet {
-        let chunks = roots.iter().flat_map(|root| chunk_ids(base, *root)).collect::<BTreeSet<_>>();
-        self.chunks.retain(|chunk| chunks.contains(chunk));
+        self.chunks.retain(|id| base.chunk_by_id(*id).is_some_and(|chunk| roots.contains(&base.root_of(chunk.table))));
         self.tables.retain(|(table, _)| roots.contains(&base.root_of(*table)));
         self
     }
-}
-
-fn chunk_ids(catalog: &CatalogState, table: TableId) -> BTreeSet<ChunkId> {
-    catalog.chunks_in(table).map(|chunk| chunk.id).collect()
 }

@@ -8,7 +8,7 @@ use crate::removal::{dependents, drop};
 use crate::{Context, database, sequence};
 use catalog::{
     CatalogChange, CatalogState, DefaultGrant, DomainDef, FunctionDef, Grant, Grantee, Object, Privilege, Relation,
-    Tag, TypeDef,
+    Tag, TypeDef, rights_of,
 };
 use definitions::policy::PolicyDef;
 use proto::Result;
@@ -153,7 +153,7 @@ fn left_behind(catalog: &CatalogState, database: &str, role: &str) -> Result<(Ve
     changes.extend(functions.iter().map(|function| CatalogChange::DropFunction(function.oid)));
     changes.extend(enums.map(|own| CatalogChange::DropEnum(own.ty.oid)));
     for object in catalog.granted(database, role).filter(|object| catalog.owner_of(*object) != Some(role)) {
-        let granted = catalog.grants(object).0.iter().filter(|grant| grant.grantee == own);
+        let granted = catalog.grants(object).to(Some(role));
         let whole = granted.map(|grant| Grant { is_grantable: false, ..grant.clone() });
         changes.extend(whole.map(|grant| CatalogChange::RemoveGrant { object, grant, cascade: true }));
     }
@@ -169,16 +169,15 @@ fn left_behind(catalog: &CatalogState, database: &str, role: &str) -> Result<(Ve
         let grant = DefaultGrant { maker, schema: None, of_sequences: false, grantee: Grantee::Public, privilege };
         changes.push(CatalogChange::SetDefaultGrant { database: database.to_owned(), grant, held: true });
     }
-    let of_database = found.rights.iter().flatten().map(|right| (None, right));
-    let of_schemas = found
-        .schemas
-        .with(Tag::Role(role))
-        .flat_map(|(name, schema)| schema.rights.iter().flatten().map(move |right| (Some(name.clone()), right)));
-    for (schema, (grantee, right)) in of_database.chain(of_schemas).filter(|(_, (grantee, _))| *grantee == own) {
-        let (database, grantee) = (database.to_owned(), grantee.clone());
-        changes.push(CatalogChange::SetRight { database, schema, grantee, right: *right, held: false });
+    let of_database = rights_of(found.rights.as_ref(), role).map(|right| (None, right));
+    let of_schemas = found.schemas.with(Tag::Role(role)).flat_map(|(name, schema)| {
+        rights_of(schema.rights.as_ref(), role).map(move |right| (Some(name.clone()), right))
+    });
+    for (schema, right) in of_database.chain(of_schemas) {
+        let (database, grantee) = (database.to_owned(), own.clone());
+        changes.push(CatalogChange::SetRight { database, schema, grantee, right, held: false });
     }
-    for grant in found.default_grants.iter().filter(|grant| grant.maker == role || grant.grantee == own) {
+    for grant in found.default_grants.naming(role) {
         let (database, grant) = (database.to_owned(), grant.clone());
         changes.push(CatalogChange::SetDefaultGrant { database, grant, held: false });
     }

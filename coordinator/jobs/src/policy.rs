@@ -23,17 +23,18 @@ pub fn due_chunks(catalog: &CatalogState, job: &Job, now: i64) -> Result<Due> {
         Age::OfRows(_) | Age::Units(_) => chunk.time.end() <= bound,
         Age::SinceMade(_) => chunk.created_us < bound,
     };
-    let wanted = |chunk: &ChunkDef| match job.action {
-        Action::Retention(_) => is_old(chunk),
-        Action::Compression(_) => is_old(chunk) && !chunk.compressed,
-        Action::Call(_) | Action::Backup(_) | Action::Refresh { .. } => false,
-    };
     if matches!(job.action, Action::Compression(_)) && hypertable.compression.is_none() {
         let message = format!("compression not enabled on hypertable \"{}\"", catalog.shown_name(&table));
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
             .hint("Enable compression with ALTER TABLE … SET (timescaledb.compress), or remove the policy."));
     }
-    let latest = if matches!(age, Age::SinceMade(_)) { i64::MAX } else { bound };
-    let chunks = catalog.chunks(table.id).between(i64::MIN, latest).filter(|chunk| wanted(chunk)).cloned().collect();
-    Ok((table, chunks))
+    let all = catalog.chunks(table.id);
+    let near = match (&job.action, age) {
+        (Action::Retention(_), Age::SinceMade(_)) => all.created_between(i64::MIN, bound),
+        (Action::Retention(_), _) => all.between(i64::MIN, bound).collect(),
+        (Action::Compression(_), Age::SinceMade(_)) => all.uncompressed().collect(),
+        (Action::Compression(_), _) => all.uncompressed().take_while(|chunk| is_old(chunk)).collect(),
+        (Action::Call(_) | Action::Backup(_) | Action::Refresh { .. }, _) => Vec::new(),
+    };
+    Ok((table, near.into_iter().filter(|chunk| is_old(chunk)).cloned().collect()))
 }

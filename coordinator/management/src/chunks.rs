@@ -61,9 +61,14 @@ fn selected(host: &mut Host<'_>, args: &Arguments) -> Result<Selection> {
     let time = table.column_by_id(hypertable.time_column).expect("a hypertable keeps its time column");
     let window = Window::of(host, args, &time.ty)?;
     let catalog = host.catalog();
-    let near =
-        catalog.chunks(table.id).between(window.newer_than.unwrap_or(i64::MIN), window.older_than.unwrap_or(i64::MAX));
-    let chunks = near.filter(|chunk| window.holds(chunk)).cloned().collect();
+    let all = catalog.chunks(table.id);
+    let near = match (window.created_after, window.created_before) {
+        (None, None) => {
+            all.between(window.newer_than.unwrap_or(i64::MIN), window.older_than.unwrap_or(i64::MAX)).collect()
+        }
+        (after, before) => all.created_between(after.unwrap_or(i64::MIN), before.unwrap_or(i64::MAX)),
+    };
+    let chunks = near.into_iter().filter(|chunk| window.holds(chunk)).cloned().collect();
     Ok((table, hypertable, chunks, window.is_open()))
 }
 

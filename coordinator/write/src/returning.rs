@@ -66,7 +66,7 @@ impl Returning {
         let mut has_subquery = false;
         returning.query.visit(&mut |part| has_subquery |= matches!(part.kind, tree::ExprKind::Subquery(_)));
         let catalog = session.catalog().await;
-        if has_subquery && catalog.sharing_rows(table.id).any(|other| query.prepared.dependencies().has_table(other)) {
+        if has_subquery && query.prepared.dependencies().tables().any(|other| catalog.share_rows(table.id, other)) {
             return Err(Error::unsupported("a sub-query in RETURNING that reads the changed table")
                 .hint("Put the write into WITH, and the subquery into the SELECT that follows it."));
         }

@@ -2,6 +2,7 @@
 //!
 //! Statements cause all refreshes, so a table that nobody joins costs nothing. A table has one refresh at a time. It counts the
 //! rows, which nodes do from memory, and samples only columns that are new or outdated. What a silent node last said is kept.
+//! Most refreshes of a long hypertable count only its newest chunks.
 
 use crate::table::{ColumnStatistics, TableStatistics, kind_of};
 use datafusion::common::runtime::SpawnedTask;
@@ -27,6 +28,10 @@ const SAMPLE_AGE_MAX: Duration = Duration::from_secs(600);
 /// Counts are recent for this time, plus some for each chunk, so that counting takes a bounded share of the time.
 const RECENT: Duration = Duration::from_millis(100);
 const RECENT_PER_CHUNK: Duration = Duration::from_micros(100);
+/// How many chunks of a long hypertable are counted each time.
+const NEWEST_CHUNKS: usize = 128;
+/// The counts of the others last this long for each chunk of the table.
+const FULL_AGE_PER_CHUNK: Duration = Duration::from_millis(100);
 
 /// Gives the node of this name, if it may be asked.
 pub type Connect<'a> = dyn Fn(&NodeName) -> Option<Arc<dyn NodeQueries>> + 'a;
@@ -68,13 +73,20 @@ pub struct StatisticsCache {
 /// The last refresh of a table.
 struct Entry {
     started: Duration,
-    snapshot: CommitSeq,
-    chunks_count: usize,
+    full: FullCount,
     columns: BTreeSet<ColumnId>,
     /// Has the former statistics until the refresh ends, which closes the channel.
     statistics: watch::Receiver<Arc<TableStatistics>>,
     /// Dropping it cancels the refresh.
     _task: SpawnedTask<()>,
+}
+
+/// The last refresh that counted all chunks.
+#[derive(Clone, Copy)]
+struct FullCount {
+    started: Duration,
+    snapshot: CommitSeq,
+    chunks_count: usize,
 }
 
 impl Entry {
@@ -83,17 +95,33 @@ impl Entry {
     }
 
     fn serves(&self, demand: &Demand, now: Duration) -> bool {
-        let recent = RECENT + RECENT_PER_CHUNK * demand.chunks.count() as u32;
+        let recent = RECENT + RECENT_PER_CHUNK * demand.chunks.rough_count() as u32;
         let age_max = match demand.freshness {
             Freshness::Known => recent * 10,
             Freshness::Recent => recent,
             Freshness::Current => Duration::ZERO,
         };
-        let is_current = self.snapshot >= demand.snapshot
-            && self.chunks_count == demand.chunks.count()
+        let is_current = self.full.snapshot >= demand.snapshot
+            && self.full.chunks_count == demand.chunks.rough_count()
             && self.statistics.borrow().is_complete;
-        (is_current || now.saturating_sub(self.started) < age_max)
-            && (self.columns.is_superset(&demand.columns) || self.columns.len() >= COLUMNS_MAX)
+        (is_current || now.saturating_sub(self.started) < age_max) && self.has_columns(demand)
+    }
+
+    fn has_columns(&self, demand: &Demand) -> bool {
+        self.columns.is_superset(&demand.columns) || self.columns.len() >= COLUMNS_MAX
+    }
+
+    /// The chunks to count, if the counts of the others and the samples are still good.
+    fn part_to_count(&self, demand: &Demand, now: Duration) -> Option<Vec<Arc<ChunkDef>>> {
+        let (known, count) = (self.statistics.borrow(), demand.chunks.rough_count());
+        let is_enough = demand.freshness != Freshness::Current
+            && count > NEWEST_CHUNKS
+            && now < self.full.started + FULL_AGE_PER_CHUNK * count as u32
+            && known.is_complete
+            && known.chunks.len().abs_diff(count) < NEWEST_CHUNKS
+            && known.columns.values().all(|column| !has_other_size(column, known.rows))
+            && self.has_columns(demand);
+        is_enough.then(|| demand.chunks.newest(NEWEST_CHUNKS))?
     }
 }
 
@@ -114,12 +142,17 @@ impl StatisticsCache {
         let added = &demand.columns - &columns;
         let room = COLUMNS_MAX - columns.len();
         columns.extend(added.into_iter().take(room));
-        let chunks = demand.chunks.all();
+        let part = tables.get(&demand.table.id).and_then(|entry| Some((entry.part_to_count(demand, now)?, entry.full)));
+        let (is_full, chunks_count) = (part.is_none(), demand.chunks.rough_count());
+        let (chunks, full) = part.unwrap_or_else(|| {
+            (demand.chunks.all(), FullCount { started: now, snapshot: demand.snapshot, chunks_count })
+        });
         let names = chunks.iter().map(|chunk| &chunk.preferred().node).collect::<BTreeSet<_>>();
         let sampled = columns.iter().filter_map(|id| Some((*id, kind_of(&demand.table.column_by_id(*id)?.ty)?)));
         let refresh = Refresh {
             nodes: names.into_iter().map(|name| (name.clone(), connect(name))).collect(),
             chunks,
+            is_full,
             columns: sampled.collect(),
             clock: Arc::clone(&self.clock),
         };
@@ -128,8 +161,7 @@ impl StatisticsCache {
             let statistics = refresh.run(TableStatistics::clone(&known)).await;
             sender.send_replace(Arc::new(statistics));
         });
-        let (snapshot, chunks_count) = (demand.snapshot, demand.chunks.count());
-        tables.insert(demand.table.id, Entry { started: now, snapshot, chunks_count, columns, statistics, _task });
+        tables.insert(demand.table.id, Entry { started: now, full, columns, statistics, _task });
         if tables.len() > TABLES_MAX {
             let oldest = tables.iter().min_by_key(|(_, entry)| entry.started).map(|(id, _)| *id);
             tables.retain(|id, _| Some(*id) != oldest);
@@ -155,6 +187,8 @@ impl StatisticsCache {
 struct Refresh {
     nodes: Vec<(NodeName, Option<Arc<dyn NodeQueries>>)>,
     chunks: Vec<Arc<ChunkDef>>,
+    /// Whether those are all that the table has.
+    is_full: bool,
     columns: Vec<(ColumnId, ScalarKind)>,
     clock: Arc<dyn Clock>,
 }
@@ -167,11 +201,9 @@ impl Refresh {
         let age_max = (Duration::from_secs(1) + SAMPLE_AGE_PER_ROW * rows as u32).min(SAMPLE_AGE_MAX);
         let mut due = self.columns.clone();
         due.retain(|(id, _)| {
-            table.columns.get(id).is_none_or(|known| {
-                rows.max(known.rows) > GROWTH_MAX * rows.min(known.rows) || now > known.sampled + age_max
-            })
+            table.columns.get(id).is_none_or(|known| has_other_size(known, rows) || now > known.sampled + age_max)
         });
-        if due.is_empty() || rows == 0.0 {
+        if !self.is_full || due.is_empty() || rows == 0.0 {
             return table;
         }
         let shares = rows_by_node.iter().map(|own| own / rows).collect::<Vec<_>>();
@@ -210,20 +242,101 @@ impl Refresh {
 
     /// Returns the rows of each node.
     fn note_counts(&self, counts: Vec<Option<Sample>>, table: &mut TableStatistics) -> Vec<f64> {
-        let former = std::mem::take(&mut table.chunks);
-        table.chunks.extend(self.chunks.iter().filter_map(|chunk| Some((chunk.id, *former.get(&chunk.id)?))));
+        if self.is_full {
+            table.chunks =
+                self.chunks.iter().filter_map(|chunk| Some((chunk.id, *table.chunks.get(&chunk.id)?))).collect();
+            table.rows = table.chunks.values().map(|extent| extent.rows as f64).sum();
+        }
         (table.is_complete, table.counted_us) = (!counts.contains(&None), self.clock.now_us());
         let mut rows_by_node = Vec::new();
         for ((name, _), counted) in self.nodes.iter().zip(counts) {
             let (ids, counted) = (self.chunks_on(name), counted.unwrap_or_default().chunks);
-            table.chunks.extend(counted.iter().filter_map(|(replica, extent)| Some((*ids.get(replica)?, *extent))));
+            for (id, extent) in counted.iter().filter_map(|(replica, extent)| Some((*ids.get(replica)?, *extent))) {
+                table.rows +=
+                    extent.rows as f64 - table.chunks.insert(id, extent).map_or(0.0, |former| former.rows as f64);
+            }
             rows_by_node.push(counted.iter().map(|(_, extent)| extent.rows as f64).sum::<f64>());
         }
-        table.rows = table.chunks.values().map(|extent| extent.rows as f64).sum();
         rows_by_node
     }
 }
 
+fn has_other_size(sampled: &ColumnStatistics, rows: f64) -> bool {
+    rows.max(sampled.rows) > GROWTH_MAX * rows.min(sampled.rows)
+}
+
 async fn sample(node: Option<Arc<dyn NodeQueries>>, request: SampleRequest) -> Option<Sample> {
     node?.sample(request).await.inspect_err(|error| tracing::debug!(%error, "a node gives no statistics")).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use definitions::{ChunkIndex, Replica};
+    use futures::future::{BoxFuture, ready};
+    use proto::statistics::ChunkExtent;
+    use proto::{FragmentRequest, FragmentStream, Offer, Result, SlotSet, TimeRange};
+
+    /// Each of its chunks gains a row in each second.
+    #[derive(Default)]
+    struct Node {
+        seconds: Mutex<u64>,
+    }
+
+    impl Clock for Node {
+        fn now_us(&self) -> i64 {
+            0
+        }
+
+        fn elapsed(&self) -> Duration {
+            Duration::from_secs(*self.seconds.lock())
+        }
+    }
+
+    impl NodeQueries for Node {
+        fn execute<'a: 'b, 'b>(&'a self, _: FragmentRequest) -> BoxFuture<'b, Result<FragmentStream>> {
+            unreachable!("a refresh runs no query")
+        }
+
+        fn offer<'a: 'b, 'b>(&'a self, _: Offer) -> BoxFuture<'b, Result<()>> {
+            unreachable!("a refresh runs no query")
+        }
+
+        fn sample<'a: 'b, 'b>(&'a self, request: SampleRequest) -> BoxFuture<'b, Result<Sample>> {
+            let extent = ChunkExtent { rows: *self.seconds.lock(), time: None };
+            let chunks = request.chunks.iter().map(|id| (*id, extent)).collect();
+            Box::pin(ready(Ok(Sample { chunks, ..Sample::default() })))
+        }
+    }
+
+    #[tokio::test]
+    async fn old_chunks_are_counted_only_now_and_then() {
+        let table = Arc::new(TableDef::new(TableId(1), "postgres", "public", "long", "postgres"));
+        let chunk = |id: u32| ChunkDef {
+            id: ChunkId(id),
+            table: table.id,
+            time: TimeRange::new(id.into(), i64::from(id) + 1).unwrap(),
+            slots: SlotSet::hash_slice(0, 1),
+            replicas: vec![Replica::new("dn1".into(), ReplicaId(id))],
+            created_us: 0,
+            compressed: false,
+        };
+        let node = Arc::new(Node::default());
+        let cache = StatisticsCache::new(node.clone());
+        for (second, chunks_count, freshness, rows) in [
+            (1, 500, Freshness::Recent, 500),
+            (2, 510, Freshness::Recent, 510 + NEWEST_CHUNKS),
+            (2, 510, Freshness::Current, 2 * 510),
+            (3, 900, Freshness::Recent, 3 * 900),
+            (100, 900, Freshness::Recent, 100 * 900),
+        ] {
+            *node.seconds.lock() = second;
+            let index = ChunkIndex::from(Vec::from_iter((0..chunks_count).map(chunk).map(Arc::new)));
+            let (chunks, snapshot) = (TableChunks::indexed(&Arc::new(index)), CommitSeq(second));
+            let demand = Demand { table: Arc::clone(&table), chunks, columns: BTreeSet::new(), snapshot, freshness };
+            assert!(cache.request(&demand, &|_: &NodeName| Some(node.clone() as Arc<dyn NodeQueries>)));
+            cache.wait(&demand).await;
+            assert_eq!(cache.known(table.id).unwrap().rows as usize, rows);
+        }
+    }
 }

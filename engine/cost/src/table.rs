@@ -5,7 +5,7 @@ use crate::logical::selectivity;
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::DFSchema;
 use datafusion::logical_expr::Expr;
-use definitions::{ChunkDef, TableDef};
+use definitions::{ChunkDef, SharedMap, TableDef};
 use exec::fragment::estimate::{ColumnEstimate, Confidence, Estimate};
 use exec::fragment::scan::ScanSource;
 use proto::statistics::{ChunkExtent, ColumnSample, ScalarKind, sample_key};
@@ -24,7 +24,7 @@ const GROWING_US: u64 = 600_000_000;
 
 #[derive(Clone, Default)]
 pub struct TableStatistics {
-    pub(crate) chunks: HashMap<ChunkId, ChunkExtent>,
+    pub(crate) chunks: SharedMap<ChunkId, ChunkExtent>,
     pub(crate) rows: f64,
     pub(crate) columns: HashMap<ColumnId, Arc<ColumnStatistics>>,
     pub(crate) counted_us: i64,

@@ -1,10 +1,13 @@
 //! The chunks of one table by time slice: "which chunk takes this row?" for the way in, "which chunks can hold rows of
 //! this range?" for the planner.
 
-use crate::{ChunkDef, SharedMap};
+use crate::{ChunkDef, SharedMap, SharedSet};
 use proto::{ChunkId, ReplicaId, Slot, TableId, TimeRange, TimeRanges};
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, OnceLock};
+
+/// Times with more ranges are computed again when they are needed, and not adjusted for each slice.
+const ADJUSTED_RANGES_MAX: usize = 64;
 
 /// Slices never overlap: each is a time range that one or more chunks share.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -14,6 +17,9 @@ pub struct ChunkIndex {
     slices: SharedMap<i64, Slice>,
     by_id: SharedMap<ChunkId, Arc<ChunkDef>>,
     by_replica: SharedMap<ReplicaId, ChunkId>,
+    by_creation: SharedSet<(i64, ChunkId)>,
+    /// By the slice's start.
+    uncompressed: SharedSet<(i64, ChunkId)>,
     /// Versions with the same slices share it.
     times: Arc<OnceLock<TimeRanges>>,
 }
@@ -106,6 +112,28 @@ impl ChunkIndex {
         self.slices.iter_from(&first).take_while(move |(start, _)| **start <= max).flat_map(|(_, slice)| &slice.chunks)
     }
 
+    /// The chunks that have any of these times. One that meets several ranges is repeated.
+    pub fn during<'a>(&'a self, times: &'a TimeRanges) -> impl Iterator<Item = &'a Arc<ChunkDef>> {
+        times.iter().flat_map(|range| self.between(range.start(), range.end() - 1))
+    }
+
+    /// In the order of `iter`.
+    pub fn uncompressed(&self) -> impl Iterator<Item = &Arc<ChunkDef>> {
+        self.uncompressed.iter().map(|(_, id)| &self.by_id[id])
+    }
+
+    /// The chunks that were created from `min_us` to `max_us`, both included, in the order of `iter`.
+    pub fn created_between(&self, min_us: i64, max_us: i64) -> Vec<&Arc<ChunkDef>> {
+        let found = self.by_creation.seek(|(us, _)| *us < min_us).take_while(|(us, _)| *us <= max_us);
+        self.only(found.map(|(_, id)| id))
+    }
+
+    /// By descending id.
+    pub fn newest(&self) -> impl Iterator<Item = &Arc<ChunkDef>> {
+        let before = |id: ChunkId| Some(self.by_id.floor(&ChunkId(id.0.checked_sub(1)?))?.1);
+        std::iter::successors(before(ChunkId(u32::MAX)), move |chunk| before(chunk.id))
+    }
+
     pub fn by_replica(&self, id: ReplicaId) -> Option<&Arc<ChunkDef>> {
         self.get(*self.by_replica.get(&id)?)
     }
@@ -123,12 +151,10 @@ impl ChunkIndex {
         let slice = self.slices.get_mut(&chunk.time.start());
         let former = slice.and_then(|slice| slice.chunks.iter_mut().find(|other| other.id == chunk.id));
         let listed = former.expect("the chunk is there");
-        if !listed.replicas.iter().map(|replica| replica.id).eq(chunk.replicas.iter().map(|replica| replica.id)) {
-            listed.replicas.iter().for_each(|replica| _ = self.by_replica.remove(&replica.id));
-            self.by_replica.extend(chunk.replicas.iter().map(|replica| (replica.id, chunk.id)));
-        }
-        *listed = Arc::new(chunk);
-        self.by_id.insert(listed.id, Arc::clone(listed));
+        let chunk = Arc::new(chunk);
+        let former = std::mem::replace(listed, Arc::clone(&chunk));
+        self.unlist(&former);
+        self.list(chunk);
     }
 
     pub fn slice_at(&self, time: i64) -> Option<&Slice> {
@@ -167,13 +193,12 @@ impl ChunkIndex {
         let start = chunk.time.start();
         if !self.slices.contains_key(&start) {
             self.slices.insert(start, Slice { time: chunk.time, chunks: Vec::new() });
-            self.times = Arc::default();
+            self.adjust_times(|times| times.union(&chunk.time.into()));
         }
         let slice = self.slices.get_mut(&start).expect("it was inserted above");
         if let Err(position) = slice.chunks.binary_search_by_key(&chunk.id, |other| other.id) {
-            self.by_replica.extend(chunk.replicas.iter().map(|replica| (replica.id, chunk.id)));
-            self.by_id.insert(chunk.id, Arc::clone(&chunk));
-            slice.chunks.insert(position, chunk);
+            slice.chunks.insert(position, Arc::clone(&chunk));
+            self.list(chunk);
         }
     }
 
@@ -184,10 +209,29 @@ impl ChunkIndex {
         let chunk = slice.chunks.remove(position);
         if slice.chunks.is_empty() {
             self.slices.remove(&start);
-            self.times = Arc::default();
+            self.adjust_times(|times| times.without(&chunk.time.into()));
         }
-        chunk.replicas.iter().for_each(|replica| _ = self.by_replica.remove(&replica.id));
+        self.unlist(&chunk);
         Some(chunk)
+    }
+
+    fn list(&mut self, chunk: Arc<ChunkDef>) {
+        self.by_replica.extend(chunk.replicas.iter().map(|replica| (replica.id, chunk.id)));
+        self.by_creation.insert((chunk.created_us, chunk.id));
+        self.uncompressed.extend((!chunk.compressed).then(|| (chunk.time.start(), chunk.id)));
+        self.by_id.insert(chunk.id, chunk);
+    }
+
+    /// It stays in `by_id`.
+    fn unlist(&mut self, chunk: &ChunkDef) {
+        chunk.replicas.iter().for_each(|replica| _ = self.by_replica.remove(&replica.id));
+        self.by_creation.remove(&(chunk.created_us, chunk.id));
+        self.uncompressed.remove(&(chunk.time.start(), chunk.id));
+    }
+
+    fn adjust_times(&mut self, adjusted: impl FnOnce(&TimeRanges) -> TimeRanges) {
+        let known = self.times.get().filter(|times| times.iter().len() <= ADJUSTED_RANGES_MAX);
+        self.times = Arc::new(known.map(adjusted).map(OnceLock::from).unwrap_or_default());
     }
 }
 

@@ -1,19 +1,23 @@
-//! The chunks of a table as one statement reads them. Those of a hypertable stay in the catalog's index, so that a statement pays only
-//! for the chunks that it has not excluded.
+//! The chunks of a table as one statement reads them. Those of a hypertable or of partitions stay in the catalog, so that a statement
+//! pays only for the chunks that it has not excluded.
 
 use crate::{ChunkDef, ChunkIndex};
 use parking_lot::Mutex;
-use proto::{ChunkId, TimeRanges};
+use proto::{ChunkId, TableId, TimeRanges};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Returns the chunk such that it prefers the replica to read.
 type Choice = dyn Fn(&Arc<ChunkDef>) -> Arc<ChunkDef> + Send + Sync;
+/// Returns the chunks of these partitions, or of all.
+type Lookup = dyn Fn(Option<&[TableId]>) -> Vec<Arc<ChunkDef>> + Send + Sync;
 
 #[derive(Clone)]
 pub enum TableChunks {
     Listed(Arc<Vec<Arc<ChunkDef>>>),
     Indexed(Arc<ChunkIndex>, Arc<Choice>),
+    /// With the number of partitions directly below the table.
+    Partitioned(usize, Arc<Lookup>),
 }
 
 impl TableChunks {
@@ -25,27 +29,31 @@ impl TableChunks {
     pub fn choosing(&self, choose: impl Fn(&Arc<ChunkDef>) -> Arc<ChunkDef> + Send + Sync + 'static) -> TableChunks {
         match self {
             TableChunks::Listed(chunks) => chunks.iter().map(choose).collect(),
-            TableChunks::Indexed(index, _) => {
-                let chosen = Mutex::new(BTreeMap::new());
-                let once = move |chunk: &Arc<ChunkDef>| {
-                    Arc::clone(chosen.lock().entry(chunk.id).or_insert_with(|| choose(chunk)))
-                };
-                TableChunks::Indexed(Arc::clone(index), Arc::new(once))
+            TableChunks::Indexed(index, _) => TableChunks::Indexed(Arc::clone(index), remembering(choose)),
+            TableChunks::Partitioned(count, lookup) => {
+                let (lookup, choose) = (Arc::clone(lookup), remembering(choose));
+                TableChunks::Partitioned(*count, Arc::new(move |only| lookup(only).iter().map(&*choose).collect()))
             }
         }
     }
 
     pub fn count(&self) -> usize {
+        if let TableChunks::Partitioned(_, lookup) = self { lookup(None).len() } else { self.rough_count() }
+    }
+
+    /// It looks at no partition, and takes each for one chunk.
+    pub fn rough_count(&self) -> usize {
         match self {
             TableChunks::Listed(chunks) => chunks.len(),
             TableChunks::Indexed(index, _) => index.len(),
+            TableChunks::Partitioned(count, _) => *count,
         }
     }
 
     pub fn times(&self) -> TimeRanges {
         match self {
-            TableChunks::Listed(chunks) => chunks.iter().map(|chunk| chunk.time).collect(),
             TableChunks::Indexed(index, _) => index.times().clone(),
+            _ => self.all().iter().map(|chunk| chunk.time).collect(),
         }
     }
 
@@ -60,6 +68,7 @@ impl TableChunks {
         };
         match self {
             TableChunks::Listed(chunks) => chunks.iter().filter(matches).cloned().collect(),
+            TableChunks::Partitioned(_, lookup) => lookup(None).iter().filter(matches).cloned().collect(),
             TableChunks::Indexed(index, choose) => {
                 let span = bounds.iter().try_fold((i64::MIN, i64::MAX), |(min, max), times| {
                     Some((min.max(times.iter().next()?.start()), max.min(times.iter().next_back()?.end())))
@@ -70,11 +79,25 @@ impl TableChunks {
         }
     }
 
+    pub fn of_partitions(&self, partitions: &[TableId]) -> Vec<Arc<ChunkDef>> {
+        if let TableChunks::Partitioned(_, lookup) = self {
+            return lookup(Some(partitions));
+        }
+        let partitions = BTreeSet::from_iter(partitions);
+        self.matching(&[], |chunk| partitions.contains(&chunk.table))
+    }
+
+    /// Those that were created last. `None` unless they are a hypertable's.
+    pub fn newest(&self, count: usize) -> Option<Vec<Arc<ChunkDef>>> {
+        let TableChunks::Indexed(index, choose) = self else { return None };
+        Some(index.newest().take(count).map(&**choose).collect())
+    }
+
     /// Those that have one of these ids.
     pub fn only(&self, ids: &BTreeSet<ChunkId>) -> TableChunks {
         match self {
-            TableChunks::Listed(chunks) => chunks.iter().filter(|chunk| ids.contains(&chunk.id)).cloned().collect(),
             TableChunks::Indexed(index, choose) => index.only(ids).into_iter().map(&**choose).collect(),
+            _ => TableChunks::Listed(Arc::new(self.matching(&[], |chunk| ids.contains(&chunk.id)))),
         }
     }
 }
@@ -83,4 +106,9 @@ impl FromIterator<Arc<ChunkDef>> for TableChunks {
     fn from_iter<I: IntoIterator<Item = Arc<ChunkDef>>>(chunks: I) -> TableChunks {
         TableChunks::Listed(Arc::new(Vec::from_iter(chunks)))
     }
+}
+
+fn remembering(choose: impl Fn(&Arc<ChunkDef>) -> Arc<ChunkDef> + Send + Sync + 'static) -> Arc<Choice> {
+    let chosen = Mutex::new(BTreeMap::new());
+    Arc::new(move |chunk: &Arc<ChunkDef>| Arc::clone(chosen.lock().entry(chunk.id).or_insert_with(|| choose(chunk))))
 }

@@ -18,6 +18,7 @@ async fn no_statement_walks_all_tables_chunks_roles_or_jobs() {
             .unwrap()
     };
     session.run("CREATE ROLE app; CREATE PROCEDURE work(id int, config jsonb) LANGUAGE sql AS 'SELECT 1'").await;
+    session.run("CREATE TABLE parts (k int PRIMARY KEY, v int) PARTITION BY RANGE (k)").await;
     for name in ["long", "short"] {
         let sql = format!(
             "CREATE TABLE {name} (time int PRIMARY KEY, v int);
@@ -26,31 +27,40 @@ async fn no_statement_walks_all_tables_chunks_roles_or_jobs() {
         );
         session.run(&sql).await;
     }
+    let sums = "CREATE MATERIALIZED VIEW sums WITH (timescaledb.continuous) AS
+                SELECT time_bucket(20, time) AS bucket, sum(v) FROM long GROUP BY 1 WITH NO DATA";
+    session.run("CREATE FUNCTION present() RETURNS int STABLE LANGUAGE sql AS 'SELECT 2000'").await;
+    session.run(&format!("SELECT set_integer_now_func('long', 'present'); {sums}")).await;
     let statements = include_str!("large_catalog.txt").lines().skip(1);
-    let mut costs = [Vec::new(), Vec::new()];
-    for (numbers, costs) in [1..15, 15..150].into_iter().zip(&mut costs) {
+    let (mut limits, mut grown) = (Vec::new(), Vec::new());
+    for numbers in [1..15, 15..150] {
         let objects = numbers.map(|n| {
             format!(
                 "CREATE TABLE t{n} (id serial PRIMARY KEY, name text); CREATE VIEW v{n} AS SELECT id FROM t{n};
                  CREATE ROLE r{n}; GRANT r{n} TO app; GRANT SELECT ON t1, t{n} TO r{n}; CREATE SCHEMA s{n};
                  CREATE FUNCTION f{n}(int) RETURNS int LANGUAGE sql AS 'SELECT $1'; CREATE TYPE e{n} AS ENUM ('a');
+                 CREATE TABLE p{n} PARTITION OF parts FOR VALUES FROM ({n}0) TO ({n}9);
+                 ALTER DEFAULT PRIVILEGES IN SCHEMA s{n} GRANT SELECT ON TABLES TO r{n};
                  SELECT add_job('work', '1 day', initial_start => '2999-01-01'); INSERT INTO long VALUES ({n}0, 1);"
             )
         });
         session.run(&objects.collect::<String>()).await;
-        for statement in statements.clone() {
+        session.run("CALL refresh_continuous_aggregate('sums', NULL, NULL)").await;
+        for (at, statement) in statements.clone().enumerate() {
             // The least of several runs has neither background work nor the filling of caches.
-            let mut least = u64::MAX;
-            for _ in 0..3 {
-                let before = steps();
-                session.run(statement).await;
-                least = least.min(steps() - before);
+            let (mut least, limit) = (u64::MAX, limits.get(at).copied());
+            for _ in 0..4 {
+                if least > limit.unwrap_or(STEPS_TOLERANCE / 2) {
+                    let before = steps();
+                    session.run(statement).await;
+                    least = least.min(steps() - before);
+                }
             }
-            costs.push(least);
+            match limit {
+                None => limits.push(least + STEPS_TOLERANCE),
+                Some(limit) => grown.extend((least > limit).then_some((statement, limit, least))),
+            }
         }
     }
-    let grown = statements
-        .zip(costs[0].iter().zip(&costs[1]))
-        .filter(|(_, (small, large))| **large > **small + STEPS_TOLERANCE);
-    assert_eq!(Vec::from_iter(grown), []);
+    assert_eq!(grown, []);
 }

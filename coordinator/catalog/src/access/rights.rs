@@ -3,7 +3,7 @@
 //! A database or schema that was made before these rights were kept has none: everybody may do everything with it, as then,
 //! until somebody grants or revokes.
 
-use crate::objects::{granted_to, is_granted, predefined_role};
+use crate::objects::{is_granted, predefined_role, rights_of};
 use crate::{
     CatalogState, DATABASE_OWNER, DefaultGrant, Grant, Grantee, Grants, HeldRoles, Privilege, Right, Rights, Tag,
     errors, everybody,
@@ -138,11 +138,7 @@ impl CatalogState {
             };
             return Ok(());
         }
-        let defaults = &mut found.default_grants;
-        match held {
-            true => defaults.insert(grant.clone()),
-            false => defaults.remove(grant),
-        };
+        found.default_grants.set(grant.clone(), held);
         Ok(())
     }
 
@@ -172,10 +168,7 @@ impl CatalogState {
 
     /// What keeps a role from being dropped: what it was granted here, or promised.
     pub(crate) fn rights_held(&self, role: &str) -> Vec<String> {
-        let grantee = Grantee::Role(role.to_owned());
-        let has = |rights: &Option<Rights>| {
-            rights.iter().any(|rights| granted_to(rights, |(grantee, _)| grantee, Some(role)).next().is_some())
-        };
+        let has = |rights: &Option<Rights>| rights_of(rights.as_ref(), role).next().is_some();
         let mut held = Vec::new();
         for database in self.databases.values() {
             if has(&database.rights) {
@@ -183,9 +176,7 @@ impl CatalogState {
             }
             let schemas = database.schemas.with(Tag::Role(role)).filter(|(_, schema)| has(&schema.rights));
             held.extend(schemas.map(|(name, _)| format!("privileges for schema {name}")));
-            if database.private_makers.contains(role)
-                || database.default_grants.iter().any(|grant| grant.maker == role || grant.grantee == grantee)
-            {
+            if database.private_makers.contains(role) || database.default_grants.naming(role).next().is_some() {
                 held.push(format!("default privileges in database {}", database.name));
             }
             let granted = self.granted(&database.name, role);

@@ -257,9 +257,9 @@ impl CatalogState {
         let relations = schema.relations.values().copied().collect::<Vec<_>>();
         schemas.insert(to.to_owned(), schema);
         let defaults = &mut self.edit_database(database)?.default_grants;
-        for grant in defaults.clone().iter().filter(|grant| grant.schema.as_deref() == Some(name)) {
-            defaults.remove(grant);
-            defaults.insert(DefaultGrant { schema: Some(to.to_owned()), ..grant.clone() });
+        for grant in defaults.0.keys_with(Tag::Name(name)) {
+            defaults.0.remove(&grant);
+            defaults.set(DefaultGrant { schema: Some(to.to_owned()), ..DefaultGrant::clone(&grant) }, true);
         }
         for relation in relations {
             self.set_schema_name(relation, to)?;
@@ -298,7 +298,7 @@ impl CatalogState {
         let database = self.edit_database(database)?;
         database.schemas.remove(name);
         // They are not for another schema of this name.
-        database.default_grants.retain(|grant| grant.schema.as_deref() != Some(name));
+        database.default_grants.0.remove_with(Tag::Name(name));
         Ok(())
     }
 

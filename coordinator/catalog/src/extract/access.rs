@@ -87,7 +87,7 @@ impl Extraction<'_> {
         database.extensions.values_mut().for_each(|extension| extension.oid = self.new.oid(extension.oid));
         self.note_roles(&former.owner, &former.rights);
         self.roles.extend(former.private_makers.iter().cloned());
-        for grant in &former.default_grants {
+        for grant in former.default_grants.iter() {
             self.roles.extend(role_of(&grant.grantee).into_iter().chain([grant.maker.clone()]));
         }
         database

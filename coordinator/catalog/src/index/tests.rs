@@ -3,8 +3,9 @@
 use crate::testing::{WEEK_US, conditions};
 use crate::tests::{chunk, empty, node, retention, view};
 use crate::*;
+use definitions::partition::{Bound, KeyItem, Literal, Scheme, Strategy};
 use definitions::{ChunkDef, IndexDef, TableDef};
-use proto::{ChunkId, ColumnId, CommitSeq, ReplicaId, TableId, TimeRanges};
+use proto::{ChunkId, ColumnId, ColumnPredicate, CommitSeq, PredicateKind, ReplicaId, Scalar, TableId, TimeRanges};
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
 use rand::{Rng, SeedableRng};
@@ -35,6 +36,7 @@ fn lookups_find_what_a_walk_finds() {
             assert!(catalog == rebuilt, "an index is wrong after {change:?}");
             check_relations(&catalog);
             check_roles(&catalog);
+            check_partitions(&catalog, &mut rng);
             check_chunks(&catalog, &before, &mut rng);
         }
     }
@@ -52,7 +54,7 @@ fn random_change(catalog: &CatalogState, oid: u32, rng: &mut StdRng) -> Option<C
         grantor: rng.random_bool(0.3).then(|| other.clone()),
         ..Grant::plain(grantee.clone(), Privilege::Select)
     };
-    Some(match rng.random_range(0..34) {
+    Some(match rng.random_range(0..44) {
         0 => C::CreateRole(Role::new(oid, &role)),
         1 => C::DropRole(role),
         2 | 3 => C::GrantRole { role, member: other },
@@ -107,9 +109,34 @@ fn random_change(catalog: &CatalogState, oid: u32, rng: &mut StdRng) -> Option<C
         27 => ReplicaChange::Add { node: "dn2".into(), instead_of: None }.of(stored?, ReplicaId(oid)),
         28 => ReplicaChange::Remove.of(stored?, stored?.replicas.last()?.id),
         29 => C::Truncate(table?),
+        30 => {
+            let (schema, privilege) = (rng.random_bool(0.7).then_some(name), Privilege::Select);
+            let grant = DefaultGrant { maker: other, schema, of_sequences: false, grantee, privilege };
+            C::SetDefaultGrant { database, grant, held: rng.random() }
+        }
+        31 | 32 => {
+            let mut new = TableDef { name, schema: other, hypertable: None, ..conditions(oid, &["dn1"]) };
+            let scheme = Scheme::new(Strategy::Range, vec![KeyItem::Column(ColumnId(2))], true);
+            new.partition.scheme = rng.random_bool(0.3).then(|| Arc::new(scheme));
+            C::CreateTable(new)
+        }
+        33..=37 => {
+            let (parent, start) =
+                (catalog.tables().filter(|it| it.is_partitioned()).choose(rng)?.id, rng.random_range(0..12));
+            let [from, to] =
+                [start, start + 2].map(|it: i32| vec![Literal::new(it.to_string(), &PgType::Int4).unwrap()]);
+            let bound = if start == 0 { Bound::Default } else { Bound::Range { from, to } };
+            C::Partition(table?, PartitionChange::Attach { parent, bound })
+        }
+        38 => C::Partition(table?, PartitionChange::Detach),
+        _ if catalog.tables[&table?].is_partitioned() => return None,
         _ => {
             let new = chunk(oid, rng.random_range(0..8) * WEEK_US, rng.random_range(0..2));
-            C::AddChunk(Arc::new(ChunkDef { table: table?, ..ChunkDef::clone(&new) }))
+            C::AddChunk(Arc::new(ChunkDef {
+                table: table?,
+                created_us: rng.random_range(0..5),
+                ..ChunkDef::clone(&new)
+            }))
         }
     })
 }
@@ -149,6 +176,10 @@ fn check_roles(catalog: &CatalogState) {
             let mut behind = catalog.roles().filter(|it| is_member(&it.name, other) && is_person(it));
             assert_eq!(catalog.trusts(role, other), is_related(other) && behind.all(|it| is_related(&it.name)));
         }
+        let defaults = &catalog.databases[DATABASE].default_grants;
+        assert!(
+            defaults.naming(role).eq(defaults.iter().filter(|it| it.maker == role || it.grantee.name() == Some(role)))
+        );
         let objects = catalog.grants.keys().map(|id| Securable::Relation(*id)).collect::<Vec<_>>();
         for &object in &objects {
             let grants = catalog.grants(object);
@@ -180,7 +211,17 @@ fn check_chunks(catalog: &CatalogState, before: &CatalogState, rng: &mut StdRng)
             );
         }
     }
+    let has_others = |id: &TableId| {
+        let [old, new] = [before, catalog].map(|it| BTreeSet::from_iter(it.chunks_in(*id).map(|chunk| chunk.id)));
+        old != new
+    };
+    let tables = catalog.tables.keys().chain(before.tables.keys()).copied();
+    assert_eq!(catalog.tables_with_other_chunks(before), BTreeSet::from_iter(tables.filter(has_others)));
     for table in catalog.tables() {
+        let own = catalog.chunks(table.id);
+        assert!(own.uncompressed().eq(own.iter().filter(|chunk| !chunk.compressed)));
+        assert!(own.iter().filter(|chunk| (1..=3).contains(&chunk.created_us)).eq(own.created_between(1, 3)));
+        assert!(own.newest().eq(Vec::from_iter(own.by_id().values()).into_iter().rev()));
         let (indexed, listed) =
             (catalog.table_chunks(table), definitions::TableChunks::from_iter(catalog.chunks_in(table.id).cloned()));
         let [a, b, c, d] = [(); 4].map(|()| rng.random_range(-1..10) * WEEK_US + rng.random_range(-1..2));
@@ -188,5 +229,19 @@ fn check_chunks(catalog: &CatalogState, before: &CatalogState, rng: &mut StdRng)
             [TimeRanges::between(a, b).union(&TimeRanges::between(c, c + 1)), TimeRanges::between(i64::MIN, d)];
         assert_eq!(indexed.matching(&bounds, |_| true), listed.matching(&bounds, |_| true));
         assert_eq!(indexed.times(), listed.times());
+    }
+}
+
+/// A range of keys must reach the chunks that each of its keys reaches.
+fn check_partitions(catalog: &CatalogState, rng: &mut StdRng) {
+    for table in catalog.tables() {
+        let Some(scheme) = &table.partition.scheme else { continue };
+        let surviving = |kind| scheme.surviving(table, &[ColumnPredicate { column: ColumnId(2), kind }]);
+        let min: i64 = rng.random_range(-1..14);
+        let max = rng.random_range(min..15);
+        let found = surviving(PredicateKind::Range { min: Some(Scalar::Int(min)), max: Some(Scalar::Int(max)) });
+        assert_eq!(found, surviving(PredicateKind::OneOf((min..=max).map(Scalar::Int).collect())));
+        let expected = catalog.chunks_in(table.id).filter(|chunk| found.contains(&chunk.table));
+        assert!(expected.eq(&catalog.table_chunks(table).of_partitions(&found)));
     }
 }

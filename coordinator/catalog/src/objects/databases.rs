@@ -2,11 +2,12 @@
 
 use super::privileges::{DefaultGrant, Right, Rights, everybody};
 use super::roles::{DATABASE_OWNER, Settings};
-use crate::Indexed;
+use crate::{Indexed, Tag};
 use definitions::{SharedMap, SharedSet};
 use proto::TableId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Database {
@@ -25,10 +26,46 @@ pub struct Database {
     #[serde(default)]
     pub rights: Option<Rights>,
     #[serde(default)]
-    pub default_grants: SharedSet<DefaultGrant>,
+    pub default_grants: DefaultGrants,
     /// The roles whose new functions not everybody may call.
     #[serde(default)]
     pub private_makers: SharedSet<String>,
+}
+
+/// A set in which each is also found by its roles, and by the `Tag::Name` of its schema.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(from = "Vec<DefaultGrant>", into = "Vec<DefaultGrant>")]
+pub struct DefaultGrants(pub(crate) Indexed<Arc<DefaultGrant>, Arc<DefaultGrant>>);
+
+impl DefaultGrants {
+    pub fn iter(&self) -> impl Iterator<Item = &DefaultGrant> {
+        self.0.values().map(Arc::as_ref)
+    }
+
+    /// Those that have the role as their maker or their grantee.
+    pub fn naming(&self, role: &str) -> impl Iterator<Item = &DefaultGrant> {
+        self.0.values_with(Tag::Role(role)).map(Arc::as_ref)
+    }
+
+    pub(crate) fn set(&mut self, grant: DefaultGrant, held: bool) {
+        let grant = Arc::new(grant);
+        match held {
+            true => self.0.insert(Arc::clone(&grant), grant),
+            false => drop(self.0.remove(&grant)),
+        }
+    }
+}
+
+impl From<Vec<DefaultGrant>> for DefaultGrants {
+    fn from(all: Vec<DefaultGrant>) -> DefaultGrants {
+        DefaultGrants(all.into_iter().map(Arc::new).map(|grant| (Arc::clone(&grant), grant)).collect())
+    }
+}
+
+impl From<DefaultGrants> for Vec<DefaultGrant> {
+    fn from(all: DefaultGrants) -> Vec<DefaultGrant> {
+        all.iter().cloned().collect()
+    }
 }
 
 impl Database {
@@ -37,7 +74,11 @@ impl Database {
         [None, Some(schema)].into_iter().flat_map(move |schema| {
             let order =
                 move |grant: &DefaultGrant| (grant.maker.as_str(), grant.schema.as_deref()).cmp(&(maker, schema));
-            self.default_grants.seek(|grant| order(grant).is_lt()).take_while(move |grant| order(grant).is_eq())
+            self.default_grants
+                .0
+                .seek(|grant| order(grant).is_lt())
+                .map(|(grant, _)| &**grant)
+                .take_while(move |grant| order(grant).is_eq())
         })
     }
 
@@ -62,7 +103,7 @@ impl Database {
             settings: Settings::new(),
             comment: None,
             rights: Some(everybody([Right::Connect, Right::Temporary])),
-            default_grants: SharedSet::new(),
+            default_grants: DefaultGrants::default(),
             private_makers: SharedSet::new(),
         }
     }

@@ -16,14 +16,14 @@ mod view;
 
 pub use backups::{BackupId, Restorer};
 pub use chunks::{HintPlace, Hints};
-pub use databases::{Database, Extension, Schema};
+pub use databases::{Database, DefaultGrants, Extension, Schema};
 pub use functions::{ArgumentDef, FunctionDef};
 pub use jobs::{Action, Age, BackupPolicy, Call, FIRST_USER_JOB, Job, JobRun, JobRuns, Span};
 pub use machines::{NodeDef, ServerDef, Servers, node_of_member};
 pub use memberships::HeldRoles;
 pub(crate) use memberships::{Reach, Roles};
-pub use privileges::{DefaultGrant, Grant, Grantee, Grants, Privilege, Right, Rights, Securable, everybody};
-pub(crate) use privileges::{granted_to, is_granted};
+pub(crate) use privileges::is_granted;
+pub use privileges::{DefaultGrant, Grant, Grantee, Grants, Privilege, Right, Rights, Securable, everybody, rights_of};
 pub use roles::{DATABASE_OWNER, Role, predefined};
 pub(crate) use roles::{Settings, predefined_role};
 pub use sequences::{SequenceDef, SequencePosition, sequence_of};

@@ -19,7 +19,7 @@ impl Grantee {
 }
 
 /// The entries for one grantee, in a set that is ordered by grantee.
-pub(crate) fn granted_to<'a, T: Ord + Clone>(
+fn granted_to<'a, T: Ord + Clone>(
     all: &'a SharedSet<T>,
     grantee: fn(&T) -> &Grantee,
     name: Option<&'a str>,
@@ -144,7 +144,8 @@ impl Grants {
         self.to(None).chain(self.to(Some(role))).any(|grant| grant.is_grantable && grant.covers(privilege, column))
     }
 
-    fn to<'a>(&'a self, name: Option<&'a str>) -> impl Iterator<Item = &'a Grant> {
+    /// Those for this role, or for everybody.
+    pub fn to<'a>(&'a self, name: Option<&'a str>) -> impl Iterator<Item = &'a Grant> {
         granted_to(&self.0, |grant| &grant.grantee, name)
     }
 
@@ -222,6 +223,11 @@ pub struct DefaultGrant {
     pub of_sequences: bool,
     pub grantee: Grantee,
     pub privilege: Privilege,
+}
+
+/// What was granted to the role itself.
+pub fn rights_of<'a>(rights: Option<&'a Rights>, role: &'a str) -> impl Iterator<Item = Right> {
+    rights.into_iter().flat_map(move |all| granted_to(all, |(grantee, _)| grantee, Some(role))).map(|(_, right)| *right)
 }
 
 pub fn everybody<const N: usize>(rights: [Right; N]) -> Rights {

@@ -5,6 +5,7 @@ use super::dependents::Object;
 use crate::{CatalogChange, CatalogState, ColumnAlteration, PartitionChange, errors};
 use definitions::partition::{Bound, KeyItem, Partition};
 use definitions::{ChunkDef, ColumnDef, ColumnSource, Demand, ForeignKeyDef, KeyDef, KeyKind, TableChunks, TableDef};
+use proto::metrics::METRICS;
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use std::sync::Arc;
 
@@ -19,12 +20,25 @@ impl CatalogState {
             all.extend(children.into_iter().filter_map(|child| self.table_by_id(child)));
             next += 1;
         }
+        if next > 1 {
+            METRICS.catalog_steps.add(next as u64);
+        }
         all
     }
 
     /// The table, its parent, and so on up to the root.
     pub fn ancestors(&self, table: TableId) -> impl Iterator<Item = &Arc<TableDef>> {
         std::iter::successors(self.table_by_id(table), |table| self.table_by_id(table.partition.parent()?))
+    }
+
+    /// Whether it is that other table, or a partition below it.
+    pub fn is_within(&self, table: TableId, other: TableId) -> bool {
+        self.ancestors(table).any(|above| above.id == other)
+    }
+
+    /// Whether one of them is within the other.
+    pub fn share_rows(&self, table: TableId, other: TableId) -> bool {
+        self.is_within(table, other) || self.is_within(other, table)
     }
 
     /// The table, and those above and below it.
@@ -44,10 +58,19 @@ impl CatalogState {
 
     /// The same for a statement that reads some of them.
     pub fn table_chunks(&self, table: &TableDef) -> TableChunks {
-        match table.hypertable {
-            Some(_) => TableChunks::indexed(self.chunks(table.id)),
-            None => self.chunks_in(table.id).cloned().collect(),
-        }
+        let (id, Some(scheme)) = (table.id, &table.partition.scheme) else {
+            return match table.hypertable {
+                Some(_) => TableChunks::indexed(self.chunks(table.id)),
+                None => self.chunks(table.id).iter().cloned().collect(),
+            };
+        };
+        let catalog = self.clone();
+        let lookup = move |only: Option<&[TableId]>| -> Vec<Arc<ChunkDef>> {
+            let Some(only) = only else { return catalog.chunks_in(id).cloned().collect() };
+            let attached = only.iter().filter(|partition| catalog.is_within(**partition, id));
+            attached.flat_map(|partition| catalog.chunks(*partition).iter()).cloned().collect()
+        };
+        TableChunks::Partitioned(scheme.partitions().len(), Arc::new(lookup))
     }
 
     /// Whether the table may have rows.

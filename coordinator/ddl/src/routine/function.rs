@@ -9,9 +9,10 @@ use crate::removal::dependents;
 use crate::type_names::{bare_name, constraining};
 use crate::{Context, definition};
 use binder::{DefinedTable, Definition};
-use catalog::{CatalogChange, CatalogState, FunctionDef, Relation, temporary};
+use catalog::{CatalogChange, CatalogState, FunctionDef, Relation, Tag, temporary};
 use proto::{Error, Result, SqlState};
 use settings::{needs_superuser, spelled};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use syntax::ast::{
     ArgClass, CreateFunctionStmt, DropStmt, FuncReturn, FunctionOption, Ident, Location, ObjectChange, ObjectType,
@@ -153,10 +154,13 @@ fn check_not_aggregated(catalog: &CatalogState, def: &FunctionDef, new: &Functio
     if (behavior(def), &def.body, &def.settings) == (behavior(new), &new.body, &new.settings) {
         return Ok(());
     }
-    for aggregate in catalog.aggregates().values() {
-        let Some(Relation::View(view)) = catalog.relation_by_id(aggregate.view) else { continue };
-        let mut called = view.query.dependencies().routines.clone();
-        let mut unread = called.iter().filter_map(|oid| catalog.function(*oid)).collect::<Vec<_>>();
+    // Either list has all aggregates that call a function, so the shorter one ends the search.
+    let lists = catalog.aggregates().keys().zip(catalog.views_with(Tag::Caller));
+    let mut called = BTreeSet::new();
+    for id in lists.flat_map(|(id, view)| [*id, view.id]).filter(|id| catalog.aggregates().contains_key(id)) {
+        let Some(Relation::View(view)) = catalog.relation_by_id(id) else { continue };
+        let new = view.query.dependencies().routines.iter().filter(|oid| called.insert(**oid));
+        let mut unread = new.filter_map(|oid| catalog.function(*oid)).collect::<Vec<_>>();
         // A body is text, and may call any function whose name it contains.
         while let Some(body) = unread.pop().map(|caller| caller.body.to_lowercase()) {
             let named = catalog.functions(&def.database).filter(|other| body.contains(&other.name.to_lowercase()));

@@ -96,10 +96,11 @@ impl Transaction {
         if Arc::ptr_eq(&newest, &self.base) {
             return false;
         }
-        self.base
-            .tree(table)
-            .iter()
-            .any(|table| self.base.chunks(table.id).missing_in(newest.chunks(table.id)).next().is_some())
+        if self.base.table_by_id(table).is_some_and(|table| table.is_partitioned()) {
+            let mut changed = newest.changed_chunks(&self.base).into_iter();
+            return changed.any(|chunk| matches!(chunk, (Some(old), None) if self.base.is_within(old.table, table)));
+        }
+        self.base.chunks(table).missing_in(newest.chunks(table)).next().is_some()
     }
 
     /// Before a refresh: its snapshot's commits become durable, for a crash must not take back rows that partials count.

@@ -109,9 +109,12 @@ impl ReplicaChoice {
     /// The same for those chunks of a table that the statement goes on to read. They are noted in `reads`.
     pub fn of_table(self: &Arc<Self>, table: TableId, chunks: &TableChunks, reads: Option<Arc<Reads>>) -> TableChunks {
         // A subquery may pick its chunks only after the statement has decided whether it can fail over.
-        if let TableChunks::Indexed(index, _) = chunks
-            && (index.is_replicated() || self.catalog.chunks(table).is_replicated())
-        {
+        let is_replicated = match chunks {
+            TableChunks::Listed(_) => false,
+            TableChunks::Indexed(index, _) => index.is_replicated() || self.catalog.chunks(table).is_replicated(),
+            TableChunks::Partitioned(..) => self.catalog.default_replication_factor() > 1,
+        };
+        if is_replicated {
             self.has_alternatives.store(true, Ordering::Relaxed);
         }
         let is_newest =

@@ -182,7 +182,8 @@ impl Transaction {
 
     /// The table in which it has lost a race since it was last asked.
     pub fn take_contended(&mut self) -> Option<TableId> {
-        self.staging.waiter().contended.lock().take()
+        let table = self.staging.waiter().contended.lock().take()?;
+        Some(self.view.root_of(table))
     }
 
     /// Whether it has written or locked rows of a table that others know.
@@ -279,9 +280,8 @@ impl Transaction {
         if !is_in_tree(&newest) && !is_in_tree(&self.base) {
             return self.base.table_by_id(table).is_some() && newest.table_by_id(table).is_none();
         }
-        let (known, now) = (self.base.tree(self.base.root_of(table)), newest.tree(newest.root_of(table)));
-        known.len() != now.len()
-            || known.into_iter().zip(now).any(|(known, now)| !Arc::ptr_eq(known, now) && known != now)
+        let is_related = |catalog: &CatalogState, other| catalog.root_of(other) == catalog.root_of(table);
+        newest.changed_tables(&self.base).into_iter().any(|id| is_related(&self.base, id) || is_related(&newest, id))
     }
 
     /// Before it reads rows. A commit shows in the catalog a moment before it does in snapshots: in between, a table that it has filled
@@ -378,7 +378,7 @@ impl Transaction {
     /// Removes it from the gateway's own tables. Returns whether it was announced.
     pub(crate) fn forget(&mut self) -> bool {
         self.ended = true;
-        let open = self.cluster.running.lock().open.remove(&self.id.number);
+        let open = self.cluster.running.lock().end(self.id.number);
         self.turns.clear();
         open.is_some_and(|open| open.is_announced)
     }

@@ -83,7 +83,8 @@ impl Sequencer {
         let appended = tip.apply_once(&record, || self.log.append(&record));
         let position = appended.inspect_err(|_| self.sequence.close(seq))?;
         if !changes.is_empty() {
-            *self.newest.write() = Arc::clone(&tip.catalog);
+            let former = std::mem::replace(&mut *self.newest.write(), Arc::clone(&tip.catalog));
+            self.changes.lock().note_tables(tip.catalog.tables_with_other_chunks(&former), seq);
             let changes = Arc::<[CatalogChange]>::from(changes);
             self.history.lock().catalogs.push(&tip.catalog, Arc::clone(&changes));
             self.new_chunks.published(added_chunks(&changes));
@@ -116,7 +117,7 @@ impl Sequencer {
         self.check_claims(newest, request)?;
         newest.check_new_commit(&request.changes)?;
         self.change_maps.read().check_archived(&request.archived)?;
-        request.reads.as_ref().map_or(Ok(()), |reads| self.changes.lock().check(reads, newest))
+        request.reads.as_ref().map_or(Ok(()), |reads| self.changes.lock().check(reads))
     }
 
     /// Every chunk the transaction wrote to must still be there, or become one with this commit.

@@ -43,6 +43,7 @@ impl Holdings {
             Request::TakeTurn { turn, patience, limit } => {
                 Box::pin(locks.take_turn(turn, patience, limit)).await.map(done)
             }
+            Request::LongestQueue { table, owner } => Ok(Answer::Queue(locks.longest_queue(table, owner))),
             Request::RolledBack { txn, sub } => {
                 if let Ok(Some(key_ranges)) = self.with(txn, |held| held.key_ranges.clone()) {
                     key_ranges.release_since(sub);
@@ -67,7 +68,7 @@ impl Holdings {
                 sequencer.wait_visible(seq).await;
                 sequencer.check().map(done)
             }
-            Request::CheckReads(reads) => sequencer.changes.lock().check(&reads, &sequencer.catalog()).map(done),
+            Request::CheckReads(reads) => sequencer.changes.lock().check(&reads).map(done),
             Request::NewId(kind) => Box::pin(sequencer.new_id(kind)).await.map(Answer::Id),
             Request::NextNumbers { sequence, count } => {
                 Box::pin(sequencer.next_numbers(&sequence, count)).await.map(Answer::Numbers)

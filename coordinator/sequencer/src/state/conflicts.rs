@@ -1,9 +1,8 @@
 //! Which chunks were changed lately. The reads of a serializable transaction are checked against that, and a catch-up
 //! skips the others.
 
-use catalog::CatalogState;
 use cluster::ReadSet;
-use proto::{ChunkId, CommitSeq, Error, Result, SqlState};
+use proto::{ChunkId, CommitSeq, Error, Result, SqlState, TableId};
 use std::collections::HashMap;
 
 /// More notes are looked through for those that nobody needs any more.
@@ -14,6 +13,8 @@ const NOTES_MAX: usize = 4096;
 pub(crate) struct Changes {
     /// Each with the commit that was the youngest before it.
     youngest: HashMap<ChunkId, (CommitSeq, CommitSeq)>,
+    /// The youngest commit in which each table has gained or lost a chunk.
+    tables: HashMap<TableId, CommitSeq>,
     /// How many notes there may be before the old ones go.
     room: usize,
 }
@@ -25,10 +26,16 @@ impl Changes {
             let (youngest, before) = self.youngest.entry(chunk).or_insert((CommitSeq::ZERO, CommitSeq::ZERO));
             *before = std::mem::replace(youngest, seq);
         }
-        if self.youngest.len() > self.room.max(NOTES_MAX) {
+        if self.youngest.len() + self.tables.len() > self.room.max(NOTES_MAX) {
             self.youngest.retain(|_, (seq, _)| *seq > oldest);
-            self.room = 2 * self.youngest.len();
+            self.tables.retain(|_, seq| *seq > oldest);
+            self.room = 2 * (self.youngest.len() + self.tables.len());
         }
+    }
+
+    /// Under the same lock, for a commit in which these tables gain or lose chunks.
+    pub(crate) fn note_tables(&mut self, tables: impl IntoIterator<Item = TableId>, seq: CommitSeq) {
+        self.tables.extend(tables.into_iter().map(|table| (table, seq)));
     }
 
     /// For a commit in one phase that its node has refused. If a later one was noted meanwhile, the chunk stays changed.
@@ -49,9 +56,10 @@ impl Changes {
     ///
     /// # Errors
     /// `40001` when something that it read has changed.
-    pub(crate) fn check(&self, reads: &ReadSet, newest: &CatalogState) -> Result<()> {
+    pub(crate) fn check(&self, reads: &ReadSet) -> Result<()> {
         let changed = |chunk: &ChunkId| self.is_changed_after(*chunk, reads.snapshot);
-        if !reads.chunks.iter().any(changed) && !reads.has_other_chunks_in(newest) {
+        let has_other_chunks = |table| self.tables.get(&table).is_some_and(|seq| *seq > reads.snapshot);
+        if !reads.chunks.iter().any(changed) && !reads.tables().any(has_other_chunks) {
             return Ok(());
         }
         let text = "could not serialize access due to read/write dependencies among transactions";
@@ -62,6 +70,7 @@ impl Changes {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use catalog::CatalogState;
     use cluster::Reads;
 
     #[test]
@@ -69,8 +78,7 @@ mod tests {
         let (mut changes, reads, catalog) =
             (Changes::default(), Reads::default(), CatalogState::new(proto::ClusterId::NONE));
         reads.note_chunks([ChunkId(1), ChunkId(2)].into_iter());
-        let refused =
-            |changes: &Changes, snapshot| changes.check(&reads.at(CommitSeq(snapshot), &catalog), &catalog).is_err();
+        let refused = |changes: &Changes, snapshot| changes.check(&reads.at(CommitSeq(snapshot), &catalog)).is_err();
         changes.note([ChunkId(2), ChunkId(3)].into_iter(), CommitSeq(5), CommitSeq(0));
         changes.note([ChunkId(2)].into_iter(), CommitSeq(7), CommitSeq(0));
         changes.withdraw([ChunkId(2)].into_iter(), CommitSeq(7));
@@ -80,5 +88,9 @@ mod tests {
         assert!(refused(&changes, 4));
         changes.note((0..3 * NOTES_MAX as u32).map(|n| ChunkId(n + 10)), CommitSeq(11), CommitSeq(5));
         assert!(!changes.youngest.contains_key(&ChunkId(2)) && changes.youngest.contains_key(&ChunkId(3)));
+        reads.note_table(TableId(1));
+        changes.note_tables([TableId(1)], CommitSeq(12));
+        changes.note_tables([TableId(2)], CommitSeq(13));
+        assert_eq!([refused(&changes, 11), refused(&changes, 12)], [true, false]);
     }
 }

@@ -107,10 +107,15 @@ impl Session {
             Box::pin(partials.refresh_series(self, &due)).await?;
             due = due.intersection(&partials.coverage.stale);
         }
-        let slice =
-            catalog.chunks(aggregate.hypertable).slices().map(|slice| slice.time.length()).max().unwrap_or(u64::MAX);
         // Where no rows are, a range may be of any length.
         let with_rows = due.intersection(&catalog.extent(&aggregate));
+        let chunks = catalog.chunks(aggregate.hypertable);
+        let slice = chunks
+            .during(&with_rows)
+            .chain(chunks.newest().take(1))
+            .map(|chunk| chunk.time.length())
+            .max()
+            .unwrap_or(u64::MAX);
         let left = with_rows.without(&aggregate.bucket.buckets_around(&with_rows.latest(slice.saturating_mul(slices))));
         let (spans, archived) = (due.without(&left), partials.coverage.archived.clone());
         let history = spans.intersection(&archived);

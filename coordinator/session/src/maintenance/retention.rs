@@ -5,7 +5,7 @@ use crate::session::Session;
 use catalog::{CatalogChange, Tag};
 use cluster::locks::Mode;
 use ddl::{Commits, Context, Partials, Refresh};
-use definitions::ChunkDef;
+use definitions::{ChunkDef, ChunkIndex};
 use planner::Maintenance;
 use proto::{ChunkId, Result, TableId, TimeRanges};
 use std::collections::BTreeSet;
@@ -15,19 +15,29 @@ use std::time::Duration;
 /// How long new writers queue behind a drop that waits for a long write, before it lets them pass.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// Some rows of an aggregate's source.
-struct Rows {
-    times: TimeRanges,
-    /// `None`: the source is another aggregate.
-    chunks: Option<BTreeSet<ChunkId>>,
+/// The rows of an aggregate's source, as a drop divides them.
+struct Rows<'a> {
+    going: TimeRanges,
+    staying: TimeRanges,
+    /// All chunks, and those that go. `None`: the source is another aggregate.
+    chunks: Option<(&'a ChunkIndex, &'a BTreeSet<ChunkId>)>,
 }
 
-impl Rows {
-    fn of(chunks: &[&Arc<ChunkDef>]) -> Rows {
-        Rows {
-            times: chunks.iter().map(|chunk| chunk.time).collect(),
-            chunks: Some(chunks.iter().map(|chunk| chunk.id).collect()),
-        }
+impl<'a> Rows<'a> {
+    fn of(all: &'a ChunkIndex, dropped: &'a BTreeSet<ChunkId>) -> Rows<'a> {
+        let going = all.only(dropped).iter().map(|chunk| chunk.time).collect::<TimeRanges>();
+        let beside = all.during(&going).filter(|chunk| !dropped.contains(&chunk.id)).map(|chunk| chunk.time).collect();
+        Rows { staying: all.times().without(&going).union(&beside), going, chunks: Some((all, dropped)) }
+    }
+
+    /// Computes the partials of the rows at these times that go, or of those that stay.
+    fn compute(&self, times: &TimeRanges, is_going: bool) -> Maintenance {
+        let (own, late) =
+            if is_going { (&self.going, TimeRanges::default()) } else { (&self.staying, TimeRanges::all()) };
+        let chunks = self.chunks.map(|(all, dropped)| {
+            all.during(times).map(|chunk| chunk.id).filter(|id| dropped.contains(id) == is_going).collect()
+        });
+        Maintenance::Compute { times: times.intersection(own), chunks, late }
     }
 }
 
@@ -86,32 +96,27 @@ impl Session {
     ) -> Result<()> {
         let catalog = self.txn.catalog().await;
         let source = catalog.aggregate_in(table).map_or(table, |own| own.view);
-        let (dropped, others): (Vec<_>, Vec<_>) =
-            catalog.chunks(table).iter().partition(|chunk| ids.contains(&chunk.id));
-        let (going, staying) = match catalog.aggregate_in(table) {
-            None => (Rows::of(&dropped), Rows::of(&others)),
+        let rows = match catalog.aggregate_in(table) {
+            None => Rows::of(catalog.chunks(table), ids),
             Some(own) => {
                 let (kept, old) = (own.coverage.kept(), own.bucket.buckets_around(&TimeRanges::between(i64::MIN, end)));
-                (
-                    Rows { times: kept.intersection(&old), chunks: None },
-                    Rows { times: kept.without(&old), chunks: None },
-                )
+                Rows { going: kept.intersection(&old), staying: kept.without(&old), chunks: None }
             }
         };
         let mut changed = Vec::new();
         for &view in views {
             let mut partials = Partials::open(self, view).await?;
             if partials.aggregate.source == source {
-                self.archive(&mut partials, &going, &staying).await?;
+                self.archive(&mut partials, &rows).await?;
             } else if view == source {
-                partials.coverage.kept_from = Some(staying.times.iter().next().map_or(i64::MAX, |kept| kept.start()));
+                partials.coverage.kept_from = Some(rows.staying.iter().next().map_or(i64::MAX, |kept| kept.start()));
             }
             changed.push(partials);
         }
         if !changed.is_empty() {
             self.txn.handle().lock().await.note_archived(ids.iter().copied());
         }
-        for chunk in dropped {
+        for chunk in catalog.chunks(table).only(ids) {
             self.txn.change(CatalogChange::DropChunk { table, chunk: chunk.id }).await?;
         }
         for partials in changed {
@@ -120,24 +125,19 @@ impl Session {
         Ok(())
     }
 
-    async fn archive(&mut self, partials: &mut Partials, going: &Rows, staying: &Rows) -> Result<()> {
+    async fn archive(&mut self, partials: &mut Partials, rows: &Rows<'_>) -> Result<()> {
         let is_untracked = partials.aggregate.has_untracked_source(self.txn.catalog().await.aggregates());
         let (bucket, coverage) = (&partials.aggregate.bucket, &mut partials.coverage);
-        let spans = bucket.spans_around(&going.times).intersection(&coverage.computed());
-        let split = spans.intersection(&bucket.spans_around(&staying.times.union(&coverage.archived)));
+        let spans = bucket.spans_around(&rows.going).intersection(&coverage.computed());
+        let split = spans.intersection(&bucket.spans_around(&rows.staying.union(&coverage.archived)));
         let anew = if is_untracked { spans.clone() } else { spans.intersection(&coverage.stale).union(&split) };
         (coverage.archived, coverage.split) = (coverage.archived.union(&spans), coverage.split.union(&split));
         if anew.is_empty() {
             return Ok(());
         }
         partials.clear(self, &anew, &TimeRanges::default()).await?;
-        for (rows, late) in [(going, TimeRanges::default()), (staying, TimeRanges::all())] {
-            partials
-                .add(
-                    self,
-                    Maintenance::Compute { times: anew.intersection(&rows.times), chunks: rows.chunks.clone(), late },
-                )
-                .await?;
+        for is_going in [true, false] {
+            partials.add(self, rows.compute(&anew, is_going)).await?;
         }
         Ok(())
     }

@@ -72,7 +72,7 @@ fn table_of(relations: &StatementRelations, replica: i64) -> Result<Arc<TableDef
     let chunk = u32::try_from(replica).ok().and_then(|id| relations.catalog.chunk_of_replica(ReplicaId(id)));
     let has_replica = |table: &&Arc<TableDef>| {
         tables.iter().all(|other| other.id == table.id)
-            || chunk.is_some_and(|chunk| relations.catalog.ancestors(chunk.table).any(|above| above.id == table.id))
+            || chunk.is_some_and(|chunk| relations.catalog.is_within(chunk.table, table.id))
     };
     let moved = || Error::new(SqlState::SERIALIZATION_FAILURE, "a row to be locked was moved to another replica");
     tables.iter().find(has_replica).cloned().ok_or_else(moved)

@@ -51,7 +51,7 @@ pub async fn run(
     let caller = session.nesting.enter_function(&mut session.txn, &def)?;
     if let Some(table) = written.filter(|_| def.volatility == 'v') {
         let catalog = session.txn.catalog().await;
-        session.nesting.incomplete.extend(catalog.sharing_rows(table));
+        session.nesting.incomplete.push((table, catalog));
     }
     // A volatile routine sees its own writes, which the parts of a WITH do not.
     let parts = (def.volatility == 'v').then(|| std::mem::take(&mut session.nesting.parts));

@@ -7,6 +7,7 @@ pub mod with_parts;
 use crate::transaction::TransactionState;
 use crate::transaction::block::BlockState;
 use binder::Variables;
+use catalog::CatalogState;
 use cluster::Snapshot;
 use datafusion::scalar::ScalarValue;
 use ddl::Commits;
@@ -53,8 +54,8 @@ pub struct Nesting {
     is_restricted: bool,
     /// The table of which the innermost statement is writing several rows.
     pub written: Option<TableId>,
-    /// The same of the statements whose volatile functions are running.
-    pub incomplete: Vec<TableId>,
+    /// The same of the statements whose volatile functions are running, each with the catalog of that time.
+    pub incomplete: Vec<(TableId, Arc<CatalogState>)>,
     /// For each cursor that is being opened: the `depth` there, and the relations that its volatile functions have read.
     openings: Vec<(usize, BTreeSet<TableId>)>,
 }
@@ -108,7 +109,7 @@ impl Nesting {
     /// # Errors
     /// `0A000` for a query that would miss them.
     pub fn check_complete(&self, query: &Dependencies) -> Result<()> {
-        if !self.incomplete.iter().any(|table| query.has_table(*table)) {
+        if !self.incomplete.iter().any(|(table, catalog)| query.tables().any(|read| catalog.share_rows(*table, read))) {
             return Ok(());
         }
         Err(Error::unsupported(

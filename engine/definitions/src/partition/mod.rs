@@ -230,11 +230,14 @@ impl Scheme {
         found.or_else(|| self.default_partition().map(|_| self.partitions.len() - 1))
     }
 
+    /// How many ranges begin at the key or before it.
+    fn begun_count(&self, key: &[Value]) -> usize {
+        self.partitions.partition_point(|it| matches!(&it.bound, Bound::Range { from, .. } if values(from).le(key)))
+    }
+
     fn find_range(&self, key: &[Value]) -> Option<usize> {
-        let is_reached = |end: &[Literal]| values(end).le(key.iter());
-        let has_begun = |it: &Arc<Partition>| matches!(&it.bound, Bound::Range { from, .. } if is_reached(from));
-        let at = self.partitions.partition_point(has_begun).checked_sub(1)?;
-        let has_ended = matches!(&self.partitions[at].bound, Bound::Range { to, .. } if is_reached(to));
+        let at = self.begun_count(key).checked_sub(1)?;
+        let has_ended = matches!(&self.partitions[at].bound, Bound::Range { to, .. } if values(to).le(key));
         (!has_ended && !key.contains(&Value::Null)).then_some(at)
     }
 

@@ -3,7 +3,7 @@
 use super::{Bound, KeyItem, Scheme, Strategy, Value, values};
 use crate::TableDef;
 use proto::{ColumnPredicate, PredicateKind, Scalar, TableId};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use types::PgType;
 
 /// The most keys that are looked up one by one.
@@ -18,13 +18,15 @@ struct Allowed {
 }
 
 impl Scheme {
-    /// The tables at the bottom of the tree that may have rows which satisfy all predicates.
-    pub fn surviving(&self, table: &TableDef, predicates: &[ColumnPredicate]) -> BTreeSet<TableId> {
-        let mut found = BTreeSet::new();
-        for at in self.positions(table, predicates) {
-            match &self.partitions[at].scheme {
-                Some(below) => found.extend(below.surviving(table, predicates)),
-                None => found.extend([self.partitions[at].table]),
+    /// The tables at the bottom of the tree that may have rows which satisfy all predicates, level by level.
+    pub fn surviving(&self, table: &TableDef, predicates: &[ColumnPredicate]) -> Vec<TableId> {
+        let (mut found, mut schemes) = (Vec::new(), VecDeque::from([self]));
+        while let Some(scheme) = schemes.pop_front() {
+            for at in scheme.positions(table, predicates) {
+                match &scheme.partitions[at].scheme {
+                    Some(below) => schemes.push_back(below),
+                    None => found.push(scheme.partitions[at].table),
+                }
             }
         }
         found
@@ -45,7 +47,12 @@ impl Scheme {
             Bound::Hash { .. } => true,
             Bound::Default => !self.covers(&least, &greatest),
         };
-        (0..self.partitions.len()).filter(survives).collect()
+        let near = match self.strategy {
+            Strategy::Range => self.begun_count(&least).saturating_sub(1)..self.begun_count(&greatest),
+            Strategy::List | Strategy::Hash => 0..self.partitions.len(),
+        };
+        // The last one may be the default.
+        near.chain(self.partitions.len().checked_sub(1)).filter(survives).collect()
     }
 
     /// Whether ranges without a gap between them take all keys from `least` to `greatest`.

@@ -49,11 +49,7 @@ impl Dependencies {
         self.answers.iter().all(|is_same| is_same(catalog))
     }
 
-    /// Whether the table is read, also by a view, a policy or an inlined function.
-    pub fn has_table(&self, table: TableId) -> bool {
-        self.tables().any(|id| id == table)
-    }
-
+    /// The tables that are read, also by a view, a policy or an inlined function.
     pub fn tables(&self) -> impl Iterator<Item = TableId> {
         self.relations.iter().filter_map(|(_, used)| if let Used::Table(def) = used { Some(def.id) } else { None })
     }

@@ -231,8 +231,7 @@ fn timestamp_us(value: &ScalarValue) -> Option<Scalar> {
 /// The chunks that may hold rows satisfying all `predicates`.
 pub(crate) fn surviving(table: &TableDef, chunks: &TableChunks, predicates: &[ColumnPredicate]) -> Vec<Arc<ChunkDef>> {
     if let Some(scheme) = table.partition.scheme.as_ref().filter(|_| !predicates.is_empty()) {
-        let partitions = scheme.surviving(table, predicates);
-        return chunks.matching(&[], |chunk| partitions.contains(&chunk.table));
+        return chunks.of_partitions(&scheme.surviving(table, predicates));
     }
     let Some(hypertable) = &table.hypertable else { return chunks.all() };
     let times = time_bounds(table, hypertable, predicates);

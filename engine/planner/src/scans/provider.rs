@@ -198,7 +198,10 @@ impl Located {
         let mut predicates = bounds::predicates(&table, zone, &conditions);
         let excludes = scope.shortcuts().takes(Shortcut::ChunkExclusion, !predicates.is_empty());
         let excluding = if excludes { &predicates[..] } else { &[] };
-        let (chunks_total, chunks) = (chunks.count(), bounds::surviving(&table, &chunks, excluding));
+        let is_shown = scope.statistics.access.get().is_none_or(|access| access.is_for_explain);
+        let count = if is_shown { chunks.count() } else { chunks.rough_count() };
+        let chunks = bounds::surviving(&table, &chunks, excluding);
+        let chunks_total = count.max(chunks.len());
         let (relation, filters) = (name.clone(), filters.to_vec());
         let aggregate = scope.context.relations.aggregates().and_then(|aggregates| {
             aggregates
