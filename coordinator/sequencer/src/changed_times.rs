@@ -2,10 +2,11 @@
 
 use crate::Sequencer;
 use catalog::CatalogState;
-use cluster::InjectedBug;
 use cluster::cells::MINUTE_US;
+use cluster::{InjectedBug, Link};
 use definitions::ChunkDef;
 use futures::future::join_all;
+use parking_lot::RwLockWriteGuard;
 use proto::failpoint::has_bug;
 use proto::{ChunkId, CommitSeq, NodeChunks, NodeName, Result, TableId, TimeRanges};
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,13 +14,21 @@ use std::sync::Arc;
 
 /// For so long after a write, a chunk is expected to get another.
 const ACTIVE_US: u64 = 10 * MINUTE_US;
+/// With no more chunks, a debug build checks the changes of a table against a walk of them all.
+const CHECKED_CHUNKS_MAX: usize = 64;
 
 impl Sequencer {
     /// The times of each of the table's chunks that may have changed after this commit. Unchanged chunks are left out.
     pub(crate) fn changed(&self, table: TableId, after: CommitSeq) -> BTreeMap<ChunkId, TimeRanges> {
-        let (catalog, maps) = (self.catalog(), self.change_maps.read());
-        let changed =
-            catalog.chunks(table).iter().map(|chunk| (chunk.id, TimeRanges::from_iter(maps.changed(chunk, after))));
+        let (catalog, mut maps) = (self.catalog(), self.change_maps.write());
+        maps.follow(&catalog);
+        let (maps, chunks) = (RwLockWriteGuard::downgrade(maps), catalog.chunks(table));
+        let is_found = |chunk: &Arc<ChunkDef>| {
+            maps.changed(chunk, after).is_empty() || maps.candidates(table, after).any(|id| id == chunk.id)
+        };
+        debug_assert!(chunks.len() > CHECKED_CHUNKS_MAX || chunks.iter().all(is_found));
+        let candidates = maps.candidates(table, after).filter_map(|id| chunks.get(id));
+        let changed = candidates.map(|chunk| (chunk.id, TimeRanges::from_iter(maps.changed(chunk, after))));
         let is_missed = |chunk: &ChunkId| {
             InjectedBug::StaleChangeMaps.is_on() && maps.newest(*chunk).is_some_and(|(seq, _)| seq >= self.snapshot())
         };
@@ -53,8 +62,11 @@ impl Sequencer {
     pub(crate) fn keep_change_maps(self: &Arc<Self>) {
         // The chunks below aggregates that no node has been asked about, as of the catalog that was `seen`.
         let (mut seen, mut unknown) = (Arc::new(CatalogState::new(self.id)), BTreeSet::new());
+        // How the catalog and the nodes were when none of them could be asked about.
+        let mut stuck = None;
         self.repeat(self.options.check_interval, move |sequencer| {
             let catalog = sequencer.catalog();
+            sequencer.change_maps.write().follow(&catalog);
             let older = std::mem::replace(&mut seen, Arc::clone(&catalog));
             if older.seq() != catalog.seq() {
                 let (former, current): (Vec<_>, Vec<_>) = catalog.changed_chunks(&older).into_iter().unzip();
@@ -68,15 +80,20 @@ impl Sequencer {
                 let added = current.iter().flatten().filter(|chunk| is_source(&catalog, chunk.table));
                 unknown.extend(chunks.chain(added).map(|chunk| chunk.id));
             }
-            unknown.retain(|id| catalog.chunk_by_id(*id).is_some() && !sequencer.change_maps.read().is_known(*id));
             let at_sound = |chunk: &Arc<ChunkDef>| {
                 Some(Arc::new(
                     chunk.with(vec![chunk.in_sync().find(|replica| sequencer.nodes.is_sound(replica))?.clone()]),
                 ))
             };
-            let unknown = unknown.iter().filter_map(|id| at_sound(catalog.chunk_by_id(*id)?)).collect::<Vec<_>>();
+            let nodes = sequencer.nodes.all().iter().map(Link::generation).collect::<Vec<_>>();
+            let (now, mut asked) = (Some((catalog.seq(), nodes)), Vec::new());
+            if now != stuck {
+                unknown.retain(|id| catalog.chunk_by_id(*id).is_some() && !sequencer.change_maps.read().is_known(*id));
+                asked.extend(unknown.iter().filter_map(|id| at_sound(catalog.chunk_by_id(*id)?)));
+                stuck = now.filter(|_| asked.is_empty());
+            }
             // A node that does not answer is asked again.
-            async move { drop(sequencer.ask_last_commits(&unknown).await) }
+            async move { drop(sequencer.ask_last_commits(&asked).await) }
         });
     }
 }

@@ -6,7 +6,7 @@ use crate::run::{eventually, found_cluster, on_server};
 use crate::tables::{self, Key, Row, Rows, UPDATED};
 use crate::tests::seeds;
 use crate::workload::Workload;
-use crate::world::World;
+use crate::world::{Stage, World};
 use crate::{recovery, server};
 use catalog::testing::WEEK_US;
 use definitions::Replica;
@@ -66,6 +66,8 @@ fn a_batch_loses_no_row_to_writes_and_faults_in_its_middle() {
 async fn after_an_absence() -> (Arc<World>, Rows) {
     let world = World::new(Workload::Updates);
     found_cluster(&world).await;
+    // The random sessions end without having written.
+    *world.stage.lock() = Stage::Settling;
     on_server(&world, 0, |cluster| async move { drop(write(&cluster, 0, 1).await.unwrap()) }).await;
     let catalog = world.cluster(0).unwrap().catalog();
     let Replica { node, .. } = catalog.all_chunks().next().unwrap().preferred();

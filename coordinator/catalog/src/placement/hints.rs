@@ -50,6 +50,11 @@ impl CatalogState {
         self.hints.values()
     }
 
+    /// The chunks whose hints have begun or ended since the older catalog.
+    pub fn changed_hints(&self, older: &CatalogState) -> Vec<ChunkId> {
+        self.hints.differences(&older.hints).into_iter().map(|(id, ..)| *id).collect()
+    }
+
     /// The chunks whose hints are on this node.
     pub fn hinted_on(&self, node: &NodeName) -> impl Iterator<Item = &Arc<ChunkDef>> {
         self.all_hints().filter(move |hints| hints.place.node == *node).filter_map(|hints| self.chunk(hints.chunk))
@@ -89,7 +94,7 @@ impl CatalogState {
             None => self.hints.keys().copied().collect(),
             Some(before) => {
                 let chunks = self.changed_chunks(before).into_iter().filter_map(|(old, _)| Some(old?.id));
-                chunks.chain(self.hints.differences(&before.hints).into_iter().map(|(id, ..)| *id)).collect()
+                chunks.chain(self.changed_hints(before)).collect()
             }
         };
         self.end_hints_of(changed, |catalog, hints| {

@@ -112,10 +112,8 @@ impl Sequencer {
     }
 
     fn can_do_without(&self, node: &NodeName, is_fit: impl Fn(&Link) -> bool) -> bool {
-        let catalog = self.catalog();
         // An open transaction may have new chunks of such a table there, which the catalog does not list yet.
-        let mut placements = catalog.tables().map(|table| catalog.placement(table));
-        let is_needed = placements.any(|placement| placement.factor == 1 && placement.nodes.contains(node));
+        let is_needed = self.inventory().has_unreplicated_table(node);
         !is_needed && self.chunks_depending_on(node, is_fit) == 0
     }
 

@@ -5,7 +5,7 @@ use crate::Sequencer;
 use definitions::{ChunkDef, Replica, ReplicaState};
 use proto::{CommitSeq, NodeName};
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 const BATCH_REPLICAS_MAX: usize = 256;
@@ -49,23 +49,18 @@ impl Sequencer {
     /// For each node: chunks with the fewest replicas in sync first, and of these the newest.
     fn due(&self, lack: Lack) -> BTreeMap<NodeName, Due> {
         let (inventory, now) = (self.inventory(), self.clock.elapsed());
-        let mut progress = self.replication.progress.lock();
-        if !progress.is_empty() {
-            let ids = inventory.behind().map(|(_, replica)| replica.id).collect::<BTreeSet<_>>();
-            progress.retain(|id, _| ids.contains(id));
-        }
-        let mut due = Vec::new();
+        let (progress, mut due) = (self.replication.progress.lock(), Vec::new());
         for group in inventory.groups() {
             let sources_count = group.sample().nodes().filter(|node| self.node_up(node)).count();
             let targets = group.sample().replicas.iter().enumerate().filter(|(_, replica)| {
-                Lack::of(replica) == Some(lack) && self.node_up(&replica.node) && !self.nodes.is_avoided(&replica.node)
+                Lack::of(replica) == Some(lack)
+                    && self.node_up(&replica.node)
+                    && !self.nodes.is_avoided(&replica.node)
+                    && (sources_count > 0 || self.hints_for(&inventory.catalog, group.sample(), replica).is_some())
             });
             due.extend(targets.flat_map(|(at, _)| group.chunks().map(move |it| (sources_count, it, &it.replicas[at]))));
         }
-        due.retain(|(sources_count, chunk, replica)| {
-            (*sources_count > 0 || self.hints_for(&inventory.catalog, chunk, replica).is_some())
-                && progress.get(&replica.id).is_none_or(|progress| !progress.is_running && progress.retry_at <= now)
-        });
+        due.retain(|(.., replica)| progress.get(&replica.id).is_none_or(|it| !it.is_running && it.retry_at <= now));
         due.sort_by_key(|(sources_count, chunk, _)| (*sources_count, Reverse(chunk.time.end())));
         let mut by_node = BTreeMap::<NodeName, Due>::new();
         for (_, chunk, replica) in due {

@@ -39,10 +39,7 @@ impl Sequencer {
 
     /// Clients of all databases read it, so it names no table.
     fn remedy_for(&self, catalog: &CatalogState, stranded: &[&Group], of_node: Option<&str>) -> String {
-        // The chunks of a group differ in their hints, which only those have that have missed commits.
-        let may_differ = |group: &Group| group.sample().replicas.iter().any(|it| it.state > ReplicaState::EMPTY);
-        let chunks =
-            stranded.iter().flat_map(|group| group.chunks().take(if may_differ(group) { usize::MAX } else { 1 }));
+        let chunks = stranded.iter().map(|group| group.sample());
         let stuck = chunks.filter(|chunk| self.replaying(catalog, chunk).is_none()).collect::<Vec<_>>();
         if stuck.is_empty() {
             return "Other nodes are catching up from hints. Try again in a moment.".to_owned();

@@ -4,15 +4,17 @@
 //! sum of the squares of the nodes' bytes, so nothing moves to and fro.
 
 use super::balance::{CHANGES_MAX, Situation};
-use catalog::CatalogChange;
+use catalog::{CatalogChange, CatalogState};
 use definitions::{ChunkDef, Replica};
-use proto::{ChunkStats, NodeName, ReplicaId};
+use proto::{ChunkId, ChunkStats, NodeName, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Nodes are level when they differ by less than one part in so many.
 const LEVEL_PARTS: u64 = 10;
 /// The same for a new node that has begun to get its share.
 const FILLED_PARTS: u64 = 100;
+/// Level nodes are compared again when chunks have grown or shrunk by this part of a node's share.
+const DRIFT_PARTS: u64 = 50;
 /// A smaller replica counts as this much, because it takes writes and files however few its rows are.
 const REPLICA_BYTES_MIN: u64 = 64 << 10;
 /// Unsealed rows are expected to shrink by this factor.
@@ -26,6 +28,35 @@ pub(super) struct Rebalancing {
     pub(super) newcomers: BTreeSet<NodeName>,
     /// Newcomers that have begun to get it. They go on until a plan is empty, however long that takes.
     pub(super) filling: BTreeSet<NodeName>,
+}
+
+/// The sizes of the chunks since the nodes were found to be level.
+pub(super) struct Sizes {
+    bytes: BTreeMap<ChunkId, u64>,
+    drift_bytes_left: u64,
+}
+
+impl Sizes {
+    pub(super) fn new(catalog: &CatalogState, stats: &BTreeMap<ReplicaId, ChunkStats>) -> Sizes {
+        let bytes = catalog.all_chunks().map(|chunk| (chunk.id, chunk_bytes(chunk, stats))).collect::<BTreeMap<_, _>>();
+        let share = bytes.values().sum::<u64>() / catalog.nodes().count().max(1) as u64;
+        Sizes { bytes, drift_bytes_left: share / DRIFT_PARTS }
+    }
+
+    /// Takes in the new sizes of some chunks. Returns whether it is time to compare the nodes again.
+    pub(super) fn update(
+        &mut self,
+        ids: &BTreeSet<ChunkId>,
+        catalog: &CatalogState,
+        stats: &BTreeMap<ReplicaId, ChunkStats>,
+    ) -> bool {
+        for id in ids {
+            let (old, new) = (self.bytes.remove(id), catalog.chunk_by_id(*id).map(|chunk| chunk_bytes(chunk, stats)));
+            self.bytes.extend(new.map(|bytes| (*id, bytes)));
+            self.drift_bytes_left = self.drift_bytes_left.saturating_sub(old.unwrap_or(0).abs_diff(new.unwrap_or(0)));
+        }
+        self.drift_bytes_left == 0
+    }
 }
 
 /// Replicas that move together, each with its size.
@@ -78,7 +109,7 @@ impl Rebalancing {
     }
 }
 
-/// The largest come last. All replicas of a chunk count the same, sealed or not, so a move does not change the sizes.
+/// The largest come last.
 fn units_by_node<'a>(
     now: &Situation<'a>,
     stats: &BTreeMap<ReplicaId, ChunkStats>,
@@ -88,8 +119,7 @@ fn units_by_node<'a>(
         let has_space = table.hypertable.as_ref().is_some_and(|hypertable| hypertable.space.is_some());
         let mut units = BTreeMap::<_, Unit<'a>>::new();
         for chunk in catalog.chunks(table.id).iter() {
-            let sizes = chunk.replicas.iter().filter_map(|replica| stats.get(&replica.id));
-            let bytes = sizes.map(|it| it.disk_bytes + it.delta_bytes / COMPRESSION).fold(REPLICA_BYTES_MIN, u64::max);
+            let bytes = chunk_bytes(chunk, stats);
             for replica in &chunk.replicas {
                 let key = (&replica.node, chunk.slots, (!has_space).then_some(chunk.id));
                 units.entry(key).or_default().push((chunk, replica, bytes));
@@ -99,6 +129,12 @@ fn units_by_node<'a>(
     }
     by_node.values_mut().for_each(|units| units.sort_by_cached_key(bytes_of));
     by_node
+}
+
+/// All replicas of a chunk count the same, sealed or not, so a move does not change the sizes.
+fn chunk_bytes(chunk: &ChunkDef, stats: &BTreeMap<ReplicaId, ChunkStats>) -> u64 {
+    let sizes = chunk.replicas.iter().filter_map(|replica| stats.get(&replica.id));
+    sizes.map(|it| it.disk_bytes + it.delta_bytes / COMPRESSION).fold(REPLICA_BYTES_MIN, u64::max)
 }
 
 fn bytes_of(unit: &Unit<'_>) -> u64 {
@@ -131,6 +167,16 @@ mod tests {
         NODES.map(NodeName::from).map(|node| {
             catalog.all_chunks().filter(|chunk| chunk.replica_on(&node).is_some_and(|it| !chunk.is_leaving(it))).count()
         })
+    }
+
+    #[test]
+    fn ten_times_the_chunks_are_compared_a_tenth_as_often() {
+        for (chunks_count, added_count) in [(200, 1), (2000, 10)] {
+            let (grown, stats) = (filled(1, chunks_count + 20), BTreeMap::new());
+            let mut sizes = Sizes::new(&filled(1, chunks_count), &stats);
+            let due_at = (1..=chunks_count + 20).find(|id| sizes.update(&[ChunkId(*id)].into(), &grown, &stats));
+            assert_eq!(due_at, Some(chunks_count + added_count));
+        }
     }
 
     #[test]

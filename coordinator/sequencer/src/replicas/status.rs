@@ -9,7 +9,6 @@ use cluster::status::ReplicaReport;
 use definitions::{ChunkDef, Replica, ReplicaState};
 use proto::health::Backlog;
 use proto::{Error, NodeName, Result};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -51,8 +50,7 @@ impl Sequencer {
             let factor = catalog.due_factor(inventory.table_of(chunk));
             let stored = chunk.in_sync().filter(|replica| !catalog.is_garbage(replica));
             let healthy = stored.filter(|replica| self.nodes.is_sound(replica)).count();
-            let may_have_hints = chunk.replicas.iter().any(|replica| replica.state > ReplicaState::EMPTY);
-            let hinted = group.chunks().take_while(|_| may_have_hints).filter_map(|it| catalog.hints(it.id)).count();
+            let hinted = count * usize::from(catalog.hints(chunk.id).is_some());
             report.chunks += count;
             report.chunks_hinted += hinted;
             report.chunks_single_copy += (count - hinted) * usize::from(factor > 1 && chunk.in_sync().count() == 1);
@@ -80,14 +78,9 @@ impl Sequencer {
         backlog
     }
 
-    /// Notes which replicas are behind. Returns their number, and the longest time for which one has been.
     pub(super) fn note_behind(&self) -> (usize, Duration) {
-        let (inventory, now) = (self.inventory(), self.clock.elapsed());
-        let mut since = self.replication.behind_since.lock();
-        let noted = inventory.behind().map(|(_, replica)| (replica.id, since.get(&replica.id).copied().unwrap_or(now)));
-        let noted = noted.collect::<BTreeMap<_, _>>();
-        *since = noted;
-        (since.len(), now.saturating_sub(since.values().copied().min().unwrap_or(now)))
+        // While the inventory is locked, no batch begins by a newer catalog.
+        self.replication.follow(&self.inventory().catalog, self.clock.elapsed())
     }
 
     /// # Errors

@@ -2,7 +2,7 @@
 
 use super::balance::Situation;
 use super::catch_up::Lack;
-use super::rebalance::Rebalancing;
+use super::rebalance::{Rebalancing, Sizes};
 use crate::Sequencer;
 use catalog::CatalogChange;
 use cluster::Link;
@@ -11,23 +11,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Chunks are scrubbed once in so many checks of the nodes, and their growth is measured no more often.
+/// Once in so many checks of the nodes, some chunks are scrubbed, and those that have changed are measured.
 const SELDOM: u32 = 15;
-/// On average. The more chunks there are, the less often they are measured.
-const MEASURED_CHUNKS_PER_CHECK: usize = 50;
 /// The moves that begin together take about so long at the full copy budget.
 const PLAN_SECONDS: u64 = 30;
 /// For an hour after a server has joined, it gets its share however little there is.
 const NEWCOMER_US: i64 = 3_600_000_000;
 
 /// How things were when the sizes last called for no move.
-#[derive(Default)]
 struct Level {
     /// The nodes that were up, and `Inventory::placements_changed`.
     places: (BTreeSet<NodeName>, CommitSeq),
-    snapshot: CommitSeq,
-    /// Before they are measured again, unless the places change.
-    checks_left: usize,
+    sizes: Sizes,
+    checks_count: u32,
 }
 
 impl Sequencer {
@@ -59,7 +55,7 @@ impl Sequencer {
             let plan_bytes_max = self.options.replicas.copy_bytes_per_second.saturating_mul(PLAN_SECONDS);
             let (newcomers, filling) = Default::default();
             let rebalancing = Rebalancing { imbalance_bytes_max, plan_bytes_max, newcomers, filling };
-            let state = Arc::new(tokio::sync::Mutex::new((rebalancing, Level::default())));
+            let state = Arc::new(tokio::sync::Mutex::new((rebalancing, None::<Level>)));
             self.repeat(interval, move |sequencer| {
                 let state = Arc::clone(&state);
                 async move {
@@ -68,9 +64,17 @@ impl Sequencer {
                 }
             });
         }
-        self.repeat(interval, |sequencer| async move {
-            let changes = sequencer.excess_hints().await;
-            sequencer.carry_out(changes).await;
+        let (mut snapshot, mut checks_count) = (CommitSeq::ZERO, 0_u64);
+        self.repeat(interval, move |sequencer| {
+            // Hints grow only with commits, so without those they are measured less and less often.
+            let is_idle = std::mem::replace(&mut snapshot, sequencer.snapshot()) == snapshot;
+            checks_count = if is_idle { checks_count + 1 } else { 1 };
+            async move {
+                if checks_count.is_power_of_two() {
+                    let changes = sequencer.excess_hints().await;
+                    sequencer.carry_out(changes).await;
+                }
+            }
         });
         let mut scrubbed_us = self.clock.now_us();
         self.repeat(interval * SELDOM, move |sequencer| {
@@ -80,16 +84,21 @@ impl Sequencer {
     }
 
     /// One plan follows the other until the nodes are level.
-    async fn rebalance(self: Arc<Self>, rebalancing: &mut Rebalancing, level: &mut Level) {
+    async fn rebalance(self: Arc<Self>, rebalancing: &mut Rebalancing, level: &mut Option<Level>) {
         let places = self.decide_on(BTreeMap::new(), CommitSeq::ZERO, |now| {
             now.is_calm().then(|| (now.up.clone(), now.inventory.placements_changed))
         });
-        let (catalog, snapshot) = (self.catalog(), self.snapshot());
-        level.checks_left = level.checks_left.saturating_sub(1);
-        let may_have_grown = level.checks_left == 0 && level.snapshot != snapshot;
-        let Some(places) = places.filter(|places| *places != level.places || may_have_grown) else { return };
+        if let Some(level) = level.as_mut().filter(|level| places.as_ref() == Some(&level.places)) {
+            level.checks_count = (level.checks_count + 1) % SELDOM;
+            if level.checks_count > 0 || !self.has_drifted(&mut level.sizes).await {
+                return;
+            }
+        }
+        *level = None;
+        self.change_maps.write().take_resized();
+        let Some(places) = places else { return };
+        let catalog = self.catalog();
         let chunks = catalog.all_chunks().collect::<Vec<_>>();
-        let checks_left = (chunks.len() / MEASURED_CHUNKS_PER_CHECK).max(SELDOM as usize);
         let generations = || self.nodes.all().iter().map(Link::generation).collect::<Vec<_>>();
         let (before, stats) = (generations(), self.nodes.stats(chunks).await);
         // A node that has not answered would look empty.
@@ -102,8 +111,21 @@ impl Sequencer {
         let planned = self
             .decide_on(BTreeMap::new(), CommitSeq::ZERO, |now| now.is_calm().then(|| rebalancing.plan(now, &stats)));
         let Some(changes) = planned else { return };
-        *level = if changes.is_empty() { Level { places, snapshot, checks_left } } else { Level::default() };
+        *level = changes.is_empty().then(|| Level { places, sizes: Sizes::new(&catalog, &stats), checks_count: 0 });
         self.carry_out(changes).await;
+    }
+
+    /// Measures only the chunks that have changed.
+    async fn has_drifted(&self, sizes: &mut Sizes) -> bool {
+        let ids = self.change_maps.write().take_resized();
+        if ids.is_empty() {
+            return false;
+        }
+        self.wait_visible(self.unused_sequence()).await;
+        let catalog = self.catalog();
+        let chunks = ids.iter().filter_map(|id| catalog.chunk_by_id(*id)).collect();
+        let stats = self.nodes.stats(chunks).await;
+        sizes.update(&ids, &catalog, &stats)
     }
 
     fn decide_on<T>(

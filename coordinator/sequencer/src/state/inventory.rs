@@ -20,6 +20,8 @@ pub(crate) struct Inventory {
     pub(crate) catalog: Arc<CatalogState>,
     damaged: BTreeSet<ReplicaId>,
     policies: BTreeMap<TableId, Policy>,
+    /// The tables with one replica, by the nodes that may get their chunks.
+    unreplicated: BTreeSet<(NodeName, TableId)>,
     /// None is empty.
     groups: BTreeMap<Arc<Pattern>, Group>,
     by_phase: BTreeMap<u32, (ChunkId, Arc<Pattern>)>,
@@ -50,6 +52,8 @@ struct Policy {
 struct Pattern {
     policy: Policy,
     replicas: Vec<ReplicaPattern>,
+    /// Their node, and whether they are damaged.
+    hints: Option<(NodeName, bool)>,
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,6 +65,8 @@ struct ReplicaPattern {
     instead_of: Option<usize>,
     is_damaged: bool,
     is_garbage: bool,
+    /// The hints have all that it lacks.
+    has_hints: bool,
 }
 
 impl Group {
@@ -80,6 +86,7 @@ impl Inventory {
             catalog: Arc::clone(catalog),
             damaged,
             policies: BTreeMap::new(),
+            unreplicated: BTreeSet::new(),
             groups: BTreeMap::new(),
             by_phase: BTreeMap::new(),
             garbage: BTreeMap::new(),
@@ -112,13 +119,14 @@ impl Inventory {
         for id in std::mem::take(&mut self.overdue).into_iter().chain(catalog.changed_tables(&older)) {
             match catalog.table_by_id(id) {
                 Some(table) => self.file_table(table),
-                None => drop(self.policies.remove(&id)),
+                None => drop(self.take_policy(id)),
             }
         }
         // Garbage is forgotten without a change to the chunk that lists it.
         let doubtful = self.groups.iter().filter(|(pattern, _)| pattern.replicas.iter().any(|it| it.is_garbage));
         let doubtful = doubtful.flat_map(|(_, group)| group.chunks()).cloned().collect::<Vec<_>>();
-        current.iter().flatten().chain(&doubtful).for_each(|chunk| self.file(chunk));
+        let hinted = catalog.changed_hints(&older).into_iter().filter_map(|id| catalog.chunk_by_id(id));
+        current.iter().flatten().chain(&doubtful).chain(hinted).for_each(|chunk| self.file(chunk));
     }
 
     pub(crate) fn groups(&self) -> impl Iterator<Item = &Group> {
@@ -130,10 +138,9 @@ impl Inventory {
         self.groups().filter(move |group| holds(group.sample()))
     }
 
-    /// The replicas that are not in sync.
-    pub(crate) fn behind(&self) -> impl Iterator<Item = (&Arc<ChunkDef>, &Replica)> {
-        let chunks = self.groups_where(|chunk| !chunk.replicas.iter().all(Replica::is_in_sync)).flat_map(Group::chunks);
-        chunks.flat_map(|chunk| chunk.replicas.iter().filter(|it| !it.is_in_sync()).map(move |it| (chunk, it)))
+    /// Whether a table with one replica may put chunks on the node.
+    pub(crate) fn has_unreplicated_table(&self, node: &NodeName) -> bool {
+        self.unreplicated.range((node.clone(), TableId(0))..).next().is_some_and(|(own, _)| own == node)
     }
 
     pub(crate) fn table_of(&self, chunk: &ChunkDef) -> &TableDef {
@@ -163,8 +170,15 @@ impl Inventory {
     /// Whether a walk of the whole catalog gives the same.
     pub(crate) fn is_exact(&self) -> bool {
         let walked = Inventory::new(&self.catalog, self.damaged.clone());
-        (&self.groups, &self.by_phase, &self.policies, &self.overdue, &self.garbage)
-            == (&walked.groups, &walked.by_phase, &walked.policies, &walked.overdue, &walked.garbage)
+        (&self.groups, &self.by_phase, &self.policies, &self.overdue, &self.garbage, &self.unreplicated)
+            == (
+                &walked.groups,
+                &walked.by_phase,
+                &walked.policies,
+                &walked.overdue,
+                &walked.garbage,
+                &walked.unreplicated,
+            )
     }
 
     fn file_garbage(&mut self, older: &CatalogState) {
@@ -192,12 +206,23 @@ impl Inventory {
         }
         let catalog::Placement { nodes, factor } = catalog.placement(table);
         let policy = Policy { nodes, factor, due_factor: catalog.due_factor(table) };
-        match self.policies.insert(table.id, policy.clone()) {
+        let former = self.take_policy(table.id);
+        self.unreplicated.extend(policy.nodes.iter().filter(|_| factor == 1).map(|node| (node.clone(), table.id)));
+        self.policies.insert(table.id, policy.clone());
+        match former {
             Some(former) if former == policy => return,
             Some(_) if !catalog.chunks(table.id).is_empty() => self.placements_changed = catalog.seq(),
             _ => {}
         }
         catalog.chunks(table.id).iter().for_each(|chunk| self.file(chunk));
+    }
+
+    fn take_policy(&mut self, table: TableId) -> Option<Policy> {
+        let policy = self.policies.remove(&table)?;
+        for node in &policy.nodes {
+            self.unreplicated.remove(&(node.clone(), table));
+        }
+        Some(policy)
     }
 
     fn file(&mut self, chunk: &Arc<ChunkDef>) {
@@ -206,14 +231,20 @@ impl Inventory {
             self.visits_count += 1;
         }
         self.remove(chunk.id);
+        let hints = self.catalog.hints(chunk.id);
         let replicas = chunk.replicas.iter().map(|replica| ReplicaPattern {
             node: replica.node.clone(),
             state: replica.state.cmp(&ReplicaState::EMPTY),
             instead_of: chunk.replicas.iter().position(|other| Some(other.id) == replica.instead_of),
             is_damaged: self.is_damaged(replica),
             is_garbage: self.catalog.is_garbage(replica),
+            has_hints: hints.is_some_and(|hints| hints.complete(replica)),
         });
-        let pattern = Pattern { policy: self.policies[&chunk.table].clone(), replicas: replicas.collect() };
+        let pattern = Pattern {
+            policy: self.policies[&chunk.table].clone(),
+            replicas: replicas.collect(),
+            hints: hints.map(|it| (it.place.node.clone(), it.place.replicas().iter().any(|it| self.is_damaged(it)))),
+        };
         let group = self.groups.entry(Arc::new(pattern));
         self.by_phase.insert(phase_of(chunk.id), (chunk.id, Arc::clone(group.key())));
         group.or_default().0.insert(chunk.id, Arc::clone(chunk));
@@ -293,16 +324,15 @@ pub(crate) mod tests {
             let mut catalog = filled(tables_count, 6);
             let mut inventory = Inventory::new(&catalog, BTreeSet::new());
             let chunk = Arc::clone(catalog.all_chunks().next().unwrap());
-            for (change, visits_count, groups_count, behind_count) in [
-                (ReplicaChange::Behind.of(&chunk, chunk.replicas[0].id), 1, 4, 1),
-                (CatalogChange::DropChunk { table: chunk.table, chunk: chunk.id }, 0, 3, 0),
-                (CatalogChange::SetReplicationFactor { table: Some(chunk.table), factor: 3 }, 5, 6, 0),
+            for (change, visits_count, groups_count) in [
+                (ReplicaChange::Behind.of(&chunk, chunk.replicas[0].id), 1, 4),
+                (CatalogChange::DropChunk { table: chunk.table, chunk: chunk.id }, 0, 3),
+                (CatalogChange::SetReplicationFactor { table: Some(chunk.table), factor: 3 }, 5, 6),
             ] {
                 commit(&mut catalog, &[change]);
                 inventory.visits_count = 0;
                 inventory.follow(&catalog, BTreeSet::new());
-                let counts = (inventory.visits_count, inventory.groups().count(), inventory.behind().count());
-                assert_eq!(counts, (visits_count, groups_count, behind_count));
+                assert_eq!((inventory.visits_count, inventory.groups().count()), (visits_count, groups_count));
                 assert!(inventory.is_exact());
             }
         }
