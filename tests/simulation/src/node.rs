@@ -358,8 +358,11 @@ impl NodeReplicas for Connection {
             node.imports.push((tables::received(&node.store, replica, &frames)?, sender));
             Ok(())
         };
+        // Some outlast a barrier. They then never arrive, or are listed late.
+        let delay = || sleep_ms(if percent(3) { 400..700 } else { 1..40 });
+        delay().await;
         self.call(Reaction::Retry, receive).await?;
-        sleep_ms(1..80).await;
+        delay().await;
         let finish = move |node: &mut Node| {
             let (imports, senders): (Vec<_>, Vec<_>) = node.imports.drain(..).unzip();
             (1..imports.len()).for_each(|_| world.count("import listed with another"));

@@ -112,7 +112,7 @@ const NAMED_BUGS: &[(&str, Workload, Scenario)] = &[
     ("on-commit-outlives-rollback", Workload::Definitions, Scenario::Leaders),
     ("staged-rows-not-handed-over", Workload::Moves, Scenario::Delays),
     ("in-sync-without-last-round", Workload::Moves, Scenario::Delays),
-    ("whole-batch-in-sync", Workload::Moves, Scenario::Delays),
+    ("whole-batch-in-sync", Workload::Appends, Scenario::Nodes),
     ("server-joins-twice", Workload::Membership, Scenario::Leaders),
     ("late-table-misses-servers", Workload::Growth, Scenario::Delays),
     ("server-leaves-with-its-vote", Workload::Membership, Scenario::Delays),
