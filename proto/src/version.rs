@@ -10,6 +10,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Version 23 is that of `d63bcdb`. From 24 on, ids are reserved in the log, and sequences and referenced keys are locked.
 pub const WIRE: Window = Window { previous: 23, current: 24 };
+/// The first cluster version in which `NodeTransactions::staged` may name several replicas.
+pub const SEVERAL_STAGED_VERSION: u32 = 24;
 
 static BUILD: OnceLock<&str> = OnceLock::new();
 static POSES_AS_NEXT_RELEASE: AtomicBool = AtomicBool::new(false);

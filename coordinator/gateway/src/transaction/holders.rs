@@ -21,12 +21,22 @@ use cluster::{InjectedBug, ReadSet};
 use definitions::{ChunkDef, Replica};
 use futures::TryStreamExt;
 use proto::failpoint::has_bug;
-use proto::{ChunkWrite, CommitSeq, Error, NodeName, NodeTransactions, Result, SqlState, WriteKind};
+use proto::version::SEVERAL_STAGED_VERSION;
+use proto::{ChunkWrite, CommitSeq, Error, NodeName, NodeTransactions, ReplicaId, Result, SqlState, WriteKind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// How often a commit turns back from the barrier for replicas that got in sync while it waited.
 const ENTRIES_MAX: u32 = 8;
+/// New rows that are handed over are gathered into calls of up to this size.
+const GATHERED_BYTES_MAX: usize = 1 << 20;
+
+/// A chunk as it is held, one of its holders, and the replica that is to get what that holder has.
+struct Transfer<'a> {
+    held: &'a ChunkDef,
+    source: &'a Replica,
+    target: ReplicaId,
+}
 
 impl Transaction {
     pub(crate) fn can_write_to(&self, node: &NodeName) -> bool {
@@ -84,8 +94,9 @@ impl Transaction {
             self.must_follow = true;
             self.check_new_chunks(&catalog)?;
             self.leave_out_outdated(&catalog);
-            for (held, listed) in self.misplaced(&catalog) {
-                Box::pin(self.hand_over(&held, &listed)).await?;
+            let misplaced = self.misplaced(&catalog);
+            if !misplaced.is_empty() {
+                Box::pin(self.hand_over(&misplaced)).await?;
             }
             (self.followed, self.must_follow) = (catalog, false);
         }
@@ -128,45 +139,88 @@ impl Transaction {
     }
 
     /// A replica that has left keeps what it got, and commits it: nobody reads it there.
-    async fn hand_over(&mut self, held: &ChunkDef, listed: &ChunkDef) -> Result<()> {
+    async fn hand_over(&mut self, misplaced: &[(Arc<ChunkDef>, Arc<ChunkDef>)]) -> Result<()> {
         proto::mark!("recovery: staged rows are handed to a new replica");
         self.staging.flush().await?;
-        let lacking = self.lacking(held, listed);
-        let holds = |replica: &&Replica| held.replica(replica.id).is_some() || lacking.contains(replica);
-        let holders = listed.in_sync().filter(holds).cloned().collect::<Vec<_>>();
-        if holders.is_empty() {
-            return Err(replicas_changed());
+        let (mut placed, mut by_node) = (Vec::new(), BTreeMap::<NodeName, Vec<(&ChunkDef, ReplicaId)>>::new());
+        for (held, listed) in misplaced {
+            let lacking = self.lacking(held, listed);
+            let holds = |replica: &&Replica| held.replica(replica.id).is_some() || lacking.contains(replica);
+            let holders = listed.in_sync().filter(holds).cloned().collect::<Vec<_>>();
+            if holders.is_empty() {
+                return Err(replicas_changed());
+            }
+            placed.push(in_write_order(listed, holders));
+            for target in lacking.into_iter().filter(|_| !has_bug("staged-rows-not-handed-over")) {
+                by_node.entry(target.node).or_default().push((&**held, target.id));
+            }
         }
         let sub = self.staging.open_sub()?;
-        for target in lacking.iter().filter(|_| !has_bug("staged-rows-not-handed-over")) {
+        for (node, targets) in &by_node {
             self.check_holders()?;
-            let Err(error) = self.restage(held, target).await else { continue };
+            let Err(error) = self.restage_all(node, targets).await else { continue };
             let reason = replicas_changed().detail(error.message.clone());
             if !is_node_failure(&error) {
                 self.staging.discard(sub).await?;
                 return Err(reason);
             }
-            self.staging.leave_out(&target.node, reason);
+            self.staging.leave_out(node, reason);
         }
-        self.set_holders(in_write_order(listed, holders));
+        placed.into_iter().for_each(|held| self.set_holders(held));
         self.staging.open_sub().map(drop)
     }
 
-    /// Reads back what the transaction has staged on a holder, and stages it on another replica, which judges it like any write.
-    async fn restage(&mut self, held: &ChunkDef, target: &Replica) -> Result<()> {
-        let source = self.source_among(held);
-        let link = self.cluster.nodes.link(&target.node)?;
-        let mut staged = self.cluster.nodes.link(&source.node)?.staged(self.id, vec![source.id]).await?;
-        let mut has_claims = false;
-        while let Some(write) = staged.try_next().await? {
-            has_claims |= write.kind != WriteKind::Insert;
-            let writes = vec![ChunkWrite { chunk: target.id, ..write }];
-            self.staging
-                .send(link.clone(), Block { rank: 0, node: target.node.clone(), is_replicated: true, writes })
-                .await?;
-            self.staging.flush().await?;
+    /// Gives these replicas on one node what the transaction has staged in their chunks.
+    async fn restage_all(&mut self, node: &NodeName, targets: &[(&ChunkDef, ReplicaId)]) -> Result<()> {
+        let mut all = targets
+            .iter()
+            .map(|&(held, target)| Transfer { held, source: self.source_among(held), target })
+            .collect::<Vec<_>>();
+        all.sort_by_key(|&Transfer { source, .. }| (&source.node, source.id));
+        let reads_several = self.followed.cluster_version() >= SEVERAL_STAGED_VERSION;
+        let calls = all.chunk_by(|a, b| reads_several && a.source.node == b.source.node).collect::<Vec<_>>();
+        for transfers in calls {
+            self.restage(node, transfers).await?;
         }
-        if has_claims { self.check_claims_kept(held).await } else { Ok(()) }
+        Ok(())
+    }
+
+    /// Reads back what the transaction has staged on the sources, which are sorted and on one node. The targets judge it like any
+    /// write. Each lock or removal has a call of its own, because the rows that it finds depend on those before it.
+    async fn restage(&mut self, node: &NodeName, transfers: &[Transfer<'_>]) -> Result<()> {
+        let sources = transfers.iter().map(|transfer| transfer.source.id).collect::<Vec<_>>();
+        let mut staged = self.cluster.nodes.link(&transfers[0].source.node)?.staged(self.id, sources.clone()).await?;
+        let (mut inserts, mut bytes, mut claimed) = (Vec::new(), 0, BTreeSet::new());
+        while let Some(mut write) = staged.try_next().await? {
+            let at =
+                sources.binary_search(&write.chunk).expect("a node answers for the replicas that it was asked for");
+            write.chunk = transfers[at].target;
+            if write.kind != WriteKind::Insert {
+                claimed.insert(at);
+                self.stage_on(node, vec![write]).await?;
+                continue;
+            }
+            if bytes + write.body.len() > GATHERED_BYTES_MAX {
+                self.stage_on(node, std::mem::take(&mut inserts)).await?;
+                bytes = 0;
+            }
+            bytes += write.body.len();
+            inserts.push(write);
+        }
+        self.stage_on(node, inserts).await?;
+        for at in claimed {
+            self.check_claims_kept(transfers[at].held).await?;
+        }
+        Ok(())
+    }
+
+    async fn stage_on(&mut self, node: &NodeName, writes: Vec<ChunkWrite>) -> Result<()> {
+        if writes.is_empty() {
+            return Ok(());
+        }
+        let block = Block { rank: 0, node: node.clone(), is_replicated: true, writes };
+        self.staging.send(self.cluster.nodes.link(node)?, block).await?;
+        self.staging.flush().await
     }
 
     /// A holder that takes part, and preferably one that is up.

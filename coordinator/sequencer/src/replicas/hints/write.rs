@@ -11,6 +11,7 @@ use cluster::runtime::sleep;
 use futures::TryStreamExt;
 use futures::future::join_all;
 use proto::failpoint::has_bug;
+use proto::version::SEVERAL_STAGED_VERSION;
 use proto::{CommitSeq, Error, NodeName, NodeTransactions, Reaction, ReplicaId, Result, SqlState, SubTxn, TxnId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,8 +24,6 @@ const GRACE_MAX: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Smaller hints are gathered into one call.
 const BLOCK_BYTES: usize = 1 << 20;
-/// The first cluster version whose nodes read several replicas back in one call.
-const SEVERAL_REPLICAS_VERSION: u32 = 24;
 
 /// The transaction that holds a commit's hints on one node.
 pub(super) struct Companion {
@@ -156,6 +155,6 @@ async fn prepare(sequencer: &Arc<Sequencer>, txn: TxnId, link: &Link, needed: &[
 fn reads(needed: &[Needed], cluster_version: u32) -> Vec<(&NodeName, Vec<ReplicaId>)> {
     let mut sources = needed.iter().map(|needed| (&needed.source.node, needed.source.id)).collect::<Vec<_>>();
     sources.sort_unstable();
-    let calls = sources.chunk_by(|a, b| a.0 == b.0 && cluster_version >= SEVERAL_REPLICAS_VERSION);
+    let calls = sources.chunk_by(|a, b| a.0 == b.0 && cluster_version >= SEVERAL_STAGED_VERSION);
     calls.map(|call| (call[0].0, call.iter().map(|(_, replica)| *replica).collect())).collect()
 }
