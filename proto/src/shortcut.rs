@@ -53,7 +53,7 @@ shortcuts! {
     RoutineCache = "routine_cache",
     /// A subquery that runs for each row keeps its plan, and its results for equal values.
     SubqueryCache = "subquery_cache",
-    /// A session keeps the prepared rules of a table and the queries of its constraints.
+    /// The prepared defaults and rules of a table, and the queries of its constraints, are kept.
     WriteCaches = "write_caches",
     /// A foreign key needs no query for a key that was written or found before.
     KeyCache = "key_cache",

@@ -116,7 +116,8 @@ async fn evaluator(session: &mut Session, exprs: &[Expr], inputs: &[Column]) -> 
             bound(session, |environment| exprs.iter_mut().try_for_each(|expr| inline_expression(expr, environment)));
         basis = Some(inlined.await?.1);
     }
-    Ok((Method::Evaluator(Arc::new(Evaluator::new(&exprs, inputs, &session.settings())?)), basis))
+    let evaluator = session.server().engine.evaluators.compiled(&exprs, inputs, &session.settings())?;
+    Ok((Method::Evaluator(evaluator), basis))
 }
 
 pub(crate) fn calls_routine(expr: &Expr) -> bool {

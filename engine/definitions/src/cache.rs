@@ -108,7 +108,11 @@ pub struct Key<K>(K, SettingsKey);
 
 impl<K: Eq + Hash, V: Clone> Cache<K, V> {
     pub fn new(shortcut: Shortcut, stage: Stage) -> Cache<K, V> {
-        Cache { shortcut, stage, entries: Mutex::new(LruCache::new(ENTRIES_MAX)) }
+        Cache::with_capacity(shortcut, stage, ENTRIES_MAX)
+    }
+
+    pub fn with_capacity(shortcut: Shortcut, stage: Stage, entries_max: NonZeroUsize) -> Cache<K, V> {
+        Cache { shortcut, stage, entries: Mutex::new(LruCache::new(entries_max)) }
     }
 
     /// `source` is what the entry is made of, such as the text of a statement.

@@ -1,5 +1,6 @@
 //! The coordinator's door to all of this: prepare a statement (`preparing`), plan a run of it (`planning`), run it (`queued`), explain it.
 
+mod evaluators;
 mod planning;
 mod prepared;
 mod preparing;
@@ -24,6 +25,7 @@ use datafusion::execution::runtime_env::RuntimeEnv;
 use definitions::Stage;
 use definitions::cache::Cache;
 use definitions::continuous::ContinuousDef;
+use evaluators::Evaluators;
 use exec::executor::{EngineOptions, runtime, with_pool};
 use functions::error::from_datafusion;
 use functions::options::QueryMemory;
@@ -61,6 +63,7 @@ pub struct Engine {
     statistics: StatisticsAccess,
     /// The prepared scans of PromQL. A role uses about eight in a database.
     scans: Arc<Cache<Scan, Arc<Prepared>>>,
+    pub evaluators: Arc<Evaluators>,
     clock: Arc<dyn Clock>,
     queue: Arc<Queue>,
     /// Of the query that this copy of the engine runs.
@@ -81,6 +84,7 @@ impl Engine {
             statements,
             statistics,
             scans: Arc::new(Cache::new(Shortcut::StatementCache, Stage::Binding)),
+            evaluators: Arc::new(Evaluators::new()),
             queue: Queue::new(options.memory_bytes, Arc::clone(&clock)),
             meter: None,
             clock,
