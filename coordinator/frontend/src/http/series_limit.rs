@@ -136,6 +136,11 @@ impl Table<'_> {
             }
             Arc::clone(all.entry(self.hash).or_default())
         };
+        if loaded.initialized() {
+            return;
+        }
+        // The leader cannot see this wait for another request, so no lock may be held during it.
+        client.worker.sql_session().fail().await;
         let load = async {
             if let Err(error) = self.read(client, since_us, None).await {
                 tracing::warn!(table = self.name, %error, "the known series of a table could not be read");
