@@ -66,7 +66,7 @@ async fn rows_for_a_chunk_that_was_dropped_meanwhile_are_refused() {
     assert_eq!(late.commit().await.unwrap_err().code, SqlState::SERIALIZATION_FAILURE);
     assert!(world.dn1.is_idle() && world.dn2.is_idle());
     world.sequencer().tick().await;
-    assert_eq!(world.dn1.dropped().len() + world.dn2.dropped().len(), 2, "the nodes removed the files");
+    assert_eq!([world.dn1.dropped().len(), world.dn2.dropped().len()], [2, 2], "each node has dropped both ids");
     assert!(cluster.catalog().garbage().is_empty());
     insert(&cluster, &table, &DEVICES).await.1.unwrap();
     let fresh = cluster.catalog().chunks(table.id).iter().map(|chunk| chunk.id.0).min();
@@ -100,7 +100,7 @@ async fn chunks_dropped_after_a_restart_go_too() {
     truncate.change(CatalogChange::Truncate(table.id)).unwrap();
     truncate.commit().await.unwrap();
     world.sequencer().tick().await;
-    assert_eq!(world.dn1.dropped().len() + world.dn2.dropped().len(), 2);
+    assert_eq!([world.dn1.dropped().len(), world.dn2.dropped().len()], [2, 2]);
 }
 
 #[tokio::test]
@@ -116,7 +116,7 @@ async fn a_reader_keeps_the_chunks_of_its_catalog() {
     assert_eq!(reader.catalog().chunks(table.id).len(), 2);
     drop(reader);
     world.sequencer().tick().await;
-    assert_eq!(world.dn1.dropped().len() + world.dn2.dropped().len(), 2);
+    assert_eq!([world.dn1.dropped().len(), world.dn2.dropped().len()], [2, 2]);
 }
 
 #[tokio::test]

@@ -266,7 +266,10 @@ impl Sequencer {
     /// Has nodes remove dropped chunks that no reader can reach any more: no snapshot from before the drop is held. Old
     /// catalogs do not count: a prepared statement keeps one for as long as its session lives. The history needs no replica that
     /// has moved, because its successor has the removed rows too.
+    ///
+    /// A node remembers dropped ids for ever, as ranges. It is also told those of the other nodes, so that its ranges merge.
     pub(crate) async fn drop_garbage(self: &Arc<Self>) {
+        let mut due = Vec::new();
         for node in self.nodes.all() {
             let (name, kept_from) = (node.name(), self.history.lock().horizon());
             let reachable_from = |database: Option<u32>| {
@@ -274,14 +277,23 @@ impl Sequencer {
                 if database.is_some() { read_from.min(kept_from) } else { read_from }
             };
             let chunks = self.inventory().garbage_on(name, reachable_from).take(DROPS_MAX).collect::<Vec<ReplicaId>>();
-            if chunks.is_empty() || !self.nodes.is_up(name) || !self.owed.lock().commits_of(name).is_empty() {
-                continue;
+            if self.nodes.is_up(name) && self.owed.lock().commits_of(name).is_empty() {
+                due.push((node, chunks));
             }
-            let forget = CatalogChange::ForgetGarbage { node: name.clone(), chunks: chunks.clone() };
-            let outcome = match node.drop_chunks(self.catalog().unlisted(name, chunks)).await {
-                Ok(()) => self.change(vec![forget]).await,
-                Err(error) => Err(error),
-            };
+        }
+        let all = due.iter().flat_map(|(_, chunks)| chunks).copied().collect::<Vec<_>>();
+        if all.is_empty() {
+            return;
+        }
+        for (node, chunks) in due {
+            let (name, catalog, mut ids) = (node.name(), self.catalog(), all.clone());
+            // In the oldest catalogs, the replicas of a chunk share their id.
+            ids.retain(|id| catalog.garbage().get(name).is_none_or(|own| !own.contains_key(id)));
+            ids.extend(&chunks);
+            let mut outcome = node.drop_chunks(catalog.unlisted(name, ids)).await;
+            if outcome.is_ok() && !chunks.is_empty() {
+                outcome = self.change(vec![CatalogChange::ForgetGarbage { node: name.clone(), chunks }]).await;
+            }
             if let Err(error) = outcome {
                 proto::mark!("retry: dropped chunks were not removed");
                 tracing::warn!(node = %name, %error, "could not remove dropped chunks");
