@@ -2,8 +2,8 @@
 //! Open the data, bind the ports, say where, serve, close in the opposite order.
 
 use crate::copy_dir::CopyDir;
-use crate::fast_clock::FastClock;
 use crate::drain::{POLL_INTERVAL, Signals, StopTimeout, stop_when_removed};
+use crate::fast_clock::FastClock;
 use crate::http::console::ThisProcess;
 use crate::http::health::{Standing, refusal};
 use crate::http::safe_to_stop;

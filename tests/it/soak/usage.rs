@@ -45,7 +45,8 @@ pub fn measure(cluster: &Cluster, port: Port, backups: &Path) -> Vec<Figure> {
         level("manifests, KiB", 3 << 10, kib(of_nodes("MANIFEST"))),
         level("files of segments", 0, of_nodes("segments").len() as u64),
         level("log of the coordinator, KiB", 20 << 10, kib(file_sizes(&dir.join("coordinator/log")))),
-        level("snapshot of the coordinator, KiB", 0, kib(file_sizes(&dir.join("coordinator/CATALOG")))),
+        // The coordinator writes its own snapshot too rarely to show a trend.
+        level("catalogs in backups, KiB", 0, kib(file_sizes(&backups.join("backups")))),
         level("backups, KiB", 0, kib(file_sizes(backups))),
     ]
 }
