@@ -33,6 +33,8 @@ pub enum Object {
         database: String,
         key: AdvisoryKey,
     },
+    /// The turn in one of the queues at a table's rows.
+    RowQueue(TableId, u64),
 }
 
 impl Object {
@@ -40,7 +42,7 @@ impl Object {
     pub fn kind(&self) -> &'static str {
         match self {
             Object::Transaction(_) => "transactionid",
-            Object::Row(_) => "tuple",
+            Object::Row(_) | Object::RowQueue(..) => "tuple",
             Object::Table(_) => "relation",
             Object::Job(_) => "object",
             Object::Advisory { .. } => "advisory",
@@ -52,7 +54,7 @@ impl fmt::Display for Object {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Object::Transaction(txn) => write!(f, "transaction {txn}"),
-            Object::Row(_) => write!(f, "tuple"),
+            Object::Row(_) | Object::RowQueue(..) => write!(f, "tuple"),
             Object::Job(job) => write!(f, "job {job}"),
             Object::Table(table) => write!(f, "relation {}", table.0),
             Object::Advisory { key: AdvisoryKey::Whole(key), .. } => write!(f, "advisory lock [{key}]"),

@@ -23,6 +23,7 @@ pub fn lease_of(number: u64) -> u32 {
 pub struct Running {
     last: u64,
     pub open: BTreeMap<u64, OpenTransaction>,
+    by_owner: BTreeSet<(Owner, u64)>,
 }
 
 pub struct OpenTransaction {
@@ -54,7 +55,7 @@ pub struct Progress {
 
 impl Running {
     pub fn new(lease: u32) -> Running {
-        Running { last: first_number(lease), open: BTreeMap::new() }
+        Running { last: first_number(lease), open: BTreeMap::new(), by_owner: BTreeSet::new() }
     }
 
     pub fn next_number(&mut self) -> u64 {
@@ -75,13 +76,29 @@ impl Running {
                 positions: Vec::new(),
             },
         );
+        self.by_owner.insert((owner, number));
         number
+    }
+
+    pub fn end(&mut self, txn: u64) -> Option<OpenTransaction> {
+        let open = self.open.remove(&txn)?;
+        self.by_owner.remove(&(open.progress.owner, txn));
+        Some(open)
     }
 
     /// The transaction that the owner's statements run in, with its number.
     pub fn open_for(&mut self, owner: Owner) -> Option<(u64, &mut OpenTransaction)> {
-        let (number, open) = self.open.iter_mut().rfind(|(_, open)| open.progress.owner == owner)?;
-        (open.progress.phase == Phase::Open).then_some((*number, open))
+        let number = self.newest_first(owner).next()?;
+        self.open.get_mut(&number).filter(|open| open.progress.phase == Phase::Open).map(|open| (number, open))
+    }
+
+    /// The owner's latest transaction that is in its commit.
+    pub fn committing_for(&self, owner: Owner) -> Option<u64> {
+        self.newest_first(owner).find(|txn| self.open[txn].progress.phase.is_in_commit())
+    }
+
+    fn newest_first(&self, owner: Owner) -> impl Iterator<Item = u64> {
+        self.by_owner.range((owner, 0)..=(owner, u64::MAX)).rev().map(|(_, txn)| *txn)
     }
 
     pub fn set_phase(&mut self, txn: u64, phase: Phase) {

@@ -5,6 +5,8 @@
 //! does it run again there too, on the same snapshot.
 //!
 //! Losers run again one at a time, in the queue at their rows. Otherwise each commit would make all of them lose once more.
+//! Statements that name one row in different ways are in different queues, and the faster kind would always win. So one that keeps
+//! losing moves to the longest other queue of its table.
 
 use crate::client::Client;
 use crate::nesting::Nesting;
@@ -27,6 +29,9 @@ const DUPLICATES_MAX: u32 = 12;
 const PATIENT_AFTER: u32 = 3;
 /// After so many races, a statement that does not name its rows queues with all such losers in its table.
 const QUEUED_AFTER: u32 = 2;
+/// Each time that it has lost so many more, it takes the turn in one further queue of the table, up to a limit.
+const RACES_PER_QUEUE: u32 = 4;
+const OTHER_TURNS_MAX: usize = 8;
 
 /// Where a statement began.
 pub struct Start {
@@ -41,6 +46,8 @@ pub struct Start {
     deadlocks: u32,
     /// Its place in the queue at its rows.
     pub turn: Option<RowTurn>,
+    /// These may be at rows that it does not want, so they end with the statement.
+    other_turns: Vec<RowTurn>,
 }
 
 impl Start {
@@ -75,6 +82,7 @@ impl Start {
             duplicates: 0,
             deadlocks: 0,
             turn: None,
+            other_turns: Vec::new(),
         })
     }
 
@@ -153,16 +161,29 @@ impl Start {
         if !reads_committed {
             return Ok(());
         }
+        if txn.variables.shortcuts().allows(Shortcut::RowQueues) {
+            Box::pin(self.queue(txn)).await?;
+        }
+        transaction.lock().await.refresh()
+    }
+
+    /// Waits for its turn to run again.
+    async fn queue(&mut self, txn: &mut TransactionState) -> Result<()> {
+        let transaction = txn.handle();
         let mut transaction = transaction.lock().await;
-        if let Some(table) = transaction.take_contended()
-            && self.races >= QUEUED_AFTER
-            && txn.variables.shortcuts().allows(Shortcut::RowQueues)
-        {
-            self.turn.get_or_insert_with(|| transaction.join_queue(RowName::Table(table)));
+        if let Some(table) = transaction.take_contended().filter(|_| self.races >= QUEUED_AFTER) {
+            let is_starving = self.races.is_multiple_of(RACES_PER_QUEUE) && self.other_turns.len() < OTHER_TURNS_MAX;
+            if is_starving && let Some(row) = txn.cluster.locks().longest_queue(table, txn.lock_owner()).await? {
+                proto::mark!("retry: a statement that keeps losing joins another queue");
+                self.turn = None;
+                self.other_turns.push(transaction.join_queue(row));
+            } else if self.other_turns.is_empty() {
+                self.turn.get_or_insert_with(|| transaction.join_queue(RowName::any_of(table)));
+            }
         }
-        if let Some(turn) = &mut self.turn {
-            Box::pin(turn.wait_again(self.races, txn.lock_timeout())).await?;
+        for turn in self.turn.iter_mut().chain(&mut self.other_turns) {
+            turn.wait_again(self.races, txn.lock_timeout()).await?;
         }
-        transaction.refresh()
+        Ok(())
     }
 }

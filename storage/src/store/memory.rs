@@ -22,6 +22,8 @@ const SMALL_PART: usize = 64;
 const SEAL_PATIENCE: u32 = 12;
 /// The longest delay of a write while sealing is behind.
 const DELAY_MAX: Duration = Duration::from_millis(250);
+/// Finding the transaction that should spill visits all of them. Writes pay for each visit with so many bytes.
+const VISIT_BYTES: usize = 256;
 
 #[derive(Default)]
 pub(super) struct Memory {
@@ -29,6 +31,8 @@ pub(super) struct Memory {
     pub(super) waiters: Vec<TxnId>,
     /// How far the last write went beyond the room that is open to all. Small transactions do not pay for that.
     excess_bytes: usize,
+    /// Admitted since a write last looked for a transaction that should spill.
+    unchecked_bytes: usize,
     /// A seal is running, and much more is due.
     pub(super) is_behind: bool,
     /// The unsealed bytes of all chunks when the sealing thread last looked for work.
@@ -60,6 +64,17 @@ impl Core {
         }
         let is_crowded = spillable > (max.saturating_sub(fixed) / 2).max(max / SMALL_PART);
         largest.filter(|(bytes, _)| is_crowded || *bytes > self.share_bytes()).map(|(_, txn)| txn)
+    }
+
+    /// After a write: wakes the sealing thread if a transaction should spill.
+    pub(super) fn check_shares(&self, state: &mut State, txn: TxnId) {
+        let is_large = state.txns.get(&txn).is_some_and(|entry| entry.bytes > self.share_bytes());
+        if is_large || state.memory.unchecked_bytes >= state.txns.len() * VISIT_BYTES {
+            state.memory.unchecked_bytes = 0;
+            if self.over_share(state).is_some() {
+                self.wake.try_send(()).ok();
+            }
+        }
     }
 
     /// Whether a transaction that would then have so many bytes is admitted at once.
@@ -107,6 +122,7 @@ impl Core {
             state.memory.excess_bytes = (state.bytes + bytes).saturating_sub(self.open_bytes());
         }
         state.bytes += bytes;
+        state.memory.unchecked_bytes += bytes;
         Ok(())
     }
 

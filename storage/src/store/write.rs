@@ -158,9 +158,7 @@ impl Store {
             entry.change(chunk, |staged| staged.set_logged(&rows, part));
         }
         *bytes += entry.bytes;
-        if core.over_share(&state).is_some() {
-            core.wake.try_send(()).ok();
-        }
+        core.check_shares(&mut state, txn);
         Ok(())
     }
 

@@ -139,7 +139,7 @@ impl Block<'_> {
         }
         let (table, key, change) = (self.open(id, Mode::RowExclusive).await?, any_key(id), one_of(&Change::ALL));
         if !self.is_repeatable_read && percent(30) {
-            self.take_turn(key).await?;
+            self.take_turn(id, key).await?;
         }
         match between(0..10) {
             0 => self.insert(&table, key).await,
@@ -151,8 +151,8 @@ impl Block<'_> {
     }
 
     /// Several keys share each queue.
-    async fn take_turn(&mut self, key: Key) -> Result<()> {
-        let mut turn = self.txn.join_queue(RowName::Key(key.time_us as u64));
+    async fn take_turn(&mut self, table: TableId, key: Key) -> Result<()> {
+        let mut turn = self.txn.join_queue(RowName::Key(table, key.time_us as u64));
         if percent(50) {
             turn.wait(None).await?;
         } else {

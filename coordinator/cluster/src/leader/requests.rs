@@ -136,6 +136,11 @@ pub enum Request {
     },
     /// Takes locks up to the first that is not free. `Count`: how many it has taken.
     TryLocks(Vec<Wanted>),
+    /// `Queue`: the longest one at the table's rows in which the owner does not have the turn.
+    LongestQueue {
+        table: TableId,
+        owner: Owner,
+    },
 }
 
 impl Request {
@@ -215,6 +220,7 @@ pub enum Answer {
     },
     Admin(#[serde(with = "proto::json")] Box<AdminAnswer>),
     Count(usize),
+    Queue(Option<u64>),
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]

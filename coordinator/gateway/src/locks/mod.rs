@@ -10,7 +10,7 @@ pub use row_queues::{RowName, RowTurn};
 use cluster::errors::wrong_answer;
 use cluster::leader::{Answer, Leader, Notice, Request, wait};
 use cluster::locks::{Mode, Object, Owner, Term, Wanted};
-use cluster::running::{OpenTransaction, first_number};
+use cluster::running::first_number;
 use cluster::{Mirror, ReadSet};
 use futures::future::try_join_all;
 use parking_lot::Mutex;
@@ -173,8 +173,7 @@ impl Locks {
         if !self.sessions.lock().remove(&owner) {
             return;
         }
-        let commits = |open: &OpenTransaction| open.progress.owner == owner && open.progress.phase.is_in_commit();
-        let committing = self.mirror.running.lock().open.iter().rfind(|(_, open)| commits(open)).map(|(txn, _)| *txn);
+        let committing = self.mirror.running.lock().committing_for(owner);
         self.leader.notify(Notice::UnlockSession { owner, committing });
     }
 

@@ -8,13 +8,13 @@
 //! on without a turn when the queue stands still.
 
 use super::Locks;
-use cluster::leader::{Notice, Request};
+use cluster::errors::wrong_answer;
+use cluster::leader::{Answer, Notice, Request};
 use cluster::locks::{Mode, Object, Owner, Term, Wanted};
 use cluster::runtime::timeout;
 use parking_lot::Mutex;
-use proto::{Result, SqlState, TableId};
+use proto::{ChunkWrite, Result, SqlState, TableId};
 use std::collections::{HashMap, HashSet};
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -29,12 +29,22 @@ const TURNS_VERSION: u32 = 24;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum RowName {
-    /// A hash of a table, and of the values that some of its columns have.
-    Key(u64),
-    /// Chunk, part and row of one version.
+    /// A hash of the values that some of the table's columns have.
+    Key(TableId, u64),
+    /// Chunk, part and row of one version. Nobody waits for it.
     Address((i64, i64, i64)),
+}
+
+impl RowName {
     /// Any rows of the table, for statements that name none and keep losing races.
-    Table(TableId),
+    pub fn any_of(table: TableId) -> RowName {
+        RowName::Key(table, u64::MAX)
+    }
+
+    /// Any rows of the write's chunk, for calls that its node keeps refusing.
+    pub(crate) fn near(write: &ChunkWrite) -> RowName {
+        RowName::Key(write.layout.table, write.chunk.0.into())
+    }
 }
 
 pub(super) type RowQueues = Mutex<HashMap<RowName, Queue>>;
@@ -72,6 +82,24 @@ impl Locks {
         let permit = if queue.members == 1 { Arc::clone(&ahead).try_acquire_owned().ok() } else { None };
         RowTurn { locks: Arc::clone(self), row, txn, owner, ahead, permit, is_granted: false }
     }
+
+    /// See [`Request::LongestQueue`].
+    ///
+    /// # Errors
+    /// The lease has ended.
+    pub async fn longest_queue(&self, table: TableId, owner: Owner) -> Result<Option<RowName>> {
+        if !self.leader_has_queues() {
+            return Ok(None);
+        }
+        let Answer::Queue(hash) = self.leader.call(Request::LongestQueue { table, owner }).await? else {
+            return Err(wrong_answer());
+        };
+        Ok(hash.map(|hash| RowName::Key(table, hash)))
+    }
+
+    fn leader_has_queues(&self) -> bool {
+        self.mirror.catalog().cluster_version() >= TURNS_VERSION
+    }
 }
 
 impl RowTurn {
@@ -85,7 +113,9 @@ impl RowTurn {
     /// # Errors
     /// The lease has ended; 53200 when there are too many locks.
     pub async fn wait(&mut self, lock_timeout: Option<Duration>) -> Result<()> {
-        if self.is_first() || self.leader_has_queues() && !Box::pin(self.ask_leader(PATIENCE, lock_timeout)).await? {
+        if self.is_first()
+            || self.locks.leader_has_queues() && !Box::pin(self.ask_leader(PATIENCE, lock_timeout)).await?
+        {
             return Ok(());
         }
         let patience = lock_timeout.map_or(PATIENCE, |limit| PATIENCE.min(limit / TIMEOUT_PART));
@@ -99,7 +129,7 @@ impl RowTurn {
     /// # Errors
     /// As [`RowTurn::wait`].
     pub async fn wait_again(&mut self, races: u32, lock_timeout: Option<Duration>) -> Result<()> {
-        if self.is_granted || !self.leader_has_queues() {
+        if self.is_granted || !self.locks.leader_has_queues() {
             return Ok(());
         }
         self.permit = None;
@@ -109,6 +139,15 @@ impl RowTurn {
             // Those who wait behind it for the row's former version follow it into this queue.
             self.locks.release_turns(self.txn);
             self.ask_leader(PATIENCE * (1 << races.min(DOUBLINGS_MAX)), lock_timeout).await?;
+        }
+        Ok(())
+    }
+
+    /// As [`RowTurn::wait`], before a refused call is repeated.
+    pub(crate) async fn wait_to_repeat(&mut self, lock_timeout: Option<Duration>) -> Result<()> {
+        if !self.is_granted && self.locks.leader_has_queues() {
+            proto::mark!("retry: a call that was refused again queues at its chunk");
+            self.ask_leader(PATIENCE, lock_timeout).await?;
         }
         Ok(())
     }
@@ -127,12 +166,9 @@ impl RowTurn {
         Ok(self.is_granted)
     }
 
-    fn leader_has_queues(&self) -> bool {
-        self.locks.mirror.catalog().cluster_version() >= TURNS_VERSION
-    }
-
     fn wanted(&self) -> Wanted {
-        let object = Object::Row(BuildHasherDefault::<DefaultHasher>::new().hash_one(self.row));
+        let RowName::Key(table, hash) = self.row else { unreachable!("SKIP LOCKED does not wait") };
+        let object = Object::RowQueue(table, hash);
         Wanted { owner: self.owner, object, mode: Mode::Exclusive, term: Term::Transaction(self.txn) }
     }
 }

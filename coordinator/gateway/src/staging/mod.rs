@@ -125,7 +125,7 @@ impl Lane {
                 let (link, writes) = (link.clone(), writes.clone());
                 async move { link.stage(txn, sub, continues, writes).await }
             };
-            match waiter.repeat(turn, stage).await {
+            match waiter.repeat(txn, &writes, turn, stage).await {
                 Ok(predecessor) => waiter.await_visible(predecessor).await,
                 Err(error) => Err(Box::pin(waiter.refused(&link, &writes, error)).await),
             }

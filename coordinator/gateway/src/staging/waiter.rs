@@ -4,7 +4,7 @@
 //! because of that commit, waits here for the rest of the time. That wait has no limit and cannot deadlock, because a commit
 //! that has its sequence waits for no lock.
 
-use crate::Locks;
+use crate::{Locks, RowName};
 use catalog::CatalogState;
 use cluster::locks::{Mode, Object, Owner, Term, Wanted};
 use cluster::runtime::sleep;
@@ -100,8 +100,9 @@ impl Waiter {
     /// The error to report for writes that a node has refused. After a duplicate key, the next snapshot shows the row that has it.
     /// A SERIALIZABLE transaction that may have read the key as absent gets `40001` instead.
     pub(crate) async fn refused(&self, link: &Link, writes: &[ChunkWrite], error: Error) -> Error {
+        let may_be_race = [SqlState::SERIALIZATION_FAILURE, SqlState::UNIQUE_VIOLATION].contains(&error.code);
         // SKIP LOCKED and NOWAIT wait in no queue.
-        if error.code == SqlState::SERIALIZATION_FAILURE && self.limit != Some(Duration::ZERO) {
+        if may_be_race && self.limit != Some(Duration::ZERO) {
             *self.contended.lock() = writes.first().map(|write| write.layout.table);
         }
         if error.code != SqlState::UNIQUE_VIOLATION {
@@ -114,16 +115,20 @@ impl Waiter {
         self.locks.check_reads(reads.at(*snapshot, base).within(&roots, base)).await.err().unwrap_or(error)
     }
 
-    /// The call's answer, repeated as often as another transaction stood in its way and has ended since.
+    /// The call's answer, repeated as often as another transaction stood in its way and has ended since. A call without
+    /// a `turn` that has waited twice queues at its chunk, so that the end of each further holder wakes only one such call.
     ///
     /// # Errors
     /// The call's; 40P01 for a deadlock, 55P03 when the time is over, 57014 when it was given up.
     pub(crate) async fn repeat<T, C: Future<Output = Result<T>>>(
         &self,
+        txn: TxnId,
+        writes: &[ChunkWrite],
         mut turn: Option<Wanted>,
         call: impl Fn() -> C,
     ) -> Result<T> {
-        let mut unknown = 0;
+        let queue = writes.first().filter(|_| turn.is_none() && self.limit != Some(Duration::ZERO)).map(RowName::near);
+        let (mut unknown, mut has_waited, mut place) = (0, false, None);
         loop {
             let since = self.locks.clock();
             let (blocker, refusal) = match call().await {
@@ -139,6 +144,12 @@ impl Waiter {
                 {
                     proto::mark!("retry: the holder of a row has ended");
                     turn = None;
+                    if std::mem::replace(&mut has_waited, true)
+                        && let Some(queue) = queue
+                    {
+                        let place = place.get_or_insert_with(|| self.locks.join_queue(queue, txn.number, self.owner));
+                        Box::pin(place.wait_to_repeat(self.limit)).await?;
+                    }
                     return Ok(());
                 }
                 proto::mark!("retry: the leader does not know the holder of a row");

@@ -242,7 +242,7 @@ impl Transaction {
                 let (link, writes) = (link.clone(), writes.clone());
                 async move { link.check_unremoved(txn, writes).await }
             };
-            let checked = match waiter.repeat(None, check).await {
+            let checked = match waiter.repeat(txn, &writes, None, check).await {
                 Err(error) if error.code == SqlState::SERIALIZATION_FAILURE => {
                     are_unchanged = false;
                     waiter.await_changes(&link, &writes).await

@@ -7,6 +7,7 @@
 mod tests;
 
 use cluster::locks::{Mode, Object, Owner, Term, Wanted};
+use proto::TableId;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 
@@ -132,6 +133,13 @@ impl Core {
 
     pub fn waiters_count(&self, object: &Object) -> usize {
         self.queues.get(object).map_or(0, |queue| queue.tickets.len())
+    }
+
+    pub fn longest_queue(&self, table: TableId, owner: Owner) -> Option<u64> {
+        let all = self.queues.range(Object::RowQueue(table, 0)..=Object::RowQueue(table, u64::MAX));
+        let others = all.filter(|(object, _)| !self.owned.contains(&(owner, Object::clone(object))));
+        let (Object::RowQueue(_, hash), _) = others.max_by_key(|(_, queue)| queue.tickets.len())? else { return None };
+        Some(*hash)
     }
 
     /// Takes the lock, if nobody stands in the way.

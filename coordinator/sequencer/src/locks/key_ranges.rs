@@ -1,12 +1,14 @@
 //! Exclusive locks on ranges of the keys of an exclusion constraint. A key is a byte string that begins with the constraint's oid.
 //!
-//! Whoever wants a range that is locked waits for the transaction that holds it, so deadlocks are found as they are for rows.
+//! Whoever wants a range that is locked waits for the transaction that holds it, so deadlocks are found as they are for rows. Those who
+//! find the same key locked again take turns, so that the end of each further holder wakes only one of them.
 
-use super::{LockTable, has_ended};
-use cluster::locks::{KeyRange, Owner};
+use super::{LockTable, Need, has_ended};
+use cluster::locks::{KeyRange, Mode, Object, Owner, Term, Wanted};
 use parking_lot::{Mutex, MutexGuard};
 use proto::{Result, SubTxn};
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,6 +38,16 @@ struct State {
     held_bytes: usize,
     /// The constraints of which it holds all keys.
     escalated: Vec<(SubTxn, u32)>,
+}
+
+/// The right to try a key next, given up when it is dropped.
+struct Turn<'a>(&'a LockTable, Wanted);
+
+impl Drop for Turn<'_> {
+    fn drop(&mut self) {
+        let Wanted { owner, object, mode, term } = &self.1;
+        self.0.release(*owner, object, *mode, *term);
+    }
 }
 
 impl KeyRangeLocks {
@@ -69,16 +81,32 @@ impl KeyRangeLocks {
         let mut reached = Vec::new();
         for range in ranges {
             reached = reached.max(range.start);
+            let (mut has_waited, mut turn) = (false, None);
             while reached < range.end {
                 let since = self.locks.now();
                 let holder = self.advance(&mut *self.unless_released(releases)?, sub, &mut reached, &range.end);
-                if let Some(holder) = holder {
-                    self.locks.wait_for_end(self.owner, holder, since, limit).await?;
+                match holder {
+                    None => (has_waited, turn) = (false, None),
+                    Some(_) if has_waited && turn.is_none() => {
+                        turn = Some(Box::pin(self.take_turn(&reached, limit)).await?)
+                    }
+                    Some(holder) => {
+                        self.locks.wait_for_end(self.owner, holder, since, limit).await?;
+                        has_waited = true;
+                    }
                 }
             }
         }
         self.unless_released(releases)?.escalated.extend(escalates.then_some((sub, constraint)));
         Ok(())
+    }
+
+    async fn take_turn(&self, key: &[u8], limit: Option<Duration>) -> Result<Turn<'_>> {
+        proto::mark!("retry: a key of an exclusion constraint is locked again");
+        let object = Object::Row(BuildHasherDefault::<DefaultHasher>::new().hash_one(key));
+        let wanted = Wanted { owner: self.owner, object, mode: Mode::Exclusive, term: Term::Transaction(self.txn) };
+        self.locks.acquire_for(Need::Fairness, wanted.clone(), limit, || false).await?;
+        Ok(Turn(&self.locks, wanted))
     }
 
     fn unless_released(&self, releases: u64) -> Result<MutexGuard<'_, State>> {
@@ -124,4 +152,27 @@ impl Drop for KeyRangeLocks {
 /// The start is kept twice, and the end is about as long.
 fn bytes_of(start: &[u8]) -> usize {
     LOCK_BYTES + 3 * start.len()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn each_of_many_who_want_one_key_waits_only_a_few_times() {
+        const WRITERS: u64 = 100;
+        let locks = Arc::new(LockTable::default());
+        let write = async |txn: u64| {
+            locks.begin(txn, Owner(txn));
+            let ranges = KeyRangeLocks::new(Arc::clone(&locks), txn, Owner(txn));
+            ranges.acquire(SubTxn::FIRST, 1, None, None).await.unwrap();
+            tokio::task::yield_now().await;
+            assert!(locks.key_ranges.lock().values().map(|(_, holder)| *holder).eq([txn]));
+            drop(ranges);
+            locks.end(txn, Owner(txn));
+        };
+        futures::future::join_all((1..=WRITERS).map(&write)).await;
+        assert!((WRITERS..=3 * WRITERS).contains(&locks.now()), "{} waits", locks.now());
+        assert!(locks.everything().is_empty());
+    }
 }

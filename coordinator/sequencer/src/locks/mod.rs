@@ -14,7 +14,7 @@ use self::core::{Core, Need, Ticket};
 use cluster::locks::{Mode, Object, Owner, Term, Wanted};
 use cluster::runtime::timeout;
 use parking_lot::Mutex;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, SqlState, TableId};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +27,8 @@ const LOCKS_MAX: usize = 1_000_000;
 const PATIENCE_PER_WAITER: Duration = Duration::from_millis(10);
 /// A wait for a turn is listed if so many are ahead.
 const LONG_QUEUE: usize = 8;
+/// Even the first in a long queue has this much patience. If it went ahead, the holder of the turn could lose and take longer still.
+const LONG_QUEUE_PATIENCE: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(crate) struct LockTable {
@@ -150,13 +152,23 @@ impl LockTable {
 
     /// See [`cluster::leader::Request::TakeTurn`].
     pub(crate) async fn take_turn(&self, turn: Wanted, patience: Duration, limit: Option<Duration>) -> Result<()> {
-        let ahead = self.state.lock().core.waiters_count(&turn.object);
-        let need = if ahead < LONG_QUEUE { Need::Guess } else { Need::Fairness };
-        let patience = (patience + PATIENCE_PER_WAITER * ahead as u32).min(limit.unwrap_or(Duration::MAX));
+        let waiters_count = || self.state.lock().core.waiters_count(&turn.object);
         let holders = || self.state.lock().core.conflicting_transactions(&turn);
-        let mut known = holders();
-        let has_moved = || std::mem::replace(&mut known, holders()) != known;
-        self.acquire_for(need, turn.clone(), Some(patience), has_moved).await
+        let (ahead, limit) = (waiters_count(), limit.unwrap_or(Duration::MAX));
+        let need = if ahead < LONG_QUEUE { Need::Guess } else { Need::Fairness };
+        let patience = (patience + PATIENCE_PER_WAITER * ahead as u32).min(limit);
+        let (mut known, mut standstill) = (holders(), Duration::ZERO);
+        let goes_on = || {
+            let has_moved = std::mem::replace(&mut known, holders()) != known;
+            standstill = if has_moved { Duration::ZERO } else { standstill + patience };
+            has_moved || waiters_count() >= LONG_QUEUE && standstill < LONG_QUEUE_PATIENCE.min(limit)
+        };
+        self.acquire_for(need, turn.clone(), Some(patience), goes_on).await
+    }
+
+    /// See [`cluster::leader::Request::LongestQueue`].
+    pub(crate) fn longest_queue(&self, table: TableId, owner: Owner) -> Option<u64> {
+        self.state.lock().core.longest_queue(table, owner)
     }
 
     /// The `limit` begins anew for as long as it `goes_on`.

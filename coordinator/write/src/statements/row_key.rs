@@ -83,7 +83,6 @@ impl RowKey {
             return Ok(None);
         }
         let mut hasher = DefaultHasher::new();
-        self.table.hash(&mut hasher);
         for (column, value) in &self.values {
             column.hash(&mut hasher);
             match value {
@@ -91,7 +90,7 @@ impl RowKey {
                 KeyValue::Text(text) => text.hash(&mut hasher),
             }
         }
-        let (row, transaction) = (RowName::Key(hasher.finish()), session.transaction());
+        let (row, transaction) = (RowName::Key(self.table, hasher.finish()), session.transaction());
         let lock_timeout = session.caller().variables.lock_timeout();
         let mut transaction = transaction.lock().await;
         // Without a key, the rows may be those that each transaction has inserted for itself.
