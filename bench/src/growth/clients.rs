@@ -9,6 +9,8 @@ use std::time::Instant;
 use tokio_postgres::Client;
 
 const FEW_WRITERS: usize = 4;
+/// The commits of each of the many writers.
+const COMMITS_EACH: usize = 2;
 const UPDATE: &str = "UPDATE counter SET n = n + 1 WHERE id = 1";
 /// Each adds one to the counter.
 const WRITES: [(&str, &[&str]); 6] = [
@@ -59,15 +61,15 @@ pub async fn writers(args: &GrowthArgs) -> Result<()> {
     compare_writers(args, &urls, &servers.ids(), &[("`UPDATE` by key on three servers", &[UPDATE])]).await
 }
 
-/// The few and the many make the same number of commits, each in a new table.
+/// The few and the many make about the same number of commits, each in a new table.
 async fn compare_writers(args: &GrowthArgs, urls: &[String], ids: &[u32], writes: &[(&str, &[&str])]) -> Result<()> {
     const CREATE: &str = "DROP TABLE IF EXISTS counter; CREATE TABLE counter (id int PRIMARY KEY, name text, n int);
         INSERT INTO counter VALUES (1, 'hits', 0)";
     let clients = connect_all(args, urls, args.writers).await?;
-    let total = clients.len() * FEW_WRITERS;
     for (name, statements) in writes {
         let mut costs = Vec::new();
         for count in [FEW_WRITERS, clients.len()] {
+            let total = (clients.len() * COMMITS_EACH).next_multiple_of(count);
             clients[0].batch_execute(CREATE).await?;
             let before = used_ms(ids)?;
             let write = async |client: &Client| {
