@@ -5,9 +5,12 @@
 
 use crate::footprint::with_own_views;
 use crate::{Error, SqlState};
-use arrow::array::RecordBatch;
-use arrow::buffer::Buffer;
-use arrow::datatypes::{DataType, SchemaRef};
+use arrow::array::{ArrayRef, BooleanArray, PrimitiveArray, RecordBatch, StringArray};
+use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
+use arrow::datatypes::{
+    ArrowNativeType, ArrowPrimitiveType, DataType, Float64Type, Int16Type, Int64Type, SchemaRef, TimeUnit,
+    TimestampMicrosecondType,
+};
 use arrow::error::ArrowError;
 use arrow::ipc::reader::{StreamDecoder, read_record_batch};
 use arrow::ipc::writer::{
@@ -18,7 +21,7 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 use std::cell::RefCell;
 use std::hash::Hash;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 /// In a larger body the schema does not matter, but another copy of the rows would.
 const SMALL_BYTES_MAX: usize = 64 << 10;
@@ -151,8 +154,57 @@ fn decode_known(body: &Bytes, start: usize, schema: SchemaRef) -> Option<RecordB
     // Arrow would copy each misaligned buffer by itself.
     let is_copied = values.len() <= SMALL_BYTES_MAX && !values.as_ptr().cast::<u64>().is_aligned();
     let values = if is_copied { Buffer::from_slice_ref(values) } else { Buffer::from(body.slice_ref(values)) };
-    read_record_batch(&values, message.header_as_record_batch()?, schema, &Default::default(), None, &message.version())
-        .ok()
+    let header = message.header_as_record_batch()?;
+    let flat = if values.len() <= SMALL_BYTES_MAX { decode_flat(&values, header, &schema) } else { None };
+    flat.or_else(|| read_record_batch(&values, header, schema, &Default::default(), None, &message.version()).ok())
+}
+
+/// As `read_record_batch`, which allocates several times for each column. `None` unless the batch is sound and aligned, and has only
+/// the usual types of points.
+fn decode_flat(values: &Buffer, header: arrow::ipc::RecordBatch<'_>, schema: &SchemaRef) -> Option<RecordBatch> {
+    let is_plain = header.compression().is_none() && header.variadicBufferCounts().is_none();
+    let len = u32::try_from(header.length()).ok().filter(|_| is_plain)? as usize;
+    let mut buffers = header.buffers()?.iter().map_while(|buffer| {
+        let (start, bytes) = (usize::try_from(buffer.offset()).ok()?, usize::try_from(buffer.length()).ok()?);
+        (start.checked_add(bytes)? <= values.len()).then(|| values.slice_with_length(start, bytes))
+    });
+    let bits = |buffer: Buffer| (len <= 8 * buffer.len()).then(|| BooleanBuffer::new(buffer, 0, len));
+    let mut columns = Vec::<ArrayRef>::with_capacity(schema.fields().len());
+    for (field, node) in schema.fields().iter().zip(header.nodes()?.iter()) {
+        let (ty, validity, first) = (field.data_type(), buffers.next()?, buffers.next()?);
+        let nulls = if node.null_count() == 0 { None } else { Some(NullBuffer::new(bits(validity)?)) };
+        if (node.length(), node.null_count()) != (len as i64, nulls.as_ref().map_or(0, NullBuffer::null_count) as i64) {
+            return None;
+        }
+        columns.push(match ty {
+            DataType::Int16 => numbers::<Int16Type>(ty, scalars(first, len)?, nulls),
+            DataType::Int64 => numbers::<Int64Type>(ty, scalars(first, len)?, nulls),
+            DataType::Float64 => numbers::<Float64Type>(ty, scalars(first, len)?, nulls),
+            DataType::Timestamp(TimeUnit::Microsecond, _) => {
+                numbers::<TimestampMicrosecondType>(ty, scalars(first, len)?, nulls)
+            }
+            DataType::Boolean => Arc::new(BooleanArray::new(bits(first)?, nulls)),
+            DataType::Utf8 => {
+                let offsets =
+                    scalars::<i32>(first, len + 1).filter(|offsets| offsets[0] >= 0 && offsets.is_sorted())?;
+                Arc::new(StringArray::try_new(OffsetBuffer::new(offsets), buffers.next()?, nulls).ok()?)
+            }
+            _ => return None,
+        });
+    }
+    RecordBatch::try_new(Arc::clone(schema), columns).ok()
+}
+
+fn scalars<T: ArrowNativeType>(buffer: Buffer, len: usize) -> Option<ScalarBuffer<T>> {
+    (buffer.len() == len * size_of::<T>() && buffer.as_ptr().cast::<T>().is_aligned()).then(|| buffer.into())
+}
+
+fn numbers<T: ArrowPrimitiveType>(
+    ty: &DataType,
+    values: ScalarBuffer<T::Native>,
+    nulls: Option<NullBuffer>,
+) -> ArrayRef {
+    Arc::new(PrimitiveArray::<T>::new(values, nulls).with_data_type(ty.clone()))
 }
 
 /// The header of the first message, and all that follows it.
@@ -258,6 +310,35 @@ mod tests {
         ];
         let batches = pieces.into_iter().flat_map(|piece| decoder.decode(piece).unwrap());
         assert_eq!(batches.map(|batch| batch.num_rows()).sum::<usize>(), 12);
+    }
+
+    #[test]
+    fn flat_columns_are_decoded_as_arrow_does_even_if_a_byte_is_damaged() {
+        use DataType::{Boolean, Float64, Int16, Int64, Timestamp, Utf8};
+        let types = [Boolean, Float64, Int16, Int64, Timestamp(TimeUnit::Microsecond, None), Utf8];
+        let all = (0..20_i64).map(|n| (n % 7 != 3).then_some(n % 5 * 99)).collect::<Int64Array>();
+        let all =
+            RecordBatch::try_from_iter(types.map(|ty| (ty.to_string(), arrow::compute::cast(&all, &ty).unwrap())))
+                .unwrap();
+        let decoded = |bytes: &[u8]| {
+            let (header, values) = split_header(bytes)?;
+            let (header, values) =
+                (root_as_message(header).ok()?.header_as_record_batch()?, Buffer::from_slice_ref(values));
+            let flat = decode_flat(&values, header, all.schema_ref())?;
+            let plain =
+                read_record_batch(&values, header, all.schema(), &Default::default(), None, &MetadataVersion::V5);
+            assert_eq!(flat, plain.unwrap());
+            Some(flat)
+        };
+        for rows in [all.slice(1, 1), all.slice(3, 1), all.slice(2, 17)] {
+            let sound = split_header(&encode_body(&rows).unwrap()).unwrap().1.to_vec();
+            assert_eq!(decoded(&sound), Some(rows));
+            for (at, bit) in (0..sound.len()).flat_map(|at| [(at, 1), (at, 128)]) {
+                let mut bytes = sound.clone();
+                bytes[at] ^= bit;
+                decoded(&bytes);
+            }
+        }
     }
 
     #[test]

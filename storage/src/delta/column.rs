@@ -5,7 +5,7 @@ use super::id_filter::IdFilter;
 use super::uuids;
 use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, Int64Array, UInt32Array};
 use arrow::compute::{cast, concat, max, min, take};
-use arrow::datatypes::{DataType, Float64Type, Int16Type, Int32Type, Int64Type, UInt32Type};
+use arrow::datatypes::{DataType, Float64Type, Int16Type, Int32Type, Int64Type, TimestampMicrosecondType, UInt32Type};
 use segment::comparable;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
@@ -212,6 +212,10 @@ pub(crate) fn is_integer(ty: &DataType) -> bool {
 pub(crate) fn integers(array: &ArrayRef) -> Option<Int64Array> {
     match array.data_type() {
         DataType::Int32 => Some(array.as_primitive::<Int32Type>().unary::<_, Int64Type>(i64::from)),
+        DataType::Int16 => Some(array.as_primitive::<Int16Type>().unary::<_, Int64Type>(i64::from)),
+        _ if let Some(times) = array.as_primitive_opt::<TimestampMicrosecondType>() => {
+            Some(Int64Array::new(times.values().clone(), times.nulls().cloned()))
+        }
         ty if is_integer(ty) => Some(cast(array, &DataType::Int64).ok()?.as_primitive::<Int64Type>().clone()),
         _ => None,
     }

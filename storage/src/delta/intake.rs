@@ -119,12 +119,16 @@ impl Intake {
     /// The columns of a write, in memory of their own.
     pub(super) fn encode(&self, batch: &RecordBatch, ids: &[ColumnId], layout: &ChunkLayout) -> Vec<Column> {
         // A million series may arrive before the first one repeats. The same holds for what describes a series.
-        let series = ids.iter().zip(batch.columns());
-        let series = series.map(|(id, array)| layout.sort.contains(id).then(|| self.column(*id, array, usize::MAX)));
-        let series = series.collect::<Vec<_>>();
-        let count = series.iter().flatten().filter_map(|column| Some(column.dictionary()?.len())).max().unwrap_or(0);
-        let columns = series.into_iter().zip(ids.iter().zip(batch.columns()));
-        columns.map(|(done, (id, array))| done.unwrap_or_else(|| self.column(*id, array, count + count / 4))).collect()
+        let all = || ids.iter().zip(batch.columns());
+        let series = all().filter(|(id, _)| layout.sort.contains(id));
+        let series = series.map(|(id, array)| self.column(*id, array, usize::MAX)).collect::<Vec<_>>();
+        let count = series.iter().filter_map(|column| Some(column.dictionary()?.len())).max().unwrap_or(0);
+        let mut series = series.into_iter();
+        let columns = all().map(|(id, array)| match layout.sort.contains(id) {
+            true => series.next().expect("it was encoded above"),
+            false => self.column(*id, array, count + count / 4),
+        });
+        columns.collect()
     }
 
     fn column(&self, id: ColumnId, array: &ArrayRef, expected: usize) -> Column {

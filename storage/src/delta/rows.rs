@@ -10,7 +10,7 @@ use crate::error::{Result, StorageError};
 use crate::keys::{KeyHashes, KeyRows};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, RecordBatchOptions};
 use arrow::compute::{cast, max, min};
-use arrow::datatypes::{DataType, Int64Type, Schema, SchemaRef};
+use arrow::datatypes::{DataType, Int64Type, Schema, SchemaRef, TimestampMicrosecondType};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use proto::data_node::FIELD_ID;
@@ -274,6 +274,9 @@ fn time_bounds(batch: &RecordBatch, ids: &[ColumnId], time: ColumnId) -> Result<
 
 /// Smallest and largest value of a column of times; `None` when all are NULL.
 pub(crate) fn bounds(times: &ArrayRef) -> Result<Option<(i64, i64)>> {
+    if let Some(times) = times.as_primitive_opt::<TimestampMicrosecondType>() {
+        return Ok(min(times).zip(max(times)));
+    }
     let integers = cast(times, &DataType::Int64)?;
     let integers = integers.as_primitive::<Int64Type>();
     Ok(min(integers).zip(max(integers)))
