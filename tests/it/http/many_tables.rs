@@ -1,5 +1,6 @@
 //! Requests with lines for many tables: how many calls they take, and that they store what a map of points does.
 
+use super::prometheus::{self, field, sample, series};
 use super::{Port, started};
 use crate::cluster::Machines;
 use crate::writing::locks::until_one_waits;
@@ -9,6 +10,11 @@ use std::collections::BTreeMap;
 
 const TABLES_COUNT: u64 = 30;
 const WEEK_S: u64 = 7 * 86_400;
+
+fn metric(machines: &Machines, machine: usize, name: &str) -> u64 {
+    let (text, name) = (machines.http_get(machine, "/metrics"), format!("seriatim_{name} "));
+    text.lines().find_map(|line| line.strip_prefix(&name)).unwrap().parse().unwrap()
+}
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_request_calls_each_node_once_however_many_tables_it_has() {
@@ -23,10 +29,7 @@ async fn a_request_calls_each_node_once_however_many_tables_it_has() {
                 (leader, "lease_frames_total"),
                 (gateway, "commit_seconds_count"),
             ]
-            .map(|(machine, name)| {
-                let (text, name) = (machines.http_get(machine, "/metrics"), format!("seriatim_{name} "));
-                text.lines().find_map(|line| line.strip_prefix(&name)).unwrap().parse::<u64>().unwrap()
-            })
+            .map(|(machine, name)| metric(machines, machine, name))
         };
         let (before, lines) = (counts(), (0..TABLES_COUNT).map(|n| format!("m{n},t{n}=a {fields} {time_s}\n")));
         port.deliver("/write?u=postgres&p=secret&precision=s", &[], &lines.collect::<String>()).is(204, "");
@@ -42,13 +45,37 @@ async fn a_request_calls_each_node_once_however_many_tables_it_has() {
         assert_eq!([first, second], [1, 1], "{what}");
         assert!(frames < TABLES_COUNT / 2, "{what}: {frames} frames");
     }
+    let calls = || [leader, gateway, third].map(|machine| metric(&machines, machine, "node_calls_total"));
+    let remote_write = |time_ms: i64| {
+        let all = (0..TABLES_COUNT)
+            .flat_map(|n| field(1, [&series(&n.to_string(), &[])[2..], &sample(time_ms, 1.0)[..]].concat()));
+        prometheus::send(port, "/api/v1/write?u=postgres&p=secret", "", &all.collect::<Vec<_>>()).is(204, "");
+    };
+    remote_write(0);
+    let before = calls();
+    remote_write(1);
+    assert_eq!(calls(), before.map(|count| count + 1), "remote write");
+
     machines.take(third).kill();
     send(&machines, "v=1", 2);
     // The second call reads the rows back for their hints.
     assert_eq!(send(&machines, "v=1", 3)[..2], [2, 2]);
     let all = (0..TABLES_COUNT).map(|n| format!("SELECT v FROM m{n}")).collect::<Vec<_>>().join(" UNION ALL ");
     let session = machines.until(gateway, "SELECT true").await;
-    assert_eq!(session.number(&format!("SELECT count(*) FROM ({all}) points")).await, 5 * TABLES_COUNT as i64);
+
+    // Replicas that get in sync during a transaction are given its rows in one call for each node that has them.
+    let inserts = (0..TABLES_COUNT).map(|n| {
+        format!(
+            "INSERT INTO m{n} (time, _series, _nanos) SELECT time, _series, 1 FROM m{n} WHERE time = to_timestamp(3);"
+        )
+    });
+    session.run(&format!("BEGIN; {}", inserts.collect::<String>())).await;
+    machines.start(third);
+    machines.until_http(third, "/readyz", "ready").await;
+    let before = metric(&machines, third, "node_calls_total");
+    session.run("SELECT FROM pg_namespace; COMMIT").await;
+    assert_eq!(metric(&machines, third, "node_calls_total") - before, 2);
+    assert_eq!(session.number(&format!("SELECT count(*) FROM ({all}) points")).await, 6 * TABLES_COUNT as i64);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
@@ -111,5 +138,34 @@ async fn a_request_waits_for_others_and_then_follows_what_they_did() {
         other.run("COMMIT").await;
         request.await.unwrap().is(status, "");
         assert_eq!(session.lines("SELECT a.v, b.v, c.v FROM a, b, c").await, [expected], "{sql}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn each_table_of_a_request_has_its_own_privileges_policies_and_rules() {
+    let (_cluster, session, port) = started().await;
+    let lines = |value: u32, time: u32| ["a", "b", "c"].map(|table| format!("{table} v={value} {time}\n")).concat();
+    port.post("/write", &[], lines(0, 0)).is(204, "");
+    session.run("CREATE ROLE agent LOGIN; GRANT ALL ON a, c TO agent").await;
+    let cases = [
+        ("GRANT SELECT ON b TO agent", 1, 1, "permission denied", "0|0|0"),
+        ("GRANT INSERT ON b TO agent", 1, 1, "", "1|1|1"),
+        ("SELECT", 2, 1, "permission denied", "1|1|1"),
+        ("GRANT UPDATE ON b TO agent", 2, 1, "", "2|2|2"),
+        ("ALTER TABLE b ENABLE ROW LEVEL SECURITY", 3, 1, "row-level security", "2|2|2"),
+        ("ALTER TABLE b DISABLE ROW LEVEL SECURITY, ADD CONSTRAINT low CHECK (v < 3)", 3, 2, "low", "2|2|2"),
+        ("ALTER TABLE b DROP CONSTRAINT low, ADD CONSTRAINT low CHECK (v < 4)", 3, 2, "", "5|5|5"),
+        ("DROP TABLE b; CREATE VIEW b AS SELECT 0 AS v", 1, 3, "partial write: line 2", "6|0|6"),
+    ];
+    for (sql, value, time, error, expected) in cases {
+        session.run(sql).await;
+        let status = match error {
+            "" => 204,
+            "permission denied" => 403,
+            _ => 400,
+        };
+        port.post("/write?db=postgres&u=agent", &[], lines(value, time)).is(status, error);
+        let sums = "SELECT (SELECT sum(v) FROM a), (SELECT sum(v) FROM b), (SELECT sum(v) FROM c)";
+        assert_eq!(session.lines(sums).await, [expected], "{sql}");
     }
 }
