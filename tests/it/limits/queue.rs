@@ -3,6 +3,7 @@
 use super::overload::table;
 use crate::cluster::{Cluster, Session, Shape};
 use futures::future::join_all;
+use std::time::{Duration, Instant};
 
 const ROWS: u64 = 20_000;
 const TIGHT: [&str; 4] = ["--query-memory-mib", "32", "--spill-mib", "0"];
@@ -22,7 +23,8 @@ async fn loaded(shape: Shape) -> (Cluster, Session) {
 }
 
 async fn until_any(session: &Session, count: &str) {
-    for _ in 0..5000 {
+    let began = Instant::now();
+    while began.elapsed() < Duration::from_secs(60) {
         if session.number(count).await > 0 {
             return;
         }
@@ -47,9 +49,9 @@ async fn a_waiting_query_can_be_cancelled_and_short_ones_pass_it() {
     let watching = async {
         until_any(&session, &format!("SELECT count(*) {QUEUED}")).await;
         assert_eq!(session.value("SELECT k FROM t WHERE device = 1 AND v = 1").await, "1009");
-        session.run("SET statement_timeout = '300ms'").await;
-        assert_eq!(session.code(ENDLESS).await, "57014");
-        session.run("RESET statement_timeout").await;
+        let impatient = cluster.connect().await;
+        impatient.run("SET statement_timeout = '300ms'").await;
+        assert_eq!(impatient.code(&format!("{ENDLESS} WHERE n > 0")).await, "57014");
         until_any(&session, &format!("SELECT count(*) / 14 FROM pg_stat_activity WHERE query = '{ENDLESS}'")).await;
         session.run(&format!("SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query = '{ENDLESS}'")).await;
     };

@@ -98,6 +98,10 @@ impl Query for Queued {
         engine.carried(planned.interruptible()?, false)
     }
 
+    fn may_pause(&self) -> bool {
+        self.calls_session
+    }
+
     fn note_waiting(&self, is_waiting: bool) {
         self.context.nodes.note_queued(is_waiting);
     }

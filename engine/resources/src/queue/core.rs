@@ -13,8 +13,9 @@ pub(super) const WHOLE: u32 = MemoryShare::WHOLE.0;
 const GUESS: u32 = WHOLE / 2;
 /// So many trials of repeatable queries run at a time, and as many of others.
 pub(super) const TRIALS_MAX: usize = 2;
-/// After this time, a trial ends if another query wants one.
+/// After this time, a trial ends if another query wants one. It lasts longer if the other is less likely to be short.
 pub(super) const TRIAL_TIME: Duration = Duration::from_millis(200);
+const LONG_TRIAL_TIME: Duration = Duration::from_secs(2);
 /// The rows that a query holds back.
 pub(super) const HELD_BYTES_MAX: usize = 1 << 20;
 /// A query is idle if its reader has not asked for so long. The reader of a large query or result may take longer.
@@ -65,6 +66,8 @@ struct Entry {
     outlook: Outlook,
     /// It began without asking, because it was expected to be small.
     has_bypassed: bool,
+    /// Its reader may turn to something else before the first row.
+    may_pause: bool,
     began: Duration,
     idle_from: Duration,
     wake: Arc<Notify>,
@@ -107,7 +110,7 @@ impl Core {
 
     /// Adds a query that runs.
     pub fn begin(&mut self, has_bypassed: bool, wake: Arc<Notify>, now: Duration) -> u64 {
-        let (stage, idle_from) = (Stage::Running, now + IDLE_AFTER);
+        let (stage, idle_from) = (Stage::Running, now + PATIENCE);
         self.add(Entry { stage, has_bypassed, began: now, idle_from, wake, ..Entry::default() })
     }
 
@@ -130,6 +133,12 @@ impl Core {
         self.last_id
     }
 
+    pub fn expect_pauses(&mut self, id: u64, now: Duration) {
+        let entry = self.entry(id);
+        entry.may_pause = true;
+        entry.note_polled(now);
+    }
+
     pub fn stage(&self, id: u64) -> Stage {
         self.entries[&id].stage
     }
@@ -137,9 +146,8 @@ impl Core {
     /// Returns whether the query was put back into the queue. It must then drop its work, and call `schedule`.
     pub fn report(&mut self, id: u64, progress: Progress, now: Duration) -> bool {
         let entry = self.entry(id);
-        let is_large = progress.peak > 0 || progress.result_bytes > HELD_BYTES_MAX;
-        entry.idle_from = now + if is_large { LARGE_IDLE_AFTER } else { IDLE_AFTER };
         entry.progress = Progress { peak: entry.progress.peak.max(progress.peak), ..progress };
+        entry.note_polled(now);
         if progress.has_answered || !self.should_yield(id, now) {
             return false;
         }
@@ -163,7 +171,10 @@ impl Core {
             return entry.need < WHOLE && self.entries.iter().any(|(at, other)| *at != id && is_rival(other));
         }
         if entry.stage == Stage::Trial {
-            let is_wanted = || self.entries.values().any(|other| other.wants_trial(entry.is_repeatable()));
+            let displaces = |other: &Entry| {
+                other.wants_trial(entry.is_repeatable()) && (other.outlook >= entry.outlook || age > LONG_TRIAL_TIME)
+            };
+            let is_wanted = || self.entries.values().any(displaces);
             return peak > 0 || result_bytes > HELD_BYTES_MAX || (age > TRIAL_TIME && is_wanted());
         }
         // Its need at least doubles each time, which bounds how often it runs.
@@ -257,8 +268,20 @@ impl Core {
 impl Entry {
     fn start(&mut self, stage: Stage, now: Duration) {
         (self.stage, self.began, self.has_bypassed) = (stage, now, false);
-        self.idle_from = now + if self.need > 0 { LARGE_IDLE_AFTER } else { IDLE_AFTER };
+        self.note_polled(now);
         self.wake.notify_one();
+    }
+
+    fn note_polled(&mut self, now: Duration) {
+        let silence = if !self.progress.has_answered && !self.may_pause {
+            // Its reader is waiting. On an overloaded machine the next poll is late, which must not free its place.
+            PATIENCE
+        } else if self.memory() > 0 || self.progress.result_bytes > HELD_BYTES_MAX {
+            LARGE_IDLE_AFTER
+        } else {
+            IDLE_AFTER
+        };
+        self.idle_from = now + silence;
     }
 
     fn is_active(&self, now: Duration) -> bool {

@@ -40,6 +40,8 @@ use tokio::time::timeout;
 const PLACE_BYTES: usize = 16 << 20;
 const PLACES_MIN: usize = 8;
 const PLACES_MAX: usize = 256;
+/// With a larger result, a query that has bypassed the queue counts like the others.
+const SMALL_RESULT_BYTES_MAX: usize = 128 << 10;
 /// How often a query shows that its reader still waits for it.
 const TICK: Duration = Duration::from_millis(50);
 /// Waiting queries take turns to look for idle ones. Each does at least once in so many ticks.
@@ -52,6 +54,11 @@ pub trait Query: Send + Sync + 'static {
 
     /// The same rows from the start.
     fn restart(&mut self) -> impl Future<Output = Result<Rows>> + Send;
+
+    /// Whether its reader may stop asking before the first row, to wait for a lock or run a nested statement.
+    fn may_pause(&self) -> bool {
+        false
+    }
 
     /// For monitoring.
     fn note_waiting(&self, _is_waiting: bool) {}
@@ -112,7 +119,7 @@ enum Event {
 impl Turn {
     async fn run(mut self, mut query: impl Query, mut rows: Rows, is_small: bool) -> Result<Rows> {
         if !is_small {
-            self.enter(&query);
+            self.enter(&query, false);
             self.wait(&query).await;
         }
         let mut held = Vec::new();
@@ -126,10 +133,12 @@ impl Turn {
                 Event::Tick => None,
             };
             self.progress.is_out_of_memory = matches!(&end, Some(Some(error)) if error.code == SqlState::OUT_OF_MEMORY);
-            if self.progress.peak > 0 || self.progress.is_out_of_memory {
+            let is_large = self.progress.peak > 0 || self.progress.is_out_of_memory;
+            if is_large {
                 self.progress.profile.get_or_insert_with(|| query.profile());
-                let Turn { queue, id, wake, .. } = &mut self;
-                id.get_or_insert_with(|| queue.core.lock().begin(true, Arc::clone(wake), queue.clock.elapsed()));
+            }
+            if self.id.is_none() && (is_large || self.progress.result_bytes > SMALL_RESULT_BYTES_MAX) {
+                self.enter(&query, true);
             }
             let must_be_small = end.is_none() && !held.is_empty() && self.has_too_many_unread();
             if must_be_small && self.progress.result_bytes > HELD_BYTES_MAX {
@@ -156,15 +165,20 @@ impl Turn {
         }
     }
 
-    fn enter(&mut self, query: &impl Query) {
+    fn enter(&mut self, query: &impl Query, has_bypassed: bool) {
         let (mut core, wake) = (self.queue.core.lock(), Arc::clone(&self.wake));
-        self.id = Some(if core.is_calm() {
-            core.begin(false, wake, self.queue.clock.elapsed())
+        let id = if has_bypassed || core.is_calm() {
+            core.begin(has_bypassed, wake, self.queue.clock.elapsed())
         } else {
             drop(core);
             let profile = *self.progress.profile.insert(query.profile());
-            self.queue.core.lock().enqueue(profile, wake)
-        });
+            core = self.queue.core.lock();
+            core.enqueue(profile, wake)
+        };
+        if query.may_pause() {
+            core.expect_pauses(id, self.queue.clock.elapsed());
+        }
+        self.id = Some(id);
     }
 
     async fn wait(&self, query: &impl Query) {
@@ -200,7 +214,7 @@ impl Turn {
             Ok(()) = self.peaks.changed() => Event::Tick,
             () = async { tokio::time::sleep(TICK).await }, if self.id.is_some() => Event::Tick,
         };
-        if let (Event::Rows(batch), Some(_)) = (&event, self.id) {
+        if let Event::Rows(batch) = &event {
             self.progress.result_bytes += bytes_of(batch);
         }
         self.progress.peak = self.peaks.borrow_and_update().0;

@@ -58,6 +58,9 @@ fn simulate(clients: &mut [Client]) -> Totals {
             }
             let profile = Profile { shape: own.shape, values: 0, is_repeatable: !own.has_effects };
             let id = *own.id.get_or_insert_with(|| core.enqueue(profile, Arc::default()));
+            if own.waits_for.is_some() {
+                core.expect_pauses(id, now);
+            }
             if core.stage(id) == Stage::Waiting {
                 continue;
             }
@@ -140,6 +143,15 @@ fn a_query_that_ran_out_of_memory_beside_others_runs_once_more_alone() {
     assert_eq!(core.stage(own), Stage::Running);
     core.begin(false, Arc::default(), now);
     assert!(!core.report(own, Progress { is_out_of_memory: true, ..large }, now));
+}
+
+#[test]
+fn a_stalled_machine_frees_no_places() {
+    let mut core = Core::new(1, || Pressure::Low);
+    core.begin(false, Arc::default(), Duration::ZERO);
+    let next = core.enqueue(Profile { shape: 0, values: 0, is_repeatable: true }, Arc::default());
+    core.schedule(2 * LARGE_IDLE_AFTER);
+    assert_eq!(core.stage(next), Stage::Trial);
 }
 
 #[test]
