@@ -83,6 +83,8 @@ async fn lists_of_tables_and_types_read_no_chunks() {
     ];
     for (sql, year) in lists.into_iter().zip(2000..) {
         let expected = counted(&session, port, sql).await;
+        // The second run makes the template, and reads twice.
+        session.run(sql).await;
         session.run(&format!("INSERT INTO readings VALUES ('{year}-01-01', 1)")).await;
         assert_eq!(counted(&session, port, sql).await, expected, "{sql}");
     }
