@@ -9,9 +9,14 @@ use arrow::array::RecordBatch;
 use proto::budget::{self, Buffered, Load};
 use proto::{Error, Result};
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
+use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use types::{PgType, TimeContext};
+
+/// The threads that parse, for all loads together. The allocator keeps several MiB for each.
+static THREADS: LazyLock<Semaphore> =
+    LazyLock::new(|| Semaphore::new(2 * std::thread::available_parallelism().map_or(1, usize::from)));
 
 /// Clients send lines or a few KiB at a time; a block should be worth a thread's while and give a batch of some size.
 fn block_bytes_min(load: &Load) -> usize {
@@ -74,7 +79,7 @@ impl ParallelParser {
         while self.under_way.len() >= if Buffered::has_room() { self.workers_max } else { 1 } {
             ready.extend(self.oldest().await?);
         }
-        self.start(block)?;
+        self.start(block).await?;
         Ok(ready)
     }
 
@@ -84,7 +89,7 @@ impl ParallelParser {
     /// As `push`.
     pub async fn finish(&mut self) -> Result<Vec<RecordBatch>> {
         if let Some(block) = self.splitter.finish() {
-            self.start(block)?;
+            self.start(block).await?;
         }
         while !self.under_way.is_empty() {
             let ready = self.oldest().await?;
@@ -95,14 +100,16 @@ impl ParallelParser {
         Ok(Vec::new())
     }
 
-    fn start(&mut self, block: Block) -> Result<()> {
+    async fn start(&mut self, block: Block) -> Result<()> {
         let mut parser = match self.idle.pop() {
             Some(parser) => parser,
             None => BlockParser::new(Arc::clone(&self.options), &self.columns, self.context, &self.table)?,
         };
         // The text, and about as much for its columns.
         let buffered = Buffered::new(2 * block.bytes.len());
+        let thread = THREADS.acquire().await.expect("it is never closed");
         let parsing = tokio::task::spawn_blocking(move || {
+            let _thread = thread;
             let mut batches = Vec::new();
             parser.parse(&block, &mut batches)?;
             batches.extend(parser.take()?);

@@ -76,14 +76,14 @@ async fn many_loads_together_gather_little_input() {
         for session in &sessions {
             sinks.push(Box::pin(session.client.copy_in::<_, Bytes>(&sql).await.unwrap()));
         }
-        for at in 0..40 * sinks.len() {
+        for at in 0..120 * sinks.len() {
             sinks[at % sessions.len()].send(line.clone()).await.unwrap();
         }
         for ended in join_all(sinks.iter_mut().map(|sink| sink.as_mut().finish())).await {
             assert_eq!(ended.is_ok(), format == "text", "only the end shows that this is no Parquet file");
         }
         let grown_mib = cluster.peak_memory_mib() - before;
-        assert!(grown_mib < 120, "{format}: {grown_mib} MiB");
+        assert!(grown_mib < 240, "{format}: {grown_mib} MiB for 480 MB of input");
     }
 }
 

@@ -379,7 +379,7 @@ impl CopySink for Sink {
             let batches = match &mut self.parser {
                 Some(Input::Delimited(parser)) => parser.push(&bytes).await?,
                 Some(Input::Binary(parser)) => parser.push(&bytes)?,
-                Some(Input::Parquet(upload)) => return upload.push(&bytes),
+                Some(Input::Parquet(upload)) => return upload.push(&bytes).await,
                 None => Vec::new(),
             };
             self.store(batches).await

@@ -5,8 +5,8 @@ use bytes::Bytes;
 use exec::client::{Forms, outgoing};
 use futures::{StreamExt, TryStreamExt, stream};
 use planner::Memory;
-use proto::Result;
 use proto::budget::{self, Load};
+use proto::{Error, Result};
 use resources::interrupt::{self, blocking};
 use resources::spool::{ScratchFile, Spool};
 use service::{CopyBlock, CopyStream, OutputColumn, RowStream};
@@ -28,7 +28,7 @@ pub fn encoded(columns: &[OutputColumn], rows: RowStream) -> Result<CopyStream> 
     let columns = columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect();
     let writer = ParquetWriter::new(columns, |array, ty, context| outgoing(array, ty, context, Forms::Exact))?;
     let blocks = stream::try_unfold(Some((rows, writer)), |state| async move {
-        let Some((mut rows, mut writer)) = state else { return Ok::<_, proto::Error>(None) };
+        let Some((mut rows, mut writer)) = state else { return Ok::<_, Error>(None) };
         Ok(Some(match rows.try_next().await? {
             Some(batch) => (block(blocking(|| writer.write(&batch))?, batch.num_rows()), Some((rows, writer))),
             None => (block(blocking(|| writer.finish())?, 0), None),
@@ -59,13 +59,16 @@ impl Upload {
         Upload { target, spool, memory, file: None, tail: Vec::new(), load: Load::begin(), _turn: None }
     }
 
-    pub fn push(&mut self, bytes: &[u8]) -> Result<()> {
+    pub async fn push(&mut self, bytes: &[u8]) -> Result<()> {
         self.tail.extend_from_slice(bytes);
         let portion_bytes = self.spool.portion_bytes();
         let bytes_max = if self.spool.can_spill() { self.load.block_bytes(portion_bytes) } else { portion_bytes };
         if self.tail.len() >= bytes_max {
-            let file = self.file.take().map_or_else(|| self.spool.scratch_file(), Ok)?;
-            blocking(|| self.file.insert(file).append(&std::mem::take(&mut self.tail)))?;
+            let mut file = self.file.take().map_or_else(|| self.spool.scratch_file(), Ok)?;
+            let tail = std::mem::take(&mut self.tail);
+            // Blocking in place would move the sessions to ever new threads, each of which keeps freed memory.
+            let appended = tokio::task::spawn_blocking(move || file.append(&tail).map(|()| file)).await;
+            self.file = Some(appended.map_err(|error| Error::internal(error.to_string()))??);
         }
         Ok(())
     }
