@@ -138,19 +138,23 @@ async fn check_columns(session: &Session, dice: &Dice, percent: usize) {
                 ("timescaledb_information", "hypertable") => "num_chunks",
                 _ => "*",
             };
-            let sql = format!("SELECT {column}, {shown} FROM {schema}.{relation}");
+            // PostgreSQL's own objects are many, and are not looked up.
+            let is_made = match relation {
+                "pg_class" | "pg_type" | "pg_proc" => "oid > 15000",
+                "pg_attribute" => "attrelid > 15000",
+                _ => "true",
+            };
+            let sql = format!("SELECT {column}, {shown} FROM {schema}.{relation} WHERE {is_made}");
             let mut groups = BTreeMap::<_, Vec<_>>::new();
             for row in sorted(session, &sql).await.into_iter().filter(|row| row[0].is_some()) {
                 groups.entry(row[0].clone().unwrap()).or_default().push(row);
             }
             let cast = if ["hypertable", "chunk"].contains(&column) { "::regclass" } else { "" };
-            // The built-in types and functions are many, and all alike.
-            let is_tried = || dice.percent(percent) && (groups.len() < 500 || dice.percent(percent.max(20)));
-            for (value, expected) in groups.iter().filter(|_| is_tried()) {
-                let equal = format!("{sql} WHERE {column} = '{value}'{cast}");
+            for (value, expected) in groups.iter().filter(|_| dice.percent(percent)) {
+                let equal = format!("{sql} AND {column} = '{value}'{cast}");
                 assert_eq!(sorted(session, &equal).await, *expected, "{equal}");
                 if column.ends_with("name") || column.ends_with("schema") {
-                    let like = format!("{sql} WHERE {column} LIKE overlay('{value}' PLACING '_' FROM 2)");
+                    let like = format!("{sql} AND {column} LIKE overlay('{value}' PLACING '_' FROM 2)");
                     let found = sorted(session, &like).await;
                     assert!(expected.iter().all(|row| found.contains(row)), "{like}");
                 }
