@@ -47,20 +47,22 @@ impl Sequencer {
     }
 }
 
-/// The node's replicas that have other keys than in the older catalog, by table.
+/// The node's replicas that have other keys than in the older catalog, by table. Those that it has lost come first, without keys.
 fn changes_for(catalog: &CatalogState, older: &CatalogState, node: &NodeName) -> Vec<(Vec<IndexKey>, Vec<ReplicaId>)> {
     let keys = |catalog: &CatalogState, id| catalog.table_by_id(id).map(|it| it.index_keys(None)).unwrap_or_default();
     let place = |chunk: &Arc<ChunkDef>| Some((chunk.table, chunk.replica_on(node)?.id));
-    let mut tables = BTreeMap::<TableId, Vec<ReplicaId>>::new();
+    let (mut tables, mut lost) = (BTreeMap::<TableId, Vec<ReplicaId>>::new(), Vec::new());
     for (old, new) in catalog.changed_chunks(older) {
-        if let Some((table, id)) = new.as_ref().and_then(place).filter(|new| Some(*new) != old.as_ref().and_then(place))
-        {
-            tables.entry(table).or_default().push(id);
+        let (old, new) = (old.as_ref().and_then(place), new.as_ref().and_then(place));
+        if old != new {
+            lost.extend(old.filter(|(table, _)| !keys(older, *table).is_empty()).map(|(_, id)| id));
+            new.into_iter().for_each(|(table, id)| tables.entry(table).or_default().push(id));
         }
     }
     tables.retain(|id, _| !keys(catalog, *id).is_empty());
     for id in catalog.changed_tables(older).into_iter().filter(|id| keys(catalog, *id) != keys(older, *id)) {
         tables.insert(id, catalog.chunks(id).iter().filter_map(place).map(|(_, id)| id).collect());
     }
-    tables.into_iter().filter(|(_, ids)| !ids.is_empty()).map(|(id, ids)| (keys(catalog, id), ids)).collect()
+    let tables = tables.into_iter().map(|(id, ids)| (keys(catalog, id), ids));
+    std::iter::once((Vec::new(), lost)).chain(tables).filter(|(_, ids)| !ids.is_empty()).collect()
 }
