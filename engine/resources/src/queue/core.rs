@@ -13,7 +13,7 @@ pub(super) const WHOLE: u32 = MemoryShare::WHOLE.0;
 const GUESS: u32 = WHOLE / 2;
 /// So many trials of repeatable queries run at a time, and as many of others.
 pub(super) const TRIALS_MAX: usize = 2;
-/// After this time, a trial ends if another query wants one. It lasts longer if the other is less likely to be short.
+/// After this time, a trial ends if another query wants one. It lasts longer if the other came earlier, or is less likely to be short.
 pub(super) const TRIAL_TIME: Duration = Duration::from_millis(200);
 const LONG_TRIAL_TIME: Duration = Duration::from_secs(2);
 /// The rows that a query holds back.
@@ -171,10 +171,11 @@ impl Core {
             return entry.need < WHOLE && self.entries.iter().any(|(at, other)| *at != id && is_rival(other));
         }
         if entry.stage == Stage::Trial {
-            let displaces = |other: &Entry| {
-                other.wants_trial(entry.is_repeatable()) && (other.outlook >= entry.outlook || age > LONG_TRIAL_TIME)
+            let displaces = |(at, other): (&u64, &Entry)| {
+                other.wants_trial(entry.is_repeatable())
+                    && ((other.outlook, *at) > (entry.outlook, id) || age > LONG_TRIAL_TIME)
             };
-            let is_wanted = || self.entries.values().any(displaces);
+            let is_wanted = || self.entries.iter().any(displaces);
             return peak > 0 || result_bytes > HELD_BYTES_MAX || (age > TRIAL_TIME && is_wanted());
         }
         // Its need at least doubles each time, which bounds how often it runs.
