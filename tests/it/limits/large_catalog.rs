@@ -1,16 +1,18 @@
 //! A statement about one object walks no more of a large catalog than of a small one.
 
-use crate::cluster::Machines;
+use crate::http::started;
+use std::io::Write;
 
 /// A short walk takes a step more or less, depending on where it starts. One over the added objects of a kind takes twice as many.
 const STEPS_TOLERANCE: u64 = 8;
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn no_statement_walks_all_tables_chunks_roles_or_jobs() {
-    let (machines, [leader, ..]) = Machines::three(&[]).await;
-    let session = machines.until(leader, "SELECT true").await;
+    let (_cluster, session, port) = started().await;
     let steps = || {
-        let text = machines.http_get(leader, "/metrics");
+        let mut socket = std::net::TcpStream::connect(port.0).unwrap();
+        socket.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
+        let text = std::io::read_to_string(socket).unwrap();
         text.lines()
             .find_map(|line| line.strip_prefix("seriatim_catalog_steps_total "))
             .unwrap()
