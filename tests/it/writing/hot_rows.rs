@@ -1,6 +1,6 @@
 //! Many writers of one row, on three servers: each runs its statement about once, and a wait in their queue can still be ended.
 
-use crate::cluster::{Machines, Session, connect};
+use crate::cluster::{Cluster, Machines, Session, Shape, connect};
 use crate::writing::locks::begun;
 use futures::future::join_all;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -68,6 +68,19 @@ async fn a_slow_writer_is_not_starved_by_those_who_name_its_row_by_key() {
     tokio::join!(join_all(fast), slow);
     let runs = sessions[0].number("SELECT run FROM t WHERE id = 1").await;
     assert!(runs <= 20, "{runs} runs");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_burst_of_refused_commits_takes_no_node_down() {
+    const BURST: i64 = 150;
+    let cluster = Cluster::start_with(Shape::Embedded, &["--resolve-timeout", "100ms"]).await;
+    let mut sessions = Vec::new();
+    for _ in 0..BURST {
+        sessions.push(cluster.connect().await);
+    }
+    sessions[0].run("CREATE TABLE t (id int PRIMARY KEY, n bigint); INSERT INTO t VALUES (1, 0)").await;
+    join_all(sessions.iter().map(|session| session.run("UPDATE t SET n = n + 1 WHERE id < 2"))).await;
+    assert_eq!(sessions[0].number("SELECT n FROM t").await, BURST);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -27,7 +27,7 @@ use checks::Appended;
 use cluster::errors::{cut_short, not_decided, replicas_changed, unanswered, unknown_outcome, wrong_answer};
 use cluster::leader::{CommitRequest, Protocol, Stage, Verdict};
 use cluster::running::{Phase, lease_of};
-use cluster::runtime::sleep;
+use cluster::runtime::{sleep, timeout};
 use cluster::tasks::{SeenThrough, the_living};
 use cluster::{InjectedBug, Link};
 use futures::future::BoxFuture;
@@ -248,7 +248,16 @@ impl Ending {
             }
             Output::LimitAsking => {
                 let limit = sequencer.options.resolve_timeout;
+                let link = self.links.values().next().expect("a commit in one round has a node").clone();
+                let generation = link.generation();
                 self.call(async move {
+                    // A node that has refused the commit and stays up is not lost. It may be busy, and has as long as for a commit.
+                    let stays_up = async {
+                        while generation.is_some() && link.generation() == generation {
+                            sleep(RESOLVE_INTERVAL).await;
+                        }
+                    };
+                    let _ = timeout(link.timeouts().commit, stays_up).await;
                     sleep(limit).await;
                     Input::TimeUp
                 });
