@@ -183,9 +183,7 @@ fn same_hashes(a: &SortedHashes, b: &SortedHashes) -> Vec<(u32, u32)> {
 pub fn bounds(values: &ArrayRef) -> Result<Option<PredicateKind>> {
     use DataType::*;
     match values.data_type() {
-        Int8 | Int16 | Int32 | Int64 | Date32 | Timestamp(..) | Time64(_)
-            if crate::comparable(values.data_type()) =>
-        {
+        Int8 | Int16 | Int32 | Int64 | Date32 | Timestamp(..) | Time64(_) if crate::comparable(values.data_type()) => {
             let integers = cast(values, &Int64)?;
             let integers = integers.as_primitive::<Int64Type>();
             let (low, high) = (min(integers).map(Scalar::Int), max(integers).map(Scalar::Int));
