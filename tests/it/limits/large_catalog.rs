@@ -48,6 +48,8 @@ async fn no_statement_walks_all_tables_chunks_roles_or_jobs() {
         });
         session.run(&objects.collect::<String>()).await;
         session.run("CALL refresh_continuous_aggregate('sums', NULL, NULL)").await;
+        // The metrics name the failing jobs, so reading them takes steps of its own.
+        let reading = (0..8).map(|_| steps().abs_diff(steps())).min().unwrap();
         for (at, statement) in statements.clone().enumerate() {
             // The least of several runs has neither background work nor the filling of caches.
             let (mut least, limit) = (u64::MAX, limits.get(at).copied());
@@ -55,7 +57,7 @@ async fn no_statement_walks_all_tables_chunks_roles_or_jobs() {
                 if least > limit.unwrap_or(STEPS_TOLERANCE / 2) {
                     let before = steps();
                     session.run(statement).await;
-                    least = least.min(steps() - before);
+                    least = least.min((steps() - before).saturating_sub(reading));
                 }
             }
             match limit {

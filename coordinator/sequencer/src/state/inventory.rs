@@ -16,6 +16,9 @@ use std::sync::Arc;
 /// 2³² over the golden ratio. Its multiples spread evenly, and all differ.
 const PHASE_STEP: u32 = 0x9E37_79B9;
 
+/// Replicas with the commits that dropped them, the oldest first.
+type Dropped = BTreeSet<(CommitSeq, ReplicaId)>;
+
 pub(crate) struct Inventory {
     pub(crate) catalog: Arc<CatalogState>,
     damaged: BTreeSet<ReplicaId>,
@@ -25,8 +28,8 @@ pub(crate) struct Inventory {
     /// None is empty.
     groups: BTreeMap<Arc<Pattern>, Group>,
     by_phase: BTreeMap<u32, (ChunkId, Arc<Pattern>)>,
-    /// By node and `CatalogState::garbage_database`, the oldest first. No set is empty.
-    garbage: BTreeMap<(NodeName, Option<u32>), BTreeSet<(CommitSeq, ReplicaId)>>,
+    /// By node and `CatalogState::garbage_database`. No set is empty.
+    garbage: BTreeMap<(NodeName, Option<u32>), Dropped>,
     /// The tables that have missed a change of the servers.
     pub(crate) overdue: BTreeSet<TableId>,
     /// The version of the catalog in which existing chunks may last have got other nodes to choose from.
