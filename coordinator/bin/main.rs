@@ -109,10 +109,14 @@ fn fail(error: &anyhow::Error) -> ExitCode {
 
 /// Planners recurse as deep as a statement nests. Only what is touched of a stack costs memory.
 const STACK_BYTES: usize = 64 << 20;
+/// The allocator keeps a few MiB for each thread. Blocking calls go to the idle threads in turn, so with tokio's 10 s a trickle of
+/// calls would keep all the threads that a burst has ever started.
+const IDLE_THREAD_TIMEOUT: std::time::Duration = std::time::Duration::from_millis(20);
 
 fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
-    Ok(builder.enable_all().thread_name("seriatim").thread_stack_size(STACK_BYTES).build()?)
+    builder.thread_name("seriatim").thread_stack_size(STACK_BYTES).thread_keep_alive(IDLE_THREAD_TIMEOUT);
+    Ok(builder.enable_all().build()?)
 }
 
 fn run(args: Args) -> anyhow::Result<()> {
