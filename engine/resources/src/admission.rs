@@ -10,9 +10,11 @@
 //!   lock each other out.
 //! - Waiting is part of the statement's time, ends with it, and has a bound.
 //!
-//! It is not about memory: those who wait keep what they have. The `queue` limits how many there are.
+//! Those who wait keep their memory, and the `queue` limits how many there are. But a coordinator's queue does not see a node run short,
+//! so the node itself limits the fragments whose rows are not taken.
 
 use parking_lot::Mutex;
+use proto::budget::Pressure;
 use proto::{Clock, Error, Result, SqlState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -22,12 +24,16 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 /// What a fragment computes before it needs a slot.
 const FREE_TIME: Duration = Duration::from_millis(10);
 const SLICE: Duration = Duration::from_millis(100);
+/// So many fragments may have a slow reader while the process is over its memory limit.
+const UNREAD_MAX: usize = 32;
 
 /// The slots of a node.
 pub struct AdmissionControl {
     slots: Arc<Semaphore>,
     waiting: AtomicUsize,
     waiting_max: usize,
+    /// Each fragment with a slow reader holds a clone.
+    unread: Arc<()>,
     clock: Arc<dyn Clock>,
 }
 
@@ -38,6 +44,7 @@ impl AdmissionControl {
             slots: Arc::new(Semaphore::new(slots.max(1))),
             waiting: AtomicUsize::new(0),
             waiting_max,
+            unread: Arc::default(),
             clock,
         }
     }
@@ -97,6 +104,7 @@ pub struct Admission {
 struct State {
     ran: Duration,
     parked: bool,
+    unread: Option<Arc<()>>,
     /// It had a slot.
     admitted: bool,
     /// And since when.
@@ -162,6 +170,19 @@ impl Admission {
         if !state.parked {
             state.slot = Some((slot, self.admission_control.clock.elapsed()));
         }
+    }
+
+    /// Counts the fragment as one with a slow reader, until it ends.
+    ///
+    /// # Errors
+    /// `53200` if there is no memory for another.
+    pub fn count_as_unread(&self, pressure: impl FnOnce() -> Pressure) -> Result<()> {
+        let (mut state, unread) = (self.state.lock(), &self.admission_control.unread);
+        if state.unread.is_none() && Arc::strong_count(unread) > UNREAD_MAX && pressure() == Pressure::Critical {
+            return Err(crate::unread::too_many());
+        }
+        state.unread = Some(Arc::clone(unread));
+        Ok(())
     }
 
     /// Its rows are not taken: it has nothing to do until `resume`.
@@ -266,6 +287,20 @@ mod tests {
         assert!(long(&admission_control).await.step().now_or_never().is_some());
         unread.resume();
         assert!(goes.now_or_never().is_some());
+    }
+
+    #[test]
+    fn without_memory_only_further_unread_fragments_are_refused() {
+        let (admission_control, _) = admission_control(1, 1);
+        let mut unread = (0..UNREAD_MAX).map(|_| admission_control.admission()).collect::<Vec<_>>();
+        for admission in unread.iter().chain(&unread) {
+            admission.count_as_unread(|| Pressure::Critical).unwrap();
+        }
+        let another = |pressure| admission_control.admission().count_as_unread(|| pressure);
+        assert_eq!(another(Pressure::Critical).unwrap_err().code, SqlState::OUT_OF_MEMORY);
+        another(Pressure::High).unwrap();
+        unread.pop();
+        another(Pressure::Critical).unwrap();
     }
 
     #[tokio::test]

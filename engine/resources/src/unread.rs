@@ -6,6 +6,7 @@ use datafusion::execution::memory_pool::{MemoryConsumer, MemoryPool, MemoryReser
 use datafusion::physical_plan::SendableRecordBatchStream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::TryStreamExt;
+use proto::{Error, SqlState};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
@@ -46,6 +47,12 @@ impl Unread {
         let (schema, taken) = (rows.schema(), move |batch: &RecordBatch| self.leave(bytes_of(batch)));
         Box::pin(RecordBatchStreamAdapter::new(schema, rows.inspect_ok(taken)))
     }
+}
+
+pub(crate) fn too_many() -> Error {
+    Error::new(SqlState::OUT_OF_MEMORY, "out of memory for another large result")
+        .detail("Many open cursors or slow clients have not read their rows.")
+        .hint("Close some cursors, or raise --memory.")
 }
 
 fn units(bytes: usize) -> u32 {

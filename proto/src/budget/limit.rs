@@ -6,8 +6,10 @@
 use crate::{Error, Result, SqlState};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 const STEP_BYTES: usize = 1 << 20;
+const MEASURE_INTERVAL: Duration = Duration::from_millis(50);
 /// Up to one part of the limit in so many is little.
 const LITTLE_PART: usize = 16;
 /// Pressure is high within one part of the limit in so many.
@@ -63,6 +65,13 @@ impl Pressure {
     pub fn of_growth(own_bytes: usize, more_bytes: usize) -> Pressure {
         let limit = LIMIT.get().filter(|_| more_bytes >= STEP_BYTES - own_bytes % STEP_BYTES);
         limit.map_or(Pressure::Low, |limit| limit.pressure(HELD_BYTES.load(Ordering::Relaxed), own_bytes, more_bytes))
+    }
+
+    /// Waits while `measure` says that it is critical. The caller bounds the wait.
+    pub async fn eased(measure: impl Fn() -> Pressure) {
+        while measure() == Pressure::Critical {
+            tokio::time::sleep(MEASURE_INTERVAL).await;
+        }
     }
 
     /// # Errors

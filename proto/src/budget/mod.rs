@@ -12,6 +12,9 @@ pub use pool::{ARRAYS, Charge, PATTERNS, Pool, READS, WRITES};
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+/// What a load holds with the smallest blocks.
+const LOAD_BYTES_MIN: usize = 512 << 10;
+
 static BYTES: AtomicUsize = AtomicUsize::new(usize::MAX);
 static BUFFERED_BYTES: AtomicUsize = AtomicUsize::new(0);
 static LOADS_COUNT: AtomicUsize = AtomicUsize::new(0);
@@ -27,12 +30,14 @@ pub fn share(divisor: usize, bytes: RangeInclusive<usize>) -> usize {
 
 /// A load that is under way. It holds several blocks between its client and the nodes, so many loads take smaller blocks. They do not
 /// wait for each other, because one client may feed several in turn.
-pub struct Load(());
+pub struct Load {
+    _blocks: Held,
+}
 
 impl Load {
     pub fn begin() -> Load {
         LOADS_COUNT.fetch_add(1, Ordering::Relaxed);
-        Load(())
+        Load { _blocks: Held::new(LOAD_BYTES_MIN) }
     }
 
     /// How much input to gather for the next block.

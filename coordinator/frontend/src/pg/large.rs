@@ -26,9 +26,6 @@ pub(super) const SMALL_BYTES_MAX: usize = 256 << 10;
 /// The most that is read at a time, and the least that must arrive within each `pause_max`.
 const STEP_BYTES: usize = 64 << 10;
 
-/// How often a waiting message checks whether the process has memory again.
-const PRESSURE_PAUSE: Duration = Duration::from_millis(50);
-
 /// The memory for the large messages of all connections.
 pub(super) struct MessageMemory {
     all: Arc<Semaphore>,
@@ -80,9 +77,7 @@ impl Allowance {
         let acquired = async move {
             let of_role = role.acquire_many_owned(bytes).await.ok()?;
             let of_all = all.acquire_many_owned(bytes).await.ok()?;
-            while Pressure::of_growth(0, bytes as usize) == Pressure::Critical {
-                sleep(PRESSURE_PAUSE).await;
-            }
+            Pressure::eased(|| Pressure::of_growth(0, bytes as usize)).await;
             Some(Reservation { _permits: [of_role, of_all], _held: Held::new(bytes as usize) })
         };
         timeout(wait_max, acquired).await.ok().flatten().ok_or_else(|| {

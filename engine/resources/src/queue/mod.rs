@@ -142,9 +142,7 @@ impl Turn {
             }
             let must_be_small = end.is_none() && !held.is_empty() && self.has_too_many_unread();
             if must_be_small && self.progress.result_bytes > HELD_BYTES_MAX {
-                return Err(Error::new(SqlState::OUT_OF_MEMORY, "out of memory for another large result")
-                    .detail("Many open cursors or slow clients have not read their rows.")
-                    .hint("Close some cursors, or raise --memory."));
+                return Err(crate::unread::too_many());
             }
             self.progress.has_answered = match end {
                 Some(_) => !self.progress.is_out_of_memory,

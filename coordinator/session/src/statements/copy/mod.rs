@@ -22,16 +22,21 @@ use gateway::ingest::ScatteredRows;
 use parquet_format::Upload;
 use pgcatalog::privileges::HiddenKeys;
 use planner::{Bindable, ForClient};
+use proto::budget::Pressure;
 use proto::{ColumnId, Error, Result, SqlState};
 use service::{BatchSink, CopyBlock, CopyFormat, CopySink, CopyStream, Outcome, OutputColumn, RowStream};
 use state::TransactionState;
 use std::sync::Arc;
+use std::time::Duration;
 use syntax::ast::{CopySource, CopyStmt, Expr, Ident};
 use tree::{Builder, Coercion, Column, ExprKind, FromItem, RelationName};
 use types::{PgType, TimeContext};
 use write::{
     Changes, LocalRelations, Progress, RowCoercion, RowExpressions, Writer, fitted, for_binder, target_columns,
 };
+
+/// How long a load waits to begin while the process is over its memory limit.
+const MEMORY_WAIT_MAX: Duration = Duration::from_secs(30);
 
 pub async fn run(session: &mut Session, statement: &CopyStmt) -> Result<Outcome> {
     let CopyStmt { source, is_from, target, options, condition } = statement;
@@ -256,6 +261,9 @@ impl Target {
         names: Vec<String>,
         condition: Option<&Expr>,
     ) -> Result<Target> {
+        if tokio::time::timeout(MEMORY_WAIT_MAX, Pressure::eased(Pressure::now)).await.is_err() {
+            Pressure::now().check("another load")?;
+        }
         let table = write::Target::of_copy(session, name).await?.table;
         session.txn.lock_for_rows(&table, Mode::RowExclusive).await?;
         // As it is after the wait.
