@@ -13,7 +13,7 @@ use arrow::compute::concat;
 use arrow::datatypes::{ArrowPrimitiveType, UInt32Type};
 use parking_lot::Mutex;
 use proto::{ChunkLayout, ColumnId, ReplicaId};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -40,7 +40,7 @@ pub(crate) struct Intakes {
 
 pub(super) struct Intake {
     budget: Arc<Budget>,
-    dictionaries: Mutex<HashMap<ColumnId, Weak<Dictionary>>>,
+    dictionaries: Mutex<BTreeMap<ColumnId, Weak<Dictionary>>>,
     watermarks: Mutex<Option<Watermarks>>,
 }
 
@@ -116,34 +116,41 @@ impl Intakes {
 }
 
 impl Intake {
-    /// The columns of a write, in memory of their own.
-    pub(super) fn encode(&self, batch: &RecordBatch, ids: &[ColumnId], layout: &ChunkLayout) -> Vec<Column> {
+    /// The columns of a write, in memory of their own. `is_copy`: the batch is in such memory already.
+    pub(super) fn encode(
+        &self,
+        batch: &RecordBatch,
+        is_copy: bool,
+        ids: &[ColumnId],
+        layout: &ChunkLayout,
+    ) -> Vec<Column> {
+        let column = |id: ColumnId, array: &ArrayRef, expected: usize| {
+            let plain = || Column::new(if is_copy { Arc::clone(array) } else { copied(array.as_ref()) }, Form::Plain);
+            self.encoded(id, array, expected).unwrap_or_else(plain)
+        };
         // A million series may arrive before the first one repeats. The same holds for what describes a series.
+        let series_ids = if layout.is_sorted_by_key() { &[] } else { &layout.sort[..] };
         let all = || ids.iter().zip(batch.columns());
-        let series = all().filter(|(id, _)| layout.sort.contains(id));
-        let series = series.map(|(id, array)| self.column(*id, array, usize::MAX)).collect::<Vec<_>>();
+        let series = all().filter(|(id, _)| series_ids.contains(id));
+        let series = series.map(|(id, array)| column(*id, array, usize::MAX)).collect::<Vec<_>>();
         let count = series.iter().filter_map(|column| Some(column.dictionary()?.len())).max().unwrap_or(0);
         let mut series = series.into_iter();
-        let columns = all().map(|(id, array)| match layout.sort.contains(id) {
+        let columns = all().map(|(id, array)| match series_ids.contains(id) {
             true => series.next().expect("it was encoded above"),
-            false => self.column(*id, array, count + count / 4),
+            false => column(*id, array, count + count / 4),
         });
         columns.collect()
     }
 
-    fn column(&self, id: ColumnId, array: &ArrayRef, expected: usize) -> Column {
-        if let Some(texts) = array.as_string_opt::<i32>()
-            && texts.value_data().len() <= texts.len() * TEXT_BYTES_MAX
-        {
-            let dictionary = self.dictionary(id);
-            if let Some(codes) = dictionary.encode(texts, expected) {
-                return Column::new(Arc::new(codes), Form::Encoded(dictionary));
-            }
-            if let Some(numbers) = uuids::encode(texts) {
-                return Column::new(Arc::new(numbers), Form::Uuid);
-            }
-        }
-        Column::new(copied(array.as_ref()), Form::Plain)
+    /// `None` if the column stays plain.
+    fn encoded(&self, id: ColumnId, array: &ArrayRef, expected: usize) -> Option<Column> {
+        let texts =
+            array.as_string_opt::<i32>().filter(|texts| texts.value_data().len() <= texts.len() * TEXT_BYTES_MAX)?;
+        let dictionary = self.dictionary(id);
+        Some(match dictionary.encode(texts, expected) {
+            Some(codes) => Column::new(Arc::new(codes), Form::Encoded(dictionary)),
+            None => Column::new(Arc::new(uuids::encode(texts)?), Form::Uuid),
+        })
     }
 
     fn dictionary(&self, id: ColumnId) -> Arc<Dictionary> {

@@ -10,6 +10,7 @@
 //!
 //! A `scan` has a `view` of each block. It skips rows by a `filter`, a `lookup` of their key, their `metadata`, or because only
 //! `last_rows` or `selected` series are wanted. Versions that only reads of the past need are `retired`.
+//! A best-first scan reads the blocks in the order of their `ranks`.
 
 mod block;
 mod budget;
@@ -22,6 +23,7 @@ mod intake;
 mod last_rows;
 mod lookup;
 mod metadata;
+mod ranks;
 mod retired;
 mod rows;
 mod scan;
@@ -63,11 +65,19 @@ const SMALL_BLOCKS_MAX: usize = 4 * MERGED_BLOCKS;
 pub(crate) struct Delta {
     blocks: Vec<DeltaBlock>,
     bytes: usize,
+    /// That of all blocks together.
+    stamp: Option<Stamp>,
 }
 
 impl Delta {
     pub(crate) fn blocks(&self) -> &[DeltaBlock] {
         &self.blocks
+    }
+
+    /// The blocks that may have a key of the write that arrived so.
+    pub(crate) fn blocks_to_search(&self, arrival: Option<&Arrival>) -> &[DeltaBlock] {
+        let is_newer = arrival.is_some_and(|arrival| arrival.late.is_none() && arrival.covers(self.stamp.as_ref()));
+        if is_newer { &[] } else { &self.blocks }
     }
 
     pub(crate) fn writes(&self) -> impl Iterator<Item = &DeltaWrite> {
@@ -90,6 +100,8 @@ impl Delta {
 
     pub(crate) fn push(&mut self, block: DeltaBlock) {
         self.bytes += block.bytes();
+        let earlier = (!self.is_empty()).then(|| self.stamp.take());
+        self.stamp = Stamp::common(earlier.into_iter().chain([block.rows.stamp.clone()]));
         self.blocks.push(block);
         while let Some(first) = self.due() {
             if !self.merge(first..self.blocks.len(), u32::MAX) {
@@ -188,6 +200,7 @@ impl Delta {
 
     fn keep_without(&mut self, leaves: impl Fn(&DeltaWrite) -> bool) {
         self.blocks = std::mem::take(&mut self.blocks).into_iter().filter_map(|block| block.without(&leaves)).collect();
+        self.stamp = Stamp::common(self.blocks.iter().map(|block| block.rows.stamp.clone()));
         self.count_bytes();
     }
 

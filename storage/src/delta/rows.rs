@@ -62,8 +62,10 @@ impl DeltaRows {
         let (body, layout) = (&write.body, &write.layout);
         let decode = |body: Bytes| proto::ipc::decode_body(body).map_err(|error| StorageError::BadWrite(error.message));
         // The body is a slice of a message or a log file, and would keep all of that in memory. Either each column is copied
-        // as it is encoded, or the body as a whole.
-        let borrowed = (layout.time.is_some() || body.len() >= ENCODED_BYTES_MIN).then(|| decode(body.clone()));
+        // as it is encoded, or all values together, or the body as a whole.
+        let (tiny, tiny_bytes) = layout.time.and_then(|_| proto::ipc::decode_tiny(body)).unzip();
+        let borrowed = (layout.time.is_some() || body.len() >= ENCODED_BYTES_MIN)
+            .then(|| tiny.map_or_else(|| decode(body.clone()), Ok));
         let is_copyable = |ty: &DataType| !is_list_of_views(ty) && !matches!(ty, DataType::Dictionary(..));
         let borrowed =
             borrowed.transpose()?.filter(|batch| batch.columns().iter().all(|array| is_copyable(array.data_type())));
@@ -89,18 +91,23 @@ impl DeltaRows {
         let intake = is_encoded.then(|| intakes.for_write(write.chunk));
         let arrival = intake.as_ref().and_then(|intake| intake.arrive(&batch, &ids, layout));
         let columns = match &intake {
-            Some(intake) => intake.encode(&batch, &ids, layout),
+            Some(intake) => intake.encode(&batch, tiny_bytes.is_some(), &ids, layout),
             None => batch.columns().iter().map(|array| Column::new(Arc::clone(array), Form::Plain)).collect(),
         };
+        let is_unique = layout.sort.len() == 1 && layout.is_sorted_by_key();
         let rows = DeltaRows {
             schema,
             ids,
-            bytes: if is_encoded { bytes_of(&columns) } else { body.len() },
+            bytes: match tiny_bytes {
+                Some(bytes) => bytes + columns.iter().map(|column| size_of_val(&*column.array)).sum::<usize>(),
+                None if is_encoded => bytes_of(&columns),
+                None => body.len(),
+            },
             columns,
             len: batch.num_rows(),
             time_column: layout.time,
             time,
-            series_column: layout.sort.first().copied().filter(|id| Some(*id) != layout.time),
+            series_column: layout.sort.first().copied().filter(|id| Some(*id) != layout.time && !is_unique),
             plain_bytes: body.len(),
             stamp: arrival.as_ref().map(Arrival::stamp),
             keys_count: layout.keys.len() - usize::from(arrival.as_ref().is_some_and(|arrival| arrival.late.is_none())),
@@ -131,7 +138,8 @@ impl DeltaRows {
 
     /// The column in which `Column::look_up` may be used.
     pub(super) fn indexed_column(&self) -> Option<ColumnId> {
-        self.series_column.filter(|_| INDEXED_ROWS.contains(&self.len))
+        let has_integers = |id: &ColumnId| self.column(*id).is_some_and(|column| column.array.data_type().is_integer());
+        self.series_column.filter(|id| INDEXED_ROWS.contains(&self.len) && has_integers(id))
     }
 
     /// How many series the chunk's dictionary has, or 0.

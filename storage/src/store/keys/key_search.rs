@@ -18,7 +18,7 @@ use proto::data_node::KEY_LABEL;
 use proto::{ColumnId, CommitSeq, ScanTally, TxnId, UniqueKey};
 use segment::projection::{Projection, ScanColumn};
 use segment::{READ_ROWS, Segment, SegmentScan, Selection, selected};
-use std::cell::OnceCell;
+use std::cell::{LazyCell, OnceCell};
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -90,7 +90,7 @@ impl Probe {
         self.rows().map_or_else(|error| error, |rows| rows.violation(&self.key, &names(&self.written, &self.key), row))
     }
 
-    fn arrival(&self) -> Option<&Arrival> {
+    pub(super) fn arrival(&self) -> Option<&Arrival> {
         self.written.arrival.as_ref().filter(|arrival| arrival.key() == self.key.columns)
     }
 
@@ -165,7 +165,7 @@ impl Core {
         let deletes = chunk.map(|chunk| Arc::clone(&chunk.deletes)).unwrap_or_default();
         let indexes = state.txns.get(&txn).map(|entry| Arc::clone(&entry.key_indexes));
         let staged = probe.rivals(&state, write)?.into_values().filter_map(|entry| entry.staged.get(&write.chunk));
-        let committed = chunk.into_iter().flat_map(|chunk| chunk.delta.blocks());
+        let committed = chunk.into_iter().flat_map(|chunk| chunk.delta.blocks_to_search(probe.arrival()));
         let blocks = staged.flat_map(|staged| staged.in_memory()).chain(committed.map(|block| &block.rows));
         let blocks = blocks.filter(|rows| probe.concerns(write, rows));
         let is_unhashed =
@@ -200,7 +200,8 @@ impl Core {
             true => index.find(self, probe.rows()?.hashes())?,
             false => HashMap::new(),
         };
-        let (predicates, projection) = (probe.rows()?.predicates(&probe.key.columns)?, probe.projection(write));
+        let (written, projection) = (probe.rows()?, probe.projection(write));
+        let predicates = LazyCell::new(|| written.predicates(&probe.key.columns));
         let tally = Arc::<ScanTally>::default();
         let split = SplitKeys::of(write, &probe.key.columns);
         for segment in segments {
@@ -216,17 +217,18 @@ impl Core {
                 probe.hits.extend((!matches.is_empty()).then_some((part, matches)));
                 continue;
             }
-            let rows = match is_covered {
-                true => Selection::at(candidates[&number].iter()),
-                false => selected(&open, &predicates, &tally)?,
+            let skipped_before = tally.totals().rows_skipped_by_index;
+            let (rows, predicates) = match is_covered {
+                true => (Selection::at(candidates[&number].iter()), &[][..]),
+                false => (selected(&open, &predicates, &tally)?, &predicates[..]),
             };
-            if rows.rows.is_empty() {
-                continue;
-            }
+            // A key that Bloom filters were asked for costs about as much as a row.
+            let asked = (tally.totals().rows_skipped_by_index - skipped_before).min(write.rows.len() as u64);
+            let cost = rows.rows_count() as u64 + asked;
             // What is removed stays removed.
             let hidden = deletes.get(&part).map(|deletes| deletes.hidden(CommitSeq::MAX));
             let view = PartView { chunk: write.chunk, part, hidden };
-            if !is_covered && index.note_read(self, &segment.record, rows.rows_count() as u64) {
+            if !is_covered && cost > 0 && index.note_read(self, &segment.record, cost) {
                 let all = SegmentScan::new(
                     Arc::clone(&open),
                     view.clone(),
@@ -237,8 +239,11 @@ impl Core {
                 )?;
                 index.cover(self, number, all.map(|batch| entries_of(number, &batch?)))?;
             }
+            if rows.rows.is_empty() {
+                continue;
+            }
             let (projection, tally, mut matches) = (projection.clone(), Arc::clone(&tally), Vec::new());
-            for batch in SegmentScan::of(open, view, projection, &predicates, rows, CommitSeq::MAX, READ_ROWS, tally)? {
+            for batch in SegmentScan::of(open, view, projection, predicates, rows, CommitSeq::MAX, READ_ROWS, tally)? {
                 let (keys, positions) = keys_and_positions(&batch?)?;
                 let same = probe.rows()?.matches(&keys)?.into_iter();
                 matches.extend(same.map(|(new, old)| (new, positions.value(old as usize) as u32)));

@@ -98,7 +98,7 @@ impl Look<'_> {
     /// Against committed rows, of the delta and of segments.
     fn committed(&self) -> Result<Option<Busy>> {
         let Some(chunk) = self.state.chunks.get(&self.write.chunk) else { return Ok(None) };
-        for block in chunk.delta.blocks() {
+        for block in chunk.delta.blocks_to_search(self.probe.arrival()) {
             let removed = block.deletes().all();
             let same =
                 self.probe.matches(self.write, &block.rows)?.into_iter().filter(|(_, old)| !removed.contains(*old));

@@ -137,7 +137,7 @@ impl Core {
     fn replaced(&self, txn: TxnId, write: &StagedWrite, probe: &Probe, snapshot: CommitSeq) -> Result<Vec<Replaced>> {
         let (state, mut all) = (self.state.lock(), Vec::new());
         let Some(chunk) = state.chunks.get(&write.chunk) else { return Ok(all) };
-        for block in chunk.delta.blocks() {
+        for block in chunk.delta.blocks_to_search(probe.arrival()) {
             let mut matches = probe.matches(write, &block.rows)?;
             matches.retain(|(_, old)| !block.deletes().all().contains(*old) && block.write_at(*old).1.seq <= snapshot);
             if !matches.is_empty() {

@@ -4,9 +4,10 @@ use super::Rejected;
 use crate::http::points::{NANOS, SERIES, TIME, with_key};
 use crate::http::series_limit::{PointKey, Refusal};
 use arrow::array::{
-    ArrayRef, BooleanArray, Decimal128Array, Float64Array, Int16Array, Int64Array, StringArray, StringBuilder,
+    ArrayRef, BooleanArray, Decimal128Array, Float64Array, Int16Array, Int64Array, StringArray,
     TimestampMicrosecondArray,
 };
+use arrow::buffer::{NullBuffer, OffsetBuffer};
 use foldhash::{HashMap, HashMapExt};
 use lineprotocol::{KEY, KEYS_MAX, Line, Result, Value};
 use proto::metrics::METRICS;
@@ -141,7 +142,7 @@ impl<'a> Measurement<'a> {
                         .with_data_type(PgType::Timestamptz.arrow()),
                 ),
                 NANOS => Arc::new(Int16Array::from_iter_values(keys.iter().map(|key| key.1.rem_euclid(1000) as i16))),
-                SERIES => Arc::new(StringArray::from_iter_values(keys.iter().map(|key| key.0))),
+                SERIES => texts(keys.iter().map(|key| key.0), None),
                 _ => own(column)?.array(&rows, keys.len())?,
             })
         };
@@ -164,22 +165,29 @@ impl Column<'_> {
                 cells.iter().map(|cell| if let Some(Value::$kind(value)) = cell { Some(value) } else { None })
             };
         }
+        // Arrow's builders allocate several times more.
+        let nulls =
+            cells.iter().any(Option::is_none).then(|| cells.iter().map(Option::is_some).collect::<NullBuffer>());
         Some(match cells.iter().flatten().next()? {
-            Value::Float(_) => Arc::new(all!(Float).map(Option::<&_>::copied).collect::<Float64Array>()),
-            Value::Integer(_) => Arc::new(all!(Integer).map(Option::<&_>::copied).collect::<Int64Array>()),
-            Value::Boolean(_) => Arc::new(all!(Boolean).map(Option::<&_>::copied).collect::<BooleanArray>()),
-            Value::Text(_) => {
-                let mut texts =
-                    StringBuilder::with_capacity(rows_count, all!(Text).flatten().map(|text| text.len()).sum());
-                texts.extend(all!(Text));
-                Arc::new(texts.finish())
+            Value::Float(_) => Arc::new(Float64Array::new(all!(Float).map(|it| *it.unwrap_or(&0.0)).collect(), nulls)),
+            Value::Integer(_) => Arc::new(Int64Array::new(all!(Integer).map(|it| *it.unwrap_or(&0)).collect(), nulls)),
+            Value::Boolean(_) => {
+                Arc::new(BooleanArray::new(all!(Boolean).map(|it| it == Some(&true)).collect(), nulls))
             }
+            Value::Text(_) => texts(all!(Text).map(|text| text.map_or("", |text| &**text)), nulls),
             Value::Unsigned(_) => {
                 let numbers = all!(Unsigned).map(|value| value.copied().map(i128::from)).collect::<Decimal128Array>();
                 Arc::new(numbers.with_data_type(arrow::datatypes::DataType::Decimal128(20, 0)))
             }
         })
     }
+}
+
+fn texts<'a>(all: impl Iterator<Item = &'a str> + Clone, nulls: Option<NullBuffer>) -> ArrayRef {
+    let offsets = OffsetBuffer::<i32>::from_lengths(all.clone().map(str::len));
+    let mut bytes = Vec::with_capacity(offsets[offsets.len() - 1] as usize);
+    all.for_each(|text| bytes.extend_from_slice(text.as_bytes()));
+    Arc::new(StringArray::new(offsets, bytes.into(), nulls))
 }
 
 fn type_of(value: &Value<'_>) -> PgType {

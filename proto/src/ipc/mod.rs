@@ -1,16 +1,15 @@
 //! Record batches as Arrow IPC stream bytes: whole bodies for writes, a growing stream for results.
 //!
 //! A body begins with its schema, which takes longer to write and to read than a few rows. So the process remembers the
-//! schemas of small bodies.
+//! schemas of small bodies, and writes and reads their `flat` columns itself.
+
+mod flat;
 
 use crate::footprint::with_own_views;
 use crate::{Error, SqlState};
-use arrow::array::{ArrayRef, BooleanArray, PrimitiveArray, RecordBatch, StringArray};
-use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
-use arrow::datatypes::{
-    ArrowNativeType, ArrowPrimitiveType, DataType, Float64Type, Int16Type, Int64Type, SchemaRef, TimeUnit,
-    TimestampMicrosecondType,
-};
+use arrow::array::RecordBatch;
+use arrow::buffer::Buffer;
+use arrow::datatypes::{DataType, SchemaRef};
 use arrow::error::ArrowError;
 use arrow::ipc::reader::{StreamDecoder, read_record_batch};
 use arrow::ipc::writer::{
@@ -21,10 +20,12 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 use std::cell::RefCell;
 use std::hash::Hash;
-use std::sync::{Arc, LazyLock};
+use std::sync::LazyLock;
 
 /// In a larger body the schema does not matter, but another copy of the rows would.
 const SMALL_BYTES_MAX: usize = 64 << 10;
+/// Values of up to this size cost less to copy together than column by column.
+const TINY_BYTES_MAX: usize = 2 << 10;
 /// That of the widest type. Arrow's default of 64 would make most of a small body padding.
 const SMALL_ALIGNMENT: usize = 16;
 /// A schema takes about this many times as much memory as its encoding.
@@ -103,6 +104,9 @@ fn encode_small(batch: &RecordBatch) -> Result<Vec<u8>, ArrowError> {
             head
         }
     };
+    if let Some(body) = flat::encode(&head, batch) {
+        return Ok(body);
+    }
     let (_, rows) = SCRATCH.with_borrow_mut(|scratch| {
         IpcDataGenerator::default().encode(batch, &mut DictionaryTracker::new(false), &options, scratch)
     })?;
@@ -147,6 +151,18 @@ pub fn decode_body(body: Bytes) -> Result<RecordBatch, Error> {
     Ok(batch)
 }
 
+/// As [`decode_body`], but the arrays share one copy of the values, whose size is returned too. `None` unless the body is sound, and
+/// has only a few values of flat types.
+pub fn decode_tiny(body: &Bytes) -> Option<(RecordBatch, usize)> {
+    let (_, rest) = split_header(body)?;
+    let (header, values) =
+        split_header(rest.strip_suffix(&END)?).filter(|(_, values)| values.len() <= TINY_BYTES_MAX)?;
+    let message = root_as_message(header).ok().filter(|message| message.bodyLength() == values.len() as i64)?;
+    let known = SCHEMAS.read().entries.get(&body[..body.len() - rest.len()]).cloned();
+    let schema = known.or_else(|| Some(decode_body(body.clone()).ok()?.schema()))?;
+    Some((flat::decode(&Buffer::from_slice_ref(values), message.header_as_record_batch()?, &schema)?, values.len()))
+}
+
 /// `None` unless exactly one sound batch follows `start`.
 fn decode_known(body: &Bytes, start: usize, schema: SchemaRef) -> Option<RecordBatch> {
     let (header, values) = split_header(body[start..].strip_suffix(&END)?)?;
@@ -155,56 +171,8 @@ fn decode_known(body: &Bytes, start: usize, schema: SchemaRef) -> Option<RecordB
     let is_copied = values.len() <= SMALL_BYTES_MAX && !values.as_ptr().cast::<u64>().is_aligned();
     let values = if is_copied { Buffer::from_slice_ref(values) } else { Buffer::from(body.slice_ref(values)) };
     let header = message.header_as_record_batch()?;
-    let flat = if values.len() <= SMALL_BYTES_MAX { decode_flat(&values, header, &schema) } else { None };
+    let flat = if values.len() <= SMALL_BYTES_MAX { flat::decode(&values, header, &schema) } else { None };
     flat.or_else(|| read_record_batch(&values, header, schema, &Default::default(), None, &message.version()).ok())
-}
-
-/// As `read_record_batch`, which allocates several times for each column. `None` unless the batch is sound and aligned, and has only
-/// the usual types of points.
-fn decode_flat(values: &Buffer, header: arrow::ipc::RecordBatch<'_>, schema: &SchemaRef) -> Option<RecordBatch> {
-    let is_plain = header.compression().is_none() && header.variadicBufferCounts().is_none();
-    let len = u32::try_from(header.length()).ok().filter(|_| is_plain)? as usize;
-    let mut buffers = header.buffers()?.iter().map_while(|buffer| {
-        let (start, bytes) = (usize::try_from(buffer.offset()).ok()?, usize::try_from(buffer.length()).ok()?);
-        (start.checked_add(bytes)? <= values.len()).then(|| values.slice_with_length(start, bytes))
-    });
-    let bits = |buffer: Buffer| (len <= 8 * buffer.len()).then(|| BooleanBuffer::new(buffer, 0, len));
-    let mut columns = Vec::<ArrayRef>::with_capacity(schema.fields().len());
-    for (field, node) in schema.fields().iter().zip(header.nodes()?.iter()) {
-        let (ty, validity, first) = (field.data_type(), buffers.next()?, buffers.next()?);
-        let nulls = if node.null_count() == 0 { None } else { Some(NullBuffer::new(bits(validity)?)) };
-        if (node.length(), node.null_count()) != (len as i64, nulls.as_ref().map_or(0, NullBuffer::null_count) as i64) {
-            return None;
-        }
-        columns.push(match ty {
-            DataType::Int16 => numbers::<Int16Type>(ty, scalars(first, len)?, nulls),
-            DataType::Int64 => numbers::<Int64Type>(ty, scalars(first, len)?, nulls),
-            DataType::Float64 => numbers::<Float64Type>(ty, scalars(first, len)?, nulls),
-            DataType::Timestamp(TimeUnit::Microsecond, _) => {
-                numbers::<TimestampMicrosecondType>(ty, scalars(first, len)?, nulls)
-            }
-            DataType::Boolean => Arc::new(BooleanArray::new(bits(first)?, nulls)),
-            DataType::Utf8 => {
-                let offsets =
-                    scalars::<i32>(first, len + 1).filter(|offsets| offsets[0] >= 0 && offsets.is_sorted())?;
-                Arc::new(StringArray::try_new(OffsetBuffer::new(offsets), buffers.next()?, nulls).ok()?)
-            }
-            _ => return None,
-        });
-    }
-    RecordBatch::try_new(Arc::clone(schema), columns).ok()
-}
-
-fn scalars<T: ArrowNativeType>(buffer: Buffer, len: usize) -> Option<ScalarBuffer<T>> {
-    (buffer.len() == len * size_of::<T>() && buffer.as_ptr().cast::<T>().is_aligned()).then(|| buffer.into())
-}
-
-fn numbers<T: ArrowPrimitiveType>(
-    ty: &DataType,
-    values: ScalarBuffer<T::Native>,
-    nulls: Option<NullBuffer>,
-) -> ArrayRef {
-    Arc::new(PrimitiveArray::<T>::new(values, nulls).with_data_type(ty.clone()))
 }
 
 /// The header of the first message, and all that follows it.
@@ -265,7 +233,7 @@ impl BatchDecoder {
 mod tests {
     use super::*;
     use arrow::array::{Int64Array, RecordBatchOptions, StringArray};
-    use arrow::datatypes::{DataType, Field, Schema};
+    use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
     use std::sync::Arc;
 
     fn batch(values: &[i64]) -> RecordBatch {
@@ -314,8 +282,8 @@ mod tests {
 
     #[test]
     fn flat_columns_are_decoded_as_arrow_does_even_if_a_byte_is_damaged() {
-        use DataType::{Boolean, Float64, Int16, Int64, Timestamp, Utf8};
-        let types = [Boolean, Float64, Int16, Int64, Timestamp(TimeUnit::Microsecond, None), Utf8];
+        use DataType::{Boolean, Float64, Int16, Int32, Int64, Timestamp, Utf8};
+        let types = [Boolean, Float64, Int16, Int32, Int64, Timestamp(TimeUnit::Microsecond, None), Utf8];
         let all = (0..20_i64).map(|n| (n % 7 != 3).then_some(n % 5 * 99)).collect::<Int64Array>();
         let all =
             RecordBatch::try_from_iter(types.map(|ty| (ty.to_string(), arrow::compute::cast(&all, &ty).unwrap())))
@@ -324,12 +292,18 @@ mod tests {
             let (header, values) = split_header(bytes)?;
             let (header, values) =
                 (root_as_message(header).ok()?.header_as_record_batch()?, Buffer::from_slice_ref(values));
-            let flat = decode_flat(&values, header, all.schema_ref())?;
+            let flat = flat::decode(&values, header, all.schema_ref())?;
             let plain =
                 read_record_batch(&values, header, all.schema(), &Default::default(), None, &MetadataVersion::V5);
             assert_eq!(flat, plain.unwrap());
             Some(flat)
         };
+        for (start, end) in (0..20).flat_map(|start| (start + 1..=20).map(move |end| (start, end))) {
+            let rows = all.slice(start, end - start);
+            let body = encode_body(&rows).unwrap();
+            assert_eq!(decode_tiny(&body).unwrap().0, rows);
+            assert_eq!(BatchDecoder::default().decode(body).unwrap(), [rows]);
+        }
         for rows in [all.slice(1, 1), all.slice(3, 1), all.slice(2, 17)] {
             let sound = split_header(&encode_body(&rows).unwrap()).unwrap().1.to_vec();
             assert_eq!(decoded(&sound), Some(rows));
@@ -346,6 +320,7 @@ mod tests {
         let body = encode_body(&batch(&[1, 2, 3])).unwrap();
         decode_body(body.clone()).unwrap();
         for length in 0..body.len() - END.len() {
+            assert!(decode_tiny(&body.slice(..length)).is_none());
             assert!(decode_body(body.slice(..length)).is_err(), "the first {length} of {} bytes", body.len());
         }
         let twice = [&body[..body.len() - END.len()], &body[..]].concat();
@@ -354,13 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn the_schemas_of_many_tables_are_decoded_once_and_bodies_stay_as_arrow_writes_them() {
-        let whole = |batch: &RecordBatch| {
-            let options = IpcWriteOptions::try_new(SMALL_ALIGNMENT, false, MetadataVersion::V5).unwrap();
-            let mut stream = StreamWriter::try_new_with_options(Vec::new(), batch.schema_ref(), options).unwrap();
-            stream.write(batch).unwrap();
-            stream.into_inner().unwrap()
-        };
+    fn the_schemas_of_many_tables_are_decoded_once_and_arrow_reads_their_bodies() {
         let mut first = Vec::new();
         for round in 0..3 {
             for table in 0..300 {
@@ -368,7 +337,7 @@ mod tests {
                 let rows =
                     RecordBatch::try_from_iter([format!("c{table}"), "b".to_owned()].into_iter().zip(columns)).unwrap();
                 let body = encode_body(&rows).unwrap();
-                assert_eq!(body, whole(&rows));
+                assert_eq!(BatchDecoder::default().decode(body.clone()).unwrap(), std::slice::from_ref(&rows));
                 let offset = table % 16;
                 let decoded =
                     decode_body(Bytes::from([&[0; 16][..offset], &body[..]].concat()).slice(offset..)).unwrap();
