@@ -2,7 +2,7 @@
 //!
 //! Statements cause all refreshes, so a table that nobody joins costs nothing. A table has one refresh at a time. It counts the
 //! rows, which nodes do from memory, and samples only columns that are new or outdated. What a silent node last said is kept.
-//! Most refreshes of a long hypertable count only its newest chunks.
+//! Most refreshes of a long hypertable count only its newest chunks, and those of a table with many partitions only the last ones.
 
 use crate::table::{ColumnStatistics, TableStatistics, kind_of};
 use datafusion::common::runtime::SpawnedTask;
@@ -114,14 +114,21 @@ impl Entry {
     /// The chunks to count, if the counts of the others and the samples are still good.
     fn part_to_count(&self, demand: &Demand, now: Duration) -> Option<Vec<Arc<ChunkDef>>> {
         let (known, count) = (self.statistics.borrow(), demand.chunks.rough_count());
+        let scheme = demand.table.partition.scheme.as_ref();
+        let known_count = if scheme.is_some() { self.full.chunks_count } else { known.chunks.len() };
         let is_enough = demand.freshness != Freshness::Current
             && count > NEWEST_CHUNKS
             && now < self.full.started + FULL_AGE_PER_CHUNK * count as u32
             && known.is_complete
-            && known.chunks.len().abs_diff(count) < NEWEST_CHUNKS
+            && known_count.abs_diff(count) < NEWEST_CHUNKS
             && known.columns.values().all(|column| !has_other_size(column, known.rows))
             && self.has_columns(demand);
-        is_enough.then(|| demand.chunks.newest(NEWEST_CHUNKS))?
+        is_enough.then(|| match scheme {
+            Some(scheme) => {
+                Some(demand.chunks.of_partitions(&scheme.last_leaves().take(NEWEST_CHUNKS).collect::<Vec<_>>()))
+            }
+            None => demand.chunks.newest(NEWEST_CHUNKS),
+        })?
     }
 }
 

@@ -41,11 +41,6 @@ impl CatalogState {
         self.is_within(table, other) || self.is_within(other, table)
     }
 
-    /// The table, and those above and below it.
-    pub fn sharing_rows(&self, table: TableId) -> impl Iterator<Item = TableId> {
-        self.ancestors(table).skip(1).chain(self.tree(table)).map(|other| other.id)
-    }
-
     /// A relation that is no partition is its own root.
     pub fn root_of(&self, table: TableId) -> TableId {
         self.ancestors(table).last().map_or(table, |root| root.id)
@@ -70,12 +65,15 @@ impl CatalogState {
             let attached = only.iter().filter(|partition| catalog.is_within(**partition, id));
             attached.flat_map(|partition| catalog.chunks(*partition).iter()).cloned().collect()
         };
-        TableChunks::Partitioned(scheme.partitions().len(), Arc::new(lookup))
+        TableChunks::Partitioned(scheme.partitions().count(), Arc::new(lookup))
     }
 
     /// Whether the table may have rows.
     pub fn has_chunks(&self, table: TableId) -> bool {
-        self.chunks_in(table).next().is_some()
+        match self.table_by_id(table).and_then(|table| table.partition.scheme.as_ref()) {
+            Some(scheme) => scheme.partitions().iter().any(|partition| self.has_chunks(partition.table)),
+            None => !self.chunks(table).is_empty(),
+        }
     }
 
     /// The foreign keys that may refer to rows of the table, each with its own table. That of a partitioned table stands for the
@@ -147,11 +145,9 @@ impl CatalogState {
             let text = format!("a tree of partitions can have at most {LEVELS_MAX} levels");
             return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text));
         }
-        let clashes = |other: &Arc<Partition>| match (bound, &other.bound) {
-            (Bound::Hash { modulus: a, .. }, Bound::Hash { modulus: b, .. }) => !a.max(b).is_multiple_of(*a.min(b)),
-            _ => false,
-        };
-        if scheme.partitions().iter().any(clashes) {
+        if let Bound::Hash { modulus, .. } = *bound
+            && scheme.partitions().moduli().any(|other| !modulus.max(other).is_multiple_of(modulus.min(other)))
+        {
             let text = "every hash partition modulus must be a factor of the next larger modulus";
             return Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, text));
         }
@@ -164,9 +160,9 @@ impl CatalogState {
 
     fn detach(&mut self, id: TableId) -> Result<()> {
         let own = &mut self.edit_table(id)?.partition;
-        let Some((parent, _)) = own.of.take() else { return Ok(()) };
+        let Some((parent, bound)) = own.of.take() else { return Ok(()) };
         own.inherited.clear();
-        self.set_entry(parent, id, None)?;
+        self.set_entry(parent, &bound, None)?;
         self.update_ancestors(parent)
     }
 
@@ -179,9 +175,9 @@ impl CatalogState {
         children.into_iter().for_each(|child| self.forget_table(child));
     }
 
-    fn set_entry(&mut self, parent: TableId, table: TableId, entry: Option<Partition>) -> Result<()> {
+    fn set_entry(&mut self, parent: TableId, bound: &Bound, entry: Option<Partition>) -> Result<()> {
         if let Some(scheme) = &mut self.edit_table(parent)?.partition.scheme {
-            *scheme = Arc::new(scheme.with(table, entry));
+            Arc::make_mut(scheme).set(bound, entry);
         }
         Ok(())
     }
@@ -191,15 +187,15 @@ impl CatalogState {
         let table = Arc::clone(self.existing_table(id)?);
         let Some((parent, bound)) = table.partition.of.clone() else { return Ok(()) };
         let scheme = table.partition.scheme.clone();
-        let entry = Partition { table: id, bound, scheme, has_own_rules: has_own_rules(&table) };
+        let entry = Partition { table: id, bound: bound.clone(), scheme, has_own_rules: has_own_rules(&table) };
         let above = self.existing_table(parent)?;
         let next_column = above.next_column.max(table.next_column);
-        let is_known = above.partition.scheme.iter().flat_map(|it| it.partitions()).any(|known| **known == entry);
+        let is_known = above.partition.scheme.iter().any(|scheme| scheme.partitions().get(&bound) == Some(&entry));
         if is_known && next_column == above.next_column {
             return Ok(());
         }
         self.edit_table(parent)?.next_column = next_column;
-        self.set_entry(parent, id, Some(entry))?;
+        self.set_entry(parent, &bound, Some(entry))?;
         self.update_ancestors(parent)
     }
 

@@ -143,6 +143,9 @@ pub async fn spread(session: &mut dyn Context, before: &TableDef) -> Result<()> 
     gone.retain(|piece| all.iter().all(|other| other.oid() != piece.oid()));
     let mut defaults = now.columns.iter().map(inherited_column).collect::<Vec<_>>();
     defaults.retain(|new| before.column_by_id(new.id).is_none_or(|old| inherited_column(old).default != new.default));
+    if gone.is_empty() && changed.is_empty() && defaults.is_empty() {
+        return Ok(());
+    }
     for table in now.partition.children() {
         let partition = current(session, table).await?;
         for piece in &gone {

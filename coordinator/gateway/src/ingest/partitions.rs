@@ -29,8 +29,7 @@ impl Router<'_> {
         // From the root down: an expression need not have a value for rows that never reach it.
         for pair in line.windows(2).rev() {
             let Some(scheme) = &pair[1].partition.scheme else { continue };
-            let is_own = |at: &Option<usize>| at.is_some_and(|at| scheme.partitions()[at].table == pair[0].id);
-            if !self.positions(scheme, &self.key(scheme, rows)?)?.iter().all(is_own) {
+            if self.partitions(scheme, &self.key(scheme, rows)?)?.iter().any(|id| *id != Some(pair[0].id)) {
                 return Ok(false);
             }
         }
@@ -74,12 +73,13 @@ impl Router<'_> {
         let (table, mut leaves) = (self.defined(id)?, vec![id; rows.num_rows()]);
         let Some(scheme) = &table.partition.scheme else { return Ok(leaves) };
         let key = self.key(scheme, rows)?;
-        for (position, numbers) in grouped(self.positions(scheme, &key)?) {
-            let Some(position) = position else { return Err(no_partition(table, scheme, &key, numbers[0] as usize)?) };
-            let partition = &scheme.partitions()[position];
-            let below = match partition.scheme {
-                Some(_) => self.leaves_below(partition.table, &taken(rows, &numbers)?)?,
-                None => vec![partition.table; numbers.len()],
+        for (partition, numbers) in grouped(self.partitions(scheme, &key)?) {
+            let Some(partition) = partition else {
+                return Err(no_partition(table, scheme, &key, numbers[0] as usize)?);
+            };
+            let below = match self.defined(partition)?.partition.scheme {
+                Some(_) => self.leaves_below(partition, &taken(rows, &numbers)?)?,
+                None => vec![partition; numbers.len()],
             };
             numbers.iter().zip(below).for_each(|(number, leaf)| leaves[*number as usize] = leaf);
         }
@@ -90,17 +90,17 @@ impl Router<'_> {
         scheme.key.iter().map(|item| self.keys.partition_values(self.table, scheme, item, rows)).collect()
     }
 
-    /// The position of each row's partition.
-    fn positions(&self, scheme: &Scheme, key: &[ArrayRef]) -> Result<Vec<Option<usize>>> {
+    /// The partition of each row.
+    fn partitions(&self, scheme: &Scheme, key: &[ArrayRef]) -> Result<Vec<Option<TableId>>> {
         let types = scheme.key.iter().map(|item| item.ty(self.table)).collect::<Vec<_>>();
         let columns = key.iter().zip(&types).map(|(column, ty)| Value::of_column(column, ty).map(Vec::into_iter));
         let (mut columns, mut row) = (columns.collect::<Result<Vec<_>>>()?, Vec::<Value>::new());
-        let position = |_| {
+        let partition = |_| {
             row.clear();
             row.extend(columns.iter_mut().filter_map(|column| column.next()));
-            scheme.find(&row, &types)
+            scheme.find(&row, &types).map(|partition| partition.table)
         };
-        Ok((0..key[0].len()).map(position).collect())
+        Ok((0..key[0].len()).map(partition).collect())
     }
 }
 

@@ -7,6 +7,7 @@ use super::state::Transaction;
 use crate::Cluster;
 use crate::ingest::Addresses;
 use arrow::array::UInt32Array;
+use catalog::CatalogState;
 use definitions::TableDef;
 use parking_lot::Mutex;
 use proto::{ChunkLayout, ChunkWrite, Error, NodeName, NodeTransactions, Result, SubTxn, TableId, TxnId, WriteKind};
@@ -18,10 +19,19 @@ const SPARE_IDENTITIES_MAX: usize = 100_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Watched {
-    /// Any of its rows.
+    /// Any row that is written through this table.
     Table(TableId),
+    /// The same, or through a partition below it.
+    Tree(TableId),
     /// By its address: replica, part and row.
     Row((i64, i64, i64)),
+}
+
+impl Watched {
+    /// What a reader of the table watches. A write changes one of these exactly if the two tables share rows.
+    pub fn of_read(catalog: &CatalogState, table: TableId) -> impl Iterator<Item = Watched> {
+        catalog.ancestors(table).map(|above| Watched::Table(above.id)).chain([Watched::Tree(table)])
+    }
 }
 
 pub struct Watch {
@@ -113,6 +123,13 @@ impl Watches {
                     state.changes.push((sub, watched));
                 }
             }
+        }
+    }
+
+    pub(crate) fn note_table(&self, sub: SubTxn, catalog: &CatalogState, table: TableId) {
+        if !self.is_empty() {
+            self.note(sub, [Watched::Table(table)]);
+            catalog.ancestors(table).for_each(|above| self.note(sub, [Watched::Tree(above.id)]));
         }
     }
 

@@ -142,7 +142,7 @@ impl Transaction {
     async fn stored_form(&mut self, table: &TableDef, batch: RecordBatch) -> Result<RecordBatch> {
         let batch = ingest::check(table, batch)?;
         self.note_unchecked(table, &batch);
-        self.watches.note(self.staging.sub(), [Watched::Table(table.id)]);
+        self.watches.note_table(self.staging.sub(), &self.view, table.id);
         self.cluster.with_computed_keys(table, batch).await
     }
 
@@ -264,7 +264,8 @@ impl Transaction {
         let mut blocks = Blocks::default();
         if kind == WriteKind::Delete {
             let removed = (0..rows.len()).map(|row| Watched::Row(rows.get(row)));
-            self.watches.note(self.staging.sub(), removed.chain([Watched::Table(table.id)]));
+            self.watches.note(self.staging.sub(), removed);
+            self.watches.note_table(self.staging.sub(), &self.view, table.id);
             if !self.watches.is_empty() {
                 Box::pin(self.note_moved(table, rows)).await?;
             }

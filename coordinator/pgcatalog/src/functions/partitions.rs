@@ -124,7 +124,7 @@ impl Key {
             }
             Bound::Default => {
                 let (mut values, mut ranges) = (Vec::new(), Vec::new());
-                for other in scheme.partitions() {
+                for other in scheme.partitions().iter() {
                     match &other.bound {
                         Bound::List(list) => values.extend_from_slice(list),
                         Bound::Range { from, to } => {

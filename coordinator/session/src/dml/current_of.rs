@@ -81,7 +81,7 @@ pub async fn tell_cursors(
     }
     let mut identity = positions(table).into_iter().map(|at| &table.columns[at]);
     if !set.is_empty() && identity.any(|column| table.may_change(column, &set)) {
-        cursors.note_update(used, &catalog.sharing_rows(table.id).collect::<Vec<_>>(), generation);
+        cursors.note_update(used, &|other| catalog.share_rows(table.id, other), generation);
     }
     Ok(())
 }

@@ -241,9 +241,9 @@ impl Cursors {
     }
 
     /// As [`Sources::note_update`], for all but the cursor that the statement has `used`.
-    pub fn note_update(&mut self, used: Option<&str>, tables: &[TableId], generation: u64) {
+    pub fn note_update(&mut self, used: Option<&str>, is_updated: &dyn Fn(TableId) -> bool, generation: u64) {
         let others = self.open.iter_mut().filter(|(name, _)| used != Some(name.as_str()));
-        others.for_each(|(_, cursor)| cursor.sources.note_update(tables, generation));
+        others.for_each(|(_, cursor)| cursor.sources.note_update(is_updated, generation));
     }
 
     pub fn is_empty(&self) -> bool {

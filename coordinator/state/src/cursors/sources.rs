@@ -124,7 +124,7 @@ impl Sources {
         while let Some(id) = pending.pop() {
             match catalog.relation_by_id(id).filter(|_| seen.insert(id)) {
                 Some(Relation::View(view)) => pending.extend(view.query.dependencies().relations.keys()),
-                Some(Relation::Table(_)) => tables.extend(catalog.sharing_rows(id).map(Watched::Table)),
+                Some(Relation::Table(_)) => tables.extend(Watched::of_read(&catalog, id)),
                 _ => {}
             }
         }
@@ -241,9 +241,9 @@ impl Sources {
         Ok(())
     }
 
-    /// A statement that did not use this cursor has updated identities in these tables.
-    pub fn note_update(&mut self, tables: &[TableId], generation: u64) {
-        for scan in self.scans.iter_mut().filter(|scan| tables.contains(&scan.table)) {
+    /// A statement that did not use this cursor has updated identities in some tables.
+    pub fn note_update(&mut self, is_updated: &dyn Fn(TableId) -> bool, generation: u64) {
+        for scan in self.scans.iter_mut().filter(|scan| is_updated(scan.table)) {
             scan.updated_in.get_or_insert(generation);
         }
     }

@@ -243,7 +243,7 @@ impl Keys {
         };
         let (mut schemes, mut all) = (Vec::from_iter(self.scheme.as_ref()), Vec::new());
         while let Some(scheme) = schemes.pop() {
-            for partition in scheme.partitions() {
+            for partition in scheme.partitions().iter() {
                 let has_left = catalog.ancestors(partition.table).all(|above| above.id != self.table);
                 let detached = catalog.table_by_id(partition.table).filter(|_| has_left);
                 match detached.and_then(|table| table.foreign_keys.iter().find(is_copy)) {

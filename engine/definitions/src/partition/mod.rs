@@ -1,5 +1,5 @@
-//! PostgreSQL's declarative partitioning. `value` has the values of keys, `hash` their hash, and `prune` finds the partitions
-//! that a scan may leave out.
+//! PostgreSQL's declarative partitioning. `value` has the values of keys, `hash` their hash, `index` the partitions of a table,
+//! and `prune` finds those that a scan may leave out.
 //!
 //! A partition is an ordinary table with one chunk, so dropping, truncating and detaching it only change the catalog. A
 //! partitioned table has no chunk: it is read by one scan over the chunks of its partitions, as a hypertable is, and rows are
@@ -16,16 +16,18 @@
 //! - A [`Scheme`] contains those of all tables below it, so routing and pruning need no catalog.
 
 pub mod hash;
+mod index;
 mod prune;
 mod value;
 
+pub use index::PartitionIndex;
 pub use value::{Literal, Value};
 
 use crate::{KeyDef, TableDef};
 use proto::{ColumnId, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use tree::Stored;
 use types::PgType;
 
@@ -50,10 +52,7 @@ pub struct Scheme {
     /// As [`crate::computed_key::ComputedKey::has_simple_case`]. It never changes, because rows would have to move.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_simple_case: bool,
-    /// Sorted by bound.
-    partitions: Vec<Arc<Partition>>,
-    #[serde(skip)]
-    derived: Derived,
+    partitions: PartitionIndex,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,21 +93,6 @@ pub enum Bound {
     Default,
 }
 
-/// What is computed from the partitions when it is first needed.
-#[derive(Debug, Clone, Default)]
-struct Derived {
-    positions_by_value: OnceLock<BTreeMap<Value, usize>>,
-    has_own_rules: OnceLock<bool>,
-}
-
-impl PartialEq for Derived {
-    fn eq(&self, _: &Derived) -> bool {
-        true
-    }
-}
-
-impl Eq for Derived {}
-
 impl PartitionDef {
     /// Whether the table is neither partitioned nor a partition.
     pub fn is_empty(&self) -> bool {
@@ -121,7 +105,7 @@ impl PartitionDef {
 
     /// The partitions directly below the table.
     pub fn children(&self) -> Vec<TableId> {
-        self.scheme.iter().flat_map(|scheme| &scheme.partitions).map(|partition| partition.table).collect()
+        self.scheme.iter().flat_map(|scheme| scheme.partitions.iter()).map(|partition| partition.table).collect()
     }
 
     /// As [`Scheme::has_own_rules`].
@@ -178,32 +162,35 @@ impl KeyItem {
 
 impl Scheme {
     pub fn new(strategy: Strategy, key: Vec<KeyItem>, has_simple_case: bool) -> Scheme {
-        Scheme { strategy, key, has_simple_case, partitions: Vec::new(), derived: Derived::default() }
+        Scheme { strategy, key, has_simple_case, partitions: PartitionIndex::default() }
     }
 
-    /// In the order of their bounds. The default partition is the last.
-    pub fn partitions(&self) -> &[Arc<Partition>] {
+    pub fn partitions(&self) -> &PartitionIndex {
         &self.partitions
     }
 
-    /// A copy in which `entry` takes the place of the table's partition, if it has one.
-    pub fn with(&self, table: TableId, entry: Option<Partition>) -> Scheme {
-        let mut partitions = self.partitions.iter().filter(|other| other.table != table).cloned().collect::<Vec<_>>();
-        if let Some(entry) = entry {
-            let at = partitions.partition_point(|other| other.bound < entry.bound);
-            partitions.insert(at, Arc::new(entry));
-        }
-        Scheme { partitions, ..Scheme::new(self.strategy, self.key.clone(), self.has_simple_case) }
+    /// `entry` takes the place of the partition with this bound, if there is one.
+    pub fn set(&mut self, bound: &Bound, entry: Option<Partition>) {
+        self.partitions.remove(bound);
+        entry.into_iter().for_each(|entry| self.partitions.insert(Arc::new(entry)));
     }
 
     /// A copy with other tables for the same bounds.
     pub fn with_tables(&self, other: &dyn Fn(&Partition) -> Partition) -> Scheme {
-        let partitions = self.partitions.iter().map(|partition| Arc::new(other(partition))).collect();
-        Scheme { partitions, ..Scheme::new(self.strategy, self.key.clone(), self.has_simple_case) }
+        let partitions = self.partitions.iter().map(|partition| Arc::new(other(partition))).collect::<Vec<_>>();
+        Scheme { partitions: partitions.into(), ..self.clone() }
     }
 
     pub fn default_partition(&self) -> Option<&Partition> {
-        self.partitions.last().map(|last| &**last).filter(|last| last.bound == Bound::Default)
+        self.partitions.get(&Bound::Default)
+    }
+
+    /// The tables at the bottom of the tree, from the highest bound down.
+    pub fn last_leaves(&self) -> Box<dyn Iterator<Item = TableId> + '_> {
+        Box::new(self.partitions.descending().flat_map(|partition| match &partition.scheme {
+            Some(below) => below.last_leaves(),
+            None => Box::new(std::iter::once(partition.table)),
+        }))
     }
 
     /// Whether the key depends on the column.
@@ -217,73 +204,53 @@ impl Scheme {
     /// Whether some partition has row triggers, or constraints that it has not inherited. The rules of the partitioned table are
     /// then not enough for its rows.
     pub fn has_own_rules(&self) -> bool {
-        *self.derived.has_own_rules.get_or_init(|| self.partitions.iter().any(|partition| partition.has_own_rules))
+        self.partitions.with_rules_count > 0
     }
 
-    /// The position of the partition that takes a key. `types` are those of its items.
-    pub fn find(&self, key: &[Value], types: &[PgType]) -> Option<usize> {
+    /// The partition that takes a key. `types` are those of its items.
+    pub fn find(&self, key: &[Value], types: &[PgType]) -> Option<&Partition> {
         let found = match self.strategy {
             Strategy::Range => self.find_range(key),
-            Strategy::List => self.positions_by_value().get(&key[0]).copied(),
+            Strategy::List => self.find_listed(&key[0]),
             Strategy::Hash => self.find_hash(hash::of_key(key, types)),
         };
-        found.or_else(|| self.default_partition().map(|_| self.partitions.len() - 1))
+        found.or_else(|| self.default_partition())
     }
 
-    /// How many ranges begin at the key or before it.
-    fn begun_count(&self, key: &[Value]) -> usize {
-        self.partitions.partition_point(|it| matches!(&it.bound, Bound::Range { from, .. } if values(from).le(key)))
+    fn find_range(&self, key: &[Value]) -> Option<&Partition> {
+        let begun =
+            self.partitions.last_before(|it| matches!(it, Bound::Range { from, .. } if values(from).le(key)))?;
+        let has_ended = matches!(&begun.bound, Bound::Range { to, .. } if values(to).le(key));
+        (!has_ended && !key.contains(&Value::Null)).then_some(begun)
     }
 
-    fn find_range(&self, key: &[Value]) -> Option<usize> {
-        let at = self.begun_count(key).checked_sub(1)?;
-        let has_ended = matches!(&self.partitions[at].bound, Bound::Range { to, .. } if values(to).le(key));
-        (!has_ended && !key.contains(&Value::Null)).then_some(at)
+    fn find_listed(&self, value: &Value) -> Option<&Partition> {
+        self.partitions.by_value.get(value).map(|partition| &**partition)
     }
 
-    fn find_hash(&self, hash: u64) -> Option<usize> {
-        let mut start = 0;
-        while let Bound::Hash { modulus, .. } = self.partitions.get(start)?.bound {
-            let wanted = Bound::Hash { modulus, remainder: (hash % u64::from(modulus)) as u32 };
-            if let Ok(at) = self.partitions.binary_search_by(|other| other.bound.cmp(&wanted)) {
-                return Some(at);
-            }
-            let beyond = Bound::Hash { modulus, remainder: modulus };
-            start = self.partitions.partition_point(|other| other.bound < beyond);
-        }
-        None
+    fn find_hash(&self, hash: u64) -> Option<&Partition> {
+        let bound = |modulus: u32| Bound::Hash { modulus, remainder: (hash % u64::from(modulus)) as u32 };
+        self.partitions.moduli().find_map(|modulus| self.partitions.get(&bound(modulus)))
     }
 
-    fn positions_by_value(&self) -> &BTreeMap<Value, usize> {
-        self.derived.positions_by_value.get_or_init(|| {
-            let mut positions = BTreeMap::new();
-            for (at, partition) in self.partitions.iter().enumerate() {
-                if let Bound::List(list) = &partition.bound {
-                    positions.extend(values(list).map(|value| (value.clone(), at)));
-                }
-            }
-            positions
-        })
-    }
-
-    /// A partition that takes some of the keys within `bound`.
+    /// A partition that takes some of the keys within `bound`. Of any two moduli, one is a factor of the other.
     pub fn overlapping(&self, bound: &Bound) -> Option<&Partition> {
-        if let Bound::List(list) = bound {
-            return values(list)
-                .find_map(|value| self.positions_by_value().get(value))
-                .map(|at| &*self.partitions[*at]);
+        match bound {
+            Bound::Range { from, to } => {
+                let (next, start, _) =
+                    self.partitions.ranges_from(&values(from).cloned().collect::<Vec<_>>()).next()?;
+                (start < &to[..]).then_some(next)
+            }
+            Bound::List(list) => values(list).find_map(|value| self.find_listed(value)),
+            Bound::Hash { modulus, remainder } => self.find_hash((*remainder).into()).or_else(|| {
+                let finer = self.partitions.descending().map_while(|other| match other.bound {
+                    Bound::Hash { modulus: theirs, remainder: rest } if theirs > *modulus => Some((other, rest)),
+                    _ => None,
+                });
+                finer.filter(|(_, rest)| rest % modulus == *remainder).last().map(|(other, _)| other)
+            }),
+            Bound::Default => self.default_partition(),
         }
-        self.partitions.iter().map(|other| &**other).find(|other| match (bound, &other.bound) {
-            (Bound::Range { from, to }, Bound::Range { from: start, to: end }) => {
-                values(from).lt(values(end)) && values(start).lt(values(to))
-            }
-            (Bound::Hash { modulus, remainder }, Bound::Hash { modulus: theirs, remainder: rest }) => {
-                let common = *modulus.min(theirs);
-                remainder % common == rest % common
-            }
-            (Bound::Default, Bound::Default) => true,
-            _ => false,
-        })
     }
 }
 

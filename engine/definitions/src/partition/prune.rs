@@ -1,9 +1,10 @@
 //! Partition pruning: the partitions that may hold rows within the bounds of a scan. Only plain columns of a key are looked at.
 
-use super::{Bound, KeyItem, Scheme, Strategy, Value, values};
+use super::{KeyItem, Partition, Scheme, Strategy, Value, values};
 use crate::TableDef;
 use proto::{ColumnPredicate, PredicateKind, Scalar, TableId};
-use std::collections::{BTreeSet, VecDeque};
+use std::cmp::Ordering;
+use std::collections::VecDeque;
 use types::PgType;
 
 /// The most keys that are looked up one by one.
@@ -22,17 +23,21 @@ impl Scheme {
     pub fn surviving(&self, table: &TableDef, predicates: &[ColumnPredicate]) -> Vec<TableId> {
         let (mut found, mut schemes) = (Vec::new(), VecDeque::from([self]));
         while let Some(scheme) = schemes.pop_front() {
-            for at in scheme.positions(table, predicates) {
-                match &scheme.partitions[at].scheme {
+            let mut partitions = scheme.candidates(table, predicates);
+            partitions.sort_by(|a, b| if a.table == b.table { Ordering::Equal } else { a.bound.cmp(&b.bound) });
+            partitions.dedup_by_key(|partition| partition.table);
+            for partition in partitions {
+                match &partition.scheme {
                     Some(below) => schemes.push_back(below),
-                    None => found.push(scheme.partitions[at].table),
+                    None => found.push(partition.table),
                 }
             }
         }
         found
     }
 
-    fn positions(&self, table: &TableDef, predicates: &[ColumnPredicate]) -> BTreeSet<usize> {
+    /// They may repeat.
+    fn candidates(&self, table: &TableDef, predicates: &[ColumnPredicate]) -> Vec<&Partition> {
         let types = self.key.iter().map(|item| item.ty(table)).collect::<Vec<_>>();
         let allowed =
             self.key.iter().zip(&types).map(|(item, ty)| Allowed::of(item, ty, predicates)).collect::<Vec<_>>();
@@ -41,30 +46,22 @@ impl Scheme {
         }
         let least = allowed.iter().map(|item| item.min.clone()).collect::<Vec<_>>();
         let greatest = allowed.iter().map(|item| item.max.clone()).collect::<Vec<_>>();
-        let survives = |at: &usize| match &self.partitions[*at].bound {
-            Bound::Range { from, to } => values(from).le(greatest.iter()) && values(to).gt(least.iter()),
-            Bound::List(list) => values(list).any(|value| least[0] <= *value && *value <= greatest[0]),
-            Bound::Hash { .. } => true,
-            Bound::Default => !self.covers(&least, &greatest),
-        };
-        let near = match self.strategy {
-            Strategy::Range => self.begun_count(&least).saturating_sub(1)..self.begun_count(&greatest),
-            Strategy::List | Strategy::Hash => 0..self.partitions.len(),
-        };
-        // The last one may be the default.
-        near.chain(self.partitions.len().checked_sub(1)).filter(survives).collect()
-    }
-
-    /// Whether ranges without a gap between them take all keys from `least` to `greatest`.
-    fn covers(&self, least: &[Value], greatest: &[Value]) -> bool {
-        if self.strategy != Strategy::Range {
-            return false;
+        match self.strategy {
+            Strategy::Range => {
+                let near = self.partitions.ranges_from(&least).take_while(|(_, from, _)| values(from).le(&greatest));
+                let near = near.collect::<Vec<_>>();
+                let has_gap = self.find_range(&least).and(self.find_range(&greatest)).is_none()
+                    || near.windows(2).any(|pair| pair[0].2 != pair[1].1);
+                let default = self.default_partition().filter(|_| has_gap);
+                near.into_iter().map(|(partition, ..)| partition).chain(default).collect()
+            }
+            Strategy::List if (&least[0], &greatest[0]) != (&Value::Min, &Value::Null) => {
+                let near =
+                    self.partitions.by_value.iter_from(&least[0]).take_while(|(value, _)| **value <= greatest[0]);
+                near.map(|(_, partition)| &**partition).chain(self.default_partition()).collect()
+            }
+            Strategy::List | Strategy::Hash => self.partitions.iter().collect(),
         }
-        let (Some(first), Some(last)) = (self.find_range(least), self.find_range(greatest)) else { return false };
-        (first..last).all(|at| match (&self.partitions[at].bound, &self.partitions[at + 1].bound) {
-            (Bound::Range { to, .. }, Bound::Range { from, .. }) => to == from,
-            _ => false,
-        })
     }
 }
 
@@ -85,9 +82,11 @@ impl Allowed {
                     ranges.iter().next().map(|first| Value::Int(first.start())),
                     ranges.iter().next_back().map(|last| Value::Int(last.end())),
                 ),
-                PredicateKind::Test(_) => continue,
+                PredicateKind::Test(_) | PredicateKind::AnyOf(_) => continue,
                 PredicateKind::OneOf(scalars) => {
-                    let Some(list) = scalars.iter().map(value).collect::<Option<Vec<_>>>() else { continue };
+                    let Some(list) = scalars.iter().map(|key| value(&key)).collect::<Option<Vec<_>>>() else {
+                        continue;
+                    };
                     let list = allowed.list.insert(list);
                     (list.iter().min().cloned(), list.iter().max().cloned())
                 }

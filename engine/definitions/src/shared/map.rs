@@ -32,7 +32,12 @@ impl<K, V> SharedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        self.root.as_ref()?.floor(key).map(|(key, value)| (key, value))
+        self.last_before(|own| own.borrow() <= key)
+    }
+
+    /// The last of the entries for which `is_before` holds, which must be the first ones.
+    pub fn last_before(&self, is_before: impl Fn(&K) -> bool) -> Option<(&K, &V)> {
+        self.root.as_ref()?.last_before(is_before).map(|(key, value)| (key, value))
     }
 
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>

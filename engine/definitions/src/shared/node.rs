@@ -43,13 +43,12 @@ impl<K, V> Node<K, V> {
         }
     }
 
-    pub fn floor<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&(K, V)>
-    where
-        K: Borrow<Q>,
-    {
+    pub fn last_before(&self, is_before: impl Fn(&K) -> bool) -> Option<&(K, V)> {
         match self {
-            Node::Leaf(entries) => Some(&entries[floor(entries, key)?]),
-            Node::Branch(children) => children[floor(children, key)?].1.floor(key),
+            Node::Leaf(entries) => entries[..entries.partition_point(|(key, _)| is_before(key))].last(),
+            Node::Branch(children) => {
+                children[..children.partition_point(|(key, _)| is_before(key))].last()?.1.last_before(is_before)
+            }
         }
     }
 }
