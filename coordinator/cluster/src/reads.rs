@@ -11,8 +11,10 @@ use proto::{ChunkId, CommitSeq, ReplicaId, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};
 
-/// From this cluster version on, every leader knows by itself which tables have gained or lost chunks.
+/// From this cluster version on, every leader knows by itself which tables have gained or lost chunks, or were written to.
 const TABLE_CHANGES_VERSION: u32 = 24;
+/// Stands for all chunks of a table, because a `ReadSet` cannot gain a field. No chunk has this id.
+const ALL_CHUNKS: ChunkId = ChunkId(u32::MAX);
 
 /// What a transaction has read, on whatever thread.
 #[derive(Default)]
@@ -25,6 +27,8 @@ struct Read {
     chunk_of: HashMap<ReplicaId, ChunkId>,
     /// For chunks that were not there.
     tables: BTreeSet<TableId>,
+    /// Those of `tables` of which all chunks count as read.
+    whole: BTreeSet<TableId>,
 }
 
 impl Reads {
@@ -48,15 +52,27 @@ impl Reads {
         self.0.lock().tables.insert(table);
     }
 
+    /// What was made of all rows of this hypertable is read.
+    pub fn note_whole(&self, table: TableId) {
+        self.note_table(table);
+        self.0.lock().whole.insert(table);
+    }
+
     /// `base` is the catalog of the transaction's snapshot.
     pub fn at(&self, snapshot: CommitSeq, base: &CatalogState) -> ReadSet {
         let read = self.0.lock();
-        let listed = |table: TableId| match base.cluster_version() < TABLE_CHANGES_VERSION {
-            true => base.chunks_in(table).map(|chunk| chunk.id).collect(),
-            false => BTreeSet::new(),
-        };
-        let tables = read.tables.iter().map(|table| (*table, listed(*table))).collect();
-        ReadSet { snapshot, chunks: read.chunks.clone(), tables }
+        let mut set = ReadSet { snapshot, chunks: read.chunks.clone(), tables: Vec::new() };
+        for table in &read.tables {
+            let (is_whole, mut listed) = (read.whole.contains(table), BTreeSet::new());
+            if base.cluster_version() < TABLE_CHANGES_VERSION {
+                listed.extend(base.chunks_in(*table).map(|chunk| chunk.id));
+                set.chunks.extend(listed.iter().filter(|_| is_whole));
+            } else if is_whole {
+                listed.insert(ALL_CHUNKS);
+            }
+            set.tables.push((*table, listed));
+        }
+        set
     }
 }
 
@@ -65,19 +81,24 @@ impl Reads {
 pub struct ReadSet {
     pub snapshot: CommitSeq,
     pub chunks: BTreeSet<ChunkId>,
-    /// For a leader of the previous release, each comes with the chunks that it had.
+    /// For a leader of the previous release, each comes with the chunks that it had. Otherwise it has `ALL_CHUNKS` or none.
     tables: Vec<(TableId, BTreeSet<ChunkId>)>,
 }
 
 impl ReadSet {
-    /// One chunk, as this snapshot shows it.
-    pub fn of_chunk(chunk: ChunkId, snapshot: CommitSeq) -> ReadSet {
-        ReadSet { snapshot, chunks: BTreeSet::from([chunk]), tables: Vec::new() }
+    /// These chunks, as the snapshot shows them.
+    pub fn of_chunks(chunks: BTreeSet<ChunkId>, snapshot: CommitSeq) -> ReadSet {
+        ReadSet { snapshot, chunks, tables: Vec::new() }
     }
 
     /// None of them may have gained or lost a chunk.
     pub fn tables(&self) -> impl Iterator<Item = TableId> {
         self.tables.iter().map(|(table, _)| *table)
+    }
+
+    /// No chunk of these may have changed.
+    pub fn whole_tables(&self) -> impl Iterator<Item = TableId> {
+        self.tables.iter().filter(|(_, chunks)| chunks.contains(&ALL_CHUNKS)).map(|(table, _)| *table)
     }
 
     /// What it has of these tables and their partitions. None of them is a partition itself.

@@ -63,10 +63,11 @@ async fn a_request_calls_each_node_once_however_many_tables_it_has() {
     let all = (0..TABLES_COUNT).map(|n| format!("SELECT v FROM m{n}")).collect::<Vec<_>>().join(" UNION ALL ");
     let session = machines.until(gateway, "SELECT true").await;
 
-    // Replicas that get in sync during a transaction are given its rows in one call for each node that has them.
+    // Replicas that get in sync during a transaction are given its locks, removals and rows in three calls for each source.
     let inserts = (0..TABLES_COUNT).map(|n| {
         format!(
-            "INSERT INTO m{n} (time, _series, _nanos) SELECT time, _series, 1 FROM m{n} WHERE time = to_timestamp(3);"
+            "INSERT INTO m{n} (time, _series, _nanos) SELECT time, _series, 1 FROM m{n} WHERE time = to_timestamp(3) FOR UPDATE;
+             DELETE FROM m{n} WHERE time = to_timestamp(2);"
         )
     });
     session.run(&format!("BEGIN; {}", inserts.collect::<String>())).await;
@@ -74,8 +75,8 @@ async fn a_request_calls_each_node_once_however_many_tables_it_has() {
     machines.until_http(third, "/readyz", "ready").await;
     let before = metric(&machines, third, "node_calls_total");
     session.run("SELECT FROM pg_namespace; COMMIT").await;
-    assert_eq!(metric(&machines, third, "node_calls_total") - before, 2);
-    assert_eq!(session.number(&format!("SELECT count(*) FROM ({all}) points")).await, 6 * TABLES_COUNT as i64);
+    assert_eq!(metric(&machines, third, "node_calls_total") - before, 6);
+    assert_eq!(session.number(&format!("SELECT count(*) FROM ({all}) points")).await, 5 * TABLES_COUNT as i64);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

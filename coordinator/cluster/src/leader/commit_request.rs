@@ -129,6 +129,11 @@ impl Holders {
         Ok(marks)
     }
 
+    /// The chunks that were written to, with their tables.
+    pub fn chunks(&self) -> impl Iterator<Item = (TableId, ChunkId)> {
+        self.touched.values().map(|held| (held.table, held.id))
+    }
+
     /// Whether a chunk that was written to has hints. The commit then needs a record.
     pub fn has_hints(&self, catalog: &CatalogState) -> bool {
         self.touched.keys().any(|chunk| catalog.hints(*chunk).is_some()) && !has_bug("hinted-commit-in-one-round")

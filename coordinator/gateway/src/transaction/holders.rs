@@ -28,8 +28,11 @@ use std::sync::Arc;
 
 /// How often a commit turns back from the barrier for replicas that got in sync while it waited.
 const ENTRIES_MAX: u32 = 8;
-/// New rows that are handed over are gathered into calls of up to this size.
+/// Writes that are handed over are gathered into calls of up to this size.
 const GATHERED_BYTES_MAX: usize = 1 << 20;
+
+/// The writes of each call: by how many locks or removals of their chunks come before them, and by whether they are locks.
+type Gathered = BTreeMap<(usize, bool), Vec<ChunkWrite>>;
 
 /// A chunk as it is held, one of its holders, and the replica that is to get what that holder has.
 struct Transfer<'a> {
@@ -186,41 +189,38 @@ impl Transaction {
     }
 
     /// Reads back what the transaction has staged on the sources, which are sorted and on one node. The targets judge it like any
-    /// write. Each lock or removal has a call of its own, because the rows that it finds depend on those before it.
+    /// write. A call has at most one lock or removal for each chunk, because the rows that it finds depend on those before it.
     async fn restage(&mut self, node: &NodeName, transfers: &[Transfer<'_>]) -> Result<()> {
         let sources = transfers.iter().map(|transfer| transfer.source.id).collect::<Vec<_>>();
         let mut staged = self.cluster.nodes.link(&transfers[0].source.node)?.staged(self.id, sources.clone()).await?;
-        let (mut inserts, mut bytes, mut claimed) = (Vec::new(), 0, BTreeSet::new());
+        let (mut gathered, mut bytes, mut claims_counts) = (Gathered::new(), 0, BTreeMap::<usize, usize>::new());
         while let Some(mut write) = staged.try_next().await? {
             let at =
                 sources.binary_search(&write.chunk).expect("a node answers for the replicas that it was asked for");
             write.chunk = transfers[at].target;
-            if write.kind != WriteKind::Insert {
-                claimed.insert(at);
-                self.stage_on(node, vec![write]).await?;
-                continue;
-            }
             if bytes + write.body.len() > GATHERED_BYTES_MAX {
-                self.stage_on(node, std::mem::take(&mut inserts)).await?;
+                self.stage_on(node, std::mem::take(&mut gathered)).await?;
                 bytes = 0;
             }
             bytes += write.body.len();
-            inserts.push(write);
+            let round = match write.kind {
+                WriteKind::Insert => usize::MAX,
+                _ => *claims_counts.entry(at).and_modify(|count| *count += 1).or_default(),
+            };
+            gathered.entry((round, matches!(write.kind, WriteKind::Lock | WriteKind::Share))).or_default().push(write);
         }
-        self.stage_on(node, inserts).await?;
-        for at in claimed {
-            self.check_claims_kept(transfers[at].held).await?;
-        }
-        Ok(())
+        self.stage_on(node, gathered).await?;
+        let claimed = claims_counts.into_keys().map(|at| transfers[at].held).collect::<Vec<_>>();
+        self.check_claims_kept(claimed).await
     }
 
-    async fn stage_on(&mut self, node: &NodeName, writes: Vec<ChunkWrite>) -> Result<()> {
-        if writes.is_empty() {
-            return Ok(());
+    async fn stage_on(&mut self, node: &NodeName, calls: Gathered) -> Result<()> {
+        for writes in calls.into_values() {
+            let block = Block { rank: 0, node: node.clone(), is_replicated: true, writes };
+            self.staging.send(self.cluster.nodes.link(node)?, block).await?;
+            self.staging.flush().await?;
         }
-        let block = Block { rank: 0, node: node.clone(), is_replicated: true, writes };
-        self.staging.send(self.cluster.nodes.link(node)?, block).await?;
-        self.staging.flush().await
+        Ok(())
     }
 
     /// A holder that takes part, and preferably one that is up.
@@ -231,22 +231,28 @@ impl Transaction {
 
     /// A lock leaves no trace on a node, so the new holder cannot tell that somebody else has had these rows meanwhile. The leader
     /// knows the last commit on each chunk, even one that only locked rows.
-    async fn check_claims_kept(&mut self, held: &ChunkDef) -> Result<()> {
+    async fn check_claims_kept(&mut self, mut claimed: Vec<&ChunkDef>) -> Result<()> {
         let first_write = self.first_snapshot.as_ref().map_or(CommitSeq::ZERO, |snapshot| snapshot.seq());
         let held_until = first_write.max(self.followed.seq());
-        if self.cluster.leader.call(Request::CheckReads(ReadSet::of_chunk(held.id, held_until))).await.is_ok() {
+        let check = |chunks: &[&ChunkDef]| {
+            Request::CheckReads(ReadSet::of_chunks(chunks.iter().map(|held| held.id).collect(), held_until))
+        };
+        if claimed.is_empty() || self.cluster.leader.call(check(&claimed)).await.is_ok() {
             return Ok(());
         }
         self.cluster.leader.sync().await?;
         let catalog = self.cluster.catalog();
-        let Some(listed) = self.listed(&catalog, held) else { return Ok(()) };
-        let has_stayed = |holder: &Replica| {
-            self.takes_part(&holder.node) && listed.replica(holder.id).is_some_and(|now| now.state == holder.state)
-        };
-        if held.replicas.iter().any(has_stayed) {
+        claimed.retain(|held| {
+            let Some(listed) = self.listed(&catalog, held) else { return false };
+            let has_stayed = |holder: &Replica| {
+                self.takes_part(&holder.node) && listed.replica(holder.id).is_some_and(|now| now.state == holder.state)
+            };
+            !held.replicas.iter().any(has_stayed)
+        });
+        if claimed.is_empty() || self.cluster.leader.call(check(&claimed)).await.is_ok() {
             return Ok(());
         }
-        let text = format!("chunk {} has moved, and another transaction may have locked the same rows", held.id);
+        let text = format!("chunk {} has moved, and another transaction may have locked the same rows", claimed[0].id);
         Err(Error::new(SqlState::SERIALIZATION_FAILURE, text))
     }
 

@@ -148,7 +148,7 @@ impl Sequencer {
             self.removals.write().note(&request.removals, seq);
         }
         self.change_maps.write().note(&request.written, seq, self.clock.now_us());
-        self.changes.lock().note(request.holders.touched.keys().copied(), seq, self.sequence.oldest());
+        self.changes.lock().note(request.holders.chunks(), seq, self.sequence.oldest());
         seq
     }
 }

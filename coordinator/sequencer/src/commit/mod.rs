@@ -145,7 +145,7 @@ impl Ending {
             if let [Output::Close(seq), Output::OutcomeKnown, .., Output::Answer(Err(_)) | Output::HandBack(_)] =
                 outputs[..]
             {
-                sequencer.changes.lock().withdraw(self.request.holders.touched.keys().copied(), seq);
+                sequencer.changes.lock().withdraw(self.request.holders.chunks(), seq);
             }
             if let [Output::Unlock, Output::Answer(Ok(_))] = outputs[..]
                 && let Some(notifications) = self.request.notifications.take()

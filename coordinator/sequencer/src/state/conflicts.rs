@@ -8,11 +8,17 @@ use std::collections::HashMap;
 /// More notes are looked through for those that nobody needs any more.
 const NOTES_MAX: usize = 4096;
 
-/// The youngest commit that changed each chunk, of those that a transaction may not have seen.
+#[derive(PartialEq, Eq, Hash)]
+enum Rows {
+    OfChunk(ChunkId),
+    OfTable(TableId),
+}
+
+/// The youngest commit that changed each chunk and table, of those that a transaction may not have seen.
 #[derive(Default)]
 pub(crate) struct Changes {
     /// Each with the commit that was the youngest before it.
-    youngest: HashMap<ChunkId, (CommitSeq, CommitSeq)>,
+    youngest: HashMap<Rows, (CommitSeq, CommitSeq)>,
     /// The youngest commit in which each table has gained or lost a chunk.
     tables: HashMap<TableId, CommitSeq>,
     /// How many notes there may be before the old ones go.
@@ -21,10 +27,12 @@ pub(crate) struct Changes {
 
 impl Changes {
     /// Under the commit lock, as the commit takes its place. No snapshot that is read is older than `oldest`.
-    pub(crate) fn note(&mut self, chunks: impl Iterator<Item = ChunkId>, seq: CommitSeq, oldest: CommitSeq) {
-        for chunk in chunks {
-            let (youngest, before) = self.youngest.entry(chunk).or_insert((CommitSeq::ZERO, CommitSeq::ZERO));
-            *before = std::mem::replace(youngest, seq);
+    pub(crate) fn note(&mut self, chunks: impl Iterator<Item = (TableId, ChunkId)>, seq: CommitSeq, oldest: CommitSeq) {
+        for rows in chunks.flat_map(|(table, chunk)| [Rows::OfTable(table), Rows::OfChunk(chunk)]) {
+            let (youngest, before) = self.youngest.entry(rows).or_insert((CommitSeq::ZERO, CommitSeq::ZERO));
+            if *youngest != seq {
+                *before = std::mem::replace(youngest, seq);
+            }
         }
         if self.youngest.len() + self.tables.len() > self.room.max(NOTES_MAX) {
             self.youngest.retain(|_, (seq, _)| *seq > oldest);
@@ -39,9 +47,9 @@ impl Changes {
     }
 
     /// For a commit in one phase that its node has refused. If a later one was noted meanwhile, the chunk stays changed.
-    pub(crate) fn withdraw(&mut self, chunks: impl Iterator<Item = ChunkId>, seq: CommitSeq) {
-        for chunk in chunks {
-            if let Some((youngest, before)) = self.youngest.get_mut(&chunk).filter(|(youngest, _)| *youngest == seq) {
+    pub(crate) fn withdraw(&mut self, chunks: impl Iterator<Item = (TableId, ChunkId)>, seq: CommitSeq) {
+        for rows in chunks.flat_map(|(table, chunk)| [Rows::OfTable(table), Rows::OfChunk(chunk)]) {
+            if let Some((youngest, before)) = self.youngest.get_mut(&rows).filter(|(youngest, _)| *youngest == seq) {
                 *youngest = *before;
             }
         }
@@ -49,7 +57,7 @@ impl Changes {
 
     /// The caller must hold this snapshot, or an older one.
     pub(crate) fn is_changed_after(&self, chunk: ChunkId, snapshot: CommitSeq) -> bool {
-        self.youngest.get(&chunk).is_some_and(|(seq, _)| *seq > snapshot)
+        self.youngest.get(&Rows::OfChunk(chunk)).is_some_and(|(seq, _)| *seq > snapshot)
     }
 
     /// Under the commit lock, before the commit takes its place.
@@ -59,7 +67,12 @@ impl Changes {
     pub(crate) fn check(&self, reads: &ReadSet) -> Result<()> {
         let changed = |chunk: &ChunkId| self.is_changed_after(*chunk, reads.snapshot);
         let has_other_chunks = |table| self.tables.get(&table).is_some_and(|seq| *seq > reads.snapshot);
-        if !reads.chunks.iter().any(changed) && !reads.tables().any(has_other_chunks) {
+        let was_written =
+            |table| self.youngest.get(&Rows::OfTable(table)).is_some_and(|(seq, _)| *seq > reads.snapshot);
+        if !reads.chunks.iter().any(changed)
+            && !reads.whole_tables().any(was_written)
+            && !reads.tables().any(has_other_chunks)
+        {
             return Ok(());
         }
         let text = "could not serialize access due to read/write dependencies among transactions";
@@ -78,16 +91,20 @@ mod tests {
         let (mut changes, reads, catalog) =
             (Changes::default(), Reads::default(), CatalogState::new(proto::ClusterId::NONE));
         reads.note_chunks([ChunkId(1), ChunkId(2)].into_iter());
+        let of_table = |chunk| (TableId(1), chunk);
         let refused = |changes: &Changes, snapshot| changes.check(&reads.at(CommitSeq(snapshot), &catalog)).is_err();
-        changes.note([ChunkId(2), ChunkId(3)].into_iter(), CommitSeq(5), CommitSeq(0));
-        changes.note([ChunkId(2)].into_iter(), CommitSeq(7), CommitSeq(0));
-        changes.withdraw([ChunkId(2)].into_iter(), CommitSeq(7));
-        changes.note([ChunkId(3)].into_iter(), CommitSeq(9), CommitSeq(0));
+        changes.note([ChunkId(2), ChunkId(3)].into_iter().map(of_table), CommitSeq(5), CommitSeq(0));
+        changes.note([ChunkId(2)].into_iter().map(of_table), CommitSeq(7), CommitSeq(0));
+        changes.withdraw([ChunkId(2)].into_iter().map(of_table), CommitSeq(7));
+        changes.note([ChunkId(3)].into_iter().map(of_table), CommitSeq(9), CommitSeq(0));
         assert_eq!([refused(&changes, 4), refused(&changes, 5)], [true, false]);
-        changes.note((10..10 + NOTES_MAX as u32).map(ChunkId), CommitSeq(10), CommitSeq(4));
+        changes.note((10..10 + NOTES_MAX as u32).map(ChunkId).map(of_table), CommitSeq(10), CommitSeq(4));
         assert!(refused(&changes, 4));
-        changes.note((0..3 * NOTES_MAX as u32).map(|n| ChunkId(n + 10)), CommitSeq(11), CommitSeq(5));
-        assert!(!changes.youngest.contains_key(&ChunkId(2)) && changes.youngest.contains_key(&ChunkId(3)));
+        changes.note((0..3 * NOTES_MAX as u32).map(|n| ChunkId(n + 10)).map(of_table), CommitSeq(11), CommitSeq(5));
+        assert!(
+            !changes.youngest.contains_key(&Rows::OfChunk(ChunkId(2)))
+                && changes.youngest.contains_key(&Rows::OfChunk(ChunkId(3)))
+        );
         reads.note_table(TableId(1));
         changes.note_tables([TableId(1)], CommitSeq(12));
         changes.note_tables([TableId(2)], CommitSeq(13));

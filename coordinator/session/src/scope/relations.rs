@@ -65,10 +65,11 @@ impl StatementRelations {
         if let Some(reads) = &reads {
             own.iter().filter_map(|(_, relation)| relation.table()).for_each(|table| reads.note_table(table.id));
         }
+        let search_path = txn.caller().usable_path(&catalog);
         Ok(StatementRelations {
             database: txn.database.clone(),
-            search_path: txn.caller().usable_path(&catalog),
-            sequences: client.sequences(txn, &catalog),
+            sequences: client.sequences(txn, &catalog, search_path.clone()),
+            search_path,
             present: Present { cluster: Arc::clone(&txn.cluster), snapshot: Arc::downgrade(snapshot) },
             named: Mutex::default(),
             locked: Mutex::default(),
@@ -211,7 +212,7 @@ impl Aggregates for StatementRelations {
 
     fn dirty(&self, aggregate: &ContinuousDef) -> TimeRanges {
         if let Some(reads) = &self.reads {
-            reads.note_chunks(self.catalog.chunks(aggregate.hypertable).iter().map(|chunk| chunk.id));
+            reads.note_whole(aggregate.hypertable);
         }
         let dirty = self.changes.dirty(&self.catalog, aggregate);
         match aggregate.has_untracked_source(self.catalog.aggregates()) || self.catalog.has_former_partials(aggregate) {
