@@ -98,7 +98,7 @@ async fn a_new_chunk_gets_hints_when_only_one_of_its_nodes_is_up() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn only_replicas_that_are_behind_are_replaced_early() {
+async fn only_replicas_that_are_behind_are_replaced_early_and_their_node_gets_its_share_back() {
     let (mut cluster, session) = replicated(3, &["--replace-behind-after", "200ms"]).await;
     readings(&session, 100).await;
     session.run("INSERT INTO t SELECT time - interval '1 year', device, v FROM t").await;
@@ -109,4 +109,7 @@ async fn only_replicas_that_are_behind_are_replaced_early() {
     until(&session, states, &["in sync|2"]).await;
     cluster.kill(Member::Node(1));
     assert_eq!(session.number("SELECT count(*) FROM t WHERE time > '2024-01-01'").await, 110);
+    cluster.restart(Member::Node(1));
+    cluster.restart(Member::Node(0));
+    until(&session, states, &["in sync|4"]).await;
 }

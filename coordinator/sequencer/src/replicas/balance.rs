@@ -45,6 +45,15 @@ impl Situation<'_> {
         replicas.all(|replica| self.is_sound(replica) && replica.instead_of.is_none())
     }
 
+    /// The nodes that are losing replicas because they are down.
+    pub(super) fn replaced_nodes(&self) -> impl Iterator<Item = &NodeName> {
+        let loses = |node: &&NodeName| {
+            let mut chunks = self.inventory.groups().map(|group| group.sample());
+            chunks.any(|chunk| chunk.replica_on(node).is_some_and(|replica| chunk.is_leaving(replica)))
+        };
+        self.away.union(&self.gone).filter(loses)
+    }
+
     fn is_damaged(&self, replica: &Replica) -> bool {
         self.up.contains(&replica.node) && self.inventory.is_damaged(replica)
     }

@@ -39,8 +39,10 @@ impl Sequencer {
             let down = catalog.nodes().map(|node| &node.name).filter(|node| !sequencer.node_up(node));
             down_since = down.map(|node| (node.clone(), down_since.get(node).copied().unwrap_or(now))).collect();
             let down_for = down_since.iter().map(|(node, since)| (node.clone(), now - *since)).collect();
-            let changes = sequencer
-                .decide_on(down_for, std::mem::replace(&mut settled, catalog.seq()), |situation| situation.repairs());
+            let changes = sequencer.decide_on(down_for, std::mem::replace(&mut settled, catalog.seq()), |situation| {
+                sequencer.replication.replaced.lock().extend(situation.replaced_nodes().cloned());
+                situation.repairs()
+            });
             sequencer.carry_out(changes)
         });
         self.repeat(interval, |sequencer| {
@@ -108,9 +110,11 @@ impl Sequencer {
         let new_from_us = Some(self.clock.now_us() - NEWCOMER_US);
         let new = catalog.servers().all().filter(|server| server.joined_us > new_from_us);
         rebalancing.newcomers = new.flat_map(|server| &server.nodes).cloned().collect();
+        rebalancing.newcomers.extend(self.replication.replaced.lock().iter().cloned());
         let planned = self
             .decide_on(BTreeMap::new(), CommitSeq::ZERO, |now| now.is_calm().then(|| rebalancing.plan(now, &stats)));
         let Some(changes) = planned else { return };
+        self.replication.replaced.lock().retain(|node| !changes.is_empty() || !places.0.contains(node));
         *level = changes.is_empty().then(|| Level { places, sizes: Sizes::new(&catalog, &stats), checks_count: 0 });
         self.carry_out(changes).await;
     }

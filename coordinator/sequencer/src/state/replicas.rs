@@ -4,7 +4,7 @@ use super::barrier::Barriers;
 use catalog::{CatalogState, HintPlace};
 use definitions::ChunkDef;
 use parking_lot::Mutex;
-use proto::{ChunkId, Error, ReplicaId};
+use proto::{ChunkId, Error, NodeName, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Weak};
@@ -21,6 +21,8 @@ pub(crate) struct Replication {
     pub(crate) behind: Mutex<Behind>,
     /// Chunks whose replicas showed different rows when they were last compared.
     pub(crate) diverged: Mutex<BTreeSet<ChunkId>>,
+    /// Nodes whose replicas were replaced while they were down, until they have their share again.
+    pub(crate) replaced: Mutex<BTreeSet<NodeName>>,
 }
 
 /// When each replica that is behind was first seen to be, by the cluster's clock.
