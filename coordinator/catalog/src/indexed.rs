@@ -36,8 +36,12 @@ pub enum Tag<'a> {
     Uses(u32),
     /// A job or a hypertable calls the routine with this name.
     Calls(&'a str, &'a str, &'a str),
-    /// It is a view that calls a user-defined function.
-    Caller,
+    /// The body of a routine has this word in any case, or another word with its checksum.
+    Word(&'a str),
+    /// What precedes the number in the names of a hypertable's chunks.
+    ChunkStem(&'a str),
+    /// The last run of a job has failed.
+    Failed,
     /// It is a backup policy.
     Backup,
     Chunk(ChunkId),
@@ -71,7 +75,12 @@ impl Label {
             Tag::Backup => Label(13, 0, None),
             Tag::Chunk(id) => Label(14, id.0, None),
             Tag::Replica(id) => Label(15, id.0, None),
-            Tag::Caller => Label(16, 0, None),
+            Tag::Word(word) => {
+                let add = |sum: u32, byte: u8| sum.wrapping_mul(131).wrapping_add(byte.to_ascii_lowercase().into());
+                Label(16, word.bytes().fold(0, add), None)
+            }
+            Tag::ChunkStem(stem) => named(17, &[stem]),
+            Tag::Failed => Label(18, 0, None),
         }
     }
 

@@ -82,7 +82,7 @@ pub struct CatalogState {
     pub(crate) next_job: u32,
     /// Of the jobs that ran.
     #[serde(default)]
-    pub(crate) job_runs: SharedMap<u32, JobRuns>,
+    pub(crate) job_runs: Indexed<u32, JobRuns>,
     /// Their last runs, the oldest first.
     #[serde(default)]
     pub(crate) job_logs: SharedMap<u32, Arc<Vec<JobRun>>>,
@@ -220,7 +220,7 @@ impl CatalogState {
             functions: Indexed::default(),
             jobs: Indexed::default(),
             next_job: FIRST_USER_JOB,
-            job_runs: SharedMap::default(),
+            job_runs: Indexed::default(),
             job_logs: SharedMap::default(),
             aggregates: Indexed::default(),
             rewritten: CommitSeq::ZERO,

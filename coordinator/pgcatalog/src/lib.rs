@@ -41,7 +41,7 @@ pub use catalogs::Catalogs;
 pub use extensions::extension_comment;
 pub use functions::{answers, call, call_rows};
 pub use label::{AggregateLabel, CompressionLabel, HypertableLabel};
-pub use oids::chunk as chunk_oid;
+pub use oids::{chunk as chunk_oid, dimension as dimension_id};
 pub use registry::{Activity, ActivityDetails};
 pub use relations::{constraint_oid, sequence_rows};
 pub use schema::is_system_schema;

@@ -13,13 +13,19 @@ use proto::{ChunkId, TableId};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, LazyLock};
 
-/// Each line has a schema, relations, and their columns that can be looked up, as `column[:meaning]`.
+/// Each line has a schema, relations, and their columns that can be looked up, as `column[?][:meaning]`. Only a column
+/// with the question mark may be NULL.
 const DECLARED: &str = include_str!("data/lookups.tsv");
 
 /// By the oid of the relation, and the position of the column.
-static MEANINGS: LazyLock<HashMap<u32, HashMap<usize, Meaning>>> = LazyLock::new(|| {
+static MEANINGS: LazyLock<HashMap<u32, HashMap<usize, Column>>> = LazyLock::new(|| {
     DECLARED.lines().flat_map(|line| parse(line).expect("embedded lookups are well formed")).collect()
 });
+
+struct Column {
+    meaning: Meaning,
+    is_nullable: bool,
+}
 
 /// What a column holds. Objects are given by oid or by name, according to its type.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -54,6 +60,10 @@ enum Meaning {
     Hypertable,
     /// The same in a row that is made of a chunk.
     Chunks,
+    /// The id of a dimension of the row's hypertable.
+    Dimension,
+    /// The same in a row that is made of a chunk.
+    Slices,
     /// The number of the row's chunk.
     Chunk,
     Job,
@@ -65,18 +75,22 @@ enum Meaning {
 
 pub(crate) fn effort(def: &RelationDef, key: Option<&Key>) -> Effort {
     let Some(meanings) = MEANINGS.get(&def.oid) else { return Effort::Fixed };
-    let of_column = |(column, allowed): &(usize, Allowed)| effort_of(*meanings.get(column)?, allowed);
+    let of_column = |(column, allowed): &(usize, Allowed)| effort_of(meanings.get(column)?.meaning, allowed);
     let efforts = key.and_then(|key| key.iter().map(of_column).collect::<Option<Vec<_>>>());
     let has_relations =
-        meanings.values().any(|meaning| !matches!(meaning, Meaning::Object | Meaning::Specific | Meaning::Home));
+        meanings.values().any(|it| !matches!(it.meaning, Meaning::Object | Meaning::Specific | Meaning::Home));
     efforts.into_iter().flatten().max().unwrap_or(if has_relations { Effort::Whole } else { Effort::Fixed })
 }
 
 pub(crate) fn names_schemas(def: &RelationDef, column: usize) -> bool {
     matches!(
-        MEANINGS.get(&def.oid).and_then(|own| own.get(&column)),
+        MEANINGS.get(&def.oid).and_then(|own| own.get(&column)).map(|column| column.meaning),
         Some(Meaning::Schema | Meaning::Within | Meaning::Home)
     )
+}
+
+pub(crate) fn is_never_null(def: &RelationDef, column: usize) -> bool {
+    MEANINGS.get(&def.oid).and_then(|own| own.get(&column)).is_some_and(|column| !column.is_nullable)
 }
 
 /// The objects of which the rows with this key are made.
@@ -84,7 +98,7 @@ pub(crate) fn by_key(catalog: &dyn SystemCatalog, def: &RelationDef, key: &Key) 
     if matches!(effort(def, Some(key)), Effort::Fixed | Effort::Whole) {
         return Selection::ALL;
     }
-    select(catalog, key.iter().map(|(column, allowed)| (MEANINGS[&def.oid][column], allowed)))
+    select(catalog, key.iter().map(|(column, allowed)| (MEANINGS[&def.oid][column].meaning, allowed)))
 }
 
 /// The object that has this oid, or a part with it.
@@ -108,6 +122,7 @@ fn effort_of(meaning: Meaning, allowed: &Allowed) -> Option<Effort> {
         Allowed::Numbers(numbers) => {
             let common: &[u32] = match meaning {
                 Meaning::Referenced | Meaning::Other | Meaning::Within | Meaning::Home => &[0],
+                Meaning::Dimension if numbers.last() >= Some(&oids::FURTHER_DIMENSIONS.into()) => return None,
                 Meaning::Owner => &[0, oids::DATABASE_OWNER],
                 Meaning::Used => &[oids::PLPGSQL_EXTENSION, oids::TIMESCALEDB_EXTENSION],
                 _ => &[],
@@ -115,18 +130,14 @@ fn effort_of(meaning: Meaning, allowed: &Allowed) -> Option<Effort> {
             common.iter().all(|oid| !numbers.contains(&i64::from(*oid))).then_some(numbers.len())?
         }
         Allowed::Names(names) => names.len(),
-        Allowed::Pattern(pattern) => {
-            // Names that are made up of numbers are in no index.
-            let may_end_in = |end: &str| {
-                let mut pairs = end.chars().rev().zip(pattern.iter().rev());
-                pattern.len() > end.len() && pairs.all(|(own, wanted)| wanted.is_none_or(|wanted| wanted == own))
-            };
+        Allowed::Pattern(pattern) | Allowed::Prefix(pattern) => {
             let is_indexed = match meaning {
                 Meaning::Schema | Meaning::Within | Meaning::Home | Meaning::Owner | Meaning::Specific => false,
                 Meaning::Role | Meaning::Object => true,
-                _ => !may_end_in("_chunk") && !may_end_in("_not_null"),
+                // The names of NOT NULL constraints begin with an oid, and are in no index.
+                _ => !pattern.iter().take(2).all(may_be_digit),
             };
-            is_indexed.then_some(1)?
+            is_indexed.then_some(if matches!(allowed, Allowed::Prefix(_)) { usize::MAX } else { 1 })?
         }
     };
     Some(match meaning {
@@ -148,7 +159,8 @@ fn select<'a>(catalog: &dyn SystemCatalog, wanted: impl IntoIterator<Item = (Mea
                 numbers.iter().filter_map(|it| u32::try_from(*it).ok()).for_each(|it| search.number(meaning, it));
             }
             Allowed::Names(names) => names.iter().for_each(|name| search.name(meaning, name)),
-            Allowed::Pattern(pattern) => search.pattern(meaning, pattern),
+            Allowed::Pattern(pattern) => search.pattern(meaning, pattern, spellings),
+            Allowed::Prefix(pattern) => search.pattern(meaning, pattern, completions),
             Allowed::Visible => {
                 let path = catalog.search_path().into_iter().chain([schema::PG_CATALOG.to_owned()]);
                 path.for_each(|name| search.name(Meaning::Within, &name));
@@ -157,6 +169,8 @@ fn select<'a>(catalog: &dyn SystemCatalog, wanted: impl IntoIterator<Item = (Mea
     }
     Selection(Some(search.finish()))
 }
+
+type Expansion = fn(&CatalogState, &[Option<char>]) -> Vec<String>;
 
 /// The names that a pattern may stand for. It is a skip scan: a wildcard takes each character that some name has there.
 fn spellings(state: &CatalogState, pattern: &[Option<char>]) -> Vec<String> {
@@ -174,6 +188,19 @@ fn spellings(state: &CatalogState, pattern: &[Option<char>]) -> Vec<String> {
         }
     }
     starts
+}
+
+/// The names that begin with the pattern.
+fn completions(state: &CatalogState, pattern: &[Option<char>]) -> Vec<String> {
+    let names = spellings(state, pattern).into_iter().flat_map(|start| {
+        let rest = std::iter::successors(state.next_name(&start), |last| state.next_name(&format!("{last}\0")));
+        rest.take_while(move |name| name.starts_with(&start))
+    });
+    names.collect()
+}
+
+fn may_be_digit(wanted: &Option<char>) -> bool {
+    wanted.is_none_or(|wanted| wanted.is_ascii_digit())
 }
 
 struct Search<'a> {
@@ -211,6 +238,8 @@ impl<'a> Search<'a> {
             Meaning::Hypertable | Meaning::Chunks => {
                 state.tables_with(Tag::Hypertable(number)).for_each(|table| self.relation(meaning, table.id));
             }
+            Meaning::Dimension => self.number(Meaning::Hypertable, number.div_ceil(2)),
+            Meaning::Slices => self.number(Meaning::Chunks, number.div_ceil(2)),
             Meaning::Chunk => self.chunks(state.chunk_by_id(ChunkId(number))),
             Meaning::Job => {
                 self.found.jobs.insert(number);
@@ -275,14 +304,21 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn pattern(&mut self, meaning: Meaning, pattern: &[Option<char>]) {
-        let mut names = spellings(self.state, pattern);
+    fn pattern(&mut self, meaning: Meaning, pattern: &[Option<char>], expand: Expansion) {
+        let mut names = expand(self.state, pattern);
         // Predefined roles, array types and TimescaleDB's functions are in no index.
         if meaning == Meaning::Role {
             names.extend(catalog::predefined().map(|role| role.name.clone()));
         } else if meaning == Meaning::Object {
-            names.extend(pattern.get(1..).into_iter().flat_map(|element| spellings(self.state, element)));
+            if let [None | Some('_'), element @ ..] = pattern {
+                names.extend(expand(self.state, element));
+            }
             self.found.names.insert("public".to_owned());
+        } else {
+            // The pattern may end within the stem of a chunk's name, or go on with its number.
+            let ends = (1..pattern.len()).filter(|end| may_be_digit(&pattern[*end]));
+            let stems = ends.flat_map(|end| spellings(self.state, &pattern[..end])).collect::<Vec<_>>();
+            stems.iter().chain(&names).for_each(|stem| self.relations(Meaning::Chunks, Tag::ChunkStem(stem)));
         }
         names.iter().for_each(|name| self.name(meaning, name));
     }
@@ -371,7 +407,7 @@ impl<'a> Search<'a> {
     }
 }
 
-fn parse(line: &str) -> Option<Vec<(u32, HashMap<usize, Meaning>)>> {
+fn parse(line: &str) -> Option<Vec<(u32, HashMap<usize, Column>)>> {
     let [home, relations, columns] = line.split('\t').collect::<Vec<_>>()[..] else { return None };
     let column = |def: &RelationDef, text: &str| {
         let (name, meaning) = text.split_once(':').unwrap_or((text, "own"));
@@ -391,6 +427,8 @@ fn parse(line: &str) -> Option<Vec<(u32, HashMap<usize, Meaning>)>> {
             "other" => Meaning::Other,
             "hypertable" => Meaning::Hypertable,
             "chunks" => Meaning::Chunks,
+            "dimension" => Meaning::Dimension,
+            "slices" => Meaning::Slices,
             "chunk" => Meaning::Chunk,
             "schema" => Meaning::Schema,
             "job" => Meaning::Job,
@@ -398,7 +436,7 @@ fn parse(line: &str) -> Option<Vec<(u32, HashMap<usize, Meaning>)>> {
             "group" => Meaning::Group,
             _ => return None,
         };
-        Some((def.index_of(name)?, meaning))
+        Some((def.index_of(name.trim_end_matches('?'))?, Column { meaning, is_nullable: name.ends_with('?') }))
     };
     let relation = |name: &str| {
         let def = schema::find(Some(home), name)?;

@@ -34,6 +34,26 @@ impl Catalogs {
         name.unwrap_or_else(|| oid.to_string())
     }
 
+    /// At least the oids for which `object_name` gives this text. `None` if they cannot be looked up.
+    pub(crate) fn oids_printed_as(&self, ty: &PgType, text: &str) -> Option<Vec<i64>> {
+        let (relation, column) = match ty {
+            _ if text == "-" => return Some(vec![0]),
+            _ if let Ok(oid) = text.parse::<i64>() => return Some(vec![oid]),
+            PgType::Regclass => ("pg_class", "relname"),
+            PgType::Regnamespace => ("pg_namespace", "nspname"),
+            PgType::Regrole => ("pg_authid", "rolname"),
+            _ => return None,
+        };
+        let (name, oid_at) = (split_ident(text, true).ok()?.pop()?, column_of(relation, "oid"));
+        let unlisted = self.unlisted_classes(lookups::by_name(self.system(), &name)).map(|(oid, ..)| i64::from(oid));
+        Some(
+            self.find(relation, column, &Value::text(&name), |row| row[oid_at].as_int())
+                .flatten()
+                .chain(unlisted)
+                .collect(),
+        )
+    }
+
     /// It is qualified unless the search path finds it.
     fn class_name(&self, oid: i64) -> Option<String> {
         let key = Value::Int(oid);

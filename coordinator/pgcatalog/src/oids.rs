@@ -71,6 +71,17 @@ pub(crate) fn owners_of_default(oid: u32) -> impl Iterator<Item = u32> {
     (0..1 << 11).map(move |lost: u32| lost << 21 | oid >> 11)
 }
 
+/// The ids of all dimensions but the first two of each hypertable begin here.
+pub(crate) const FURTHER_DIMENSIONS: u32 = 1 << 30;
+
+/// The id of the dimension at this position. That of a further one lacks the highest bits of the hypertable's number.
+pub fn dimension(hypertable: u32, position: u32) -> u32 {
+    match position {
+        0 | 1 => 2 * hypertable + position - 1,
+        _ => FURTHER_DIMENSIONS + (hypertable << 11 | position) % FURTHER_DIMENSIONS,
+    }
+}
+
 /// The oids of the catalog from which this one may be derived, if it is not one of them itself.
 pub(crate) fn stored(oid: u32) -> Vec<u32> {
     let low = oid & 0x1fff_ffff;

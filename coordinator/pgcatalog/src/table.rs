@@ -46,6 +46,14 @@ impl CatalogTable for Table {
         lookups::names_schemas(self.def, column).then(|| relations::schema_names(self.catalogs.system()))
     }
 
+    fn is_never_null(&self, column: usize) -> bool {
+        lookups::is_never_null(self.def, column)
+    }
+
+    fn oids_printed_as(&self, ty: u32, text: &str) -> Option<Vec<i64>> {
+        self.catalogs.oids_printed_as(&types::PgType::from_oid(ty)?, text)
+    }
+
     fn rows(&self, columns: &[usize], key: Option<&Key>) -> Result<Vec<RecordBatch>> {
         if !self.is_readable {
             let kind = if self.def.kind == 'v' { "view" } else { "table" };

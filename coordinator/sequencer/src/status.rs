@@ -86,8 +86,7 @@ impl Sequencer {
 }
 
 fn failing_jobs(catalog: &CatalogState) -> Vec<FailingJob> {
-    let has_failed = |id: u32| catalog.job_runs().get(&id).is_some_and(|runs| runs.last_succeeded == Some(false));
-    let failing = catalog.jobs().filter(|job| has_failed(job.id)).map(|job| {
+    let failing = catalog.failing_jobs().map(|job| {
         let last = catalog.job_log(job.id).iter().max_by_key(|run| run.number).cloned();
         FailingJob {
             id: job.id,

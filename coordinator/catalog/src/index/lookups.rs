@@ -1,5 +1,6 @@
 //! Questions that cost their answers, however large the catalog is: which objects have a tag, and which have changed.
 
+use super::tags::words;
 use crate::indexed::Tag;
 use crate::{CatalogState, DomainDef, FunctionDef, Job, Role, SequenceDef, TypeDef, ViewDef, predefined};
 use definitions::continuous::ContinuousDef;
@@ -7,6 +8,9 @@ use definitions::{ChunkDef, TableDef};
 use proto::{ChunkId, ReplicaId, TableId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+/// A longer name in a statement is cut to this length.
+const NAME_BYTES_MAX: usize = 63;
 
 /// The old and the new version of a chunk.
 type ChangedChunk = (Option<Arc<ChunkDef>>, Option<Arc<ChunkDef>>);
@@ -48,6 +52,19 @@ impl CatalogState {
         self.aggregates.values_with(tag)
     }
 
+    /// The jobs whose last run has failed.
+    pub fn failing_jobs(&self) -> impl Iterator<Item = &Arc<Job>> {
+        self.job_runs.with(Tag::Failed).filter_map(|(id, _)| self.jobs.get(id))
+    }
+
+    /// A body is text, and may call any function whose name it contains.
+    pub fn possible_callers(&self, function: &FunctionDef) -> Vec<&Arc<FunctionDef>> {
+        let word = words(&function.name).next().filter(|_| function.name.len() < NAME_BYTES_MAX);
+        let found = self.functions_with(word.map_or(Tag::Database(&function.database), Tag::Word));
+        let name = function.name.to_lowercase();
+        found.filter(|other| other.database == function.database && other.body.to_lowercase().contains(&name)).collect()
+    }
+
     pub fn role_by_oid(&self, oid: u32) -> Option<&Arc<Role>> {
         self.roles_with(Tag::Oid(oid)).next().or_else(|| predefined().find(|role| role.oid == oid))
     }
@@ -65,12 +82,14 @@ impl CatalogState {
         self.chunks.values_with(Tag::Replica(id)).find_map(|chunks| chunks.by_replica(id))
     }
 
-    /// The lowest name of a relation, type, routine or role, or of a part of one, in any database, that is not before `start`.
+    /// The lowest name of a relation, type, routine or role, or of a part of one, in any database, that is not before `start`. The stems
+    /// of chunks count as names.
     pub fn next_name(&self, start: &str) -> Option<String> {
         let (name, part) = (Tag::Name(start), Tag::PartName(start));
         let names = [
             self.tables.next_name(name),
             self.tables.next_name(part),
+            self.tables.next_name(Tag::ChunkStem(start)),
             self.views.next_name(name),
             self.sequences.next_name(name),
             self.enums.next_name(name),

@@ -2,8 +2,8 @@
 
 use crate::indexed::{Tag, Tagged};
 use crate::{
-    Action, DefaultGrant, DomainDef, FunctionDef, Grantee, Grants, Job, Role, Schema, SequenceDef, TypeDef, ViewDef,
-    expressions,
+    Action, DefaultGrant, DomainDef, FunctionDef, Grantee, Grants, Job, JobRuns, Role, Schema, SequenceDef, TypeDef,
+    ViewDef, expressions,
 };
 use definitions::continuous::ContinuousDef;
 use definitions::{ChunkIndex, SharedMap, TableDef};
@@ -33,6 +33,7 @@ impl Tagged for TableDef {
             add(Tag::Hypertable(own.id));
             add(Tag::Hypertables(&self.database));
             add(Tag::ChunkSchema(&self.database, &own.chunk_schema));
+            add(Tag::ChunkStem(&format!("{}_", own.chunk_prefix)));
             own.integer_now.iter().for_each(|(schema, name)| add(Tag::Calls(&self.database, schema, name)));
         }
         self.security.policies.iter().flat_map(|policy| &policy.roles).for_each(|role| add(Tag::Role(role)));
@@ -47,9 +48,6 @@ impl Tagged for ViewDef {
     fn tags(&self, _: Option<&Self>, add: Add<'_>) {
         placed(&self.database, &self.schema, &self.name, &self.owner, add);
         used(self.query.dependencies(), add);
-        if !self.query.dependencies().routines.is_empty() {
-            add(Tag::Caller);
-        }
     }
 }
 
@@ -80,6 +78,7 @@ impl Tagged for FunctionDef {
     fn tags(&self, other: Option<&Self>, add: Add<'_>) {
         placed(&self.database, &self.schema, &self.name, &self.owner, add);
         self.grants.tags(other.map(|other| &other.grants), add);
+        words(&self.body).for_each(|word| add(Tag::Word(word)));
         self.row_types().for_each(|id| add(Tag::Uses(id.0)));
         self.domains().flatten().for_each(|domain| add(Tag::Uses(domain.oid)));
         self.arguments.iter().flat_map(|it| &it.default).for_each(|stored| used(stored.dependencies(), add));
@@ -107,6 +106,14 @@ impl Tagged for Job {
             }
             Action::Backup(_) => add(Tag::Backup),
             Action::Retention(_) | Action::Compression(_) | Action::Refresh { .. } => {}
+        }
+    }
+}
+
+impl Tagged for JobRuns {
+    fn tags(&self, _: Option<&Self>, add: Add<'_>) {
+        if self.last_succeeded == Some(false) {
+            add(Tag::Failed);
         }
     }
 }
@@ -154,6 +161,13 @@ impl Tagged for ChunkIndex {
             chunk.replicas.iter().for_each(|replica| add(Tag::Replica(replica.id)));
         }
     }
+}
+
+/// The runs of ASCII letters, digits and underscores. One after a backslash also counts without its first character.
+pub(super) fn words(text: &str) -> impl Iterator<Item = &str> {
+    let is_gap = |character: char| !character.is_ascii_alphanumeric() && character != '_';
+    let after_escapes = text.split('\\').skip(1).filter_map(move |rest| rest.get(1..)?.split(is_gap).next());
+    text.split(is_gap).chain(after_escapes).filter(|word| !word.is_empty())
 }
 
 fn placed(database: &str, schema: &str, name: &str, owner: &str, add: Add<'_>) {

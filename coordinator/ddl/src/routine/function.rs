@@ -9,7 +9,7 @@ use crate::removal::dependents;
 use crate::type_names::{bare_name, constraining};
 use crate::{Context, definition};
 use binder::{DefinedTable, Definition};
-use catalog::{CatalogChange, CatalogState, FunctionDef, Relation, Tag, temporary};
+use catalog::{CatalogChange, CatalogState, FunctionDef, Tag, temporary};
 use proto::{Error, Result, SqlState};
 use settings::{needs_superuser, spelled};
 use std::collections::BTreeSet;
@@ -151,22 +151,17 @@ fn check_replaceable(catalog: &CatalogState, old: &FunctionDef, new: &FunctionDe
 /// The stored rows of a continuous aggregate answer queries, so they must not be of another function than those call.
 fn check_not_aggregated(catalog: &CatalogState, def: &FunctionDef, new: &FunctionDef) -> Result<()> {
     let behavior = |own: &FunctionDef| (own.strict, own.volatility, own.is_definer);
-    if (behavior(def), &def.body, &def.settings) == (behavior(new), &new.body, &new.settings) {
+    if (behavior(def), &def.body, &def.settings) == (behavior(new), &new.body, &new.settings)
+        || catalog.aggregates().is_empty()
+    {
         return Ok(());
     }
-    // Either list has all aggregates that call a function, so the shorter one ends the search.
-    let lists = catalog.aggregates().keys().zip(catalog.views_with(Tag::Caller));
-    let mut called = BTreeSet::new();
-    for id in lists.flat_map(|(id, view)| [*id, view.id]).filter(|id| catalog.aggregates().contains_key(id)) {
-        let Some(Relation::View(view)) = catalog.relation_by_id(id) else { continue };
-        let new = view.query.dependencies().routines.iter().filter(|oid| called.insert(**oid));
-        let mut unread = new.filter_map(|oid| catalog.function(*oid)).collect::<Vec<_>>();
-        // A body is text, and may call any function whose name it contains.
-        while let Some(body) = unread.pop().map(|caller| caller.body.to_lowercase()) {
-            let named = catalog.functions(&def.database).filter(|other| body.contains(&other.name.to_lowercase()));
-            unread.extend(named.filter(|other| called.insert(other.oid)));
-        }
-        if called.contains(&def.oid) {
+    let (mut seen, mut callers) = (BTreeSet::from([def.oid]), vec![def]);
+    while let Some(caller) = callers.pop() {
+        callers.extend(catalog.possible_callers(caller).into_iter().map(|it| &**it).filter(|it| seen.insert(it.oid)));
+        if let Some(view) =
+            catalog.views_with(Tag::Uses(caller.oid)).find(|it| catalog.aggregates().contains_key(&it.id))
+        {
             let what = format!(
                 "changing function {}, which the continuous aggregate \"{}\" calls,",
                 def.signature(),

@@ -141,8 +141,9 @@ pub fn add_dimension(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> 
     }
     let column = column(&table, asked.column)?;
     let is_new = hypertable.dimension_kind_of(column.id).is_none();
-    // Dimensions have no ids of their own here.
-    let id = Value::Int(i64::from(hypertable.id) * 2);
+    let is_space = is_new && hash_slices.is_some() && hypertable.space.is_none();
+    let position = if is_space { 1 } else { hypertable.declared().take_while(|own| own.column != column.id).count() };
+    let id = Value::Int(pgcatalog::dimension_id(hypertable.id, position as u32).into());
     let row =
         vec![id, Value::text(&table.schema), Value::text(&table.name), Value::text(&column.name), Value::Bool(is_new)];
     if !is_new {

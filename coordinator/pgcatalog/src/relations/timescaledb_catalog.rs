@@ -4,8 +4,8 @@
 use super::Maker;
 use super::cells::int;
 use super::timescale::hypertables_of;
+use crate::oids;
 use crate::schema::Filler;
-use crate::selection::Selection;
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
 
@@ -41,16 +41,15 @@ fn hypertables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     rows.collect()
 }
 
-/// Numbered through all hypertables; the numbers are their order and nothing that lasts.
 fn dimensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
     for (table, hypertable) in hypertables_of(&fill.selection, catalog) {
-        for dimension in hypertable.declared() {
+        for (dimension, position) in hypertable.declared().zip(0..) {
             let Some(column) = table.column_by_id(dimension.column) else {
                 continue;
             };
             let mut row = fill.row([
-                ("id", int(rows.len() as i64 + 1)),
+                ("id", int(oids::dimension(hypertable.id, position))),
                 ("hypertable_id", int(hypertable.id)),
                 ("column_name", Value::text(&column.name)),
                 ("column_type", int(column.ty.oid())),
@@ -97,18 +96,17 @@ fn chunks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 /// The range of time of each chunk, under the chunk's number. Hash slots are no ranges, so a space dimension has no slices.
 fn slices(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let (mut rows, mut dimension) = (Vec::new(), 1_i64);
-    for (table, hypertable) in hypertables_of(&Selection::ALL, catalog) {
+    let mut rows = Vec::new();
+    for (table, hypertable) in hypertables_of(&fill.selection, catalog) {
         rows.extend(fill.selection.chunks(catalog, table.id).into_iter().map(|chunk| {
             fill.row([
                 ("id", int(chunk.id.0)),
                 ("chunk_id", int(chunk.id.0)),
-                ("dimension_id", int(dimension)),
+                ("dimension_id", int(oids::dimension(hypertable.id, 0))),
                 ("range_start", int(chunk.time.start())),
                 ("range_end", int(chunk.time.end())),
             ])
         }));
-        dimension += hypertable.declared().count() as i64;
     }
     rows
 }

@@ -21,6 +21,12 @@ pub trait CatalogTable: Send + Sync {
     /// At least the values of a column, if they are known without making rows and none is NULL.
     fn possible_names(&self, column: usize) -> Option<Vec<String>>;
 
+    /// Whether no row can have NULL in the column.
+    fn is_never_null(&self, column: usize) -> bool;
+
+    /// At least the oids that the object identifier type with the oid `ty` prints as `text`, if they can be looked up.
+    fn oids_printed_as(&self, ty: u32, text: &str) -> Option<Vec<i64>>;
+
     /// The `columns` of at least those rows that `key` allows.
     ///
     /// # Errors
@@ -38,6 +44,8 @@ pub enum Allowed {
     Names(BTreeSet<String>),
     /// The characters of a whole name, where `None` stands for any one.
     Pattern(Vec<Option<char>>),
+    /// The same for the beginning of a name.
+    Prefix(Vec<Option<char>>),
     /// The oids of the relations in the schemas of the search path.
     Visible,
 }
@@ -62,9 +70,10 @@ impl Allowed {
         match self {
             Allowed::Numbers(_) | Allowed::Visible => false,
             Allowed::Names(names) => names.contains(name),
-            Allowed::Pattern(pattern) => {
-                name.chars().count() == pattern.len()
-                    && name.chars().zip(pattern).all(|(own, wanted)| wanted.is_none_or(|wanted| wanted == own))
+            Allowed::Pattern(pattern) | Allowed::Prefix(pattern) => {
+                let mut rest = name.chars();
+                pattern.iter().all(|wanted| rest.next().is_some_and(|own| wanted.is_none_or(|wanted| wanted == own)))
+                    && (matches!(self, Allowed::Prefix(_)) || rest.next().is_none())
             }
         }
     }

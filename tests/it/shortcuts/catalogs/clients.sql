@@ -89,3 +89,16 @@ SELECT pg_get_functiondef(p.oid), obj_description(p.oid), typname, rolname FROM 
 WHERE proname LIKE 'first_of' AND rolname LIKE 'a_n'
 
 SELECT p.udt_name FROM information_schema.routines JOIN information_schema.parameters p USING (specific_name) WHERE routine_name = 'first_of'
+
+SELECT tablename FROM pg_tables WHERE tablename LIKE 't_ma%'
+
+SELECT relname FROM pg_class WHERE relname ~ '^(site.*)$' OR relname LIKE '_hyper_1_%'
+
+SELECT conname FROM pg_constraint WHERE conrelid::regclass::text IN ('sites', 'other.t_main')
+
+SELECT relname FROM pg_class WHERE relnamespace::regnamespace::text = 'other'
+
+SELECT relname FROM pg_class WHERE relname IN ('sites', 'part_1') AND oid NOT IN (SELECT inhrelid FROM pg_inherits)
+
+SELECT column_name, range_start FROM _timescaledb_catalog.hypertable h JOIN _timescaledb_catalog.dimension d ON hypertable_id = h.id
+JOIN _timescaledb_catalog.dimension_slice ON dimension_id = d.id WHERE table_name = 'readings'

@@ -60,6 +60,10 @@ const CONDITIONS: &[&str] = &[
     "x.n LIKE overlay(%n PLACING '__' FROM 2)",
     "x.n ~ ('^(' || %n || '%r)$')",
     "quote_ident(x.n) %! IN (quote_ident(%n), %n)",
+    "x.n LIKE left(%n, %l) || chr(37) || right(%n, %l / 9)",
+    "x.n ~ ('^' || left(%n, %l) || '%r')",
+    "x.%c::%t::text %! IN (%o::%t::text, %o::regclass::text, %n)",
+    "x.n NOT IN (SELECT %v)",
     "coalesce(x.n, %n) > %n",
     "%! pg_table_is_visible(x.%c)",
     "CASE WHEN %w THEN %w ELSE %w END",
@@ -90,6 +94,8 @@ const CHANGES: &[&str] = &[
     "ALTER SEQUENCE tickets OWNED BY t_main.n",
     "ALTER TABLE sites SET SCHEMA other",
     "DROP VIEW placed CASCADE",
+    "CREATE PROCEDURE work(id int, config jsonb) LANGUAGE sql AS 'SELECT 1'; SELECT add_job('work', '1 day')",
+    "SELECT add_dimension('readings', 'value', 2)",
     "CREATE ROLE cy IN ROLE readers",
     "CREATE TEMPORARY TABLE t_main (id serial PRIMARY KEY)",
 ];
@@ -116,7 +122,10 @@ impl Grammar {
                 "c" => word(&["a", "a", "b"]),
                 "j" => word(&["INNER", "LEFT", "RIGHT", "FULL"]),
                 "s" => word(&["UNION ALL", "UNION", "INTERSECT", "EXCEPT"]),
-                "r" => word(&["", "", ".*", "|sites", "....."]),
+                "r" => word(&["", "", ".*", "|sites", ".....", "z?", "z*.", "[a-z_]+"]),
+                "l" => word(&["1", "3", "5", "9", "11"]),
+                "t" => word(&["regclass", "regclass", "regnamespace", "regrole"]),
+                "v" => word(&["tablename FROM pg_tables", "hypertable_name FROM timescaledb_information.jobs"]),
                 "!" => word(&["", "", "NOT"]),
                 other => panic!("no rule for {other}"),
             };
@@ -132,6 +141,7 @@ async fn check_columns(session: &Session, dice: &Dice, percent: usize) {
         let [schema, relations, columns] = line.split('\t').collect::<Vec<_>>()[..] else { panic!("{line}") };
         let relation = dice.choose(relations.split(' ')).unwrap();
         for column in columns.split(' ').map(|column| column.split(':').next().unwrap()) {
+            let (column, is_nullable) = (column.trim_end_matches('?'), column.ends_with('?'));
             // Sizes change in the background.
             let shown = match (schema, relation) {
                 (_, "replicas") => "table_name, chunk_name",
@@ -146,17 +156,23 @@ async fn check_columns(session: &Session, dice: &Dice, percent: usize) {
             };
             let sql = format!("SELECT {column}, {shown} FROM {schema}.{relation} WHERE {is_made}");
             let mut groups = BTreeMap::<_, Vec<_>>::new();
-            for row in sorted(session, &sql).await.into_iter().filter(|row| row[0].is_some()) {
-                groups.entry(row[0].clone().unwrap()).or_default().push(row);
+            for row in sorted(session, &sql).await {
+                match row[0].clone() {
+                    Some(value) => groups.entry(value).or_default().push(row),
+                    None => assert!(is_nullable, "{sql}"),
+                }
             }
             let cast = if ["hypertable", "chunk"].contains(&column) { "::regclass" } else { "" };
             for (value, expected) in groups.iter().filter(|_| dice.percent(percent)) {
                 let equal = format!("{sql} AND {column} = '{value}'{cast}");
                 assert_eq!(sorted(session, &equal).await, *expected, "{equal}");
                 if column.ends_with("name") || column.ends_with("schema") {
-                    let like = format!("{sql} AND {column} LIKE overlay('{value}' PLACING '_' FROM 2)");
-                    let found = sorted(session, &like).await;
-                    assert!(expected.iter().all(|row| found.contains(row)), "{like}");
+                    let start = format!("left('{value}', {}) || '%'", 1 + dice.below(value.len()));
+                    for pattern in [format!("overlay('{value}' PLACING '_' FROM 2)"), start] {
+                        let like = format!("{sql} AND {column} LIKE {pattern}");
+                        let found = sorted(session, &like).await;
+                        assert!(expected.iter().all(|row| found.contains(row)), "{like}");
+                    }
                 }
             }
         }

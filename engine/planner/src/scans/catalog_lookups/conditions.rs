@@ -1,10 +1,10 @@
 //! The expressions of one operator: where their values come from, and which clauses follow if one is true.
 
-use super::graph::{Clause, Graph, Place, Source, SourceId, Test};
+use super::graph::{Clause, Form, Graph, Place, Source, SourceId, Test};
 use crate::parameters::is_parameter;
 use arrow::datatypes::{DataType, FieldRef};
-use datafusion::common::DFSchema;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, ScalarUDF, ident, when};
 use functions::arrays::quantified::ANY;
 use functions::internal::column_type::COLUMN_TYPE;
@@ -49,9 +49,13 @@ impl<'a> Operands<'a> {
             _ => self.computed(expr),
         };
         let places = match expr {
-            Expr::ScalarFunction(call) if call.name() == "quote_ident" && is_built_in(&call.func) => {
-                let plain = self.origin(&call.args[0], graph).places.into_iter().filter(|place| !place.is_quoted);
-                plain.map(|place| Place { is_quoted: true, ..place }).collect()
+            Expr::ScalarFunction(call)
+                if let Some(form) = form_of(call.name(), &call.args)
+                    && is_built_in(&call.func) =>
+            {
+                let plain =
+                    self.origin(&call.args[0], graph).places.into_iter().filter(|place| place.form == Form::Plain);
+                plain.map(|place| Place { form, ..place }).collect()
             }
             _ => Vec::new(),
         };
@@ -117,7 +121,7 @@ impl<'a> Operands<'a> {
             let passed = graph.add(Source::Computed(expr.clone(), vec![(Arc::clone(field), names)]));
             Clause { scan: place.scan, tests: vec![(place.position, Test::AmongPossible(passed))] }
         });
-        origin.places.iter().all(|place| !place.is_quoted).then(|| clauses.collect())
+        origin.places.iter().all(|place| place.form == Form::Plain).then(|| clauses.collect())
     }
 
     /// A column, or the result of a subquery.
@@ -172,11 +176,29 @@ pub(super) fn equal(left: &Origin, right: &Origin) -> Vec<Clause> {
     [passing(left, right.values.map(Test::Among)), passing(right, left.values.map(Test::Among))].concat()
 }
 
+/// The clauses of `value NOT IN (SELECT listed …)`. Without NULLs on either side, only the listed rows that equal a value matter.
+pub(super) fn not_in(value: &Origin, listed: &Origin, graph: &mut Graph) -> Vec<Clause> {
+    let clauses = listed.places.iter().flat_map(|place| {
+        let values = value.values.map(|values| graph.add(Source::WithoutNulls(values, *place)));
+        passing(&Origin { values: None, places: vec![*place] }, values.map(Test::Among))
+    });
+    clauses.collect()
+}
+
+fn form_of(function: &str, args: &[Expr]) -> Option<Form> {
+    match (function, args) {
+        ("quote_ident", _) => Some(Form::Quoted),
+        ("object_name", [_, Expr::Literal(ScalarValue::UInt32(ty), _)]) => ty.map(Form::Printed),
+        _ => None,
+    }
+}
+
 fn passing(operand: &Origin, test: Option<Test>) -> Vec<Clause> {
     let clause = |place: &Place| {
-        let test = match test.clone()? {
-            test if !place.is_quoted => test,
-            Test::Among(names) => Test::Quoted(names),
+        let test = match (test.clone()?, place.form) {
+            (test, Form::Plain) => test,
+            (Test::Among(names), Form::Quoted) => Test::Quoted(names),
+            (Test::Among(names), Form::Printed(ty)) => Test::Printed(ty, names),
             _ => return None,
         };
         Some(Clause { scan: place.scan, tests: vec![(place.position, test)] })

@@ -1,7 +1,7 @@
 //! The origin of each column of a plan, from its leaves up. Of the output of an operator that is not listed here, nothing is known.
 
-use super::conditions::{Operands, Origin, equal};
-use super::graph::{Graph, Place, Source, SourceId};
+use super::conditions::{Operands, Origin, equal, not_in};
+use super::graph::{Form, Graph, Place, Source, SourceId};
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{JoinType, NullEquality, ScalarValue};
 use datafusion::logical_expr::logical_plan::{MaterializedCteId, MaterializedCtePlan};
@@ -109,7 +109,7 @@ impl Flow {
         let places = (0..scan.projected_schema.fields().len()).map(|position| Place {
             scan: number,
             position,
-            is_quoted: false,
+            form: Form::Plain,
         });
         Some(places.map(|it| Origin { values: Some(self.graph.add(Source::Column(it))), places: vec![it] }).collect())
     }
@@ -138,6 +138,12 @@ impl Flow {
             let left = Operands { inputs: &sides[..1], subqueries }.origin(left, &mut self.graph);
             let right = Operands { inputs: &sides[1..], subqueries }.origin(right, &mut self.graph);
             self.graph.clauses.extend(equal(&left, &right));
+        }
+        if let (true, LeftAnti | LeftMark, [(value, listed)]) = (join.null_aware, join.join_type, &join.on[..]) {
+            let value = Operands { inputs: &sides[..1], subqueries }.origin(value, &mut self.graph);
+            let listed = Operands { inputs: &operands.inputs[1..], subqueries }.origin(listed, &mut self.graph);
+            let clauses = not_in(&value, &listed, &mut self.graph);
+            self.graph.clauses.extend(clauses);
         }
         if let Some(condition) = &join.filter {
             self.require(condition, Operands { inputs: &sides, subqueries });

@@ -27,8 +27,17 @@ pub(crate) struct Scan {
 pub(super) struct Place {
     pub scan: usize,
     pub position: usize,
-    /// Its values have passed through `quote_ident`.
-    pub is_quoted: bool,
+    pub form: Form,
+}
+
+/// What the values of a column have passed through.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum Form {
+    Plain,
+    /// `quote_ident`.
+    Quoted,
+    /// The output of the object identifier type with this oid.
+    Printed(u32),
 }
 
 /// Only those rows of the scan matter that pass one of the tests, each of the column at its position.
@@ -44,6 +53,7 @@ pub(super) enum Test {
     /// The same, but computing the values is only worthwhile when nothing can be looked up.
     AmongPossible(SourceId),
     Quoted(SourceId),
+    Printed(u32, SourceId),
     Like(SourceId),
     Regex(SourceId),
     Visible,
@@ -64,6 +74,8 @@ pub(super) enum Source {
     /// The elements of arrays.
     Elements(SourceId),
     Union(Vec<SourceId>),
+    /// The same values, but they are unknown if one is NULL or the place can have a NULL.
+    WithoutNulls(SourceId, Place),
 }
 
 impl Graph {
@@ -80,7 +92,7 @@ impl Graph {
             Source::Column(place) => BTreeSet::from([place.scan]),
             Source::Constant(_) | Source::Possible(_) => BTreeSet::new(),
             Source::Computed(_, inputs) => inputs.iter().flat_map(|(_, input)| self.scans_of(*input)).collect(),
-            Source::Elements(arrays) => self.scans_of(*arrays).collect(),
+            Source::Elements(input) | Source::WithoutNulls(input, _) => self.scans_of(*input).collect(),
             Source::Union(parts) => parts.iter().flat_map(|part| self.scans_of(*part)).collect(),
         };
         self.sources.push((source, scans));

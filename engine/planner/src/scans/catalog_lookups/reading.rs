@@ -82,9 +82,11 @@ struct Run<'a> {
 impl Run<'_> {
     fn is_ready(&self, clause: &Clause, lacks_keys: bool) -> bool {
         clause.tests.iter().all(|(_, test)| match test {
-            Test::Among(source) | Test::Quoted(source) | Test::Like(source) | Test::Regex(source) => {
-                self.graph.scans_of(*source).all(|scan| self.rows[scan].is_some())
-            }
+            Test::Among(source)
+            | Test::Quoted(source)
+            | Test::Printed(_, source)
+            | Test::Like(source)
+            | Test::Regex(source) => self.graph.scans_of(*source).all(|scan| self.rows[scan].is_some()),
             Test::AmongPossible(_) => lacks_keys,
             Test::Visible => true,
         })
@@ -101,7 +103,12 @@ impl Run<'_> {
                     Allowed::Names(self.converted(*source, |value| value.try_as_str()?.map(spelling::unquoted))?)
                 }
                 (Test::Among(source) | Test::AmongPossible(source), DataType::Utf8) => {
-                    Allowed::Names(self.converted(*source, |value| Some(value.try_as_str()??.to_owned()))?)
+                    Allowed::Names(self.converted(*source, text)?)
+                }
+                (Test::Printed(ty, source), DataType::UInt32) if !self.graph.calls_session => {
+                    let texts: Vec<String> = self.converted(*source, text)?;
+                    let oids = texts.iter().map(|text| self.tables[clause.scan].oids_printed_as(*ty, text));
+                    Allowed::Numbers(oids.collect::<Option<Vec<_>>>()?.into_iter().flatten().collect())
                 }
                 (Test::Among(source), ty) if ty.is_integer() => Allowed::Numbers(self.converted(*source, number)?),
                 _ => return None,
@@ -143,6 +150,11 @@ impl Run<'_> {
             }
             Source::Union(parts) => {
                 Some(parts.iter().map(|part| self.values(*part)).collect::<Option<Vec<_>>>()?.concat())
+            }
+            Source::WithoutNulls(values, place) => {
+                let values = self.values(*values).filter(|values| !values.iter().any(ScalarValue::is_null))?;
+                let column = self.graph.scans[place.scan].columns[place.position];
+                self.tables[place.scan].is_never_null(column).then(|| values.to_vec())
             }
             Source::Elements(arrays) => {
                 let elements = self.converted::<_, Vec<ArrayRef>>(*arrays, |array| match array {
@@ -193,6 +205,10 @@ fn combinations(schema: Schema, values: &[Values], count: usize) -> Result<Recor
 fn scalars<'a>(arrays: impl IntoIterator<Item = &'a ArrayRef>) -> Option<Vec<ScalarValue>> {
     let of_array = |array: &'a ArrayRef| (0..array.len()).map(move |row| ScalarValue::try_from_array(array, row).ok());
     arrays.into_iter().flat_map(of_array).collect()
+}
+
+fn text(value: &ScalarValue) -> Option<String> {
+    value.try_as_str()?.map(str::to_owned)
 }
 
 fn number(value: &ScalarValue) -> Option<i64> {

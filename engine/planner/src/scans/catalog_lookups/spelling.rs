@@ -6,13 +6,22 @@ use crate::context::Allowed;
 const PATTERN_BYTES_MAX: usize = 256;
 
 pub(super) fn like(text: &str) -> Option<Allowed> {
-    pattern(text, '_', "%")
+    let (start, special) = pattern(text, '_', "%")?;
+    allowed(start, special.is_none())
 }
 
-/// `^name$`, or `^(name)$` as psql writes it.
+/// `^start…`, `^name$`, or `^(name)$` as psql writes it.
 pub(super) fn regex(text: &str) -> Option<Allowed> {
-    let whole = text.strip_prefix('^')?.strip_suffix('$')?;
-    pattern(between(whole, '(', ')').unwrap_or(whole), '.', "^$[]()|*+?{}")
+    let text = text.strip_prefix('^')?;
+    let whole = text.strip_suffix('$').map(|whole| between(whole, '(', ')').unwrap_or(whole));
+    let text = whole.unwrap_or(text);
+    let (mut start, special) = pattern(text, '.', "^$[]()|*+?{}")?;
+    if special.is_some() && text.contains(['|', '(', ')']) {
+        return None;
+    }
+    // A quantifier makes the character before it optional.
+    start.pop_if(|_| special.is_some_and(|special| "*+?{".contains(special)));
+    allowed(start, whole.is_some() && special.is_none())
 }
 
 /// The only name for which `quote_ident` can give `text`.
@@ -24,15 +33,22 @@ fn between(text: &str, first: char, last: char) -> Option<&str> {
     text.strip_prefix(first)?.strip_suffix(last)
 }
 
-/// A pattern that has none of the `special` characters, and in which `any` stands for one character.
-fn pattern(text: &str, any: char, special: &str) -> Option<Allowed> {
+/// The pattern before the first of the `special` characters, and that character. `any` stands for one character.
+fn pattern(text: &str, any: char, special: &str) -> Option<(Vec<Option<char>>, Option<char>)> {
     let (mut characters, mut pattern) = ((text.len() <= PATTERN_BYTES_MAX).then(|| text.chars())?, Vec::new());
     while let Some(character) = characters.next() {
         pattern.push(match character {
             '\\' => Some(characters.next().filter(|next| [any, '\\'].contains(next) || special.contains(*next))?),
-            _ if special.contains(character) => return None,
+            _ if special.contains(character) => return Some((pattern, Some(character))),
             _ => (character != any).then_some(character),
         });
+    }
+    Some((pattern, None))
+}
+
+fn allowed(pattern: Vec<Option<char>>, is_whole: bool) -> Option<Allowed> {
+    if !is_whole {
+        return pattern.iter().any(Option::is_some).then_some(Allowed::Prefix(pattern));
     }
     let name = pattern.iter().copied().collect::<Option<String>>();
     Some(name.map_or(Allowed::Pattern(pattern), |name| Allowed::Names([name].into())))
