@@ -60,9 +60,10 @@ pub use ids::{
 };
 pub use index::{IndexKey, IndexList, IndexSize, IndexTerms};
 pub use peer::{Peer, PeerIdentity};
-pub use scan::predicate::{
-    ColumnPredicate, JsonCondition, LastPoint, MovingBound, PredicateKind, Scalar, SeriesSelector, ValueTest,
-};
+pub use scan::bound::{MovingBound, Portion, Rank, RankedParts, SortKey};
+pub use scan::key_list::KeyList;
+pub use scan::predicate::{ColumnPredicate, JsonCondition, LastPoint, PredicateKind, SeriesSelector, ValueTest};
+pub use scan::scalar::{Scalar, ScalarRef};
 pub use scan::shared::{ColumnMetadata, MetadataSink, PartsMetadata, SharedScan};
 pub use scan::tally::{ScanTally, ScanTotals};
 pub use shortcut::{Shortcut, Shortcuts};

@@ -295,7 +295,7 @@ fn series(divisor: u64) -> Cliff {
             assert_eq!(names.len() as u64, total, "every series is there");
             for series in [0, 1, total / 2, total - 1] {
                 let wanted = name(series);
-                let kind = PredicateKind::OneOf(vec![Scalar::Text(wanted.clone())]);
+                let kind = PredicateKind::one_of([Scalar::Text(wanted.clone())]);
                 let found = scan(store, chunk, &[TIME, SERIES], vec![ColumnPredicate { column: SERIES, kind }]);
                 let mut times = Vec::new();
                 for batch in &found {

@@ -384,6 +384,10 @@ fn without_a_word_on_series_the_definition_tells_them_apart() {
     let columns = vec![ColumnId(1), ColumnId(3)];
     table.keys = vec![KeyDef { oid: 1, name: "k".to_owned(), kind: KeyKind::Unique, columns, computed: None }];
     assert_eq!(table.layout().sort, [ColumnId(3), ColumnId(1)]);
+    let mut plain = TableDef::clone(&table);
+    (plain.hypertable, plain.keys[0].kind) = (None, KeyKind::Primary);
+    plain.keys[0].columns = vec![ColumnId(2)];
+    assert_eq!((plain.layout().sort, plain.index_keys(None).len()), (vec![ColumnId(2)], 1));
     table.keys.clear();
     assert_eq!(table.layout().sort, [ColumnId(1)]);
 }

@@ -9,7 +9,7 @@ use definitions::{ChunkDef, SharedMap, TableDef};
 use exec::fragment::estimate::{ColumnEstimate, Confidence, Estimate};
 use exec::fragment::scan::ScanSource;
 use proto::statistics::{ChunkExtent, ColumnSample, ScalarKind, sample_key};
-use proto::{ChunkId, ColumnId, ColumnPredicate, PredicateKind, Scalar, TimeRanges};
+use proto::{ChunkId, ColumnId, ColumnPredicate, KeyList, PredicateKind, Scalar, TimeRanges};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -92,7 +92,7 @@ impl ColumnStatistics {
 /// What the predicates allow in one column.
 #[derive(Default)]
 struct Allowed<'a> {
-    values: Option<&'a [Scalar]>,
+    values: Option<&'a KeyList>,
     /// Of numbers, as sample keys.
     keys: Option<TimeRanges>,
     has_text_range: bool,
@@ -104,7 +104,7 @@ impl<'a> Allowed<'a> {
         let mut allowed = Allowed::default();
         for predicate in predicates.iter().filter(|predicate| predicate.column == column) {
             match &predicate.kind {
-                PredicateKind::OneOf(values) => allowed.values = Some(values.as_slice()),
+                PredicateKind::OneOf(values) => allowed.values = Some(values),
                 PredicateKind::Within(keys) => allowed.narrow(keys.clone()),
                 PredicateKind::Range { min, max } if min.iter().chain(max).all(is_number) => {
                     let (min, max) =
@@ -124,7 +124,7 @@ impl<'a> Allowed<'a> {
     /// The share of the rows that pass, if there is a condition. Lowers the distinct values of `column` accordingly.
     fn apply(&self, known: Option<&ColumnStatistics>, column: &mut ColumnEstimate) -> Option<f64> {
         let share = match (self.values, &self.keys, known) {
-            (Some(values), _, Some(known)) => values.iter().map(|value| known.share_of(value)).sum::<f64>(),
+            (Some(values), _, Some(known)) => values.iter().map(|value| known.share_of(&value)).sum::<f64>(),
             (Some(values), _, None) => values.len() as f64 / column.distinct,
             (_, Some(keys), _) => known.map_or(RANGE, |known| known.share_within(keys)),
             _ if self.has_text_range => PATTERN,

@@ -1,7 +1,8 @@
 //! Which Bloom filters the nodes keep for a table's indexes and unique keys.
 //!
 //! Each column of an index gets filters of its own, over all rows, so indexes that share a column share its files. The time column
-//! and the first sort column need none, because the smallest and largest value of each page already find their rows.
+//! and a hypertable's declared first sort column need none, because the smallest and largest value of each page find their rows. A
+//! unique key has filters even if the rows are sorted by it: absent keys need them, and so do segments from before the key.
 
 use crate::{IndexDef, IndexItem, KeyDef, TableDef};
 use proto::{ColumnId, IndexKey, IndexTerms};
@@ -50,7 +51,12 @@ impl TableDef {
     }
 
     fn value_key(&self, column: ColumnId) -> Option<IndexKey> {
-        let is_sorted = self.stored_time() == Some(column) || self.layout().sort.first() == Some(&column);
+        let is_declared = self
+            .hypertable
+            .as_ref()
+            .is_some_and(|own| own.space.is_some() || own.compression.is_some() || own.time_column == column);
+        let is_sorted =
+            self.stored_time() == Some(column) || (is_declared && self.layout().sort.first() == Some(&column));
         (!is_sorted && self.column_by_id(column)?.ty.has_bloom_filters())
             .then_some(IndexKey { column, terms: IndexTerms::Value })
     }

@@ -4,7 +4,7 @@
 use crate::computed_key::ComputedKey;
 use crate::{CheckDef, ColumnDomain, IndexDef, TriggerDef};
 use arrow::array::ArrayRef;
-use arrow::datatypes::{Field, Schema, SchemaRef};
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use proto::data_node::{FIELD_ID, UniqueKey};
 use proto::{ChunkLayout, ColumnId, NodeName, TableId, TimeSlicing};
 use serde::{Deserialize, Serialize};
@@ -430,20 +430,33 @@ impl TableDef {
         named.filter(is_needed).collect()
     }
 
-    /// How the nodes keep this table's chunks: sorted as its compression says, else by (space columns, time).
+    /// How the nodes keep this table's chunks: sorted as its compression says, else by series and time, or by the primary key.
     pub fn layout(&self) -> ChunkLayout {
         let unique = |key: &KeyDef| UniqueKey { name: key.name.clone(), columns: key.columns.clone() };
         let keys = self.keys.iter().map(unique).collect();
         let Some(hypertable) = &self.hypertable else {
-            return ChunkLayout { table: self.id, sort: Vec::new(), time: None, keys };
+            let primary = self.keys.iter().filter(|key| key.kind == KeyKind::Primary).flat_map(|key| &key.columns);
+            let sort = primary.copied().take_while(|id| self.is_found_by_order(*id)).collect();
+            return ChunkLayout { table: self.id, sort, time: None, keys };
         };
         let sort = match &hypertable.compression {
             Some(compression) if compression.columns().ne([hypertable.time_column]) => compression.columns().collect(),
             // Sorted by time alone, the rows of one device would be everywhere.
             Some(_) => self.series(hypertable).chain([hypertable.time_column]).collect(),
-            None => hypertable.dimensions().collect(),
+            None if hypertable.space.is_some() => hypertable.dimensions().collect(),
+            None => {
+                let series = self.series(hypertable).filter(|id| self.is_found_by_order(*id));
+                series.chain([hypertable.time_column]).collect()
+            }
         };
         ChunkLayout { table: self.id, sort, time: self.stored_time(), keys }
+    }
+
+    /// Whether scans can bisect the column, so that sorting by it pays.
+    fn is_found_by_order(&self, column: ColumnId) -> bool {
+        use DataType::{Date32, Int16, Int32, Int64, Time64, Timestamp, Utf8};
+        let ty = self.column_by_id(column).map(|column| column.ty.arrow());
+        matches!(ty, Some(Int16 | Int32 | Int64 | Date32 | Time64(_) | Timestamp(..) | Utf8))
     }
 
     /// The time column, if nodes keep it as numbers. To them a UUID is a text like any other.

@@ -1,16 +1,17 @@
 //! The node's side of a plan: `ChunkScan` leaves become scans over the store's chunks, which `cursor` reads. Streams
 //! share a queue of chunks, and the last of them piece by piece, so that one large chunk does not hold up the others.
 
-use crate::cursor::{ChunkQueue, Cursor, Reading, addresses, blocking, joined, may_wait, times, visit};
+use crate::best_first::{BestFirstQueue, Bound};
+use crate::cursor::{ChunkQueue, Cursor, Reading, addresses, blocking, joined, may_wait, visit};
 use crate::fragment::parameter;
-use crate::fragment::scan::{ChunkScan, leaves_declare_no_hash};
+use crate::fragment::scan::{ChunkScan, FirstBuckets, leaves_declare_no_hash};
 use crate::fragment::shuffled_rows::ShuffledRows;
-use crate::fragment::time_limit::TimeLimit;
-use crate::operators::{self, Lead, SortBound, Verdict, Windows, coded_type, stretches, with_schema};
+use crate::operators::{self, SortBound, coded_type, stretches, with_schema};
 use crate::shuffle::{FetchExec, Sources};
 use crate::store::{ChunkRequest, ChunkStore, ScanColumn};
 use arrow::array::RecordBatch;
-use arrow::datatypes::{DataType, Field, Schema};
+use arrow::compute::SortOptions;
+use arrow::datatypes::{DataType, Schema};
 use datafusion::common::Result;
 use datafusion::execution::TaskContext;
 use datafusion::physical_expr::PhysicalExpr;
@@ -21,10 +22,11 @@ use datafusion::physical_plan::{
 };
 use functions::error::raise;
 use futures::stream;
+use parking_lot::Mutex;
 use proto::{
-    Clock, ColumnId, ColumnPredicate, CommitSeq, Error, FragmentRequest, LastPoint, MetadataSink, OwnChanges,
+    Clock, ColumnPredicate, CommitSeq, Error, FragmentRequest, LastPoint, MetadataSink, MovingBound, OwnChanges,
     PredicateKind, QueryId, ReplicaId, Scalar, ScanChunks, ScanTally, ScanTotals, SharedScan, Shortcut, Shortcuts,
-    SqlState,
+    SortKey, SqlState,
 };
 use resources::admission::Admission;
 use semantics::operator_methods;
@@ -64,7 +66,6 @@ pub fn bind(
         let mut bound = BoundScan::new(scan, chunks, request, Arc::clone(store), Arc::clone(clock))?;
         bound.tally.chunks_wanted.add(chunks.chunks.len());
         bound.order_for_last_point();
-        bound.windows = scan.time_limit.as_ref().and_then(|time_limit| bound.windows(time_limit, chunks)).map(Arc::new);
         bound.admission = admission.cloned();
         Ok(Some(Arc::new(bound) as Plan))
     });
@@ -80,19 +81,18 @@ pub(crate) struct BoundScan {
     columns: Vec<ScanColumn>,
     table_oids: Arc<[(ReplicaId, u32)]>,
     predicates: Vec<ColumnPredicate>,
+    /// Further predicates, from a join above.
+    learnt: Arc<Mutex<Vec<ColumnPredicate>>>,
     last_point: Option<LastPoint>,
-    /// Set when a sort above wants its first rows only.
-    bound: Option<Arc<SortBound>>,
+    pub first_buckets: Option<FirstBuckets>,
+    /// Set when an operator above wants only the first rows of an order. It takes the place of `queue`.
+    best_first: Option<Arc<BestFirstQueue>>,
     limit: Option<usize>,
     shortcuts: Shortcuts,
     query: QueryId,
     snapshot: CommitSeq,
     txn: Option<OwnChanges>,
     chunks: Vec<ReplicaId>,
-    /// Set when rows are read from one end of time; then chunks come into the queue window by window.
-    windows: Option<Arc<Windows>>,
-    /// Nobody above leaves rows out: those that are read count.
-    counts: bool,
     queue: Arc<ChunkQueue>,
     shared: Arc<SharedScan>,
     tally: Arc<ScanTally>,
@@ -119,8 +119,10 @@ impl BoundScan {
             columns,
             table_oids: Arc::clone(&scan.table_oids),
             predicates: chunks.predicates.clone(),
+            learnt: Arc::default(),
             last_point: scan.last_point.clone(),
-            bound: None,
+            first_buckets: scan.first_buckets,
+            best_first: None,
             limit: scan.limit,
             clock,
             shortcuts: request.shortcuts,
@@ -128,8 +130,6 @@ impl BoundScan {
             snapshot: chunks.as_of.unwrap_or(request.snapshot),
             txn: request.txn.filter(|_| chunks.as_of.is_none()),
             chunks: chunks.chunks.clone(),
-            windows: None,
-            counts: true,
             queue: Arc::new(ChunkQueue::new(chunks.chunks.iter().copied(), scan.streams())),
             shared: Arc::default(),
             tally: Arc::default(),
@@ -138,35 +138,12 @@ impl BoundScan {
             metrics: ExecutionPlanMetricsSet::new(),
         })
     }
-}
-
-impl BoundScan {
-    fn windows(&self, time_limit: &TimeLimit, chunks: &ScanChunks) -> Option<Windows> {
-        let bounds = |chunk: &ReplicaId| {
-            self.store.time_bounds(*chunk, time_limit.time, self.snapshot, self.txn.map(|own| own.txn))
-        };
-        let bounds = chunks.chunks.iter().map(|chunk| (*chunk, bounds(chunk)));
-        let windows = Windows::new(time_limit, &self.predicates, bounds)?;
-        self.queue.clear();
-        Some(windows)
-    }
-
-    /// The windows it reads, and the name of the column they are about.
-    pub(crate) fn read_by(&self) -> Option<(&Arc<Windows>, String)> {
-        let windows = self.windows.as_ref()?;
-        Some((windows, self.schema().field(self.time_at()?).name().clone()))
-    }
-
-    /// As it is, but somebody else counts the rows that are left.
-    pub(crate) fn counted_above(&self) -> BoundScan {
-        BoundScan { counts: false, ..self.again() }
-    }
 
     /// The same rows in as many scans as there are stretches of time in which chunks lie, one after the other by the
     /// column at `time_at`. `None` when there is but one stretch, nobody knows where the rows are, or not all are wanted.
     pub(crate) fn in_sequence(&self, time_at: usize, descending: bool) -> Option<Vec<BoundScan>> {
         let time = self.columns.get(time_at)?.id;
-        let all = self.windows.is_none() && self.last_point.is_none() && self.limit.is_none();
+        let all = self.last_point.is_none() && self.limit.is_none();
         // A transaction with rows of its own may write more while a cursor reads: what it reads must be opened by then.
         if !all || addresses(&self.columns) || self.txn.is_some() {
             return None;
@@ -192,13 +169,36 @@ impl BoundScan {
         Some(scan)
     }
 
-    /// The same rows, but those that a sort by the column at `at` does not want any more. `None`: it reads to an
-    /// end of its own.
-    pub(crate) fn bounded(&self, at: usize, sort: impl FnOnce(ColumnId, &Field) -> SortBound) -> Option<BoundScan> {
-        let whole = self.last_point.is_none() && self.limit.is_none();
-        let column = self.columns.get(at).filter(|_| whole)?;
-        let bound = Some(Arc::new(sort(column.id, &column.field)));
-        Some(BoundScan { bound, ..self.again() })
+    /// The same, but read in this order of the column at `at` until its bound is reached. `None`: it has an end of its own.
+    pub(crate) fn best_first(
+        &self,
+        at: usize,
+        order: SortOptions,
+        keeps_ties: bool,
+        sort: Option<SortBound>,
+    ) -> Option<BoundScan> {
+        let column = self.columns.get(at).filter(|_| self.limit.is_none() && self.best_first.is_none())?;
+        if self.last_point.as_ref().is_some_and(|last| last.time != column.id || last.earliest == order.descending) {
+            return None;
+        }
+        let (bound, ty) = (MovingBound::new(column.id, order, keeps_ties), column.field.data_type());
+        let may_be_time = !column.field.is_nullable() && (ty.is_temporal() || ty.is_signed_integer());
+        let rank = |chunk: &ReplicaId| {
+            let txn = self.txn.map(|own| own.txn);
+            let times = may_be_time.then(|| self.store.time_bounds(*chunk, column.id, self.snapshot, txn)).flatten();
+            bound.rank(times.map(|(min, max)| SortKey::integer(if order.descending { max } else { min })))
+        };
+        let mut chunks = self.chunks.iter().map(|chunk| (rank(chunk), *chunk)).collect::<Vec<_>>();
+        // Only the time is known of a closed chunk. Other columns often grow with it.
+        if order.descending {
+            chunks.reverse();
+        }
+        let queue = BestFirstQueue::new(Bound::new(bound, &self.predicates), sort, chunks);
+        Some(BoundScan { best_first: Some(Arc::new(queue)), ..self.again() })
+    }
+
+    pub(crate) fn bound(&self) -> Option<Bound> {
+        self.best_first.as_ref().map(|queue| queue.bound.clone())
     }
 
     /// The same, but the store may leave out rows that fail `condition`. `None` if it would learn nothing new.
@@ -215,14 +215,14 @@ impl BoundScan {
     /// The same without the rows whose metadata the sink takes. `None` if it does not read all rows.
     pub(crate) fn offering(&self, sink: Arc<dyn MetadataSink>) -> Option<BoundScan> {
         let shared = Arc::new(SharedScan { sink: Some(sink), ..SharedScan::default() });
-        (self.windows.is_none() && self.limit.is_none()).then(|| BoundScan { shared, ..self.again() })
+        self.limit.is_none().then(|| BoundScan { shared, ..self.again() })
     }
 
     /// At least the rows of one chunk that have this value in the column at `at`, all in the first stream.
     pub(crate) fn with_value(&self, chunk: ReplicaId, at: usize, value: i64) -> BoundScan {
         let queue = Arc::new(ChunkQueue::new(std::iter::once(chunk), 1));
-        let mut scan = BoundScan { queue, last_point: None, ..self.again() };
-        let kind = PredicateKind::OneOf(vec![Scalar::Int(value)]);
+        let mut scan = BoundScan { queue, last_point: None, best_first: None, ..self.again() };
+        let kind = PredicateKind::one_of([Scalar::Int(value)]);
         scan.predicates.insert(0, ColumnPredicate { column: self.columns[at].id, kind });
         scan
     }
@@ -234,17 +234,10 @@ impl BoundScan {
             let bounds = self.store.time_bounds(*chunk, wanted.time, self.snapshot, None);
             bounds.map(|(min, max)| if wanted.earliest { min } else { !max })
         });
-        self.queue.clear();
-        self.queue.add(self.chunks.iter().copied());
+        self.queue = Arc::new(ChunkQueue::new(self.chunks.iter().copied(), self.queue.streams));
     }
 
-    /// The same without windows.
-    pub(crate) fn at_once(&self) -> BoundScan {
-        let queue = ChunkQueue::new(self.chunks.iter().copied(), self.queue.streams);
-        BoundScan { windows: None, queue: Arc::new(queue), ..self.again() }
-    }
-
-    fn again(&self) -> BoundScan {
+    pub(crate) fn again(&self) -> BoundScan {
         BoundScan {
             chunks: self.chunks.clone(),
             store: Arc::clone(&self.store),
@@ -253,8 +246,8 @@ impl BoundScan {
             table_oids: Arc::clone(&self.table_oids),
             predicates: self.predicates.clone(),
             last_point: self.last_point.clone(),
-            bound: self.bound.clone(),
-            windows: self.windows.clone(),
+            best_first: self.best_first.clone(),
+            learnt: Arc::clone(&self.learnt),
             queue: Arc::clone(&self.queue),
             tally: Arc::clone(&self.tally),
             shared: Arc::clone(&self.shared),
@@ -265,14 +258,18 @@ impl BoundScan {
         }
     }
 
+    /// Streams that begin from now on may leave out the rows that fail this in the column at `at`.
+    pub(crate) fn learn(&self, at: usize, kind: impl FnOnce() -> Option<PredicateKind>) {
+        let column = self.columns[at].id;
+        let has_keys = self.predicates.iter().any(|known| known.column == column && known.kind.keys().is_some());
+        let reads_all = self.limit.is_none() && self.last_point.is_none() && self.best_first.is_none();
+        let kind = self.shortcuts.attempt(Shortcut::RuntimeFilters, || (reads_all && !has_keys).then(kind)?);
+        self.learnt.lock().extend(kind.map(|kind| ColumnPredicate { column, kind }));
+    }
+
     /// What reading took so far.
     pub(crate) fn totals(&self) -> ScanTotals {
         self.tally.totals()
-    }
-
-    fn time_at(&self) -> Option<usize> {
-        let time = self.windows.as_ref()?.time_limit.time;
-        self.columns.iter().position(|column| column.id == time)
     }
 }
 
@@ -296,7 +293,7 @@ impl ExecutionPlan for BoundScan {
         let cursor = Cursor {
             store: Arc::clone(&self.store),
             queue: Arc::clone(&self.queue),
-            shares: self.windows.is_none() && self.limit.is_none(),
+            shares: self.limit.is_none(),
             template: ChunkRequest {
                 chunk: ReplicaId(0),
                 query: self.query,
@@ -306,61 +303,54 @@ impl ExecutionPlan for BoundScan {
                 table_oids: Arc::clone(&self.table_oids),
                 predicates: self.predicates.clone(),
                 last_point: self.last_point.clone(),
-                bound: self.bound.as_ref().map(|bound| bound.rows.clone()),
+                bound: self.bound().map(|bound| bound.rows),
                 shared: Some(Arc::clone(&self.shared)),
                 batch_rows: context.session_config().batch_size(),
                 tally: Arc::clone(&self.tally),
             },
             schema: self.schema(),
-            window: None,
             rows: None,
             rows_left: self.limit.unwrap_or(usize::MAX),
             cells: 1,
-            visited: false,
+            turn_ends: None,
             ended: false,
             slow: may_wait(self.store.as_ref(), &self.columns),
             clock: Arc::clone(&self.clock),
             admission: self.admission.clone(),
-            windows: self.windows.clone(),
-            bound: self.bound.clone(),
-            predicates: self.predicates.clone(),
+            best_first: self.best_first.clone(),
+            alone: None,
             busy: rows.elapsed_compute().clone(),
         };
         let admission = self.admission.clone();
-        let lead = self.windows.as_ref().filter(|_| partition == 0).map(|windows| Lead(Arc::clone(windows)));
-        let counted = self.windows.clone().filter(|_| self.counts && partition == 0).zip(self.time_at());
-        let reading = match &self.windows {
-            Some(windows) if partition > 0 => Reading::Waiting(windows.verdict(), Box::new(cursor)),
-            _ => Reading::Idle(Box::new(cursor)),
-        };
-        let (time_at, start) = (self.time_at(), (VecDeque::new(), reading, lead));
-        let batches = stream::try_unfold(start, move |(mut ready, mut reading, lead)| {
-            let (rows, counted, admission) = (rows.clone(), counted.clone(), admission.clone());
+        let start = (VecDeque::new(), Reading::Idle(Box::new(cursor)));
+        let mut learnt = Some(Arc::clone(&self.learnt));
+        let batches = stream::try_unfold(start, move |(mut ready, mut reading)| {
+            if let (Some(learnt), Reading::Idle(cursor)) = (learnt.take(), &mut reading) {
+                cursor.template.predicates.extend_from_slice(&learnt.lock());
+            }
+            let (rows, admission) = (rows.clone(), admission.clone());
             async move {
+                if let Reading::Idle(cursor) = &mut reading
+                    && cursor.alone.is_none()
+                    && let Some(queue) = &cursor.best_first
+                    && !queue.is_shared()
+                {
+                    cursor.alone = Some(Arc::clone(&queue.alone).lock_owned().await).filter(|_| !queue.is_shared());
+                }
                 loop {
                     if let Some(batch) = ready.pop_front() {
                         let batch: RecordBatch = batch;
                         rows.record_output(batch.num_rows());
-                        if let Some((windows, time_at)) = &counted {
-                            windows.count(times(&batch, *time_at));
-                        }
-                        return Ok(Some((batch, (ready, reading, lead))));
+                        return Ok(Some((batch, (ready, reading))));
                     }
                     if let Some(admission) = &admission {
                         admission.step().await.map_err(raise)?;
                     }
-                    let (batches, mut cursor) = match reading {
-                        Reading::Waiting(mut verdict, mut cursor) => {
-                            let verdict = verdict.wait_for(|verdict| *verdict != Verdict::Open).await;
-                            let Ok(Verdict::Rest(rest)) = verdict.map(|verdict| *verdict) else { return Ok(None) };
-                            cursor.enter(rest, time_at);
-                            reading = Reading::Idle(cursor);
-                            continue;
-                        }
+                    let (batches, cursor) = match reading {
                         Reading::Idle(cursor) if cursor.slow => joined(blocking(cursor).await)?,
-                        Reading::Idle(cursor) => {
-                            // Whoever waits for the thread, or wants to end this, has a chance between two visits.
-                            if cursor.visited {
+                        Reading::Idle(mut cursor) => {
+                            // Whoever waits for the thread, or wants to end this, has a chance between two turns.
+                            if cursor.turn_ends.take_if(|end| *end <= cursor.clock.elapsed()).is_some() {
                                 tokio::task::yield_now().await;
                             }
                             visit(cursor)?
@@ -368,15 +358,11 @@ impl ExecutionPlan for BoundScan {
                         Reading::Ahead(task) => joined(task.await)?,
                     };
                     if batches.is_empty() && cursor.ended {
-                        // All that came before has been through the filters above, and is counted.
-                        let next = lead.as_ref().and_then(|lead| lead.0.next(&cursor));
-                        let Some(window) = next else { return Ok(None) };
-                        cursor.enter(window, time_at);
-                        reading = Reading::Idle(cursor);
-                        continue;
+                        return Ok(None);
                     }
                     ready = batches;
-                    reading = if cursor.slow { Reading::Ahead(blocking(cursor)) } else { Reading::Idle(cursor) };
+                    let reads_ahead = cursor.slow && cursor.best_first.is_none();
+                    reading = if reads_ahead { Reading::Ahead(blocking(cursor)) } else { Reading::Idle(cursor) };
                 }
             }
         });

@@ -17,15 +17,22 @@ use futures::stream::BoxStream;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// How a chunk's rows are kept: sorted by `sort`, in that order. A plain table has neither sort nor time column.
+/// How a chunk's rows are kept: sorted by `sort`, in that order. A plain table has no time column.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChunkLayout {
     pub table: TableId,
-    /// Space columns first, then time.
+    /// The columns of a series and then the time, or a plain table's primary key.
     pub sort: Vec<ColumnId>,
     pub time: Option<ColumnId>,
     /// Checked when rows are staged.
     pub keys: Vec<UniqueKey>,
+}
+
+impl ChunkLayout {
+    /// Whether the sort columns are those of a plain table's key, whose values need not repeat as those of a series do.
+    pub fn is_sorted_by_key(&self) -> bool {
+        self.time.is_none() && self.keys.iter().any(|key| key.columns.starts_with(&self.sort))
+    }
 }
 
 /// No two rows of a table are equal in all these columns, NULL being equal to nothing. They contain the table's

@@ -1,10 +1,11 @@
 //! What a scan may skip: conjunctive bounds on columns, without any SQL. They are hints. A store may return rows that
 //! do not satisfy them; it must never leave out one that does.
 
+use super::key_list::KeyList;
+use super::scalar::Scalar;
 use crate::ColumnId;
 use arrow::array::ArrayRef;
 use arrow::buffer::BooleanBuffer;
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
@@ -20,12 +21,49 @@ pub enum PredicateKind {
     /// `min <= value <= max`, both ends included; NULL never qualifies.
     Range { min: Option<Scalar>, max: Option<Scalar> },
     /// `value = ANY (…)`; NULL never qualifies.
-    OneOf(Vec<Scalar>),
+    OneOf(KeyList),
     /// Of values that are compared as `Scalar::Int`; NULL never qualifies.
     Within(crate::TimeRanges),
     /// Any other condition; NULL never qualifies. A node makes it from the filters of its plan, so it is never sent.
     #[serde(skip)]
     Test(Arc<dyn ValueTest>),
+    /// A row satisfies at least one of these, which are about different columns. It is about [`ColumnId::ROW`] itself, so it says
+    /// nothing about any stored column. Like a test, it is never sent.
+    #[serde(skip)]
+    AnyOf(Vec<ColumnPredicate>),
+}
+
+impl PredicateKind {
+    pub fn one_of(values: impl IntoIterator<Item = Scalar>) -> PredicateKind {
+        PredicateKind::OneOf(values.into_iter().collect())
+    }
+
+    /// What everything that equals one of the values satisfies: their list, or their range if more than `keys_max` differ. `None` if
+    /// scans cannot compare them, as with NaN.
+    pub fn covering(values: &ArrayRef, keys_max: usize) -> Option<PredicateKind> {
+        let (keys, is_complete) = KeyList::of_array(values, keys_max)?;
+        let list = (keys.is_empty() || keys.compares_with(keys.get(0))).then_some(PredicateKind::OneOf(keys))?;
+        Some(if is_complete { list } else { list.without_list() })
+    }
+
+    /// Its values, if it names them one by one.
+    pub fn keys(&self) -> Option<KeyList> {
+        match self {
+            PredicateKind::OneOf(keys) => Some(keys.clone()),
+            PredicateKind::Range { min, max } if min.is_some() && min == max => Some(min.iter().cloned().collect()),
+            _ => None,
+        }
+    }
+
+    /// The same, with the range of a key list in its place.
+    pub fn without_list(&self) -> PredicateKind {
+        match self {
+            PredicateKind::OneOf(keys) if !keys.is_empty() => {
+                PredicateKind::Range { min: keys.iter().next(), max: keys.iter().next_back() }
+            }
+            other => other.clone(),
+        }
+    }
 }
 
 /// A condition on the values of one column that the store cannot look into. It gives equal values the same answer, and has no
@@ -88,31 +126,6 @@ pub enum JsonCondition {
     Contains(String),
 }
 
-/// What the first rows of an order leave of a column: once they are found, others must come before the last of them. It gets
-/// narrower while rows are read. A hint as well.
-#[derive(Debug, Clone)]
-pub struct MovingBound {
-    pub column: ColumnId,
-    /// Rows without a value qualify too.
-    pub nulls: bool,
-    kind: Arc<Mutex<Option<PredicateKind>>>,
-}
-
-impl MovingBound {
-    pub fn new(column: ColumnId, nulls: bool) -> MovingBound {
-        MovingBound { column, nulls, kind: Arc::default() }
-    }
-
-    /// `None`: every row qualifies.
-    pub fn kind(&self) -> Option<PredicateKind> {
-        self.kind.lock().clone()
-    }
-
-    pub fn move_to(&self, kind: Option<PredicateKind>) {
-        *self.kind.lock() = kind;
-    }
-}
-
 /// Of rows that agree in all columns of `of`, only one with the largest `time` is wanted; with `ties`, all that have it. A
 /// hint as well: more rows may be returned. Rows that fail a `Range` on the time do not count.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -123,44 +136,4 @@ pub struct LastPoint {
     /// The smallest time is wanted instead.
     #[serde(default)]
     pub earliest: bool,
-}
-
-/// A value as it is compared: dates as days, timestamps as microseconds, all integers as i64.
-#[derive(Debug, Clone, PartialEq, PartialOrd, Serialize, Deserialize)]
-pub enum Scalar {
-    Int(i64),
-    /// On the wire its bits: a bound that is off by one in the last place would leave rows out.
-    Float(#[serde(with = "bits")] f64),
-    Text(String),
-    Bytes(Vec<u8>),
-}
-
-mod bits {
-    use serde::{Deserialize, Deserializer, Serializer};
-
-    pub fn serialize<S: Serializer>(value: &f64, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_u64(value.to_bits())
-    }
-
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
-        u64::deserialize(deserializer).map(f64::from_bits)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Decimal text is not read back exactly by every reader.
-    #[test]
-    fn a_bound_keeps_its_last_bit_on_the_wire() {
-        let mut bits = 0x9e37_79b9_7f4a_7c15_u64;
-        for _ in 0..10_000 {
-            bits = bits.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            let value = f64::from_bits(bits);
-            let json = serde_json::to_vec(&Scalar::Float(value)).unwrap();
-            let Scalar::Float(back) = serde_json::from_slice(&json).unwrap() else { panic!("another kind") };
-            assert_eq!(back.to_bits(), bits);
-        }
-    }
 }

@@ -256,7 +256,7 @@ pub(super) fn fragment_to(fragment: FragmentRequest) -> v1::FragmentRequest {
         query: fragment.query.0,
         plan: fragment.plan,
         values: fragment.values,
-        scans: fragment.scans.into_iter().map(scan_to).collect(),
+        scans: scans_to(fragment.scans),
         snapshot: fragment.snapshot.0,
         txn: fragment.txn.map(|own| txn_to(own.txn)),
         txn_until: fragment.txn.map(|own| own.until.0),
@@ -273,11 +273,23 @@ pub(super) fn fragment_to(fragment: FragmentRequest) -> v1::FragmentRequest {
     }
 }
 
-fn scan_to(scan: ScanChunks) -> v1::ScanChunks {
-    let predicates = match &scan.predicates[..] {
+/// Key lists may take a quarter of a message. Those of further scans become ranges.
+fn scans_to(scans: Vec<ScanChunks>) -> Vec<v1::ScanChunks> {
+    let mut free_bytes = crate::MESSAGE_BYTES_MAX / 4;
+    scans.into_iter().map(|scan| scan_to(scan, &mut free_bytes)).collect()
+}
+
+fn scan_to(mut scan: ScanChunks, free_bytes: &mut usize) -> v1::ScanChunks {
+    let encoded = |scan: &ScanChunks| match &scan.predicates[..] {
         [] => Vec::new(),
         some => serde_json::to_vec(some).expect("numbers and strings always encode"),
     };
+    let mut predicates = encoded(&scan);
+    if predicates.len() > *free_bytes {
+        scan.predicates.iter_mut().for_each(|predicate| predicate.kind = predicate.kind.without_list());
+        predicates = encoded(&scan);
+    }
+    *free_bytes = free_bytes.saturating_sub(predicates.len());
     v1::ScanChunks {
         scan: scan.scan,
         chunks: chunks_to(scan.chunks),

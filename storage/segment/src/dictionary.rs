@@ -31,8 +31,7 @@ pub(crate) fn is_text(data_type: &DataType) -> bool {
 pub(crate) fn united<'a>(parts: &[&'a ArrayRef], is_key: bool) -> (Vec<&'a str>, UInt32Array) {
     let (mut entries, mut codes) = if is_key || repeat(parts) { numbered(parts) } else { listed(parts) };
     if is_key && !entries.is_sorted() {
-        let mut sorted = (0..entries.len() as u32).collect::<Vec<_>>();
-        sorted.sort_by_key(|code| entries[*code as usize]);
+        let sorted = in_order(&entries);
         let mut ranks = vec![0; sorted.len()];
         sorted.iter().zip(0u32..).for_each(|(code, rank)| ranks[*code as usize] = rank);
         entries = sorted.iter().map(|code| entries[*code as usize]).collect();
@@ -41,6 +40,16 @@ pub(crate) fn united<'a>(parts: &[&'a ArrayRef], is_key: bool) -> (Vec<&'a str>,
     let nulls = codes.contains(&NULL).then(|| codes.iter().map(|code| *code != NULL).collect::<NullBuffer>());
     codes.iter_mut().for_each(|code| *code = if *code == NULL { 0 } else { *code });
     (entries, UInt32Array::new(codes.into(), nulls))
+}
+
+/// The positions of the texts in their order. Ids mostly differ in their first bytes, which are compared without following a pointer.
+fn in_order(texts: &[&str]) -> Vec<u32> {
+    let prefix =
+        |text: &str| u64::from_be_bytes(std::array::from_fn(|at| text.as_bytes().get(at).copied().unwrap_or(0)));
+    let mut keyed = texts.iter().map(|text| prefix(text)).zip(0u32..).collect::<Vec<_>>();
+    keyed.sort_by_key(|(prefix, _)| *prefix);
+    keyed.chunk_by_mut(|a, b| a.0 == b.0).for_each(|tied| tied.sort_by_key(|(_, at)| texts[*at as usize]));
+    keyed.iter().map(|(_, at)| *at).collect()
 }
 
 /// The memory that a column would take with texts in place of codes.

@@ -7,17 +7,14 @@
 use crate::decimals;
 use crate::error::{Result, StorageError};
 use arrow::array::{Array, ArrayRef, AsArray, make_comparator};
-use arrow::compute::{SortOptions, cast, max, min};
-use arrow::datatypes::{DataType, Float32Type, Float64Type, Int64Type};
+use arrow::compute::SortOptions;
+use arrow::datatypes::{DataType, Float32Type, Float64Type};
 use arrow::row::{RowConverter, SortField};
 use proto::numeric::comparable;
-use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar, UniqueKey};
-use std::collections::BTreeSet;
+use proto::{ColumnId, ColumnPredicate, PredicateKind, UniqueKey};
 use std::sync::{Arc, OnceLock};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Values of a text column that a search in segments names one by one; with more it goes by their range.
-const VALUES_MAX: usize = 64;
 /// Searches for fewer keys are not worth a Bloom filter.
 const FILTERED_ROWS_MIN: usize = if cfg!(debug_assertions) { 3 } else { 64 };
 const ROWS_PER_FILTER_WORD: usize = 4;
@@ -144,12 +141,8 @@ impl KeyRows {
     }
 
     /// What rows with one of these keys satisfy.
-    pub fn predicates(&self, key: &[ColumnId]) -> Result<Vec<ColumnPredicate>> {
-        let kinds = key.iter().zip(&self.columns).filter_map(|(id, values)| {
-            let kind = bounds(values).transpose()?;
-            Some(kind.map(|kind| ColumnPredicate { column: *id, kind }))
-        });
-        kinds.collect()
+    pub fn predicates(&self, key: &[ColumnId]) -> Vec<ColumnPredicate> {
+        key.iter().zip(&self.columns).filter_map(|(id, values)| predicate(*id, values, usize::MAX)).collect()
     }
 
     /// The violation that a row of these would be.
@@ -179,33 +172,11 @@ fn same_hashes(a: &SortedHashes, b: &SortedHashes) -> Vec<(u32, u32)> {
     pairs
 }
 
-/// Bounds of a column's values as scans prune by them; `None` for types they do not prune by.
-pub fn bounds(values: &ArrayRef) -> Result<Option<PredicateKind>> {
-    use DataType::*;
-    match values.data_type() {
-        Int8 | Int16 | Int32 | Int64 | Date32 | Timestamp(..) | Time64(_) if crate::comparable(values.data_type()) => {
-            let integers = cast(values, &Int64)?;
-            let integers = integers.as_primitive::<Int64Type>();
-            let (low, high) = (min(integers).map(Scalar::Int), max(integers).map(Scalar::Int));
-            Ok(Some(PredicateKind::Range { min: low, max: high }))
-        }
-        Utf8 => {
-            let mut distinct = BTreeSet::new();
-            for text in values.as_string::<i32>().iter().flatten() {
-                distinct.insert(text);
-                if distinct.len() > VALUES_MAX {
-                    let (low, high) = (
-                        arrow::compute::min_string(values.as_string::<i32>()),
-                        arrow::compute::max_string(values.as_string::<i32>()),
-                    );
-                    let text = |text: &str| Scalar::Text(text.to_owned());
-                    return Ok(Some(PredicateKind::Range { min: low.map(text), max: high.map(text) }));
-                }
-            }
-            Ok(Some(PredicateKind::OneOf(distinct.into_iter().map(|text| Scalar::Text(text.to_owned())).collect())))
-        }
-        _ => Ok(None),
-    }
+/// As [`PredicateKind::covering`], for texts and for values that are compared as integers.
+pub fn predicate(column: ColumnId, values: &ArrayRef, keys_max: usize) -> Option<ColumnPredicate> {
+    let ty = values.data_type();
+    (*ty == DataType::Utf8 || (crate::comparable(ty) && ty.is_primitive() && !ty.is_floating())).then_some(())?;
+    Some(ColumnPredicate { column, kind: PredicateKind::covering(values, keys_max)? })
 }
 
 /// A value as PostgreSQL prints it where that is simple; `timestamptz` in UTC.

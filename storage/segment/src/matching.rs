@@ -8,15 +8,22 @@ use arrow::datatypes::{
     DataType, Date32Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type, Time64MicrosecondType,
     TimeUnit, TimestampMicrosecondType, UInt32Type,
 };
+use foldhash::fast::RandomState;
+use hashbrown::HashTable;
 use kernels::Kernels;
-use proto::{PredicateKind, Scalar};
+use proto::{KeyList, PredicateKind, Scalar, ScalarRef};
+use std::hash::BuildHasher;
 
-/// Integers are first looked for by their lowest 16 bits, in so many words.
-const FILTER_WORDS: usize = 1 << 10;
+/// Values are first looked for in a bitmap with so many bits for each key of a list, and at least the second number.
+const BITS_PER_KEY: usize = 32;
+const BITS_MIN: usize = 1 << 16;
 
 /// The rows that may match; `None` when nothing can be said about values of the type.
 pub fn matches(kind: &PredicateKind, values: &ArrayRef) -> Option<BooleanArray> {
     match values.data_type() {
+        _ if matches!(kind, PredicateKind::OneOf(keys) if keys.is_empty()) => {
+            Some(BooleanArray::new(BooleanBuffer::new_unset(values.len()), None))
+        }
         DataType::Dictionary(..) => {
             let codes = values.as_dictionary_opt::<UInt32Type>()?;
             Some(by_code(codes.keys(), matches(kind, codes.values())?.values()))
@@ -72,28 +79,73 @@ fn integers<T: ArrowPrimitiveType<Native: Into<i64>>>(
             let (min, max) = (bound(min, i64::MIN)?, bound(max, i64::MAX)?);
             Some(between(values, min, max))
         }
-        PredicateKind::Test(_) => None,
+        PredicateKind::Test(_) | PredicateKind::AnyOf(_) => None,
         PredicateKind::Within(ranges) => {
             let mut contains = ranges.lookup();
             Some(each(values, |value| contains(value.into())))
         }
-        PredicateKind::OneOf(wanted) => {
-            let mut wanted = wanted.iter().map(integer).collect::<Option<Vec<_>>>()?;
-            wanted.sort_unstable();
-            if let [only] = wanted[..] {
-                return Some(between(values, only, only));
+        PredicateKind::OneOf(keys) => {
+            let wanted = &keys.as_ints()?[..];
+            let (low, high) = (*wanted.first()?, *wanted.last()?);
+            let span = high.abs_diff(low);
+            if span < wanted.len() as u64 {
+                return Some(between(values, low, high));
             }
-            // The keys of a join are many, and mostly close together: then the filter is exact.
-            let place = |value: i64| (value as u16 as usize / 64, 1u64 << (value as u64 % 64));
-            let mut filter = [0u64; FILTER_WORDS];
-            wanted.iter().map(|value| place(*value)).for_each(|(word, bit)| filter[word] |= bit);
-            let (low, high) = (wanted.first().copied().unwrap_or(0), wanted.last().copied().unwrap_or(0));
-            let passes = |value: i64| (low <= value) & (value <= high) & (filter[place(value).0] & place(value).1 != 0);
-            Some(match high.abs_diff(low) < 64 * FILTER_WORDS as u64 {
-                true => each(values, |value| passes(value.into())),
-                false => each(values, |value| passes(value.into()) && wanted.binary_search(&value.into()).is_ok()),
-            })
+            // The keys of a join are many, and mostly close together: then the bitmap is exact.
+            if span < Bitmap::bits_for(wanted.len()) as u64 {
+                let bitmap = keys.derived(|| Bitmap::of(wanted.iter().map(|key| *key as usize)));
+                let passes = |value: i64| (low <= value) & (value <= high) & bitmap.has(value as usize);
+                return Some(each(values, |value| passes(value.into())));
+            }
+            let bitmap = keys.derived(|| Bitmap::of(wanted.iter().map(|key| mixed(*key as u64))));
+            let passes = |value: i64| bitmap.has(mixed(value as u64)) && wanted.binary_search(&value).is_ok();
+            Some(each(values, |value| passes(value.into())))
         }
+    }
+}
+
+/// A set of numbers, of which only the lowest bits count.
+struct Bitmap(Vec<u64>);
+
+impl Bitmap {
+    fn bits_for(keys_count: usize) -> usize {
+        (keys_count * BITS_PER_KEY).next_power_of_two().max(BITS_MIN)
+    }
+
+    fn of(numbers: impl ExactSizeIterator<Item = usize>) -> Bitmap {
+        let words_count = Bitmap::bits_for(numbers.len()) / 64;
+        let mut words = vec![0; words_count];
+        numbers.for_each(|number| words[number / 64 % words_count] |= 1 << (number % 64));
+        Bitmap(words)
+    }
+
+    fn has(&self, number: usize) -> bool {
+        self.0[(number / 64) & (self.0.len() - 1)] & (1 << (number % 64)) != 0
+    }
+}
+
+/// The texts of a key list, by their positions in it.
+struct TextSet {
+    fingerprints: Bitmap,
+    positions: HashTable<u32>,
+    hasher: RandomState,
+}
+
+impl TextSet {
+    fn of(keys: &KeyList) -> Option<TextSet> {
+        let texts = keys.as_texts()?;
+        let (mut positions, hasher) = (HashTable::with_capacity(keys.len()), RandomState::default());
+        let hash = |at: &u32| hasher.hash_one(texts.value(*at as usize).as_bytes());
+        for at in 0..keys.len() as u32 {
+            positions.insert_unique(hash(&at), at, hash);
+        }
+        let fingerprints = Bitmap::of((0..keys.len()).map(|at| fingerprint(texts.value(at).as_bytes())));
+        Some(TextSet { fingerprints, positions, hasher })
+    }
+
+    fn has(&self, keys: &KeyList, text: &[u8]) -> bool {
+        let is_it = |at: &u32| keys.get(*at as usize) == ScalarRef::Bytes(text);
+        self.fingerprints.has(fingerprint(text)) && self.positions.find(self.hasher.hash_one(text), is_it).is_some()
     }
 }
 
@@ -130,18 +182,20 @@ fn floats<T: ArrowPrimitiveType<Native: Into<f64>>>(
                 !((value < min) | (value > max))
             }))
         }
-        PredicateKind::Within(_) | PredicateKind::Test(_) => None,
-        PredicateKind::OneOf(wanted) => {
-            let wanted = wanted.iter().map(float).collect::<Option<Vec<_>>>()?;
+        PredicateKind::Within(_) | PredicateKind::Test(_) | PredicateKind::AnyOf(_) => None,
+        PredicateKind::OneOf(keys) => {
+            let wanted = keys
+                .derived(|| keys.iter().map(|key| float(&key).filter(|key| !key.is_nan())).collect::<Option<Vec<_>>>());
+            let wanted = wanted.as_deref()?;
             Some(each(values, |value| {
-                let value = value.into();
-                value.is_nan() || wanted.iter().any(|wanted| *wanted == value || wanted.is_nan())
+                let value: f64 = value.into();
+                value.is_nan() || wanted.get(wanted.partition_point(|key| *key < value)) == Some(&value)
             }))
         }
     }
 }
 
-pub(super) fn bytes_of(scalar: &Scalar) -> Option<&[u8]> {
+fn bytes_of(scalar: &Scalar) -> Option<&[u8]> {
     match scalar {
         Scalar::Text(text) => Some(text.as_bytes()),
         Scalar::Bytes(bytes) => Some(bytes),
@@ -149,13 +203,18 @@ pub(super) fn bytes_of(scalar: &Scalar) -> Option<&[u8]> {
     }
 }
 
-/// A cheap hash of 16 bits. Most texts differ in their length, their first eight bytes or their last eight.
+/// A cheap hash. Most texts differ in their length, their first eight bytes or their last eight.
 fn fingerprint(text: &[u8]) -> usize {
     let ends = match (text.first_chunk::<8>(), text.last_chunk::<8>()) {
         (Some(first), Some(last)) => u64::from_le_bytes(*first).wrapping_add(u64::from_be_bytes(*last)),
         _ => text.iter().fold(0, |word, byte| (word << 8) | u64::from(*byte)),
     };
-    ((ends ^ text.len() as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 48) as usize
+    mixed(ends ^ text.len() as u64)
+}
+
+/// The high bits of the product depend on all bits of the word, and become the low ones.
+fn mixed(word: u64) -> usize {
+    word.wrapping_mul(0x9e37_79b9_7f4a_7c15).swap_bytes() as usize
 }
 
 fn texts(kind: &PredicateKind, values: &ArrayRef) -> Option<BooleanArray> {
@@ -167,19 +226,11 @@ fn texts(kind: &PredicateKind, values: &ArrayRef) -> Option<BooleanArray> {
             let within = |value: &[u8]| min.is_none_or(|min| min <= value) && max.is_none_or(|max| value <= max);
             BooleanBuffer::collect_bool(values.len(), |at| within(bytes(at)))
         }
-        PredicateKind::Within(_) | PredicateKind::Test(_) => return None,
-        PredicateKind::OneOf(wanted) => {
-            let (mut set, mut filter) = (foldhash::HashSet::<&[u8]>::default(), [0u64; 1 << 10]);
-            set.reserve(wanted.len());
-            for text in wanted {
-                let text = bytes_of(text)?;
-                set.insert(text);
-                filter[fingerprint(text) / 64] |= 1 << (fingerprint(text) % 64);
-            }
-            BooleanBuffer::collect_bool(values.len(), |at| {
-                let bit = fingerprint(bytes(at));
-                filter[bit / 64] & (1 << (bit % 64)) != 0 && set.contains(bytes(at))
-            })
+        PredicateKind::Within(_) | PredicateKind::Test(_) | PredicateKind::AnyOf(_) => return None,
+        PredicateKind::OneOf(keys) => {
+            let set = keys.derived(|| TextSet::of(keys));
+            let set = Option::as_ref(&set)?;
+            BooleanBuffer::collect_bool(values.len(), |at| set.has(keys, bytes(at)))
         }
     };
     Some(without_nulls(found, values))
@@ -226,7 +277,7 @@ mod tests {
         let found = matching(range(Some(Scalar::Int(2)), Some(Scalar::Int(5))), values.clone());
         assert_eq!(found, [false, true, false, true, false]);
         assert_eq!(matching(range(None, None), values.clone()), [true, true, false, true, true]);
-        let one_of = PredicateKind::OneOf(vec![Scalar::Int(6), Scalar::Int(1)]);
+        let one_of = PredicateKind::one_of([Scalar::Int(6), Scalar::Int(1)]);
         assert_eq!(matching(one_of, values), [true, false, false, false, true]);
     }
 
@@ -247,10 +298,7 @@ mod tests {
         let values = Float64Array::from(vec![1.0, f64::NAN, -0.0, f64::INFINITY]);
         let found = matching(range(Some(Scalar::Float(0.0)), Some(Scalar::Float(1.0))), values.clone());
         assert_eq!(found, [true, true, true, false]);
-        assert_eq!(
-            matching(PredicateKind::OneOf(vec![Scalar::Float(0.0)]), values.clone()),
-            [false, true, true, false]
-        );
+        assert_eq!(matching(PredicateKind::one_of([Scalar::Float(0.0)]), values.clone()), [false, true, true, false]);
         assert!(matches(&range(Some(Scalar::Int(1)), None), &(Arc::new(values) as ArrayRef)).is_none());
     }
 
@@ -259,6 +307,6 @@ mod tests {
         let values = StringArray::from(vec![Some("b"), None, Some("ä"), Some("a")]);
         let text = |text: &str| Scalar::Text(text.to_owned());
         assert_eq!(matching(range(Some(text("b")), None), values.clone()), [true, false, true, false]);
-        assert_eq!(matching(PredicateKind::OneOf(vec![text("a"), text("x")]), values), [false, false, false, true]);
+        assert_eq!(matching(PredicateKind::one_of([text("a"), text("x")]), values), [false, false, false, true]);
     }
 }

@@ -66,6 +66,11 @@ impl PageCache {
 }
 
 impl SegmentPages {
+    /// A part of the same cache, for an index of the segment.
+    pub(crate) fn for_another_file(&self) -> SegmentPages {
+        self.cache.for_segment()
+    }
+
     pub(crate) fn get(&self, offset: i64) -> Option<CachedPage> {
         let mut state = self.cache.state.lock();
         let entry = state.entries.get_mut(&(self.segment, offset))?;

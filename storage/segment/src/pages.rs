@@ -3,6 +3,7 @@
 //! form (`ColumnPages::new` gives none) are left to the parquet crate.
 
 mod picked;
+mod sorted;
 
 pub(super) use picked::Picked;
 
@@ -11,10 +12,9 @@ use super::blocks::BlockReader;
 use super::check::Check;
 use super::columns::{POWERS, Stored, restore, restored_type, unscale};
 use super::page_cache::CachedPage;
-use super::skip_scan::search;
 use super::texts::{Page, joined, plain_texts, spread, texts_of};
 use crate::error::{Result, StorageError};
-use arrow::array::{Array, ArrayData, ArrayRef, AsArray, BooleanArray, BooleanBufferBuilder, make_array};
+use arrow::array::{Array, ArrayData, ArrayRef, BooleanArray, BooleanBufferBuilder, make_array};
 use arrow::buffer::{Buffer, NullBuffer};
 use arrow::datatypes::{ArrowNativeType, DataType, TimeUnit};
 use encodings::hybrid;
@@ -25,7 +25,6 @@ use parquet::basic::{Encoding, Type};
 use parquet::file::metadata::ParquetMetaData;
 use parquet::file::page_index::offset_index::PageLocation;
 use parquet::file::reader::ChunkReader;
-use proto::PredicateKind;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
@@ -151,30 +150,6 @@ impl ColumnPages {
             found.append_buffer(&check.of_codes(&codes, &texts, wanted.as_ref()));
         }
         Ok(Some(BooleanArray::new(found.finish(), None)))
-    }
-
-    pub(super) fn has_texts(&self) -> bool {
-        self.form == Form::Text
-    }
-
-    /// The rows that a binary search leaves, if the segment is sorted by these texts first. NULLs come last, and never qualify.
-    pub(super) fn searched(&mut self, rows: &[Range<u32>], kinds: &[PredicateKind]) -> Result<Vec<Range<u32>>> {
-        let mut left = Vec::new();
-        for range in rows {
-            let mut start = range.start;
-            for part in self.parts(std::slice::from_ref(range), |_, part| Ok(part))? {
-                let (texts, codes, nulls_count) = match &part {
-                    Page::Values(texts) => (texts.as_string::<i32>(), None, texts.null_count()),
-                    Page::Codes { codes, texts } => (texts.as_string::<i32>(), Some(codes), codes.null_count()),
-                    Page::Sparse { .. } => unreachable!("only texts are searched"),
-                };
-                let text = |at: u32| texts.value(codes.map_or(at, |codes| codes.value(at as usize)) as usize);
-                let found = search(kinds, (part.len() - nulls_count) as u32, text);
-                left.extend(found.into_iter().map(|found| start + found.start..start + found.end));
-                start += part.len() as u32;
-            }
-        }
-        Ok(left)
     }
 
     /// Piece by piece, with the number of rows before it.

@@ -3,18 +3,21 @@
 
 use super::blocks::BlockReader;
 use super::columns::{Stored, comparable, restored_type, unscale};
-use super::index::{Lookup, PageIndex};
-use super::{OpenSegment, PAGE_ROWS, Segment, StoredColumn};
+use super::index::{Candidate, Lookup, PageIndex};
+use super::{OpenSegment, PAGE_ROWS, StoredColumn};
 use crate::error::Result;
 use parquet::bloom_filter::Sbbf;
 use parquet::file::metadata::RowGroupMetaData;
 use parquet::file::page_index::column_index::ColumnIndexMetaData;
 use parquet::file::statistics::Statistics;
-use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar};
+use proto::{ColumnPredicate, PredicateKind, Scalar, ScalarRef, ScanTally};
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
+
+/// A row group's own filter lets one absent key in twenty pass, so it is not worth reading for more keys.
+const GROUP_FILTER_KEYS_MAX: usize = 64;
 
 /// What to read.
 #[derive(Clone)]
@@ -76,6 +79,15 @@ enum Bounds {
 /// # Errors
 /// When the directory of series or a bloom filter cannot be read.
 pub(super) fn select(segment: &OpenSegment, input: &BlockReader, predicates: &[ColumnPredicate]) -> Result<Selection> {
+    select_counting(segment, input, predicates, &input.tally)
+}
+
+fn select_counting(
+    segment: &OpenSegment,
+    input: &BlockReader,
+    predicates: &[ColumnPredicate],
+    tally: &ScanTally,
+) -> Result<Selection> {
     let parquet = segment.parquet();
     // Statistics belong to Parquet's leaf columns; one of ours that has several has no bounds.
     let usable = predicates.iter().enumerate().filter_map(|(at, predicate)| {
@@ -91,7 +103,6 @@ pub(super) fn select(segment: &OpenSegment, input: &BlockReader, predicates: &[C
     });
     let usable = usable.collect::<Vec<_>>();
     let mut certain = usable.iter().map(|(at, ..)| *at).collect::<BTreeSet<_>>();
-    let tally = &input.tally;
     let lookups = lookups(segment, predicates);
     let mut selected = Vec::new();
     for (number, group) in parquet.row_groups().iter().enumerate() {
@@ -109,25 +120,28 @@ pub(super) fn select(segment: &OpenSegment, input: &BlockReader, predicates: &[C
             continue;
         }
         let start = segment.group_starts[number];
-        let (mut kept, mut indexed) = (whole(rows), Vec::new());
+        let (mut kept, mut indexed, mut cuts) = (Vec::new(), Vec::new(), Vec::new());
+        kept.push(start..start + rows as u32);
+        for (at, predicate, leaf, root) in &usable {
+            let (pages, mut left) = (pages(segment, number, &predicate.kind, *leaf, *root), Vec::new());
+            pages.iter().for_each(|page| append(&mut left, page.rows.clone()));
+            kept = intersect(&kept, &left);
+            cuts.push((*at, pages));
+        }
+        let before = rows_in(&kept);
+        tally.rows_skipped_by_statistics.add(rows - before);
         for (at, index, lookup) in &lookups {
-            let Some(found) = index.select(start..start + rows as u32, lookup, tally) else { continue };
-            let found = found.iter().map(|rows| (rows.start - start) as usize..(rows.end - start) as usize);
-            kept = intersect(&kept, &found.collect::<Vec<_>>());
+            let Some((_, pages)) = cuts.iter_mut().find(|(other, _)| other == at) else { continue };
+            pages.retain(|page| kept.iter().any(|rows| rows.start < page.rows.end && page.rows.start < rows.end));
+            let Some(found) = index.select(pages, lookup, segment.pages.as_ref(), &input.tally) else { continue };
+            kept = intersect(&kept, &found);
             indexed.push(*at);
         }
         let left = rows_in(&kept);
-        tally.rows_skipped_by_index.add(rows - left);
+        tally.rows_skipped_by_index.add(before - left);
         // A row group's own filters are large, and tell less than an index.
         if left == 0 || !filters_match(input, group, usable.iter().filter(|(at, ..)| !indexed.contains(at)))? {
             tally.rows_skipped_by_bloom.add(left);
-            continue;
-        }
-        for (_, predicate, leaf, root) in &usable {
-            kept = intersect(&kept, &pages(segment, number, rows, predicate, *leaf, *root));
-        }
-        tally.rows_skipped_by_statistics.add(left - rows_in(&kept));
-        if kept.is_empty() {
             continue;
         }
         for (at, kind, bounds, complete) in &bounds {
@@ -135,16 +149,21 @@ pub(super) fn select(segment: &OpenSegment, input: &BlockReader, predicates: &[C
                 certain.remove(at);
             }
         }
-        selected.extend(kept.iter().map(|range| start + range.start as u32..start + range.end as u32));
+        selected.extend(kept);
     }
     if !selected.is_empty()
         && let Some(series) = segment.series(predicates, tally)?
     {
         let (rows, decided) = series.select(predicates, &selected);
-        let before = selected.iter().map(|range| range.len()).sum::<usize>();
+        let before = rows_in(&selected);
         selected = rows;
-        tally.rows_skipped_by_series.add(before - selected.iter().map(|range| range.len()).sum::<usize>());
+        tally.rows_skipped_by_series.add(before - rows_in(&selected));
         certain.extend(decided);
+    }
+    for predicate in predicates {
+        if let (PredicateKind::AnyOf(alternatives), false) = (&predicate.kind, selected.is_empty()) {
+            selected = select_any(segment, input, alternatives, &selected)?;
+        }
     }
     let groups_read = groups_of(segment, &selected);
     tally.row_groups_read.add(groups_read);
@@ -152,6 +171,28 @@ pub(super) fn select(segment: &OpenSegment, input: &BlockReader, predicates: &[C
     let mut open = (0..predicates.len()).filter(|at| !certain.contains(at)).collect::<Vec<_>>();
     open.sort_by_key(|at| matches!(predicates[*at].kind, PredicateKind::Test(_)));
     Ok(Selection { rows: selected, open })
+}
+
+/// Those of the rows that one of the alternatives selects.
+fn select_any(
+    segment: &OpenSegment,
+    input: &BlockReader,
+    alternatives: &[ColumnPredicate],
+    rows: &[Range<u32>],
+) -> Result<Vec<Range<u32>>> {
+    let (each, mut all, mut union) = (ScanTally::default(), Vec::new(), Vec::new());
+    for alternative in alternatives.chunks(1) {
+        all.extend(select_counting(segment, input, alternative, &each)?.rows);
+    }
+    all.sort_by_key(|rows| rows.start);
+    all.into_iter().for_each(|rows| append(&mut union, rows));
+    let skipped = match each.totals().rows_skipped_by_index {
+        0 => &input.tally.rows_skipped_by_statistics,
+        _ => &input.tally.rows_skipped_by_index,
+    };
+    let left = intersect(rows, &union);
+    skipped.add(rows_in(rows) - rows_in(&left));
+    Ok(left)
 }
 
 /// What the segment's indexes can look up, each with the position of its predicate.
@@ -168,7 +209,7 @@ fn lookups(segment: &OpenSegment, predicates: &[ColumnPredicate]) -> Vec<(usize,
     lookups
 }
 
-fn rows_in(ranges: &[Range<usize>]) -> usize {
+fn rows_in(ranges: &[Range<u32>]) -> usize {
     ranges.iter().map(|range| range.len()).sum()
 }
 
@@ -193,72 +234,39 @@ fn filters_match<'a>(
     predicates: impl Iterator<Item = &'a Usable<'a>>,
 ) -> Result<bool> {
     for (_, predicate, leaf, _) in predicates {
-        let PredicateKind::OneOf(values) = &predicate.kind else { continue };
+        let PredicateKind::OneOf(keys) = &predicate.kind else { continue };
+        if keys.len() > GROUP_FILTER_KEYS_MAX {
+            continue;
+        }
         let filter = Sbbf::read_from_column_chunk(group.column(*leaf), input).map_err(|error| input.failure(error))?;
         let Some(filter) = filter else { continue };
-        let may = |value: &Scalar| match value {
-            Scalar::Text(text) => filter.check(text.as_str()),
-            Scalar::Bytes(bytes) => filter.check(bytes.as_slice()),
-            _ => true,
-        };
-        if !values.iter().any(may) {
+        let may = |at: usize| if let ScalarRef::Bytes(bytes) = keys.get(at) { filter.check(bytes) } else { true };
+        if !(0..keys.len()).any(may) {
             return Ok(false);
         }
     }
     Ok(true)
 }
 
-/// Row ranges of the pages of one column that may hold a match.
-fn pages(
-    segment: &OpenSegment,
-    group: usize,
-    rows: usize,
-    predicate: &ColumnPredicate,
-    leaf: usize,
-    root: usize,
-) -> Vec<Range<usize>> {
-    let parquet = segment.parquet();
-    let Some(known) = parquet.page_index() else { return whole(rows) };
-    let (Some(index), Some(locations)) = (known.column_index(group, leaf), known.page_locations(group, leaf)) else {
-        return whole(rows);
-    };
-    let column = &segment.columns[root];
-    let starts = locations.iter().map(|page| page.first_row_index as usize);
-    let ends = starts.clone().skip(1).chain([rows]);
-    let kept =
-        starts.zip(ends).enumerate().filter(|(page, _)| may_match(&predicate.kind, &of_page(index, *page, column)));
-    kept.fold(Vec::new(), |mut ranges: Vec<Range<usize>>, (_, (start, end))| {
-        match ranges.last_mut() {
-            Some(last) if last.end == start => last.end = end,
-            _ => ranges.push(start..end),
-        }
-        ranges
-    })
-}
-
-impl Segment {
-    /// The smallest and largest time of each page. `None` unless the segment is open. Never waits.
-    pub fn page_times(&self, time: ColumnId) -> Option<Vec<(i64, i64)>> {
-        let segment = self.opened.try_lock()?.clone()?;
-        let (root, schema) = (segment.root(time)?, segment.metadata.parquet_schema());
-        let leaf = (0..schema.num_columns()).find(|leaf| schema.get_column_root_idx(*leaf) == root)?;
-        let mut times = Vec::new();
-        for group in 0..segment.group_starts.len() {
-            let index = segment.parquet().page_index()?.column_index(group, leaf)?;
-            for page in 0..index.num_pages() as usize {
-                let Bounds::Within(Scalar::Int(min), Scalar::Int(max)) = of_page(index, page, &segment.columns[root])
-                else {
-                    return None;
-                };
-                times.push((min, max));
+/// The pages of one column of a row group that may hold a match.
+fn pages(segment: &OpenSegment, group: usize, kind: &PredicateKind, leaf: usize, root: usize) -> Vec<Candidate> {
+    let (parquet, first) = (segment.parquet(), segment.group_starts[group]);
+    let end = first + parquet.row_group(group).num_rows() as u32;
+    let known =
+        parquet.page_index().and_then(|known| known.column_index(group, leaf).zip(known.page_locations(group, leaf)));
+    let Some((index, locations)) = known else { return vec![Candidate { rows: first..end, keys: None }] };
+    let starts = locations.iter().map(|page| first + page.first_row_index as u32);
+    let ends = starts.clone().skip(1).chain([end]);
+    let pages = starts.zip(ends).enumerate().filter_map(|(page, (start, end))| {
+        match (kind, of_page(index, page, &segment.columns[root])) {
+            (PredicateKind::OneOf(keys), Bounds::Within(low, high)) => {
+                let cut = keys.between(low.borrowed(), high.borrowed());
+                (!cut.is_empty()).then_some(Candidate { rows: start..end, keys: Some(cut) })
             }
+            (_, bounds) => may_match(kind, &bounds).then_some(Candidate { rows: start..end, keys: None }),
         }
-        Some(times)
-    }
-}
-
-fn whole(rows: usize) -> Vec<Range<usize>> {
-    std::iter::once(0..rows).collect()
+    });
+    pages.collect()
 }
 
 /// Adds a range that starts no earlier than the last one.
@@ -353,11 +361,11 @@ fn may_match(kind: &PredicateKind, bounds: &Bounds) -> bool {
     let not_above = |value: &Scalar| compare(value, high) != Some(Ordering::Greater);
     match kind {
         PredicateKind::Range { min, max } => min.as_ref().is_none_or(not_above) && max.as_ref().is_none_or(not_below),
-        PredicateKind::Test(_) => true,
+        PredicateKind::Test(_) | PredicateKind::AnyOf(_) => true,
         PredicateKind::Within(ranges) => {
             !matches!((low, high), (Scalar::Int(low), Scalar::Int(high)) if !ranges.has_any_of(*low, *high))
         }
-        PredicateKind::OneOf(values) => values.iter().any(|value| not_below(value) && not_above(value)),
+        PredicateKind::OneOf(keys) => !keys.between(low.borrowed(), high.borrowed()).is_empty(),
     }
 }
 
@@ -372,25 +380,15 @@ fn must_match(kind: &PredicateKind, bounds: &Bounds) -> bool {
             min.as_ref().is_none_or(|min| reaches(min, low, Ordering::Less))
                 && max.as_ref().is_none_or(|max| reaches(max, high, Ordering::Greater))
         }
-        PredicateKind::Test(_) => false,
+        PredicateKind::Test(_) | PredicateKind::AnyOf(_) => false,
         PredicateKind::Within(ranges) => {
             matches!((low, high), (Scalar::Int(low), Scalar::Int(high)) if ranges.has_all_of(*low, *high))
         }
-        PredicateKind::OneOf(values) => values.iter().any(|value| {
-            let equals = |bound| compare(value, bound) == Some(Ordering::Equal);
-            equals(low) && equals(high)
-        }),
+        PredicateKind::OneOf(keys) => low == high && keys.compares_with(low.borrowed()) && may_match(kind, bounds),
     }
 }
 
 /// `None` for values of different kinds, and for NaN: nothing is known then.
 fn compare(a: &Scalar, b: &Scalar) -> Option<Ordering> {
-    match (a, b) {
-        (Scalar::Int(a), Scalar::Int(b)) => Some(a.cmp(b)),
-        // NaN is above all in SQL and outside of the statistics: it compares to nothing here.
-        (Scalar::Float(a), Scalar::Float(b)) => a.partial_cmp(b),
-        (Scalar::Text(a), Scalar::Bytes(b)) => Some(a.as_bytes().cmp(b)),
-        (Scalar::Bytes(a), Scalar::Bytes(b)) => Some(a.cmp(b)),
-        _ => None,
-    }
+    a.borrowed().partial_cmp(&b.borrowed())
 }

@@ -41,8 +41,9 @@ pub struct SegmentScan {
     batch_rows: usize,
     /// Rows of the segment that are still to be read.
     rows: VecDeque<Range<u32>>,
-    checks: Vec<Check>,
-    /// The position of the first sort column and its open predicates, if it has texts and one of these allows a search.
+    /// A row must pass one check of each.
+    checks: Vec<Vec<Check>>,
+    /// The position of the first sort column and its open predicates, if one of these allows a search.
     searched: Option<(usize, Vec<PredicateKind>)>,
     /// With its column's position in the file.
     bound: Option<(usize, MovingBound)>,
@@ -115,17 +116,20 @@ impl SegmentScan {
         }
         let is_range = |kind: &PredicateKind| matches!(kind, PredicateKind::Range { .. });
         let searched = segment.record.sort.first().filter(|_| others.roots.is_empty()).and_then(|first| {
-            let root = segment.root(*first).filter(|root| pages.get(root).is_some_and(ColumnPages::has_texts))?;
+            let root = segment.root(*first).filter(|root| pages.get(root).is_some_and(ColumnPages::is_searchable))?;
             let open = selection.open.iter().map(|at| &predicates[*at]).filter(|predicate| predicate.column == *first);
             let kinds = open.map(|predicate| predicate.kind.clone()).collect::<Vec<_>>();
-            kinds.iter().any(|kind| is_range(kind) || super::can_skip(kind)).then_some((root, kinds))
+            let allows = |kind: &PredicateKind| is_range(kind) || matches!(kind, PredicateKind::OneOf(_));
+            kinds.iter().any(|kind| allows(kind) || super::can_skip(kind)).then_some((root, kinds))
         });
-        let checks = selection.open.iter().filter_map(|at| {
-            let root = segment.columns.iter().position(|column| column.id == Some(predicates[*at].column))?;
-            let is_sorted = segment.record.sort.first() == Some(&predicates[*at].column);
-            let is_decided = is_sorted && searched.is_some() && is_range(&predicates[*at].kind);
-            (pages.contains_key(&root) && !is_decided)
-                .then(|| Check::new(root, predicates[*at].kind.clone(), is_sorted))
+        let check = |ColumnPredicate { column, kind }: &ColumnPredicate| {
+            let root = segment.root(*column).filter(|root| pages.contains_key(root))?;
+            let is_sorted = segment.record.sort.first() == Some(column);
+            (!(is_sorted && searched.is_some() && is_range(kind))).then(|| Check::new(root, kind.clone(), is_sorted))
+        };
+        let checks = selection.open.iter().filter_map(|at| match &predicates[*at].kind {
+            PredicateKind::AnyOf(alternatives) => alternatives.iter().map(check).collect(),
+            _ => Some(vec![check(&predicates[*at])?]),
         });
         let checks = checks.collect();
         if !others.roots.is_empty() {
@@ -170,12 +174,11 @@ impl SegmentScan {
         let starts = &self.segment.group_starts;
         let next_group = starts.partition_point(|start| *start <= first.start);
         let group_end = starts.get(next_group).copied().unwrap_or(u32::MAX);
-        let page_start = first.start - (first.start - starts[next_group - 1]) % PAGE_ROWS as u32;
         let rows_before = |end: u32| {
             let ranges = self.rows.iter().take_while(|range| range.start < end);
             ranges.map(|range| (range.start..range.end.min(end)).len()).sum::<usize>()
         };
-        let in_page = rows_before(page_start.saturating_add(PAGE_ROWS as u32).min(group_end));
+        let in_page = rows_before(self.segment.page_end(first.start));
         let is_dense = in_page >= PAGE_ROWS / 4 || first.len() >= PAGE_ROWS;
         self.batch_rows.min(if is_dense { in_page } else { rows_before(group_end) }).max(1)
     }
@@ -302,19 +305,27 @@ impl SegmentScan {
         {
             let values = read(&mut self.pages, *root, whole)?;
             if let Some(found) = matches(&kind, &values) {
-                let found =
-                    if bound.nulls && values.null_count() > 0 { or(&found, &is_null(&values)?)? } else { found };
+                let found = if bound.order.nulls_first && values.null_count() > 0 {
+                    or(&found, &is_null(&values)?)?
+                } else {
+                    found
+                };
                 if !also(&mut shown, found)? {
                     return Ok(shown);
                 }
             }
         }
-        for check in &mut self.checks {
-            let pages = self.pages.get_mut(&check.root).expect("it is read in pages");
-            let found = match pages.matching(ranges, check, shown.as_ref())? {
-                Some(found) => Some(found),
-                None => check.of_values(&read(&mut self.pages, check.root, whole)?, shown.as_ref()),
-            };
+        'checks: for alternatives in &mut self.checks {
+            let mut found = None::<BooleanArray>;
+            for check in alternatives {
+                let pages = self.pages.get_mut(&check.root).expect("it is read in pages");
+                let more = match pages.matching(ranges, check, shown.as_ref())? {
+                    Some(more) => Some(more),
+                    None => check.of_values(&read(&mut self.pages, check.root, whole)?, shown.as_ref()),
+                };
+                let Some(more) = more else { continue 'checks };
+                found = Some(if let Some(found) = found { or(&found, &more)? } else { more });
+            }
             let Some(found) = found else { continue };
             if !also(&mut shown, found)? {
                 break;
@@ -460,7 +471,7 @@ impl Iterator for SegmentScan {
             if batch.is_some() {
                 return batch;
             }
-            if self.checks.iter().any(Check::is_test) {
+            if self.checks.iter().flatten().any(Check::is_test) {
                 return Some(Ok(RecordBatch::new_empty(Arc::clone(&self.projection.schema))));
             }
         }

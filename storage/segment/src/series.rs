@@ -355,7 +355,7 @@ mod tests {
         let (record, path) = sealed(&vfs, END_COLUMN, "");
         let segment = Arc::new(OpenSegment::open(&vfs, &path, &record).unwrap());
         check_series(&segment).unwrap();
-        let kind = PredicateKind::OneOf(vec![Scalar::Text("c".to_owned())]);
+        let kind = PredicateKind::one_of([Scalar::Text("c".to_owned())]);
         let predicates = [ColumnPredicate { column: ColumnId(1), kind }];
         let series = segment.series(&predicates, &ScanTally::default()).unwrap().unwrap();
         let start = PAGE_ROWS as u32;

@@ -2,9 +2,9 @@
 //! Each further predicate sees only the series that are left.
 
 use super::columns::{StoredColumn, restore};
-use super::matching::{bytes_of, matches};
+use super::matching::matches;
 use super::prune::{append, intersect};
-use super::skip_scan::partition_point;
+use super::skip_scan::bisect;
 use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch, RecordBatchReader, StringArray, UInt32Array};
 use arrow::compute::{concat_batches, take};
 use arrow::datatypes::Int64Type;
@@ -12,12 +12,9 @@ use bytes::Bytes;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use parquet::errors::{ParquetError, Result};
-use proto::{ColumnId, ColumnPredicate, PredicateKind};
+use proto::{ColumnId, ColumnPredicate, PredicateKind, ScalarRef};
 use std::ops::Range;
 use std::sync::Arc;
-
-/// A binary search costs as much as looking this many keys up in a hash table.
-const SEARCH_COST: usize = 16;
 
 /// A directory in memory.
 pub(super) struct Series {
@@ -98,22 +95,10 @@ impl Series {
     /// The series whose first key matches. `None` unless binary search is the way to find them.
     fn search(&self, kind: &PredicateKind) -> Option<Vec<Range<u32>>> {
         let keys = self.keys[0].1.as_string_opt::<i32>()?;
-        let mut bounds = match kind {
-            PredicateKind::Range { min, max } => {
-                vec![(min.as_ref().and_then(bytes_of), max.as_ref().and_then(bytes_of))]
-            }
-            PredicateKind::OneOf(values) if values.len() * self.runs.len() * SEARCH_COST <= keys.len() => {
-                values.iter().map(|value| (bytes_of(value), bytes_of(value))).collect()
-            }
-            _ => return None,
-        };
-        bounds.sort_unstable();
-        let (key, mut found) = (|at: u32| keys.value(at as usize).as_bytes(), Vec::new());
+        let mut found = Vec::new();
         for run in &self.runs {
-            for (min, max) in &bounds {
-                let start = partition_point(run.clone(), |at| min.is_some_and(|min| key(at) < min));
-                append(&mut found, start..partition_point(start..run.end, |at| max.is_none_or(|max| key(at) <= max)));
-            }
+            let series = bisect(kind, run.clone(), |at| ScalarRef::Bytes(keys.value(at as usize).as_bytes()))?;
+            series.into_iter().for_each(|series| append(&mut found, series));
         }
         Some(found)
     }

@@ -92,11 +92,18 @@ fn holds(kind: &PredicateKind, value: Option<&Scalar>) -> bool {
         PredicateKind::Range { min, max } => {
             min.as_ref().is_none_or(|min| min <= value) && max.as_ref().is_none_or(|max| value <= max)
         }
-        PredicateKind::Test(_) => true,
-        PredicateKind::OneOf(values) => values.contains(value),
+        PredicateKind::Test(_) | PredicateKind::AnyOf(_) => true,
+        PredicateKind::OneOf(values) => (0..values.len()).any(|at| values.get(at) == value.borrowed()),
         PredicateKind::Within(ranges) => ranges.iter().any(|range| {
             Scalar::Int(range.start()) <= *value && (*value < Scalar::Int(range.end()) || range.end() == i64::MAX)
         }),
+    }
+}
+
+fn passes(predicate: &ColumnPredicate, rows: &RecordBatch, row: usize) -> bool {
+    match &predicate.kind {
+        PredicateKind::AnyOf(alternatives) => alternatives.iter().any(|one| passes(one, rows, row)),
+        kind => holds(kind, scalar(rows, predicate.column.0, row).as_ref()),
     }
 }
 
@@ -109,9 +116,19 @@ fn predicate(dice: &mut Dice, rows: &RecordBatch) -> Option<ColumnPredicate> {
         let kind = PredicateKind::Within(around(*a).union(&around(*b)));
         return Some(ColumnPredicate { column: ColumnId(id), kind });
     }
-    let kind = match dice.below(4) {
-        0 => PredicateKind::OneOf(vec![a, b]),
-        1 => PredicateKind::OneOf(vec![a]),
+    let kind = match dice.below(6) {
+        4 => {
+            let count = [0, 30, 150][dice.below(3) as usize];
+            PredicateKind::one_of(
+                (0..count).filter_map(|_| scalar(rows, id, dice.below(rows.num_rows() as u64) as usize)),
+            )
+        }
+        5 => {
+            let alternatives = vec![predicate(dice, rows)?, predicate(dice, rows)?];
+            return Some(ColumnPredicate { column: ColumnId::ROW, kind: PredicateKind::AnyOf(alternatives) });
+        }
+        0 => PredicateKind::one_of([a, b]),
+        1 => PredicateKind::one_of([a]),
         2 => PredicateKind::Range { min: Some(a), max: None },
         _ => {
             let (min, max) = if a <= b { (a, b) } else { (b, a) };
@@ -156,7 +173,8 @@ fn check(dice: &mut Dice, seed: u64, whole: RecordBatch) -> (bool, bool) {
     let split = dice.below(count as u64 + 1) as usize;
     let vfs = SimVfs::new(seed);
     vfs.create_dir(Path::new("d")).unwrap();
-    let sort = [vec![1, 2], vec![2], vec![9, 1, 2], vec![]][dice.below(4) as usize].clone();
+    let any = 1 + dice.below(10) as u32;
+    let sort = [vec![1, 2], vec![2], vec![9, 1, 2], vec![], vec![any]][dice.below(5) as usize].clone();
     let sort = sort.into_iter().map(ColumnId).collect();
     let layout = ChunkLayout { table: TableId(1), sort, time: Some(ColumnId(2)), keys: Vec::new() };
     let parts = [(whole.slice(0, split), 5), (whole.slice(split, count - split), 9)];
@@ -196,8 +214,7 @@ fn check(dice: &mut Dice, seed: u64, whole: RecordBatch) -> (bool, bool) {
         let places = found.column(wanted.len()).as_any().downcast_ref::<Int64Array>().unwrap().values().to_vec();
         assert!(places.is_sorted_by(|a, b| a < b), "seed {seed}: rows come once, in order");
         assert!(places.iter().all(|row| shown(*row as u32)), "seed {seed}: a hidden row");
-        let matching =
-            |row: &u32| predicates.iter().all(|p| holds(&p.kind, scalar(&sorted, p.column.0, *row as usize).as_ref()));
+        let matching = |row: &u32| predicates.iter().all(|p| passes(p, &sorted, *row as usize));
         let must = (0..count as u32).filter(|row| shown(*row) && matching(row)).collect::<Vec<_>>();
         let missing = must.iter().find(|row| places.binary_search(&i64::from(**row)).is_err());
         assert_eq!(missing, None, "seed {seed}: {predicates:?}");
@@ -325,7 +342,7 @@ fn the_directory_is_read_for_who_asks_for_a_series() {
     assert!(series::place(segment.parquet()).is_some());
     let input = blocks::BlockReader::new(Arc::clone(&segment), Arc::default());
     let select = |column, value| {
-        let kind = PredicateKind::OneOf(vec![value]);
+        let kind = PredicateKind::one_of([value]);
         prune::select(&segment, &input, &[ColumnPredicate { column: ColumnId(column), kind }]).unwrap();
         segment.series.get().is_some()
     };
@@ -345,7 +362,7 @@ fn a_text_that_is_not_there_is_found_missing_without_reading_it() {
     let segment = Arc::new(OpenSegment::open(&vfs, &dir.join(record.file_name(CHUNK)), &record).unwrap());
     let input = blocks::BlockReader::new(Arc::clone(&segment), Arc::default());
     let found = |text: &str| {
-        let kind = PredicateKind::OneOf(vec![Scalar::Text(text.to_owned())]);
+        let kind = PredicateKind::one_of([Scalar::Text(text.to_owned())]);
         prune::select(&segment, &input, &[ColumnPredicate { column: ColumnId(10), kind }]).unwrap().rows
     };
     let texts = whole.column(9).as_any().downcast_ref::<StringArray>().unwrap();

@@ -125,7 +125,7 @@ impl Piece {
         let is_searchable = |kind: &PredicateKind| match kind {
             PredicateKind::Range { min, max } => min.iter().chain(max).all(is_text),
             PredicateKind::OneOf(values) => {
-                values.len() * SEARCH_ENTRIES <= self.texts.len() && values.iter().all(is_text)
+                values.len() * SEARCH_ENTRIES <= self.texts.len() && values.as_texts().is_some()
             }
             _ => false,
         };
@@ -151,21 +151,21 @@ impl Piece {
                         order = &order[..order.partition_point(|at| text(at) <= max.as_str())];
                     }
                 }
-                PredicateKind::OneOf(values) if list.is_none() && is_searchable(kind) => list = Some(values),
+                PredicateKind::OneOf(values) if list.is_none() && is_searchable(kind) => list = values.as_texts(),
                 _ => open.push(kind),
             }
         }
-        let find = |value: &Scalar| {
-            let Scalar::Text(value) = value else { return None };
-            Some(order[order.binary_search_by(|at| text(at).cmp(value.as_str())).ok()?])
-        };
+        let find = |value: &str| Some(order[order.binary_search_by(|at| text(at).cmp(value)).ok()?]);
         let test = open.iter().find_map(|kind| if let PredicateKind::Test(test) = kind { Some(&**test) } else { None });
         let in_range = || -> Vec<u32> {
             let Some(test) = test else { return order.to_vec() };
             let left = segment::skip_scan(test, 0..order.len() as u32, |at| text(&order[at as usize]));
             left.into_iter().flatten().map(|at| order[at as usize]).collect()
         };
-        Some(ascending(list.map_or_else(in_range, |values| values.iter().filter_map(find).collect()), self.texts.len()))
+        Some(ascending(
+            list.map_or_else(in_range, |values| values.iter().flatten().filter_map(find).collect()),
+            self.texts.len(),
+        ))
     }
 }
 

@@ -4,14 +4,14 @@
 use super::block::DeltaBlock;
 use super::column::{Bounds, Column, Form, Positions};
 use super::dictionary::Dictionary;
+use super::id_filter::folded_keys;
 use super::selected::SelectedKeys;
 use super::uuids;
 use super::verdict::{Verdict, verdict};
 use super::view::DeltaView;
 use arrow::array::{AsArray, BooleanBufferBuilder};
 use arrow::buffer::{BooleanBuffer, ScalarBuffer};
-use arrow::datatypes::Decimal128Type;
-use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar};
+use proto::{ColumnId, ColumnPredicate, PredicateKind};
 use segment::{by_code, matches_rows};
 use std::sync::Arc;
 
@@ -25,6 +25,8 @@ const SEARCHED_ENTRIES_PER_ROW_MAX: usize = 256;
 pub(super) struct Filter {
     predicates: Vec<ColumnPredicate>,
     sets: Vec<WantedSet>,
+    /// For each `PredicateKind::AnyOf`, the filters of its alternatives.
+    unions: Vec<Vec<Filter>>,
     /// About how many rows will pass.
     pub(super) rows_count: usize,
 }
@@ -43,7 +45,7 @@ impl Filter {
     /// It serves these views only.
     pub(super) fn new(predicates: &[ColumnPredicate], views: &[DeltaView], keys: Option<&SelectedKeys>) -> Filter {
         let rows_count = views.iter().map(DeltaView::len).sum();
-        let mut filter = Filter { predicates: predicates.to_vec(), sets: Vec::new(), rows_count };
+        let mut filter = Filter { predicates: predicates.to_vec(), sets: Vec::new(), unions: Vec::new(), rows_count };
         if let Some(keys) = keys {
             filter.sets.extend(keys.matches.iter().map(|(dictionary, matches)| WantedSet {
                 column: keys.column,
@@ -54,8 +56,10 @@ impl Filter {
         }
         for (at, predicate) in predicates.iter().enumerate().filter(|_| rows_count > LOOKUP_ROWS) {
             let column = predicate.column;
-            if let Some(values) = listed(&predicate.kind) {
-                filter.sets.push(WantedSet { column, form: Form::Plain, values: values.into(), entries: None });
+            if let PredicateKind::AnyOf(alternatives) = &predicate.kind {
+                filter.unions.push(alternatives.chunks(1).map(|one| Filter::new(one, views, None)).collect());
+            } else if let Some(values) = predicate.kind.keys().and_then(|keys| keys.as_ints().cloned()) {
+                filter.sets.push(WantedSet { column, form: Form::Plain, values, entries: None });
             } else if keys.is_none_or(|keys| keys.column != column)
                 && predicates[..at].iter().all(|earlier| earlier.column != column)
             {
@@ -133,6 +137,9 @@ impl Filter {
                 left = narrowed(left, &found);
             }
         }
+        for alternatives in &self.unions {
+            left = select_any(alternatives, &DeltaView { positions: left, hidden: Arc::default(), ..view.clone() });
+        }
         match view.hidden.is_empty() {
             true => left,
             false => Positions::of(left.iter().filter(|position| !view.hidden.contains(*position)).collect()),
@@ -157,38 +164,29 @@ impl WantedSet {
     }
 }
 
-/// The values of a predicate that names them one by one.
-fn named(kind: &PredicateKind) -> Option<&[Scalar]> {
-    match kind {
-        PredicateKind::OneOf(values) => Some(values),
-        PredicateKind::Range { min, max } if min.is_some() && min == max => Some(min.as_slice()),
-        _ => None,
+fn select_any(alternatives: &[Filter], view: &DeltaView) -> Positions {
+    let (rows, mut found) = (&view.block.rows, BooleanBufferBuilder::new(view.block.rows.len()));
+    found.append_n(rows.len(), false);
+    for filter in alternatives.iter().filter(|filter| rows.may_match(&filter.predicates) && filter.may_match(view)) {
+        filter.select(view).iter().for_each(|row| found.set_bit(row as usize, true));
     }
+    Positions::of(found.finish().set_indices_u32().collect())
 }
 
-fn listed(kind: &PredicateKind) -> Option<Vec<i64>> {
-    let integer = |value: &Scalar| if let Scalar::Int(value) = value { Some(*value) } else { None };
-    let mut values = named(kind)?.iter().map(integer).collect::<Option<Vec<_>>>()?;
-    values.sort_unstable();
-    values.dedup();
-    Some(values)
-}
-
-fn matching(kind: &PredicateKind, column: &Column) -> Option<BooleanBuffer> {
-    let Some(values) = named(kind).filter(|_| column.form == Form::Uuid) else {
-        return Some(matches_rows(kind, &column.plain())?.values().clone());
+pub(super) fn matching(kind: &PredicateKind, column: &Column) -> Option<BooleanBuffer> {
+    if let (Form::Uuid, PredicateKind::Range { min, max }) = (&column.form, kind)
+        && let Some(found) = uuids::between(column.array.as_primitive(), min.as_ref(), max.as_ref())
+    {
+        return Some(found);
+    }
+    let found = match kind.keys().filter(|_| column.form == Form::Uuid) {
+        Some(keys) => matches_rows(&folded_keys(&keys)?, &column.folded_uuids()),
+        None => matches_rows(kind, &column.plain()),
     };
-    let number = |value: &Scalar| if let Scalar::Text(text) = value { Some(uuids::parse(text)) } else { None };
-    let mut wanted = values.iter().map(number).collect::<Option<Vec<_>>>()?.into_iter().flatten().collect::<Vec<_>>();
-    wanted.sort_unstable();
-    let numbers: &[i128] = column.array.as_primitive::<Decimal128Type>().values();
-    Some(match wanted[..] {
-        [only] if !numbers.contains(&only) => BooleanBuffer::new_unset(numbers.len()),
-        _ => BooleanBuffer::collect_bool(numbers.len(), |at| wanted.binary_search(&numbers[at]).is_ok()),
-    })
+    Some(found?.values().clone())
 }
 
-fn narrowed(positions: Positions, kept: &BooleanBuffer) -> Positions {
+pub(super) fn narrowed(positions: Positions, kept: &BooleanBuffer) -> Positions {
     let count = kept.count_set_bits();
     if count == positions.len() {
         return positions;

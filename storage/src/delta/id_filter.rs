@@ -5,13 +5,13 @@ use super::column::{Column, Form};
 use super::uuids;
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::{DataType, Decimal128Type, Int64Type};
-use proto::{PredicateKind, Scalar};
+use proto::{KeyList, PredicateKind, Scalar};
 use segment::ValueFilter;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 /// With fewer rows for each value, comparing them is quick enough.
-const ROWS_PER_VALUE_MIN: usize = if cfg!(test) { 2 } else { 256 };
+const ROWS_PER_VALUE_MIN: usize = if cfg!(test) { 2 } else { 8 };
 
 #[derive(Default)]
 pub(super) struct IdFilter {
@@ -36,19 +36,23 @@ impl Column {
                 .as_ref()
                 .is_none_or(|filter| filter.may_match(kind));
         }
-        let filter = self.ids.filter.get_or_init(|| {
-            ValueFilter::of(
-                &(Arc::new(self.array.as_primitive::<Decimal128Type>().unary::<_, Int64Type>(folded)) as ArrayRef),
-            )
-        });
-        let number = |value: &Scalar| {
-            if let Scalar::Text(text) = value { uuids::parse(text).map(folded).map(Scalar::Int) } else { None }
-        };
-        let numbers = values.iter().map(number).collect::<Option<Vec<_>>>();
-        filter.as_ref().zip(numbers).is_none_or(|(filter, numbers)| filter.may_match(&PredicateKind::OneOf(numbers)))
+        let filter = self.ids.filter.get_or_init(|| ValueFilter::of(&self.folded_uuids()));
+        filter.as_ref().zip(folded_keys(values)).is_none_or(|(filter, kind)| filter.may_match(&kind))
+    }
+
+    /// Of a column in `Form::Uuid`, as `bigint`. Few uuids fold to the same number.
+    pub(super) fn folded_uuids(&self) -> ArrayRef {
+        Arc::new(self.array.as_primitive::<Decimal128Type>().unary::<_, Int64Type>(folded))
     }
 }
 
+/// What the uuids among the keys fold to. `None` unless the keys are texts.
+pub(super) fn folded_keys(keys: &KeyList) -> Option<PredicateKind> {
+    struct Folded(KeyList);
+    let numbers = keys.as_texts()?.iter().flatten().filter_map(uuids::parse).map(folded).map(Scalar::Int);
+    Some(PredicateKind::OneOf(keys.derived(|| Folded(numbers.collect())).0.clone()))
+}
+
 fn folded(uuid: i128) -> i64 {
-    (uuid ^ (uuid >> 64)) as i64
+    (uuid as i64).wrapping_mul(0x2545_f491_4f6c_dd1d).rotate_left(32) ^ (uuid >> 64) as i64
 }

@@ -1,5 +1,5 @@
-//! Rows of blocks by a unique key, where a reader wants one value of each of its columns. The order by hashes that writes
-//! look through for duplicates finds them without a look at all the others.
+//! Rows of blocks by a unique key, where a reader has a key list for one of its columns and a value for the others. The order by
+//! hashes that writes look through for duplicates finds them without a look at all the others.
 
 use super::rows::DeltaRows;
 use crate::error::Result;
@@ -7,29 +7,34 @@ use crate::keys::KeyRows;
 use arrow::array::{ArrayRef, Int64Array, StringArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, TimeUnit};
-use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar, UniqueKey};
+use proto::{ColumnId, ColumnPredicate, KeyList, UniqueKey};
 use std::sync::Arc;
+
+/// Looking a key up costs as much as a look at so many rows.
+const KEY_ROWS: usize = if cfg!(test) { 2 } else { 16 };
 
 pub(crate) struct KeyLookup {
     columns: Vec<ColumnId>,
-    values: Vec<Scalar>,
+    values: Vec<KeyList>,
+    keys_count: usize,
     /// The values in the types of a block; others mostly have the same.
     probe: Option<(Vec<DataType>, KeyRows)>,
 }
 
 impl KeyLookup {
-    /// `None`: the predicates leave several values of each key, or any.
+    /// `None` unless the predicates name such values for a key.
     pub(crate) fn of(keys: &[UniqueKey], predicates: &[ColumnPredicate]) -> Option<KeyLookup> {
-        let value = |column: &ColumnId| {
-            predicates
-                .iter()
-                .filter(|predicate| predicate.column == *column)
-                .find_map(|predicate| only(&predicate.kind))
+        let list = |column: &ColumnId| {
+            let own = predicates.iter().filter(|predicate| predicate.column == *column);
+            own.filter_map(|predicate| predicate.kind.keys()).min_by_key(KeyList::len)
         };
-        keys.iter().find_map(|key| {
-            let values = key.columns.iter().map(value).collect::<Option<Vec<_>>>()?;
-            Some(KeyLookup { columns: key.columns.clone(), values, probe: None })
-        })
+        let lookups = keys.iter().filter_map(|key| {
+            let values = key.columns.iter().map(list).collect::<Option<Vec<_>>>()?;
+            (values.iter().filter(|list| list.len() > 1).count() <= 1).then_some(())?;
+            let keys_count = values.iter().map(KeyList::len).product();
+            Some(KeyLookup { columns: key.columns.clone(), values, keys_count, probe: None })
+        });
+        lookups.min_by_key(|lookup| lookup.keys_count)
     }
 
     /// Whether to use it for these rows. An index of series serves as well, and needs less memory than new hashes.
@@ -40,10 +45,10 @@ impl KeyLookup {
     /// Positions of the rows, removed ones included. `None`: only a look at each row can tell.
     pub(crate) fn positions(&mut self, rows: &DeltaRows) -> Result<Option<Vec<u32>>> {
         let types = self.columns.iter().map(|id| rows.data_type(*id).cloned()).collect::<Option<Vec<_>>>();
-        let Some(types) = types else { return Ok(None) };
+        let Some(types) = types.filter(|_| self.keys_count <= rows.len().div_ceil(KEY_ROWS)) else { return Ok(None) };
         if self.probe.as_ref().is_none_or(|(known, _)| *known != types) {
-            let values = self.values.iter().zip(&types).map(|(value, ty)| array(value, ty)).collect::<Option<Vec<_>>>();
-            let Some(values) = values else { return Ok(None) };
+            let values = self.values.iter().zip(&types).map(|(list, ty)| array(list, self.keys_count, ty));
+            let Some(values) = values.collect::<Option<Vec<_>>>() else { return Ok(None) };
             self.probe = Some((types, KeyRows::new(values)?));
         }
         let Some((_, probe)) = &self.probe else { return Ok(None) };
@@ -53,23 +58,16 @@ impl KeyLookup {
     }
 }
 
-fn only(kind: &PredicateKind) -> Option<Scalar> {
-    match kind {
-        PredicateKind::Range { min: Some(min), max: Some(max) } if min == max => Some(min.clone()),
-        PredicateKind::OneOf(values) if values.len() == 1 => values.first().cloned(),
-        _ => None,
-    }
-}
-
-/// NULL, which equals nothing, for a number that the type does not hold. `None` for types whose equal values differ.
-fn array(value: &Scalar, ty: &DataType) -> Option<ArrayRef> {
+/// The keys, repeated to fill `count` rows. A number that the type does not hold becomes NULL, which equals nothing. `None` for types
+/// whose equal values differ.
+fn array(list: &KeyList, count: usize, ty: &DataType) -> Option<ArrayRef> {
     use DataType::{Date32, Int16, Int32, Int64, Timestamp, Utf8};
-    match (value, ty) {
-        (Scalar::Int(value), Int16 | Int32 | Int64 | Timestamp(TimeUnit::Microsecond, _)) => {
-            cast(&Int64Array::from(vec![*value]), ty).ok()
-        }
-        (Scalar::Int(value), Date32) => cast(&cast(&Int64Array::from(vec![*value]), &Int32).ok()?, ty).ok(),
-        (Scalar::Text(value), Utf8) => Some(Arc::new(StringArray::from(vec![value.as_str()]))),
+    let positions = || (0..count).map(|row| row % list.len());
+    let integers = list.as_ints().map(|keys| Int64Array::from_iter_values(positions().map(|at| keys[at])));
+    match (ty, list.as_texts()) {
+        (Int16 | Int32 | Int64 | Timestamp(TimeUnit::Microsecond, _), _) => cast(&integers?, ty).ok(),
+        (Date32, _) => cast(&cast(&integers?, &Int32).ok()?, ty).ok(),
+        (Utf8, Some(keys)) => Some(Arc::new(StringArray::from_iter_values(positions().map(|at| keys.value(at))))),
         _ => None,
     }
 }

@@ -1,7 +1,8 @@
 //! A `uuid` arrives as a text of 36 characters and seldom repeats. The delta keeps it in 16 bytes, as it does any text of that form.
 
 use arrow::array::{Array, Decimal128Array, StringArray};
-use arrow::buffer::{Buffer, OffsetBuffer};
+use arrow::buffer::{BooleanBuffer, Buffer, OffsetBuffer};
+use proto::Scalar;
 
 const TEXT_BYTES: usize = 36;
 const HYPHENS: [usize; 4] = [8, 13, 18, 23];
@@ -60,4 +61,14 @@ pub(super) fn decode(numbers: &Decimal128Array) -> StringArray {
     }
     let offsets = OffsetBuffer::from_repeated_length(TEXT_BYTES, numbers.len());
     StringArray::new(offsets, Buffer::from_vec(bytes), numbers.nulls().cloned())
+}
+
+/// The rows whose texts lie in `min..=max`. `None` unless the bounds are uuids.
+pub(super) fn between(numbers: &Decimal128Array, min: Option<&Scalar>, max: Option<&Scalar>) -> Option<BooleanBuffer> {
+    let rank = |number: i128| (number as u128).swap_bytes();
+    let bound = |value: &Scalar| if let Scalar::Text(text) = value { parse(text).map(rank) } else { None };
+    let range = min.map_or(Some(0), bound)?..=max.map_or(Some(u128::MAX), bound)?;
+    Some(BooleanBuffer::collect_bool(numbers.len(), |at| {
+        range.contains(&rank(numbers.value(at))) && numbers.is_valid(at)
+    }))
 }

@@ -1,7 +1,7 @@
 //! What the statistics of a column tell about a predicate.
 
 use super::column::{Bounds, Column};
-use proto::{PredicateKind, Scalar};
+use proto::{PredicateKind, Scalar, ScalarRef};
 
 /// Which rows satisfy a predicate.
 #[derive(PartialEq)]
@@ -31,7 +31,13 @@ pub(super) fn verdict(kind: &PredicateKind, column: &Column) -> Verdict {
             min.as_ref().is_none_or(|min| compare(min).is_some_and(|(low, _)| low.is_le()))
                 && max.as_ref().is_none_or(|max| compare(max).is_some_and(|(_, high)| high.is_ge())),
         ),
-        (PredicateKind::OneOf(values), _) => (values.iter().all(|value| below(value) || above(value)), false),
+        (PredicateKind::OneOf(keys), Bounds::Int(low, high)) => {
+            (keys.between(ScalarRef::Int(low), ScalarRef::Int(high)).is_empty(), false)
+        }
+        (PredicateKind::OneOf(keys), Bounds::Float(low, high)) => {
+            (keys.between(ScalarRef::Float(low), ScalarRef::Float(high)).is_empty(), false)
+        }
+        (PredicateKind::OneOf(keys), _) => (keys.is_empty(), false),
         (PredicateKind::Within(ranges), Bounds::Int(low, high)) => {
             (!ranges.has_any_of(low, high), ranges.has_all_of(low, high))
         }

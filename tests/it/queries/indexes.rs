@@ -73,7 +73,7 @@ async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     panic!("waited in vain for {what}");
 }
 
-async fn until_built(session: &Session, index: &str) {
+pub(super) async fn until_built(session: &Session, index: &str) {
     until(index, async || session.number(&format!("SELECT pg_relation_size('{index}')")).await > 0).await;
 }
 

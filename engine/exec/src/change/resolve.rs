@@ -2,6 +2,7 @@
 
 use super::{BYTES_MAX, Program, Request};
 use crate::fragment::parameter;
+use crate::light::is_light_expr;
 use crate::store::{ChunkRequest, ChunkStore, ScanColumn};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, new_null_array};
 use arrow::compute::kernels::cmp::eq;
@@ -10,7 +11,7 @@ use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use bytes::Bytes;
 use definitions::cache::Cache;
 use definitions::{ColumnDef, Settings, Stage};
-use lowering::{Evaluator, Surroundings, fitted_array};
+use lowering::{Evaluator, Ready, Surroundings, fitted_array};
 use proto::data_node::FIELD_ID;
 use proto::footprint::bytes_of;
 use proto::ipc::encode_body;
@@ -38,10 +39,17 @@ struct Compiled {
     /// The table's columns, then part and row.
     scanned: Vec<ScanColumn>,
     /// The parts of expressions that read no row. A planner computes them, and so fails even if no row is found.
-    constants: Option<Evaluator>,
-    condition: Option<Evaluator>,
-    set: Option<Evaluator>,
-    checks: Option<Evaluator>,
+    constants: Vec<Computation>,
+    condition: Vec<Computation>,
+    set: Vec<Computation>,
+    checks: Vec<Computation>,
+}
+
+/// One expression.
+enum Computation {
+    Kept(Ready),
+    /// It may read the clock of its statement.
+    EachRun(Evaluator),
 }
 
 impl Resolver {
@@ -61,10 +69,13 @@ impl Resolver {
         let values = request.values.iter().zip(&program.inputs[width..]);
         let values = values.map(|(value, input)| array(value.as_ref(), input)).collect::<Option<Vec<_>>>()?;
         let around = LazyCell::new(|| Surroundings::alone(&settings));
-        let evaluate = |evaluator: &Option<Evaluator>, row: &[ArrayRef]| {
-            let Some(evaluator) = evaluator else { return Some(Vec::new()) };
+        let evaluate = |computations: &[Computation], row: &[ArrayRef]| {
             let input = |at: usize| Ok(Arc::clone(if at < width { &row[at] } else { &values[at - width] }));
-            evaluator.ready(&around).ok()?.evaluate(input, 1).ok()
+            let values = computations.iter().map(|computation| match computation {
+                Computation::Kept(ready) => ready.evaluate(input, 1).ok()?.pop(),
+                Computation::EachRun(evaluator) => evaluator.ready(&around).ok()?.evaluate(input, 1).ok()?.pop(),
+            });
+            values.collect::<Option<Vec<_>>>()
         };
         let write = |kind, body| ChunkWrite { chunk: change.chunk, layout: change.layout.clone(), kind, body };
 
@@ -123,7 +134,7 @@ impl Resolver {
         let (program, mut key, mut predicates) = (&compiled.program, Vec::new(), Vec::new());
         for (at, value) in program.key.iter().zip(&request.key) {
             key.push((*at, arrow::array::Scalar::new(array(Some(value), &program.inputs[*at])?)));
-            let kind = PredicateKind::OneOf(vec![value.clone()]);
+            let kind = PredicateKind::one_of([value.clone()]);
             predicates.push(ColumnPredicate { column: program.columns[*at].id, kind });
         }
         let scan = ChunkRequest {
@@ -172,15 +183,20 @@ impl Compiled {
         let rows = &program.inputs[..program.columns.len() * (1 + usize::from(program.inserts))];
         let mut constants = Vec::new();
         set.iter().chain(&program.condition).for_each(|expr| constant_parts(expr, rows, &mut constants));
-        let evaluator =
-            |exprs: &[Expr]| (!exprs.is_empty()).then(|| Evaluator::new(exprs, &program.inputs, settings)).transpose();
+        let around = Surroundings::alone(settings);
+        let computation = |expr: &Expr| -> proto::Result<Computation> {
+            let evaluator = Evaluator::new(std::slice::from_ref(expr), &program.inputs, settings)?;
+            let kept = evaluator.ready(&around).ok().filter(|ready| ready.all(is_light_expr));
+            Ok(kept.map_or(Computation::EachRun(evaluator), Computation::Kept))
+        };
+        let computations = |exprs: &[Expr]| exprs.iter().map(computation).collect::<proto::Result<Vec<_>>>();
         Ok(Compiled {
             schema: Arc::new(Schema::new(program.columns.iter().map(ColumnDef::field).collect::<Vec<_>>())),
             scanned,
-            constants: evaluator(&constants)?,
-            condition: evaluator(program.condition.as_slice())?,
-            set: evaluator(&set)?,
-            checks: evaluator(&program.checks)?,
+            constants: computations(&constants)?,
+            condition: computations(program.condition.as_slice())?,
+            set: computations(&set)?,
+            checks: computations(&program.checks)?,
             program,
         })
     }

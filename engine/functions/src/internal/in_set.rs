@@ -57,6 +57,10 @@ impl InSet {
         (function.inner().as_ref() as &dyn Any).downcast_ref()
     }
 
+    pub fn values(&self) -> &ArrayRef {
+        &self.values
+    }
+
     pub fn encode(&self) -> Result<bytes::Bytes> {
         encoded(&self.values)
     }

@@ -12,11 +12,31 @@ use proto::ColumnId;
 use semantics::plans::Plan;
 use std::sync::Arc;
 
+/// A list of so many keys costs too little to doubt it.
+const FEW_KEYS: usize = 1_000;
+/// A list with a larger share of a column's values excludes too little.
+const KEYS_SHARE_MAX: f64 = 0.25;
+/// Sorting and sending a key costs as much as joining so many rows.
+const KEY_ROWS: f64 = 64.0;
+
 /// A column of a scan.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Traced {
     pub scan: u32,
     pub column: ColumnId,
+}
+
+/// Up to how many keys a list saves the scan more than it costs. Of more keys, it is told the range.
+pub(crate) fn keys_worth_listing(plan: &Plan, scanned: Traced) -> usize {
+    let Some(scan) = plan.downcast_ref::<ChunkScan>().filter(|scan| scan.scan == scanned.scan) else {
+        return plan.children().into_iter().map(|child| keys_worth_listing(child, scanned)).fold(FEW_KEYS, usize::max);
+    };
+    let estimated = scan.source.as_ref().and_then(|source| {
+        let estimate = source.estimate.as_ref()?;
+        let column = estimate.columns.get(scan.columns.iter().position(|column| column.id == scanned.column)?)?;
+        Some((column.distinct * KEYS_SHARE_MAX).min(estimate.rows / KEY_ROWS) as usize)
+    });
+    estimated.unwrap_or(usize::MAX).max(FEW_KEYS)
 }
 
 /// The scans behind output column `index` of `plan`, as far as they can be told.

@@ -3,48 +3,48 @@
 
 use super::broadcast::SentRows;
 use super::build_side::{Collected, CollectedExec, Head, Seen, Work};
+use super::ranges;
 use super::remote::{Fragment, NodePart};
-use super::runtime_filter::Traced;
+use super::runtime_filter::{Traced, keys_worth_listing};
 use super::shuffle::{self, ExchangeInput, Started};
 use super::subquery_results;
 use crate::context::Scope;
 use crate::scans::bounds;
-use arrow::array::{Array, ArrayRef};
 use bytes::Bytes;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
-use datafusion::common::{DataFusionError, Result, ScalarValue};
+use datafusion::common::{DataFusionError, Result};
 use datafusion::execution::TaskContext;
-use datafusion::functions_aggregate::min_max::{MaxAccumulator, MinAccumulator};
-use datafusion::logical_expr::Accumulator;
 use datafusion::logical_expr::physical_planning_context::ScalarSubqueryResults;
+use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::Partitioning;
 use datafusion::physical_plan::repartition::RepartitionExec;
 use exec::fragment::codec;
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shuffled_rows::ShuffledRows;
-use exec::operators::{conditions_in_turn, runnable};
+use exec::operators::{Inequality, conditions_in_turn, runnable};
 use futures::future::Shared;
-use proto::{ColumnPredicate, PredicateKind, ReplicaId, Scalar, Shortcut};
+use proto::{ColumnPredicate, PredicateKind, ReplicaId, Shortcut};
 use semantics::plans::Plan;
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// More distinct values than this say only between what they lie.
-const VALUES_MAX: usize = 1_000;
-/// A scan that finds series by their keys gets more values, while they are a small share of its series and of its rows.
-const SERIES_MAX: usize = 10_000;
-const SERIES_SHARE_MAX: f64 = 0.25;
-const ROWS_PER_VALUE_MIN: f64 = 1_000.0;
-const FLOATS_MAX: usize = 16;
 /// Of all sides together: a request must stay well below `proto::MESSAGE_BYTES_MAX`.
 const SIDES_BYTES_MAX: usize = 24 << 20;
 
-/// "Only values that are in this column of those rows can match."
+/// "Only values that those rows can match are wanted."
 #[derive(Debug, Clone)]
 pub(crate) struct KeyFilter {
     pub rows: Arc<Collected>,
-    pub key: usize,
+    pub matching: Matching,
     pub scanned: Traced,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum Matching {
+    /// The scanned column equals this expression of a row.
+    Keys(Arc<dyn PhysicalExpr>),
+    /// It satisfies all of these with a row, whose operands are at this position.
+    Ranges(Vec<Inequality>, usize),
 }
 
 #[derive(Debug, Clone, Default)]
@@ -201,7 +201,12 @@ async fn completed(
     let mut predicates: BTreeMap<u32, Vec<ColumnPredicate>> = BTreeMap::new();
     for filter in &runtime.filters {
         let Seen::All(rows) = filter.rows.seen().await else { continue };
-        if let Some(kind) = values(rows.column(filter.key), values_max(&plan, filter.scanned)) {
+        let kind = match &filter.matching {
+            Matching::Keys(key) => ranges::computed(key, &rows)
+                .and_then(|keys| PredicateKind::covering(&keys, keys_worth_listing(&plan, filter.scanned))),
+            Matching::Ranges(inequalities, side) => ranges::matching(inequalities, *side, &rows),
+        };
+        if let Some(kind) = kind {
             let predicate = ColumnPredicate { column: filter.scanned.column, kind };
             predicates.entry(filter.scanned.scan).or_default().push(predicate);
         }
@@ -251,45 +256,4 @@ fn narrow(
         chunks.predicates.extend(predicates.get(&chunks.scan).into_iter().flatten().cloned());
     }
     Ok(())
-}
-
-/// How many values are worth telling the scan.
-fn values_max(plan: &Plan, scanned: Traced) -> usize {
-    let own = plan.downcast_ref::<ChunkScan>().filter(|scan| scan.scan == scanned.scan).and_then(|scan| {
-        let estimate = scan.source.as_ref()?.estimate.as_ref()?;
-        let column = estimate.columns.get(scan.columns.iter().position(|column| column.id == scanned.column)?)?;
-        column
-            .is_clustered
-            .then(|| (column.distinct * SERIES_SHARE_MAX).min(estimate.rows / ROWS_PER_VALUE_MIN) as usize)
-    });
-    let below = plan.children().into_iter().map(|child| values_max(child, scanned));
-    below.chain(own).fold(VALUES_MAX, usize::max).min(SERIES_MAX)
-}
-
-/// What is equal to one of `keys`: themselves when they are few, else all between the least and the greatest. NULL
-/// equals nothing. `None` when their type has no order that scans know.
-pub(crate) fn values(keys: &ArrayRef, values_max: usize) -> Option<PredicateKind> {
-    // Scans compare a float with each of them.
-    let values_max = if keys.data_type().is_floating() { FLOATS_MAX } else { values_max };
-    let mut distinct = HashSet::new();
-    for row in 0..keys.len() {
-        if keys.is_valid(row) {
-            distinct.insert(ScalarValue::try_from_array(keys, row).ok()?);
-        }
-        if distinct.len() > values_max {
-            let min = extreme(MinAccumulator::try_new(keys.data_type()).ok()?, keys)?;
-            let max = extreme(MaxAccumulator::try_new(keys.data_type()).ok()?, keys)?;
-            return Some(PredicateKind::Range { min: Some(min), max: Some(max) });
-        }
-    }
-    let mut values =
-        distinct.iter().map(|value| bounds::scalar(value, &value.data_type())).collect::<Option<Vec<_>>>()?;
-    values.sort_unstable_by(|a, b| a.partial_cmp(b).unwrap_or(std::cmp::Ordering::Equal));
-    Some(PredicateKind::OneOf(values))
-}
-
-fn extreme(mut of: impl Accumulator, keys: &ArrayRef) -> Option<Scalar> {
-    of.update_batch(std::slice::from_ref(keys)).ok()?;
-    let value = of.evaluate().ok()?;
-    bounds::scalar(&value, &value.data_type())
 }

@@ -8,18 +8,18 @@ use datafusion::common::ScalarValue;
 use datafusion::logical_expr::expr::InList;
 use datafusion::logical_expr::{Between, BinaryExpr, Expr, Operator};
 use definitions::placement::slot_of_value;
-use definitions::{ChunkDef, Hypertable, TableChunks, TableDef};
+use definitions::{ChunkDef, Hypertable, Slices, TableChunks, TableDef};
 use exec::fragment::parameter;
 use functions::internal::in_set;
 use functions::time::uuid_v7;
-use proto::{ColumnPredicate, PredicateKind, Scalar, SlotSet, TimeRange, TimeRanges};
+use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar, SlotSet, TimeRange, TimeRanges};
 use semantics::continuous::{bucket_of, compared_times, ranges_of};
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::{PgType, uuid_time};
 
 const DAY_US: i64 = 86_400_000_000;
-/// Longer lists say nothing: deciding would cost more than it saves.
-const LIST_MAX: usize = 10_000;
 
 /// The conjunctive bounds on columns of `table` that `filters` imply in the session's `zone`.
 pub(crate) fn predicates(table: &TableDef, zone: &str, filters: &[Expr]) -> Vec<ColumnPredicate> {
@@ -44,7 +44,7 @@ fn collect(table: &TableDef, zone: &str, filter: &Expr, found: &mut Vec<ColumnPr
             found.extend(literal(low).and_then(|low| comparison(table, zone, expr, Operator::GtEq, low)));
             found.extend(literal(high).and_then(|high| comparison(table, zone, expr, Operator::LtEq, high)));
         }
-        Expr::InList(InList { expr, list, negated: false }) if list.len() <= LIST_MAX => {
+        Expr::InList(InList { expr, list, negated: false }) => {
             found.extend(in_list(table, expr, list));
         }
         _ if let Some((expr, values)) = in_set::parts(filter) => found.extend(of_set(table, expr, values)),
@@ -146,7 +146,7 @@ pub(crate) fn compared(op: Operator, value: Scalar) -> Option<PredicateKind> {
         other => other.clone(),
     };
     Some(match op {
-        Operator::Eq => PredicateKind::OneOf(vec![value]),
+        Operator::Eq => PredicateKind::one_of([value]),
         Operator::Gt => PredicateKind::Range { min: Some(step(1)), max: None },
         Operator::GtEq => PredicateKind::Range { min: Some(value), max: None },
         Operator::Lt => PredicateKind::Range { min: None, max: Some(step(-1)) },
@@ -164,9 +164,6 @@ fn in_list(table: &TableDef, expr: &Expr, list: &[Expr]) -> Option<ColumnPredica
 }
 
 fn of_set(table: &TableDef, expr: &Expr, values: &ArrayRef) -> Option<ColumnPredicate> {
-    if values.len() > LIST_MAX {
-        return None;
-    }
     // An array of `bigint` beside an `integer` column has widened the column. Values that it cannot hold match no row.
     let (expr, values) = match expr {
         Expr::Cast(widened) if values.data_type().is_integer() => {
@@ -175,47 +172,55 @@ fn of_set(table: &TableDef, expr: &Expr, values: &ArrayRef) -> Option<ColumnPred
         }
         _ => (expr, Arc::clone(values)),
     };
-    let item = |at| ScalarValue::try_from_array(&values, at).ok().map(|value| Expr::Literal(value, None));
-    in_list(table, expr, &(0..values.len()).map(item).collect::<Option<Vec<_>>>()?)
+    let (column, Exactness::AsIs) = column(table, expr)? else { return None };
+    is_same_kind(&column.ty.arrow(), values.data_type()).then_some(())?;
+    Some(ColumnPredicate { column: column.id, kind: PredicateKind::covering(&values, usize::MAX)? })
 }
 
-/// `a = 1 OR a = 2 OR a IN (3, 4)`.
-fn one_of_several(table: &TableDef, zone: &str, filter: &Expr) -> Option<ColumnPredicate> {
-    let mut terms = vec![filter];
-    let mut values = Vec::new();
-    let mut of = None;
-    while let Some(term) = terms.pop() {
-        if let Expr::BinaryExpr(BinaryExpr { left, op: Operator::Or, right }) = term {
-            terms.extend([&**left, &**right]);
-            continue;
-        }
-        let mut found = Vec::new();
+/// What the terms of an `OR` have in common, as in `a = 1 OR a IN (3, 4)`, `(a, b) IN ((1, 2), (3, 4))` or `(a, b) > (1, 2)`.
+fn one_of_several(table: &TableDef, zone: &str, filter: &Expr) -> Vec<ColumnPredicate> {
+    let (mut open, mut terms) = (vec![filter], Vec::new());
+    while let Some(term) = open.pop() {
         match term {
-            Expr::BinaryExpr(BinaryExpr { op: Operator::Eq, .. }) | Expr::InList(_) => {
-                collect(table, zone, term, &mut found);
-            }
-            _ => return None,
+            Expr::BinaryExpr(BinaryExpr { left, op: Operator::Or, right }) => open.extend([&**left, &**right]),
+            _ => terms.push(predicates(table, zone, std::slice::from_ref(term))),
         }
-        let Some(ColumnPredicate { column, kind: PredicateKind::OneOf(more) }) = found.pop() else { return None };
-        if *of.get_or_insert(column) != column || values.len() + more.len() > LIST_MAX {
-            return None;
-        }
-        values.extend(more);
     }
-    Some(ColumnPredicate { column: of?, kind: PredicateKind::OneOf(values) })
+    let columns = terms[0].iter().map(|predicate| predicate.column).collect::<BTreeSet<_>>();
+    columns.into_iter().filter_map(|column| Some(ColumnPredicate { column, kind: united(column, &terms)? })).collect()
+}
+
+/// A key list if all terms have one for the column, and else the ends of a range that all have.
+fn united(column: ColumnId, terms: &[Vec<ColumnPredicate>]) -> Option<PredicateKind> {
+    let kinds = || terms.iter().map(|term| term.iter().filter(|it| it.column == column).map(|it| &it.kind));
+    if let Some(lists) = kinds().map(|mut own| own.find_map(PredicateKind::keys)).collect::<Option<Vec<_>>>() {
+        return Some(PredicateKind::one_of(lists.iter().flat_map(|keys| keys.iter())));
+    }
+    let [min, max] = [Ordering::Less, Ordering::Greater].map(|outwards| {
+        let end = |kind: &PredicateKind| {
+            let PredicateKind::Range { min, max } = kind.without_list() else { return None };
+            if outwards.is_lt() { min } else { max }
+        };
+        let ends = kinds().map(|mut own| own.find_map(end)).collect::<Option<Vec<_>>>()?;
+        ends.into_iter().reduce(|a, b| if a.partial_cmp(&b) == Some(outwards) { a } else { b })
+    });
+    (min.is_some() || max.is_some()).then_some(PredicateKind::Range { min, max })
+}
+
+fn is_same_kind(column: &DataType, value: &DataType) -> bool {
+    match (column, value) {
+        (DataType::Timestamp(unit, zone), DataType::Timestamp(other_unit, other_zone)) => {
+            unit == other_unit && zone.is_some() == other_zone.is_some()
+        }
+        (DataType::Utf8, _) => matches!(value, DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View),
+        _ => column == value,
+    }
 }
 
 /// A literal of exactly the column's type. NULL and NaN say nothing here; a list of nothing but NULL is empty.
 pub(crate) fn scalar(value: &ScalarValue, ty: &DataType) -> Option<Scalar> {
-    let same_kind = match (ty, value.data_type()) {
-        (DataType::Timestamp(unit, zone), DataType::Timestamp(other_unit, other_zone)) => {
-            *unit == other_unit && zone.is_some() == other_zone.is_some()
-        }
-        (DataType::Utf8, other) => matches!(other, DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View),
-        (ty, other) => *ty == other,
-    };
     let is_nan = |scalar: &Scalar| matches!(scalar, Scalar::Float(v) if v.is_nan());
-    same_kind.then(|| parameter::scalar(value))?.filter(|scalar| !is_nan(scalar))
+    is_same_kind(ty, &value.data_type()).then(|| parameter::scalar(value))?.filter(|scalar| !is_nan(scalar))
 }
 
 fn timestamp_us(value: &ScalarValue) -> Option<Scalar> {
@@ -230,13 +235,22 @@ fn timestamp_us(value: &ScalarValue) -> Option<Scalar> {
 
 /// The chunks that may hold rows satisfying all `predicates`.
 pub(crate) fn surviving(table: &TableDef, chunks: &TableChunks, predicates: &[ColumnPredicate]) -> Vec<Arc<ChunkDef>> {
+    surviving_in(None, table, chunks, predicates)
+}
+
+pub(super) fn surviving_in(
+    slices: Option<Slices>,
+    table: &TableDef,
+    chunks: &TableChunks,
+    predicates: &[ColumnPredicate],
+) -> Vec<Arc<ChunkDef>> {
     if let Some(scheme) = table.partition.scheme.as_ref().filter(|_| !predicates.is_empty()) {
         return chunks.of_partitions(&scheme.surviving(table, predicates));
     }
     let Some(hypertable) = &table.hypertable else { return chunks.all() };
     let times = time_bounds(table, hypertable, predicates);
     let slots = slot_bounds(hypertable, predicates);
-    chunks.matching(&times, |chunk| slots.iter().all(|set| set.overlaps(&chunk.slots)))
+    chunks.matching_in(slices, &times, |chunk| slots.iter().all(|set| set.overlaps(&chunk.slots)))
 }
 
 /// Bounds on the time dimension, in the units of chunk ranges.
@@ -254,11 +268,10 @@ fn time_bounds(table: &TableDef, hypertable: &Hypertable, predicates: &[ColumnPr
             Some(inclusive(min.as_ref().map_or(Some(i64::MIN), units)?, max.as_ref().map_or(Some(i64::MAX), units)?))
         }
         PredicateKind::OneOf(values) => {
-            let values = values.iter().map(units).collect::<Option<Vec<_>>>()?;
-            // An empty list is satisfied by nothing: an empty bound.
-            Some(inclusive(values.iter().min().copied().unwrap_or(1), values.iter().max().copied().unwrap_or(0)))
+            let point = |time: i64| TimeRange::new(time.min(i64::MAX - 1), time.saturating_add(1));
+            values.iter().map(|value| point(units(&value)?)).collect()
         }
-        PredicateKind::Test(_) => None,
+        PredicateKind::Test(_) | PredicateKind::AnyOf(_) => None,
         PredicateKind::Within(ranges) => {
             let units = |time| units(&Scalar::Int(time));
             ranges.iter().map(|range| TimeRange::new(units(range.start())?, units(range.end())?)).collect()
@@ -270,8 +283,10 @@ fn time_bounds(table: &TableDef, hypertable: &Hypertable, predicates: &[ColumnPr
 fn slot_bounds(hypertable: &Hypertable, predicates: &[ColumnPredicate]) -> Vec<SlotSet> {
     let Some(space) = &hypertable.space else { return Vec::new() };
     let slots = |predicate: &ColumnPredicate| match &predicate.kind {
-        PredicateKind::OneOf(values) => Some(values.iter().map(slot_of_value).collect()),
-        PredicateKind::Range { .. } | PredicateKind::Within(_) | PredicateKind::Test(_) => None,
+        PredicateKind::OneOf(values) => Some(values.iter().map(|value| slot_of_value(&value)).collect()),
+        PredicateKind::Range { .. } | PredicateKind::Within(_) | PredicateKind::Test(_) | PredicateKind::AnyOf(_) => {
+            None
+        }
     };
     predicates.iter().filter(|p| p.column == space.column).filter_map(slots).collect()
 }

@@ -3,7 +3,6 @@
 use super::cluster::{Cluster, WAYS, hypertable, rows, statement, text};
 use crate::engine::tests::run_collecting_builds;
 use crate::exchange::remote::RemoteExec;
-use crate::exchange::runtime_inputs::values;
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::compute::concat_batches;
 use arrow::datatypes::{Float64Type, Int32Type, TimestampMicrosecondType};
@@ -459,18 +458,19 @@ async fn explain_tells_what_is_sent_and_what_scans_learn() {
 #[test]
 fn many_keys_tell_their_range_and_few_tell_themselves() {
     use arrow::array::{ArrayRef, Float64Array, Int64Array, StringArray};
-    use proto::PredicateKind::{OneOf, Range};
+    use proto::PredicateKind::{self, Range};
     use proto::Scalar::{Int, Text};
+    let values = PredicateKind::covering;
     let keys = |keys: Vec<Option<i64>>| values(&(Arc::new(Int64Array::from(keys)) as ArrayRef), 1000);
-    assert_eq!(keys(vec![]), Some(OneOf(vec![])));
-    assert_eq!(keys(vec![None, None]), Some(OneOf(vec![])));
-    assert_eq!(keys(vec![Some(3), None, Some(1), Some(3)]), Some(OneOf(vec![Int(1), Int(3)])));
+    assert_eq!(keys(vec![]), Some(PredicateKind::one_of([])));
+    assert_eq!(keys(vec![None, None]), Some(PredicateKind::one_of([])));
+    assert_eq!(keys(vec![Some(3), None, Some(1), Some(3)]), Some(PredicateKind::one_of([Int(1), Int(3)])));
     let thousand = (0..1000).map(Some).collect::<Vec<_>>();
-    assert_eq!(keys([thousand.clone(), thousand.clone()].concat()), Some(OneOf((0..1000).map(Int).collect())));
+    assert_eq!(keys([thousand.clone(), thousand.clone()].concat()), Some(PredicateKind::one_of((0..1000).map(Int))));
     let more = [vec![None, Some(-7)], thousand].concat();
     assert_eq!(keys(more), Some(Range { min: Some(Int(-7)), max: Some(Int(999)) }));
     let texts: ArrayRef = Arc::new(StringArray::from(vec!["b", "a", "b"]));
-    assert_eq!(values(&texts, 1000), Some(OneOf(vec![Text("a".into()), Text("b".into())])));
+    assert_eq!(values(&texts, 1000), Some(PredicateKind::one_of([Text("a".into()), Text("b".into())])));
     // NaN equals itself in PostgreSQL, and no bound says so.
     let floats: ArrayRef = Arc::new(Float64Array::from(vec![1.0, f64::NAN]));
     assert_eq!(values(&floats, 1000), None);

@@ -54,7 +54,7 @@ impl ValueFilter {
     pub fn may_match(&self, kind: &PredicateKind) -> bool {
         let has = |hash: u64| contains(&self.blocks[block_of(hash, self.blocks.len())], hash);
         match Lookup::of(&IndexTerms::Value, &self.data_type, kind) {
-            Some(Lookup::Any(hashes)) => hashes.into_iter().any(has),
+            Some(Lookup::Any(hashes)) => hashes.0.iter().copied().any(has),
             Some(Lookup::All(hashes)) => hashes.into_iter().all(has),
             None => true,
         }

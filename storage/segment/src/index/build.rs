@@ -1,7 +1,7 @@
 //! Makes the bytes of an index from its segment, one stripe at a time. The same segment and key always give the same bytes.
 
 use super::bloom::{BLOCK_BYTES, block_of, blocks_for, insert};
-use super::file::{CRC_BYTES, Footer, STRIPE_PAGES_MAX, Stripe, index_file_name, line_crc};
+use super::file::{CRC_BYTES, Footer, STRIPE_PAGES_MAX, Stripe, index_file_name, is_sorted_key, line_crc};
 use super::terms::of_values;
 use crate::address::{Part, PartView};
 use crate::error::{Result, StorageError};
@@ -85,6 +85,7 @@ impl Builder {
         group: Range<u32>,
         sink: &mut Sink<'_>,
     ) -> Result<()> {
+        let is_key = is_sorted_key(&segment.record, &self.footer.key);
         let view = PartView::whole(ReplicaId(0), Part::segment(segment.record.number));
         let (segment, selection) = (Arc::clone(segment), Selection::at(group.clone()));
         let scan = SegmentScan::of(
@@ -101,7 +102,7 @@ impl Builder {
         let (mut hashes, mut row) = (HashSet::<u64>::default(), group.start);
         for batch in scan {
             let mut values = Arc::clone(batch?.column(0));
-            self.ascended_to = self.ascended_to.and_then(|last| ascended(last, &values));
+            self.ascended_to = self.ascended_to.and_then(|last| ascended(last, &values, is_key));
             while !values.is_empty() {
                 let page_end = group.end.min(self.rows.end + PAGE_ROWS as u32);
                 let count = values.len().min((page_end - row) as usize);
@@ -152,14 +153,18 @@ impl Builder {
             bytes.extend_from_slice(line.as_flattened());
             bytes.extend_from_slice(&crc);
         }
-        self.footer.stripes.push(Stripe { rows, offset: self.offset, lines_count });
+        self.footer.stripes.push(Stripe { rows, offset: self.offset, lines_count, lines_read: 0.into() });
         self.offset += bytes.len() as u64;
         sink(&bytes)
     }
 }
 
-/// The last of the values, if they are integers that ascend from `last` on.
-fn ascended(last: i64, values: &ArrayRef) -> Option<i64> {
+/// The last of the values, if they are integers that ascend from `last` on. Those of a sorted key must also fill half of their range,
+/// or else absent keys would be looked for in the pages of every segment.
+fn ascended(last: i64, values: &ArrayRef, is_key: bool) -> Option<i64> {
     let values = values.data_type().is_signed_integer().then(|| cast(values, &DataType::Int64).ok())??;
-    values.as_primitive::<Int64Type>().iter().flatten().try_fold(last, |last, value| (last <= value).then_some(value))
+    let mut integers = values.as_primitive::<Int64Type>().iter().flatten().peekable();
+    let first = integers.peek().copied().unwrap_or(last);
+    let last = integers.try_fold(last, |last, value| (last <= value).then_some(value))?;
+    (!is_key || last.abs_diff(first) < 2 * values.len() as u64).then_some(last)
 }

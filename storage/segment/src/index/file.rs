@@ -1,4 +1,4 @@
-//! An index file, and lookups in it.
+//! An index file.
 //!
 //! ```text
 //! file    stripe…  footer (JSON)  footer's length (u32)  footer's crc32c (u32)
@@ -7,22 +7,23 @@
 //! ```
 //! A stripe covers consecutive pages of one row group. Nothing is known about rows that no stripe covers.
 
-use super::bloom::{BLOCK_BYTES, block_of, contains};
-use super::terms::Lookup;
 use crate::error::{Result, StorageError};
+use crate::page_cache::SegmentPages;
 use crate::{PAGE_ROWS, SegmentRecord};
-use proto::{IndexKey, ReplicaId, ScanTally};
+use proto::{IndexKey, ReplicaId};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use vfs::{Vfs, VfsFile};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// It is part of a file's name, so a change of the format or of the hashes only has the files built again.
 const VERSION: u32 = 1;
-/// A set of a stripe's pages fits into a word.
+/// That of the index of a [sorted key](is_sorted_key).
+const SORTED_KEY_VERSION: u32 = 2;
+/// It keeps a line short.
 pub(super) const STRIPE_PAGES_MAX: usize = 64;
 pub(super) const CRC_BYTES: usize = 4;
 
@@ -38,22 +39,33 @@ pub(super) struct Stripe {
     pub rows: Range<u32>,
     pub offset: u64,
     pub lines_count: usize,
+    /// The lines that lookups have read singly since the stripe was last read whole.
+    #[serde(skip)]
+    pub lines_read: AtomicUsize,
 }
 
-/// The index of one segment for one key. Only its footer is in memory, and the file is open only during a lookup.
+/// The index of one segment for one key. Its footer is in memory, and the file is open only during a lookup.
 pub struct PageIndex {
-    vfs: Arc<dyn Vfs>,
+    pub(super) vfs: Arc<dyn Vfs>,
     path: PathBuf,
     bytes: u64,
-    footer: Footer,
+    pub(super) footer: Footer,
+    /// Whole stripes, by their offsets.
+    pub(super) cached: OnceLock<SegmentPages>,
     is_damaged: AtomicBool,
     on_damage: Box<dyn Fn() + Send + Sync>,
 }
 
 /// The name depends on the segment's checksum, because a crash can give the segment's number to other rows.
 pub fn index_file_name(chunk: ReplicaId, record: &SegmentRecord, key: &IndexKey) -> String {
-    let identity = serde_json::to_vec(&(VERSION, PAGE_ROWS, record.tail_crc, record.bytes, key));
+    let version = if is_sorted_key(record, key) { SORTED_KEY_VERSION } else { VERSION };
+    let identity = serde_json::to_vec(&(version, PAGE_ROWS, record.tail_crc, record.bytes, key));
     format!("{chunk}-{}-{:016x}.index", record.number, xxh3_64(&identity.expect("numbers and strings always encode")))
+}
+
+/// Whether a plain table's segment is sorted by the column. Its values then ascend even if they are random.
+pub(super) fn is_sorted_key(record: &SegmentRecord, key: &IndexKey) -> bool {
+    record.time.is_none() && record.sort.first() == Some(&key.column)
 }
 
 pub(super) fn line_crc(offset: u64, blocks: &[u8]) -> [u8; CRC_BYTES] {
@@ -100,8 +112,8 @@ impl PageIndex {
         if footer.key != *key || footer.segment_crc != record.tail_crc {
             return Err(StorageError::damaged(path, 0, "the index belongs to another segment or column"));
         }
-        let is_damaged = AtomicBool::new(false);
-        Ok(PageIndex { vfs: Arc::clone(vfs), path: path.to_owned(), bytes, footer, is_damaged, on_damage })
+        let (cached, is_damaged) = Default::default();
+        Ok(PageIndex { vfs: Arc::clone(vfs), path: path.to_owned(), bytes, footer, cached, is_damaged, on_damage })
     }
 
     pub fn key(&self) -> &IndexKey {
@@ -121,48 +133,8 @@ impl PageIndex {
         self.is_damaged.load(Ordering::Relaxed)
     }
 
-    /// The rows of a row group that may match. `None` if the file cannot be read.
-    pub(crate) fn select(&self, group: Range<u32>, lookup: &Lookup, tally: &ScanTally) -> Option<Vec<Range<u32>>> {
-        let (mut rows, mut next) = (Vec::new(), group.start);
-        for stripe in self.footer.stripes.iter().filter(|stripe| group.contains(&stripe.rows.start)) {
-            let Some(pages) = self.pages(stripe, lookup, tally) else {
-                self.is_damaged.store(true, Ordering::Relaxed);
-                (self.on_damage)();
-                return None;
-            };
-            for (page, start) in stripe.rows.clone().step_by(PAGE_ROWS).enumerate() {
-                if (pages >> page) & 1 == 0 {
-                    rows.push(next..start);
-                    next = stripe.rows.end.min(start + PAGE_ROWS as u32);
-                }
-            }
-        }
-        rows.push(next..group.end);
-        rows.retain(|range| range.start < range.end);
-        Some(rows)
-    }
-
-    /// A bit for each page of the stripe that may have a match.
-    fn pages(&self, stripe: &Stripe, lookup: &Lookup, tally: &ScanTally) -> Option<u64> {
-        let pages_count = stripe.rows.len().div_ceil(PAGE_ROWS);
-        let all = u64::MAX >> STRIPE_PAGES_MAX.checked_sub(pages_count)?;
-        let file = self.vfs.open(&self.path).ok()?;
-        let mut line = vec![0; pages_count * BLOCK_BYTES + CRC_BYTES];
-        let mut having = |hash: u64| {
-            let offset = stripe.offset + (block_of(hash, stripe.lines_count) * line.len()) as u64;
-            file.read_at(offset, &mut line).ok()?;
-            tally.bytes_read.add(line.len());
-            let (blocks, crc) = line.as_chunks::<BLOCK_BYTES>();
-            let pages = blocks.iter().enumerate().map(|(page, block)| u64::from(contains(block, hash)) << page);
-            (*crc == line_crc(offset, blocks.as_flattened())).then(|| pages.sum::<u64>())
-        };
-        match lookup {
-            Lookup::Any(hashes) => hashes
-                .iter()
-                .try_fold(0u64, |pages, hash| Some(if pages == all { all } else { pages | having(*hash)? })),
-            Lookup::All(hashes) => {
-                hashes.iter().try_fold(all, |pages, hash| Some(if pages == 0 { 0 } else { pages & having(*hash)? }))
-            }
-        }
+    pub(super) fn note_damage(&self) {
+        self.is_damaged.store(true, Ordering::Relaxed);
+        (self.on_damage)();
     }
 }

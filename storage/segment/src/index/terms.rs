@@ -6,34 +6,36 @@
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type};
-use proto::{IndexTerms, JsonCondition, PredicateKind, Scalar, jsonb};
+use proto::{IndexTerms, JsonCondition, PredicateKind, jsonb};
+use std::sync::Arc;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-/// Each hash costs a read for each row group. Scanning is cheaper than looking up more.
-const LOOKUP_HASHES_MAX: usize = 256;
 /// Scalars inside more objects and arrays are neither kept nor looked up.
 const DEPTH_MAX: usize = 8;
 
 /// A page can only have a matching row if its filter has any, or all, of the hashes.
 pub(crate) enum Lookup {
-    Any(Vec<u64>),
+    Any(Arc<Hashes>),
     All(Vec<u64>),
 }
+
+/// Those of a key list are in its order.
+pub(crate) struct Hashes(pub(super) Vec<u64>);
 
 impl Lookup {
     /// `None` if an index of a column of this type knows nothing about the predicate.
     pub(crate) fn of(terms: &IndexTerms, data_type: &DataType, kind: &PredicateKind) -> Option<Lookup> {
-        let of_scalar = |scalar: &Scalar| match scalar {
-            Scalar::Int(value) if data_type.is_signed_integer() => Some(of_integer(*value)),
-            Scalar::Text(text) if *data_type == DataType::Utf8 => Some(xxh3_64(text.as_bytes())),
-            _ => None,
-        };
         match (terms, kind) {
-            (IndexTerms::Value, PredicateKind::OneOf(values)) if values.len() <= LOOKUP_HASHES_MAX => {
-                values.iter().map(of_scalar).collect::<Option<Vec<_>>>().map(Lookup::Any)
+            (IndexTerms::Value, PredicateKind::OneOf(keys)) if data_type.is_signed_integer() => {
+                let hashes = keys.as_ints()?.iter().copied().map(of_integer);
+                Some(Lookup::Any(keys.derived(|| Hashes(hashes.collect()))))
+            }
+            (IndexTerms::Value, PredicateKind::OneOf(keys)) if *data_type == DataType::Utf8 => {
+                let hashes = keys.as_texts()?.iter().flatten().map(|text| xxh3_64(text.as_bytes()));
+                Some(Lookup::Any(keys.derived(|| Hashes(hashes.collect()))))
             }
             (IndexTerms::Value, PredicateKind::Range { min: Some(min), max: Some(max) }) if min == max => {
-                Some(Lookup::Any(vec![of_scalar(min)?]))
+                Lookup::of(terms, data_type, &PredicateKind::one_of([min.clone()]))
             }
             (_, PredicateKind::Test(test)) => Lookup::of_json(terms, test.json()?),
             _ => None,
@@ -50,7 +52,7 @@ impl Lookup {
                     _ => path.len() <= DEPTH_MAX && texts.iter().all(|text| is_scalar(text)),
                 };
                 let hashes = texts.iter().map(|text| of_json_text(seed_of(path), text));
-                (is_kept && texts.len() <= LOOKUP_HASHES_MAX).then(|| Lookup::Any(hashes.collect()))
+                is_kept.then(|| Lookup::Any(Arc::new(Hashes(hashes.collect()))))
             }
             (IndexTerms::Member(path), JsonCondition::Contains(document)) => {
                 let text = jsonb::text(member(document, path).filter(|value| is_scalar(value))?)?;
@@ -59,7 +61,6 @@ impl Lookup {
             (IndexTerms::Scalars, JsonCondition::Contains(document)) => {
                 let mut hashes = Vec::new();
                 of_scalars(document, 0, 0, &mut |hash| hashes.push(hash));
-                hashes.truncate(LOOKUP_HASHES_MAX);
                 Some(Lookup::All(hashes))
             }
         }

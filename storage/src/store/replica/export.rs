@@ -99,7 +99,7 @@ fn frames_of(run: &Run, seqs: Seqs) -> Result<Frames> {
         let mut frames = Vec::new();
         rows(&versions.filtered(|seq, _| seqs.contains(&seq))?, &removed, &mut frames)?;
         let older = versions.filtered(|seq, position| seq < *seqs.start() && removed.contains_key(&position))?;
-        if let Some(group) = group_of(&older)?.filter(|_| !has_bug("removals-not-exported")) {
+        if let Some(group) = group_of(&older, None)?.filter(|_| !has_bug("removals-not-exported")) {
             let by = older.positions.iter().map(|position| removed[position]).collect();
             frames.push(frame::encode(&Head::Removals { by }, &identity::encode(&[group])));
         }

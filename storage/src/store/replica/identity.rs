@@ -11,12 +11,12 @@
 
 use super::history::{Versions, overlaps};
 use crate::error::Result;
-use crate::keys::bounds;
+use crate::keys::predicate;
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Float32Type, Float64Type};
 use bytes::BufMut;
-use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar};
+use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar, UniqueKey};
 use replication::identity::{Bounds, Group, Identity};
 use segment::SegmentRecord;
 use xxhash_rust::xxh3::xxh3_128;
@@ -25,10 +25,13 @@ use xxhash_rust::xxh3::xxh3_128;
 const PREDICATES_MAX: usize = 8;
 /// A column with a longer text has no bounds.
 const TEXT_BYTES_MAX: usize = 256;
+/// Bounds are stored beside the hashes, and must stay small. They list so many values of a unique key, and so many other texts.
+const KEYS_MAX: usize = 1024;
+const TEXTS_MAX: usize = 64;
 
 /// Whether one of the rows may be in the segment, as far as its record tells.
 pub(super) fn may_be_in(bounds: &Bounds, segment: &SegmentRecord, time: Option<ColumnId>) -> bool {
-    let is_apart = |predicate: &ColumnPredicate| match (&predicate.kind, segment.time) {
+    let is_apart = |predicate: &ColumnPredicate| match (&predicate.kind.without_list(), segment.time) {
         (PredicateKind::Range { min: Some(Scalar::Int(min)), max: Some(Scalar::Int(max)) }, Some((low, high))) => {
             Some(predicate.column) == time && (*max < low || high < *min)
         }
@@ -38,7 +41,7 @@ pub(super) fn may_be_in(bounds: &Bounds, segment: &SegmentRecord, time: Option<C
 }
 
 /// `None` for no rows.
-pub(super) fn group_of(versions: &Versions) -> Result<Option<Group>> {
+pub(super) fn group_of(versions: &Versions, key: Option<&UniqueKey>) -> Result<Option<Group>> {
     let Some((first, last)) = versions.seqs.iter().min().zip(versions.seqs.iter().max()) else { return Ok(None) };
     let is_short = |values: &ArrayRef| {
         values
@@ -47,9 +50,13 @@ pub(super) fn group_of(versions: &Versions) -> Result<Option<Group>> {
     };
     let columns = versions.ids.iter().zip(versions.batch.columns());
     let columns = columns.filter(|(_, values)| values.null_count() == 0 && is_short(values));
-    let predicates = columns
-        .filter_map(|(id, values)| Some(bounds(values).transpose()?.map(|kind| ColumnPredicate { column: *id, kind })));
-    let predicates = predicates.take(PREDICATES_MAX).collect::<Result<_>>()?;
+    let listed_max = |id: &ColumnId, values: &ArrayRef| match values.data_type() {
+        ty if !ty.is_temporal() && key.is_some_and(|key| key.columns.contains(id)) => KEYS_MAX,
+        DataType::Utf8 => TEXTS_MAX,
+        _ => 0,
+    };
+    let predicates = columns.filter_map(|(id, values)| predicate(*id, values, listed_max(id, values)));
+    let predicates = predicates.take(PREDICATES_MAX).collect();
     Ok(Some(Group { bounds: Bounds { seqs: *first..=*last, predicates }, rows: identities(versions)? }))
 }
 

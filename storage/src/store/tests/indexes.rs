@@ -6,7 +6,7 @@ use crate::verify::verify;
 use crate::vfs::Fault;
 use arrow::array::ArrayRef;
 use arrow::buffer::BooleanBuffer;
-use proto::{IndexKey, IndexList, IndexTerms, PredicateKind, Scalar, ScanTotals, ValueTest};
+use proto::{IndexKey, IndexList, IndexTerms, PredicateKind, Scalar, ScanTotals, UniqueKey, ValueTest};
 use segment::PAGE_ROWS;
 
 fn list(version: u64, columns: &[ColumnId]) -> IndexList {
@@ -32,7 +32,7 @@ fn found(store: &Store, predicates: Vec<ColumnPredicate>) -> (Vec<Row>, ScanTota
 }
 
 fn look_up(store: &Store, row: &Row) -> ScanTotals {
-    let kind = PredicateKind::OneOf(vec![Scalar::Int(row.number.unwrap()), Scalar::Int(-1)]);
+    let kind = PredicateKind::one_of([Scalar::Int(row.number.unwrap()), Scalar::Int(-1)]);
     let (rows, totals) = found(store, vec![ColumnPredicate { column: NUMBER, kind }]);
     assert_eq!(rows, std::slice::from_ref(row));
     totals
@@ -158,13 +158,60 @@ fn a_test_sees_only_the_series_of_its_range_and_each_once_in_a_slice() {
     }
 }
 
+/// Its text and its number are both unique and in no order.
+fn scattered(n: i64) -> Row {
+    let number = n.wrapping_mul(0x2545_f491_4f6c_dd1d);
+    row(n, &format!("{:08x}-0000-4000-8000-{n:012x}", number as u32), 1.0, number)
+}
+
+/// A write to a plain table with this primary key.
+fn plain_write(key: ColumnId, numbers: impl Iterator<Item = i64>) -> Vec<ChunkWrite> {
+    let keys = vec![UniqueKey { name: "key".to_owned(), columns: vec![key] }];
+    let layout = ChunkLayout { sort: vec![key], time: None, keys, ..layout() };
+    vec![ChunkWrite { layout, ..write(1, &numbers.map(scattered).collect::<Vec<_>>()) }]
+}
+
+fn keys_of(column: ColumnId, numbers: impl Iterator<Item = i64>) -> ColumnPredicate {
+    let key = |row: Row| if column == HOST { row.host.map(Scalar::Text) } else { row.number.map(Scalar::Int) };
+    ColumnPredicate { column, kind: PredicateKind::one_of(numbers.map(scattered).filter_map(key)) }
+}
+
 #[test]
-fn a_range_of_times_reaches_to_the_end_of_its_pages() {
-    let (store, _) = sealed(&SimVfs::new(1), 4 * PAGE_ROWS, 400);
-    let (end, middle) = (4 * PAGE_ROWS as i64, 2 * PAGE_ROWS as i64);
-    let decoded_from = |min: i64| found(&store, vec![range(TIME, Some(Scalar::Int(min)), None)]).1.rows_read;
-    let decoded = decoded_from(end - 1000);
-    assert_eq!(store.page_reach(ReplicaId(1), TIME, end - 1000, true), middle);
-    assert!(decoded_from(middle) == decoded && decoded_from(middle - 1) > decoded);
-    assert_eq!(store.page_reach(ReplicaId(1), TIME, 1000, false), middle - 1);
+fn key_lists_of_any_length_find_their_rows_and_absent_keys_cost_no_page() {
+    const ROWS: i64 = 2 * PAGE_ROWS as i64 + 100;
+    for (key, other) in [(HOST, NUMBER), (NUMBER, HOST)] {
+        let vfs = SimVfs::new(1);
+        let store = open(&vfs);
+        store.stage(txn(1), SubTxn::FIRST, plain_write(key, 0..ROWS)).unwrap();
+        store.commit(txn(1), CommitSeq(1), CommitMode::OnePhase).unwrap();
+        for _in_memory_and_sealed in 0..2 {
+            for step in [3, 101, 7001] {
+                let numbers = (0..2 * ROWS).step_by(step);
+                let expected = (0..ROWS).step_by(step).map(scattered).collect::<Vec<_>>();
+                let halves =
+                    vec![keys_of(key, numbers.clone().step_by(2)), keys_of(other, numbers.clone().skip(1).step_by(2))];
+                let either = ColumnPredicate { column: ColumnId::ROW, kind: PredicateKind::AnyOf(halves) };
+                for predicate in [keys_of(key, numbers.clone()), keys_of(other, numbers), either] {
+                    assert!(found(&store, vec![predicate]).0 == expected, "{key}, {step}");
+                }
+            }
+            store.seal(ReplicaId(1)).unwrap();
+            store.set_indexes(list(1, &[key, other]));
+            store.index_due().unwrap();
+        }
+        assert_eq!(verify(&vfs, Path::new(DIR)), []);
+        let absent = found(&store, vec![keys_of(key, -300..0)]).1;
+        assert_eq!((absent.rows_read, absent.bytes_read), (0, 0), "{key}");
+
+        let segment = Arc::clone(&store.core.state.lock().chunks[&ReplicaId(1)].segments[0]);
+        let taken = store.stage(txn(2), SubTxn::FIRST, plain_write(key, -300..1));
+        assert_eq!(code(taken), proto::SqlState::UNIQUE_VIOLATION);
+        drop(store);
+        // From now on, reading any page fails.
+        (8..segment.record.tail_offset).step_by(4096).for_each(|at| vfs.flip_bit(segment.path(), 8 * at));
+        let store = open(&vfs);
+        store.set_indexes(list(1, &[key]));
+        store.index_due().unwrap();
+        store.stage(txn(3), SubTxn::FIRST, plain_write(key, -300..0)).unwrap();
+    }
 }

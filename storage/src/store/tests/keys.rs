@@ -243,7 +243,7 @@ fn a_row_in_memory_is_found_by_its_key_without_a_look_at_others() {
             let text = proto::Scalar::Text(host.clone());
             let mut by_key = request(1, snapshot);
             let int = || Some(proto::Scalar::Int(time));
-            let host_is = ColumnPredicate { column: HOST, kind: proto::PredicateKind::OneOf(vec![text]) };
+            let host_is = ColumnPredicate { column: HOST, kind: proto::PredicateKind::one_of([text]) };
             by_key.predicates = vec![range(TIME, int(), int()), host_is];
             let tally = Arc::clone(&by_key.tally);
             let found = rows_of(store.scan(by_key).unwrap()).unwrap();

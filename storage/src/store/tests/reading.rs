@@ -116,7 +116,7 @@ fn predicates_skip_pages_and_never_a_matching_row() {
     let scan = |predicates: Vec<ColumnPredicate>| {
         rows_of(store.scan(ScanRequest { predicates, ..request(1, 1) }).unwrap()).unwrap()
     };
-    let one_of = |column, values| ColumnPredicate { column, kind: PredicateKind::OneOf(values) };
+    let one_of = |column, values: Vec<Scalar>| ColumnPredicate { column, kind: PredicateKind::one_of(values) };
     let host = one_of(HOST, vec![Scalar::Text("host_07".to_owned())]);
     let found = scan(vec![host.clone()]);
     assert_eq!(found.iter().filter(|row| row.host.as_deref() == Some("host_07")).count(), 2000);
@@ -175,7 +175,7 @@ fn what_a_scan_counts_adds_up() {
     store.commit(txn(2), CommitSeq(2), CommitMode::OnePhase).unwrap();
     insert(&store, 3, 3, 1, &[row(1, "new", 0.5, 1), row(2, "new", 1000.0, 2)]).unwrap();
     let text = |text: &str| Scalar::Text(text.to_owned());
-    let one_host = ColumnPredicate { column: HOST, kind: PredicateKind::OneOf(vec![text("host_07")]) };
+    let one_host = ColumnPredicate { column: HOST, kind: PredicateKind::one_of([text("host_07")]) };
     for (predicates, least_skipped) in [
         (vec![], 0),
         (vec![range(HOST, Some(text("host_10")), Some(text("host_11")))], 90_000),

@@ -51,7 +51,7 @@ fn predicates_find_what_a_look_at_each_row_finds_in_any_form() {
             let [a, b] = [(); 2].map(|()| all[dice.below(all.len() as u64) as usize].host.clone().unwrap_or_default());
             let [low, high] = [&a, &b].map(|text| Scalar::Text(text.clone()));
             for _ in 0..2 {
-                let kind = PredicateKind::OneOf(vec![low.clone(), high.clone()]);
+                let kind = PredicateKind::one_of([low.clone(), high.clone()]);
                 check(ColumnPredicate { column: HOST, kind }, &|row| {
                     row.host.iter().any(|host| *host == a || *host == b)
                 });

@@ -94,7 +94,7 @@ fn positions_are_right_when_pages_and_young_rows_are_skipped() {
     insert(&store, 1, 1, 1, &rows(90_000)).unwrap();
     insert(&store, 2, 2, 1, &rows(50_000)).unwrap();
     store.seal(ReplicaId(1)).unwrap();
-    let host = proto::PredicateKind::OneOf(vec![
+    let host = proto::PredicateKind::one_of([
         proto::Scalar::Text("host_07".to_owned()),
         proto::Scalar::Text("host_31".to_owned()),
     ]);

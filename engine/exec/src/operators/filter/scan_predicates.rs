@@ -10,6 +10,7 @@ use crate::store::ScanColumn;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, new_null_array};
 use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use datafusion::common::ScalarValue;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{
@@ -20,12 +21,14 @@ use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr, split_conjunct
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::replace_children_if_necessary;
 use functions::internal::first_of_group::FIRST_OF_GROUP;
+use functions::internal::in_set::InSet;
 use functions::text::padding::WITHOUT_BLANKS;
 use lowering::routine::RoutineFunction;
-use proto::{ColumnPredicate, JsonCondition, PredicateKind, Scalar, SeriesSelector, ValueTest};
+use proto::{ColumnId, ColumnPredicate, JsonCondition, PredicateKind, Scalar, SeriesSelector, ValueTest};
 use samples::Compiled;
 use samples::conditions::KEY_MATCHES;
 use semantics::plans::Plan;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -62,6 +65,7 @@ pub(crate) fn scan_predicates(
     for part in parts.into_iter().filter(|part| !is_trivial(part)) {
         let mut read = collect_columns(part).into_iter();
         let (Some(column), None) = (read.next().and_then(|column| columns.get(column.index())), read.next()) else {
+            ranges.extend(any_of(part, columns));
             continue;
         };
         let is_listed =
@@ -78,6 +82,58 @@ pub(crate) fn scan_predicates(
     }
     ranges.append(&mut tests);
     ranges
+}
+
+/// `a = 1 OR b IN (2, 3)`. The planner has made a predicate already if the lists are all of one column.
+fn any_of(part: &Expr, columns: &[ScanColumn]) -> Option<ColumnPredicate> {
+    let mut lists = BTreeMap::<ColumnId, Vec<Scalar>>::new();
+    for alternative in operands(part, Operator::Or) {
+        let (column, keys) = operands(alternative, Operator::And).into_iter().find_map(|term| listed(term, columns))?;
+        lists.entry(column).or_default().extend(keys);
+    }
+    (lists.len() > 1).then(|| {
+        let lists =
+            lists.into_iter().map(|(column, keys)| ColumnPredicate { column, kind: PredicateKind::one_of(keys) });
+        ColumnPredicate { column: ColumnId::ROW, kind: PredicateKind::AnyOf(lists.collect()) }
+    })
+}
+
+/// Those of a chain of one operator, from the left.
+fn operands(expr: &Expr, operator: Operator) -> Vec<&Expr> {
+    let (mut open, mut found) = (vec![expr], Vec::new());
+    while let Some(expr) = open.pop().map(lowering::lazy::original) {
+        match expr.downcast_ref::<BinaryExpr>().filter(|both| *both.op() == operator) {
+            Some(both) => open.extend([both.right(), both.left()]),
+            None => found.push(expr),
+        }
+    }
+    found
+}
+
+/// The value and the items of `value IN (…)` or `value = item`.
+fn equated(part: &Expr) -> Option<(&Expr, &[Expr])> {
+    Some(match part.downcast_ref::<InListExpr>().filter(|list| !list.negated()) {
+        Some(list) => (list.expr(), list.list()),
+        None => match part.downcast_ref::<BinaryExpr>().filter(|part| *part.op() == Operator::Eq)? {
+            equal if equal.left().is::<Literal>() => (equal.right(), std::slice::from_ref(equal.left())),
+            equal => (equal.left(), std::slice::from_ref(equal.right())),
+        },
+    })
+}
+
+/// The column that must equal one of some constants, and these.
+fn listed(term: &Expr, columns: &[ScanColumn]) -> Option<(ColumnId, Vec<Scalar>)> {
+    let (value, keys) = match term.downcast_ref::<ScalarFunctionExpr>() {
+        Some(call) => (call.args().first()?, Arc::clone(InSet::of(call.fun())?.values())),
+        None => {
+            let (value, items) = equated(term)?;
+            let items = items.iter().map(|item| Some(item.downcast_ref::<Literal>()?.value().clone()));
+            (value, ScalarValue::iter_to_array(items.collect::<Option<Vec<_>>>()?).ok()?)
+        }
+    };
+    let column = columns.get(value.downcast_ref::<Column>()?.index())?;
+    (column.field.data_type() == keys.data_type()).then_some(())?;
+    Some((column.id, PredicateKind::covering(&keys, usize::MAX)?.keys()?.iter().collect()))
 }
 
 /// The planner has made a predicate of it already, or it excludes too little.
@@ -249,13 +305,7 @@ fn json(part: &Expr) -> Option<JsonCondition> {
         texts.extend(more);
         return (path == other).then_some(JsonCondition::Member { path, texts });
     }
-    let (member, items) = match part.downcast_ref::<InListExpr>().filter(|list| !list.negated()) {
-        Some(list) => (list.expr(), list.list()),
-        None => match part.downcast_ref::<BinaryExpr>().filter(|part| *part.op() == Operator::Eq)? {
-            equal if equal.left().is::<Literal>() => (equal.right(), std::slice::from_ref(equal.left())),
-            equal => (equal.left(), std::slice::from_ref(equal.right())),
-        },
-    };
+    let (member, items) = equated(part)?;
     let texts = items.iter().map(|item| text(item).map(str::to_owned)).collect::<Option<Vec<_>>>()?;
     Some(JsonCondition::Member { path: path(member, "jsonb_get_text")?, texts })
 }

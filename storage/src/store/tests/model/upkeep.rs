@@ -56,7 +56,8 @@ impl Life {
     }
 
     pub(super) fn any_layout(&mut self) -> ChunkLayout {
-        let sorts = [vec![HOST, TIME], vec![TIME], vec![NUMBER, TIME], vec![VALUE, HOST, TIME]];
+        let sorts =
+            [vec![HOST, TIME], vec![TIME], vec![NUMBER, TIME], vec![VALUE, HOST, TIME], vec![HOST], vec![NUMBER]];
         let at = self.dice.below(sorts.len() as u64) as usize;
         ChunkLayout { sort: sorts[at].clone(), ..layout() }
     }
