@@ -1,14 +1,14 @@
 //! The store's chunks as the engine reads them.
 
-use exec::{ChunkRequest, ChunkRows, ChunkStore};
-use proto::{ColumnId, CommitSeq, Error, ReplicaId, Result, TxnId};
+use exec::{ChunkPortions, ChunkRequest, ChunkRows, ChunkStore};
+use proto::{ColumnId, CommitSeq, Error, Portion, ReplicaId, Result, TxnId};
 use std::sync::Arc;
-use storage::{ChunkScan, ScanColumn, ScanRequest, Store};
+use storage::{ChunkScan, ScanColumn, ScanRequest, StorageError, Store};
 
 pub(crate) struct Chunks(pub Arc<Store>);
 
-impl ChunkStore for Chunks {
-    fn scan(&self, request: ChunkRequest, pieces: usize) -> Result<Vec<ChunkRows>> {
+impl Chunks {
+    fn open(&self, request: ChunkRequest) -> Result<ChunkScan, StorageError> {
         let ChunkRequest {
             chunk,
             query,
@@ -38,21 +38,37 @@ impl ChunkStore for Chunks {
             batch_rows,
             tally,
         };
-        let store = Arc::clone(&self.0);
-        let failed = move |error| {
-            store.note_damage(chunk, &error);
-            Error::from(error)
-        };
-        let pieces = self.0.scan(request).and_then(|rows| rows.pieces(pieces)).map_err(&failed)?;
-        let piece = |rows: ChunkScan| {
-            let failed = failed.clone();
-            Box::new(rows.map(move |batch| batch.map_err(&failed))) as ChunkRows
-        };
-        Ok(pieces.into_iter().map(piece).collect())
+        self.0.scan(request)
     }
 
-    fn page_reach(&self, chunk: ReplicaId, time: ColumnId, edge: i64, descending: bool) -> i64 {
-        self.0.page_reach(chunk, time, edge, descending)
+    /// Converts the errors of reading a chunk, and notes damage.
+    fn failure(&self, chunk: ReplicaId) -> impl Fn(StorageError) -> Error + Clone + Send + use<> {
+        let store = Arc::clone(&self.0);
+        move |error| {
+            store.note_damage(chunk, &error);
+            Error::from(error)
+        }
+    }
+}
+
+fn rows(scan: ChunkScan, failed: impl Fn(StorageError) -> Error + Send + 'static) -> ChunkRows {
+    Box::new(scan.map(move |batch| batch.map_err(&failed)))
+}
+
+impl ChunkStore for Chunks {
+    fn scan(&self, request: ChunkRequest, pieces: usize) -> Result<Vec<ChunkRows>> {
+        let failed = self.failure(request.chunk);
+        let pieces = self.open(request).and_then(|scan| scan.pieces(pieces)).map_err(&failed)?;
+        Ok(pieces.into_iter().map(|piece| rows(piece, failed.clone())).collect())
+    }
+
+    fn best_first(&self, request: ChunkRequest) -> Result<ChunkPortions> {
+        let failed = self.failure(request.chunk);
+        let portions = self.open(request).map_err(&failed)?.best_first();
+        Ok(Box::new(portions.map(move |portion| {
+            let portion = portion.map_err(&failed)?;
+            Ok(Portion { rows: portion.rows.map(|scan| rows(scan, failed.clone())), rest: portion.rest })
+        })))
     }
 
     fn moves_rows(&self) -> bool {

@@ -77,12 +77,16 @@ shortcuts! {
     CatalogLookups = "catalog_lookups",
     /// A query for the first or last row of each series skips the other rows.
     LastPoints = "last_points",
-    /// A query for the first rows in time order reads from one end of time.
+    /// A sort with a limit, `min`, `max` and the first time buckets read the best pages first, and stop early.
     TimeLimits = "time_limits",
+    /// A query for its first rows tries the newest chunks or the first rows of a table, and more only if these were too few.
+    Widening = "widening",
     /// Data nodes drop the rows that rank too low for a condition on `row_number()` or `rank()`.
     RankedRows = "ranked_rows",
     /// Subqueries become joins.
     Unnest = "unnest",
+    /// A subquery that is no join runs once for a batch of outer rows.
+    SubqueryBatches = "subquery_batches",
     /// Joins are reordered by statistics.
     JoinOrder = "join_order",
     /// The smaller side of a join becomes its hash table, instead of the left one.
@@ -105,6 +109,10 @@ shortcuts! {
     OwnSorts = "own_sorts",
     /// Seriatim's window functions run instead of DataFusion's.
     OwnWindows = "own_windows",
+    /// A join by inequalities searches sorted rows, instead of comparing all pairs.
+    RangeJoins = "range_joins",
+    /// A recursive query keeps the rows that each of its steps is joined with.
+    KeptSides = "kept_sides",
     /// Filters, select lists and PL/pgSQL use special code for comparisons, functions of time and single numbers.
     OwnExpressions = "own_expressions",
     /// `count`, `min`, `max`, `first` and `last` use the metadata of segments.

@@ -50,7 +50,7 @@ pub use manifest;
 pub use replication::ExportHead;
 pub use segment::dump_segment;
 pub use segment::projection::ScanColumn;
-pub use store::{ChunkScan, Frames, Import, ScanRequest, Store, StoreOptions};
+pub use store::{BestFirst, ChunkScan, Frames, Import, ScanRequest, Store, StoreOptions};
 pub use verify::{Problem, verify};
 pub use vfs::{self, Fault, RealVfs, SimVfs, Vfs};
 pub use wal::{RESERVE_BYTES, StorageError, error};

@@ -1,7 +1,7 @@
 //! What the operators of a fragment report when it has run.
 
 use super::bind::BoundScan;
-use super::operators::SequenceExec;
+use super::operators::{BoundExec, SequenceExec};
 use crate::fragment::metrics::{FragmentMetrics, OperatorMetrics};
 use datafusion::physical_plan::ExecutionPlan;
 use resources::cooperative;
@@ -39,7 +39,7 @@ fn visit(plan: &dyn ExecutionPlan, operators: &mut Vec<OperatorMetrics>) {
         operators.extend(together.unwrap_or_default());
         return;
     }
-    if plan.name() != cooperative::NAME {
+    if plan.name() != cooperative::NAME && !plan.is::<BoundExec>() {
         operators.push(operator_metrics(plan));
     }
     plan.children().iter().for_each(|child| visit(child.as_ref(), operators));

@@ -1,10 +1,10 @@
 //! How the engine reads chunks without knowing what a segment is. The node implements it over its store.
 
-use arrow::array::{ArrayRef, RecordBatch};
+use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::datatypes::Field;
 use proto::{
-    ColumnId, ColumnPredicate, CommitSeq, LastPoint, MovingBound, OwnChanges, QueryId, ReplicaId, Result, ScanTally,
-    SharedScan, TxnId,
+    ColumnId, ColumnPredicate, CommitSeq, Error, LastPoint, MovingBound, OwnChanges, Portion, QueryId, ReplicaId,
+    Result, ScanTally, SharedScan, TxnId,
 };
 use std::sync::Arc;
 
@@ -41,6 +41,20 @@ pub struct ChunkRequest {
     pub tally: Arc<ScanTally>,
 }
 
+impl ChunkRequest {
+    /// The same request for another chunk of the scan.
+    pub(crate) fn of_chunk(&self, chunk: ReplicaId) -> Result<ChunkRequest> {
+        let mut request = ChunkRequest { chunk, ..self.clone() };
+        if let Some(column) = request.columns.iter_mut().find(|column| column.id == ColumnId::TABLE_OID) {
+            let at = self.table_oids.binary_search_by_key(&chunk, |(replica, _)| *replica);
+            let at = at.map_err(|_| Error::internal("a chunk is read without its tableoid"))?;
+            column.missing = Some(Arc::new(UInt32Array::from(vec![self.table_oids[at].1])));
+        }
+        Ok(request)
+    }
+}
+
+pub type ChunkPortions = Box<dyn Iterator<Item = Result<Portion<ChunkRows>>> + Send>;
 pub type ChunkRows = Box<dyn Iterator<Item = Result<RecordBatch>> + Send>;
 
 /// Synchronous: the engine calls it on threads that may block, one batch at a time, and drops the iterator when it has
@@ -53,10 +67,13 @@ pub trait ChunkStore: Send + Sync + 'static {
     /// When the chunk cannot be read.
     fn scan(&self, request: ChunkRequest, pieces: usize) -> Result<Vec<ChunkRows>>;
 
-    /// A reader wants the rows from one end of time up to `edge`. Returns the time up to which it can read without decoding more
-    /// pages. Does not wait for the disk.
-    fn page_reach(&self, _chunk: ReplicaId, _time: ColumnId, edge: i64, _descending: bool) -> i64 {
-        edge
+    /// The same rows for a request with a bound, in portions that may be read side by side. Those with the best statistics come first.
+    ///
+    /// # Errors
+    /// When the chunk cannot be read.
+    fn best_first(&self, request: ChunkRequest) -> Result<ChunkPortions> {
+        let whole = Portion { rows: self.scan(request, 1)?.pop(), rest: None };
+        Ok(Box::new(std::iter::once(Ok(whole))))
     }
 
     /// Whether a scan for addresses may have to wait for rows that are being moved.

@@ -4,29 +4,46 @@
 use crate::context::Scope;
 use crate::cut::fragment;
 use crate::exchange::remote::RemoteExec;
-use crate::rules::{last_point, time_limit};
+use crate::rules::{first_buckets, last_point, ranked_rows};
+use crate::scans::provider::scanned_table;
 use datafusion::common::Result;
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::LogicalPlan;
-use exec::operators::{conditions_in_turn, runnable};
+use exec::operators::{conditions_in_turn, on_coordinator, runnable};
 use futures::future::BoxFuture;
 use proto::Shortcut;
 use semantics::plans::Plan;
-use subqueries::InnerPlans;
+use subqueries::{InnerPlans, TableOf};
 use tree::stack::with_large_stack_async;
 
 pub(crate) struct CutInnerPlans;
 
 impl InnerPlans for CutInnerPlans {
-    fn planned<'a>(&self, plan: &'a LogicalPlan, state: &'a SessionState) -> BoxFuture<'a, Result<Plan>> {
+    fn planned<'a>(
+        &self,
+        plan: &'a LogicalPlan,
+        state: &'a SessionState,
+        is_for_batch: bool,
+    ) -> BoxFuture<'a, Result<Plan>> {
         Box::pin(async move {
             let physical = with_large_stack_async(state.query_planner().create_physical_plan(plan, state)).await?;
             // Tests of the semantics have no nodes, and plans without a scope.
             let Some(scope) = state.config().get_extension::<Scope>() else { return Ok(physical) };
-            let marked = scope.rewritten(Shortcut::LastPoints, physical, last_point::mark)?;
-            let marked = scope.rewritten(Shortcut::TimeLimits, marked, time_limit::mark)?;
-            runnable(conditions_in_turn(fragment(marked, &scope, state.config_options())?)?, scope.shortcuts())
+            let (config, shortcuts) = (state.config_options(), scope.shortcuts());
+            // Ranked rows and our operators on the coordinator would keep a plan from being reset.
+            let marked = match is_for_batch {
+                true => scope.rewritten(Shortcut::RankedRows, physical, |plan| ranked_rows::mark(plan, config))?,
+                false => physical,
+            };
+            let marked = scope.rewritten(Shortcut::LastPoints, marked, last_point::mark)?;
+            let marked = scope.rewritten(Shortcut::TimeLimits, marked, first_buckets::mark)?;
+            let cut = conditions_in_turn(fragment(marked, &scope, config)?)?;
+            runnable(if is_for_batch { on_coordinator(cut, shortcuts)? } else { cut }, shortcuts)
         })
+    }
+
+    fn table_of(&self) -> TableOf {
+        scanned_table
     }
 
     /// Joins, and fragments that learn from the rows of others, keep what the first run has shown: another outer row would get its answer.

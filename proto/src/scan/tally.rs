@@ -15,6 +15,11 @@ impl Counter {
         self.0.fetch_add(more as u64, Ordering::Relaxed);
     }
 
+    /// Takes back some of what was added.
+    pub fn subtract(&self, fewer: usize) {
+        self.0.fetch_sub(fewer as u64, Ordering::Relaxed);
+    }
+
     fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }

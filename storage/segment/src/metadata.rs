@@ -2,7 +2,7 @@
 
 use super::columns::{Stored, comparable, restore};
 use super::read::last_rows_of;
-use super::{OpenSegment, Selection, series};
+use super::{OpenSegment, PAGE_ROWS, Selection, series};
 use crate::address::PartView;
 use crate::error::Result;
 use crate::projection::{Projection, ScanColumn};
@@ -85,6 +85,13 @@ impl OpenSegment {
         Ok(Some((last_rows_of(self, &entries, projection)?, positions)))
     }
 
+    /// Where the page of a row ends, or would if it were full. Pages of long texts may end sooner.
+    pub(super) fn page_end(&self, row: u32) -> u32 {
+        let next_group = self.group_starts.partition_point(|start| *start <= row);
+        let start = row - (row - self.group_starts[next_group - 1]) % PAGE_ROWS as u32;
+        start.saturating_add(PAGE_ROWS as u32).min(self.group_starts.get(next_group).copied().unwrap_or(u32::MAX))
+    }
+
     /// Whether each row of `last_positions` is known to be the only one of its series with its time.
     pub fn is_untied(&self) -> bool {
         series::is_untied(self.parquet())
@@ -104,5 +111,24 @@ impl Selection {
     /// Keeps only the rows in these ascending ranges.
     pub fn restrict(&mut self, rows: &[Range<u32>]) {
         self.rows = super::prune::intersect(&self.rows, rows);
+    }
+
+    pub fn has_any_of(&self, rows: &Range<u32>) -> bool {
+        let first = self.rows.partition_point(|range| range.end <= rows.start);
+        self.rows.get(first).is_some_and(|range| range.start < rows.end)
+    }
+
+    /// Leaves out the pages in which the reader sees no selected row. A queue has many at its head.
+    pub fn skip_hidden(&mut self, segment: &OpenSegment, view: &PartView) {
+        let Some(hidden) = &view.hidden else { return };
+        for mut range in std::mem::take(&mut self.rows) {
+            while !range.is_empty() {
+                let page = range.start..segment.page_end(range.start).min(range.end);
+                range.start = page.end;
+                if !hidden.contains_range(page.clone()) {
+                    super::prune::append(&mut self.rows, page);
+                }
+            }
+        }
     }
 }

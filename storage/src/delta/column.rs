@@ -17,6 +17,8 @@ pub(crate) struct Column {
     bounds: OnceLock<Bounds>,
     /// Positions in the order of `array`. It is empty if the rows have that order.
     order: OnceLock<Vec<u16>>,
+    /// The positions of the smallest and the largest value, for types without `bounds`.
+    pub(super) extremes: OnceLock<Option<[u32; 2]>>,
     pub(super) ids: IdFilter,
 }
 
@@ -46,7 +48,8 @@ pub(super) enum Positions {
 
 impl Column {
     pub(super) fn new(array: ArrayRef, form: Form) -> Column {
-        Column { array, form, bounds: OnceLock::new(), order: OnceLock::new(), ids: IdFilter::default() }
+        let (bounds, order, extremes, ids) = Default::default();
+        Column { array, form, bounds, order, extremes, ids }
     }
 
     /// Columns of one type, one after the other. If their forms differ, the result is plain.

@@ -5,7 +5,6 @@ use super::dictionary::SharedEntries;
 use super::filter::Filter;
 use super::lookup::KeyLookup;
 use super::selected::SelectedKeys;
-use super::verdict::{Verdict, verdict};
 use super::view::DeltaView;
 use super::{last_rows, metadata};
 use crate::ScanRequest;
@@ -13,9 +12,10 @@ use crate::deletes::{RowSet, is_address};
 use crate::error::Result;
 use crate::series_index::{Listed, Selector};
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
-use proto::{ColumnId, LastPoint, MovingBound, ReplicaId, ScanTally};
-use segment::SegmentScan;
+use arrow::datatypes::DataType;
+use proto::{ColumnId, ColumnPredicate, LastPoint, MovingBound, PredicateKind, RankedParts, ReplicaId, ScanTally};
 use segment::projection::{Projection, ScanColumn, is_coded};
+use segment::{PAGE_ROWS, SegmentScan};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -40,6 +40,8 @@ struct Reader {
     filter: Filter,
     keys: Option<SelectedKeys>,
     bound: Option<MovingBound>,
+    /// Some predicate names its values. The indexes that find them serve only whole blocks.
+    has_keys: bool,
     entries: SharedEntries,
     batch_rows: usize,
     tally: Arc<ScanTally>,
@@ -95,6 +97,8 @@ impl DeltaScan {
             filter,
             keys,
             bound: request.bound.clone(),
+            has_keys: selector.is_some()
+                || request.predicates.iter().any(|it| matches!(it.kind, PredicateKind::OneOf(_))),
             entries: SharedEntries::default(),
             batch_rows: request.batch_rows,
             tally,
@@ -109,14 +113,48 @@ impl DeltaScan {
 
     /// Takes about the first `rows` away.
     pub(crate) fn split_off(&mut self, mut rows: usize) -> DeltaScan {
-        let mut views = VecDeque::new();
+        let mut views = Vec::new();
         while rows > 0
             && let Some(view) = self.views.pop_front()
         {
             rows = rows.saturating_sub(view.len());
-            views.push_back(view);
+            views.push(view);
         }
-        DeltaScan { reader: Arc::clone(&self.reader), views, last_point: self.last_point.clone() }
+        self.with_views(views)
+    }
+
+    /// A scan of some views from `take_ranked`.
+    pub(crate) fn portion(&self, views: Vec<DeltaView>) -> DeltaScan {
+        self.reader.tally.memory_rows_skipped.subtract(views.iter().map(DeltaView::len).sum());
+        self.with_views(views)
+    }
+
+    fn with_views(&self, views: Vec<DeltaView>) -> DeltaScan {
+        DeltaScan { reader: Arc::clone(&self.reader), views: views.into(), last_point: self.last_point.clone() }
+    }
+
+    /// Takes all rows away for a best-first scan. Rows mostly ascend, so a large block begins with a page at its better end.
+    pub(crate) fn take_ranked(
+        &mut self,
+        bound: &MovingBound,
+        ty: &DataType,
+        predicates: &[ColumnPredicate],
+    ) -> RankedParts<DeltaView> {
+        // The rows count as skipped until they are in a `portion`.
+        self.reader.tally.memory_rows_skipped.add(self.rows_count());
+        let mut ranked = Vec::with_capacity(self.views.len());
+        for mut view in std::mem::take(&mut self.views) {
+            let Some(rank) = view.rank(bound, ty, predicates) else { continue };
+            if view.len() > PAGE_ROWS && !self.reader.has_keys {
+                let (all, rest) = (view.len(), view.len() - PAGE_ROWS);
+                let (first, rest) =
+                    if bound.order.descending { (rest..all, 0..rest) } else { (0..PAGE_ROWS, PAGE_ROWS..all) };
+                ranked.push((rank.clone(), DeltaView { positions: view.positions.slice(first), ..view.clone() }));
+                view.positions = view.positions.slice(rest);
+            }
+            ranked.push((rank, view));
+        }
+        RankedParts::new(bound, ranked)
     }
 
     /// The rows of the next batch.
@@ -174,16 +212,12 @@ impl Iterator for DeltaScan {
 impl Reader {
     fn select(&self, view: &mut DeltaView) {
         if !view.is_selected {
-            let left = if self.is_beyond_bound(view) { Positions::Range(0..0) } else { self.filter.select(view) };
-            self.tally.memory_rows_skipped.add(view.len() - left.len());
-            (view.positions, view.is_selected) = (left, true);
+            let before = view.len();
+            self.bound.iter().filter(|_| !self.has_keys).for_each(|bound| view.keep_within(bound));
+            (view.positions, view.is_selected) = (self.filter.select(view), true);
+            self.bound.iter().filter(|_| self.has_keys).for_each(|bound| view.keep_within(bound));
+            self.tally.memory_rows_skipped.add(before - view.len());
         }
-    }
-
-    fn is_beyond_bound(&self, view: &DeltaView) -> bool {
-        let Some(bound) = &self.bound else { return false };
-        let column = view.block.rows.column(bound.column).filter(|column| !bound.nulls || column.nulls_count() == 0);
-        column.zip(bound.kind()).is_some_and(|(column, kind)| verdict(&kind, column) == Verdict::None)
     }
 
     fn are_alike(&self, a: &DeltaView, b: &DeltaView) -> bool {

@@ -53,6 +53,7 @@ mod tests;
 mod usage;
 mod write;
 
+pub use read::best_first::BestFirst;
 pub use read::scan::{ChunkScan, ScanRequest};
 pub use replica::{Frames, Import};
 

@@ -134,7 +134,7 @@ async fn tells_the_truth(shape: Shape) {
 }
 
 /// The plan, from `FORMAT JSON` by the simple protocol.
-async fn analyzed(session: &Session, sql: &str) -> Value {
+pub(super) async fn analyzed(session: &Session, sql: &str) -> Value {
     let text = session.value(&format!("EXPLAIN (ANALYZE, FORMAT JSON) {sql}")).await;
     let explained = serde_json::from_str::<Value>(&text).unwrap();
     explained[0]["Plan"].clone()
@@ -146,7 +146,7 @@ fn all<'a>(plan: &'a Value, wanted: &dyn Fn(&Value) -> bool) -> Vec<&'a Value> {
     wanted(plan).then_some(plan).into_iter().chain(below).collect()
 }
 
-fn scans(plan: &Value) -> Vec<&Value> {
+pub(super) fn scans(plan: &Value) -> Vec<&Value> {
     all(plan, &|node| node["Node Type"] == "Seq Scan")
 }
 
@@ -154,7 +154,7 @@ fn nodes(plan: &Value) -> Vec<&Value> {
     all(plan, &|node| node["Custom Plan Provider"] == "DataNodeScan")
 }
 
-fn sum(nodes: &[&Value], number: fn(&Value) -> &Value) -> u64 {
+pub(super) fn sum(nodes: &[&Value], number: fn(&Value) -> &Value) -> u64 {
     nodes.iter().map(|node| number(node).as_u64().unwrap_or(0)).sum()
 }
 

@@ -10,3 +10,4 @@ pub mod promql_in_sql;
 pub mod range_joins;
 pub mod short_statements;
 pub mod shuffle;
+pub mod widening;

@@ -17,9 +17,8 @@
 use crate::fragment::function_codec;
 use crate::fragment::parameter::Slot;
 use crate::fragment::resort::resorted;
-use crate::fragment::scan::{ChunkScan, ScannedColumn};
+use crate::fragment::scan::{ChunkScan, FirstBuckets, ScannedColumn};
 use crate::fragment::shuffled_rows::ShuffledRows;
-use crate::fragment::time_limit::TimeLimit;
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use arrow::datatypes::{DataType, Field, Schema};
 use bytes::Bytes;
@@ -80,7 +79,7 @@ fn bare_scan(plan: &Plan) -> Option<([u8; 4], &Plan)> {
         _ => (SCAN, plan),
     };
     let scan = leaf.downcast_ref::<ChunkScan>()?;
-    (scan.last_point.is_none() && scan.time_limit.is_none()).then_some((kind, leaf))
+    (scan.last_point.is_none() && scan.first_buckets.is_none()).then_some((kind, leaf))
 }
 
 /// DataFusion encodes a flag for each column of each grouping set. Without columns, the number of sets is lost.
@@ -185,7 +184,7 @@ struct Header {
     table_oids: Vec<(proto::ReplicaId, u32)>,
     limit: Option<usize>,
     last_point: Option<LastPoint>,
-    time_limit: Option<TimeLimit>,
+    first_buckets: Option<FirstBuckets>,
     #[serde(rename = "partitions")]
     streams: usize,
 }
@@ -248,7 +247,7 @@ impl PhysicalExtensionCodec for ScanCodec {
             table_oids: scan.table_oids.to_vec(),
             limit: scan.limit,
             last_point: scan.last_point.clone(),
-            time_limit: scan.time_limit.clone(),
+            first_buckets: scan.first_buckets,
             streams: scan.streams(),
         };
         let fields = scan.fields().map(|field| field.with_nullable(true)).collect();
@@ -302,10 +301,10 @@ impl PhysicalExtensionCodec for ScanCodec {
             columns.push(ScannedColumn { id: column.id, missing: ScalarValue::try_from_array(row.column(index), 0)? });
         }
         let schema = Arc::new(Schema::new(fields));
-        let Header { scan, limit, last_point, time_limit, streams, table_oids, .. } = header;
+        let Header { scan, limit, last_point, first_buckets, streams, table_oids, .. } = header;
         let mut scan = ChunkScan::new(scan, schema, columns, Vec::new(), limit, streams, None);
         scan.table_oids = table_oids.into();
-        Ok(Arc::new(scan.with_last_point(last_point).with_time_limit(time_limit)))
+        Ok(Arc::new(scan.with_last_point(last_point).with_first_buckets(first_buckets)))
     }
 
     fn try_encode_udf(&self, function: &ScalarUDF, buffer: &mut Vec<u8>) -> Result<()> {

@@ -2,7 +2,7 @@
 //! what both have to know is here.
 //!
 //! `codec` turns it into bytes, and `function_codec` the functions that it calls. Its leaves are `scan` (rows of a table) and
-//! `shuffled_rows` (rows of other fragments); `time_limit` says how much of a scan is of use, `parameter` which values
+//! `shuffled_rows` (rows of other fragments); `parameter` says which values
 //! travel beside the plan, `shards` where its rows are. Back come batches (`answer`) and, at the end, `metrics`.
 
 pub mod answer;
@@ -16,4 +16,3 @@ pub(crate) mod resort;
 pub mod scan;
 pub mod shards;
 pub mod shuffled_rows;
-pub mod time_limit;

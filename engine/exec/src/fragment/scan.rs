@@ -7,7 +7,6 @@
 //! Invariant: its partitioning is unknown, never `Hash`. DataFusion would take our slots for its own hash.
 
 use crate::fragment::estimate::Estimate;
-use crate::fragment::time_limit::TimeLimit;
 use arrow::datatypes::{Field, SchemaRef};
 use datafusion::common::stats::Precision;
 use datafusion::common::{Result, Statistics};
@@ -19,11 +18,12 @@ use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, EmptyRecordBatchStream, ExecutionPlan, ExecutionPlanProperties, Partitioning,
     PlanProperties, SendableRecordBatchStream,
 };
-use definitions::{ChunkDef, TableDef};
+use definitions::{ChunkDef, Slices, TableDef};
 use functions::error::raise;
 use proto::{ColumnId, ColumnPredicate, CommitSeq, Error, LastPoint, ReplicaId};
 use semantics::operator_methods;
 use semantics::plans::{Plan, unordered};
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
 pub use tree::RelationName;
@@ -41,6 +41,19 @@ pub struct ScannedColumn {
     pub missing: datafusion::common::ScalarValue,
 }
 
+/// Only the groups in the first time buckets are of use, of the aggregate above the scan's filters and projections.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub struct FirstBuckets {
+    /// The position of the bucket among the aggregate's keys.
+    pub key: usize,
+    /// The position of the time among the scan's columns.
+    pub time: usize,
+    pub width_us: i64,
+    pub count: usize,
+    pub descending: bool,
+    pub nulls_first: bool,
+}
+
 /// The coordinator's side of a scan.
 #[derive(Debug, Clone)]
 pub struct ScanSource {
@@ -54,6 +67,8 @@ pub struct ScanSource {
     pub relation: RelationName,
     /// What excluded them, and what the scan's predicates were made of. In a template they have parameters.
     pub filters: Vec<Expr>,
+    /// The guess of a widening, which has excluded further chunks.
+    pub slices: Option<Slices>,
     /// The snapshot of a table that is read as it was earlier.
     pub as_of: Option<CommitSeq>,
     /// The rows that `filters` leave. `None` if the statement has no statistics of the table.
@@ -99,8 +114,7 @@ pub struct ChunkScan {
     pub limit: Option<usize>,
     /// Only the last rows are of use.
     pub last_point: Option<LastPoint>,
-    /// Only the first rows in time are of use.
-    pub time_limit: Option<TimeLimit>,
+    pub first_buckets: Option<FirstBuckets>,
     /// The `tableoid` of each replica's rows, sorted by replica. Empty unless that column is read.
     pub table_oids: Arc<[(ReplicaId, u32)]>,
     /// `None` on a node.
@@ -127,7 +141,7 @@ impl ChunkScan {
             predicates,
             limit,
             last_point: None,
-            time_limit: None,
+            first_buckets: None,
             table_oids,
             source,
             properties,
@@ -142,8 +156,8 @@ impl ChunkScan {
         ChunkScan { last_point, ..self }
     }
 
-    pub fn with_time_limit(self, time_limit: Option<TimeLimit>) -> ChunkScan {
-        ChunkScan { time_limit, ..self }
+    pub fn with_first_buckets(self, first_buckets: Option<FirstBuckets>) -> ChunkScan {
+        ChunkScan { first_buckets, ..self }
     }
 
     pub fn in_one_stream(self) -> ChunkScan {

@@ -5,7 +5,7 @@
 //! operator relies on that order.
 //!
 //! `substitute` puts an operator into another's place: an `aggregate`, a `filter`, a `projection`, a `sort` or a `window`. A `join`
-//! spills, and `recursion` compares rows by their keys. `time_windows` reads from one end of time.
+//! spills or searches ranges, and `recursion` compares rows by their keys.
 //!
 //! They share the hash tables in `groups`, the spill files in `buckets`, and `feed`, which hands rows to DataFusion's operators.
 //! In their expressions, `comparisons` use vector instructions, `steps` computes a function of time once for each hour, day or bucket,
@@ -25,21 +25,21 @@ mod recursion;
 mod sort;
 mod steps;
 mod substitute;
-mod time_windows;
 mod window;
 
+pub(crate) use aggregate::bounds::BoundExec;
 pub(crate) use coded_answer::{coded_batches, has_codes};
 pub(crate) use dictionary::coded_type;
+pub use feed::Feed;
 pub use filter::in_turn::conditions_in_turn;
 pub(crate) use filter::in_turn::operands_in_turn;
 pub(crate) use filter::scan_predicates::scan_predicates;
 pub(crate) use filter::sieve::with_schema;
+pub use join::{ColumnBounds, Inequality, JoinDef, hinted_values};
 pub(crate) use sort::sequence::{SequenceExec, stretches};
-pub(crate) use sort::top_rows::SortBound;
+pub(crate) use sort::top_rows::{NumericBound, SortBound};
 pub use substitute::SubstituteExec;
-pub(crate) use time_windows::{Lead, Verdict, Window, Windows};
 
-use crate::bind::BoundScan;
 use crate::fragment::parameter::{self, Values};
 use aggregate::distinct::has_lists;
 use aggregate::from_metadata::FromMetadata;
@@ -91,12 +91,12 @@ pub(crate) fn with_values(node: Plan, values: &dyn Values) -> Result<Plan> {
 
 /// Puts our operators into a fragment whose scans are bound and whose parameters have their values.
 pub(crate) fn on_node(plan: Plan, takes_dictionaries: bool, shortcuts: Shortcuts) -> Result<Plan> {
-    let by_time = counted(plan)?.transform_up(|node| {
+    let by_time = plan.transform_up(|node| {
         let Some(sort) = node.downcast_ref::<SortExec>() else { return Ok(Transformed::no(node)) };
-        let sort = shortcuts.try_attempt(Shortcut::OwnSorts, || match SequenceExec::in_place_of(sort)? {
-            Some(sequence) => Ok(Some(Arc::new(sequence) as Plan)),
-            None => sort::top_rows::bounded(sort),
-        })?;
+        let sort = match shortcuts.try_attempt(Shortcut::OwnSorts, || SequenceExec::in_place_of(sort))? {
+            Some(sequence) => Some(Arc::new(sequence) as Plan),
+            None => shortcuts.try_attempt(Shortcut::TimeLimits, || sort::top_rows::bounded(sort))?,
+        };
         Ok(sort.map_or(Transformed::no(node), Transformed::yes))
     });
     // From the top: who takes codes asks for them before a filter below makes texts.
@@ -147,7 +147,7 @@ pub fn runnable(plan: Plan, shortcuts: Shortcuts) -> Result<Plan> {
             }
             Some(_) => substitute(&node, shortcuts)?,
             None if let Some(own) = recursion::KeyedRecursionExec::in_place_of(&node) => Some(own),
-            None => SpillingJoinExec::in_place_of(&node)?,
+            None => SpillingJoinExec::in_place_of(&node, shortcuts)?,
         };
         Ok(own.map_or(Transformed::no(node), Transformed::yes))
     });
@@ -158,13 +158,16 @@ pub fn runnable(plan: Plan, shortcuts: Shortcuts) -> Result<Plan> {
 fn substitute(node: &Plan, shortcuts: Shortcuts) -> Result<Option<Plan>> {
     let [input] = node.children()[..] else { return Ok(None) };
     if let Some(aggregate) = node.downcast_ref::<AggregateExec>() {
-        let input = streaming(input)?;
-        if let Some(own) = shortcuts.attempt(Shortcut::MetadataAggregates, || FromMetadata::in_place_of(node, &input)) {
-            return Ok(Some(own));
-        }
-        let own =
-            shortcuts.try_attempt(Shortcut::OwnAggregates, || own_aggregate(node, aggregate, Arc::clone(&input)))?;
-        return own.map_or_else(|| replace_children_if_necessary(Arc::clone(node), vec![input]), Ok).map(Some);
+        let bound = shortcuts.try_attempt(Shortcut::TimeLimits, || BoundExec::of(aggregate))?;
+        let input = streaming(bound.as_ref().map_or(input, |bound| &bound.input))?;
+        let own = match shortcuts.attempt(Shortcut::MetadataAggregates, || FromMetadata::in_place_of(node, &input)) {
+            None => {
+                shortcuts.try_attempt(Shortcut::OwnAggregates, || own_aggregate(node, aggregate, Arc::clone(&input)))?
+            }
+            own => own,
+        };
+        let own = own.map_or_else(|| replace_children_if_necessary(Arc::clone(node), vec![input]), Ok)?;
+        return Ok(Some(if let Some(bound) = bound { bound.below(own)? } else { own }));
     }
     if node.is::<SeriesExec>() {
         return coded(input)?.map(|input| replace_children_if_necessary(Arc::clone(node), vec![input])).transpose();
@@ -197,7 +200,7 @@ fn own_aggregate(node: &Plan, aggregate: &AggregateExec, input: Plan) -> Result<
     }))
 }
 
-/// An aggregate takes batches of any size: the filters right below it need not gather them.
+/// An aggregate or a sort with a limit takes batches of any size: the filters right below it need not gather them.
 fn streaming(plan: &Plan) -> Result<Plan> {
     if let Some(sieve) = plan.downcast_ref::<SieveExec>() {
         return Ok(Arc::new(sieve.over(streaming(sieve.input())?).streaming()));
@@ -208,32 +211,4 @@ fn streaming(plan: &Plan) -> Result<Plan> {
         }
         _ => Ok(Arc::clone(plan)),
     }
-}
-
-/// Filters over a scan that reads by windows count what they leave. A scan without the filters it was told of reads all
-/// at once.
-fn counted(plan: Plan) -> Result<Plan> {
-    plan.transform_down(|node| {
-        let (mut sieves, mut leaf) = (Vec::new(), &node);
-        while let Some(sieve) = leaf.downcast_ref::<SieveExec>() {
-            sieves.push(sieve);
-            leaf = sieve.input();
-        }
-        let scan = leaf.downcast_ref::<BoundScan>();
-        let Some((scan, (windows, time))) = scan.and_then(|scan| Some((scan, scan.read_by()?))) else {
-            return Ok(Transformed::no(node));
-        };
-        let over = |scan: BoundScan, sieves: &[&SieveExec]| {
-            sieves.iter().rev().fold(Arc::new(scan) as Plan, |below, sieve| Arc::new(sieve.over(below).streaming()))
-        };
-        let counted = match sieves.split_first() {
-            _ if windows.time_limit.filters != sieves.len() => over(scan.at_once(), &sieves),
-            Some((top, below)) => {
-                Arc::new(top.over(over(scan.counted_above(), below)).streaming().counting(windows, &time)?)
-            }
-            None => return Ok(Transformed::no(node)),
-        };
-        Ok(Transformed::new(counted, true, TreeNodeRecursion::Jump))
-    })
-    .data()
 }

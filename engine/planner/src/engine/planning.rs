@@ -1,14 +1,16 @@
 //! From a prepared statement to the cut plan of one run: through the plan cache, or with the run's values as literals.
 
+use super::attempts::Attempts;
 use super::{Engine, Prepared};
 use crate::context::{Dependencies, QueryContext, Relation, Scope};
 use crate::continuous;
 use crate::cut::fragment;
 use crate::parameters::TemplateValues;
+use crate::physical_planner::without_guesses;
 use crate::plan_cache::{Evaluator, GenericPlan, Instance, Template};
 use crate::prepare::{OutputColumn, Planner};
 use crate::prometheus::{Scan, ScanRunner};
-use crate::rules::{last_point, newest_samples, ranked_rows, time_limit};
+use crate::rules::{first_buckets, last_point, newest_samples, ranked_rows};
 use crate::state::{session_state, with_session};
 use datafusion::common::metadata::ScalarAndMetadata;
 use datafusion::common::{ParamValues, ScalarValue};
@@ -20,11 +22,12 @@ use datafusion::prelude::SessionConfig;
 use definitions::DateParsingContext;
 use exec::executor::{STREAMS_MAX, task};
 use exec::operators::{conditions_in_turn, on_coordinator, runnable};
+use exec::widening::AttemptPlanner;
 use functions::error::from_datafusion;
 use functions::options::{QueryMemory, config, shortcuts};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
-use proto::{Error, Result, Shortcut};
+use proto::{Error, Result, Shortcut, Shortcuts};
 use resources::workers::Rows;
 use semantics::host;
 use semantics::plans::Plan;
@@ -44,7 +47,7 @@ pub(super) struct Planned {
 impl Planned {
     pub fn interruptible(self) -> Result<Planned> {
         let shortcuts = shortcuts(self.task.session_config().options());
-        let plan = conditions_in_turn(self.plan).and_then(|plan| runnable(on_coordinator(plan, shortcuts)?, shortcuts));
+        let plan = finished(self.plan, shortcuts);
         Ok(Planned { plan: plan.map_err(from_datafusion)?, ..self })
     }
 
@@ -54,6 +57,11 @@ impl Planned {
             async move { Ok(execute_stream(self.plan, self.task).map_err(from_datafusion)?.map_err(from_datafusion)) };
         futures::stream::once(begun).try_flatten().boxed()
     }
+}
+
+/// The last steps after the cut.
+pub(super) fn finished(plan: Plan, shortcuts: Shortcuts) -> datafusion::common::Result<Plan> {
+    runnable(on_coordinator(conditions_in_turn(plan)?, shortcuts)?, shortcuts)
 }
 
 /// A statement's lowered plan as it is right for one run.
@@ -101,7 +109,7 @@ impl Engine {
                 Err(error) => tracing::debug!(%error, "a statement gets no generic plan"),
             }
         }
-        with_large_stack_async(self.plan(prepared, params, context)).await
+        with_large_stack_async(Box::pin(self.plan(prepared, params, context))).await
     }
 
     /// A plan for these values alone.
@@ -195,6 +203,7 @@ impl Engine {
     }
 
     fn ready(&self, Instance { plan, small }: Instance, mut config: SessionConfig) -> Planned {
+        config.set_extension::<&'static dyn AttemptPlanner>(Arc::new(&Attempts));
         config.set_extension::<Box<dyn ScanRunner>>(Arc::new(Box::new(self.clone())));
         if let Some((scope, meter)) = config.get_extension::<Scope>().zip(self.meter.as_ref()) {
             scope.meter.get_or_init(|| Arc::clone(meter));
@@ -228,7 +237,7 @@ impl ScanRunner for Engine {
 /// Binds the statement again if its relations have changed, or if its plan holds settings, values or a time that are not those of the run.
 fn lowered(prepared: &Prepared, params: &[ScalarAndMetadata], state: &SessionState, scope: &Scope) -> Result<Lowered> {
     if prepared.dependencies.hold_in(scope) && prepared.holds_for(&scope.context.settings) {
-        let (plan, dependencies) = (LogicalPlan::clone(&prepared.plan), prepared.dependencies.clone());
+        let (plan, dependencies) = (LogicalPlan::clone(&prepared.plan), prepared.dependencies().clone());
         return Ok(Lowered { plan, dependencies, reads_clock: prepared.now_us.is_some(), params: None });
     }
     let reading = DateParsingContext::of(prepared.settings.settings());
@@ -238,7 +247,7 @@ fn lowered(prepared: &Prepared, params: &[ScalarAndMetadata], state: &SessionSta
         a.name == b.name && (a.ty == b.ty || (a.ty.innermost().0.as_user_type().is_some() && a.ty.same_as(&b.ty)))
     };
     let same = planned.columns.len() == prepared.columns.len()
-        && planned.columns.iter().zip(&prepared.columns).all(|(a, b)| same_shape(a, b));
+        && planned.columns.iter().zip(prepared.columns()).all(|(a, b)| same_shape(a, b));
     match same {
         true => Ok(Lowered {
             plan: planned.plan,
@@ -251,15 +260,18 @@ fn lowered(prepared: &Prepared, params: &[ScalarAndMetadata], state: &SessionSta
 }
 
 async fn physical(optimized: &LogicalPlan, reads_partials: bool, state: &SessionState) -> Result<Plan> {
-    let plan = state.query_planner().create_physical_plan(optimized, state).await.map_err(from_datafusion)?;
-    if reads_partials { continuous::aggregated_apart(plan).map_err(from_datafusion) } else { Ok(plan) }
+    let plan = match reads_partials {
+        true => without_guesses(optimized, state).await.and_then(continuous::aggregated_apart),
+        false => state.query_planner().create_physical_plan(optimized, state).await,
+    };
+    plan.map_err(from_datafusion)
 }
 
 /// Tells scans and nodes which rows they may leave out.
-fn marked(plan: Plan, state: &SessionState, scope: &Scope) -> datafusion::common::Result<Plan> {
+pub(super) fn marked(plan: Plan, state: &SessionState, scope: &Scope) -> datafusion::common::Result<Plan> {
     let plan = scope.rewritten(Shortcut::RankedRows, plan, |plan| ranked_rows::mark(plan, state.config_options()))?;
     let plan = scope.rewritten(Shortcut::LastPoints, plan, |plan| newest_samples::mark(last_point::mark(plan)?))?;
-    scope.rewritten(Shortcut::TimeLimits, plan, time_limit::mark)
+    scope.rewritten(Shortcut::TimeLimits, plan, first_buckets::mark)
 }
 
 fn fit_to_relations(state: &mut SessionState, dependencies: &Dependencies, scope: &Scope) {

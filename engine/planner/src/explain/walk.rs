@@ -6,6 +6,7 @@ use super::estimate::Estimate;
 use super::spent::{input_rows, input_rows_of, size, subtotal, times, traffic, with_below};
 use super::tree::{Actual, PlanNode, Value};
 use super::words::{details, plumbing, rows_of, shown, silent, unwrapped};
+use crate::cut::recursion::KeptSidesExec;
 use crate::exchange::broadcast::SentRows;
 use crate::exchange::build_side::{BYTES_MAX, CollectedExec, Seen};
 use crate::exchange::remote::{NodePart, RemoteExec};
@@ -23,7 +24,9 @@ use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, Partitio
 use exec::fragment::metrics::{Answer, OperatorMetrics};
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shuffled_rows::ShuffledRows;
-use proto::{PredicateKind, ScanTotals};
+use exec::operators::JoinDef;
+use exec::widening::WideningExec;
+use proto::{PredicateKind, ScanTotals, Shortcut, Shortcuts};
 use resources::cooperative;
 use semantics::continuous::ranges_of;
 use std::time::Duration;
@@ -33,6 +36,7 @@ pub(crate) struct Walk<'a> {
     pub options: &'a ExplainOptions,
     /// It has run.
     pub analyzed: bool,
+    pub shortcuts: Shortcuts,
 }
 
 impl Walk<'_> {
@@ -47,6 +51,12 @@ impl Walk<'_> {
             node.tell("Spilled to disk", Value::Bytes(bytes));
         }
         node
+    }
+
+    fn title(&self, plan: &dyn ExecutionPlan) -> Title {
+        let join = JoinDef::of(plan)
+            .filter(|join| self.shortcuts.allows(Shortcut::RangeJoins) && !join.inequalities().is_empty());
+        join.map_or_else(|| operator(plan), |join| Title::of_join("Range", join.kind))
     }
 
     fn is_hidden(&self, plan: &dyn ExecutionPlan) -> bool {
@@ -64,7 +74,13 @@ impl Walk<'_> {
             return self.coordinator(children[0].as_ref());
         }
         let measured = self.analyzed.then(|| with_below(plan));
-        let mut node = self.node(operator(plan), plan, measured.as_ref());
+        let mut node = self.node(self.title(plan), plan, measured.as_ref());
+        if let Some(kept) = plan.downcast_ref::<KeptSidesExec>() {
+            node = PlanNode { actual: node.actual, ..self.coordinator(children[0].as_ref()) };
+            let counts = ["Steps that read tables", "Steps with kept rows"].into_iter().zip(kept.steps_counts());
+            counts.filter(|_| self.analyzed).for_each(|(name, count)| node.tell(name, Value::Count(count)));
+            return node;
+        }
         node.properties.extend(details(plan));
         let removed = measured.as_ref().and_then(|measured| removed(plan, input_rows(plan)?, measured.rows?));
         node.properties.extend(removed);
@@ -89,12 +105,19 @@ impl Walk<'_> {
             }
             node.children.extend(call.scans().iter().map(|scan| self.coordinator(scan.as_ref())));
         }
+        if let Some((runs_count, latest)) = plan.downcast_ref().and_then(WideningExec::latest) {
+            node.properties.extend(self.analyzed.then_some(("Runs", Value::Count(runs_count))));
+            node.children.push(self.coordinator(latest.as_ref()));
+        }
         if let Some(apply) = plan.downcast_ref::<ApplyExec>() {
             node.tell_text("Not a join", apply.why());
             if self.analyzed {
-                let [runs, known] = apply.counts();
+                let [runs, known, given_up] = apply.counts();
                 node.tell("Runs", Value::Count(runs as u64));
                 node.tell("Known without a run", Value::Count(known as u64));
+                if given_up > 0 {
+                    node.tell("Batches given up", Value::Count(given_up as u64));
+                }
             }
             // It was made for one run; what the others took is in the time of this operator.
             node.children.push(Walk { analyzed: false, ..*self }.coordinator(apply.inner().as_ref()));
@@ -210,7 +233,7 @@ impl Walk<'_> {
             return self.pushed(children[0].as_ref(), shown, at);
         }
         let measured = subtree.map(subtotal);
-        let mut node = self.node(operator(plan), plan, measured.as_ref());
+        let mut node = self.node(self.title(plan), plan, measured.as_ref());
         node.properties.extend(details(plan));
         node.estimate = Estimate::on_node(plan, shown.remote, shown.part);
         let removed = subtree.and_then(|subtree| removed(plan, input_rows_of(plan, subtree)?, subtree[0].rows?));
@@ -252,7 +275,7 @@ impl Walk<'_> {
             };
             node.tell_text("Rows", rows);
         }
-        if scan.time_limit.is_some() {
+        if scan.first_buckets.is_some() {
             node.tell_text("Rows", "from one end of time on, until there are enough");
         }
         excluded(scan, node);
@@ -281,15 +304,13 @@ impl Walk<'_> {
             node.tell("Chunks skipped", skipped);
         }
         if read.segments_opened > 0 {
-            // A scan that comes to a segment again, for other times, skips it again.
-            let once = |rows| if scan.time_limit.is_none() { rows } else { 0 };
             node.tell("Rows decoded", Value::Count(read.rows_read));
             let rows = [
-                ("by statistics", once(read.rows_skipped_by_statistics)),
-                ("by indexes", once(read.rows_skipped_by_index)),
-                ("by bloom filters", once(read.rows_skipped_by_bloom)),
-                ("by the directory of series", once(read.rows_skipped_by_series)),
-                ("by their series' last row", once(read.rows_skipped_by_last)),
+                ("by statistics", read.rows_skipped_by_statistics),
+                ("by indexes", read.rows_skipped_by_index),
+                ("by bloom filters", read.rows_skipped_by_bloom),
+                ("by the directory of series", read.rows_skipped_by_series),
+                ("by their series' last row", read.rows_skipped_by_last),
             ];
             if let Some(rows) = Value::counts(&rows) {
                 node.tell("Rows skipped", rows);
@@ -405,6 +426,7 @@ fn learnt(scan: &ChunkScan, remote: &RemoteExec, node: &mut PlanNode) {
             let column = name(learnt.predicate.column).unwrap_or_default();
             let values = match &learnt.predicate.kind {
                 PredicateKind::OneOf(values) => format!("{} values", values.len()),
+                PredicateKind::Within(ranges) if ranges.iter().len() != 1 => format!("{} ranges", ranges.iter().len()),
                 _ => "a range".to_owned(),
             };
             let left = learnt.chunks_left;

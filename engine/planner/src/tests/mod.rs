@@ -1,6 +1,7 @@
 //! The planner against a cluster of in-memory nodes.
 
 mod answers;
+mod best_first;
 mod check;
 mod cluster;
 mod codec;
@@ -22,4 +23,3 @@ mod spilled;
 mod subqueries;
 mod target;
 mod template;
-mod time_limit;

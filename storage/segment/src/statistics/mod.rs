@@ -4,7 +4,10 @@
 //! Compared are, for row groups and pages: the number of NULLs, whether all are, and the smallest and largest value. Those
 //! of text and bytes may be shortened, so they have to enclose the values only. NaN is outside of all statistics, unless
 //! there is nothing else; columns of arrays have none.
+//!
+//! `ranks` orders pages by their statistics.
 
+mod ranks;
 #[cfg(test)]
 mod tests;
 

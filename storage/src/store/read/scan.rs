@@ -67,25 +67,26 @@ impl ScanRequest {
 /// The rows of one chunk, in no order across batches. Holds what it reads: dropping the chunk does not disturb it.
 pub struct ChunkScan {
     chunk: ReplicaId,
-    projection: Projection,
-    predicates: Vec<ColumnPredicate>,
-    bound: Option<MovingBound>,
+    pub(super) projection: Projection,
+    pub(super) predicates: Vec<ColumnPredicate>,
+    pub(super) bound: Option<MovingBound>,
     snapshot: CommitSeq,
     batch_rows: usize,
-    tally: Arc<ScanTally>,
-    segments: VecDeque<SegmentPart>,
+    pub(super) tally: Arc<ScanTally>,
+    pub(super) segments: VecDeque<SegmentPart>,
     current: Option<SegmentScan>,
     /// It has the segments instead, if the index of series serves the scan.
-    indexed: Option<Box<IndexScan>>,
+    pub(super) indexed: Option<Box<IndexScan>>,
     /// Last rows of series that are still to be returned.
     last: Option<RecordBatch>,
-    delta: Option<DeltaScan>,
+    pub(super) delta: Option<DeltaScan>,
     /// `Chunk::address_scans`, if it gives addresses.
     pin: Option<Arc<AtomicU64>>,
     rows_returned: usize,
 }
 
 /// A segment to be read.
+#[derive(Clone)]
 pub(in crate::store) struct SegmentPart {
     pub(in crate::store) segment: Arc<OpenSegment>,
     pub(in crate::store) view: PartView,
@@ -97,8 +98,9 @@ pub(in crate::store) struct SegmentPart {
 
 impl SegmentPart {
     /// Which rows may match.
-    fn select(&self, predicates: &[ColumnPredicate], tally: &Arc<ScanTally>) -> Result<Selection> {
-        let selection = selected(&self.segment, predicates, tally)?;
+    pub(super) fn select(&self, predicates: &[ColumnPredicate], tally: &Arc<ScanTally>) -> Result<Selection> {
+        let mut selection = selected(&self.segment, predicates, tally)?;
+        selection.skip_hidden(&self.segment, &self.view);
         tally.segment(self.view.chunk, self.segment.record.number, !selection.rows.is_empty());
         Ok(selection)
     }
@@ -226,9 +228,8 @@ impl ChunkScan {
         Ok(pieces)
     }
 
-    /// About the first `rows` that were selected.
-    fn split_off(&mut self, rows: usize) -> ChunkScan {
-        let mut first = ChunkScan {
+    pub(super) fn without_rows(&self) -> ChunkScan {
+        ChunkScan {
             chunk: self.chunk,
             projection: self.projection.clone(),
             predicates: self.predicates.clone(),
@@ -243,8 +244,12 @@ impl ChunkScan {
             delta: None,
             pin: self.pin.clone(),
             rows_returned: 0,
-        };
-        let mut left = rows;
+        }
+    }
+
+    /// About the first `rows` that were selected.
+    fn split_off(&mut self, rows: usize) -> ChunkScan {
+        let (mut first, mut left) = (self.without_rows(), rows);
         while left > 0 {
             if let Some(part) = self.segments.front_mut() {
                 let all = part.selection.as_mut().expect("rows were selected");

@@ -1,7 +1,8 @@
 //! Segments of many short series, which are cut by time first, and scans that want less and less.
 
 use super::*;
-use proto::{MovingBound, PredicateKind, Scalar};
+use arrow::compute::SortOptions;
+use proto::{MovingBound, PredicateKind, Scalar, SortKey};
 
 /// Each of 30,011 hosts has a row now and then.
 fn visits(rows: i64) -> Vec<Row> {
@@ -43,11 +44,12 @@ fn a_bound_leaves_out_what_it_excludes_by_then() {
     insert(&store, 1, 1, 1, &rows).unwrap();
     store.seal(ReplicaId(1)).unwrap();
     for nulls in [false, true] {
-        let bound = MovingBound::new(VALUE, nulls);
+        let bound = MovingBound::new(VALUE, SortOptions { descending: true, nulls_first: nulls }, true);
         let mut scan = store.scan(ScanRequest { bound: Some(bound.clone()), ..request(1, 1) }).unwrap();
         let first = scan.next().unwrap().unwrap().num_rows();
         assert_eq!(first, 1000, "nothing is excluded yet");
-        bound.move_to(Some(PredicateKind::Range { min: Some(Scalar::Float(10_000.0)), max: None }));
+        let rank = bound.rank(Some(SortKey::float(10_000.0)));
+        bound.move_to(rank, Some(PredicateKind::Range { min: Some(Scalar::Float(10_000.0)), max: None }));
         let left = scan.flat_map(|batch| rows_in(&batch.unwrap())).collect::<Vec<_>>();
         let wanted = |row: &&Row| {
             row.value.is_none_or(|value| f64::from_bits(value).is_nan() || f64::from_bits(value) >= 10_000.0)

@@ -7,13 +7,14 @@
 //! Only comparisons of a column with a constant, and `IS NOT NULL`, can be proved. Any other filter, such as most policies of row
 //! security, leaves the plan as it is.
 
+use crate::best_first::Bound;
 use crate::bind::BoundScan;
 use crate::operators::filter::sieve::SieveExec;
 use crate::operators::substitute::{Operator, Run, SubstituteExec};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch};
 use arrow::compute::{cast, filter, filter_record_batch};
 use arrow::datatypes::{DataType, Int64Type, TimeUnit};
-use datafusion::common::Result;
+use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::Operator as Comparison;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column, IsNotNullExpr, Literal};
@@ -26,7 +27,7 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, SendableRecordBatchStream, replace_children_if_necessary};
 use futures::{TryStreamExt, stream};
 use parking_lot::Mutex;
-use proto::{MetadataSink, PartsMetadata, ReplicaId};
+use proto::{MetadataSink, PartsMetadata, ReplicaId, SortKey};
 use semantics::plans::Plan;
 use std::sync::Arc;
 
@@ -43,6 +44,8 @@ pub(crate) struct FromMetadata {
 struct Sink {
     functions: Vec<Function>,
     conditions: Vec<Condition>,
+    /// A scan has one if `min` or `max` is the only function.
+    bound: Option<Bound>,
     /// With the number of the function. It grows by a few values for each segment.
     taken: Mutex<Vec<(usize, Contribution)>>,
 }
@@ -92,9 +95,10 @@ impl FromMetadata {
         let mut conditions = Vec::new();
         let (scan, sources) = traced(input, &mut conditions)?;
         let functions = aggregate.aggr_expr().iter().map(|function| Function::of(function, &sources, scan));
-        let sink = Arc::new(Sink { functions: functions.collect::<Option<_>>()?, conditions, taken: Mutex::default() });
+        let functions = functions.collect::<Option<_>>()?;
+        let sink = Arc::new(Sink { functions, conditions, bound: scan.bound(), taken: Mutex::default() });
         let offering: Plan = Arc::new(scan.offering(Arc::clone(&sink) as Arc<dyn MetadataSink>)?);
-        let own = FromMetadata { aggregate: Arc::new(aggregate.clone()), scan: Arc::new(scan.at_once()), sink };
+        let own = FromMetadata { aggregate: Arc::new(aggregate.clone()), scan: Arc::new(scan.again()), sink };
         Some(SubstituteExec::plan(node, with_leaf(input, offering).ok()?, own))
     }
 
@@ -298,6 +302,12 @@ impl Sink {
             let (mask, mut contributions) = (BooleanArray::from(taken.clone()), Vec::new());
             for (at, function) in self.functions.iter().enumerate() {
                 contributions.extend(function.contribution(parts, &mask)?.map(|contribution| (at, contribution)));
+            }
+            if let (Some(bound), [(_, Contribution::Values(values))]) = (&self.bound, &contributions[..]) {
+                let rank = |at: &usize| bound.rows.rank(SortKey::of(values, *at));
+                if let Some(best) = (0..values.len()).filter(|at| values.is_valid(*at)).min_by_key(rank) {
+                    bound.move_to(&ScalarValue::try_from_array(values, best)?)?;
+                }
             }
             self.taken.lock().extend(contributions);
         }

@@ -7,10 +7,9 @@ use crate::operators::comparisons::vectorized;
 use crate::operators::dictionary::{is_coded, over_codes, texts};
 use crate::operators::steps::with_steps;
 use crate::operators::substitute::{Operator, Run, SubstituteExec};
-use crate::operators::time_windows::Windows;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
 use arrow::compute::{concat_batches, filter_record_batch, prep_null_mask_filter};
-use arrow::datatypes::{DataType, FieldRef, SchemaRef, TimestampMicrosecondType};
+use arrow::datatypes::{DataType, FieldRef, SchemaRef};
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::execution::TaskContext;
@@ -37,8 +36,6 @@ pub(crate) struct Sieve {
     predicate: Arc<dyn PhysicalExpr>,
     /// Places of the input's columns that are passed on.
     projection: Option<Arc<[usize]>>,
-    /// Where to say which rows pass, and the place of their time.
-    counted: Option<(Arc<Windows>, usize)>,
     /// Few rows wait for more.
     gathers: bool,
     rows_max: usize,
@@ -48,7 +45,7 @@ impl Sieve {
     fn of(filter: &FilterExec, predicate: Arc<dyn PhysicalExpr>) -> Sieve {
         let projection = filter.projection().as_ref().map(|columns| columns[..].into());
         let (gathers, rows_max) = (filter.batch_size() > 1, filter.fetch().unwrap_or(usize::MAX));
-        Sieve { predicate, projection, counted: None, gathers, rows_max }
+        Sieve { predicate, projection, gathers, rows_max }
     }
 
     /// `filter` with another form of its condition. A new `FilterExec` might forget which columns that makes constant.
@@ -68,8 +65,6 @@ impl Operator for Sieve {
         });
         let (projection, schema) = (self.projection.clone(), Arc::clone(&run.schema));
         let rows_min = if self.gathers { (run.batch_rows() / GATHERED_PART).max(1) } else { 1 };
-        // The first stream reads what counts.
-        let counted = self.counted.clone().filter(|_| run.stream == 0);
         let mut wanted = self.rows_max;
         let batches = input.map(move |batch| -> Result<RecordBatch> {
             let (batch, _busy) = (batch?, run.metrics.elapsed_compute().timer());
@@ -77,9 +72,6 @@ impl Operator for Sieve {
             let batch = if batch.num_rows() > wanted { batch.slice(0, wanted) } else { batch };
             wanted -= batch.num_rows();
             run.metrics.record_output(batch.num_rows());
-            if let Some((windows, at)) = &counted {
-                windows.count(batch.column(*at).as_primitive::<TimestampMicrosecondType>().values());
-            }
             Ok(batch)
         });
         let gathered = stream::try_unfold((batches.fuse(), self.rows_max), move |(mut batches, wanted)| async move {
@@ -126,12 +118,6 @@ impl SieveExec {
     pub fn streaming(mut self) -> SieveExec {
         self.sieve.gathers = false;
         self
-    }
-
-    /// The same, and rows that pass count by their `time` when the scan decides whether there are enough.
-    pub fn counting(mut self, windows: &Arc<Windows>, time: &str) -> Result<SieveExec> {
-        self.sieve.counted = Some((Arc::clone(windows), self.schema().index_of(time)?));
-        Ok(self)
     }
 
     /// The same over an input that has codes in place of texts; they are passed on, batch by batch.

@@ -2,8 +2,6 @@
 
 use super::cluster::{Chance, Cluster, DAY_US, START_US, hypertable, rows, sent_scans, text};
 use arrow::array::{Int32Array, RecordBatch, TimestampMicrosecondArray};
-use exec::fragment::time_limit::{Enough, TimeLimit};
-use proto::ColumnId;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -23,20 +21,21 @@ fn cluster(count: usize, seed: u64) -> Arc<Cluster> {
     Arc::new(cluster)
 }
 
-async fn time_limit(cluster: &Arc<Cluster>, sql: &str) -> Vec<Option<TimeLimit>> {
-    sent_scans(cluster, sql).await.into_iter().map(|scan| scan.time_limit).collect()
+async fn first_buckets(cluster: &Arc<Cluster>, sql: &str) -> Vec<Option<(usize, i64, bool)>> {
+    let told = sent_scans(cluster, sql).await.into_iter().map(|scan| scan.first_buckets);
+    told.map(|first| first.map(|first| (first.count, first.width_us, first.descending))).collect()
 }
 
 #[tokio::test]
-async fn scans_under_the_first_in_time_are_told_and_no_others() {
+async fn scans_under_the_first_buckets_are_told_and_no_others() {
     let cluster = cluster(100, 1);
-    let rows = |count, descending| Some((Enough::Rows(count), descending));
-    let buckets =
-        |count, hours: i64, descending| Some((Enough::Buckets { count, width_us: hours * 3_600_000_000 }, descending));
+    let buckets = |count, hours: i64, descending| Some((count, hours * 3_600_000_000, descending));
     for (sql, expected) in [
-        ("SELECT * FROM conditions ORDER BY time DESC LIMIT 5", rows(5, true)),
-        ("SELECT device, time FROM conditions WHERE temp > 3 ORDER BY time, device LIMIT 5 OFFSET 10", rows(15, false)),
-        ("SELECT time AS t, temp + 1 FROM conditions ORDER BY t DESC NULLS LAST LIMIT 2", rows(2, true)),
+        (
+            "SELECT 1 / sum(temp), time_bucket('1 hour', time) FROM conditions GROUP BY 2 ORDER BY 2 LIMIT 5 OFFSET 2",
+            buckets(7, 1, false),
+        ),
+        ("SELECT 1 / sum(temp), time_bucket('1 hour', time) FROM conditions GROUP BY 2 ORDER BY 2, 1 LIMIT 5", None),
         (
             "SELECT time_bucket('1 hour', time) AS b, max(temp) FROM conditions WHERE temp > 1 GROUP BY b ORDER BY b DESC LIMIT 5",
             buckets(5, 1, true),
@@ -45,8 +44,7 @@ async fn scans_under_the_first_in_time_are_told_and_no_others() {
             "SELECT time_bucket('2 hours', time) AS b, host, count(*) FROM conditions GROUP BY b, host ORDER BY b, host LIMIT 4",
             buckets(4, 2, false),
         ),
-        // It keeps no more groups than it needs by itself.
-        ("SELECT DISTINCT time_bucket('1 hour', time) AS b FROM conditions ORDER BY b LIMIT 3", None),
+        ("SELECT DISTINCT time_bucket('1 hour', time) AS b FROM conditions ORDER BY b LIMIT 3", buckets(3, 1, false)),
         ("SELECT * FROM conditions ORDER BY time DESC", None),
         ("SELECT * FROM conditions ORDER BY device, time DESC LIMIT 5", None),
         ("SELECT * FROM conditions LIMIT 5", None),
@@ -60,13 +58,10 @@ async fn scans_under_the_first_in_time_are_told_and_no_others() {
         ("SELECT device, max(time) AS m FROM conditions GROUP BY device ORDER BY m DESC LIMIT 3", None),
         ("SELECT * FROM (SELECT * FROM conditions LIMIT 50) t ORDER BY time DESC LIMIT 5", None),
     ] {
-        let filters = sql.matches("WHERE").count();
-        let expected =
-            expected.map(|(enough, descending)| TimeLimit { time: ColumnId(1), descending, enough, filters });
-        assert_eq!(time_limit(&cluster, sql).await, [expected], "{sql}");
+        assert_eq!(first_buckets(&cluster, sql).await, [expected], "{sql}");
     }
     let join = "SELECT a.time FROM conditions a JOIN conditions b USING (device) ORDER BY a.time DESC LIMIT 3";
-    assert_eq!(time_limit(&cluster, join).await, [None, None]);
+    assert_eq!(first_buckets(&cluster, join).await, [None, None]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -131,6 +126,7 @@ async fn chunks_behind_the_first_in_time_are_not_read() {
             "SELECT time_bucket('1 minute', time) AS b, max(temp) FROM conditions WHERE temp > 3 GROUP BY b ORDER BY b DESC LIMIT 5",
             3,
         ),
+        ("SELECT max(time) FROM conditions WHERE temp + device > 10", 3),
         // Nothing passes: all is read, but not again and again.
         ("SELECT * FROM conditions WHERE temp + device < -1 ORDER BY time LIMIT 10", 0),
     ] {
@@ -138,7 +134,7 @@ async fn chunks_behind_the_first_in_time_are_not_read() {
         cluster.query(sql, true).await.unwrap();
         let batches = read() - before;
         match part {
-            0 => assert!((200..400).contains(&batches), "{sql}: {batches} of 200 batches"),
+            0 => assert!((200..220).contains(&batches), "{sql}: {batches} of 200 batches"),
             part => assert!(batches <= 200 / part, "{sql}: {batches} of 200 batches"),
         }
     }

@@ -1,0 +1,112 @@
+//! `GROUP BY time_bucket(w, time) ORDER BY 1 LIMIT n` needs only the rows at one end of time. Its sort mostly runs on the
+//! coordinator, where a node cannot see it, so the scan is told.
+//!
+//! Each node stops when it has all its rows of its own first `n` buckets, which include those among the first `n` of all nodes.
+//! Later buckets may lack rows. So nothing that can fail is computed from a group until the limit has dropped those.
+
+use arrow::datatypes::{DataType, TimeUnit};
+use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::physical_expr::expressions::{Column, Literal};
+use datafusion::physical_expr::{LexOrdering, PhysicalExpr, PhysicalSortExpr, ScalarFunctionExpr};
+use datafusion::physical_plan::aggregates::{AggregateExec, AggregateInputMode, LimitOptions};
+use datafusion::physical_plan::filter::FilterExec;
+use datafusion::physical_plan::projection::ProjectionExec;
+use datafusion::physical_plan::sorts::sort::SortExec;
+use datafusion::physical_plan::sorts::sort_preserving_merge::SortPreservingMergeExec;
+use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
+use exec::fragment::scan::{ChunkScan, FirstBuckets};
+use functions::effects::{Rewrite, may_physical};
+use functions::time::bucket_ranges::Buckets;
+use semantics::plans::Plan;
+use std::sync::Arc;
+
+type Expr = Arc<dyn PhysicalExpr>;
+
+/// Each stream remembers so many buckets at most.
+const BUCKETS_MAX: usize = 100_000;
+
+/// Tells the scans of such statements. Before the plan is cut.
+pub(crate) fn mark(plan: Plan) -> Result<Plan> {
+    plan.transform_up(|node| {
+        let marked = node.downcast_ref::<SortExec>().and_then(|sort| sorted(sort, sort.expr(), sort.input()));
+        Ok(marked.map_or(Transformed::no(node), Transformed::yes))
+    })
+    .data()
+}
+
+/// The rows of `sort`, whose `keys` are over `plan`. Projections move above the limit.
+fn sorted(sort: &SortExec, keys: &LexOrdering, plan: &Plan) -> Option<Plan> {
+    let count = sort.fetch().filter(|count| (1..=BUCKETS_MAX).contains(count))?;
+    if let Some(projection) = plan.downcast_ref::<ProjectionExec>() {
+        let inlined = keys.iter().map(|key| {
+            let expr = Arc::clone(&key.expr).transform_up(|part| match part.downcast_ref::<Column>() {
+                Some(column) => Ok(Transformed::yes(Arc::clone(&projection.expr()[column.index()].expr))),
+                None => Ok(Transformed::no(part)),
+            });
+            Some(PhysicalSortExpr::new(expr.ok()?.data, key.options))
+        });
+        let below = sorted(sort, &LexOrdering::new(inlined.collect::<Option<Vec<_>>>()?)?, projection.input())?;
+        return replace_children_if_necessary(Arc::clone(plan), vec![below]).ok();
+    }
+    let (first, options) = (keys.first().expr.downcast_ref::<Column>()?, keys.first().options);
+    keys.iter().all(|key| may_physical(Rewrite::Move, &key.expr, &plan.schema())).then_some(())?;
+    let (descending, nulls_first) = (options.descending, options.nulls_first);
+    // A time by itself is a bucket of one microsecond.
+    let wanted = FirstBuckets { key: first.index(), time: 0, width_us: 1, count, descending, nulls_first };
+    let own =
+        SortExec::new(keys.clone(), groups(plan, wanted)?).with_preserve_partitioning(sort.preserve_partitioning());
+    let own: Plan = Arc::new(own.with_fetch(Some(count)));
+    Some(match sort.preserve_partitioning() && sort.input().is::<ProjectionExec>() {
+        true => Arc::new(SortPreservingMergeExec::new(keys.clone(), own).with_fetch(Some(count))),
+        false => own,
+    })
+}
+
+/// `plan` with its scan told, if its rows are the groups of one aggregation.
+fn groups(plan: &Plan, wanted: FirstBuckets) -> Option<Plan> {
+    let [input] = plan.children()[..] else { return None };
+    let below = if let Some(aggregate) = plan.downcast_ref::<AggregateExec>() {
+        // A DISTINCT may keep only the groups that this sort wants.
+        let is_same_limit = |own: LimitOptions| {
+            aggregate.aggr_expr().is_empty() && own.limit == wanted.count && own.descending == Some(wanted.descending)
+        };
+        let is_plain = aggregate.group_expr().is_single() && aggregate.limit_options().is_none_or(is_same_limit);
+        let (key, _) = aggregate.group_expr().expr().get(wanted.key).filter(|_| is_plain)?;
+        match aggregate.mode().input_mode() == AggregateInputMode::Partial {
+            true => groups(input, FirstBuckets { key: key.downcast_ref::<Column>()?.index(), ..wanted })?,
+            false => rows(input, through(key, wanted)?)?,
+        }
+    } else {
+        let passes = matches!(plan.name(), "CoalescePartitionsExec" | "CooperativeExec" | "RepartitionExec");
+        (passes && plan.fetch().is_none()).then(|| groups(input, wanted))??
+    };
+    replace_children_if_necessary(Arc::clone(plan), vec![below]).ok()
+}
+
+/// The same for the aggregation's input.
+fn rows(plan: &Plan, wanted: FirstBuckets) -> Option<Plan> {
+    plan.fetch().is_none().then_some(())?;
+    if let Some(scan) = plan.downcast_ref::<ChunkScan>() {
+        let is_time =
+            matches!(scan.schema().field(wanted.time).data_type(), DataType::Timestamp(TimeUnit::Microsecond, _));
+        return is_time.then(|| Arc::new(scan.clone().with_first_buckets(Some(wanted))) as Plan);
+    }
+    let wanted = match plan.downcast_ref::<FilterExec>().map(FilterExec::projection) {
+        Some(None) => wanted,
+        Some(Some(columns)) => FirstBuckets { time: *columns.get(wanted.time)?, ..wanted },
+        None => through(&plan.downcast_ref::<ProjectionExec>()?.expr().get(wanted.time)?.expr, wanted)?,
+    };
+    replace_children_if_necessary(Arc::clone(plan), vec![rows(plan.children()[0], wanted)?]).ok()
+}
+
+/// What is wanted of the column that `expr` is, or is the bucket of.
+fn through(expr: &Expr, wanted: FirstBuckets) -> Option<FirstBuckets> {
+    if let Some(column) = expr.downcast_ref::<Column>() {
+        return Some(FirstBuckets { time: column.index(), ..wanted });
+    }
+    let call = expr.downcast_ref::<ScalarFunctionExpr>()?;
+    let ("time_bucket", [width, time], 1) = (call.fun().name(), call.args(), wanted.width_us) else { return None };
+    let width_us = Buckets::new(width.downcast_ref::<Literal>()?.value())?.width_us()?;
+    Some(FirstBuckets { time: time.downcast_ref::<Column>()?.index(), width_us, ..wanted })
+}

@@ -1,0 +1,106 @@
+//! Reading a chunk best first. It opens into segments and delta blocks, and a segment into pages. Each step hands out the parts
+//! with the best statistics as a scan of their own, until no part can beat the reader's bound.
+
+use super::scan::{ChunkScan, SegmentPart};
+use crate::delta::{DeltaScan, DeltaView};
+use crate::error::Result;
+use arrow::datatypes::DataType;
+use proto::{MovingBound, Portion, Rank, RankedParts};
+use std::ops::Range;
+
+/// The unread rows of a chunk. Its first step only tells their rank.
+pub struct BestFirst {
+    /// A scan without rows, from which the portions are made.
+    template: ChunkScan,
+    bound: MovingBound,
+    /// The type in which the bound's column is read.
+    ty: DataType,
+    parts: RankedParts<Part>,
+    has_begun: bool,
+}
+
+enum Part {
+    Segment(SegmentPart),
+    /// The segment's rows have been selected.
+    Pages(SegmentPart, RankedParts<Range<u32>>),
+    Blocks(DeltaScan, RankedParts<DeltaView>),
+    /// Rows that the index of series finds.
+    Whole(Box<ChunkScan>),
+}
+
+impl ChunkScan {
+    /// The same rows, without those that the request's bound excludes before their turn.
+    ///
+    /// # Panics
+    /// Unless the request has a bound on one of its columns.
+    pub fn best_first(mut self) -> BestFirst {
+        let bound = self.bound.clone().expect("a best-first scan has a bound");
+        let column = self.projection.columns.iter().find(|column| column.id == bound.column);
+        let ty = column.expect("the bound's column is read").value_type().clone();
+        let (template, mut parts) = (self.without_rows(), RankedParts::new(&bound, []));
+        if let Some(mut delta) = self.delta.take() {
+            let blocks = delta.take_ranked(&bound, &ty, &self.predicates);
+            if let Some(best) = blocks.best().cloned() {
+                parts.push(best, Part::Blocks(delta, blocks));
+            }
+        }
+        for part in std::mem::take(&mut self.segments) {
+            self.tally.segment(part.view.chunk, part.segment.record.number, false);
+            parts.push(part.segment.rank(&bound, &ty), Part::Segment(part));
+        }
+        if self.indexed.is_some() {
+            parts.push(Rank::Unknown, Part::Whole(Box::new(self)));
+        }
+        BestFirst { template, bound, ty, parts, has_begun: false }
+    }
+}
+
+impl BestFirst {
+    fn step(&mut self, part: Part) -> Result<Option<ChunkScan>> {
+        let mut rows = self.template.without_rows();
+        match part {
+            Part::Whole(whole) => return Ok(Some(*whole)),
+            Part::Segment(part) if part.last_only => rows.segments.push_back(part),
+            Part::Segment(mut part) => {
+                let selection = part.selection.take().map_or_else(|| part.select(&rows.predicates, &rows.tally), Ok)?;
+                if !selection.rows.is_empty() {
+                    let pages = part.segment.ranked_pages(&self.bound, &self.ty).into_iter();
+                    let pages = RankedParts::new(&self.bound, pages.filter(|(_, page)| selection.has_any_of(page)));
+                    part.selection = Some(selection);
+                    self.put_back(pages.best().cloned(), Part::Pages(part, pages));
+                }
+                return Ok(None);
+            }
+            Part::Pages(part, mut pages) => {
+                let (mut portion, mut best) = (part.clone(), pages.pop_portion());
+                best.sort_unstable_by_key(|page| page.start);
+                portion.selection.as_mut().expect("rows were selected").restrict(&best);
+                rows.segments.push_back(portion);
+                self.put_back(pages.best().cloned(), Part::Pages(part, pages));
+            }
+            Part::Blocks(delta, mut blocks) => {
+                rows.delta = Some(delta.portion(blocks.pop_portion()));
+                self.put_back(blocks.best().cloned(), Part::Blocks(delta, blocks));
+            }
+        }
+        Ok(Some(rows))
+    }
+
+    fn put_back(&mut self, best: Option<Rank>, part: Part) {
+        if let Some(best) = best {
+            self.parts.push(best, part);
+        }
+    }
+}
+
+impl Iterator for BestFirst {
+    type Item = Result<Portion<ChunkScan>>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let rows = match std::mem::replace(&mut self.has_begun, true) {
+            false => Ok(None),
+            true => self.parts.pop().map(|part| self.step(part))?,
+        };
+        Some(rows.map(|rows| Portion { rows, rest: self.parts.best().cloned() }))
+    }
+}
