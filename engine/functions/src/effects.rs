@@ -19,7 +19,7 @@ use tree::stack::with_large_stack;
 /// Functions that have a result for all arguments.
 #[rustfmt::skip]
 const TOTAL: &[&str] = &[
-    "as_of_match", "canonical_form", "column_type", "identity", "long_constant", "nested_constant", "in_set",
+    "as_of_match", "canonical_form", "column_type", "identity", "long_constant", "nested_constant", "in_set", "nearest_matches",
     "enum_key", "interval_key", "jsonb_key", "trim_scale", "nested_key", "element_keys",
     crate::text::padding::WITHOUT_BLANKS,
     "coalesce", "nullif", "greatest", "least", "greatest_number", "least_number", "now", "isfinite",

@@ -2,13 +2,14 @@
 
 use datafusion::common::{JoinType, NullEquality};
 use datafusion::physical_expr::PhysicalExpr;
-use datafusion::physical_plan::joins::{CrossJoinExec, HashJoinExec, NestedLoopJoinExec};
+use datafusion::physical_plan::joins::utils::JoinFilter;
 use exec::fragment::shards::{Shards, column, plain};
+use exec::operators::{Inequality, JoinDef};
 use semantics::plans::Plan;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The largest side of a join by keys that is broadcast. Unit tests cross the limit, with fewer rows.
+/// The largest side of a join by keys or ranges that is broadcast. Unit tests cross the limit, with fewer rows.
 pub(crate) const SENT_ROWS_MAX: usize = if cfg!(test) { 100_000 } else { 500_000 };
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -35,8 +36,10 @@ pub(crate) struct Join {
     pub null_aware: bool,
     /// NULL equals NULL.
     pub nulls_match: bool,
-    /// There is a condition beside the pairs.
-    filtered: bool,
+    /// The condition beside the pairs.
+    pub filter: Option<JoinFilter>,
+    /// Those that follow from it.
+    pub inequalities: Vec<Inequality>,
     left: Plan,
     right: Plan,
     /// Columns of the output, when not all.
@@ -45,27 +48,19 @@ pub(crate) struct Join {
 
 impl Join {
     pub fn of(plan: &Plan) -> Option<Join> {
-        if let Some(join) = plan.downcast_ref::<HashJoinExec>() {
-            return Some(Join {
-                kind: join.join_type,
-                on: join.on.clone(),
-                null_aware: join.null_aware,
-                nulls_match: join.null_equality == NullEquality::NullEqualsNull,
-                filtered: join.filter.is_some(),
-                left: join.left.clone(),
-                right: join.right.clone(),
-                projection: join.projection.as_ref().map(|columns| columns.to_vec()),
-            });
-        }
-        let (kind, left, right, filtered, projection) = if let Some(join) = plan.downcast_ref::<NestedLoopJoinExec>() {
-            let projection = join.projection().as_ref().map(|columns| columns.to_vec());
-            (*join.join_type(), join.left(), join.right(), join.filter().is_some(), projection)
-        } else {
-            let join = plan.downcast_ref::<CrossJoinExec>()?;
-            (JoinType::Inner, join.left(), join.right(), false, None)
-        };
-        let (left, right) = (left.clone(), right.clone());
-        Some(Join { kind, on: vec![], null_aware: false, nulls_match: false, filtered, left, right, projection })
+        let join = JoinDef::of(plan.as_ref())?;
+        let [left, right] = [0, 1].map(|side| Arc::clone(plan.children()[side]));
+        Some(Join {
+            kind: join.kind,
+            on: join.on(),
+            null_aware: join.is_not_in,
+            nulls_match: join.null_equality == NullEquality::NullEqualsNull,
+            inequalities: join.inequalities(),
+            filter: join.filter,
+            left,
+            right,
+            projection: join.projection,
+        })
     }
 
     /// Only to ask whether its rows are `together`: unlike in other joins, leaving a right row out gives other matches.
@@ -77,7 +72,8 @@ impl Join {
             on: join.keys(),
             null_aware: false,
             nulls_match: false,
-            filtered: true,
+            filter: None,
+            inequalities: Vec::new(),
             left,
             right,
             projection,
@@ -137,11 +133,11 @@ impl Join {
         }
     }
 
-    /// How many rows of one side are worth sending. Without keys, every one meets every row of the other side.
+    /// How many rows of one side are worth sending. Without keys or ranges, every one meets every row of the other side.
     pub fn rows_max(&self) -> usize {
-        match (&self.on[..], self.filtered) {
+        match (&self.on[..], self.filter.is_some()) {
             ([], false) => 1,
-            ([], true) => 1_000,
+            ([], true) if self.inequalities.is_empty() => 1_000,
             _ => SENT_ROWS_MAX,
         }
     }

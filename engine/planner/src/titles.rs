@@ -30,6 +30,10 @@ impl Title {
         Title { detail: Some((what, detail.into())), ..self }
     }
 
+    pub(crate) fn of_join(method: &str, kind: JoinType) -> Title {
+        Title::new(if kind == JoinType::Inner { format!("{method} Join") } else { format!("{method} {kind} Join") })
+    }
+
     /// An operator that PostgreSQL leaves to an extension.
     pub(crate) fn custom(provider: &str) -> Title {
         Title::new("Custom Scan").with("Custom Plan Provider", provider)
@@ -66,10 +70,7 @@ pub(crate) fn operator(plan: &dyn ExecutionPlan) -> Title {
         return Title::new("Seq Scan").on(table);
     }
     if let Some(join) = plan.downcast_ref::<HashJoinExec>() {
-        return match join.join_type() {
-            JoinType::Inner => Title::new("Hash Join"),
-            other => Title::new(format!("Hash {other} Join")),
-        };
+        return Title::of_join("Hash", join.join_type);
     }
     if plan.downcast_ref::<SortExec>().is_some_and(|sort| sort.fetch().is_some()) {
         return Title::new("Sort").with("Sort Method", "top-N");
@@ -86,6 +87,7 @@ pub(crate) fn operator(plan: &dyn ExecutionPlan) -> Title {
         "WorkTableExec" => "WorkTable Scan",
         "PromqlExec" => return Title::custom("PromQL"),
         "SeriesExec" => return Title::custom("Series"),
+        "WideningExec" => return Title::custom("Widening"),
         "ApplyExec" => return Title::custom("Apply"),
         "GapFillExec" | "LocalGapFillExec" => return Title::custom("GapFill"),
         "GlobalLimitExec" | "LocalLimitExec" => "Limit",

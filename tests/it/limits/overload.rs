@@ -110,6 +110,7 @@ async fn a_nested_loop_join_larger_than_memory_can_be_stopped() {
     let session = cluster.connect().await;
     table(&session, ROWS).await;
     session.run("SET statement_timeout = '3s'").await;
+    session.run("SET seriatim.disable_shortcuts = range_joins").await;
     let error = session.error("SELECT count(*) FROM t a JOIN t b ON a.pad < b.pad AND a.v > b.k").await;
     assert_eq!(error.code().code(), "57014", "{error:?}");
     session.run("RESET statement_timeout").await;

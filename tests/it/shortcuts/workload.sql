@@ -24,6 +24,8 @@ SELECT twice(value) FROM readings WHERE device = 'd7' AND time >= '2024-01-02 00
 
 SELECT max(value) FROM readings
 
+SELECT value, site FROM readings JOIN devices ON id = device ORDER BY value DESC LIMIT 3
+
 SELECT DISTINCT ON (device) device, value FROM readings WHERE time > '2024-01-02 09:00+00' ORDER BY device, time DESC
 
 SELECT value FROM readings WHERE time < '2024-01-01 01:00+00' ORDER BY time DESC LIMIT 3
@@ -34,10 +36,16 @@ SELECT region, sum(value) FROM readings JOIN devices ON device = id JOIN sites U
 
 SELECT value FROM readings JOIN devices ON device = id JOIN sites USING (site) WHERE region = 'r1' AND value + site < 12 ORDER BY 1
 
+SELECT count(*) FROM readings JOIN sites ON value BETWEEN site * 10 AND site * 10 + 2
+
+WITH RECURSIVE r (n) AS (SELECT 0 UNION ALL SELECT site FROM r JOIN sites ON site = n + 3) SELECT sum(n) FROM r
+
 SET LOCAL seriatim.shuffle = on; SELECT count(*) FROM readings a JOIN readings b ON a.value = b.value + 1 WHERE b.value < 50
 
 SELECT (SELECT region FROM sites WHERE site = d.site), (SELECT max(site) FROM (SELECT site FROM sites WHERE site < d.site ORDER BY 1 LIMIT d.site) s)
 FROM devices d WHERE id IN ('d3', 'd23') ORDER BY id
+
+SELECT sum((SELECT count(*) FROM sites WHERE site < s.site)) FROM sites s WHERE site < 6
 
 SELECT attname FROM pg_class c JOIN pg_attribute ON attrelid = c.oid WHERE relname = 'devices' ORDER BY attnum
 

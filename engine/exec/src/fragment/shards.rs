@@ -147,7 +147,7 @@ pub fn plain(expr: &str) -> String {
 
 /// The column of `schema` that `expr` is a copy of. In a wider type an integer is the same value, also to the hash that
 /// places rows.
-pub(crate) fn copied(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> Option<usize> {
+pub fn copied(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> Option<usize> {
     use DataType::{Int16, Int32, Int64};
     let Some(cast) = expr.downcast_ref::<CastExpr>() else { return column(expr) };
     let index = column(cast.expr())?;

@@ -159,12 +159,22 @@ impl Block {
     ///
     /// # Errors
     /// Also the lack of memory, in a process that cannot spill.
-    pub async fn read(mut rows: Input, context: &TaskContext) -> Result<Block> {
+    pub async fn read(rows: Input, context: &TaskContext) -> Result<Block> {
+        Block::read_up_to(rows, usize::MAX, ROW_BYTES, context).await
+    }
+
+    /// The same, but it also ends with the batch that reaches `rows_max`. A row costs `row_bytes` beside its columns.
+    pub async fn read_up_to(
+        mut rows: Input,
+        rows_max: usize,
+        row_bytes: usize,
+        context: &TaskContext,
+    ) -> Result<Block> {
         let can_spill = context.runtime_env().disk_manager.tmp_files_enabled();
         let memory = MemoryConsumer::new("HashJoin").with_can_spill(can_spill).register(context.memory_pool());
-        let mut batches = Vec::new();
+        let (mut batches, mut rows_count) = (Vec::new(), 0);
         while let Some(batch) = rows.next_batch().await? {
-            let bytes = bytes_of(&batch) + BATCH_BYTES + batch.num_rows() * ROW_BYTES;
+            let bytes = bytes_of(&batch) + BATCH_BYTES + batch.num_rows() * row_bytes;
             match memory.try_grow(bytes) {
                 Ok(()) => {}
                 Err(refusal) if !can_spill => return Err(refusal),
@@ -180,7 +190,11 @@ impl Block {
                     return Ok(Block { batches, memory, rest: Some(rows) });
                 }
             }
+            rows_count += batch.num_rows();
             batches.push(batch);
+            if rows_count >= rows_max {
+                return Ok(Block { batches, memory, rest: Some(rows) });
+            }
         }
         Ok(Block { batches, memory, rest: None })
     }

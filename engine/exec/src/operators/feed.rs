@@ -2,7 +2,7 @@
 
 use datafusion::common::{DataFusionError, Result};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::physical_plan::{ExecutionPlan, PlanProperties};
+use datafusion::physical_plan::{ExecutionPlan, Partitioning, PlanProperties};
 use parking_lot::Mutex;
 use semantics::plans::{Plan, unordered};
 use semantics::{display_by_name, operator_methods};
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-pub(super) struct Feed {
+pub struct Feed {
     properties: Arc<PlanProperties>,
     streams: Mutex<BTreeMap<usize, SendableRecordBatchStream>>,
 }
@@ -19,6 +19,13 @@ impl Feed {
     /// Stands for `plan`. Each stream must get its rows before it is executed.
     pub fn like(plan: &Plan) -> Arc<Feed> {
         Arc::new(Feed { properties: Arc::clone(plan.properties()), streams: Mutex::default() })
+    }
+
+    /// Has the properties of `plan` but a single stream, and no rows.
+    pub(super) fn in_one_stream(plan: &Plan) -> Plan {
+        let properties =
+            PlanProperties::clone(plan.properties()).with_partitioning(Partitioning::UnknownPartitioning(1));
+        Arc::new(Feed { properties: Arc::new(properties), streams: Mutex::default() })
     }
 
     /// A single stream with these rows.

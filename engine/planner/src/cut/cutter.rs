@@ -8,6 +8,7 @@
 
 use super::check::scans_declare_no_hash;
 use super::placement::{Piece, cannot_travel, judge, whole};
+use super::recursion::{KeptSidesExec, Term};
 use super::row_by_row::row_by_row;
 use crate::context::Scope;
 use crate::exchange::broadcast::SentRows;
@@ -139,6 +140,19 @@ impl<'a> Cutter<'a> {
             let shards = rows.from.as_ref().map(|from| from.shards.clone());
             return Ok(Piece { plan, shards });
         }
+        if let Some(union) = plan.downcast_ref()
+            && let Some(term) = self.scope.shortcuts().attempt(Shortcut::KeptSides, || Term::of(union))
+        {
+            return Ok(Piece::local(KeptSidesExec::plan(self.place_above_inputs(plan)?.plan, Arc::new(term))));
+        }
+        // It has been cut, as the side of a join that is now cut again.
+        if plan.is::<KeptSidesExec>() {
+            return Ok(Piece::local(plan));
+        }
+        self.place_above_inputs(plan)
+    }
+
+    fn place_above_inputs(&mut self, plan: Plan) -> Result<Piece> {
         let pieces = plan.children().into_iter().cloned().map(|child| self.place(child)).collect::<Result<Vec<_>>>()?;
         if pieces.iter().all(|piece| piece.shards.is_none()) {
             let children = pieces.into_iter().map(|piece| piece.plan).collect();

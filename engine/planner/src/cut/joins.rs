@@ -11,16 +11,18 @@ use super::placement::{Piece, cannot_travel, limits_all};
 use crate::exchange::broadcast::SentRows;
 use crate::exchange::build_side::{BYTES_MAX, CollectedExec};
 use crate::exchange::runtime_filter::traced;
-use crate::exchange::runtime_inputs::KeyFilter;
-use crate::join::{Join, Side};
+use crate::exchange::runtime_inputs::{KeyFilter, Matching};
+use crate::join::{Join, SENT_ROWS_MAX, Side};
 use cost::build_weight;
 use datafusion::common::Result;
+use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::{Distribution, ExecutionPlanProperties, Partitioning, replace_children_if_necessary};
 use definitions::Shuffling;
 use exec::fragment::estimate::{Confidence, Estimate};
-use exec::fragment::shards::column;
+use exec::fragment::shards::copied;
+use exec::operators::ColumnBounds;
 use proto::Shortcut;
 use semantics::plans::Plan;
 use std::sync::Arc;
@@ -55,8 +57,8 @@ impl Input {
         match self.estimate.confidence {
             Confidence::Counted if self.estimate.rows > join.rows_max() as f64 => true,
             Confidence::Guessed => false,
-            // The limits of a join without keys are too low for an estimate to decide, and a try is cheap.
-            _ => !join.on.is_empty() && self.excess(join) > OVERESTIMATE_MAX,
+            // The limits of a join without keys or ranges are too low for an estimate to decide, and a try is cheap.
+            _ => join.rows_max() == SENT_ROWS_MAX && self.excess(join) > OVERESTIMATE_MAX,
         }
     }
 
@@ -234,21 +236,27 @@ impl Cutter<'_> {
         Ok(Some(Arc::new(CollectedExec::new(rows, join.rows_max()))))
     }
 
-    /// Scans below `other` will be told the keys of `rows`, which are those of `side`. Whether there are any.
+    /// Scans below `other` will be told the keys and ranges of `rows`, which are those of `side`. Whether there are any.
     fn learn(&mut self, join: &Join, side: Side, rows: &Plan, other: &Plan) -> bool {
         let may_filter = self.scope.shortcuts().takes(Shortcut::RuntimeFilters, join.wants_matches_only(side.other()));
         let Some(rows) = rows.downcast_ref::<CollectedExec>().filter(|_| may_filter) else {
             return false;
         };
         let before = self.filters.len();
+        let schema = other.schema();
+        let mut tell = |column: usize, matching: Matching| {
+            let filter = |scanned| KeyFilter { rows: Arc::clone(&rows.collected), matching: matching.clone(), scanned };
+            self.filters.extend(traced(other, column).into_iter().map(filter));
+        };
         for (left, right) in &join.on {
-            let (own, others) = match side {
-                Side::Left => (left, right),
-                Side::Right => (right, left),
-            };
-            let (Some(key), Some(column)) = (column(own), column(others)) else { continue };
-            let scans = traced(other, column).into_iter();
-            self.filters.extend(scans.map(|scanned| KeyFilter { rows: Arc::clone(&rows.collected), key, scanned }));
+            let (own, others) = if side == Side::Left { (left, right) } else { (right, left) };
+            if let Some(column) = copied(others, &schema).filter(|_| !is_volatile(own)) {
+                tell(column, Matching::Keys(Arc::clone(own)));
+            }
+        }
+        if self.scope.shortcuts().allows(Shortcut::RangeJoins) {
+            let all = ColumnBounds::all(&join.inequalities, side as usize, &schema);
+            all.into_iter().for_each(|bounds| tell(bounds.column, Matching::Ranges(bounds)));
         }
         self.filters.len() > before
     }

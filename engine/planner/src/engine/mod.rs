@@ -1,5 +1,6 @@
 //! The coordinator's door to all of this: prepare a statement (`preparing`), plan a run of it (`planning`), run it (`queued`), explain it.
 
+mod attempts;
 mod evaluators;
 mod planning;
 mod prepared;
@@ -44,7 +45,7 @@ use std::sync::Arc;
 use tree::stack::{with_large_stack, with_large_stack_async};
 
 pub struct QueryResult {
-    pub columns: Vec<OutputColumn>,
+    pub columns: Arc<[OutputColumn]>,
     /// Dropping it cancels the query on every node.
     pub stream: BoxStream<'static, Result<RecordBatch>>,
     /// The same rows without the coordinator, if that can be.
@@ -199,6 +200,9 @@ impl Engine {
         let planned = planned.interruptible()?;
         let plan = Arc::clone(&planned.plan);
         show_scans(&plan, &planned.task, options.analyze).await?;
+        if !options.analyze {
+            attempts::plan_first_guesses(&plan, &planned.task).await.map_err(from_datafusion)?;
+        }
         let planning = self.clock.elapsed() - started;
         let notes = planned.task.session_config().get_extension::<Scope>().map_or_else(Vec::new, |scope| scope.notes());
         let mut analyzed = None;
@@ -211,7 +215,8 @@ impl Engine {
             }
             analyzed = Some(Analyzed { rows, execution: self.clock.elapsed() - started });
         }
-        let mut explained = explain::explanation(plan.as_ref(), planning, analyzed.as_ref(), options);
+        let mut explained =
+            explain::explanation(plan.as_ref(), planning, analyzed.as_ref(), options, context.settings.shortcuts);
         if !notes.is_empty() {
             explained.root.tell("Continuous Aggregate", explain::Value::List(notes));
         }

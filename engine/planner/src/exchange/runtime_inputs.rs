@@ -3,7 +3,6 @@
 
 use super::broadcast::SentRows;
 use super::build_side::{Collected, CollectedExec, Head, Seen, Work};
-use super::ranges;
 use super::remote::{Fragment, NodePart};
 use super::runtime_filter::{Traced, keys_worth_listing};
 use super::shuffle::{self, ExchangeInput, Started};
@@ -21,7 +20,7 @@ use datafusion::physical_plan::repartition::RepartitionExec;
 use exec::fragment::codec;
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shuffled_rows::ShuffledRows;
-use exec::operators::{Inequality, conditions_in_turn, runnable};
+use exec::operators::{ColumnBounds, conditions_in_turn, hinted_values, runnable};
 use futures::future::Shared;
 use proto::{ColumnPredicate, PredicateKind, ReplicaId, Shortcut};
 use semantics::plans::Plan;
@@ -43,8 +42,7 @@ pub(crate) struct KeyFilter {
 pub(crate) enum Matching {
     /// The scanned column equals this expression of a row.
     Keys(Arc<dyn PhysicalExpr>),
-    /// It satisfies all of these with a row, whose operands are at this position.
-    Ranges(Vec<Inequality>, usize),
+    Ranges(ColumnBounds),
 }
 
 #[derive(Debug, Clone, Default)]
@@ -202,9 +200,9 @@ async fn completed(
     for filter in &runtime.filters {
         let Seen::All(rows) = filter.rows.seen().await else { continue };
         let kind = match &filter.matching {
-            Matching::Keys(key) => ranges::computed(key, &rows)
+            Matching::Keys(key) => hinted_values(key, &[rows])
                 .and_then(|keys| PredicateKind::covering(&keys, keys_worth_listing(&plan, filter.scanned))),
-            Matching::Ranges(inequalities, side) => ranges::matching(inequalities, *side, &rows),
+            Matching::Ranges(bounds) => bounds.matching(&[rows]),
         };
         if let Some(kind) = kind {
             let predicate = ColumnPredicate { column: filter.scanned.column, kind };

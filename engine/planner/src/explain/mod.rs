@@ -55,8 +55,9 @@ pub(crate) fn explanation(
     planning: Duration,
     analyzed: Option<&Analyzed>,
     options: &ExplainOptions,
+    shortcuts: proto::Shortcuts,
 ) -> Explained {
-    let mut root = Walk { options, analyzed: analyzed.is_some() }.coordinator(plan);
+    let mut root = Walk { options, analyzed: analyzed.is_some(), shortcuts }.coordinator(plan);
     if let Some(analyzed) = analyzed {
         let time = options.timing.then_some(analyzed.execution);
         root.actual = Some(Actual { time, rows: analyzed.rows as u64 });

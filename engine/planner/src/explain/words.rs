@@ -15,6 +15,7 @@ use datafusion::physical_plan::sorts::sort_preserving_merge::SortPreservingMerge
 use datafusion::scalar::ScalarValue;
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shards::plain;
+use exec::operators::JoinDef;
 use functions::keys::canonical::original;
 use lowering::lower::without_numbers;
 use resources::cooperative;
@@ -34,6 +35,7 @@ pub(crate) fn silent(name: &str) -> bool {
             | "CoalesceBatchesExec"
             | "CollectedExec"
             | "CooperativeExec"
+            | "FirstRowsExec"
             | "RepartitionExec"
             | "ProjectionExec"
     )
@@ -55,9 +57,9 @@ pub(crate) fn details(plan: &dyn ExecutionPlan) -> Vec<(&'static str, Value)> {
     if let Some(join) = plan.downcast_ref::<HashJoinExec>() {
         let pairs = join.on().iter().map(|(left, right)| format!("({} = {})", shown(left), shown(right)));
         details.push(("Hash Cond", Value::Text(pairs.collect::<Vec<_>>().join(" AND "))));
-        if let Some(filter) = join.filter() {
-            details.push(("Join Filter", Value::Text(shown(filter.expression()))));
-        }
+    }
+    if let Some(filter) = JoinDef::of(plan).and_then(|join| join.filter) {
+        details.push(("Join Filter", Value::Text(shown(filter.expression()))));
     }
     let order = plan.downcast_ref::<SortExec>().map(SortExec::expr);
     if let Some(order) = order.or(plan.downcast_ref::<SortPreservingMergeExec>().map(SortPreservingMergeExec::expr)) {

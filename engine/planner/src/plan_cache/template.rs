@@ -27,6 +27,8 @@ use exec::fragment::narrow::narrow;
 use exec::fragment::parameter;
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shards::home;
+use exec::light::is_light;
+use exec::widening::WideningExec;
 use parking_lot::Mutex;
 use proto::{NodeName, ScanChunks, Shortcut};
 use semantics::plans::Plan;
@@ -42,13 +44,15 @@ const OPERATORS_MAX: usize = 200;
 const GROWTH_MAX: usize = 4;
 const FEW_ROWS: usize = 1_000;
 /// Beside those that travel to nodes, the operators of which `reset_state` gives a copy that shares nothing with other runs.
-const COPIED: [&str; 5] = ["ChunkScan", "DataSourceExec", "InOrderExec", "PromqlExec", "RowsScan"];
+const COPIED: [&str; 7] =
+    ["ChunkScan", "DataSourceExec", "FirstRowsExec", "InOrderExec", "PromqlExec", "RowsScan", "WideningExec"];
 
 pub(crate) struct Template {
     /// Not cut yet.
     plan: Plan,
     /// Its `ChunkScan`s and `RowsScan`s.
     leaves: Vec<Plan>,
+    widenings: Vec<WideningExec>,
     has_joins: bool,
     has_subqueries: bool,
     /// The last used first.
@@ -64,6 +68,8 @@ struct Cut {
     narrow: OnceLock<Plan>,
     /// What its last runs have read.
     load: Arc<Load>,
+    /// It reads nothing, and computes little.
+    is_light: bool,
 }
 
 /// Where chunks lie, as far as the cut of a plan depends on it.
@@ -97,8 +103,10 @@ impl Template {
         let slot = |part: &Arc<dyn PhysicalExpr>| Ok(slot_for(part).map(|slot| Arc::new(slot.clone()) as _));
         let plan = finish(plan.transform_up(|node| parameter::replaced_in(node, &slot)).data()?)?;
         let (mut leaves, mut count, mut has_joins, mut has_subqueries) = (Vec::new(), 0, false, false);
+        let mut widenings = Vec::new();
         let is_unfit = plan.exists(|node| {
             count += 1;
+            widenings.extend(node.downcast_ref::<WideningExec>().cloned());
             has_joins |= Join::of(node).is_some();
             has_subqueries |= node.is::<ScalarSubqueryExec>();
             if node.is::<ChunkScan>() || node.is::<RowsScan>() {
@@ -113,7 +121,8 @@ impl Template {
             }
             let is_replaced = matches!(node.name(), "FilterExec" | "ProjectionExec");
             let is_stuck = |part: &Arc<dyn PhysicalExpr>| {
-                Ok(slot_for(part).is_some() || (part.is::<ScalarSubqueryExpr>() && !is_replaced))
+                let is_in_join = part.is::<parameter::Slot>() && Join::of(node).is_some();
+                Ok(slot_for(part).is_some() || is_in_join || (part.is::<ScalarSubqueryExpr>() && !is_replaced))
             };
             let walk = node.apply_expressions(&mut |expr| {
                 Ok(if expr.exists(is_stuck)? { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
@@ -121,12 +130,15 @@ impl Template {
             let is_copied = can_travel(node.name()) || COPIED.contains(&node.name()) || node.is::<ScalarSubqueryExec>();
             Ok(walk? == TreeNodeRecursion::Stop || !is_copied || count > OPERATORS_MAX)
         })?;
-        Ok((!is_unfit).then(|| Template { plan, leaves, has_joins, has_subqueries, cuts: Mutex::default() }))
+        Ok((!is_unfit).then(|| Template { plan, leaves, widenings, has_joins, has_subqueries, cuts: Mutex::default() }))
     }
 
-    /// The plan of one run, cut. `None` when its joins were planned for inputs of very different sizes.
+    /// The plan of one run, cut. `None` when it was planned for inputs of very different sizes.
     pub fn instance(&self, values: &[ScalarValue], scope: &Scope, options: &ConfigOptions) -> Result<Option<Instance>> {
         let Some(inputs) = self.inputs(values, scope, options)? else { return Ok(None) };
+        if !self.widenings.is_empty() {
+            scope.values.get_or_init(|| values.to_vec());
+        }
         let is_narrowed = inputs.tables.values().any(|table| table.narrowing.is_some());
         let cut = (!is_narrowed && !self.has_subqueries).then(|| self.cut(&inputs, scope, options)).transpose()?;
         let Some((Some(wide), cut)) = cut.as_ref().map(|cut| (&cut.plan, cut)) else {
@@ -148,7 +160,10 @@ impl Template {
             }
         };
         let chunks_count = inputs.tables.values().map(|table| most_on_a_node(&table.source.chunks)).sum();
-        let small = scope.shortcuts().takes(Shortcut::SmallQueries, cut.load.is_small(chunks_count));
+        let only_widens = self.leaves.is_empty() && !self.widenings.is_empty();
+        let small = (only_widens || cut.is_light || cut.load.is_small(chunks_count))
+            && self.widenings.iter().all(WideningExec::is_small);
+        let small = scope.shortcuts().takes(Shortcut::SmallQueries, small);
         let run = Run { values: &encoded, chunks: &chunks, narrow: small, load: &cut.load };
         let leaf = &mut |leaf: &Plan| {
             let remote = leaf.downcast_ref::<RemoteExec>();
@@ -171,14 +186,19 @@ impl Template {
                 if self.has_joins {
                     crate::scans::statistics::recall(&planned.relation, scope);
                 }
-                let table = Located::of(&planned.relation, &scan.schema(), &planned.filters, values, scope)?;
+                let table =
+                    Located::of(&planned.relation, &scan.schema(), &planned.filters, planned.slices, values, scope)?;
+                // It may have enough chunks for guesses now.
+                if table.source.chunks_total / GROWTH_MAX > planned.chunks_total.max(GROWTH_MAX) {
+                    return Ok(None);
+                }
                 if self.has_joins && planned.estimate.is_some() != table.source.estimate.is_some() {
                     return Ok(None);
                 }
                 let sizes = [planned.estimated_rows(), table.source.estimated_rows()];
                 inputs.tables.insert(scan.scan, table);
                 // The cut numbers the inputs of shuffles after the scans.
-                scope.next_scan();
+                scope.note_scan(scan.scan);
                 sizes
             } else {
                 let scan = leaf.downcast_ref::<RowsScan>().expect("there are two kinds of leaves");
@@ -208,8 +228,9 @@ impl Template {
             let remote = node.downcast_ref::<RemoteExec>();
             Ok(node.is::<CollectedExec>() || remote.is_some_and(|remote| !remote.fragment.runtime.is_empty()))
         })?;
+        let is_light = is_light(&plan);
         let plan = (!waits).then_some(plan);
-        let cut = Arc::new(Cut { places, plan, narrow: OnceLock::new(), load: Arc::default() });
+        let cut = Arc::new(Cut { places, plan, narrow: OnceLock::new(), load: Arc::default(), is_light });
         let mut cuts = self.cuts.lock();
         cuts.insert(0, Arc::clone(&cut));
         cuts.truncate(CUTS_MAX);

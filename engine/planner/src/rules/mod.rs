@@ -4,7 +4,7 @@
 //!
 //! The others are shortcuts that follow them. `last_point` and `newest_samples` tell scans of which only the last rows are wanted,
 //! `first_buckets` those of which only the first time buckets, and `ranked_rows` tells nodes which rows of a group come first.
-//! `nearest` tells that to a range join.
+//! `nearest` tells that to a range join. `widening` tells the crate `cost` where a guess is allowed.
 
 pub(crate) mod first_buckets;
 pub(crate) mod guarded_joins;

@@ -1,6 +1,7 @@
 //! The first rows of each group: `… WHERE place <= 3` over `row_number()` or `rank()`. Each node leaves out most rows that come later
 //! in their group before it sends them; the window and its filter stay, and decide.
 
+use super::nearest::{self, only_moves_rows};
 use arrow::datatypes::DataType;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
@@ -111,7 +112,8 @@ fn below(plan: &Plan, limit: &Limit, config: &Arc<ConfigOptions>) -> Result<Opti
     ];
     args.extend(rank.partition_by().iter().cloned());
     args.extend(rank.order_by().iter().map(|key| Arc::clone(&key.expr)));
-    let input = filtered(window.input(), &args, config)?;
+    let input = nearest::marked(window.input(), rank.partition_by(), &rank.order_by()[0], &limit.value, config)?;
+    let input = filtered(&input, &args, config)?;
     replace_children_if_necessary(Arc::clone(plan), vec![input]).map(Some)
 }
 
@@ -123,11 +125,7 @@ fn is_rank(function: &Arc<dyn WindowExpr>) -> bool {
 
 /// Rows are left out before they are sorted or sent, but not before a LIMIT has chosen them.
 fn filtered(plan: &Plan, args: &[Arc<dyn PhysicalExpr>], config: &Arc<ConfigOptions>) -> Result<Plan> {
-    let passes = matches!(
-        plan.name(),
-        "SortExec" | "RepartitionExec" | "CoalescePartitionsExec" | "SortPreservingMergeExec" | "CoalesceBatchesExec"
-    );
-    if passes && plan.fetch().is_none() {
+    if only_moves_rows(plan) {
         let input = filtered(plan.children()[0], args, config)?;
         return replace_children_if_necessary(Arc::clone(plan), vec![input]);
     }

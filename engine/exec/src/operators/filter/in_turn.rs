@@ -87,7 +87,7 @@ fn of_condition(condition: &Expr, finish: fn(&Expr) -> Expr) -> Result<Option<Ex
     Ok((!Arc::ptr_eq(&other, condition)).then_some(other))
 }
 
-fn of_join(filter: Option<&JoinFilter>) -> Result<Option<JoinFilter>> {
+pub(crate) fn of_join(filter: Option<&JoinFilter>) -> Result<Option<JoinFilter>> {
     let Some(filter) = filter else { return Ok(None) };
     let condition = of_condition(filter.expression(), in_turn)?;
     Ok(condition.map(|it| JoinFilter::new(it, filter.column_indices().to_vec(), Arc::clone(filter.schema()))))
@@ -120,6 +120,11 @@ pub(crate) fn in_turn(condition: &Expr) -> Expr {
         false => Arc::clone(&parts[at]),
     });
     conjunction(others.chain((!volatile.is_empty()).then(|| guarded(volatile))))
+}
+
+/// A part of a condition as it was before [`in_turn`].
+pub(crate) fn unguarded(part: &Expr) -> &Expr {
+    part.downcast_ref::<InTurn>().filter(|it| it.own.len() == 1).map_or(part, |it| &it.parts[it.own.start])
 }
 
 impl PhysicalExpr for InTurn {

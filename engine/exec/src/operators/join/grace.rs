@@ -1,21 +1,24 @@
-//! The grace hash join. Both sides are divided among buckets by a hash of their keys, and DataFusion joins each pair of buckets.
+//! The grace hash join. Both sides are divided among buckets by a hash of their keys, and each pair of buckets is joined in memory.
 //! A pair is divided again if its left side does not fit into memory. No hash divides the rows of one key: those are joined block by block.
+//! So are all rows of a range join without keys.
 
-use super::unmetered;
+use super::definition::{JoinDef, LEFT, RIGHT, values};
+use super::range::RangeJoin;
+use super::{block, unmetered};
 use crate::operators::buckets::{
     BUCKETS_COUNT, Batches, Block, Bucket, DEPTH_MAX, Input, Workspace, by_hash, chained, deferred, keeping, listed,
     taken, with_columns,
 };
 use crate::operators::feed::Feed;
-use arrow::array::{Array, ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow::array::{Array, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 use arrow::row::{RowConverter, SortField};
 use datafusion::common::{JoinType, NullEquality, Result};
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::ExecutionPlan;
-use datafusion::physical_plan::joins::utils::JoinFilter;
-use datafusion::physical_plan::joins::{HashJoinExec, HashJoinExecBuilder, PartitionMode};
+use datafusion::physical_plan::joins::{HashJoinExecBuilder, PartitionMode};
+use datafusion::physical_plan::metrics::Time;
 use futures::{StreamExt, TryStreamExt, stream};
 use resources::cooperative::interruptible;
 use std::collections::HashSet;
@@ -44,46 +47,35 @@ impl Side {
 
 #[derive(Clone)]
 pub(super) struct Grace {
-    kind: JoinType,
-    left_keys: Keys,
-    right_keys: Keys,
-    filter: Option<JoinFilter>,
-    null_equality: NullEquality,
-    is_not_in: bool,
-    projection: Option<Vec<usize>>,
+    join: JoinDef,
+    is_by_range: bool,
     schema: SchemaRef,
     workspace: Workspace,
 }
 
 impl Grace {
-    pub fn new(join: &HashJoinExec, workspace: Workspace) -> Grace {
-        let (left_keys, right_keys) = join.on.iter().cloned().unzip();
+    pub fn new(plan: &dyn ExecutionPlan, is_by_range: bool, workspace: Workspace) -> Grace {
         Grace {
-            kind: join.join_type,
-            left_keys,
-            right_keys,
-            filter: join.filter.clone(),
-            null_equality: join.null_equality,
-            is_not_in: join.null_aware,
-            projection: join.projection.as_ref().map(|columns| columns.to_vec()),
-            schema: join.schema(),
+            join: JoinDef::of(plan).expect("only joins are divided"),
+            is_by_range,
+            schema: plan.schema(),
             workspace,
         }
     }
 
     pub async fn scatter_left(&self, rows: SendableRecordBatchStream, depth: u64) -> Result<Side> {
-        self.scatter(rows, &self.left_keys, depth).await
+        self.scatter(rows, &self.join.keys[LEFT], depth).await
     }
 
     pub async fn scatter_right(&self, rows: SendableRecordBatchStream, depth: u64) -> Result<Side> {
-        self.scatter(rows, &self.right_keys, depth).await
+        self.scatter(rows, &self.join.keys[RIGHT], depth).await
     }
 
     async fn scatter(&self, rows: SendableRecordBatchStream, keys: &Keys, depth: u64) -> Result<Side> {
         let choose = |batch: &RecordBatch| -> Result<Vec<usize>> {
             let keys = values(keys, batch)?;
             let mut chosen = by_hash(&keys, batch.num_rows(), depth)?;
-            if self.null_equality == NullEquality::NullEqualsNothing {
+            if self.join.null_equality == NullEquality::NullEqualsNothing {
                 for nulls in keys.iter().filter_map(|key| key.logical_nulls()) {
                     (!nulls.inner()).set_indices().for_each(|row| chosen[row] = BUCKETS_COUNT);
                 }
@@ -97,8 +89,9 @@ impl Grace {
 
     /// The result of the join, in no particular order. The sides were divided at depth 0.
     pub fn joined(&self, mut left: Side, mut right: Side) -> Batches {
-        if self.is_not_in {
-            let (tested, set) = if self.kind == JoinType::LeftAnti { (&mut left, &right) } else { (&mut right, &left) };
+        if self.join.is_not_in {
+            let (tested, set) =
+                if self.join.kind == JoinType::LeftAnti { (&mut left, &right) } else { (&mut right, &left) };
             // Nothing is known to be outside of a set that has a NULL, and NULL is only outside of the empty set.
             if set.nulls.rows_count > 0 {
                 return listed(Vec::new());
@@ -133,9 +126,10 @@ impl Grace {
         if left.rows_count + right.rows_count == 0 {
             return Ok(listed(Vec::new()));
         }
-        let Block { batches, memory, rest } = Block::read(Input::new(left.read()), &self.workspace.context).await?;
+        let Block { batches, memory, rest } =
+            block(Input::new(left.read()), self.is_by_range, &self.workspace.context).await?;
         if rest.is_none() {
-            return Ok(keeping(self.in_memory(with_columns(left.schema(), listed(batches)), right.read())?, memory));
+            return Ok(keeping(self.in_memory(batches, right.read())?, memory));
         }
         drop((batches, memory, rest));
         let Some(depth) = deeper else { return self.undivided(left, right) };
@@ -146,73 +140,61 @@ impl Grace {
 
     /// A block knows which of its own rows have a match. So if that is asked of the right side, the blocks are made of that side.
     fn undivided(&self, left: Bucket, right: Bucket) -> Result<Batches> {
-        let matches = match self.kind {
+        let matches = match self.join.kind {
             JoinType::Right => JoinType::Inner,
             JoinType::Full => JoinType::Left,
             JoinType::RightSemi | JoinType::RightAnti | JoinType::RightMark => {
-                return Ok(self.swapped().by_blocks(right, left));
+                return Ok(self.with(self.join.swapped()).by_blocks(right, left));
             }
             _ => return Ok(self.clone().by_blocks(left, right)),
         };
-        let anti = Grace { kind: JoinType::LeftAnti, projection: None, ..self.swapped() };
+        let anti = self.with(JoinDef { kind: JoinType::LeftAnti, projection: None, ..self.join.swapped() });
         let unmatched = with_columns(right.schema(), anti.by_blocks(right.clone(), left.clone()));
-        let padded = self.in_memory(left.emptied().read(), unmatched)?;
-        Ok(chained(vec![Grace { kind: matches, ..self.clone() }.by_blocks(left, right), padded]))
+        let padded = self.in_memory(Vec::new(), unmatched)?;
+        Ok(chained(vec![self.with(JoinDef { kind: matches, ..self.join.clone() }).by_blocks(left, right), padded]))
     }
 
-    /// Only for joins that give the columns of one side: the projection stays as it is.
-    fn swapped(&self) -> Grace {
-        Grace {
-            kind: self.kind.swap(),
-            left_keys: self.right_keys.clone(),
-            right_keys: self.left_keys.clone(),
-            filter: self.filter.as_ref().map(JoinFilter::swap),
-            ..self.clone()
-        }
+    fn with(&self, join: JoinDef) -> Grace {
+        Grace { join, ..self.clone() }
     }
 
     /// Reads all of `right` for each block of `left`.
     fn by_blocks(self, left: Bucket, right: Bucket) -> Batches {
-        let (schema, all) = (left.schema(), Some(Input::new(left.read())));
-        let next = move |rest| self.clone().next_block(rest, Arc::clone(&schema), right.clone());
+        let all = Some(Input::new(left.read()));
+        let next = move |rest| self.clone().next_block(rest, right.clone());
         stream::try_unfold(all, next).try_flatten().boxed()
     }
 
     /// The result for the first block of `left`, and the rest of `left`.
-    async fn next_block(
-        self,
-        left: Option<Input>,
-        schema: SchemaRef,
-        right: Bucket,
-    ) -> Result<Option<(Batches, Option<Input>)>> {
+    async fn next_block(self, left: Option<Input>, right: Bucket) -> Result<Option<(Batches, Option<Input>)>> {
         let Some(left) = left else { return Ok(None) };
-        let Block { batches, memory, rest } = Block::read(left, &self.workspace.context).await?;
-        Ok(Some((keeping(self.in_memory(with_columns(schema, listed(batches)), right.read())?, memory), rest)))
+        let Block { batches, memory, rest } = block(left, self.is_by_range, &self.workspace.context).await?;
+        Ok(Some((keeping(self.in_memory(batches, right.read())?, memory), rest)))
     }
 
-    fn in_memory(&self, mut left: SendableRecordBatchStream, mut right: SendableRecordBatchStream) -> Result<Batches> {
-        match self.kind {
-            _ if self.filter.is_some() => {}
+    fn in_memory(&self, left: Vec<RecordBatch>, mut right: SendableRecordBatchStream) -> Result<Batches> {
+        if self.is_by_range {
+            let join = RangeJoin::new(self.join.clone(), LEFT, left, 1)?;
+            return Ok(join.joined(right, Arc::clone(&self.workspace.context), Time::new()));
+        }
+        let mut left = with_columns(Arc::clone(&self.join.inputs[LEFT]), listed(left));
+        match self.join.kind {
+            _ if self.join.filter.is_some() => {}
             JoinType::LeftSemi | JoinType::LeftAnti | JoinType::LeftMark => {
-                right = without_repeats(right, self.right_keys.clone());
+                right = without_repeats(right, self.join.keys[RIGHT].clone());
             }
             JoinType::RightSemi | JoinType::RightAnti | JoinType::RightMark => {
-                left = without_repeats(left, self.left_keys.clone());
+                left = without_repeats(left, self.join.keys[LEFT].clone());
             }
             _ => {}
         }
-        let on = self.left_keys.iter().cloned().zip(self.right_keys.iter().cloned()).collect();
-        let join = HashJoinExecBuilder::new(Feed::of(left), Feed::of(right), on, self.kind)
-            .with_filter(self.filter.clone())
-            .with_projection(self.projection.clone())
-            .with_null_equality(self.null_equality)
+        let join = HashJoinExecBuilder::new(Feed::of(left), Feed::of(right), self.join.on(), self.join.kind)
+            .with_filter(self.join.filter.clone())
+            .with_projection(self.join.projection.clone())
+            .with_null_equality(self.join.null_equality)
             .with_partition_mode(PartitionMode::CollectLeft);
         Ok(interruptible(join.build_exec()?)?.execute(0, unmetered(&self.workspace.context))?.boxed())
     }
-}
-
-fn values(keys: &Keys, batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
-    keys.iter().map(|key| key.evaluate(batch)?.into_array(batch.num_rows())).collect()
 }
 
 /// Keeps one row for each key of a batch. Where one match is enough, a frequent key would else cost the product of its rows.

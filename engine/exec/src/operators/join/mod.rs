@@ -1,11 +1,19 @@
-//! The hash join that spills. It reads the build side, which is the left one. If that fits into memory, DataFusion's join runs as
-//! it was planned. Otherwise `grace` divides both sides among files, and `order` restores the order of the probe side.
+//! The join that spills. It reads the build side, which is the left one. If that fits into memory, DataFusion's hash join runs as it was
+//! planned, or a `range` join if the condition has inequalities. Otherwise `grace` divides both sides among files, and `order` restores the
+//! order of the probe side. `kept` joins many inputs with one build side. `probe_keys` narrows the scan of the probe side.
 //!
-//! The process that runs the join decides this by itself, so nothing of it travels with a plan. To the rest of the plan and to
-//! EXPLAIN it is DataFusion's join, whose partitioning and order it keeps.
+//! The process that runs the join decides this by itself, so nothing of it travels with a plan. To the rest of the plan
+//! it is DataFusion's hash join or nested loop, whose partitioning and order it keeps.
 
+mod definition;
 mod grace;
+mod kept;
 mod order;
+mod probe_keys;
+mod range;
+
+pub use definition::JoinDef;
+pub use range::{ColumnBounds, Inequality, hinted_values};
 
 use super::buckets::{Batches, Block, Input, Workspace, deferred, keeping, listed, with_columns};
 use super::feed::Feed;
@@ -18,14 +26,17 @@ use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
-use datafusion::physical_plan::joins::{HashJoinExec, PartitionMode};
+use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec, PartitionMode};
 use datafusion::physical_plan::limit::LimitStream;
 use datafusion::physical_plan::metrics::{ExecutionPlanMetricsSet, MetricsSet};
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties, PlanProperties};
+use definition::{LEFT, RIGHT};
 use futures::future::{BoxFuture, Shared};
 use futures::{FutureExt, StreamExt};
 use grace::{Grace, Side};
 use parking_lot::Mutex;
+use proto::{Shortcut, Shortcuts};
+use range::RangeJoin;
 use semantics::operator_methods;
 use semantics::plans::Plan;
 use std::any::Any;
@@ -44,9 +55,9 @@ pub(super) struct SpillingJoinExec {
 /// What the streams of one run have in common.
 struct Join {
     /// It is never executed.
-    planned: HashJoinExec,
-    /// The same join over `left` and `right`.
-    in_memory: HashJoinExec,
+    planned: Plan,
+    /// The same hash join over `left` and `right`. A range join has none.
+    in_memory: Option<HashJoinExec>,
     left: Arc<Feed>,
     right: Arc<Feed>,
     /// The spilled probe sides of the streams that have left their work to the last one.
@@ -59,26 +70,39 @@ enum Build {
     InMemory {
         _memory: MemoryReservation,
     },
+    ByRange {
+        join: Arc<RangeJoin>,
+        _memory: MemoryReservation,
+    },
     Spilled(Side),
 }
 
 impl SpillingJoinExec {
-    /// `None` unless `plan` is a hash join of DataFusion's that can be divided by its keys.
-    pub fn in_place_of(plan: &Plan) -> Result<Option<Plan>> {
-        let Some(join) = (plan.as_ref() as &dyn Any).downcast_ref::<HashJoinExec>() else { return Ok(None) };
+    /// `None` unless `plan` is a join of DataFusion's that has inequalities, or can be divided by its keys.
+    pub fn in_place_of(plan: &Plan, shortcuts: Shortcuts) -> Result<Option<Plan>> {
+        let own = plan.as_ref() as &dyn Any;
+        let has_inequalities = || JoinDef::of(plan.as_ref()).is_some_and(|join| !join.inequalities().is_empty());
+        if (own.is::<HashJoinExec>() || own.is::<NestedLoopJoinExec>())
+            && shortcuts.takes(Shortcut::RangeJoins, has_inequalities())
+        {
+            return SpillingJoinExec::plan(Arc::clone(plan), true).map(Some);
+        }
+        let Some(join) = own.downcast_ref::<HashJoinExec>() else { return Ok(None) };
         let is_anti = matches!(join.join_type, JoinType::LeftAnti | JoinType::RightAnti);
         let is_plain = !join.null_aware || (is_anti && join.on.len() == 1 && join.filter.is_none());
         // The keys of a spilled row are computed more than once.
         if !is_plain || join.on.iter().any(|(left, right)| is_volatile(left) || is_volatile(right)) {
             return Ok(None);
         }
-        SpillingJoinExec::plan(join.builder().build()?).map(Some)
+        SpillingJoinExec::plan(Arc::clone(plan), false).map(Some)
     }
 
-    fn plan(planned: HashJoinExec) -> Result<Plan> {
-        let (left, right) = (Feed::like(&planned.left), Feed::like(&planned.right));
+    fn plan(planned: Plan, is_by_range: bool) -> Result<Plan> {
+        let [left, right] = [LEFT, RIGHT].map(|side| Feed::like(planned.children()[side]));
         let feeds = vec![Arc::clone(&left) as Plan, Arc::clone(&right) as Plan];
-        let in_memory = planned.builder().with_new_children(feeds)?.reset_state().build()?;
+        let by_hash = planned.downcast_ref::<HashJoinExec>().filter(|_| !is_by_range);
+        let in_memory =
+            by_hash.map(|join| join.builder().with_new_children(feeds)?.reset_state().build()).transpose()?;
         let (probes, metrics) = (Mutex::default(), ExecutionPlanMetricsSet::new());
         let join = Arc::new(Join { planned, in_memory, left, right, probes, metrics });
         Ok(Arc::new(SpillingJoinExec { join, shared: Mutex::default() }))
@@ -86,7 +110,7 @@ impl SpillingJoinExec {
 
     fn building(&self, stream: usize, context: &Arc<TaskContext>) -> Result<Building> {
         let start = |stream: usize| -> Result<Building> {
-            let rows = self.join.planned.left.execute(stream, Arc::clone(context))?;
+            let rows = self.join.input(LEFT).execute(stream, Arc::clone(context))?;
             let build = Arc::clone(&self.join).build(rows, stream, Arc::clone(context));
             Ok(build.map(|build| build.map(Arc::new).map_err(Arc::new)).boxed().shared())
         };
@@ -102,7 +126,24 @@ impl SpillingJoinExec {
 
 impl Join {
     fn shares_build(&self) -> bool {
-        self.planned.mode == PartitionMode::CollectLeft
+        self.planned.downcast_ref::<HashJoinExec>().is_none_or(|join| join.mode == PartitionMode::CollectLeft)
+    }
+
+    fn is_by_range(&self) -> bool {
+        self.in_memory.is_none()
+    }
+
+    fn input(&self, side: usize) -> &Plan {
+        self.planned.children()[side]
+    }
+
+    fn definition(&self) -> JoinDef {
+        JoinDef::of(self.planned.as_ref()).expect("it stands for a join")
+    }
+
+    /// How many streams meet one build side.
+    fn probes_count(&self) -> usize {
+        if self.shares_build() { self.input(RIGHT).output_partitioning().partition_count() } else { 1 }
     }
 
     async fn build(
@@ -111,15 +152,22 @@ impl Join {
         stream: usize,
         context: Arc<TaskContext>,
     ) -> Result<Build> {
-        let schema = self.planned.left.schema();
-        let Block { batches, memory, rest } = Block::read(Input::new(rows), &context).await?;
+        let schema = self.input(LEFT).schema();
+        let Block { batches, memory, rest } = block(Input::new(rows), self.is_by_range(), &context).await?;
         let Some(rest) = rest else {
+            if self.shares_build() || self.input(RIGHT).output_partitioning().partition_count() == 1 {
+                probe_keys::tell(&self.definition(), self.is_by_range(), &batches, self.input(RIGHT));
+            }
+            if self.is_by_range() {
+                let join = RangeJoin::new(self.definition(), LEFT, batches, self.probes_count())?;
+                return Ok(Build::ByRange { join, _memory: memory });
+            }
             self.left.put(stream, with_columns(schema, listed(batches)));
             return Ok(Build::InMemory { _memory: memory });
         };
         let rows = with_columns(schema, keeping(listed(batches), memory).chain(rest.batches()));
-        let run = Run::new(&self.planned, &self.metrics, stream, context);
-        let grace = Grace::new(&self.planned, Workspace::new(&run));
+        let run = Run::new(self.planned.as_ref(), &self.metrics, stream, context);
+        let grace = Grace::new(self.planned.as_ref(), self.is_by_range(), Workspace::new(&run));
         Ok(Build::Spilled(grace.scatter_left(rows, 0).await?))
     }
 
@@ -131,34 +179,52 @@ impl Join {
         context: Arc<TaskContext>,
     ) -> Result<Batches> {
         let build = building.await.map_err(DataFusionError::Shared)?;
-        if let Build::Spilled(left) = &*build {
-            let run = Run::new(&self.planned, &self.metrics, stream, context);
-            let joined = self.spilled(left.clone(), rows, Workspace::new(&run)).await?;
-            return Ok(LimitStream::new(with_columns(run.schema, joined), 0, self.planned.fetch(), run.metrics).boxed());
+        if let (Build::InMemory { .. }, Some(join)) = (&*build, &self.in_memory) {
+            self.right.put(stream, rows);
+            return Ok(keeping(join.execute(stream, unmetered(&context))?.boxed(), build));
         }
-        self.right.put(stream, rows);
-        Ok(keeping(self.in_memory.execute(stream, unmetered(&context))?.boxed(), build))
+        let run = Run::new(self.planned.as_ref(), &self.metrics, stream, Arc::clone(&context));
+        let joined = match &*build {
+            Build::Spilled(left) => self.spilled(left.clone(), rows, Workspace::new(&run)).await?,
+            Build::ByRange { join, .. } => keeping(
+                Arc::clone(join).joined(rows, context, run.metrics.elapsed_compute().clone()),
+                Arc::clone(&build),
+            ),
+            Build::InMemory { .. } => unreachable!("only a hash join is fed"),
+        };
+        Ok(LimitStream::new(with_columns(run.schema, joined), 0, self.planned.fetch(), run.metrics).boxed())
     }
 
     async fn spilled(&self, left: Side, rows: SendableRecordBatchStream, workspace: Workspace) -> Result<Batches> {
-        let rows = with_columns(self.planned.right.schema(), rows);
+        let rows = with_columns(self.input(RIGHT).schema(), rows);
         // Each row of the result follows from one row of the probe side.
-        let follows_probe = self.planned.maintains_input_order()[1];
-        if follows_probe && may_be_ordered(&self.planned.right)? {
-            return order::joined(&self.planned, left, rows, workspace).await;
+        let follows_probe = !self.definition().tracks(LEFT);
+        if follows_probe
+            && let Some(join) = self.planned.downcast_ref()
+            && may_be_ordered(self.input(RIGHT))?
+        {
+            return order::joined(join, self.is_by_range(), left, rows, workspace).await;
         }
-        let grace = Grace::new(&self.planned, workspace);
+        let grace = Grace::new(self.planned.as_ref(), self.is_by_range(), workspace);
         let mut right = grace.scatter_right(rows, 0).await?;
         // Whether a row of the build side has a match depends on all streams.
         if self.shares_build() && !follows_probe {
             let mut probes = self.probes.lock();
-            if probes.len() + 1 < self.planned.right.output_partitioning().partition_count() {
+            if probes.len() + 1 < self.probes_count() {
                 probes.push(right);
                 return Ok(listed(Vec::new()));
             }
             probes.drain(..).for_each(|other| right.append(other));
         }
         Ok(grace.joined(left, right))
+    }
+}
+
+/// As many rows of a build side as there is memory for.
+async fn block(rows: Input, is_by_range: bool, context: &TaskContext) -> Result<Block> {
+    match is_by_range {
+        true => Block::read_up_to(rows, usize::MAX, range::ROW_BYTES, context).await,
+        false => Block::read(rows, context).await,
     }
 }
 
@@ -199,7 +265,7 @@ impl ExecutionPlan for SpillingJoinExec {
     }
 
     fn downcast_delegate(&self) -> Option<&dyn ExecutionPlan> {
-        Some(&self.join.planned)
+        Some(self.join.planned.as_ref())
     }
 
     fn properties(&self) -> &Arc<PlanProperties> {
@@ -221,23 +287,26 @@ impl ExecutionPlan for SpillingJoinExec {
         self.join.planned.apply_expressions(look)
     }
 
-    fn replace_children(self: Arc<Self>, children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
-        SpillingJoinExec::plan(self.join.planned.builder().with_new_children(children)?.build()?)
+    fn replace_children(self: Arc<Self>, children: Vec<Plan>, options: ReplaceChildrenOptions) -> Result<Plan> {
+        SpillingJoinExec::plan(
+            Arc::clone(&self.join.planned).replace_children(children, options)?,
+            self.join.is_by_range(),
+        )
     }
 
     fn reset_state(self: Arc<Self>) -> Result<Plan> {
-        SpillingJoinExec::plan(self.join.planned.builder().build()?)
+        SpillingJoinExec::plan(Arc::clone(&self.join.planned), self.join.is_by_range())
     }
 
     fn metrics(&self) -> Option<MetricsSet> {
-        let mut all = self.join.in_memory.metrics().unwrap_or_default();
+        let mut all = self.join.in_memory.as_ref().and_then(HashJoinExec::metrics).unwrap_or_default();
         self.join.metrics.clone_inner().iter().for_each(|metric| all.push(Arc::clone(metric)));
         Some(all)
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let building = self.building(partition, &context)?;
-        let rows = self.join.planned.right.execute(partition, Arc::clone(&context))?;
+        let rows = self.join.input(RIGHT).execute(partition, Arc::clone(&context))?;
         Ok(with_columns(self.schema(), deferred(Arc::clone(&self.join).probe(building, rows, partition, context))))
     }
 }

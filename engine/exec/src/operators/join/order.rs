@@ -19,6 +19,7 @@ use std::sync::Arc;
 
 pub(super) async fn joined(
     join: &HashJoinExec,
+    is_by_range: bool,
     left: Side,
     right: SendableRecordBatchStream,
     workspace: Workspace,
@@ -32,7 +33,7 @@ pub(super) async fn joined(
     let inputs = vec![Arc::clone(&join.left), Feed::of(with_columns(right.schema(), listed(Vec::new())))];
     let join = join.builder().with_new_children(inputs)?.with_projection(Some(projection)).build()?;
 
-    let grace = Grace::new(&join, workspace.clone());
+    let grace = Grace::new(&join, is_by_range, workspace.clone());
     let right = grace.scatter_right(right, 0).await?;
     let range = 0..right.rows_count() as u64;
     let rows = sorted(with_columns(join.schema(), grace.joined(left, right)), range, workspace);

@@ -58,7 +58,7 @@ async fn check(join: HashJoinExecBuilder) {
     let (join, dir) = (join.build_exec().unwrap(), tempfile::tempdir().unwrap());
     let runtime = runtime(&EngineOptions { memory_bytes: 1, spill: Some(Spill::open(dir.path(), 1 << 30).unwrap()) });
     let scheduling = Scheduling { clock: Arc::new(SystemClock::new()), admission: None };
-    let own = SpillingJoinExec::in_place_of(&join).unwrap().unwrap();
+    let own = SpillingJoinExec::in_place_of(&join, Shortcuts::NONE).unwrap().unwrap();
     let found = collect(Arc::clone(&own), task(SessionConfig::new(), &runtime, scheduling)).await.unwrap();
     let expected = collect(Arc::clone(&join), Arc::default()).await.unwrap();
     let [found, expected] = [found, expected].map(|batches| {

@@ -1,0 +1,116 @@
+//! Finds the matches of a batch in an index, a bounded number at a time.
+
+use super::index::{Candidates, Index, NONE, Points};
+use arrow::array::RecordBatch;
+use arrow::buffer::BooleanBuffer;
+use datafusion::common::Result;
+use std::sync::Arc;
+
+/// Which matches a searching row needs.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Wanted {
+    All,
+    Any,
+    /// So many, and the ties of the last one.
+    Nearest(usize),
+}
+
+/// Positions of left and of right rows.
+pub(super) type Pairs = [Vec<u32>; 2];
+
+pub(super) struct Search {
+    pub index: Arc<Index>,
+    pub batch: RecordBatch,
+    pub points: Points,
+    wanted: Wanted,
+    /// The rows that have not begun.
+    rows: std::vec::IntoIter<u32>,
+    /// The last one goes on first.
+    unfinished: Vec<Cursor>,
+}
+
+/// The search of one row.
+struct Cursor {
+    row: u32,
+    candidates: Candidates,
+    matches_count: usize,
+    /// How many candidates its next turn takes. It doubles, so about half of them at most are tried in vain.
+    quota: usize,
+}
+
+impl Search {
+    pub fn new(index: Arc<Index>, batch: RecordBatch, points: Points, rows: Vec<u32>, wanted: Wanted) -> Search {
+        Search { index, batch, points, wanted, rows: rows.into_iter(), unfinished: Vec::new() }
+    }
+
+    pub fn is_done(&self) -> bool {
+        self.unfinished.is_empty() && self.rows.as_slice().is_empty()
+    }
+
+    /// The rows that `Pairs` point into.
+    pub fn sides(&self) -> [&RecordBatch; 2] {
+        let mut sides = [&self.batch; 2];
+        sides[self.index.side] = &self.index.rows;
+        sides
+    }
+
+    /// Tries up to `pairs_max` candidates, of which `check` says which match; its `None` means all. If it `pads`, a row without a match is
+    /// paired with `NONE`. With `Wanted::All`, the pairs of all calls are in the order of the searching rows.
+    pub fn advance(
+        &mut self,
+        pairs_max: usize,
+        pads: bool,
+        check: impl FnOnce(&Search, Pairs) -> Result<Option<BooleanBuffer>>,
+    ) -> Result<Pairs> {
+        let (index, own) = (Arc::clone(&self.index), 1 - self.index.side);
+        let (mut turns, mut entries, mut tried) = (Vec::new(), Vec::new(), Pairs::default());
+        while entries.len().max(turns.len()) < pairs_max
+            && let Some(mut cursor) = self.unfinished.pop().or_else(|| self.begin())
+        {
+            let start = entries.len();
+            let quota = cursor.quota.min(pairs_max - start);
+            entries.extend(std::iter::from_fn(|| index.take(&mut cursor.candidates)).take(quota));
+            tried[own].resize(entries.len(), cursor.row);
+            turns.push((cursor, start..entries.len()));
+        }
+        tried[index.side] = entries.iter().map(|entry| index.row(*entry)).collect();
+        let passed = if entries.is_empty() { None } else { check(self, tried)? };
+
+        let mut found = Pairs::default();
+        for (mut cursor, turn) in turns {
+            let left = &mut cursor.candidates.entries;
+            for entry in turn.filter(|at| passed.as_ref().is_none_or(|it| it.value(*at))).map(|at| entries[at]) {
+                if entry < left.start {
+                    break;
+                }
+                found[index.side].push(index.row(entry));
+                cursor.matches_count += 1;
+                left.start = match self.wanted {
+                    Wanted::Any => entry,
+                    Wanted::Nearest(count) if count == cursor.matches_count => index.first_tie(left.start, entry),
+                    _ => left.start,
+                };
+            }
+            let is_finished = left.start >= left.end;
+            if is_finished && pads && cursor.matches_count == 0 {
+                found[index.side].push(NONE);
+            }
+            let pairs_count = found[index.side].len();
+            found[own].resize(pairs_count, cursor.row);
+            if !is_finished {
+                self.unfinished.push(Cursor { quota: cursor.quota.saturating_mul(2), ..cursor });
+            }
+        }
+        Ok(found)
+    }
+
+    fn begin(&mut self) -> Option<Cursor> {
+        let row = self.rows.next()?;
+        let quota = match self.wanted {
+            Wanted::All => usize::MAX,
+            Wanted::Any => 1,
+            Wanted::Nearest(count) => count,
+        };
+        Some(Cursor { row, candidates: self.index.candidates(&self.points, row as usize), matches_count: 0, quota })
+    }
+}
