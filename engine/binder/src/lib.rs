@@ -52,7 +52,7 @@ use types::{PgType, TimeContext};
 pub use catalog::{Catalog, Domain, Relation, RelationColumn};
 pub use definition::{DefinedTable, Definition, bind_definition};
 pub use domains::{DeclaredType, bind_element_check, bind_with_casts, constrain, unconstrained};
-pub use locking::{with_addresses, with_lock_calls};
+pub use locking::{SKIPPED_ROWS_MAX, with_addresses, with_lock_calls};
 pub use policies::bind_policies;
 pub use query::add_grouped_column;
 pub use routines::{

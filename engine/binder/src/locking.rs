@@ -22,7 +22,7 @@ use tree::{
 use types::PgType;
 
 /// So many locked rows are passed over in the search for free ones.
-const SKIPPED_ROWS_MAX: i64 = 1000;
+pub const SKIPPED_ROWS_MAX: i64 = 1000;
 /// More rows than any table has.
 const COUNT_MAX: i64 = 1 << 60;
 /// Chunk, part and row.
@@ -61,8 +61,8 @@ pub fn with_addresses(mut bound: BoundQuery, environment: &Environment) -> Resul
 }
 
 /// How many rows a query must give for its locks: its limit, its offset, and with SKIP LOCKED the rows that may be skipped.
-pub(crate) fn limit_before_locks(limit: Option<&Expr>, offset: Option<&Expr>, skips: bool) -> Option<Expr> {
-    let (mut known, mut unknown) = (if skips { SKIPPED_ROWS_MAX } else { 0 }, Vec::new());
+pub(crate) fn limit_before_locks(limit: Option<&Expr>, offset: Option<&Expr>, skipped: i64) -> Option<Expr> {
+    let (mut known, mut unknown) = (skipped, Vec::new());
     let is_given = |count: &&Expr| count.as_constant() != Some(&Constant::Null);
     for count in [limit.filter(is_given)?].into_iter().chain(offset.filter(is_given)) {
         match count.as_constant() {
@@ -113,7 +113,7 @@ impl Locking<'_> {
         }
         if (skips || rows.offset.is_some()) && !reads_rows {
             (limit, offset) = (rows.limit.take(), rows.offset.take());
-            rows.limit = limit_before_locks(limit.as_ref(), offset.as_ref(), skips);
+            rows.limit = limit_before_locks(limit.as_ref(), offset.as_ref(), if skips { SKIPPED_ROWS_MAX } else { 0 });
         }
         let mut barrier = self.ids.filtered(rows, None);
         if let Body::Select(select) = &mut barrier.body {

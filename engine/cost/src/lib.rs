@@ -3,7 +3,7 @@
 //! 1. The `cache` of each server asks the nodes for row counts and samples, and keeps a summary of each `table`.
 //! 2. That gives the estimate of a scan. `formulas` derive those of other operators, for `logical` and for `physical` plans.
 //! 3. [`optimized`] rewrites an optimized logical plan. `join_order` joins first what gives the fewest rows, and `eager` groups the
-//!    rows of a large input before they are joined.
+//!    rows of a large input before they are joined. Before that, [`widened`] finds the parts that need only their first rows.
 //! 4. [`choose_build_sides`] chooses the input of each join that becomes its hash table.
 //!
 //! Invariants
@@ -19,12 +19,14 @@ mod join_order;
 mod logical;
 mod physical;
 mod table;
+mod widening;
 
 pub use build_sides::{build_weight, choose_build_sides};
 pub use cache::{Connect, Demand, Freshness, StatisticsCache};
 pub use logical::Scans;
 pub use physical::{OwnOperators, estimate};
 pub use table::TableStatistics;
+pub use widening::{Sources, widened};
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::Transformed;

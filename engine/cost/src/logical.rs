@@ -5,6 +5,7 @@ use arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, FetchType, LogicalPlan, Operator, TableScan};
 use exec::fragment::estimate::{ColumnEstimate, Confidence, Estimate};
+use exec::widening::{FirstRows, Widening};
 use std::cell::RefCell;
 
 /// Gives the rows that a scan's filters leave, if there are statistics.
@@ -36,6 +37,12 @@ impl<'a> Estimator<'a> {
             LogicalPlan::Values(values) => counted(values.values.len()),
             LogicalPlan::EmptyRelation(_) => counted(1),
             LogicalPlan::SubqueryAlias(alias) => self.of(&alias.input),
+            LogicalPlan::Extension(own) if let Some(first) = own.node.as_any().downcast_ref::<FirstRows>() => {
+                self.of(&first.input)
+            }
+            LogicalPlan::Extension(own) if let Some(widening) = own.node.as_any().downcast_ref::<Widening>() => {
+                counted(widening.estimated_rows())
+            }
             LogicalPlan::Window(window) => self.of(&window.input),
             LogicalPlan::Sort(sort) => formulas::limited(self.of(&sort.input), sort.fetch),
             LogicalPlan::Limit(limit) => match limit.get_fetch_type() {

@@ -71,6 +71,10 @@ impl ChunkIndex {
         self.slices.values()
     }
 
+    pub fn slices_count(&self) -> usize {
+        self.slices.len()
+    }
+
     /// By time, then id.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<ChunkDef>> {
         self.slices.values().flat_map(|slice| &slice.chunks)
@@ -108,8 +112,19 @@ impl ChunkIndex {
 
     /// The chunks that have any of the times from `min` to `max`, both included, in the order of `iter`.
     pub fn between(&self, min: i64, max: i64) -> impl Iterator<Item = &Arc<ChunkDef>> {
+        self.slices_between(min, max).flat_map(|slice| &slice.chunks)
+    }
+
+    pub fn slices_between(&self, min: i64, max: i64) -> impl Iterator<Item = &Slice> {
         let first = self.slice_at(min).map_or(min, |slice| slice.time.start());
-        self.slices.iter_from(&first).take_while(move |(start, _)| **start <= max).flat_map(|(_, slice)| &slice.chunks)
+        self.slices.iter_from(&first).take_while(move |(start, _)| **start <= max).map(|(_, slice)| slice)
+    }
+
+    /// The same slices, the newest first.
+    pub fn slices_backwards(&self, min: i64, max: i64) -> impl Iterator<Item = &Slice> {
+        let floor = |time: i64| Some(self.slices.floor(&time)?.1);
+        let slices = std::iter::successors(floor(max), move |slice| floor(slice.time.start().checked_sub(1)?));
+        slices.take_while(move |slice| slice.time.end() > min)
     }
 
     /// The chunks that have any of these times. One that meets several ranges is repeated.

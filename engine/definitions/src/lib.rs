@@ -48,5 +48,5 @@ pub use table::{
     ColumnDef, ColumnSource, Compression, Dimension, DimensionKind, ForeignKeyDef, Hypertable, KeyDef, KeyKind,
     Ordering, ReferenceAction, SpaceDimension, TableDef,
 };
-pub use table_chunks::TableChunks;
+pub use table_chunks::{Slices, TableChunks};
 pub use trigger::{Firing, TriggerDef};

@@ -1,7 +1,7 @@
 //! The chunks of a table as one statement reads them. Those of a hypertable or of partitions stay in the catalog, so that a statement
 //! pays only for the chunks that it has not excluded.
 
-use crate::{ChunkDef, ChunkIndex};
+use crate::{ChunkDef, ChunkIndex, Slice};
 use parking_lot::Mutex;
 use proto::{ChunkId, TableId, TimeRanges};
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,6 +11,13 @@ use std::sync::Arc;
 type Choice = dyn Fn(&Arc<ChunkDef>) -> Arc<ChunkDef> + Send + Sync;
 /// Returns the chunks of these partitions, or of all.
 type Lookup = dyn Fn(Option<&[TableId]>) -> Vec<Arc<ChunkDef>> + Send + Sync;
+
+/// The time slices at one end of a hypertable. Those without a wanted chunk do not count.
+#[derive(Debug, Clone, Copy)]
+pub struct Slices {
+    pub count: usize,
+    pub are_newest: bool,
+}
 
 #[derive(Clone)]
 pub enum TableChunks {
@@ -50,6 +57,11 @@ impl TableChunks {
         }
     }
 
+    /// `None` unless they are a hypertable's.
+    pub fn slices_count(&self) -> Option<usize> {
+        if let TableChunks::Indexed(index, _) = self { Some(index.slices_count()) } else { None }
+    }
+
     pub fn times(&self) -> TimeRanges {
         match self {
             TableChunks::Indexed(index, _) => index.times().clone(),
@@ -63,6 +75,16 @@ impl TableChunks {
 
     /// The wanted chunks that have a time in each of the `bounds`.
     pub fn matching(&self, bounds: &[TimeRanges], is_wanted: impl Fn(&ChunkDef) -> bool) -> Vec<Arc<ChunkDef>> {
+        self.matching_in(None, bounds, is_wanted)
+    }
+
+    /// The same, but a hypertable's only as far as they are in `slices`.
+    pub fn matching_in(
+        &self,
+        slices: Option<Slices>,
+        bounds: &[TimeRanges],
+        is_wanted: impl Fn(&ChunkDef) -> bool,
+    ) -> Vec<Arc<ChunkDef>> {
         let matches = |chunk: &&Arc<ChunkDef>| {
             bounds.iter().all(|times| times.has_any_of(chunk.time.start(), chunk.time.end() - 1)) && is_wanted(chunk)
         };
@@ -73,8 +95,20 @@ impl TableChunks {
                 let span = bounds.iter().try_fold((i64::MIN, i64::MAX), |(min, max), times| {
                     Some((min.max(times.iter().next()?.start()), max.min(times.iter().next_back()?.end())))
                 });
-                let near = span.into_iter().flat_map(|(min, max)| index.between(min, max));
-                near.filter(matches).map(&**choose).collect()
+                let Some((min, max)) = span else { return Vec::new() };
+                let counts = |slice: &&Slice| slice.chunks.iter().any(|chunk| matches(&chunk));
+                let (min, max) = match slices {
+                    None => (min, max),
+                    Some(Slices { count, are_newest: true }) => {
+                        let last = index.slices_backwards(min, max).filter(counts).take(count).last();
+                        (last.map_or(min, |last| last.time.start()), max)
+                    }
+                    Some(Slices { count, are_newest: false }) => {
+                        let last = index.slices_between(min, max).filter(counts).take(count).last();
+                        (min, last.map_or(max, |last| last.time.start()))
+                    }
+                };
+                index.between(min, max).filter(matches).map(&**choose).collect()
             }
         }
     }

@@ -70,6 +70,7 @@ impl InnerPlans for CutInnerPlans {
                     | "ScalarSubqueryExec"
                     | "SortExec"
                     | "SortPreservingMergeExec"
+                    | "WideningExec"
             ),
         };
         own && plan.children().into_iter().all(|child| self.is_reusable(child))

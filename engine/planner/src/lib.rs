@@ -12,8 +12,8 @@
 //! 5. Executing the rest makes each `exchange` call `NodeQueries::execute`. On the nodes, `exec` runs the fragment, and batches stream
 //!    back. `explain` shows such a plan, with the `titles` that PostgreSQL's users know.
 //!
-//! Two kinds of operators have further plans made while they run: those of `prometheus`, and those of the crate `subqueries`
-//! (`inner_plan`).
+//! Three kinds of operators have further plans made while they run: those of `prometheus`, those of the crate `subqueries`
+//! (`inner_plan`), and those of `exec::widening` (`engine/attempts`).
 //!
 //! Memory plays no part in a plan: an operator that finds none spills where it runs (`exec::operators`).
 //!

@@ -51,12 +51,19 @@ async fn compare(client: &mut Client, view: &str, table: &str, before: &str) -> 
     let found = client
         .ask(&format!("{begin}; {before}; SELECT day, sum(n), sum(total) FROM {view} GROUP BY 1 ORDER BY 1"))
         .await?;
+    // This one is widened.
+    let newest = client
+        .ask(&format!(
+            "SELECT time_bucket('1 day', time), count(*), sum(v) FROM {table} GROUP BY 1 ORDER BY 1 DESC LIMIT 2"
+        ))
+        .await?;
     let expected =
         format!("SELECT time_bucket('1 day', time), count(*), sum(v) FROM {table} GROUP BY 1 ORDER BY 1; ROLLBACK");
     let expected = client.ask(&expected).await?;
     // Rows of `hasty` may have gone in between.
     if table == "twin" || crashes == client.world.crashes.load(Ordering::SeqCst) {
         assert_eq!(found, expected, "{view} is not what {table} has");
+        assert!(newest.iter().eq(expected.iter().rev().take(2)), "the newest days of {table} are not {newest:?}");
         client.world.count("compared");
     }
     Ok(())

@@ -3,6 +3,7 @@
 //!
 //! This is the way of an outermost query over tables and simple views. All other plans lock their rows through `lock_calls`.
 
+use super::lock_guesses::Guess;
 use super::locked_keys::LockedKeys;
 use super::row_locks::{found_addresses, lock_rows, row_is_held, unless_held};
 use crate::query;
@@ -10,7 +11,7 @@ use crate::renewal::Renewal;
 use crate::session::Session;
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
-use binder::{BoundLocking, Environment, RowsCount, Variables, Waiting, bind_locking};
+use binder::{BoundLocking, BoundQuery, Environment, RowsCount, Variables, Waiting, bind_locking};
 use cluster::locks::Mode;
 use datafusion::scalar::ScalarValue;
 use futures::StreamExt;
@@ -39,6 +40,7 @@ pub struct LockingPlan {
     shown_count: usize,
     targets: Vec<(Target, WriteKind)>,
     waiting: Waiting,
+    guesses: Vec<Guess>,
     /// For a cursor: the columns of each target that the query gives after all addresses.
     identities: Option<Vec<Vec<ColumnId>>>,
     /// They come last in the query.
@@ -90,7 +92,7 @@ async fn prepare_for(
         return Ok(None);
     }
     let bind = |environment: &Environment| bind_locking(query, declared, &Environment { variables, ..*environment });
-    let (Some(BoundLocking { query: mut bound, targets, waiting }), basis) =
+    let (Some(BoundLocking { query: mut bound, targets, waiting, guesses }), basis) =
         Box::pin(write::bound(session, bind)).await?
     else {
         return Ok(None);
@@ -128,14 +130,19 @@ async fn prepare_for(
     for (target, _) in targets.iter().filter(|(_, kind)| *kind == WriteKind::Lock && !spares_keys) {
         keys.add(&catalog, target, &mut bound);
     }
-    let bound: Arc<dyn Bindable> = if variables.is_empty() { Arc::new(ForClient(bound)) } else { Arc::new(bound) };
+    let bindable = |bound: BoundQuery| -> Arc<dyn Bindable> {
+        if variables.is_empty() { Arc::new(ForClient(bound)) } else { Arc::new(bound) }
+    };
+    let mut guesses = Vec::from_iter(guesses.into_iter().map(|guess| Guess::new(&bound, guess, bindable)));
     let own = relations(session, &targets).await?;
-    let query = query::prepare_bindable(session, bound, &own).await?;
+    let query = query::prepare_bindable(session, bindable(bound), &own).await?;
+    guesses.retain(|_| query.prepared.may_repeat());
     Ok(Some(LockingPlan {
         query,
         shown_count,
         targets,
         waiting,
+        guesses,
         identities,
         keys,
         row_key,
@@ -226,11 +233,18 @@ async fn locked_rows(
         start.turn = key.turn(session, params).await?;
     }
     let (mut current, mut waits_count) = (plan.renewal.take(), 0);
+    let mut skipped = 0;
     let locked = loop {
         current = renewed(session, query, plan, current).await?;
         let plan = current.as_ref().unwrap_or(plan);
-        let locked = match attempt(session, plan, params).await {
-            Ok(locked) => locked,
+        let locked = match attempt(session, plan, params, skipped).await {
+            Ok(Found::Locked(locked)) => locked,
+            Ok(Found::TooFew { skipped: more }) => {
+                proto::mark!("retry: more rows were locked than guessed");
+                start.roll_back(&mut session.txn, &mut session.client).await?;
+                skipped = more;
+                continue;
+            }
             Err(error) => {
                 start.again(&mut session.txn, &mut session.client, error, false).await?;
                 continue;
@@ -305,7 +319,16 @@ async fn renewed(
     }
 }
 
-async fn attempt(session: &mut Session, plan: &LockingPlan, params: &[ScalarValue]) -> Result<Spool> {
+enum Found {
+    Locked(Spool),
+    /// Others hold more rows than a guess has allowed for.
+    TooFew {
+        skipped: usize,
+    },
+}
+
+/// It expects to skip more than `skipped` rows.
+async fn attempt(session: &mut Session, plan: &LockingPlan, params: &[ScalarValue], skipped: usize) -> Result<Found> {
     let own = relations(session, &plan.targets).await?;
     // These may be changed by the time they are tried, and would make the statement begin again.
     let mut held = HashSet::new();
@@ -316,20 +339,27 @@ async fn attempt(session: &mut Session, plan: &LockingPlan, params: &[ScalarValu
         let transaction = transaction.lock().await;
         held.retain(|row| !transaction.has_turn(*row));
     }
-    let (_, stream) = query::rows_with(session, &plan.query, params, &own).await?;
+    let guess = Guess::above(skipped.max(held.len()), &plan.guesses, session);
+    let chosen = if let Some(guess) = guess { Box::pin(guess.plan(session, &own)).await? } else { &plan.query };
+    let (_, stream) = query::rows_with(session, chosen, params, &own).await?;
     let rows = session.txn.spool().filled(stream).await?;
     match plan.waiting {
         Waiting::Skip { limit, offset } => {
             let limit = count_of(limit, params, "LIMIT", "2201W")?.unwrap_or(u64::MAX);
             let offset = count_of(offset, params, "OFFSET", "2201X")?.unwrap_or(0);
-            free(&mut session.txn, plan, (limit, offset), &rows, &held).await
+            let locked = free(&mut session.txn, plan, (limit, offset), &rows, &held).await?;
+            let spare = (rows.rows_count() as u64).saturating_sub(limit.saturating_add(offset));
+            Ok(match guess.filter(|guess| (locked.rows_count() as u64) < limit && spare >= guess.skipped as u64) {
+                Some(guess) => Found::TooFew { skipped: guess.skipped },
+                None => Found::Locked(locked),
+            })
         }
         Waiting::Wait | Waiting::NoWait => {
             let mut portions = rows.portions();
             while let Some(portion) = portions.next().await? {
                 lock(&mut session.txn, plan, &portion, plan.waiting == Waiting::NoWait).await?;
             }
-            Ok(rows)
+            Ok(Found::Locked(rows))
         }
     }
 }

@@ -6,6 +6,7 @@
 pub mod calls;
 pub mod endpoints;
 mod lock_calls;
+mod lock_guesses;
 mod locked_keys;
 pub mod locking;
 mod row_locks;

@@ -3,7 +3,7 @@
 //! All other queries take their locks as `crate::locking` has it.
 
 use super::target::Writable;
-use crate::locking::limit_before_locks;
+use crate::locking::{SKIPPED_ROWS_MAX, limit_before_locks};
 use crate::query::{row_locks, selection};
 use crate::scope::Role;
 use crate::{Binder, BoundQuery, Environment, errors};
@@ -18,12 +18,17 @@ use types::PgType;
 /// The errors of a view that cannot be written through.
 const NOT_UPDATABLE: [SqlState; 2] = [SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, SqlState::WRONG_OBJECT_TYPE];
 
+/// How many rows SKIP LOCKED expects to skip at first, and then.
+const SKIPPED_GUESSES: [u16; 2] = [8, 64];
+
 #[derive(Debug, Clone)]
 pub struct BoundLocking {
     /// Behind the columns that were asked for come three for each target: the address of its row.
     pub query: BoundQuery,
     pub targets: Vec<(Target, LockStrength)>,
     pub waiting: Waiting,
+    /// For SKIP LOCKED: lower limits to try first, each with the number of rows that it allows for skipping.
+    pub guesses: Vec<(u16, Expr)>,
 }
 
 /// What happens at a row that another transaction holds.
@@ -68,13 +73,17 @@ pub fn bind_locking(
     if query.locks() != locks {
         return Ok(None);
     }
+    let guess = |skipped: u16| {
+        Some((skipped, limit_before_locks(query.limit.as_ref(), query.offset.as_ref(), skipped.into())?))
+    };
+    let guesses = SKIPPED_GUESSES.into_iter().filter(|_| wait == LockWait::Skip).filter_map(guess).collect();
     let waiting = match wait {
         LockWait::Wait => Some(Waiting::Wait),
         LockWait::Fail => Some(Waiting::NoWait),
         LockWait::Skip => skipping(&mut query)?,
     };
     let (Some(waiting), Some(targets)) = (waiting, binder.locked_tables(&mut query, &locks)?) else { return Ok(None) };
-    Ok(Some(BoundLocking { query: binder.finish(query, parameters.len())?, targets, waiting }))
+    Ok(Some(BoundLocking { query: binder.finish(query, parameters.len())?, targets, waiting, guesses }))
 }
 
 fn has_only_aggregates(query: &Query) -> bool {
@@ -162,7 +171,7 @@ fn skipping(query: &mut Query) -> Result<Option<Waiting>> {
         return Err(errors::syntax("SKIP LOCKED and WITH TIES options cannot be used together"));
     }
     let counts = rows_count(query.limit.as_ref()).zip(rows_count(query.offset.as_ref()));
-    query.limit = limit_before_locks(query.limit.as_ref(), query.offset.take().as_ref(), true);
+    query.limit = limit_before_locks(query.limit.as_ref(), query.offset.take().as_ref(), SKIPPED_ROWS_MAX);
     Ok(counts.map(|(limit, offset)| Waiting::Skip { limit, offset }))
 }
 

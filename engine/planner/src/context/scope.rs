@@ -3,6 +3,7 @@
 use super::relations::{QueryContext, Relation};
 use super::restricted::Restricted;
 use cost::{StatisticsCache, TableStatistics};
+use datafusion::common::ScalarValue;
 use definitions::continuous::Imported;
 use parking_lot::Mutex;
 use proto::{Result, Shortcut, Shortcuts, TableId};
@@ -28,6 +29,8 @@ pub(crate) struct Scope {
     pub takes_dictionaries: AtomicBool,
     /// Set when its plan is ready to run.
     pub meter: OnceLock<Arc<Meter>>,
+    /// Of the parameters of its template, if parts of that are planned while it runs.
+    pub values: OnceLock<Vec<ScalarValue>>,
     next_scan: AtomicU32,
     /// What EXPLAIN says of continuous aggregates.
     notes: Mutex<Vec<String>>,
@@ -43,6 +46,7 @@ impl Scope {
             volatile_reads: Mutex::default(),
             takes_dictionaries: AtomicBool::new(false),
             meter: OnceLock::new(),
+            values: OnceLock::new(),
             next_scan: AtomicU32::new(0),
             notes: Mutex::default(),
         }
@@ -131,6 +135,15 @@ impl Scope {
 
     pub fn answers(&self) -> Vec<Answer> {
         self.answers.lock().values().cloned().collect()
+    }
+
+    pub fn values(&self) -> &[ScalarValue] {
+        self.values.get().map_or(&[], Vec::as_slice)
+    }
+
+    /// A scan of a template has this number already.
+    pub fn note_scan(&self, number: u32) {
+        self.next_scan.fetch_max(number + 1, Ordering::Relaxed);
     }
 
     /// Numbers the scans of a plan, and what else its fragments read.

@@ -17,19 +17,19 @@ use std::sync::Arc;
 use types::{PgType, Zone};
 
 /// A statement whose names and types are known. `run` plans it anew when its relations have changed, or when the plan holds
-/// settings or a time that are not those of the run.
+/// settings or a time that are not those of the run. It is cheap to clone.
 #[derive(Clone)]
 pub struct Prepared {
     pub(super) query: Arc<dyn Bindable>,
     pub(super) plan: Arc<LogicalPlan>,
-    pub(super) params: Vec<PgType>,
-    pub(super) columns: Vec<OutputColumn>,
-    pub(super) dependencies: Dependencies,
+    pub(super) params: Arc<[PgType]>,
+    pub(super) columns: Arc<[OutputColumn]>,
+    pub(super) dependencies: Arc<Dependencies>,
     /// What it looked up, for a run in the same breath.
     pub(super) fresh: Option<Arc<Scope>>,
     pub(super) cache: Arc<PlanCache>,
     /// Those under which `plan` was made. Its constants are always read in their zone and styles.
-    pub(super) settings: SettingsKey,
+    pub(super) settings: Arc<SettingsKey>,
     /// The `now()` under which `plan` was made, if that matters.
     pub(super) now_us: Option<i64>,
     /// Lowering needs the values of its parameters, as for the offset of a window frame. `plan` only tells its columns then.
@@ -57,6 +57,11 @@ impl Prepared {
     /// Whether it calls a function that the session's task must answer.
     pub fn calls_session(&self) -> bool {
         any_node(&self.plan, |node| any_expr(node, host::calls_session) || crate::prometheus::calls_session(node))
+    }
+
+    /// Whether a second run at the same snapshot has no effect.
+    pub fn may_repeat(&self) -> bool {
+        !self.calls_session() && !any_node(&self.plan, |node| any_expr(node, |expr| expr.is_volatile()))
     }
 
     pub fn dependencies(&self) -> &Dependencies {
@@ -92,7 +97,7 @@ impl Prepared {
 
     /// Values in the types of its parameters. One such as a `jsonb` is a text to Arrow, so it takes its type along as a constant does.
     pub(super) fn typed(&self, values: &[ScalarValue]) -> Result<Vec<ScalarAndMetadata>> {
-        let types = &self.params;
+        let types = self.params();
         if values.len() != types.len() {
             let message = format!(
                 "bind message supplies {} parameters, but the statement requires {}",
@@ -104,6 +109,7 @@ impl Prepared {
         let typed = values.iter().zip(types).map(|(value, ty)| {
             let value = match ty {
                 PgType::Numeric(_) => convert_scalar(value, &ty.arrow(), Zone::UTC, 0),
+                _ if value.data_type() == ty.arrow() => Ok(value.clone()),
                 _ => value.cast_to(&ty.arrow()),
             };
             let metadata = (ty.has_own_text() || matches!(ty, PgType::Bpchar(_)))

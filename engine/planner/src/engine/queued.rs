@@ -60,6 +60,7 @@ impl Engine {
 /// Other plans never wait, so that an operator can always look at the system views and cancel a query.
 fn may_read_much(plan: &Plan) -> bool {
     matches!(plan.name(), "RemoteExec" | "PromqlExec" | "StreamingTableExec" | "LazyMemoryExec" | "WorkTableExec")
+        || plan.name() == "WideningExec"
         || plan.downcast_ref::<ApplyExec>().is_some_and(|apply| may_read_much(&apply.inner()))
         || plan.children().into_iter().any(may_read_much)
 }

@@ -15,7 +15,7 @@ use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::{DFSchema, Result, ScalarValue};
-use datafusion::datasource::source_as_provider;
+use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::logical_expr::execution_props::ExecutionProps;
 use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext;
 use datafusion::logical_expr::utils::conjunction;
@@ -23,7 +23,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan, TableProviderFilterPushDown, T
 use datafusion::physical_expr::create_physical_expr;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::filter::FilterExec;
-use definitions::TableDef;
+use definitions::{Slices, TableDef};
 use exec::fragment::scan::{ChunkScan, RelationName, ScanSource, ScannedColumn};
 use functions::error::raise;
 use futures::future::{BoxFuture, ready};
@@ -41,13 +41,14 @@ pub(crate) fn scope(state: &dyn Session) -> Arc<Scope> {
     state.config().get_extension::<Scope>().expect("the engine plans with its scope in the config")
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct HypertableProvider {
     name: RelationName,
     table: Arc<TableDef>,
     /// The table's columns, and behind them the system columns.
     schema: SchemaRef,
     system_columns: Vec<ColumnId>,
+    slices: Option<Slices>,
 }
 
 /// The stored table that `scan` reads.
@@ -60,6 +61,23 @@ pub(crate) fn scanned_table(scan: &TableScan) -> Option<Arc<TableDef>> {
 pub(crate) fn scanned_relation(scan: &TableScan) -> Option<RelationName> {
     let provider = source_as_provider(&scan.source).ok()?;
     provider.downcast_ref::<HypertableProvider>().map(|own| own.name.clone())
+}
+
+fn provider_of(scan: &TableScan) -> Option<HypertableProvider> {
+    source_as_provider(&scan.source).ok()?.downcast_ref().cloned()
+}
+
+pub(crate) fn with_slices(scan: TableScan, slices: Slices) -> TableScan {
+    let Some(own) = provider_of(&scan) else { return scan };
+    TableScan { source: provider_as_source(Arc::new(HypertableProvider { slices: Some(slices), ..own })), ..scan }
+}
+
+/// Whether the scan is limited to some slices, and its filters leave fewer than `ratio` times as many.
+pub(crate) fn has_few_slices(scan: &TableScan, ratio: usize, scope: &Scope) -> bool {
+    let Some(HypertableProvider { name, slices: Some(slices), .. }) = provider_of(scan) else { return false };
+    let wider = Slices { count: slices.count * ratio, ..slices };
+    let found = Located::of(&name, scan.projected_schema.as_arrow(), &scan.filters, Some(wider), scope.values(), scope);
+    found.is_ok_and(|found| found.source.chunks.chunk_by(|a, b| a.time == b.time).count() < wider.count)
 }
 
 /// Whether a plan holds rows that were made as it was planned, such as those of `generate_series`.
@@ -94,7 +112,8 @@ impl HypertableProvider {
             .chain(system.iter().map(|(name, ty, id)| system_field(name, ty, *id)));
         let schema =
             if system.is_empty() { table.schema() } else { Arc::new(Schema::new(columns.collect::<Vec<_>>())) };
-        HypertableProvider { name, table, schema, system_columns: system.iter().map(|(.., id)| *id).collect() }
+        let system_columns = system.iter().map(|(.., id)| *id).collect();
+        HypertableProvider { name, table, schema, system_columns, slices: None }
     }
 
     fn column(&self, index: usize) -> Result<ScannedColumn> {
@@ -159,7 +178,8 @@ impl HypertableProvider {
         let schema = Arc::new(self.schema.project(&indices)?);
         let template = TemplateValues::of(state);
         let values = template.as_ref().map_or(&[][..], |template| &template.0);
-        let Located { source, predicates, narrowing } = Located::of(&self.name, &schema, filters, values, &scope)?;
+        let Located { source, predicates, narrowing } =
+            Located::of(&self.name, &schema, filters, self.slices, values, &scope)?;
         // At least two, so that DataFusion plans every exchange the fragmenter may have to cut at.
         let streams = state.config().target_partitions().max(2);
         let scan = ChunkScan::new(scope.next_scan(), schema, columns, predicates, limit, streams, Some(source));
@@ -181,6 +201,7 @@ impl Located {
         name: &RelationName,
         schema: &Schema,
         filters: &[Expr],
+        slices: Option<Slices>,
         values: &[ScalarValue],
         scope: &Scope,
     ) -> Result<Located> {
@@ -200,7 +221,7 @@ impl Located {
         let excluding = if excludes { &predicates[..] } else { &[] };
         let is_shown = scope.statistics.access.get().is_none_or(|access| access.is_for_explain);
         let count = if is_shown { chunks.count() } else { chunks.rough_count() };
-        let chunks = bounds::surviving(&table, &chunks, excluding);
+        let chunks = bounds::surviving_in(slices, &table, &chunks, excluding);
         let chunks_total = count.max(chunks.len());
         let (relation, filters) = (name.clone(), filters.to_vec());
         let aggregate = scope.context.relations.aggregates().and_then(|aggregates| {
@@ -211,7 +232,7 @@ impl Located {
                 .map(|own| aggregates.name(own.view))
         });
         let mut source =
-            ScanSource { table, aggregate, chunks, chunks_total, relation, filters, as_of, estimate: None };
+            ScanSource { table, aggregate, chunks, chunks_total, relation, filters, slices, as_of, estimate: None };
         if let Some(statistics) = scope.statistics.of(source.table.id) {
             conditions.retain(|condition| {
                 bounds::predicates(&source.table, zone, std::slice::from_ref(condition)).is_empty()

@@ -11,6 +11,7 @@ use datafusion::catalog::Session;
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, TableScan};
+use exec::fragment::estimate::Estimate;
 use proto::NodeName;
 use semantics::plans::any_node;
 use std::collections::{BTreeMap, HashSet};
@@ -73,18 +74,16 @@ impl Needs {
 
     /// `cost::optimized`, by what was gathered.
     pub fn optimized(&self, plan: &LogicalPlan, session: &dyn Session) -> Option<LogicalPlan> {
-        let template = TemplateValues::of(session);
-        let values = template.as_ref().map_or(&[][..], |template| &template.0);
-        let estimate = |scan: &TableScan| {
-            let (name, schema) = (scanned_relation(scan)?, scan.projected_schema.as_arrow());
-            Located::of(&name, schema, &scan.filters, values, &self.scope)
-                .ok()?
-                .source
-                .estimate
-                .map(Arc::unwrap_or_clone)
-        };
-        cost::optimized(plan, &estimate, self.scope.shortcuts())
+        cost::optimized(plan, &|scan| estimate(scan, session, &self.scope), self.scope.shortcuts())
     }
+}
+
+/// By the statistics that were gathered.
+pub(crate) fn estimate(scan: &TableScan, session: &dyn Session, scope: &Scope) -> Option<Estimate> {
+    let template = TemplateValues::of(session);
+    let values = template.as_ref().map_or(&[][..], |template| &template.0);
+    let (name, schema) = (scanned_relation(scan)?, scan.projected_schema.as_arrow());
+    Located::of(&name, schema, &scan.filters, None, values, scope).ok()?.source.estimate.map(Arc::unwrap_or_clone)
 }
 
 /// For a run of a cached plan: puts what the server knows of a table into the scope.

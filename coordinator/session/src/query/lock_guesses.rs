@@ -1,0 +1,44 @@
+//! The guesses of an outermost SKIP LOCKED: its query with lower limits. The session takes the locks of such a query after its plan has
+//! ended, so `exec::widening` could not tell whether a guess was enough.
+
+use crate::query::prepare_bindable;
+use crate::session::Session;
+use binder::BoundQuery;
+use planner::Bindable;
+use proto::{Result, Shortcut};
+use std::sync::{Arc, OnceLock};
+use tree::Expr;
+use write::{LocalRelations, QueryPlan};
+
+pub(super) struct Guess {
+    /// How many rows it allows for skipping.
+    pub skipped: usize,
+    query: Arc<dyn Bindable>,
+    plan: OnceLock<QueryPlan>,
+}
+
+impl Guess {
+    pub fn new(
+        bound: &BoundQuery,
+        (skipped, limit): (u16, Expr),
+        bindable: impl Fn(BoundQuery) -> Arc<dyn Bindable>,
+    ) -> Guess {
+        let mut bound = bound.clone();
+        bound.query.limit = Some(limit);
+        Guess { skipped: skipped.into(), query: bindable(bound), plan: OnceLock::new() }
+    }
+
+    /// The first that skips more rows. A part of another statement gets none, because it could not release its locks to try again.
+    pub fn above<'a>(skipped: usize, guesses: &'a [Guess], session: &Session) -> Option<&'a Guess> {
+        let first = || guesses.iter().find(|guess| guess.skipped > skipped && !session.nesting.parts.rerun_together());
+        session.txn.variables.shortcuts().attempt(Shortcut::Widening, first)
+    }
+
+    pub async fn plan(&self, session: &mut Session, own: &LocalRelations) -> Result<&QueryPlan> {
+        if let Some(plan) = self.plan.get() {
+            return Ok(plan);
+        }
+        let plan = prepare_bindable(session, Arc::clone(&self.query), own).await?;
+        Ok(self.plan.get_or_init(|| plan))
+    }
+}

@@ -1,0 +1,205 @@
+//! The operator that tries one guess after the other. It can be executed any number of times.
+
+use super::first_rows::{collected, has_all_rows};
+use super::{Enough, Widening};
+use crate::fragment::answer::conformed;
+use arrow::array::{Array, RecordBatch};
+use datafusion::common::stats::Precision;
+use datafusion::common::{Result, Statistics};
+use datafusion::execution::TaskContext;
+use datafusion::logical_expr::LogicalPlan;
+use datafusion::physical_plan::execution_plan::SchedulingType;
+use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet};
+use datafusion::physical_plan::statistics::StatisticsArgs;
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use datafusion::physical_plan::{ExecutionPlan, PlanProperties, SendableRecordBatchStream, execute_stream};
+use functions::error::{from_datafusion, raise};
+use futures::future::{BoxFuture, ready};
+use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt, stream};
+use parking_lot::Mutex;
+use proto::{Error, SqlState};
+use semantics::plans::{Plan, unordered};
+use semantics::{display_by_name, operator_methods};
+use std::any::Any;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+type Rows = BoxStream<'static, Result<RecordBatch>>;
+
+/// One plan of a [`Widening`]. All runs of a cached statement share it.
+#[derive(Debug)]
+pub struct Attempt {
+    pub plan: LogicalPlan,
+    /// Whether the planner should keep a template for later runs.
+    pub is_cached: AtomicBool,
+    pub template: Mutex<Option<Arc<dyn Any + Send + Sync>>>,
+}
+
+/// The planner's part. A `&'static` one is an extension of the task's config.
+pub trait AttemptPlanner: Sync {
+    /// Makes a plan that is ready for one run. Also tells whether it is expected to read little.
+    fn planned<'a>(&self, attempt: &'a Attempt, context: &'a TaskContext) -> BoxFuture<'a, Result<(Plan, bool)>>;
+
+    /// Whether the guess is a number of time slices, and the conditions of this run leave not many more.
+    fn saves_little(&self, attempt: &Attempt, context: &TaskContext) -> bool;
+}
+
+#[derive(Debug, Clone)]
+pub struct WideningExec {
+    /// The last one has no guess.
+    attempts: Arc<[Attempt]>,
+    enough: Enough,
+    estimated_rows: usize,
+    /// Whether the latest plan, in any run of the statement, was expected to read little.
+    is_small: Arc<AtomicBool>,
+    /// For EXPLAIN: how many plans were made, and the latest.
+    latest: Arc<Mutex<Option<(u64, Plan)>>>,
+    properties: Arc<PlanProperties>,
+    metrics: ExecutionPlanMetricsSet,
+}
+
+impl WideningExec {
+    pub fn new(widening: &Widening, is_cached: bool) -> WideningExec {
+        let attempts = widening.guesses.iter().chain([&widening.plain]).map(|plan| Attempt {
+            plan: plan.clone(),
+            is_cached: is_cached.into(),
+            template: Mutex::default(),
+        });
+        let properties = unordered(Arc::clone(widening.plain.schema().inner()), 1);
+        WideningExec {
+            attempts: attempts.collect(),
+            enough: widening.enough,
+            estimated_rows: widening.estimated_rows(),
+            is_small: Arc::default(),
+            latest: Arc::default(),
+            properties: Arc::new(properties.with_scheduling_type(SchedulingType::Cooperative)),
+            metrics: ExecutionPlanMetricsSet::new(),
+        }
+    }
+
+    pub fn is_small(&self) -> bool {
+        self.is_small.load(Ordering::Relaxed)
+    }
+
+    /// The number of runs so far, and the plan of the latest.
+    pub fn latest(&self) -> Option<(u64, Plan)> {
+        self.latest.lock().clone()
+    }
+
+    /// Plans the attempt with this number, or the last one in its place. Also tells whether the plan has a guess.
+    ///
+    /// # Errors
+    /// Of planning.
+    pub async fn planned(&self, number: usize, context: &TaskContext) -> Result<(Plan, bool)> {
+        let (planner, plain) = (planner(context), self.attempts.len() - 1);
+        let is_guess = number < plain && !planner.saves_little(&self.attempts[number], context);
+        // The plan before may hold the table of a join.
+        let runs_count = self.latest.lock().take().map_or(0, |(count, _)| count);
+        let (plan, is_small) = planner.planned(&self.attempts[if is_guess { number } else { plain }], context).await?;
+        self.is_small.store(is_small, Ordering::Relaxed);
+        *self.latest.lock() = Some((runs_count + 1, Arc::clone(&plan)));
+        Ok((plan, is_guess))
+    }
+
+    /// Returns the rows to pass on, and where to go on if the reader wants more.
+    async fn run(
+        &self,
+        Progress { number, given }: Progress,
+        context: &Arc<TaskContext>,
+    ) -> Result<(Rows, Option<Progress>)> {
+        let ((plan, is_guess), plain) = (self.planned(number, context).await?, self.attempts.len() - 1);
+        let rows = execute_stream(Arc::clone(&plan), Arc::clone(context))?;
+        if !is_guess {
+            return Ok((after(given, rows.boxed()), None));
+        }
+        let (batches, memory) = match collected(rows, context).await.map_err(from_datafusion) {
+            Err(error) if may_come_from_guess(&error) => {
+                proto::mark!("retry: a guess has failed");
+                return Ok((stream::empty().boxed(), Some(Progress { number: plain, given })));
+            }
+            outcome => outcome.map_err(raise)?,
+        };
+        let count = batches.iter().map(RecordBatch::num_rows).sum::<usize>();
+        let is_enough = match self.enough {
+            Enough::Rows(wanted) => count >= wanted,
+            Enough::Values => batches.iter().flat_map(RecordBatch::columns).all(|it| it.logical_null_count() == 0),
+            Enough::ReaderStops => false,
+        };
+        let rows = stream::iter(batches).map(move |batch| {
+            let _kept = &memory;
+            Ok(batch)
+        });
+        let rows = after(given, rows.boxed());
+        if is_enough || has_all_rows(&plan) {
+            return Ok((rows, None));
+        }
+        Ok(match self.enough {
+            // All new rows tie, and those of the next guess probably would too.
+            Enough::ReaderStops if count <= given => (rows, Some(Progress { number: plain, given })),
+            Enough::ReaderStops => (rows, Some(Progress { number: number + 1, given: count })),
+            Enough::Rows(_) | Enough::Values => {
+                proto::mark!("retry: a guess was too small");
+                (stream::empty().boxed(), Some(Progress { number: number + 1, given }))
+            }
+        })
+    }
+}
+
+#[derive(Default)]
+struct Progress {
+    /// Of the next attempt.
+    number: usize,
+    /// How many rows have been passed on.
+    given: usize,
+}
+
+fn planner(context: &TaskContext) -> &'static dyn AttemptPlanner {
+    *context.session_config().get_extension::<&'static dyn AttemptPlanner>().expect("the engine puts it into each task")
+}
+
+/// A guess holds its rows in memory, and may compute with the aggregates of an incomplete bucket.
+fn may_come_from_guess(error: &Error) -> bool {
+    error.code == SqlState::OUT_OF_MEMORY || error.code.as_str().starts_with(['2', 'P'])
+}
+
+fn after(mut skipped: usize, rows: Rows) -> Rows {
+    let rest = rows.map_ok(move |batch| {
+        let start = skipped.min(batch.num_rows());
+        skipped -= start;
+        batch.slice(start, batch.num_rows() - start)
+    });
+    rest.try_filter(|batch| ready(batch.num_rows() > 0)).boxed()
+}
+
+display_by_name!(WideningExec);
+
+impl ExecutionPlan for WideningExec {
+    operator_methods!(name("WideningExec"), properties, leaf, no_expressions, metrics);
+
+    fn reset_state(self: Arc<Self>) -> Result<Plan> {
+        let (latest, metrics) = (Arc::default(), ExecutionPlanMetricsSet::new());
+        Ok(Arc::new(WideningExec { latest, metrics, ..Self::clone(&self) }))
+    }
+
+    fn statistics_from_inputs(&self, _: &[Arc<Statistics>], _: &StatisticsArgs) -> Result<Arc<Statistics>> {
+        Ok(Arc::new(Statistics::new_unknown(&self.schema()).with_num_rows(Precision::Inexact(self.estimated_rows))))
+    }
+
+    fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+        let (own, schema, metrics) = (self.clone(), self.schema(), BaselineMetrics::new(&self.metrics, partition));
+        let runs = stream::try_unfold(Some(Progress::default()), move |progress| {
+            let (own, context) = (own.clone(), Arc::clone(&context));
+            async move {
+                let Some(progress) = progress else { return Ok(None) };
+                own.run(progress, &context).await.map(Some)
+            }
+        });
+        let rows = runs.try_flatten().map(move |batch: Result<RecordBatch>| {
+            let batch = batch?;
+            metrics.record_output(batch.num_rows());
+            conformed(batch, &schema).map_err(raise)
+        });
+        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), rows)))
+    }
+}

@@ -1,0 +1,111 @@
+//! Queries for their first rows read about as much of a large table as of a small one, and no guess changes an answer.
+
+use crate::cluster::{Cluster, Session, Shape};
+
+/// Every second order has two items. Readings have one slice for each hour, and device 9 has stopped after the first.
+async fn fill(session: &Session, orders: usize, hours: usize) {
+    let sql = format!(
+        "DROP TABLE IF EXISTS orders, items, readings;
+         CREATE TABLE orders (id int PRIMARY KEY, day int); CREATE TABLE items (id int, part int, PRIMARY KEY (id, part));
+         CREATE TABLE readings (time timestamptz NOT NULL, device int, value int);
+         SELECT create_hypertable('readings', 'time', chunk_time_interval => interval '1 hour');
+         INSERT INTO orders SELECT n, nullif(n / 7, 3) FROM generate_series(1, {orders}) n;
+         INSERT INTO items SELECT n, p FROM generate_series(2, {orders}, 2) n, generate_series(1, 2) p;
+         INSERT INTO readings SELECT to_timestamp(n * 1200), CASE n WHEN 0 THEN 9 ELSE n % 3 END, n FROM generate_series(0, 3 * {hours} - 1) n"
+    );
+    session.run(&sql).await;
+    session.run("ANALYZE").await;
+}
+
+/// The sum of the numbers after `label`, in those lines of the plan that have `part`.
+async fn counted(session: &Session, sql: &str, part: &str, label: &str) -> usize {
+    let plan = session.lines(&format!("EXPLAIN (ANALYZE, COSTS OFF) {sql}")).await;
+    let numbers = plan.iter().filter(|line| line.contains(part)).filter_map(|line| line.split_once(label));
+    numbers.filter_map(|(_, rest)| rest.split([' ', ',']).next()?.parse::<usize>().ok()).sum()
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn first_rows_cost_the_same_in_ten_times_the_table() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    for factor in [1, 10] {
+        fill(&session, 300 * factor, 8 * factor).await;
+        for (sql, chunks) in [
+            ("SELECT max(time) FROM readings", 1),
+            ("SELECT min(time), last(value, time) FROM readings WHERE device = 1", 2),
+            ("SELECT * FROM readings WHERE time < to_timestamp(18000 - 1) ORDER BY time DESC LIMIT 2", 1),
+            ("SELECT * FROM readings WHERE time < to_timestamp(9) ORDER BY time LIMIT 50", 1),
+            ("SELECT time_bucket('5 min', time), sum(value) FROM readings GROUP BY 1 ORDER BY 1 DESC LIMIT 2", 1),
+        ] {
+            assert_eq!(counted(&session, sql, "Read: chunks", " of ").await, chunks, "{sql}");
+            assert_eq!(counted(&session, sql, "", "Runs: ").await, chunks, "{sql}");
+        }
+        for sql in [
+            "SELECT * FROM orders o JOIN items i USING (id) ORDER BY o.id DESC, part LIMIT 5",
+            "SELECT o.id, count(part) FROM orders o LEFT JOIN items i USING (id) GROUP BY 1 ORDER BY 1 LIMIT 5",
+            "SELECT * FROM items WHERE id IN (SELECT id FROM orders ORDER BY id LIMIT 10)",
+        ] {
+            let rows = counted(&session, sql, "Scan on items", "rows=").await;
+            assert!((1..=20).contains(&rows), "{rows} rows for {sql}");
+        }
+        let job = "SELECT * FROM (SELECT id FROM orders ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED) job";
+        assert_eq!(counted(&session, job, "DataNodeScan", "rows=").await, 9);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_guess_that_is_too_small_changes_no_answer() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    fill(&session, 1000, 40).await;
+    session.run("DELETE FROM items WHERE id > 960").await;
+    for (sql, limit) in [
+        ("SELECT * FROM readings WHERE device = {} ORDER BY time DESC", 3),
+        // A bucket of the first guess has three of its six rows.
+        (
+            "SELECT time_bucket('2 h', time), 9 / (count(*) - 3) FROM readings WHERE value > -{} GROUP BY 1 ORDER BY 1",
+            1,
+        ),
+        ("SELECT time_bucket('3 h', time), sum(value) FROM readings WHERE value > -{} GROUP BY 1 ORDER BY 1", 3),
+        ("SELECT o.id FROM orders o JOIN items i USING (id) WHERE day > {} ORDER BY 1 DESC", 3),
+        ("SELECT day, i.* FROM orders JOIN items i USING (id) WHERE id > {} ORDER BY 1 DESC, 3, 2", 3),
+        ("SELECT day, count(*) FROM orders JOIN items USING (id) WHERE id > {} GROUP BY 1 ORDER BY 1", 1),
+        ("SELECT value, day FROM readings JOIN orders ON id = value WHERE value > {} ORDER BY time DESC", 4),
+    ] {
+        let limited = format!("{sql} LIMIT {limit}");
+        assert!(counted(&session, &limited.replace("{}", "1"), "", "Runs: ").await > 1, "{sql}");
+        // Later runs take cached plans.
+        for value in ["1", "2", "9", "5000"] {
+            let mut expected = session.lines(&sql.replace("{}", value)).await;
+            expected.truncate(limit);
+            assert_eq!(session.lines(&limited.replace("{}", value)).await, expected, "{sql} with {value}");
+        }
+    }
+    for (device, expected) in [(1, 119), (9, 0), (7, -1), (2, 121)] {
+        let sql = format!(
+            "SELECT coalesce(first(value, time) + last(value, time), -1) FROM readings WHERE device = {device}"
+        );
+        assert_eq!(session.number(&sql).await, expected);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn skip_locked_looks_further_and_locks_only_what_it_returns() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let (holder, worker, other) = (cluster.connect().await, cluster.connect().await, cluster.connect().await);
+    holder.run("CREATE TABLE jobs AS SELECT n AS id, n / 3 AS rank FROM generate_series(0, 89) n").await;
+    for held in [9, 75] {
+        holder.run(&format!("BEGIN; SELECT FROM jobs WHERE id > 0 AND id < {held} + 3 FOR UPDATE")).await;
+        let take = "SELECT id FROM jobs ORDER BY rank LIMIT 4 FOR UPDATE SKIP LOCKED";
+        for sql in [take.to_owned(), format!("SELECT * FROM ({take}) taken")] {
+            worker.run("BEGIN").await;
+            let mut taken = worker.lines(&sql).await;
+            taken.sort();
+            assert_eq!(taken, [0, held + 3, held + 4, held + 5].map(|id| id.to_string()), "{sql}");
+            other.run(&format!("SELECT FROM jobs WHERE id > {held} + 5 FOR UPDATE NOWAIT")).await;
+            assert_eq!(other.code("SELECT FROM jobs WHERE id = 0 FOR UPDATE NOWAIT").await, "55P03");
+            worker.run("ROLLBACK").await;
+        }
+        holder.run("ROLLBACK").await;
+    }
+}
