@@ -28,7 +28,7 @@ pub struct Caller<'a> {
 impl Caller<'_> {
     /// Where objects are looked for that are named without a schema.
     pub fn search_path(&self) -> Vec<String> {
-        with_own(self.variables.search_path(self.variables.current_user()), self.temporary_schema)
+        with_own(self.variables.settings().search_path.clone(), self.temporary_schema)
     }
 
     /// The same without the schemas that the current role may not use.

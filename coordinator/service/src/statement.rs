@@ -1,9 +1,10 @@
 //! Statements on their way from text to an answer: parsed, prepared, and kept by name.
 
+use crate::statistics::query_id;
 use proto::{Error, Result, SqlState};
 use std::any::Any;
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use types::PgType;
 
 /// Named statements one connection may keep.
@@ -46,13 +47,27 @@ pub struct Prepared {
     pub columns: Option<Arc<[OutputColumn]>>,
     /// When it was prepared.
     pub made_us: i64,
+    /// See [`Prepared::query_id`].
+    pub known_id: Arc<OnceLock<i64>>,
     /// The session's own form (a plan).
     pub body: Option<Arc<dyn Any + Send + Sync>>,
 }
 
 impl Prepared {
     pub fn empty() -> Prepared {
-        Prepared { statement: Statement::empty(), params: [].into(), columns: None, made_us: 0, body: None }
+        Prepared {
+            statement: Statement::empty(),
+            params: [].into(),
+            columns: None,
+            made_us: 0,
+            known_id: Arc::default(),
+            body: None,
+        }
+    }
+
+    /// Its key in `pg_stat_statements`. Only the first run reads the text for it.
+    pub fn query_id(&self) -> i64 {
+        *self.known_id.get_or_init(|| query_id(self.statement.shown()))
     }
 }
 

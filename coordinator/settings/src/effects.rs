@@ -22,9 +22,9 @@ pub(super) const DATE_STYLE: Effect = Plans(|settings, value, _| _ = settings.st
 pub(super) const INTERVAL_STYLE: Effect = Plans(|settings, value, _| _ = settings.styles.set_interval(value));
 pub(super) const OUTPUT_STYLE: Effect =
     Plans(|settings, _, all| settings.styles.set_output(all.raw("bytea_output"), all.raw("extra_float_digits")));
-pub(super) const USER: Effect = Plans(|settings, _, all| all.current_user().clone_into(&mut settings.user));
+pub(super) const USER: Effect = Plans(|settings, _, all| all.find_current_user().clone_into(&mut settings.user));
 pub(super) const SEARCH_PATH: Effect =
-    Plans(|settings, _, all| settings.search_path = all.search_path(all.current_user()));
+    Plans(|settings, _, all| settings.search_path = all.search_path(all.find_current_user()));
 pub(super) const ROW_SECURITY: Effect = Plans(|settings, value, _| settings.row_security = value == "on");
 pub(super) const DECIMAL_EXTRACT: Effect = Plans(|settings, value, _| settings.decimal_extract = value == "on");
 pub(super) const PUSH_DOWN: Effect =

@@ -26,6 +26,10 @@ pub(super) fn without_oid(stored: &str) -> &str {
 impl Variables {
     /// The role whose rights count: that of SET ROLE, else the session's user.
     pub fn current_user(&self) -> &str {
+        &self.settings().user
+    }
+
+    pub(super) fn find_current_user(&self) -> &str {
         match self.raw("role") {
             "none" => self.raw("session_authorization"),
             role => role,

@@ -3,27 +3,37 @@
 use crate::client::Client;
 use crate::transaction::TransactionState;
 use crate::transaction::block::BlockState;
-use service::statistics::Execution;
+use service::Prepared;
+use service::statistics::{Execution, Key, query_id};
 use std::sync::Arc;
 use syntax::ast::Statement;
 
 impl Client {
     /// For `pg_stat_statements`. As in PostgreSQL, an EXECUTE counts for its PREPARE.
-    pub fn start_command(&self, txn: &TransactionState, statement: &Statement, text: &Arc<str>) -> Option<Execution> {
-        match statement {
-            Statement::Prepare(_) | Statement::Deallocate(_) => None,
-            Statement::Execute(execute) => {
-                self.start_execution(txn, &self.statements.get(&execute.name.folded()).ok()?.statement.text)
-            }
-            _ => self.start_execution(txn, text),
-        }
+    pub fn start_command(
+        &self,
+        txn: &TransactionState,
+        statement: &Statement,
+        prepared: &Prepared,
+    ) -> Option<Execution> {
+        let counted = match statement {
+            Statement::Prepare(_) | Statement::Deallocate(_) => return None,
+            Statement::Execute(execute) => self.statements.get(&execute.name.folded()).ok()?,
+            _ => prepared,
+        };
+        self.start_with_id(txn, counted.statement.shown(), counted.query_id())
     }
 
     /// `None` for a role that is not committed yet, or has been dropped.
     pub fn start_execution(&self, txn: &TransactionState, text: &Arc<str>) -> Option<Execution> {
+        self.start_with_id(txn, text, query_id(text))
+    }
+
+    fn start_with_id(&self, txn: &TransactionState, text: &Arc<str>, query_id: i64) -> Option<Execution> {
         let catalog = txn.cluster.catalog();
         let (role, database) = (catalog.role(txn.current_user()).ok()?, catalog.database(&txn.database).ok()?);
-        Some(txn.server.statistics.start(role.oid, database.oid, Arc::clone(text), self.presence.wait.clone()))
+        let key = Key { role_oid: role.oid, database_oid: database.oid, query_id };
+        Some(txn.server.statistics.start(key, Arc::clone(text), self.presence.wait.clone()))
     }
 }
 

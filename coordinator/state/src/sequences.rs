@@ -45,13 +45,19 @@ impl fmt::Debug for SessionSequences {
 }
 
 impl Client {
-    pub fn sequences(&self, txn: &TransactionState, catalog: &Arc<CatalogState>) -> Arc<dyn Sequences> {
+    /// `search_path` has only the schemas that the role may use.
+    pub fn sequences(
+        &self,
+        txn: &TransactionState,
+        catalog: &Arc<CatalogState>,
+        search_path: Vec<String>,
+    ) -> Arc<dyn Sequences> {
         Arc::new(SessionSequences {
             cluster: txn.cluster.clone(),
             user: SequenceUser { owner: txn.lock_owner(), lock_timeout: txn.lock_timeout() },
             catalog: Arc::clone(catalog),
             database: txn.database.clone(),
-            search_path: txn.caller().usable_path(catalog),
+            search_path,
             is_read_only: txn.is_read_only(),
             role: txn.current_user().to_owned(),
             given: Arc::clone(&self.given),

@@ -346,7 +346,7 @@ pub async fn renew(
         if is_good {
             return Ok(());
         }
-        *renewed = Some(plan_again(session, statement, prepared).await?);
+        *renewed = Some(Box::pin(plan_again(session, statement, prepared)).await?);
     }
     Err(gateway::redefined(&prepared.table().name))
 }

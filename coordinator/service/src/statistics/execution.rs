@@ -47,8 +47,7 @@ pub struct Execution {
 }
 
 impl StatementStatistics {
-    pub fn start(self: &Arc<Self>, role_oid: u32, database_oid: u32, sql: Arc<str>, wait: SessionWait) -> Execution {
-        let key = Key { role_oid, database_oid, query_id: query_id(&sql) };
+    pub fn start(self: &Arc<Self>, key: Key, sql: Arc<str>, wait: SessionWait) -> Execution {
         Execution { statistics: Arc::clone(self), key, sql, wait, started: self.clock.elapsed() }
     }
 }

@@ -101,7 +101,7 @@ async fn run_plan(
                 session.writes.fired.lock().clear();
                 let may_have_raced = plan.may_have_raced(&error);
                 let Session { txn, client, .. } = session;
-                start.again(txn, client, error, may_have_raced).await.map_err(|error| plan.blamed(error))?;
+                Box::pin(start.again(txn, client, error, may_have_raced)).await.map_err(|error| plan.blamed(error))?;
                 if let Some(statement) = statement {
                     renew(session, statement, prepared, renewed).await?;
                 }

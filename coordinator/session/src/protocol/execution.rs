@@ -87,7 +87,7 @@ impl Session {
             // It was planned by itself, for its shape was not valid any more: then its values are its own, too.
             own = parsed_anew(&prepared.statement, &own)?;
         }
-        let execution = self.client.start_command(&self.txn, &own.statement, prepared.statement.shown());
+        let execution = self.client.start_command(&self.txn, &own.statement, prepared);
         let measure = Measure::start(&self.server, self.txn.pid, prepared.statement.shown());
         let texts = self.protocol.texts;
         let outcome = dispatch::execute(self, &own, binder::Variables::NONE, plan, prepared, params, texts).await;

@@ -220,6 +220,7 @@ async fn executed(
         params: typed.params.clone().into(),
         columns: typed.columns.clone().map(Arc::from),
         made_us: session.server.clock.now_us(),
+        known_id: Arc::default(),
         body: None,
     };
     if matches!(parsed.statement.as_ddl(), Some(ast::DdlStmt::CreateTable(_))) && !variables.is_empty() {

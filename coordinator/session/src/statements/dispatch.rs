@@ -101,13 +101,17 @@ pub async fn execute(
         (_, Some(Plan::Query(plan))) => query::run(session, plan, &params, prepared.columns.clone(), texts).await,
         (_, Some(Plan::Shared { shape, values, renewal, .. })) => match &shape.plan {
             SharedPlan::Query(plan) => query::run(session, plan, values, prepared.columns.clone(), texts).await,
-            SharedPlan::Write(plan) => dml::run(session, &shape.parsed.statement, plan, renewal, values).await,
+            SharedPlan::Write(plan) => {
+                Box::pin(dml::run(session, &shape.parsed.statement, plan, renewal, values)).await
+            }
         },
         (statement, Some(Plan::With(plan))) => Box::pin(dml::run_with(session, statement, plan, &params)).await,
         (Statement::Select(query), Some(Plan::Locking(plan))) => {
             Box::pin(locking::run(session, query, plan, &params)).await
         }
-        (statement, Some(Plan::Write(plan, renewal))) => dml::run(session, statement, plan, renewal, &params).await,
+        (statement, Some(Plan::Write(plan, renewal))) => {
+            Box::pin(dml::run(session, statement, plan, renewal, &params)).await
+        }
         (Statement::Explain(statement), Some(Plan::Explain(plan))) => {
             Box::pin(explain::run(session, statement, plan, &params)).await
         }

@@ -62,10 +62,10 @@ pub async fn check_pending(session: &mut Session, at_commit: bool) -> Result<()>
         }
         keys.follow_columns(&*session.catalog().await);
         match keys.event {
-            KeyEvent::Referred => check_referred(session, &keys, at_commit).await?,
+            KeyEvent::Referred => Box::pin(check_referred(session, &keys, at_commit)).await?,
             KeyEvent::Deleted | KeyEvent::Updated => {
                 Box::pin(react(session, &keys, at_commit)).await?;
-                if !at_commit && let Some(newest) = newest_tables(session, &keys).await? {
+                if !at_commit && let Some(newest) = Box::pin(newest_tables(session, &keys)).await? {
                     Box::pin(check_new_references(session, &keys, newest)).await?;
                 }
             }

@@ -185,7 +185,7 @@ impl SqlSession for Session {
             let params: &[PgType] = if text == "rows $1" { &[PgType::Int8] } else { &[] };
             let returns_rows = ["rows", "forever", "fail after"].iter().any(|word| text.starts_with(word));
             let columns = returns_rows.then(columns);
-            Ok(Prepared { statement: statement.clone(), params: params.into(), columns, made_us: 0, body: None })
+            Ok(Prepared { statement: statement.clone(), params: params.into(), columns, ..Prepared::empty() })
         })
     }
 
