@@ -353,7 +353,10 @@ impl NodeQueries for Node {
     async fn execute(&self, fragment: FragmentRequest) -> Result<FragmentStream> {
         METRICS.node_calls.add(1);
         self.store.check_epoch(fragment.snapshot.epoch())?;
+        let chunks = fragment.scans.iter().flat_map(|scan| scan.chunks.iter().copied());
+        let is_brief = fragment.is_brief && self.store.has_in_memory(chunks);
         match fragment.shuffle.publishes {
+            None if is_brief => Ok(self.queries.start_brief(fragment)),
             None => Ok(self.queries.start(fragment)),
             Some(_) => self.queries.publish(fragment).await,
         }

@@ -1,10 +1,12 @@
 //! Fragments at work: each is a task on the node's query threads, watched by the stream it fills. Those that are not
-//! short take turns (`resources::AdmissionControl`).
+//! short take turns (`resources::AdmissionControl`). A light one over rows in memory begins on its caller's thread, and becomes
+//! such a task only if it does not end at once.
 //!
 //! Calls that write, commit, or ask how the node is, are on other threads and never wait for these.
 
 use exec::Executor;
 use futures::{StreamExt, poll, stream};
+use proto::budget::Pressure;
 use proto::{Clock, Error, FetchRequest, FragmentMessage, FragmentRequest, FragmentStream, Result};
 use resources::{Admission, AdmissionControl, Task, Unread, Workers, bytes_of};
 use std::collections::VecDeque;
@@ -54,7 +56,14 @@ impl Queries {
     }
 
     pub(crate) fn start(&self, request: FragmentRequest) -> FragmentStream {
-        self.run(move |executor, admission| executor.start_in(&request, Some(admission)))
+        self.run(false, move |executor, admission| executor.start_in(&request, None, Some(admission)))
+    }
+
+    /// As `start`, for a fragment that is expected to be brief, and reads nothing from the disk.
+    pub(crate) fn start_brief(&self, request: FragmentRequest) -> FragmentStream {
+        let known = self.executor.known(&request);
+        let is_light = known.as_ref().is_some_and(|known| known.is_light);
+        self.run(is_light, move |executor, admission| executor.start_in(&request, known, Some(admission)))
     }
 
     /// On return the rows can be fetched.
@@ -72,7 +81,7 @@ impl Queries {
         start: impl FnOnce(&Executor) -> Result<FragmentStream> + Send + 'static,
     ) -> Result<FragmentStream> {
         let (started, waiting) = oneshot::channel();
-        let mut stream = self.run(move |executor, _| {
+        let mut stream = self.run(false, move |executor, _| {
             let stream = start(executor)?;
             // Whoever waited may be gone, and with it the stream.
             started.send(()).ok();
@@ -89,17 +98,19 @@ impl Queries {
 
     fn run(
         &self,
+        begins_in_place: bool,
         start: impl FnOnce(&Executor, &Arc<Admission>) -> Result<FragmentStream> + Send + 'static,
     ) -> FragmentStream {
         let (messages, received) = mpsc::channel(MESSAGES_AHEAD);
         let (executor, admission) = (Arc::clone(&self.executor), Arc::new(self.admission_control.admission()));
         let unread = executor.unread();
         let waiting = Arc::clone(&unread);
-        let task = self.workers.start(async move {
+        let work = Box::pin(async move {
             if let Err(error) = run(&executor, start, &admission, &messages, &waiting).await {
                 messages.send((vec![Err(error)], 0)).await.ok();
             }
         });
+        let task = if begins_in_place { self.workers.start_in_place(work) } else { self.workers.start(work) };
         let start = Answer {
             received,
             unread,
@@ -150,6 +161,7 @@ async fn run(
             Poll::Pending => match tokio::time::timeout(PARK_AFTER, &mut sent).await {
                 Ok(taken) => taken,
                 Err(_) => {
+                    admission.count_as_unread(Pressure::now)?;
                     admission.park();
                     let taken = sent.await;
                     admission.resume();

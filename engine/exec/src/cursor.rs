@@ -1,7 +1,7 @@
 //! Reading chunks, batch by batch, for one stream of a bound scan: where it is, what comes next, and on which thread.
 
 use crate::best_first::BestFirstQueue;
-use crate::store::{ChunkRequest, ChunkRows, ChunkStore, ScanColumn};
+use crate::store::{ADDRESSES, ChunkRequest, ChunkRows, ChunkStore, ScanColumn};
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::common::Result;
@@ -23,8 +23,6 @@ const VISIT_TIME: Duration = Duration::from_millis(1);
 const FEW_CELLS: usize = 1 << 10;
 /// A visit that takes longer waits for the disk.
 const VISIT_TIME_SLOW: Duration = Duration::from_millis(3);
-/// Columns of which a scan waits for a chunk that is being sealed.
-pub(crate) const ADDRESSES: [ColumnId; 4] = [ColumnId::CTID, ColumnId::CHUNK, ColumnId::PART, ColumnId::ROW];
 
 /// What no stream has taken yet.
 pub(crate) struct ChunkQueue {

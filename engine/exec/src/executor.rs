@@ -6,6 +6,7 @@ use crate::bind::bind;
 use crate::fragment::codec;
 use crate::fragment::metrics::FragmentMetrics;
 use crate::fragment::narrow::narrow;
+use crate::light::is_light;
 use crate::operators::{coded_batches, has_codes, runnable};
 use crate::shuffle::{Sources, publish};
 use crate::store::ChunkStore;
@@ -19,7 +20,7 @@ use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::execution::{SpillFile, TaskContext, TempFileFactory};
 use datafusion::physical_plan::execute_stream;
 use datafusion::prelude::SessionConfig;
-use definitions::cache::Cache;
+use definitions::cache::{Cache, Key};
 use definitions::{Settings, Stage};
 use functions::error::from_datafusion;
 use functions::options::{QueryMemory, config};
@@ -135,7 +136,14 @@ pub struct Executor {
     meters: Arc<Meters>,
     published: Sources,
     /// By the bytes of a plan, and whether it runs in one stream.
-    decoded: Cache<(Bytes, bool), Plan>,
+    decoded: Cache<(Bytes, bool), Decoded>,
+}
+
+/// The plan of a fragment, as a node keeps it.
+#[derive(Clone)]
+pub struct Decoded {
+    plan: Plan,
+    pub is_light: bool,
 }
 
 impl Executor {
@@ -158,17 +166,18 @@ impl Executor {
     /// When the plan cannot be decoded or does not fit the request; `CONNECTION_FAILURE` when the request counts on other time
     /// zone rules. Later errors come out of the stream.
     pub fn start(&self, request: &FragmentRequest) -> proto::Result<FragmentStream> {
-        self.start_in(request, None)
+        self.start_in(request, None, None)
     }
 
     /// As `start`, for one of many fragments. Those that nodes send each other rows for take no turns: one that waits for
-    /// another must not keep it from working.
+    /// another must not keep it from working. `known` is what [`Executor::known`] gave for the request, if it was asked.
     ///
     /// # Errors
     /// As `start`.
     pub fn start_in(
         &self,
         request: &FragmentRequest,
+        known: Option<Decoded>,
         admission: Option<&Arc<Admission>>,
     ) -> proto::Result<FragmentStream> {
         let started = self.clock.elapsed();
@@ -185,7 +194,10 @@ impl Executor {
             &meter.measuring(&runtime),
             Scheduling { clock: Arc::clone(&self.clock), admission: admission.cloned() },
         );
-        let plan = self.decoded(request, &settings, &runtime)?;
+        let plan = match known.or_else(|| self.known(request)) {
+            Some(known) => known.plan,
+            None => self.decode(request, &settings, &runtime)?,
+        };
         let plan =
             bind(&plan, request, &self.store, &self.clock, admission, &self.published).map_err(from_datafusion)?;
         let plan = runnable(plan, settings.shortcuts).map_err(from_datafusion)?;
@@ -243,32 +255,30 @@ impl Executor {
     }
 
     /// Statements come again, and decoding their plan costs as much as running it. What is kept was never executed.
-    fn decoded(
-        &self,
-        request: &FragmentRequest,
-        settings: &Settings,
-        runtime: &Arc<RuntimeEnv>,
-    ) -> proto::Result<Plan> {
-        // One that publishes ends in an exchange, which must stay.
-        let narrows = request.parallelism == 1 && request.shuffle.publishes.is_none();
-        let decode = || {
-            let plan = codec::decode(&request.plan, &decoding(settings, runtime))?;
-            let plan = crate::operators::operands_in_turn(plan).map_err(from_datafusion)?;
-            if narrows { narrow(plan).map_err(from_datafusion) } else { Ok(plan) }
-        };
-        if request.plan.len() > DECODED_BYTES_MAX {
-            return decode();
-        }
-        let key = self.decoded.key((request.plan.clone(), narrows), settings);
-        if let Some(plan) = self.decoded.get(&key) {
-            return Ok(plan);
-        }
-        let plan = decode()?;
-        if is_lasting(&plan) {
-            self.decoded.put(key, Arc::clone(&plan));
+    pub fn known(&self, request: &FragmentRequest) -> Option<Decoded> {
+        self.decoded.get(&self.key(request)?)
+    }
+
+    fn key(&self, request: &FragmentRequest) -> Option<Key<(Bytes, bool)>> {
+        (request.plan.len() <= DECODED_BYTES_MAX)
+            .then(|| self.decoded.key((request.plan.clone(), narrows(request)), &settings_of(request)))
+    }
+
+    fn decode(&self, request: &FragmentRequest, settings: &Settings, runtime: &Arc<RuntimeEnv>) -> proto::Result<Plan> {
+        let key = self.key(request);
+        let plan = codec::decode(&request.plan, &decoding(settings, runtime))?;
+        let plan = crate::operators::operands_in_turn(plan).map_err(from_datafusion)?;
+        let plan = if narrows(request) { narrow(plan).map_err(from_datafusion)? } else { plan };
+        if let Some(key) = key.filter(|_| is_lasting(&plan)) {
+            self.decoded.put(key, Decoded { plan: Arc::clone(&plan), is_light: is_light(&plan) });
         }
         Ok(plan)
     }
+}
+
+/// A fragment that publishes ends in an exchange, which must stay.
+fn narrows(request: &FragmentRequest) -> bool {
+    request.parallelism == 1 && request.shuffle.publishes.is_none()
 }
 
 /// Ends when the `batches` do.

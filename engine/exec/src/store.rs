@@ -8,6 +8,9 @@ use proto::{
 };
 use std::sync::Arc;
 
+/// Columns of which a scan waits for a chunk that is being sealed.
+pub(crate) const ADDRESSES: [ColumnId; 4] = [ColumnId::CTID, ColumnId::CHUNK, ColumnId::PART, ColumnId::ROW];
+
 /// One column to read.
 #[derive(Debug, Clone)]
 pub struct ScanColumn {

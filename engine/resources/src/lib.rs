@@ -10,7 +10,7 @@
 //! It knows no SQL and no tables.
 //!
 //! Invariants
-//! - Queries never share threads with the work that keeps the cluster alive.
+//! - Only the first milliseconds of a small query share threads with the work that keeps the cluster alive.
 //! - Spill files are never read after a crash.
 
 pub mod abandon;

@@ -6,11 +6,12 @@ use crate::unread::{Unread, bytes_of};
 use arrow::array::RecordBatch;
 use datafusion::execution::memory_pool::MemoryPool;
 use futures::stream::BoxStream;
-use futures::{Stream, StreamExt, TryStreamExt, stream};
+use futures::{FutureExt, Stream, StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use proto::{Clock, Error, Result, SqlState};
 use std::future::Future;
 use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -60,7 +61,22 @@ impl Workers {
     /// Runs until the returned task is dropped.
     pub fn start(&self, work: impl Future<Output = ()> + Send + 'static) -> Task {
         let wanted = Wanted::new();
-        Task { running: self.handle.spawn(wanted.scope(work)), _wanted: wanted }
+        Task { running: Some(self.handle.spawn(wanted.scope(work))), _wanted: wanted }
+    }
+
+    /// As `start`, but the caller's thread does the work until it first waits or gives way, which must be soon.
+    pub fn start_in_place(&self, work: impl Future<Output = ()> + Send + 'static) -> Task {
+        if self.runtime.lock().is_none() {
+            return self.start(work);
+        }
+        let wanted = Wanted::new();
+        let mut work = Box::pin(wanted.scope(work));
+        let running = match catch_unwind(AssertUnwindSafe(|| work.as_mut().now_or_never())) {
+            Ok(Some(())) => None,
+            Ok(None) => Some(self.handle.spawn(work)),
+            Err(panic) => Some(self.handle.spawn(async move { resume_unwind(panic) })),
+        };
+        Task { running, _wanted: wanted }
     }
 
     /// Cuts everything off. Does not wait for threads that read from the disk.
@@ -133,14 +149,15 @@ impl Drop for Workers {
 
 /// Work under way; dropping it ends the work where it next waits.
 pub struct Task {
-    running: JoinHandle<()>,
+    /// `None`: it has ended where it began.
+    running: Option<JoinHandle<()>>,
     _wanted: Wanted,
 }
 
 impl Task {
     /// Why it is gone without having said how it ended; `None` when it came to its end.
     pub async fn cut_off(&mut self) -> Option<Error> {
-        match (&mut self.running).await {
+        match self.running.as_mut()?.await {
             Ok(()) => None,
             Err(error) if error.is_panic() => Some(Error::internal("a query stopped on an internal error")),
             Err(_) => Some(Error::new(SqlState::ADMIN_SHUTDOWN, "the process that ran the query is shutting down")),
@@ -150,7 +167,7 @@ impl Task {
 
 impl Drop for Task {
     fn drop(&mut self) {
-        self.running.abort();
+        self.running.iter().for_each(JoinHandle::abort);
     }
 }
 
@@ -167,4 +184,31 @@ fn answer(
             None => running.cut_off().await.map(|error| (Err(error), None)),
         }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn work_leaves_the_thread_of_its_caller_when_it_first_gives_way() {
+        let (workers, (seen, threads)) = (Workers::new(1, 1).unwrap(), std::sync::mpsc::channel());
+        let mut task = workers.start_in_place(async move {
+            for _ in 0..2 {
+                seen.send(std::thread::current().name() == Some("query")).unwrap();
+                tokio::task::yield_now().await;
+            }
+        });
+        assert!(task.cut_off().await.is_none());
+        assert_eq!(threads.try_iter().collect::<Vec<_>>(), [false, true]);
+    }
+
+    #[tokio::test]
+    async fn work_in_place_is_cut_off_by_a_panic_and_by_a_stop() {
+        let workers = Workers::new(1, 1).unwrap();
+        let error = workers.start_in_place(async { panic!("on purpose") }).cut_off().await;
+        assert_eq!(error.unwrap().code, SqlState::INTERNAL_ERROR);
+        workers.stop();
+        assert_eq!(workers.start_in_place(async {}).cut_off().await.unwrap().code, SqlState::ADMIN_SHUTDOWN);
+    }
 }

@@ -8,7 +8,7 @@
 use super::process::NodeClient;
 use super::v1::{Call, CallReply, call, call_reply};
 use super::{convert, error, server, v1};
-use crate::data_node::{Changed, DataNode, FragmentMessage};
+use crate::data_node::{Changed, DataNode, FragmentMessage, FragmentRequest};
 use crate::{Error, Reaction, SubTxn, ipc};
 use futures::future::{BoxFuture, join_all};
 use futures::{FutureExt, Stream, StreamExt, stream};
@@ -190,12 +190,14 @@ pub(super) fn serve(
 /// move to another thread, which takes longer than a stage.
 fn started(node: &Arc<dyn DataNode>, calls: Vec<Call>) -> impl Stream<Item = BoxFuture<'static, CallReply>> + use<> {
     let (mut replies, mut stages) = (Vec::with_capacity(calls.len()), Vec::new());
+    let is_alone = calls.len() == 1;
     for Call { id, request } in calls {
         let (is_query, is_stage) = (
             matches!(request, Some(call::Request::Execute(_))),
             matches!(request, Some(call::Request::Stage(_) | call::Request::Change(_))),
         );
-        let mut answer = answer(Arc::clone(node), request).map(|answer| answer.unwrap_or_else(failure)).boxed();
+        let mut answer =
+            answer(Arc::clone(node), request, is_alone).map(|answer| answer.unwrap_or_else(failure)).boxed();
         if !is_query {
             let (done, outcome) = oneshot::channel();
             let work = answer.map(|answer| drop(done.send(answer)));
@@ -223,7 +225,11 @@ fn cut_short() -> Error {
     Error::new(crate::SqlState::CONNECTION_FAILURE, "a call was cut short on its data node").reaction(Reaction::Resolve)
 }
 
-async fn answer(node: Arc<dyn DataNode>, request: Option<call::Request>) -> crate::Result<Option<call_reply::Answer>> {
+async fn answer(
+    node: Arc<dyn DataNode>,
+    request: Option<call::Request>,
+    is_alone: bool,
+) -> crate::Result<Option<call_reply::Answer>> {
     match request.ok_or_else(|| Error::internal("a call without a request"))? {
         call::Request::Stage(request) => {
             let convert::Stage { txn, sub, continues, writes } = convert::stage_from(request)?;
@@ -251,6 +257,8 @@ async fn answer(node: Arc<dyn DataNode>, request: Option<call::Request>) -> crat
             Ok(Some(call_reply::Answer::Stepped(server::step_all(node.as_ref(), request).await?)))
         }
         call::Request::Execute(request) => {
+            // A node may compute a brief fragment in this task. Those that came together are better computed side by side.
+            let request = FragmentRequest { is_brief: is_alone, ..convert::fragment_from(request)? };
             let whole = tokio::time::timeout(FRAGMENT_TIME_MAX, whole_answer(node.as_ref(), request)).await;
             Ok(whole.unwrap_or(Ok(None))?.map(call_reply::Answer::Rows))
         }
@@ -258,8 +266,8 @@ async fn answer(node: Arc<dyn DataNode>, request: Option<call::Request>) -> crat
 }
 
 /// `None` when it is too large.
-async fn whole_answer(node: &dyn DataNode, request: v1::FragmentRequest) -> crate::Result<Option<v1::WholeAnswer>> {
-    let mut messages = node.execute(convert::fragment_from(request)?).await?;
+async fn whole_answer(node: &dyn DataNode, request: FragmentRequest) -> crate::Result<Option<v1::WholeAnswer>> {
+    let mut messages = node.execute(request).await?;
     let (mut bodies, mut bytes) = (Vec::new(), 0);
     while let Some(message) = messages.next().await {
         match message? {

@@ -12,7 +12,7 @@ pub mod lazy;
 use crate::lower;
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, new_empty_array};
 use arrow::compute::concat;
-use arrow::datatypes::{DataType, SchemaRef};
+use arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion::common::DFSchemaRef;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::config::ConfigOptions;
@@ -152,6 +152,11 @@ pub struct Ready {
 }
 
 impl Ready {
+    /// Whether `holds` for each expression, given the columns that it reads.
+    pub fn all(&self, holds: impl Fn(&Arc<dyn PhysicalExpr>, &Schema) -> bool) -> bool {
+        self.exprs.iter().all(|(expr, _)| holds(expr, &self.schema))
+    }
+
     /// `input` gives the values of the input at a position.
     pub fn evaluate(&self, input: impl Fn(usize) -> Result<ArrayRef>, rows_count: usize) -> Result<Vec<ArrayRef>> {
         if rows_count == 0 {

@@ -20,6 +20,11 @@ impl Store {
         self.core.moves.load(Ordering::SeqCst) > 0
     }
 
+    /// Whether a scan of these chunks would need neither the disk nor a lock that somebody holds now. It never waits.
+    pub fn has_in_memory(&self, mut chunks: impl Iterator<Item = ReplicaId>) -> bool {
+        self.core.state.try_lock().is_some_and(|state| chunks.all(|chunk| state.all_segments(chunk).next().is_none()))
+    }
+
     /// Between which times the rows lie that a scan of the chunk may return, both ends included; when there are none, the
     /// first is above the second. `None`: only a scan can tell, or fail.
     pub fn time_bounds(
