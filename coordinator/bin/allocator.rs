@@ -11,8 +11,14 @@ use std::process::Command;
 use std::{env, io};
 
 /// Statements allocate and free all the time, mostly on another thread than the one before.
+#[cfg(not(debug_assertions))]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// Tests read its count at `/allocations`.
+#[cfg(debug_assertions)]
+#[global_allocator]
+pub static ALLOCATOR: stats_alloc::StatsAlloc<mimalloc::MiMalloc> = stats_alloc::StatsAlloc::new(mimalloc::MiMalloc);
 
 const HUGE_PAGES: &str = "MIMALLOC_ALLOW_THP";
 /// Each variable and its value, for budgets below so many bytes. The delay is in milliseconds.

@@ -77,6 +77,9 @@ pub async fn serve(
                 ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text)
             }),
         );
+    #[cfg(debug_assertions)]
+    let routes =
+        routes.route("/allocations", get(|| async { crate::allocator::ALLOCATOR.stats().allocations.to_string() }));
     info!(%address, "serving HTTP");
     let task = tokio::spawn(frontend::http::serve(listener, routes, tls, stop.0.clone()));
     Ok(Some(Port { address, task }))

@@ -334,6 +334,11 @@ impl Cluster {
         self.coordinators.iter().chain(&self.nodes).flatten().map(Process::processor_time).sum()
     }
 
+    /// As [`Process::wake_ups`], of all processes together.
+    pub fn wake_ups(&self, name: &str) -> u64 {
+        self.coordinators.iter().chain(&self.nodes).flatten().map(|process| process.wake_ups(name)).sum()
+    }
+
     /// What all processes together have now.
     pub fn memory_mib(&self) -> u64 {
         self.coordinators.iter().chain(&self.nodes).flatten().map(Process::memory_mib).sum()

@@ -1,0 +1,120 @@
+//! What a short statement costs when it comes again, in allocations and in wake-ups of threads.
+
+use crate::cluster::{Cluster, Session, Shape};
+use crate::http::{Port, started};
+use std::io::Write;
+use std::net::TcpStream;
+
+const TABLE: &str = "CREATE TABLE counters (id integer PRIMARY KEY, n integer, name text, seen timestamptz);
+    INSERT INTO counters SELECT id, id, 'a' FROM generate_series(1, 100) id";
+/// Until a statement has its cached plan, and is known to read little.
+const FIRST_RUNS: u64 = 8;
+const ROUNDS: usize = 8;
+const RUNS: u64 = 5;
+
+/// By how much `count` grows in each round of `RUNS`, in ascending order. Background work and a busy machine disturb some rounds.
+async fn counted(session: &Session, sql: &str, count: impl Fn() -> u64) -> [u64; ROUNDS] {
+    let statement = session.client.prepare(sql).await.unwrap();
+    let run = async |times: u64| {
+        for _ in 0..times {
+            assert_eq!(session.client.execute(&statement, &[&7_i32]).await.unwrap(), 1, "{sql}");
+        }
+    };
+    run(FIRST_RUNS).await;
+    let mut counts = [0; ROUNDS];
+    for round in &mut counts {
+        let before = count();
+        run(RUNS).await;
+        *round = count().saturating_sub(before);
+    }
+    counts.sort_unstable();
+    counts
+}
+
+fn allocations(port: Port) -> u64 {
+    let mut socket = TcpStream::connect(port.0).unwrap();
+    socket.write_all(b"GET /allocations HTTP/1.0\r\n\r\n").unwrap();
+    let answer = std::io::read_to_string(socket).unwrap();
+    answer.lines().last().unwrap().parse().expect("a debug build counts its allocations")
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_short_statement_keeps_its_budget_of_allocations() {
+    let (_cluster, session, port) = started().await;
+    session.run(TABLE).await;
+    for (sql, budget) in [
+        ("SELECT $1::integer", 200),
+        ("SELECT n FROM counters WHERE id = $1", 470),
+        ("UPDATE counters SET n = n + 1 WHERE id = $1", 520),
+    ] {
+        let each = counted(&session, sql, || allocations(port)).await[0] / RUNS;
+        assert!(each <= budget, "{sql}: {each} allocations");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_short_statement_wakes_only_the_thread_that_reads_it() {
+    for shape in [Shape::Embedded, Shape::Processes] {
+        let cluster = Cluster::start(shape).await;
+        let session = cluster.connect().await;
+        session.run(TABLE).await;
+        for sql in [
+            "SELECT $1::integer",
+            "SELECT now(), $1 + 1",
+            "SELECT * FROM counters WHERE id = $1",
+            "SELECT n * 2 FROM counters WHERE id = $1 AND name = 'a' LIMIT 1",
+        ] {
+            let counts = counted(&session, sql, || cluster.wake_ups("query")).await;
+            assert!(counts[0] < RUNS / 2, "{sql}: {counts:?}");
+            if matches!(shape, Shape::Embedded) {
+                let counts = counted(&session, sql, || cluster.wake_ups("seriatim")).await;
+                assert!(counts[0] <= RUNS + 1, "{sql}: {counts:?}");
+            }
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn what_may_take_long_runs_on_the_query_threads_however_quick_it_has_been() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run(TABLE).await;
+    let sealed = "CREATE TABLE sealed (time timestamptz NOT NULL, id integer);
+        SELECT create_hypertable('sealed', 'time');
+        ALTER TABLE sealed SET (timescaledb.compress);
+        INSERT INTO sealed VALUES ('2024-01-01', 7)";
+    session.run(sealed).await;
+    session.run("SELECT compress_chunk(chunk) FROM show_chunks('sealed') chunk").await;
+    for sql in [
+        "SELECT repeat(name, n) FROM counters WHERE id = $1",
+        "SELECT n FROM counters WHERE id = $1 AND name ~ name",
+        "SELECT count(*) FROM counters a JOIN counters b USING (name) WHERE a.id = $1",
+        "SELECT count(*) FROM generate_series(1, $1::integer)",
+        "SELECT ctid::text FROM counters WHERE id = $1",
+        "SELECT time FROM sealed WHERE id = $1",
+    ] {
+        let counts = counted(&session, sql, || cluster.wake_ups("query")).await;
+        assert!(counts[ROUNDS / 2] > RUNS / 2, "{sql}: {counts:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn what_a_statement_keeps_from_its_last_run_does_not_change_its_answer() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run(TABLE).await;
+    for _ in 0..FIRST_RUNS {
+        let update = "UPDATE counters SET n = n + 1, seen = now() WHERE id = 7 RETURNING seen = now()";
+        assert_eq!(session.value(update).await, "t");
+    }
+    session.run("INSERT INTO counters SELECT id, id FROM generate_series(101, 30000) id").await;
+    let statement = session.client.prepare("SELECT id, 1 / (n - 30000) FROM counters WHERE id <= $1").await.unwrap();
+    // Each last run begins in place, and ends on the query threads.
+    for (last, wanted) in [(29_999_i32, Ok(29_999)), (30_000, Err("22012".to_owned()))] {
+        for _ in 0..FIRST_RUNS {
+            assert_eq!(session.client.execute(&statement, &[&2_i32]).await.unwrap(), 2);
+        }
+        let count = session.client.execute(&statement, &[&last]).await;
+        assert_eq!(count.map_err(|error| error.code().unwrap().code().to_owned()), wanted);
+    }
+}
