@@ -1,11 +1,11 @@
 //! The node's side of a plan: `ChunkScan` leaves become scans over the store's chunks, which `cursor` reads. Streams
 //! share a queue of chunks, and the last of them piece by piece, so that one large chunk does not hold up the others.
 
-use crate::best_first::{BestFirstQueue, Bound};
 use crate::cursor::{ChunkQueue, Cursor, Reading, addresses, blocking, joined, may_wait, visit};
 use crate::fragment::parameter;
 use crate::fragment::scan::{ChunkScan, FirstBuckets, leaves_declare_no_hash};
 use crate::fragment::shuffled_rows::ShuffledRows;
+use crate::operators::best_first::{BestFirstQueue, Bound};
 use crate::operators::{self, SortBound, coded_type, stretches, with_schema};
 use crate::shuffle::{FetchExec, Sources};
 use crate::store::{ChunkRequest, ChunkStore, ScanColumn};

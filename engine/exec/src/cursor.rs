@@ -1,6 +1,6 @@
 //! Reading chunks, batch by batch, for one stream of a bound scan: where it is, what comes next, and on which thread.
 
-use crate::best_first::BestFirstQueue;
+use crate::operators::best_first::BestFirstQueue;
 use crate::store::{ADDRESSES, ChunkRequest, ChunkRows, ChunkStore, ScanColumn};
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{Schema, SchemaRef};

@@ -3,14 +3,13 @@
 //! `fragment` has what the planner and a node both know of one. [`Executor::start`] decodes it, and `bind` puts the store's chunks
 //! under its scans, which `cursor` reads. `operators` know how rows are stored and take the place of DataFusion's. `shuffle` holds
 //! rows for other nodes and fetches theirs. Batches stream back, and `metrics` at the end. `client` converts them for Arrow clients.
-//! A scan for the first rows of an order reads `best_first`. `change` finds and changes one row by its key, without a fragment. `light` tells which plans need no thread of their own. `widening` runs on the coordinator, and repeats a plan.
+//! `change` finds and changes one row by its key, without a fragment. `light` tells which plans need no thread of their own. `widening` runs on the coordinator, and repeats a plan.
 //!
 //! It knows no catalog and opens no socket. Chunks are read through [`ChunkStore`].
 //!
 //! Invariants
 //! - No scan ever declares hash partitioning: DataFusion would take it for its own hash and join wrongly.
 
-mod best_first;
 pub mod bind;
 pub mod change;
 pub mod client;

@@ -5,13 +5,14 @@
 //! operator relies on that order.
 //!
 //! `substitute` puts an operator into another's place: an `aggregate`, a `filter`, a `projection`, a `sort` or a `window`. A `join`
-//! spills or searches ranges, and `recursion` compares rows by their keys.
+//! spills or searches ranges, and `recursion` compares rows by their keys. A scan for the first rows of an order reads `best_first`.
 //!
 //! They share the hash tables in `groups`, the spill files in `buckets`, and `feed`, which hands rows to DataFusion's operators.
 //! In their expressions, `comparisons` use vector instructions, `steps` computes a function of time once for each hour, day or bucket,
 //! and `dictionary` a function of a text once for each entry. `coded_answer` sends texts with their dictionaries.
 
 mod aggregate;
+pub(crate) mod best_first;
 mod buckets;
 mod coded_answer;
 mod comparisons;
@@ -37,7 +38,7 @@ pub(crate) use filter::scan_predicates::scan_predicates;
 pub(crate) use filter::sieve::with_schema;
 pub use join::{ColumnBounds, Inequality, JoinDef, hinted_values};
 pub(crate) use sort::sequence::{SequenceExec, stretches};
-pub(crate) use sort::top_rows::{NumericBound, SortBound};
+pub(crate) use sort::top_rows::SortBound;
 pub use substitute::SubstituteExec;
 
 use crate::fragment::parameter::{self, Values};

@@ -1,8 +1,8 @@
 //! Aggregates that move the bound of a best-first scan: `min` or `max` without groups, and groups of which only the first time
 //! buckets are wanted. A `BoundExec` looks at the rows on their way into the aggregate, after all filters.
 
-use crate::best_first::Bound;
 use crate::bind::BoundScan;
+use crate::operators::best_first::Bound;
 use crate::operators::filter::sieve::SieveExec;
 use crate::operators::sort::sequence::{over, source};
 use arrow::array::{Array, AsArray, BooleanArray, RecordBatch};

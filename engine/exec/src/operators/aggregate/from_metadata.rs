@@ -7,8 +7,8 @@
 //! Only comparisons of a column with a constant, and `IS NOT NULL`, can be proved. Any other filter, such as most policies of row
 //! security, leaves the plan as it is.
 
-use crate::best_first::Bound;
 use crate::bind::BoundScan;
+use crate::operators::best_first::Bound;
 use crate::operators::filter::sieve::SieveExec;
 use crate::operators::substitute::{Operator, Run, SubstituteExec};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch};

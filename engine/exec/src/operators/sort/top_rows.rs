@@ -2,7 +2,7 @@
 //! of the best-first scan below.
 
 use super::sequence::{over, source};
-use crate::best_first::Bound;
+use crate::operators::best_first::Bound;
 use crate::operators::comparisons::{below_key, compare_numerics};
 use crate::operators::streaming;
 use arrow::array::{ArrayRef, AsArray};

@@ -1,10 +1,10 @@
 //! A scan for the first rows in the order of one column. Its streams share a queue, which hands out the parts with the best
 //! statistics first and ends when none can beat the bound. Rows still leave in any order.
 //!
-//! A sort with a limit moves the bound (`operators::sort::top_rows`), or an aggregate does (`operators::aggregate::bounds`).
+//! A sort with a limit moves the bound (`sort::top_rows`), or an aggregate does (`aggregate::bounds`).
 
+use super::sort::top_rows::{NumericBound, SortBound};
 use crate::fragment::parameter;
-use crate::operators::{NumericBound, SortBound};
 use crate::store::{ChunkPortions, ChunkRequest, ChunkRows, ChunkStore};
 use arrow::array::RecordBatch;
 use datafusion::common::{Result, ScalarValue};
