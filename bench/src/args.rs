@@ -2,6 +2,7 @@
 
 use crate::cluster::Mode;
 use crate::growth::GrowthArgs;
+use crate::lookups::LookupsArgs;
 use anyhow::{Context, Result, ensure};
 use clap::{Parser, Subcommand};
 use std::path::PathBuf;
@@ -29,6 +30,8 @@ pub enum Command {
     ScaleOut(ScaleOutArgs),
     /// What more tables, chunks, roles and clients cost, in processor time.
     Growth(GrowthArgs),
+    /// What pages, queues, range joins, subqueries and short statements cost, in processor time.
+    Lookups(LookupsArgs),
     /// Commits per second and their latency, with one coordinator and with three.
     Commits(CommitsArgs),
     /// Writers that meet, under PostgreSQL's pgbench: readings with their devices, counters, a queue, transfers.
@@ -133,7 +136,7 @@ pub struct AggregatesArgs {
     pub place: PlaceArgs,
 }
 
-#[derive(Parser)]
+#[derive(Clone, Parser)]
 pub struct PlaceArgs {
     /// The seriatim to start; else the one beside this program.
     #[arg(long)]

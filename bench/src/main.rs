@@ -4,7 +4,7 @@
 //! `pgbench` what writers that meet do, `replicas` what copies, moves and backups cost, `aggregates` what continuous aggregates cost and save; `ticks` times as-of
 //! joins, `lines` ingest by line protocol, `import` that of files, `foreign-keys` what such a key costs a row, `large` jobs larger than memory.
 //! `scale-out` shows how the work divides among servers. `live` queries rows as they arrive, and `metrics` measures remote write and PromQL.
-//! `growth` shows what more tables, chunks, roles and clients cost.
+//! `growth` shows what more tables, chunks, roles and clients cost, and `lookups` what small queries cost.
 //!
 //! It is not a test, and it speaks what clients speak. Only `kernels` calls our code directly, to measure the vector loops.
 //!
@@ -26,6 +26,7 @@ mod kernels;
 mod large;
 mod lines;
 mod load;
+mod lookups;
 mod metrics;
 mod peers;
 mod pgbench;
@@ -70,6 +71,7 @@ fn main() -> Result<()> {
         Command::Scale(args) => runtime.block_on(scale(args)),
         Command::ScaleOut(args) => runtime.block_on(scale_out::run(&args)),
         Command::Growth(args) => runtime.block_on(growth::run(&args)),
+        Command::Lookups(args) => runtime.block_on(lookups::run(&args)),
         Command::Commits(args) => runtime.block_on(commits(args)),
         Command::Pgbench(args) => runtime.block_on(pgbench::run(&args)),
         Command::Replicas(args) => runtime.block_on(replicas::run(&args)),

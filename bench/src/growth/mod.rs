@@ -111,7 +111,7 @@ impl Embedded {
 }
 
 /// The processor time of these processes so far.
-fn used_ms(ids: &[u32]) -> Result<f64> {
+pub fn used_ms(ids: &[u32]) -> Result<f64> {
     ids.iter().map(|id| Ok(crate::cluster::processor_time(*id)?.as_secs_f64() * 1e3)).sum()
 }
 

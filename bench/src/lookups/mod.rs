@@ -1,0 +1,252 @@
+//! What small queries cost in processor time, beside a PostgreSQL on this machine that must give the same answers.
+//!
+//! `cases` has the tables and their queries. Each set of tables gets a new server, and on PostgreSQL a new schema.
+
+mod cases;
+
+use crate::args::{PgbenchArgs, PlaceArgs};
+use crate::cluster::{Cluster, Mode};
+use crate::growth::used_ms;
+use crate::load::{connect, value};
+use crate::servers::{Servers, VOTERS};
+use anyhow::{Context, Result, ensure};
+use cases::{Query, Tables};
+use clap::{Parser, ValueEnum, value_parser};
+use std::time::{Duration, Instant};
+use tempfile::TempDir;
+use tokio_postgres::{Client, SimpleQueryMessage};
+
+/// These fill caches, and are not counted.
+const WARM_RUNS: u32 = 3;
+/// Bounds the answers that are kept.
+const RUNS_MAX: u32 = 100_000;
+/// A server that computes less in a second has finished its seals and indexes.
+const IDLE_MS_MAX: f64 = 25.0;
+const IDLE_CHECKS_MAX: u32 = 30;
+const DROP_SCHEMA: &str = "DROP SCHEMA IF EXISTS bench_lookups CASCADE";
+
+#[derive(Parser)]
+pub struct LookupsArgs {
+    /// The cases to run; else all.
+    #[arg(long, value_delimiter = ',')]
+    only: Vec<Case>,
+    /// Also this PostgreSQL on the same machine, e.g. `host=127.0.0.1 port=5432 user=postgres`. Its schema `bench_lookups` is
+    /// dropped, and so are the tables of the command `pgbench`.
+    #[arg(long)]
+    against: Option<String>,
+    /// Seconds for which a statement is repeated at most.
+    #[arg(long, default_value_t = 2, value_parser = value_parser!(u64).range(1..))]
+    seconds: u64,
+    #[command(flatten)]
+    place: PlaceArgs,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Case {
+    Pages,
+    Keys,
+    Queue,
+    Chunks,
+    Joins,
+    Short,
+    Pgbench,
+}
+
+/// # Errors
+/// A statement has failed, or its answer differs from PostgreSQL's. The other cases still run.
+pub async fn run(args: &LookupsArgs) -> Result<()> {
+    println!("| processor time, ms | seriatim | postgres | ratio | seriatim, a tenth of the size | growth |");
+    println!("|---|---:|---:|---:|---:|---:|");
+    let mut failed = Vec::new();
+    for case in if args.only.is_empty() { Case::value_variants() } else { &args.only[..] } {
+        let outcome = match case {
+            Case::Pages => compare(args, &cases::PAGES).await,
+            Case::Keys => compare(args, &cases::KEYS).await,
+            Case::Queue => compare(args, &cases::QUEUE).await,
+            Case::Chunks => compare(args, &cases::CHUNKS).await,
+            Case::Joins => compare(args, &cases::JOINS).await,
+            Case::Short => short(args).await,
+            Case::Pgbench => pgbench(args).await,
+        };
+        failed.extend(outcome.err().map(|error| format!("{case:?}: {error:#}")));
+    }
+    if let Some(url) = &args.against {
+        connect(url).await?.batch_execute(DROP_SCHEMA).await?;
+    }
+    ensure!(failed.is_empty(), "{}", failed.join("\n"));
+    Ok(())
+}
+
+async fn compare(args: &LookupsArgs, tables: &Tables) -> Result<()> {
+    let tenth = if tables.shows_growth { on_embedded(args, tables, tables.size / 10).await? } else { Vec::new() };
+    let ours = on_embedded(args, tables, tables.size).await?;
+    report(tables, "", &ours, &on_postgres(args, tables).await?, &tenth)
+}
+
+async fn short(args: &LookupsArgs) -> Result<()> {
+    let tables = &cases::SHORT;
+    let theirs = on_postgres(args, tables).await?;
+    report(tables, "", &on_embedded(args, tables, tables.size).await?, &theirs, &[])?;
+    let dir = scratch(args)?;
+    let servers = Servers::start(&args.place.binary()?, dir.path(), VOTERS).await?;
+    let leader = servers.leader().await?;
+    for (label, index) in [(", on the leader of three", leader), (", on a follower", (leader + 1) % VOTERS)] {
+        let client = connect(&servers.all[index].url).await?;
+        let session = Session { client, ids: servers.ids(), makes_hypertables: true };
+        report(tables, label, &session.measure(args, tables, tables.size).await?, &theirs, &[])?;
+    }
+    Ok(())
+}
+
+async fn pgbench(args: &LookupsArgs) -> Result<()> {
+    println!();
+    let (against, place) = (args.against.clone(), args.place.clone());
+    crate::pgbench::run(&PgbenchArgs { seconds: args.seconds, against, place, ..PgbenchArgs::parse_from(["pgbench"]) })
+        .await
+}
+
+async fn on_embedded(args: &LookupsArgs, tables: &Tables, size: u32) -> Result<Vec<Runs>> {
+    let dir = scratch(args)?;
+    let flags =
+        ["--log", "error", "--memory", "2GiB"].iter().chain(tables.flags).map(|flag| flag.to_string()).collect();
+    let cluster = Cluster::start_with(&args.place.binary()?, dir.path(), Mode::Embedded, false, flags).await?;
+    let ids = cluster.processes().map(|(_, id)| id).collect();
+    let session = Session { client: connect(&cluster.url()).await?, ids, makes_hypertables: true };
+    session.measure(args, tables, size).await
+}
+
+/// Empty without `--against`.
+async fn on_postgres(args: &LookupsArgs, tables: &Tables) -> Result<Vec<Runs>> {
+    let Some(url) = &args.against else { return Ok(Vec::new()) };
+    let client = connect(url).await?;
+    // Only the backend's time is counted, so it gets no workers.
+    client.batch_execute("SET max_parallel_workers_per_gather = 0; SET jit = off").await?;
+    let id: u32 = value(&client, "SELECT pg_backend_pid()").await?.parse()?;
+    let program = std::fs::read_to_string(format!("/proc/{id}/comm")).unwrap_or_default();
+    ensure!(program.starts_with("post"), "PostgreSQL must run on this machine, and not in a container of its own");
+    let has_timescale = value(&client, "SELECT count(*) FROM pg_extension WHERE extname = 'timescaledb'").await? == "1";
+    let session = Session { client, ids: vec![id], makes_hypertables: has_timescale && !tables.is_plain_on_postgres };
+    session.measure(args, tables, tables.size).await
+}
+
+fn scratch(args: &LookupsArgs) -> Result<TempDir> {
+    Ok(tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&args.place.scratch)?)
+}
+
+/// `theirs` and `tenth` may be empty.
+fn report(tables: &Tables, label: &str, ours: &[Runs], theirs: &[Runs], tenth: &[Runs]) -> Result<()> {
+    for (index, ((name, _), ours)) in tables.queries.iter().zip(ours).enumerate() {
+        let expected = theirs.get(index).into_iter().flat_map(|runs| &runs.answers);
+        for (answer, expected) in ours.answers.iter().zip(expected) {
+            ensure!(answer == expected, "{name}{label}: the answer is {answer:?}, but PostgreSQL's is {expected:?}");
+        }
+        let beside = |others: &[Runs]| match others.get(index) {
+            Some(other) => format!("{:.3} | {:.2}", other.mean_ms, ours.mean_ms / other.mean_ms),
+            None => "- | -".to_owned(),
+        };
+        println!("| {name}{label} | {:.3} | {} | {} |", ours.mean_ms, beside(theirs), beside(tenth));
+    }
+    Ok(())
+}
+
+/// The values of all rows in their order. A statement that is not prepared adds the count from its command tag.
+type Answer = Vec<Option<String>>;
+
+struct Runs {
+    mean_ms: f64,
+    answers: Vec<Answer>,
+}
+
+struct Session {
+    client: Client,
+    /// The processes whose time is counted.
+    ids: Vec<u32>,
+    makes_hypertables: bool,
+}
+
+impl Session {
+    async fn measure(&self, args: &LookupsArgs, tables: &Tables, size: u32) -> Result<Vec<Runs>> {
+        self.load(tables, size).await?;
+        let mut measured = Vec::new();
+        for (name, query) in tables.queries {
+            let runs = match query {
+                Query::Fixed(text) => self.repeat(args, RUNS_MAX, async |_| self.answer(text).await).await,
+                Query::Varying(text) => self.repeat(args, RUNS_MAX, async |run| self.answer(&text(run)).await).await,
+                Query::Resizing { runs_max, text } => {
+                    self.repeat(args, *runs_max, async |run| self.answer(&text(run)).await).await
+                }
+                Query::Prepared(text) => self.repeat_prepared(args, text, size).await,
+            };
+            measured.push(runs.context(*name)?);
+        }
+        Ok(measured)
+    }
+
+    async fn load(&self, tables: &Tables, size: u32) -> Result<()> {
+        let schema = "CREATE SCHEMA bench_lookups; SET search_path = bench_lookups, public";
+        let by_time = tables.hypertable.map_or_else(String::new, |(name, width)| match self.makes_hypertables {
+            true => format!("SELECT create_hypertable('{name}', 'time', chunk_time_interval => interval '{width}')"),
+            false => format!("CREATE INDEX ON {name} (time DESC)"),
+        });
+        let fill = tables.fill.replace(":size", &size.to_string());
+        for step in [DROP_SCHEMA, schema, tables.create, &by_time, &fill, "VACUUM ANALYZE"] {
+            self.client.batch_execute(step).await.with_context(|| step.to_owned())?;
+        }
+        for _ in 0..IDLE_CHECKS_MAX {
+            let before = used_ms(&self.ids)?;
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            if used_ms(&self.ids)? - before < IDLE_MS_MAX * self.ids.len() as f64 {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// `work` gets the number of the run.
+    async fn repeat(
+        &self,
+        args: &LookupsArgs,
+        runs_max: u32,
+        work: impl AsyncFn(u32) -> Result<Answer>,
+    ) -> Result<Runs> {
+        let mut answers = Vec::new();
+        let mut mean_ms = async |count_max: u32| -> Result<f64> {
+            let (before, started, mut count) = (used_ms(&self.ids)?, Instant::now(), 0);
+            while count < count_max && started.elapsed() < Duration::from_secs(args.seconds) {
+                answers.push(work(answers.len() as u32).await?);
+                count += 1;
+            }
+            Ok((used_ms(&self.ids)? - before) / f64::from(count))
+        };
+        mean_ms(WARM_RUNS).await?;
+        let mean_ms = mean_ms(runs_max).await?;
+        Ok(Runs { mean_ms, answers })
+    }
+
+    async fn repeat_prepared(&self, args: &LookupsArgs, text: &str, size: u32) -> Result<Runs> {
+        let statement = self.client.prepare(text).await?;
+        let work = async |run: u32| -> Result<Answer> {
+            let key = (1 + run % size) as i32;
+            let rows = match statement.params() {
+                [] => self.client.query(&statement, &[]).await?,
+                _ => self.client.query(&statement, &[&key]).await?,
+            };
+            rows.iter().map(|row| Ok(Some(row.try_get::<_, i32>(0)?.to_string()))).collect()
+        };
+        self.repeat(args, RUNS_MAX, work).await
+    }
+
+    async fn answer(&self, text: &str) -> Result<Answer> {
+        let mut answer = Vec::new();
+        for message in self.client.simple_query(text).await? {
+            match message {
+                SimpleQueryMessage::Row(row) => {
+                    answer.extend((0..row.len()).map(|index| row.get(index).map(String::from)))
+                }
+                SimpleQueryMessage::CommandComplete(count) => answer.push(Some(count.to_string())),
+                _ => {}
+            }
+        }
+        Ok(answer)
+    }
+}
