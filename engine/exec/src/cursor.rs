@@ -8,7 +8,7 @@ use datafusion::common::Result;
 use datafusion::physical_plan::metrics::Time;
 use functions::error::raise;
 use parking_lot::Mutex;
-use proto::{Clock, ColumnId, Error, ReplicaId};
+use proto::{Clock, Error, ReplicaId};
 use resources::admission::Admission;
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -10,7 +10,8 @@ use arrow::datatypes::{DataType, Schema};
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::{Operator, Volatility};
 use datafusion::physical_expr::expressions::{
-    BinaryExpr, CaseExpr, CastExpr, Column, InListExpr, IsNotNullExpr, IsNullExpr, NegativeExpr, NotExpr,
+    BinaryExpr, CaseExpr, CastExpr, Column, DynamicFilterPhysicalExpr, InListExpr, IsNotNullExpr, IsNullExpr,
+    NegativeExpr, NotExpr,
 };
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_plan::aggregates::AggregateExec;
@@ -77,6 +78,7 @@ pub(crate) fn is_light_expr(expr: &Arc<dyn PhysicalExpr>, input: &Schema) -> boo
             || expr.is::<Column>()
             || expr.is::<CaseExpr>()
             || expr.is::<CastExpr>()
+            || expr.is::<DynamicFilterPhysicalExpr>()
             || expr.is::<InListExpr>()
             || expr.is::<IsNotNullExpr>()
             || expr.is::<IsNullExpr>()

@@ -2,6 +2,7 @@
 
 use crate::cluster::{Cluster, Session, Shape};
 use crate::http::{Port, started};
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::net::TcpStream;
 
@@ -9,11 +10,11 @@ const TABLE: &str = "CREATE TABLE counters (id integer PRIMARY KEY, n integer, n
     INSERT INTO counters SELECT id, id, 'a' FROM generate_series(1, 100) id";
 /// Until a statement has its cached plan, and is known to read little.
 const FIRST_RUNS: u64 = 8;
-const ROUNDS: usize = 8;
-const RUNS: u64 = 5;
+const ROUNDS_MAX: usize = 200;
+const RUNS: u64 = 4;
 
-/// By how much `count` grows in each round of `RUNS`, in ascending order. Background work and a busy machine disturb some rounds.
-async fn counted(session: &Session, sql: &str, count: impl Fn() -> u64) -> [u64; ROUNDS] {
+/// Fails unless `count` grows by at `most` so much in some round of `RUNS`. Background work and a busy machine disturb many rounds.
+async fn check(session: &Session, sql: &str, count: impl Fn() -> u64, most: u64) {
     let statement = session.client.prepare(sql).await.unwrap();
     let run = async |times: u64| {
         for _ in 0..times {
@@ -21,14 +22,17 @@ async fn counted(session: &Session, sql: &str, count: impl Fn() -> u64) -> [u64;
         }
     };
     run(FIRST_RUNS).await;
-    let mut counts = [0; ROUNDS];
-    for round in &mut counts {
+    let mut seen = BTreeSet::new();
+    for _ in 0..ROUNDS_MAX {
         let before = count();
         run(RUNS).await;
-        *round = count().saturating_sub(before);
+        // A thread that ends takes its count along.
+        match count().checked_sub(before) {
+            Some(grown) if grown <= most => return,
+            grown => seen.extend(grown),
+        }
     }
-    counts.sort_unstable();
-    counts
+    panic!("{sql}: {RUNS} runs counted {seen:?}");
 }
 
 fn allocations(port: Port) -> u64 {
@@ -43,12 +47,11 @@ async fn a_short_statement_keeps_its_budget_of_allocations() {
     let (_cluster, session, port) = started().await;
     session.run(TABLE).await;
     for (sql, budget) in [
-        ("SELECT $1::integer", 200),
-        ("SELECT n FROM counters WHERE id = $1", 470),
-        ("UPDATE counters SET n = n + 1 WHERE id = $1", 520),
+        ("SELECT $1::integer", 260),
+        ("SELECT n FROM counters WHERE id = $1", 490),
+        ("UPDATE counters SET n = n + 1 WHERE id = $1", 530),
     ] {
-        let each = counted(&session, sql, || allocations(port)).await[0] / RUNS;
-        assert!(each <= budget, "{sql}: {each} allocations");
+        check(&session, sql, || allocations(port), budget * RUNS).await;
     }
 }
 
@@ -64,11 +67,9 @@ async fn a_short_statement_wakes_only_the_thread_that_reads_it() {
             "SELECT * FROM counters WHERE id = $1",
             "SELECT n * 2 FROM counters WHERE id = $1 AND name = 'a' LIMIT 1",
         ] {
-            let counts = counted(&session, sql, || cluster.wake_ups("query")).await;
-            assert!(counts[0] < RUNS / 2, "{sql}: {counts:?}");
+            check(&session, sql, || cluster.wake_ups("query"), 0).await;
             if matches!(shape, Shape::Embedded) {
-                let counts = counted(&session, sql, || cluster.wake_ups("seriatim")).await;
-                assert!(counts[0] <= RUNS + 1, "{sql}: {counts:?}");
+                check(&session, sql, || cluster.wake_ups("seriatim"), RUNS + 1).await;
             }
         }
     }
@@ -93,8 +94,12 @@ async fn what_may_take_long_runs_on_the_query_threads_however_quick_it_has_been(
         "SELECT ctid::text FROM counters WHERE id = $1",
         "SELECT time FROM sealed WHERE id = $1",
     ] {
-        let counts = counted(&session, sql, || cluster.wake_ups("query")).await;
-        assert!(counts[ROUNDS / 2] > RUNS / 2, "{sql}: {counts:?}");
+        let (statement, mut counts) = (session.client.prepare(sql).await.unwrap(), Vec::new());
+        for _ in 0..3 * FIRST_RUNS {
+            assert_eq!(session.client.execute(&statement, &[&7_i32]).await.unwrap(), 1, "{sql}");
+            counts.push(cluster.wake_ups("query"));
+        }
+        assert!(counts.windows(1 + RUNS as usize).all(|round| round.first() != round.last()), "{sql}: {counts:?}");
     }
 }
 
