@@ -71,6 +71,10 @@ impl ChunkStore for Chunks {
         })))
     }
 
+    fn stored_rows(&self, chunk: ReplicaId) -> usize {
+        self.0.stored_rows(chunk)
+    }
+
     fn moves_rows(&self) -> bool {
         self.0.moves_rows()
     }

@@ -2,6 +2,7 @@
 //! share a queue of chunks, and the last of them piece by piece, so that one large chunk does not hold up the others.
 
 use crate::cursor::{ChunkQueue, Cursor, Reading, addresses, blocking, joined, may_wait, visit};
+use crate::fragment::estimate::{FEW_KEYS, KEY_ROWS};
 use crate::fragment::parameter;
 use crate::fragment::scan::{ChunkScan, FirstBuckets, leaves_declare_no_hash};
 use crate::fragment::shuffled_rows::ShuffledRows;
@@ -256,6 +257,15 @@ impl BoundScan {
             metrics: ExecutionPlanMetricsSet::new(),
             ..*self
         }
+    }
+
+    /// Whether so many keys or ranges of the column at `at` may save more than they cost. A closed range in their place says that the
+    /// coordinator, which has statistics, has decided against them.
+    pub(crate) fn gains_by(&self, at: usize, keys_count: usize) -> bool {
+        let mut known = self.predicates.iter().filter(|known| known.column == self.columns[at].id);
+        let has_range = known.any(|known| matches!(known.kind, PredicateKind::Range { min: Some(_), max: Some(_) }));
+        let rows_count = || self.chunks.iter().map(|chunk| self.store.stored_rows(*chunk)).sum::<usize>();
+        keys_count <= FEW_KEYS || (!has_range && keys_count * KEY_ROWS <= rows_count())
     }
 
     /// Streams that begin from now on may leave out the rows that fail this in the column at `at`.

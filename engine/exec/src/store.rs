@@ -79,6 +79,11 @@ pub trait ChunkStore: Send + Sync + 'static {
         Ok(Box::new(std::iter::once(Ok(whole))))
     }
 
+    /// About how many rows the chunk has, or 0 if that is not known. Does not wait for the disk.
+    fn stored_rows(&self, _chunk: ReplicaId) -> usize {
+        0
+    }
+
     /// Whether a scan for addresses may have to wait for rows that are being moved.
     fn moves_rows(&self) -> bool;
 

@@ -23,7 +23,7 @@ async fn key_lists_decode_the_same_pages_of_ten_times_the_rows() {
         // The ids arrive in no order, and the codes do not follow them.
         let sql = format!(
             "CREATE TABLE t (id int, time int, code int, PRIMARY KEY (id, time)); CREATE INDEX by_code ON t (code);
-            SELECT create_hypertable('t', 'time', chunk_time_interval => 10);
+            SELECT create_hypertable('t', 'time', chunk_time_interval => 10); ALTER TABLE t SET (timescaledb.compress);
             INSERT INTO t SELECT n * 7919 % {count}, 0, n FROM generate_series(0, {count} - 1) n"
         );
         session.run(&sql).await;

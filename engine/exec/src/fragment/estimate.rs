@@ -2,6 +2,11 @@
 
 use arrow::datatypes::{DataType, Schema};
 
+/// A key list of this length costs too little to doubt it.
+pub const FEW_KEYS: usize = 1_000;
+/// Sorting a key and passing it to a scan costs as much as joining so many rows.
+pub const KEY_ROWS: usize = 64;
+
 /// What a value of variable length is taken to need when nothing is known about it.
 const VALUE_BYTES: usize = 32;
 

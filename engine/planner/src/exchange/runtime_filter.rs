@@ -6,18 +6,15 @@ use crate::join::{Join, Side};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
+use exec::fragment::estimate::{FEW_KEYS, KEY_ROWS};
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shards::{column, outputs};
 use proto::ColumnId;
 use semantics::plans::Plan;
 use std::sync::Arc;
 
-/// A list of so many keys costs too little to doubt it.
-const FEW_KEYS: usize = 1_000;
 /// A list with a larger share of a column's values excludes too little.
 const KEYS_SHARE_MAX: f64 = 0.25;
-/// Sorting and sending a key costs as much as joining so many rows.
-const KEY_ROWS: f64 = 64.0;
 
 /// A column of a scan.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -34,7 +31,7 @@ pub(crate) fn keys_worth_listing(plan: &Plan, scanned: Traced) -> usize {
     let estimated = scan.source.as_ref().and_then(|source| {
         let estimate = source.estimate.as_ref()?;
         let column = estimate.columns.get(scan.columns.iter().position(|column| column.id == scanned.column)?)?;
-        Some((column.distinct * KEYS_SHARE_MAX).min(estimate.rows / KEY_ROWS) as usize)
+        Some((column.distinct * KEYS_SHARE_MAX).min(estimate.rows / KEY_ROWS as f64) as usize)
     });
     estimated.unwrap_or(usize::MAX).max(FEW_KEYS)
 }

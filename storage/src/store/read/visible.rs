@@ -15,6 +15,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 impl Store {
+    /// The committed rows that the chunk stores, removed ones included. Does not wait for the disk.
+    pub fn stored_rows(&self, chunk: ReplicaId) -> usize {
+        self.core.state.lock().chunks.get(&chunk).map_or(0, |chunk| {
+            let sealed = chunk.segments.iter().map(|segment| segment.record.rows as usize);
+            sealed.chain(chunk.delta.blocks().iter().map(|block| block.rows.len())).sum()
+        })
+    }
+
     /// Whether a scan for addresses may have to wait for rows on their way into another segment.
     pub fn moves_rows(&self) -> bool {
         self.core.moves.load(Ordering::SeqCst) > 0

@@ -14,22 +14,21 @@ use proto::PredicateKind;
 use resources::cooperative;
 use semantics::plans::Plan;
 
-/// A node has no statistics, and takes more rows to have a match in most pages.
-const ROWS_MAX: usize = 1_000;
-
 /// `build` has all rows that any stream of `probe` will meet.
 pub(super) fn tell(join: &JoinDef, is_by_range: bool, build: &[RecordBatch], probe: &Plan) {
     let wants_matches_only =
         !join.gives_alone(RIGHT, false) && !join.is_not_in && join.null_equality == NullEquality::NullEqualsNothing;
-    if !wants_matches_only || build.iter().map(RecordBatch::num_rows).sum::<usize>() > ROWS_MAX {
+    if !wants_matches_only {
         return;
     }
+    let rows_count = build.iter().map(RecordBatch::num_rows).sum();
+    let gaining = |at: usize| source(probe, at).filter(|(scan, at)| scan.gains_by(*at, rows_count));
     for (own, other) in join.keys[LEFT].iter().zip(&join.keys[RIGHT]).filter(|(own, _)| !is_volatile(own)) {
-        let Some((scan, at)) = copied(other, &probe.schema()).and_then(|at| source(probe, at)) else { continue };
-        scan.learn(at, || PredicateKind::covering(&hinted_values(own, build)?, ROWS_MAX));
+        let Some((scan, at)) = copied(other, &probe.schema()).and_then(gaining) else { continue };
+        scan.learn(at, || PredicateKind::covering(&hinted_values(own, build)?, usize::MAX));
     }
     for bounds in ColumnBounds::all(&join.inequalities(), LEFT, &probe.schema()).iter().filter(|_| is_by_range) {
-        source(probe, bounds.column).into_iter().for_each(|(scan, at)| scan.learn(at, || bounds.matching(build)));
+        gaining(bounds.column).into_iter().for_each(|(scan, at)| scan.learn(at, || bounds.matching(build)));
     }
 }
 
