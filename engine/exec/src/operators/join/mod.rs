@@ -56,8 +56,9 @@ pub(super) struct SpillingJoinExec {
 struct Join {
     /// It is never executed.
     planned: Plan,
-    /// The same hash join over `left` and `right`. A range join has none.
+    /// The same hash join over `left` and `right`. A nested loop has none.
     in_memory: Option<HashJoinExec>,
+    is_by_range: bool,
     left: Arc<Feed>,
     right: Arc<Feed>,
     /// The spilled probe sides of the streams that have left their work to the last one.
@@ -100,11 +101,11 @@ impl SpillingJoinExec {
     fn plan(planned: Plan, is_by_range: bool) -> Result<Plan> {
         let [left, right] = [LEFT, RIGHT].map(|side| Feed::like(planned.children()[side]));
         let feeds = vec![Arc::clone(&left) as Plan, Arc::clone(&right) as Plan];
-        let by_hash = planned.downcast_ref::<HashJoinExec>().filter(|_| !is_by_range);
+        let by_hash = planned.downcast_ref::<HashJoinExec>();
         let in_memory =
             by_hash.map(|join| join.builder().with_new_children(feeds)?.reset_state().build()).transpose()?;
         let (probes, metrics) = (Mutex::default(), ExecutionPlanMetricsSet::new());
-        let join = Arc::new(Join { planned, in_memory, left, right, probes, metrics });
+        let join = Arc::new(Join { planned, in_memory, is_by_range, left, right, probes, metrics });
         Ok(Arc::new(SpillingJoinExec { join, shared: Mutex::default() }))
     }
 
@@ -129,10 +130,6 @@ impl Join {
         self.planned.downcast_ref::<HashJoinExec>().is_none_or(|join| join.mode == PartitionMode::CollectLeft)
     }
 
-    fn is_by_range(&self) -> bool {
-        self.in_memory.is_none()
-    }
-
     fn input(&self, side: usize) -> &Plan {
         self.planned.children()[side]
     }
@@ -153,12 +150,12 @@ impl Join {
         context: Arc<TaskContext>,
     ) -> Result<Build> {
         let schema = self.input(LEFT).schema();
-        let Block { batches, memory, rest } = block(Input::new(rows), self.is_by_range(), &context).await?;
+        let Block { batches, memory, rest } = block(Input::new(rows), self.is_by_range, &context).await?;
         let Some(rest) = rest else {
             if self.shares_build() || self.input(RIGHT).output_partitioning().partition_count() == 1 {
-                probe_keys::tell(&self.definition(), self.is_by_range(), &batches, self.input(RIGHT));
+                probe_keys::tell(&self.definition(), self.is_by_range, &batches, self.input(RIGHT));
             }
-            if self.is_by_range() {
+            if self.is_by_range && !range::keys_suffice(&self.definition(), &batches)? {
                 let join = RangeJoin::new(self.definition(), LEFT, batches, self.probes_count())?;
                 return Ok(Build::ByRange { join, _memory: memory });
             }
@@ -167,7 +164,7 @@ impl Join {
         };
         let rows = with_columns(schema, keeping(listed(batches), memory).chain(rest.batches()));
         let run = Run::new(self.planned.as_ref(), &self.metrics, stream, context);
-        let grace = Grace::new(self.planned.as_ref(), self.is_by_range(), Workspace::new(&run));
+        let grace = Grace::new(self.planned.as_ref(), self.is_by_range, Workspace::new(&run));
         Ok(Build::Spilled(grace.scatter_left(rows, 0).await?))
     }
 
@@ -203,9 +200,9 @@ impl Join {
             && let Some(join) = self.planned.downcast_ref()
             && may_be_ordered(self.input(RIGHT))?
         {
-            return order::joined(join, self.is_by_range(), left, rows, workspace).await;
+            return order::joined(join, self.is_by_range, left, rows, workspace).await;
         }
-        let grace = Grace::new(self.planned.as_ref(), self.is_by_range(), workspace);
+        let grace = Grace::new(self.planned.as_ref(), self.is_by_range, workspace);
         let mut right = grace.scatter_right(rows, 0).await?;
         // Whether a row of the build side has a match depends on all streams.
         if self.shares_build() && !follows_probe {
@@ -290,12 +287,12 @@ impl ExecutionPlan for SpillingJoinExec {
     fn replace_children(self: Arc<Self>, children: Vec<Plan>, options: ReplaceChildrenOptions) -> Result<Plan> {
         SpillingJoinExec::plan(
             Arc::clone(&self.join.planned).replace_children(children, options)?,
-            self.join.is_by_range(),
+            self.join.is_by_range,
         )
     }
 
     fn reset_state(self: Arc<Self>) -> Result<Plan> {
-        SpillingJoinExec::plan(Arc::clone(&self.join.planned), self.join.is_by_range())
+        SpillingJoinExec::plan(Arc::clone(&self.join.planned), self.join.is_by_range)
     }
 
     fn metrics(&self) -> Option<MetricsSet> {

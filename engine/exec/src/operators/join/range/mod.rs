@@ -15,7 +15,7 @@ mod tests;
 pub use bounds::{ColumnBounds, hinted_values};
 pub use condition::Inequality;
 
-use super::definition::{Expr, JoinDef, LEFT, RIGHT};
+use super::definition::{Expr, JoinDef, LEFT, RIGHT, values};
 use crate::operators::buckets::{Batches, Block, Input, deferred, keeping, listed};
 use arrow::array::{
     Array, ArrayRef, AsArray, BooleanArray, RecordBatch, RecordBatchOptions, UInt32Array, new_null_array,
@@ -23,6 +23,7 @@ use arrow::array::{
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::compute::{concat_batches, take};
 use arrow::datatypes::SchemaRef;
+use datafusion::common::hash_utils::{RandomState, create_hashes};
 use datafusion::common::{JoinSide, Result};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::{conjunction_opt, split_conjunction};
@@ -38,6 +39,24 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 pub(super) const ROW_BYTES: usize = 80;
 /// A block has at least so many rows, and as many as search it, if there is memory for them.
 const BLOCK_ROWS_MIN: usize = 64 << 10;
+
+/// A hash join is quicker while no key has more rows.
+const KEY_ROWS_MAX: usize = 4;
+
+/// Whether the keys alone leave so few of the `left` rows that a search would gain nothing.
+pub(super) fn keys_suffice(join: &JoinDef, left: &[RecordBatch]) -> Result<bool> {
+    if join.keys[LEFT].is_empty() || join.nearest(&join.inequalities()).is_some() {
+        return Ok(false);
+    }
+    let mut hashes = Vec::new();
+    for batch in left {
+        let start = hashes.len();
+        hashes.resize(start + batch.num_rows(), 0_u64);
+        create_hashes(&values(&join.keys[LEFT], batch)?[..], &RandomState::with_seed(0), &mut hashes[start..])?;
+    }
+    hashes.sort_unstable();
+    Ok(hashes.chunk_by(u64::eq).all(|same| same.len() <= KEY_ROWS_MAX))
+}
 
 /// A join with all rows of one side.
 pub(super) struct RangeJoin {
