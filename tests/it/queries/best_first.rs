@@ -77,3 +77,17 @@ async fn the_first_rows_cost_two_pages() {
 async fn the_first_rows_cost_two_pages_of_ten_times_as_many() {
     reads_few_pages(5000).await;
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_best_row_is_found_among_more_chunks_than_are_open_at_once() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run("CREATE TABLE scores (time int NOT NULL, score int)").await;
+    session.run("SELECT create_hypertable('scores', 'time', chunk_time_interval => 1)").await;
+    session.run("INSERT INTO scores SELECT n, n * 37 % 101 FROM generate_series(0, 100) n").await;
+    for (order, expected) in [("score", ["0", "1"]), ("score DESC", ["100", "99"]), ("time DESC", ["64", "27"])] {
+        let sql = format!("SELECT score FROM scores ORDER BY {order} LIMIT 2");
+        assert_eq!(session.lines(&sql).await, expected, "{sql}");
+        assert!(rows_read(&session, &sql).await < 30, "{sql}");
+    }
+}

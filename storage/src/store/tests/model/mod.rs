@@ -4,6 +4,7 @@
 //!
 //! `SERIATIM_SEED` replays one life, `SERIATIM_ROUNDS` makes more of them.
 
+mod best_first;
 mod derived;
 mod interruption;
 mod survey;
@@ -475,6 +476,7 @@ impl Life {
                 }
             }
             if self.seq.is_multiple_of(4) {
+                best_first::check(self.store(), request(chunk, snapshot), &self.twin.rows(chunk, snapshot));
                 survey::check(self.store(), &self.twin, chunk, snapshot);
             }
             let stats = self.store().chunk_stats(&[ReplicaId(chunk)]).unwrap();
