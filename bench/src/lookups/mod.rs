@@ -121,6 +121,8 @@ async fn on_postgres(args: &LookupsArgs, tables: &Tables) -> Result<Vec<Runs>> {
     let client = connect(url).await?;
     // Only the backend's time is counted, so it gets no workers.
     client.batch_execute("SET max_parallel_workers_per_gather = 0; SET jit = off").await?;
+    // All pages are cached. With the default cost, each step of the recursion would scan its table.
+    client.batch_execute("SET random_page_cost = 1.1").await?;
     let id: u32 = value(&client, "SELECT pg_backend_pid()").await?.parse()?;
     let program = std::fs::read_to_string(format!("/proc/{id}/comm")).unwrap_or_default();
     ensure!(program.starts_with("post"), "PostgreSQL must run on this machine, and not in a container of its own");
