@@ -60,7 +60,6 @@ const OPTIONAL_RULES: &[&str] = &[
     "EliminateConstantJoin",
     "FilterPushdown",
     "FilterPushdown(Post)",
-    "LimitAggregation",
     "LimitedDistinctAggregation",
     "LimitPushPastWindows",
     "OptimizeAggregateOrder",
@@ -122,6 +121,8 @@ fn base(omitted_rules: &[&str]) -> SessionState {
         rule::analyzer(SEAL_RULE, seal_subqueries),
     ];
     let mut physical = PhysicalOptimizer::new().rules;
+    // It keeps only the first groups for a sort with a limit, and lets a NaN evict a better one.
+    physical.retain(|rule| rule.name() != "LimitAggregation");
     for ours in
         [rule::physical("join_selection", choose_build_sides), rule::physical("ProjectionPushdown", guarded_joins)]
     {

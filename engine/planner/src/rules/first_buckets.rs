@@ -9,7 +9,7 @@ use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::physical_expr::expressions::{Column, Literal};
 use datafusion::physical_expr::{LexOrdering, PhysicalExpr, PhysicalSortExpr, ScalarFunctionExpr};
-use datafusion::physical_plan::aggregates::{AggregateExec, AggregateInputMode, LimitOptions};
+use datafusion::physical_plan::aggregates::{AggregateExec, AggregateInputMode};
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
@@ -67,11 +67,7 @@ fn sorted(sort: &SortExec, keys: &LexOrdering, plan: &Plan) -> Option<Plan> {
 fn groups(plan: &Plan, wanted: FirstBuckets) -> Option<Plan> {
     let [input] = plan.children()[..] else { return None };
     let below = if let Some(aggregate) = plan.downcast_ref::<AggregateExec>() {
-        // A DISTINCT may keep only the groups that this sort wants.
-        let is_same_limit = |own: LimitOptions| {
-            aggregate.aggr_expr().is_empty() && own.limit == wanted.count && own.descending == Some(wanted.descending)
-        };
-        let is_plain = aggregate.group_expr().is_single() && aggregate.limit_options().is_none_or(is_same_limit);
+        let is_plain = aggregate.group_expr().is_single() && aggregate.limit_options().is_none();
         let (key, _) = aggregate.group_expr().expr().get(wanted.key).filter(|_| is_plain)?;
         match aggregate.mode().input_mode() == AggregateInputMode::Partial {
             true => groups(input, FirstBuckets { key: key.downcast_ref::<Column>()?.index(), ..wanted })?,
