@@ -26,6 +26,11 @@ async fn check(session: &Session, last: u64) {
         ),
         ("SELECT max(id) FROM items WHERE (id + due) % 4 = 0".to_owned(), last - 1),
         ("SELECT min(code) FROM items WHERE id + due > 4".to_owned(), 1_000_003),
+        (
+            "SELECT id FROM items UNION ALL SELECT id FROM items WHERE due > 9 ORDER BY 1 DESC LIMIT 1 OFFSET 2"
+                .to_owned(),
+            last - 1,
+        ),
         // A bucket that lacks rows would divide by zero.
         (format!("SELECT min(id) / (count(*) / 60) {minutes} DESC LIMIT 1 OFFSET 2"), last - 179),
         (format!("SELECT max(id) {minutes} LIMIT 1 OFFSET 2"), 179),

@@ -2,6 +2,7 @@
 //! of the best-first scan below.
 
 use super::sequence::{over, source};
+use crate::bind::BoundScan;
 use crate::operators::best_first::Bound;
 use crate::operators::comparisons::{below_key, compare_numerics};
 use crate::operators::streaming;
@@ -15,6 +16,7 @@ use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column, DynamicFilterPhysicalExpr, Literal};
 use datafusion::physical_plan::sorts::sort::SortExec;
+use datafusion::physical_plan::union::UnionExec;
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
 use functions::keys::canonical::original;
 use parking_lot::Mutex;
@@ -97,11 +99,30 @@ pub(crate) fn bounded(sort: &SortExec) -> Result<Option<Plan>> {
     let Some(rows_count) = sort.fetch() else { return Ok(None) };
     let first = sort.expr().first();
     let column = original(&first.expr).downcast_ref::<Column>().or_else(|| below_key(&first.expr));
-    let Some((scan, at)) = column.and_then(|column| source(sort.input(), column.index())) else { return Ok(None) };
-    let Some(condition) = sort.dynamic_expressions_produced().into_iter().next() else { return Ok(None) };
-    let (key, data_type) = (Arc::clone(&first.expr), scan.schema().field(at).data_type().clone());
-    let bound = SortBound { rows_count, condition, seen: Mutex::new(None), key, data_type };
-    let Some(scan) = scan.best_first(at, first.options, sort.expr().len() > 1, Some(bound)) else { return Ok(None) };
-    let below = vec![streaming(&over(sort.input(), Arc::new(scan))?)?];
-    replace_children_if_necessary(Arc::new(sort.clone()), below).map(Some)
+    let Some((column, condition)) = column.zip(sort.dynamic_expressions_produced().into_iter().next()) else {
+        return Ok(None);
+    };
+    let below = with_scans(sort.input(), column.index(), &|scan, at| {
+        let (key, data_type) = (Arc::clone(&first.expr), scan.schema().field(at).data_type().clone());
+        let bound = SortBound { rows_count, condition: Arc::clone(&condition), seen: Mutex::new(None), key, data_type };
+        scan.best_first(at, first.options, sort.expr().len() > 1, Some(bound))
+    })?;
+    below.map(|below| replace_children_if_necessary(Arc::new(sort.clone()), vec![below])).transpose()
+}
+
+/// Replaces the scan that the column at `at` comes from, in each branch of a UNION ALL. `None` if there is none.
+fn with_scans(
+    plan: &Plan,
+    at: usize,
+    replace: &dyn Fn(&BoundScan, usize) -> Option<BoundScan>,
+) -> Result<Option<Plan>> {
+    if !plan.is::<UnionExec>() {
+        let scan = source(plan, at).and_then(|(scan, at)| replace(scan, at));
+        return scan.map(|scan| streaming(&over(plan, Arc::new(scan))?)).transpose();
+    }
+    let mut branches = Vec::new();
+    for branch in plan.children() {
+        branches.push(with_scans(branch, at, replace)?.unwrap_or_else(|| Arc::clone(branch)));
+    }
+    replace_children_if_necessary(Arc::clone(plan), branches).map(Some)
 }
