@@ -35,7 +35,10 @@ async fn scans_under_the_first_buckets_are_told_and_no_others() {
             "SELECT 1 / sum(temp), time_bucket('1 hour', time) FROM conditions GROUP BY 2 ORDER BY 2 LIMIT 5 OFFSET 2",
             buckets(7, 1, false),
         ),
-        ("SELECT 1 / sum(temp), time_bucket('1 hour', time) FROM conditions GROUP BY 2 ORDER BY 2, 1 LIMIT 5", None),
+        (
+            "SELECT 1 / sum(temp), time_bucket('1 hour', time) FROM conditions GROUP BY 2, host ORDER BY 2, 1 LIMIT 5",
+            None,
+        ),
         (
             "SELECT time_bucket('1 hour', time) AS b, max(temp) FROM conditions WHERE temp > 1 GROUP BY b ORDER BY b DESC LIMIT 5",
             buckets(5, 1, true),
