@@ -29,7 +29,7 @@ async fn first_rows_cost_the_same_in_ten_times_the_table() {
     let cluster = Cluster::start(Shape::Embedded).await;
     let session = cluster.connect().await;
     for factor in [1, 10] {
-        fill(&session, 300 * factor, 8 * factor).await;
+        fill(&session, 1200 * factor, 8 * factor).await;
         for (sql, chunks) in [
             ("SELECT max(time) FROM readings", 1),
             ("SELECT min(time), last(value, time) FROM readings WHERE device = 1", 2),
@@ -69,7 +69,7 @@ async fn a_guess_that_is_too_small_changes_no_answer() {
         ("SELECT time_bucket('3 h', time), sum(value) FROM readings WHERE value > -{} GROUP BY 1 ORDER BY 1", 3),
         ("SELECT o.id FROM orders o JOIN items i USING (id) WHERE day > {} ORDER BY 1 DESC", 3),
         ("SELECT day, i.* FROM orders JOIN items i USING (id) WHERE id > {} ORDER BY 1 DESC, 3, 2", 3),
-        ("SELECT day, count(*) FROM orders JOIN items USING (id) WHERE id > {} GROUP BY 1 ORDER BY 1", 1),
+        ("SELECT day, count(*) FROM orders JOIN items USING (id) WHERE id > {} GROUP BY 1 ORDER BY 1 DESC", 2),
         ("SELECT value, day FROM readings JOIN orders ON id = value WHERE value > {} ORDER BY time DESC", 4),
     ] {
         let limited = format!("{sql} LIMIT {limit}");
@@ -83,7 +83,7 @@ async fn a_guess_that_is_too_small_changes_no_answer() {
     }
     for (device, expected) in [(1, 119), (9, 0), (7, -1), (2, 121)] {
         let sql = format!(
-            "SELECT coalesce(first(value, time) + last(value, time), -1) FROM readings WHERE device = {device}"
+            "SELECT coalesce(first(value, time) + last(value, time), -1)::int8 FROM readings WHERE device = {device}"
         );
         assert_eq!(session.number(&sql).await, expected);
     }
@@ -93,7 +93,7 @@ async fn a_guess_that_is_too_small_changes_no_answer() {
 async fn skip_locked_looks_further_and_locks_only_what_it_returns() {
     let cluster = Cluster::start(Shape::Embedded).await;
     let (holder, worker, other) = (cluster.connect().await, cluster.connect().await, cluster.connect().await);
-    holder.run("CREATE TABLE jobs AS SELECT n AS id, n / 3 AS rank FROM generate_series(0, 89) n").await;
+    holder.run("CREATE TABLE jobs AS SELECT n::int8 AS id, n / 3 AS rank FROM generate_series(0, 89) n").await;
     for held in [9, 75] {
         holder.run(&format!("BEGIN; SELECT FROM jobs WHERE id > 0 AND id < {held} + 3 FOR UPDATE")).await;
         let take = "SELECT id FROM jobs ORDER BY rank LIMIT 4 FOR UPDATE SKIP LOCKED";
@@ -107,5 +107,17 @@ async fn skip_locked_looks_further_and_locks_only_what_it_returns() {
             worker.run("ROLLBACK").await;
         }
         holder.run("ROLLBACK").await;
+    }
+    // Sessions share a cached plan, and each gets its own locks.
+    let take =
+        "DELETE FROM jobs WHERE id = (SELECT id FROM jobs ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED) RETURNING id";
+    for round in 0..3 {
+        for (number, session) in (0..).zip([&holder, &worker, &other]) {
+            session.run("BEGIN").await;
+            assert_eq!(session.number(take).await, 3 * round + number);
+        }
+        for session in [&holder, &worker, &other] {
+            session.run("COMMIT").await;
+        }
     }
 }

@@ -35,6 +35,8 @@ pub trait Sources {
 
     fn sliced(&self, scan: TableScan, slices: Slices) -> TableScan;
 
+    fn is_in_utc(&self) -> bool;
+
     /// For the condition of `SKIP LOCKED`: how many rows the limit below it allows for skipping.
     fn skipped_rows_max(&self, condition: &Expr) -> Option<usize>;
 }

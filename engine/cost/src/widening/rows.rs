@@ -40,15 +40,19 @@ impl Guesser<'_> {
     /// How many rows of the side to try for `count` joined rows.
     fn counts(&self, sort: &Sort, side: &Side<'_>, count: usize) -> Vec<usize> {
         let (own, joined) = (self.estimator.of(side.plan), self.estimator.of(&sort.input));
-        // A condition on another side may leave so few rows that it is better to begin there.
-        let (factor, is_worthwhile) = match joined.is_guessed() {
-            true => (1.0, !filters_others(&sort.input, &side.path[1..])),
-            false => ((own.rows / joined.rows).round().max(1.0), own.rows * (count as f64) < joined.rows.powi(2)),
+        let (factor, guesses_count) = match joined.is_guessed() {
+            false if own.rows * (count as f64) < joined.rows.powi(2) => {
+                ((own.rows / joined.rows).round().max(1.0), JOIN_GUESSES_MAX)
+            }
+            // A condition on another side may leave so few rows that it is better to begin there.
+            _ if filters_others(&sort.input, &side.path[1..]) => return Vec::new(),
+            // Few rows are expected to match, but without a condition that estimate is often wrong.
+            false => (1.0, 1),
+            true => (1.0, JOIN_GUESSES_MAX),
         };
         let rows = if own.is_guessed() { f64::INFINITY } else { own.rows };
-        let is_useful =
-            |guess: &usize| is_worthwhile && rows >= SIDE_ROWS_MIN && *guess <= ROWS_MAX.min(rows as usize / 2);
-        growing((2.0 * count as f64 * factor) as usize).take(JOIN_GUESSES_MAX).take_while(is_useful).collect()
+        let is_useful = |guess: &usize| rows >= SIDE_ROWS_MIN && *guess <= ROWS_MAX.min(rows as usize / 2);
+        growing((2.0 * count as f64 * factor) as usize).take(guesses_count).take_while(is_useful).collect()
     }
 
     /// The table below the deepest join from which the first key of the sort comes.

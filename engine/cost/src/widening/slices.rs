@@ -86,7 +86,8 @@ impl Guesser<'_> {
             LogicalPlan::Projection(own) => self.time(&own.expr[at], &own.input),
             LogicalPlan::Aggregate(own) => {
                 let key = own.group_expr.get(at)?;
-                let bucketed = bucketed(key, &own.input).filter(|_| own.group_expr.len() == 1);
+                let bucketed =
+                    bucketed(key, &own.input, self.sources.is_in_utc()).filter(|_| own.group_expr.len() == 1);
                 let time = self.time(bucketed.unwrap_or(key), &own.input).filter(|time| !time.is_bucket)?;
                 Some(Time { is_bucket: bucketed.is_some(), ..time })
             }
@@ -96,15 +97,16 @@ impl Guesser<'_> {
 }
 
 /// The time whose bucket `key` is. Buckets in a time zone are left out, because they need not rise with the time.
-fn bucketed<'a>(key: &'a Expr, input: &LogicalPlan) -> Option<&'a Expr> {
+fn bucketed<'a>(key: &'a Expr, input: &LogicalPlan, is_in_utc: bool) -> Option<&'a Expr> {
     match key {
-        Expr::Alias(alias) => bucketed(&alias.expr, input),
-        // A user's function of this name may not be moved.
-        Expr::ScalarFunction(call) if call.name() == "time_bucket" && may(Rewrite::Move, key, input.schema()) => {
-            if let [_, time] = &call.args[..] {
-                Some(time)
-            } else {
-                None
+        Expr::Alias(alias) => bucketed(&alias.expr, input, is_in_utc),
+        // A user's function with one of these names may not be moved.
+        Expr::ScalarFunction(call) if may(Rewrite::Move, key, input.schema()) => {
+            match (call.name(), &call.args[..], is_in_utc) {
+                ("time_bucket", [_, time], _) | ("date_bin", [_, time, _], _) | ("date_trunc", [_, time], true) => {
+                    Some(time)
+                }
+                _ => None,
             }
         }
         _ => None,

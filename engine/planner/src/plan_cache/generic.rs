@@ -2,7 +2,7 @@
 
 use super::constants::{Constant, Evaluator, Keys, is_stable_call, lift, released};
 use super::join_conditions::across_joins;
-use super::template::Template;
+use super::template::{Template, locks_row};
 use crate::context::{Dependencies, Scope};
 use crate::continuous::{self, Basis, Rewritten, Window};
 use crate::parameters::{filled_in, map_expressions, map_inner, with_opaque_calls};
@@ -154,7 +154,7 @@ fn optimized(analyzed: LogicalPlan, optimizer: &Optimizer, state: &SessionState)
 }
 
 /// Whether a physical plan would hold something of one run: a value that its planner computes, or a call with that run's clock,
-/// session and sequences.
+/// session and sequences. A template gives row locks to the session of each run.
 fn needs_its_run(plan: &LogicalPlan) -> bool {
     any_node(plan, |node| Apply::of(node).is_some())
         || any_part(plan, |node, part, schema| match (node, part) {
@@ -162,6 +162,7 @@ fn needs_its_run(plan: &LogicalPlan) -> bool {
             (LogicalPlan::TableScan(_), _) => false,
             (node, Expr::Placeholder(_)) if crate::prometheus::is_own(node) => false,
             (node, Expr::Placeholder(_)) => !matches!(node, LogicalPlan::Filter(_) | LogicalPlan::Projection(_)),
+            (LogicalPlan::Filter(_), Expr::ScalarFunction(call)) if locks_row(&call.func) => false,
             _ => part.is_volatile_node() || is_stable_call(part, schema),
         })
 }

@@ -6,31 +6,32 @@
 
 use crate::context::Scope;
 use crate::cut::placement::can_travel;
-use crate::cut::{fragment, ids_on};
+use crate::cut::{fragment, ids_on, makes_call};
 use crate::exchange::build_side::CollectedExec;
 use crate::exchange::remote::{RemoteExec, Run};
 use crate::exchange::small_query::Load;
 use crate::join::Join;
-use crate::parameters::slot_for;
 use crate::scans::provider::{Located, narrowed};
 use crate::scans::rows_scan::{CatalogRows, RowsScan};
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Result, ScalarValue};
+use datafusion::logical_expr::ScalarUDF;
 use datafusion::logical_expr::physical_planning_context::ScalarSubqueryResults;
-use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
+use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use definitions::ChunkDef;
 use exec::fragment::narrow::narrow;
-use exec::fragment::parameter;
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shards::home;
 use exec::light::is_light;
 use exec::widening::WideningExec;
+use parameter::placeholder::slot_for;
 use parking_lot::Mutex;
 use proto::{NodeName, ScanChunks, Shortcut};
+use semantics::host::HostFunction;
 use semantics::plans::Plan;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -55,6 +56,7 @@ pub(crate) struct Template {
     widenings: Vec<WideningExec>,
     has_joins: bool,
     has_subqueries: bool,
+    has_locks: bool,
     /// The last used first.
     cuts: Mutex<Vec<Arc<Cut>>>,
 }
@@ -103,7 +105,7 @@ impl Template {
         let slot = |part: &Arc<dyn PhysicalExpr>| Ok(slot_for(part).map(|slot| Arc::new(slot.clone()) as _));
         let plan = finish(plan.transform_up(|node| parameter::replaced_in(node, &slot)).data()?)?;
         let (mut leaves, mut count, mut has_joins, mut has_subqueries) = (Vec::new(), 0, false, false);
-        let mut widenings = Vec::new();
+        let (mut widenings, mut has_locks) = (Vec::new(), false);
         let is_unfit = plan.exists(|node| {
             count += 1;
             widenings.extend(node.downcast_ref::<WideningExec>().cloned());
@@ -120,6 +122,8 @@ impl Template {
                 return Ok(true);
             }
             let is_replaced = matches!(node.name(), "FilterExec" | "ProjectionExec");
+            let locks = makes_call(node, |function| function.lock_wait().is_some());
+            has_locks |= locks;
             let is_stuck = |part: &Arc<dyn PhysicalExpr>| {
                 let is_in_join = part.is::<parameter::Slot>() && Join::of(node).is_some();
                 Ok(slot_for(part).is_some() || is_in_join || (part.is::<ScalarSubqueryExpr>() && !is_replaced))
@@ -128,9 +132,10 @@ impl Template {
                 Ok(if expr.exists(is_stuck)? { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
             });
             let is_copied = can_travel(node.name()) || COPIED.contains(&node.name()) || node.is::<ScalarSubqueryExec>();
-            Ok(walk? == TreeNodeRecursion::Stop || !is_copied || count > OPERATORS_MAX)
+            Ok(walk? == TreeNodeRecursion::Stop || !is_copied || (locks && !is_replaced) || count > OPERATORS_MAX)
         })?;
-        Ok((!is_unfit).then(|| Template { plan, leaves, widenings, has_joins, has_subqueries, cuts: Mutex::default() }))
+        let cuts = Mutex::default();
+        Ok((!is_unfit).then_some(Template { plan, leaves, widenings, has_joins, has_subqueries, has_locks, cuts }))
     }
 
     /// The plan of one run, cut. `None` when it was planned for inputs of very different sizes.
@@ -140,11 +145,13 @@ impl Template {
             scope.values.get_or_init(|| values.to_vec());
         }
         let is_narrowed = inputs.tables.values().any(|table| table.narrowing.is_some());
-        let cut = (!is_narrowed && !self.has_subqueries).then(|| self.cut(&inputs, scope, options)).transpose()?;
+        let shares_cut = !is_narrowed && !self.has_subqueries && !self.has_locks;
+        let cut = shares_cut.then(|| self.cut(&inputs, scope, options)).transpose()?;
         let Some((Some(wide), cut)) = cut.as_ref().map(|cut| (&cut.plan, cut)) else {
             let plan = with_large_stack(|| {
                 let leaf = &mut |leaf: &Plan| Ok(inputs.scan(leaf)?.or_else(|| inputs.rows(leaf)));
                 let plan = parameter::instance(&self.plan, &values, leaf)?;
+                let plan = if self.has_locks { with_own_locks(plan, options)? } else { plan };
                 fragment(if self.has_subqueries { with_own_results(plan)? } else { plan }, scope, options)
             });
             return Ok(Some(Instance { plan: plan?, small: false }));
@@ -250,6 +257,25 @@ impl Inputs<'_> {
     fn rows(&self, leaf: &Plan) -> Option<Plan> {
         self.rows.iter().find(|(scan, _)| Arc::ptr_eq(scan, leaf)).map(|(_, rows)| Arc::clone(rows))
     }
+}
+
+pub(super) fn locks_row(function: &ScalarUDF) -> bool {
+    HostFunction::of(function).is_some_and(|own| own.lock_wait().is_some())
+}
+
+/// A call finds its session in the options that it was made with.
+fn with_own_locks(plan: Plan, options: &ConfigOptions) -> Result<Plan> {
+    let own = plan.transform_up(|node| {
+        let schema = node.schema();
+        parameter::replaced_in(node, &|part| {
+            let call = part.downcast_ref::<ScalarFunctionExpr>().filter(|call| locks_row(call.fun()));
+            let Some(call) = call else { return Ok(None) };
+            let (function, args, field) =
+                (Arc::new(call.fun().clone()), call.args().to_vec(), call.return_field(&schema)?);
+            Ok(Some(Arc::new(ScalarFunctionExpr::new(call.name(), function, args, field, Arc::new(options.clone())))))
+        })
+    });
+    own.data()
 }
 
 /// Gives the scalar sub-queries of a copy their own place for their results: `reset_state` keeps the template's.

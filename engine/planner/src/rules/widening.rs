@@ -11,7 +11,6 @@ use semantics::rules::order::is_in_order;
 use semantics::security::is_barrier;
 use subqueries::{Apply, outer_row_number};
 use tree::LockWait;
-use tree::signatures::row_locking;
 
 impl cost::Sources for Scope {
     fn may_repeat(&self, plan: &LogicalPlan) -> bool {
@@ -36,9 +35,13 @@ impl cost::Sources for Scope {
         with_slices(scan, slices)
     }
 
+    fn is_in_utc(&self) -> bool {
+        matches!(&*self.context.settings.time_zone, "UTC" | "Etc/UTC")
+    }
+
     fn skipped_rows_max(&self, condition: &Expr) -> Option<usize> {
         let Expr::ScalarFunction(call) = condition else { return None };
-        let skips = HostFunction::of(&call.func).is_some() && call.name() == row_locking(LockWait::Skip).name;
+        let skips = HostFunction::of(&call.func)?.lock_wait()? == LockWait::Skip;
         skips.then_some(binder::SKIPPED_ROWS_MAX as usize)
     }
 }

@@ -91,8 +91,12 @@ impl HostFunction {
 
     /// Whether it may be called for a row before the operators above have taken the earlier ones.
     pub fn takes_batches(&self) -> bool {
-        let Callee::Builtin(function) = self.target.callee else { return false };
-        matches!(lock_wait_of(function), Some(LockWait::Wait | LockWait::Fail))
+        matches!(self.lock_wait(), Some(LockWait::Wait | LockWait::Fail))
+    }
+
+    /// `None` unless it locks a row.
+    pub fn lock_wait(&self) -> Option<LockWait> {
+        if let Callee::Builtin(function) = self.target.callee { lock_wait_of(function) } else { None }
     }
 
     pub fn has_effects(&self) -> bool {
