@@ -39,7 +39,6 @@ use resources::quota::Quotas;
 use resources::spill::Spill;
 use resources::unread::{Unread, bytes_of};
 use semantics::plans::Plan;
-use semantics::registry::FUNCTIONS;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::task::Poll;
@@ -304,12 +303,12 @@ fn settings_of(request: &FragmentRequest) -> Settings {
     }
 }
 
-/// What the decoder asks for: the functions by their names, and the configuration that they are to see.
+/// What the decoder asks for: the configuration that functions are to see. The codec finds them by their names.
 fn decoding(settings: &Settings, runtime: &Arc<RuntimeEnv>) -> TaskContext {
     let mut config = config(settings);
     config.options_mut().extensions.insert(QueryMemory::of(runtime));
-    let (scalar, higher) = (FUNCTIONS.scalars.by_name.clone(), HashMap::new());
-    let (aggregate, window) = (FUNCTIONS.aggregates.by_name.clone(), FUNCTIONS.windows.by_name.clone());
+    let (scalar, higher) = (HashMap::new(), HashMap::new());
+    let (aggregate, window) = (HashMap::new(), HashMap::new());
     TaskContext::new(None, String::new(), config, scalar, higher, aggregate, window, Arc::clone(runtime))
 }
 

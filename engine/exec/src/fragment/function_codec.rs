@@ -57,6 +57,9 @@ pub(super) fn encode_scalar(function: &ScalarUDF, buffer: &mut Vec<u8>) -> Resul
 }
 
 pub(super) fn decode_scalar(name: &str, buffer: &[u8]) -> Result<Arc<ScalarUDF>> {
+    if buffer.is_empty() {
+        return FUNCTIONS.scalar(name).cloned().ok_or_else(|| damaged(format_args!("there is no function {name}")));
+    }
     Ok(Arc::new(match serde_json::from_slice::<ScalarDefinition<PartialsScalar>>(buffer) {
         Ok(ScalarDefinition::Partials(partials)) => partials.into(),
         Ok(ScalarDefinition::Routine(program)) => {
@@ -81,6 +84,9 @@ pub(super) fn encode_aggregate(function: &AggregateUDF, buffer: &mut Vec<u8>) ->
 }
 
 pub(super) fn decode_aggregate(name: &str, buffer: &[u8]) -> Result<Arc<AggregateUDF>> {
+    if buffer.is_empty() {
+        return aggregate(name);
+    }
     Ok(Arc::new(match serde_json::from_slice::<AggregateDefinition>(buffer).map_err(damaged)? {
         AggregateDefinition::State(state) => AggregateUDF::new_from_impl(*state),
         AggregateDefinition::Windowed => AggregateUDF::new_from_impl(WindowedAggregate(aggregate(name)?)),

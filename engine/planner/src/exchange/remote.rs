@@ -74,7 +74,7 @@ pub(crate) struct RemoteExec {
     /// What each node reported at its end.
     answers: Arc<Mutex<Vec<Option<Answer>>>>,
     state: Arc<DispatchState>,
-    /// Of the plan it is an instance of.
+    /// Of its earlier runs.
     load: Option<Arc<Load>>,
     properties: Arc<PlanProperties>,
     metrics: ExecutionPlanMetricsSet,
@@ -276,7 +276,17 @@ impl ExecutionPlan for RemoteExec {
             ExchangeInput { producer, few, ..input }
         });
         let inputs = inputs.collect();
-        Ok(Arc::new(self.with_runtime(RuntimeInputs { sides, inputs, ..runtime })))
+        Ok(Arc::new(RemoteExec {
+            load: self.load.clone(),
+            ..self.with_runtime(RuntimeInputs { sides, inputs, ..runtime })
+        }))
+    }
+
+    /// A fragment that runs for each step or each outer row learns from its answers, as that of a template does.
+    fn reset_state(self: Arc<Self>) -> Result<Plan> {
+        let (load, fragment) = (self.load.clone().unwrap_or_default(), self.fragment.as_ref().clone());
+        let narrow = fragment.runtime.inputs.is_empty() && load.is_small(0);
+        Ok(Arc::new(RemoteExec { load: Some(load), ..RemoteExec::new(Fragment { narrow, ..fragment }) }))
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
@@ -324,7 +334,7 @@ impl ExecutionPlan for RemoteExec {
             let shuffle = Shuffle { publishes: None, inputs };
             let scans = parts[partition].scans.clone();
             let mut request = request(bytes.clone(), fragment.values.clone(), scans, shuffle, &scope);
-            if fragment.narrow {
+            if fragment.narrow && scope.shortcuts().allows(proto::Shortcut::SmallQueries) {
                 request.parallelism = 1;
                 request.is_brief =
                     !schema.fields().is_empty() && remote.load.as_ref().is_some_and(|load| load.is_brief());

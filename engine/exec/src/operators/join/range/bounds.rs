@@ -1,7 +1,6 @@
 //! The values of a column that can satisfy the inequalities of a join, given all rows of its other side.
 
 use super::Inequality;
-use crate::fragment::parameter;
 use crate::fragment::shards::copied;
 use crate::operators::join::definition::Expr;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};

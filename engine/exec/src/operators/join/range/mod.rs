@@ -41,7 +41,7 @@ pub(super) const ROW_BYTES: usize = 80;
 const BLOCK_ROWS_MIN: usize = 64 << 10;
 
 /// A hash join is quicker while no key has more rows.
-const KEY_ROWS_MAX: usize = 4;
+const KEY_ROWS_MAX: usize = 12;
 
 /// Whether the keys alone leave so few of the `left` rows that a search would gain nothing.
 pub(super) fn keys_suffice(join: &JoinDef, left: &[RecordBatch]) -> Result<bool> {
