@@ -22,6 +22,7 @@ use datafusion::logical_expr::{
 };
 use datafusion::physical_expr::{Distribution, LexOrdering, OrderingRequirements, PhysicalExpr};
 use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
+use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::{
     ExecutionPlan, ExecutionPlanProperties, InputDistributionRequirements, PlanProperties, SendableRecordBatchStream,
 };
@@ -30,7 +31,7 @@ use std::fmt;
 use std::sync::Arc;
 
 /// Aggregates whose result has the order of their rows.
-const COLLECTING: &[&str] = &[
+pub const COLLECTING: &[&str] = &[
     "array_agg",
     "string_agg",
     "json_agg",
@@ -143,7 +144,7 @@ pub fn collects(expr: &Expr) -> bool {
     }
 }
 
-pub(crate) fn in_order(sort: LogicalPlan) -> LogicalPlan {
+pub fn in_order(sort: LogicalPlan) -> LogicalPlan {
     LogicalPlan::Extension(Extension { node: Arc::new(InOrder { input: sort }) })
 }
 
@@ -191,7 +192,9 @@ impl UserDefinedLogicalNodeCore for InOrder {
 /// The operator of an `InOrder`, whose input begins with its sort.
 pub fn physical(node: &dyn UserDefinedLogicalNode, inputs: &[Plan]) -> Option<Plan> {
     let input = inputs.first().filter(|_| is_in_order(node))?;
-    Some(Arc::new(InOrderExec { input: Arc::clone(input), order: input.output_ordering().cloned() }))
+    // The order of its output lacks the keys that are constant within each stream, as in the inputs of a union.
+    let order = input.downcast_ref::<SortExec>().map(SortExec::expr).or_else(|| input.output_ordering()).cloned();
+    Some(Arc::new(InOrderExec { input: Arc::clone(input), order }))
 }
 
 /// A finished plan without the operators that kept its sorts.
