@@ -5,6 +5,7 @@ use arrow::array::RecordBatch;
 use datafusion::execution::TaskContext;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use std::collections::{HashMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// More than this is not worth what others could do with it.
@@ -15,8 +16,32 @@ const ENTRY_BYTES: usize = 256;
 /// Outer values, as bytes that are equal when they are.
 pub type Key = Arc<[u8]>;
 
+/// The rows of a run that belong to one key. The parts of a run are kept one after the other, so they are also forgotten together.
+#[derive(Debug, Clone)]
+pub struct Part {
+    pub rows: Arc<RecordBatch>,
+    pub range: Range<usize>,
+    bytes: usize,
+}
+
+impl Part {
+    pub fn whole(rows: RecordBatch) -> Part {
+        Part { range: 0..rows.num_rows(), bytes: rows.get_array_memory_size(), rows: Arc::new(rows) }
+    }
+
+    pub fn split(rows: RecordBatch, ranges: Vec<Range<usize>>) -> impl Iterator<Item = Part> {
+        let (row_bytes, rows) = (rows.get_array_memory_size().div_ceil(rows.num_rows().max(1)), Arc::new(rows));
+        ranges.into_iter().map(move |range| Part { rows: Arc::clone(&rows), bytes: row_bytes * range.len(), range })
+    }
+
+    /// Its share of the memory of all rows.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+}
+
 pub struct Memo {
-    known: HashMap<Key, (RecordBatch, usize)>,
+    known: HashMap<Key, (Part, usize)>,
     /// The oldest first.
     order: VecDeque<Key>,
     memory: MemoryReservation,
@@ -28,12 +53,12 @@ impl Memo {
         Memo { known: HashMap::new(), order: VecDeque::new(), memory }
     }
 
-    pub fn get(&self, key: &Key) -> Option<RecordBatch> {
+    pub fn get(&self, key: &Key) -> Option<Part> {
         self.known.get(key).map(|(rows, _)| rows.clone())
     }
 
-    pub fn keep(&mut self, key: Key, rows: RecordBatch) {
-        let bytes = rows.get_array_memory_size() + 2 * key.len() + ENTRY_BYTES;
+    pub fn keep(&mut self, key: Key, rows: Part) {
+        let bytes = rows.bytes + 2 * key.len() + ENTRY_BYTES;
         if bytes > BYTES_MAX {
             return;
         }
@@ -75,9 +100,9 @@ mod tests {
     use datafusion::execution::memory_pool::GreedyMemoryPool;
     use datafusion::execution::runtime_env::RuntimeEnvBuilder;
 
-    fn rows(value: i32) -> RecordBatch {
+    fn rows(value: i32) -> Part {
         let column: arrow::array::ArrayRef = Arc::new(Int32Array::from(vec![value]));
-        RecordBatch::try_from_iter([("v", column)]).unwrap()
+        Part::whole(RecordBatch::try_from_iter([("v", column)]).unwrap())
     }
 
     fn key(value: i32) -> Key {
@@ -86,7 +111,7 @@ mod tests {
 
     #[test]
     fn without_memory_the_oldest_is_forgotten() {
-        let each = rows(0).get_array_memory_size() + 8 + ENTRY_BYTES;
+        let each = rows(0).bytes + 8 + ENTRY_BYTES;
         let pool = Arc::new(GreedyMemoryPool::new(each * 2));
         let runtime = RuntimeEnvBuilder::new().with_memory_pool(pool).build_arc().unwrap();
         let context = TaskContext::default().with_runtime(runtime);

@@ -80,6 +80,16 @@ pub fn call(function: &str, argument: Expr) -> Expr {
     Expr::AggregateFunction(AggregateFunction::new_udf(function, vec![argument], false, None, Vec::new(), None))
 }
 
+/// What a common aggregate is over no rows, where the inner `None` is NULL. Other aggregates have to be asked.
+pub fn over_no_rows(call: &Expr) -> Option<Option<Expr>> {
+    let Expr::AggregateFunction(call) = call.clone().unalias() else { return None };
+    match call.func.name() {
+        "array_agg" | "avg" | "bool_or" | "first" | "last" | "max" | "min" | "string_agg" | "sum" => Some(None),
+        "count" => Some(Some(lit(0_i64))),
+        _ => None,
+    }
+}
+
 /// Aggregates over all rows.
 pub fn grouped(plan: LogicalPlan, aggregates: Vec<Expr>) -> Result<LogicalPlan> {
     Ok(LogicalPlan::Aggregate(Aggregate::try_new(Arc::new(plan), Vec::new(), aggregates)?))

@@ -8,7 +8,8 @@
 //! - `unnest` makes an ordinary join of it where both are provably the same.
 //! - All others become an [`Apply`] below the operator that asks, and a column of it. [`seal_subqueries`] (the last
 //!   analyzer rule) hides its inner plan from the optimizer, [`physical`] plans that by itself, and [`ApplyExec`] (`exec`)
-//!   runs it once for each distinct set of outer values (`runs`, `resources::memo`). `shared` lets it read a WITH query.
+//!   finds the distinct outer values (`work`, `resources::memo`). It `runs` the plan for one of them or for a `batch`, as `pace`
+//!   says, and adds what was `found` to the outer rows. `shared` lets the plan read a WITH query.
 //!
 //! Inside an inner plan an outer column is a scalar sub-query over a relation of one row (`outer`): expressions, fragments
 //! and scans know such values already.
@@ -22,19 +23,23 @@
 //!   sub-queries without outer columns: one that nothing guards runs first, and the rows of an IN are read by its join.
 
 mod answer;
+mod batch;
 mod columns;
 mod exec;
 mod expression;
+mod found;
 mod guard;
 mod lift;
 mod node;
 mod outer;
+mod pace;
 mod planner;
 mod runs;
 mod shared;
 mod tables;
 mod unnest;
 mod wanted;
+mod work;
 
 pub use exec::ApplyExec;
 pub use lift::{lift_subqueries, seal_subqueries};

@@ -23,6 +23,13 @@ pub enum Kind {
     },
 }
 
+impl Kind {
+    /// Whether an outer row may have one inner row at most.
+    pub fn is_scalar(self) -> bool {
+        !matches!(self, Kind::Rows { .. })
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Apply {
     pub outer: LogicalPlan,

@@ -22,7 +22,7 @@ use functions::internal::column_type::typed_like;
 use functions::internal::subquery::OUTCOME;
 use functions::raise;
 use proto::Error;
-use semantics::plans::{Plan, unordered};
+use semantics::plans::{Plan, any_node, unordered};
 use semantics::rules::effects::{all_nodes, node_may};
 use semantics::{display_by_name, operator_methods};
 use std::collections::HashMap;
@@ -129,7 +129,7 @@ pub fn once_if_read(inner: LogicalPlan, number: usize) -> Result<Expr> {
 /// `plan` with the values of `keys`, columns of a query around it, in the place of their names. They will be in a row of
 /// `schema`; `number` is that of the `Apply`.
 pub fn bound(plan: LogicalPlan, keys: &[Column], schema: SchemaRef, number: usize) -> Result<LogicalPlan> {
-    let source = provider_as_source(Arc::new(OuterRow { number, schema }));
+    let source = provider_as_source(Arc::new(OuterRow { number, offset: 0, schema }));
     let value = |part: Expr| match &part {
         Expr::OuterReferenceColumn(_, column) => match keys.iter().position(|key| key == column) {
             Some(at) => {
@@ -182,13 +182,49 @@ impl OuterRows {
 
 /// The number of the `Apply` whose outer row `scan` reads.
 pub fn outer_row_number(scan: &TableScan) -> Option<usize> {
-    source_as_provider(&scan.source).ok()?.downcast_ref::<OuterRow>().map(|row| row.number)
+    outer_row(scan).map(|row| row.number)
+}
+
+fn outer_row(scan: &TableScan) -> Option<OuterRow> {
+    source_as_provider(&scan.source).ok()?.downcast_ref::<OuterRow>().cloned()
+}
+
+/// Which value of an outer row the sub-query `plan` stands for.
+pub fn outer_position(plan: &LogicalPlan) -> Option<usize> {
+    let LogicalPlan::TableScan(scan) = plan else { return None };
+    Some(outer_row(scan)?.offset + scan.projection.as_ref()?.first()?)
+}
+
+/// Whether `plan`, or a sealed plan within it, reads the outer row of this `Apply`.
+pub fn reads_row(plan: &LogicalPlan, number: usize) -> bool {
+    any_node(plan, |node| match node {
+        LogicalPlan::TableScan(scan) => outer_row_number(scan) == Some(number),
+        _ => Apply::of(node).is_some_and(|nested| reads_row(&nested.inner, number)),
+    })
+}
+
+/// Makes `plan` find the outer row of the `Apply` `from` in that of `to`, behind `offset` other values.
+pub fn moved_to(plan: LogicalPlan, from: usize, to: usize, offset: usize) -> Result<LogicalPlan> {
+    let moved = plan.transform_up_with_subqueries(|mut node| {
+        if let LogicalPlan::TableScan(scan) = &mut node
+            && let Some(row) = outer_row(scan).filter(|row| row.number == from)
+        {
+            scan.source = provider_as_source(Arc::new(OuterRow { number: to, offset: offset + row.offset, ..row }));
+        } else if let Some(mut nested) = Apply::of(&node).cloned() {
+            nested.inner = Arc::new(moved_to(Arc::unwrap_or_clone(nested.inner), from, to, offset)?);
+            node = nested.node();
+        }
+        Ok(Transformed::yes(node))
+    });
+    Ok(moved?.data)
 }
 
 /// One row: what an inner plan uses of the query around it.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct OuterRow {
     number: usize,
+    /// Where its columns begin in the row of that `Apply`.
+    offset: usize,
     schema: SchemaRef,
 }
 
@@ -206,6 +242,7 @@ impl TableProvider for OuterRow {
         let columns = projection.map_or_else(|| (0..self.schema.fields().len()).collect(), <[usize]>::to_vec);
         let schema = Arc::new(self.schema.project(&columns)?);
         let properties = unordered(schema, 1).with_scheduling_type(SchedulingType::Cooperative);
+        let columns = columns.into_iter().map(|column| self.offset + column).collect();
         Ok(Arc::new(OuterRowExec { number: self.number, columns, properties: Arc::new(properties) }))
     }
 }
@@ -226,7 +263,7 @@ impl ExecutionPlan for OuterRowExec {
         let rows = OuterRows::of(context.session_config());
         let row = rows.as_ref().and_then(|rows| rows.0.get(&self.number));
         let row = row.ok_or_else(|| raise(Error::internal("an inner plan was run without an outer row")))?;
-        let row = row.project(&self.columns)?.with_schema(self.schema())?;
+        let row = RecordBatch::try_new(self.schema(), row.project(&self.columns)?.columns().to_vec())?;
         Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), futures::stream::iter([Ok(row)]))))
     }
 }

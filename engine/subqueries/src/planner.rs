@@ -1,9 +1,9 @@
 //! From the logical node to the operator. The inner plan is optimised and planned by itself, at the same snapshot as the
-//! statement; when its runs go side by side, once for each of them.
+//! statement.
 
 use crate::exec::ApplyExec;
 use crate::node::Apply;
-use crate::runs::{Inner, InnerPlans, Runs};
+use crate::runs::{Inner, InnerPlans};
 use crate::shared::{Buffered, with_buffers};
 use datafusion::catalog::Session;
 use datafusion::common::Result;
@@ -41,10 +41,9 @@ pub fn physical<'a>(
         if !apply.is_optimized {
             optimized = state.optimizer().optimize(optimized, state, |_, _| {})?;
         }
-        let inner = Inner::new(optimized, state.clone(), plans);
-        let first = inner.planned().await?;
-        let runs = Runs::new(inner, first);
-        let apply = ApplyExec::new(Arc::clone(&inputs[0]), apply, Arc::new(runs))?;
+        let first = plans.planned(&optimized, state, false).await?;
+        let inner = Inner::new(apply, optimized, first, state.clone(), plans);
+        let apply = ApplyExec::new(Arc::clone(&inputs[0]), apply, Arc::new(inner))?;
         Ok(Some(Arc::new(apply) as Plan))
     })
 }

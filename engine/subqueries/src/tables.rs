@@ -1,7 +1,7 @@
 //! What the rewrites need to know about stored tables.
 
 use datafusion::common::TableReference;
-use datafusion::logical_expr::{LogicalPlan, TableScan};
+use datafusion::logical_expr::{Expr, LogicalPlan, TableScan};
 use definitions::TableDef;
 use proto::ColumnId;
 use std::sync::Arc;
@@ -28,6 +28,24 @@ impl Tables {
             LogicalPlan::Aggregate(_) => false,
             _ => plan.inputs().into_iter().any(|input| self.reads_aggregated(input)),
         }
+    }
+}
+
+/// Whether `plan` only chooses rows and columns of a hypertable, and `expr` is its time column.
+pub(crate) fn is_stored_time(expr: &Expr, plan: &LogicalPlan, table_of: TableOf) -> bool {
+    let Some(at) = expr.try_as_col().and_then(|column| plan.schema().maybe_index_of_column(column)) else {
+        return false;
+    };
+    match plan {
+        LogicalPlan::Projection(list) => is_stored_time(&list.expr[at].clone().unalias(), &list.input, table_of),
+        LogicalPlan::Filter(_) | LogicalPlan::SubqueryAlias(_) => {
+            let input = plan.inputs()[0];
+            is_stored_time(&Expr::from(input.schema().qualified_field(at)), input, table_of)
+        }
+        LogicalPlan::TableScan(scan) => table_of(scan).is_some_and(|table| {
+            table.time_column().is_some_and(|(_, time)| time.name == *plan.schema().field(at).name())
+        }),
+        _ => false,
     }
 }
 

@@ -1,20 +1,48 @@
 //! Sub-queries over several nodes: as joins and run for each row they answer alike, and are run no more often than needed.
 
-use super::cluster::{Cluster, WAYS, statement, text};
-use crate::ExplainOptions;
+use super::cluster::{Cluster, WAYS, hypertable, rows, statement, text};
+use crate::{Engine, ExplainOptions};
 use arrow::compute::concat_batches;
 use futures::TryStreamExt;
+use proto::{Clock, Shortcut};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 async fn answered(cluster: &Arc<Cluster>, sql: &str, push_down: bool, unnest: bool) -> Vec<String> {
     let mut context = cluster.context(push_down);
     if !unnest {
-        context.settings.shortcuts = context.settings.shortcuts.without(proto::Shortcut::Unnest);
+        context.settings.shortcuts =
+            context.settings.shortcuts.without(Shortcut::Unnest).without(Shortcut::SubqueryBatches);
     }
     let prepared = cluster.engine.prepare(&statement(sql), &[], &context).unwrap_or_else(|e| panic!("{sql}: {e}"));
     let result = cluster.engine.run(&prepared, &[], &context).await.unwrap_or_else(|e| panic!("{sql}: {e}"));
     let batches = result.stream.try_collect::<Vec<_>>().await.unwrap_or_else(|e| panic!("{sql}: {e}"));
     batches.first().map_or_else(Vec::new, |first| text(&concat_batches(&first.schema(), &batches).unwrap(), false))
+}
+
+struct Stopped;
+
+impl Clock for Stopped {
+    fn now_us(&self) -> i64 {
+        0
+    }
+
+    fn elapsed(&self) -> Duration {
+        Duration::ZERO
+    }
+}
+
+/// Its time stands still, so that a busy machine makes no batch slow.
+fn patient_cluster() -> Arc<Cluster> {
+    let mut cluster = Cluster::new(&["dn1", "dn2"]);
+    Arc::get_mut(&mut cluster).unwrap().engine = Engine::new(&Default::default(), Arc::new(Stopped));
+    cluster
+}
+
+/// A figure of EXPLAIN ANALYZE, over all operators.
+fn count(shown: &str, name: &str) -> usize {
+    shown.lines().filter_map(|line| line.trim().strip_prefix(name)?.strip_prefix(": ")?.parse::<usize>().ok()).sum()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -54,12 +82,12 @@ async fn joins_answer_as_runs_do() {
 /// Thousands of rows must not cost thousands of runs when their values are few.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_inner_plan_is_run_once_for_equal_values() {
-    let cluster = Cluster::new(&["dn1", "dn2"]);
+    let cluster = patient_cluster();
     let sql = "SELECT count((SELECT max(m.temp) FROM metrics m WHERE m.device < c.device)) FROM conditions c";
     let options = ExplainOptions::new(true, false);
     let shown = cluster.explained(sql, true, &options).await.lines(&options).join("\n");
     // 30 devices, and NULL.
-    assert!(shown.contains("Runs: 31\n"), "{shown}");
+    assert!(count(&shown, "Runs") < 31, "{shown}");
     assert!(shown.contains("Known without a run: 2969\n"), "{shown}");
     assert!(shown.contains("Not a join: "), "{shown}");
 }
@@ -83,5 +111,56 @@ async fn a_subquery_that_can_fail_is_still_a_join() {
     ] {
         let shown = cluster.explained(sql, true, &options).await.lines(&options).join("\n");
         assert!(!shown.contains("Not a join: "), "{shown}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ten_times_the_outer_rows_take_only_a_few_more_runs() {
+    let (cluster, options) = (patient_cluster(), ExplainOptions::new(true, false));
+    let near = "metrics m WHERE m.time BETWEEN c.time - interval '10 minutes' AND c.time";
+    for inner in [
+        format!("SELECT avg(temp), count(*) FROM {near}"),
+        format!("SELECT DISTINCT host FROM {near}"),
+        format!("SELECT host, count(*) FROM {near} GROUP BY ROLLUP (host)"),
+        format!("SELECT rank() OVER (ORDER BY abs(m.temp - c.temp)) FROM {near} ORDER BY 1 LIMIT 2"),
+        format!("SELECT temp FROM {near} UNION ALL SELECT c.temp"),
+        format!(
+            "SELECT * FROM generate_series(1, c.device % 3) n FULL JOIN (SELECT device FROM {near}) d ON device = n"
+        ),
+        "SELECT temp FROM metrics m WHERE m.time < c.time ORDER BY time DESC LIMIT 2".to_owned(),
+        "SELECT temp FROM metrics WHERE time = (SELECT min(time) FROM metrics m WHERE m.time > c.time)".to_owned(),
+    ] {
+        // One row runs alone. With its stages and their widening, a batch takes eight runs at most.
+        for (rows, runs_max) in [(50, 1 + 2 * 8), (500, 1 + 3 * 8)] {
+            let sql =
+                format!("SELECT l.* FROM (SELECT * FROM conditions ORDER BY time LIMIT {rows}) c, LATERAL ({inner}) l");
+            let shown = cluster.explained(&sql, true, &options).await.lines(&options).join("\n");
+            assert!((2..=runs_max).contains(&count(&shown, "Runs")), "{sql}\n{shown}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_limit_above_ends_the_batches() {
+    let (cluster, options) = (patient_cluster(), ExplainOptions::new(true, false));
+    let sql =
+        "SELECT l.* FROM generate_series(1, 1000) n, LATERAL (SELECT count(*) FROM metrics WHERE device < n) l LIMIT 5";
+    let shown = cluster.explained(sql, true, &options).await.lines(&options).join("\n");
+    assert_eq!(count(&shown, "Runs"), 2, "{shown}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_nearest_rows_are_found_without_reading_the_history() {
+    let cluster = patient_cluster();
+    let read = || cluster.stores.values().map(|store| store.batches_read.load(Ordering::SeqCst)).sum::<usize>();
+    let def = hypertable(5, "history", &["dn1", "dn2"], 1);
+    cluster.load(def.clone(), &rows(&def, 20_000, 100, 5));
+    answered(&cluster, "SELECT sum(temp) FROM history", true, true).await;
+    let all = read();
+    for condition in ["true", "time < to_timestamp(1554000000 + n)"] {
+        let (inner, before) = (format!("SELECT temp FROM history WHERE device = n AND {condition}"), read());
+        let sql = format!("SELECT * FROM generate_series(0, 29) n, LATERAL ({inner} ORDER BY time DESC LIMIT 3) l");
+        assert_eq!(answered(&cluster, &sql, true, true).await.len(), 90);
+        assert!(read() - before < all / 2, "{} of {all} batches: {sql}", read() - before);
     }
 }

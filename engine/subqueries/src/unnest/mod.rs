@@ -227,7 +227,7 @@ pub fn obstacle(plan: &LogicalPlan, outer: &DFSchema) -> Result<&'static str> {
     loop {
         let what = match node {
             LogicalPlan::Limit(_) => {
-                "the sub-query has a LIMIT or OFFSET over rows that are found by more than equations"
+                "the sub-query has a LIMIT or OFFSET over rows that are sorted by time or found by more than equations"
             }
             LogicalPlan::Aggregate(_) if fills_gaps(node) => "the sub-query fills gaps",
             LogicalPlan::Aggregate(aggregate) if sees_order(aggregate)? => "the sub-query collects sorted rows",

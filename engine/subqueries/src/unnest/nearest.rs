@@ -27,13 +27,13 @@ enum Above {
 }
 
 /// `right` without its order and limit, and with a marker in their place. `None`: it has another form, or `left` has so few rows
-/// that a run for each is quicker than reading all of `right`.
+/// that their batches are quicker than reading all of `right`.
 pub fn marked(left: &LogicalPlan, right: &LogicalPlan, table_of: TableOf) -> Option<LogicalPlan> {
     (has_many_rows(left, table_of) && plan_may(Rewrite::Repeat, right))
         .then(|| unlimited(right, Above::Nothing, left.schema()))?
 }
 
-fn has_many_rows(plan: &LogicalPlan, table_of: TableOf) -> bool {
+pub(super) fn has_many_rows(plan: &LogicalPlan, table_of: TableOf) -> bool {
     match plan {
         LogicalPlan::TableScan(scan) => table_of(scan).is_some_and(|table| table.hypertable.is_some()),
         LogicalPlan::Limit(_) | LogicalPlan::Aggregate(_) | LogicalPlan::Distinct(_) => false,

@@ -12,7 +12,7 @@
 
 use super::per_key::{is_sorted, keys};
 use super::{Asking, Numbers, Pulled, Wanted, exchanged, is_volatile, pulled, sees_order};
-use crate::answer::call;
+use crate::answer::{self, call};
 use crate::columns::MARK;
 use crate::node::Kind;
 use crate::outer::{from_outside, has_nested_use, once_if_read};
@@ -304,14 +304,10 @@ fn is_unique(plan: &LogicalPlan, keys: &[(Column, Expr)], table_of: TableOf) -> 
 
 /// What an output is over no rows; `None` when that is NULL.
 fn over_no_rows(aggregate: &Aggregate, input: &LogicalPlan, output: Expr, numbers: &Numbers) -> Result<Option<Expr>> {
-    const NULL: [&str; 6] = ["avg", "first", "last", "max", "min", "sum"];
-    if let Expr::Column(column) = &output {
-        let call = aggregate.aggr_expr[aggregate.schema.index_of_column(column)?].clone().unalias();
-        match &call {
-            Expr::AggregateFunction(call) if NULL.contains(&call.func.name()) => return Ok(None),
-            Expr::AggregateFunction(call) if call.func.name() == "count" => return Ok(Some(lit(0_i64))),
-            _ => {}
-        }
+    if let Expr::Column(column) = &output
+        && let Some(value) = answer::over_no_rows(&aggregate.aggr_expr[aggregate.schema.index_of_column(column)?])
+    {
+        return Ok(value);
     }
     let none = filtered(input.clone(), vec![lit(false)])?;
     let grouped = Aggregate::try_new(Arc::new(none), Vec::new(), aggregate.aggr_expr.clone())?;

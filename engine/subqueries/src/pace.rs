@@ -1,0 +1,69 @@
+//! How many outer rows the next run takes. The first row runs alone, and then batches grow, so that a LIMIT above ends the work early.
+//!
+//! A batch can be slower than its rows one by one: a single run may stop at its first match, or count rows without reading them, where
+//! the join meets all pairs. No estimate tells that reliably. So a batch gets about half the time that single runs would take.
+
+use std::time::Duration;
+
+pub const GROWTH: usize = 8;
+/// It is below the rows that a join sends to the nodes.
+const ROWS_MAX: usize = GROWTH.pow(6);
+/// Batches stop growing when they yield this much.
+const RESULT_BYTES: usize = 8 << 20;
+/// Each plan that a batch runs gets the time of this many single runs, whatever its rows are.
+const RUNS_PER_PLAN: usize = 6;
+/// For a busy machine.
+const SPARE_TIME: Duration = Duration::from_millis(40);
+/// After a slow batch, this many times its rows run alone. That bounds the share of the time which is lost to further tries.
+const BACK_OFF: usize = 4;
+const ROWS_AFTER_FAILURE: usize = 32;
+
+#[derive(Debug)]
+pub struct Pace {
+    batch_rows: usize,
+    /// Rows that run alone before the next batch.
+    single_rows: usize,
+    single_runs_count: u32,
+    single_runs_time: Duration,
+}
+
+impl Pace {
+    pub const START: Pace =
+        Pace { batch_rows: GROWTH, single_rows: 1, single_runs_count: 0, single_runs_time: Duration::ZERO };
+
+    pub fn rows(&self) -> usize {
+        if self.single_rows > 0 { 1 } else { self.batch_rows }
+    }
+
+    pub fn time_for(&self, rows: usize, plans: usize) -> Duration {
+        SPARE_TIME
+            + (self.single_runs_time / self.single_runs_count.max(1))
+                .saturating_mul((rows / 2 + plans * RUNS_PER_PLAN) as u32)
+    }
+
+    pub fn ran_alone(&mut self, time: Duration) {
+        self.single_rows = self.single_rows.saturating_sub(1);
+        self.single_runs_count = self.single_runs_count.saturating_add(1);
+        self.single_runs_time += time;
+    }
+
+    pub fn ran_batch(&mut self, rows: usize, bytes: usize) {
+        self.batch_rows = (self.batch_rows * GROWTH).min(rows * RESULT_BYTES / bytes.max(1)).clamp(GROWTH, ROWS_MAX);
+    }
+
+    /// A larger batch may still be quicker, if most of the time goes to a scan.
+    pub fn was_slow(&mut self, rows: usize) {
+        self.ran_batch(rows, 0);
+        self.single_rows = rows * BACK_OFF;
+    }
+
+    /// A smaller batch may fit into memory, or lack the row that fails.
+    pub fn failed(&mut self, rows: usize) {
+        self.batch_rows = (rows / GROWTH).max(GROWTH);
+        self.single_rows = ROWS_AFTER_FAILURE;
+    }
+
+    pub fn go_alone(&mut self, rows: usize) {
+        self.single_rows = rows;
+    }
+}
