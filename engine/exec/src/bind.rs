@@ -2,8 +2,8 @@
 //! share a queue of chunks, and the last of them piece by piece, so that one large chunk does not hold up the others.
 
 use crate::cursor::{ChunkQueue, Cursor, Reading, addresses, blocking, joined, may_wait, visit};
+use crate::fragment::comparisons::{has_subquery, of_subquery};
 use crate::fragment::estimate::{FEW_KEYS, KEY_ROWS};
-use crate::fragment::parameter;
 use crate::fragment::scan::{ChunkScan, FirstBuckets, leaves_declare_no_hash};
 use crate::fragment::shuffled_rows::ShuffledRows;
 use crate::operators::best_first::{BestFirstQueue, Bound};
@@ -12,10 +12,10 @@ use crate::shuffle::{FetchExec, Sources};
 use crate::store::{ChunkRequest, ChunkStore, ScanColumn};
 use arrow::array::RecordBatch;
 use arrow::compute::SortOptions;
-use arrow::datatypes::{DataType, Schema};
+use arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion::common::Result;
 use datafusion::execution::TaskContext;
-use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_expr::{PhysicalExpr, split_conjunction};
 use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
@@ -82,6 +82,8 @@ pub(crate) struct BoundScan {
     columns: Vec<ScanColumn>,
     table_oids: Arc<[(ReplicaId, u32)]>,
     predicates: Vec<ColumnPredicate>,
+    /// The condition of the filter above and its columns, if it gives further predicates once subqueries have run.
+    awaited: Option<(Arc<dyn PhysicalExpr>, SchemaRef)>,
     /// Further predicates, from a join above.
     learnt: Arc<Mutex<Vec<ColumnPredicate>>>,
     last_point: Option<LastPoint>,
@@ -120,6 +122,7 @@ impl BoundScan {
             columns,
             table_oids: Arc::clone(&scan.table_oids),
             predicates: chunks.predicates.clone(),
+            awaited: None,
             learnt: Arc::default(),
             last_point: scan.last_point.clone(),
             first_buckets: scan.first_buckets,
@@ -204,13 +207,27 @@ impl BoundScan {
 
     /// The same, but the store may leave out rows that fail `condition`. `None` if it would learn nothing new.
     pub(crate) fn below_filter(&self, condition: &Arc<dyn PhysicalExpr>) -> Option<Plan> {
+        let awaits =
+            self.last_point.is_none() && self.shortcuts.allows(Shortcut::RuntimeFilters) && has_subquery(condition);
         let more = self.shortcuts.attempt(Shortcut::ScanPredicates, || {
             let more = operators::scan_predicates(condition, &self.columns, &self.predicates);
-            (self.limit.is_none() && !more.is_empty()).then_some(more)
+            (self.limit.is_none() && (awaits || !more.is_empty())).then_some(more)
         })?;
         let mut scan = self.again();
         scan.predicates.extend(more);
+        scan.awaited = awaits.then(|| (Arc::clone(condition), self.schema()));
         Some(Arc::new(scan))
+    }
+
+    /// Its predicates, and those by the results of subqueries. The coordinator has sent the latter unless they ran on this node.
+    fn current_predicates(&self) -> Vec<ColumnPredicate> {
+        let mut all = self.predicates.clone();
+        if let Some((condition, schema)) = &self.awaited {
+            let found = split_conjunction(condition).into_iter().filter_map(|term| of_subquery(term, schema));
+            let found = found.map(|(at, kind)| ColumnPredicate { column: self.columns[at].id, kind });
+            all.extend(found.filter(|predicate| !self.predicates.contains(predicate)));
+        }
+        all
     }
 
     /// The same without the rows whose metadata the sink takes. `None` if it does not read all rows.
@@ -248,6 +265,7 @@ impl BoundScan {
             predicates: self.predicates.clone(),
             last_point: self.last_point.clone(),
             best_first: self.best_first.clone(),
+            awaited: self.awaited.clone(),
             learnt: Arc::clone(&self.learnt),
             queue: Arc::clone(&self.queue),
             tally: Arc::clone(&self.tally),
@@ -311,7 +329,7 @@ impl ExecutionPlan for BoundScan {
                 txn: self.txn,
                 columns: self.columns.clone(),
                 table_oids: Arc::clone(&self.table_oids),
-                predicates: self.predicates.clone(),
+                predicates: self.current_predicates(),
                 last_point: self.last_point.clone(),
                 bound: self.bound().map(|bound| bound.rows),
                 shared: Some(Arc::clone(&self.shared)),

@@ -32,6 +32,8 @@ async fn key_lists_decode_the_same_pages_of_ten_times_the_rows() {
         for (condition, sum) in [
             (format!("id = ANY ('{{{long}}}')").as_str(), 3),
             ("id IN (SELECT id FROM wanted)", 3),
+            ("id = (SELECT min(id) + 7 FROM t)", 7),
+            ("id = ANY (ARRAY(SELECT id FROM wanted))", 3),
             ("id = 5 OR code = 1", 7924),
             ("id IN (5, 6, NULL, 7, 8) OR code = 1 AND time = 0 OR code = -1", 7945),
             ("(id, code) IN ((7919, 1), (4, -1))", 7919),

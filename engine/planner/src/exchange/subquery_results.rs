@@ -3,21 +3,18 @@
 //! from a row that is already there.
 
 use super::runtime_filter::{Traced, traced};
-use crate::scans::bounds;
-use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::array::RecordBatch;
 use arrow::datatypes::{Field, Schema};
 use datafusion::catalog::memory::MemorySourceConfig;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
-use datafusion::logical_expr::Operator;
 use datafusion::logical_expr::physical_planning_context::{ScalarSubqueryResults, SubqueryIndex};
-use datafusion::physical_expr::expressions::BinaryExpr;
 use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
-use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{PhysicalExpr, split_conjunction};
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::scalar_subquery::{ScalarSubqueryExec, ScalarSubqueryLink};
 use datafusion::scalar::ScalarValue;
+use exec::fragment::comparisons::of_subquery;
 use functions::error::raise;
 use proto::{ColumnPredicate, Error};
 use semantics::plans::Plan;
@@ -79,29 +76,8 @@ pub(crate) fn predicates(plan: &Plan) -> Result<Vec<(Traced, ColumnPredicate)>> 
 }
 
 fn compared(filter: &FilterExec, term: &Arc<dyn PhysicalExpr>) -> Vec<(Traced, ColumnPredicate)> {
-    let Some(comparison) = term.downcast_ref::<BinaryExpr>() else { return Vec::new() };
-    let swapped = |op: &Operator| op.swap();
-    let (column, op, value) =
-        match (exec::fragment::shards::column(comparison.left()), exec::fragment::shards::column(comparison.right())) {
-            (Some(column), None) => (column, Some(*comparison.op()), constant(comparison.right())),
-            (None, Some(column)) => (column, swapped(comparison.op()), constant(comparison.left())),
-            _ => return Vec::new(),
-        };
     let input = filter.input();
-    let ty = input.schema().field(column).data_type().clone();
-    let kind = value.and_then(|value| bounds::compared(op?, bounds::scalar(&value, &ty)?));
-    let Some(kind) = kind else { return Vec::new() };
+    let Some((column, kind)) = of_subquery(term, &input.schema()) else { return Vec::new() };
     let told = |scanned: Traced| (scanned, ColumnPredicate { column: scanned.column, kind: kind.clone() });
     traced(input, column).into_iter().map(told).collect()
-}
-
-/// The value of an expression that uses results and no column.
-fn constant(expr: &Arc<dyn PhysicalExpr>) -> Option<ScalarValue> {
-    let uses = expr.exists(|part| Ok(part.is::<ScalarSubqueryExpr>())).ok()?;
-    if !uses || !collect_columns(expr).is_empty() {
-        return None;
-    }
-    let options = RecordBatchOptions::new().with_row_count(Some(1));
-    let row = RecordBatch::try_new_with_options(Arc::new(Schema::empty()), vec![], &options).ok()?;
-    ScalarValue::try_from_array(&expr.evaluate(&row).ok()?.into_array(1).ok()?, 0).ok()
 }

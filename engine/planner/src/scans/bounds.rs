@@ -9,7 +9,7 @@ use datafusion::logical_expr::expr::InList;
 use datafusion::logical_expr::{Between, BinaryExpr, Expr, Operator};
 use definitions::placement::slot_of_value;
 use definitions::{ChunkDef, Hypertable, Slices, TableChunks, TableDef};
-use exec::fragment::parameter;
+use exec::fragment::comparisons::{compared, is_same_kind, scalar};
 use functions::internal::in_set;
 use functions::time::uuid_v7;
 use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar, SlotSet, TimeRange, TimeRanges};
@@ -139,22 +139,6 @@ fn comparison(table: &TableDef, zone: &str, expr: &Expr, op: Operator, value: &S
     Some(ColumnPredicate { column: column.id, kind })
 }
 
-pub(crate) fn compared(op: Operator, value: Scalar) -> Option<PredicateKind> {
-    let step = |by: i64| match &value {
-        Scalar::Int(v) => Scalar::Int(v.saturating_add(by)),
-        Scalar::Float(v) => Scalar::Float(if by > 0 { v.next_up() } else { v.next_down() }),
-        other => other.clone(),
-    };
-    Some(match op {
-        Operator::Eq => PredicateKind::one_of([value]),
-        Operator::Gt => PredicateKind::Range { min: Some(step(1)), max: None },
-        Operator::GtEq => PredicateKind::Range { min: Some(value), max: None },
-        Operator::Lt => PredicateKind::Range { min: None, max: Some(step(-1)) },
-        Operator::LtEq => PredicateKind::Range { min: None, max: Some(value) },
-        _ => return None,
-    })
-}
-
 fn in_list(table: &TableDef, expr: &Expr, list: &[Expr]) -> Option<ColumnPredicate> {
     let (column, Exactness::AsIs) = column(table, expr)? else { return None };
     let ty = column.ty.arrow();
@@ -205,22 +189,6 @@ fn united(column: ColumnId, terms: &[Vec<ColumnPredicate>]) -> Option<PredicateK
         ends.into_iter().reduce(|a, b| if a.partial_cmp(&b) == Some(outwards) { a } else { b })
     });
     (min.is_some() || max.is_some()).then_some(PredicateKind::Range { min, max })
-}
-
-fn is_same_kind(column: &DataType, value: &DataType) -> bool {
-    match (column, value) {
-        (DataType::Timestamp(unit, zone), DataType::Timestamp(other_unit, other_zone)) => {
-            unit == other_unit && zone.is_some() == other_zone.is_some()
-        }
-        (DataType::Utf8, _) => matches!(value, DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View),
-        _ => column == value,
-    }
-}
-
-/// A literal of exactly the column's type. NULL and NaN say nothing here; a list of nothing but NULL is empty.
-pub(crate) fn scalar(value: &ScalarValue, ty: &DataType) -> Option<Scalar> {
-    let is_nan = |scalar: &Scalar| matches!(scalar, Scalar::Float(v) if v.is_nan());
-    is_same_kind(ty, &value.data_type()).then(|| parameter::scalar(value))?.filter(|scalar| !is_nan(scalar))
 }
 
 fn timestamp_us(value: &ScalarValue) -> Option<Scalar> {
