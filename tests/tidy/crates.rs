@@ -74,10 +74,12 @@ pub const CRATES: &[Crate] = &[
             "semantics",
         ],
     },
+    Crate { name: "parameter", folder: "engine/parameter", edges: &["proto", "functions", "semantics", "samples"] },
     Crate {
         name: "exec",
         folder: "engine/exec",
         edges: &[
+            "parameter",
             "kernels",
             "proto",
             "types",
@@ -102,9 +104,16 @@ pub const CRATES: &[Crate] = &[
         edges: &["proto", "types", "tree", "definitions", "functions", "resources", "semantics"],
     },
     Crate {
+        name: "catalog_lookups",
+        folder: "engine/catalog_lookups",
+        edges: &["proto", "tree", "functions", "semantics", "parameter", "subqueries"],
+    },
+    Crate {
         name: "planner",
         folder: "engine/planner",
         edges: &[
+            "catalog_lookups",
+            "parameter",
             "cost",
             "subqueries",
             "proto",
@@ -381,6 +390,8 @@ const CONFINED: &[(&str, &[&str])] = &[
             "exec",
             "cost",
             "subqueries",
+            "parameter",
+            "catalog_lookups",
             "planner",
             "node",
             "service",

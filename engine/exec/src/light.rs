@@ -3,7 +3,6 @@
 //!
 //! Past runs cannot tell this: the next pattern, or the next row of a join, may take seconds.
 
-use crate::fragment::parameter::is_constant;
 use crate::fragment::scan::ChunkScan;
 use crate::store::ADDRESSES;
 use arrow::datatypes::{DataType, Schema};
@@ -17,6 +16,7 @@ use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_plan::aggregates::AggregateExec;
 use functions::scalar::Function;
 use lowering::lazy;
+use parameter::is_constant;
 use semantics::plans::Plan;
 use std::sync::Arc;
 

@@ -2,7 +2,6 @@
 
 use super::compile::{KeyValue, KeyedWrite};
 use super::{BYTES_MAX, Request};
-use crate::fragment::parameter;
 use arrow::array::RecordBatch;
 use bytes::Bytes;
 use datafusion::scalar::ScalarValue;

@@ -1,7 +1,6 @@
 //! The node's part: from a write by key to a removal and a new row.
 
 use super::{BYTES_MAX, Program, Request};
-use crate::fragment::parameter;
 use crate::light::is_light_expr;
 use crate::store::{ChunkRequest, ChunkStore, ScanColumn};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, new_null_array};

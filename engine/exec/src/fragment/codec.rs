@@ -15,7 +15,6 @@
 //! An operator with one input on the wire: a `Unary` as JSON; `AsOfMergeExec`: its `Matching`.
 
 use crate::fragment::function_codec;
-use crate::fragment::parameter::Slot;
 use crate::fragment::resort::resorted;
 use crate::fragment::scan::{ChunkScan, FirstBuckets, ScannedColumn};
 use crate::fragment::shuffled_rows::ShuffledRows;
@@ -39,6 +38,7 @@ use datafusion_proto::physical_plan::{
 };
 use datafusion_proto::protobuf::{PhysicalExprNode, PhysicalPlanNode};
 use functions::error::{from_datafusion, raise};
+use parameter::Slot;
 use proto::{ColumnId, Error, LastPoint, SqlState, ipc, version};
 use samples::{Mode, SeriesExec};
 use semantics::as_of::AsOfMergeExec;

@@ -4,7 +4,6 @@
 //! A sort with a limit moves the bound (`sort::top_rows`), or an aggregate does (`aggregate::bounds`).
 
 use super::sort::top_rows::{NumericBound, SortBound};
-use crate::fragment::parameter;
 use crate::store::{ChunkPortions, ChunkRequest, ChunkRows, ChunkStore};
 use arrow::array::RecordBatch;
 use datafusion::common::{Result, ScalarValue};

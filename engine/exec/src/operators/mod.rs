@@ -41,7 +41,6 @@ pub(crate) use sort::sequence::{SequenceExec, stretches};
 pub(crate) use sort::top_rows::SortBound;
 pub use substitute::SubstituteExec;
 
-use crate::fragment::parameter::{self, Values};
 use aggregate::distinct::has_lists;
 use aggregate::from_metadata::FromMetadata;
 use aggregate::grouping_sets::GroupingSets;
@@ -58,6 +57,7 @@ use dictionary::coded;
 use filter::first_of_group::FirstOfGroup;
 use filter::sieve::{Sieve, SieveExec};
 use join::SpillingJoinExec;
+use parameter::Values;
 use projection::Projection;
 use proto::{Shortcut, Shortcuts};
 use resources::cooperative::interruptible;

@@ -1,12 +1,12 @@
 //! What a statement needs from the outside: relations by name, nodes by name, a snapshot. The coordinator's session
 //! implements the traits; nothing here keeps a catalog.
 
-use super::catalog_table::CatalogTable;
 use super::restricted::Restricted;
 use crate::target::Narrowing;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use binder::Catalog;
+use catalog_lookups::CatalogTable;
 use definitions::continuous::ContinuousDef;
 use definitions::{Settings, SharedMap, TableChunks, TableDef};
 use functions::sequences::Sequences;

@@ -3,11 +3,11 @@
 use super::calls::StoredCall;
 use super::grouping::{Grouping, is_of_source, replaced};
 use super::layout::Layout;
-use crate::parameters::with_values;
 use datafusion::common::float_semantics::has_float_leaf;
 use datafusion::common::{Column, ScalarValue};
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, ident};
 use functions::scalar::cast_to;
+use parameter::placeholder::with_values;
 use proto::TimeRanges;
 use semantics::continuous::{bucket_of, bucket_of_truncation, compared_times, time_in_bucket};
 use semantics::rules::signed_zeros::may_show_sign;

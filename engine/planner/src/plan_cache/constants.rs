@@ -3,7 +3,7 @@
 //!
 //! Invariant: the optimizer can compute nothing of a lifted plan that another run would compute differently.
 
-use crate::parameters::{map_expressions, parameter, position};
+use crate::parameters::{map_expressions, position};
 use arrow::datatypes::{DataType, Field};
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::metadata::ScalarAndMetadata;
@@ -22,6 +22,7 @@ use functions::lists::innermost;
 use functions::scalar::{Function, Overload};
 use functions::time::gapfill::BUCKET;
 use functions::types::{Class, class};
+use parameter::placeholder::parameter;
 use proto::Error;
 use std::sync::Arc;
 

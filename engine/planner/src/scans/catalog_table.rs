@@ -2,12 +2,12 @@
 //!
 //! Binding a statement needs only their columns. Rows are made for each run of a plan, and only those that [`narrowed`] leaves.
 
-use super::catalog_lookups::{Scan, graph_of};
 use super::provider::scope;
 use super::rows_scan::{CatalogRows, RowsScan};
 use crate::context::CatalogTable;
 use crate::parameters::{TemplateValues, map_inner};
 use arrow::datatypes::SchemaRef;
+use catalog_lookups::{Scan, graph_of};
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{DFSchema, Result, TableReference};

@@ -1,12 +1,12 @@
 //! Scans of rows that the coordinator has: a catalog table's, or those that a write brings along. A template has a
 //! [`RowsScan`] in their place, which each run replaces by its own rows. Rows that have spilled are read by a copy of it.
 
-use super::catalog_lookups::{self, Graph};
 use super::provider::{changed, scope};
 use crate::context::{Relation, Scope};
 use crate::parameters::TemplateValues;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
+use catalog_lookups::Graph;
 use datafusion::catalog::Session;
 use datafusion::catalog::memory::MemorySourceConfig;
 use datafusion::common::config::ConfigOptions;

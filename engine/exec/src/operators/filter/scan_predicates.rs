@@ -5,7 +5,6 @@
 //! above the scan is used, so a query's own conditions never pass the filter of a row-level policy.
 
 use crate::bind::BoundScan;
-use crate::fragment::parameter::{self, Values};
 use crate::store::ScanColumn;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, new_null_array};
 use arrow::buffer::BooleanBuffer;
@@ -24,6 +23,7 @@ use functions::internal::first_of_group::FIRST_OF_GROUP;
 use functions::internal::in_set::InSet;
 use functions::text::padding::WITHOUT_BLANKS;
 use lowering::routine::RoutineFunction;
+use parameter::Values;
 use proto::{ColumnId, ColumnPredicate, JsonCondition, PredicateKind, Scalar, SeriesSelector, ValueTest};
 use samples::Compiled;
 use samples::conditions::KEY_MATCHES;

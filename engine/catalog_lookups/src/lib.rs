@@ -16,14 +16,16 @@ mod flow;
 mod graph;
 mod reading;
 mod spelling;
+mod table;
 
-pub(crate) use graph::{Graph, Scan};
-pub(crate) use reading::read;
+pub use graph::{Graph, Scan};
+pub use reading::read;
+pub use table::{Allowed, CatalogTable, Effort, Key};
 
 use datafusion::logical_expr::{LogicalPlan, TableScan};
 
 /// The clauses that `plan` has for its `scans`. `number_of` gives the position of a scan among them.
-pub(crate) fn graph_of(plan: &LogicalPlan, scans: Vec<Scan>, number_of: fn(&TableScan) -> Option<usize>) -> Graph {
+pub fn graph_of(plan: &LogicalPlan, scans: Vec<Scan>, number_of: fn(&TableScan) -> Option<usize>) -> Graph {
     let mut flow = flow::Flow::new(Graph::new(scans), number_of);
     flow.columns(plan);
     flow.graph

@@ -1,7 +1,12 @@
 //! Parameters of a physical plan that is used again. A [`Slot`] stands for a value that each run brings, in the coordinator's
 //! templates, on the wire and in the plans that a node keeps. The values travel beside the plan, so its bytes are the same for all.
 //!
-//! Only filters, projections and `SeriesExec` have slots; `plan::plan_cache::template` sees to that.
+//! In a logical plan, a parameter is a [`placeholder`].
+//!
+//! Invariants
+//! - Only filters, projections and `SeriesExec` have slots; `planner::plan_cache::template` sees to that.
+
+pub mod placeholder;
 
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, new_null_array};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, TimeUnit};
@@ -34,7 +39,7 @@ pub fn is_constant(expr: &Expr) -> bool {
 }
 
 /// Whether the operator is a projection with slots.
-pub(crate) fn has_any(plan: &dyn ExecutionPlan) -> bool {
+pub fn has_any(plan: &dyn ExecutionPlan) -> bool {
     let mut columns = plan.downcast_ref::<ProjectionExec>().into_iter().flat_map(|projection| projection.expr());
     columns.any(|column| matches!(column.expr.exists(|part| Ok(part.is::<Slot>())), Ok(true)))
 }
@@ -91,7 +96,7 @@ pub fn instance(plan: &Plan, values: &dyn Values, leaf: &mut Leaf<'_>) -> Result
 }
 
 /// The same, where `own` gives each operator its values.
-pub(crate) fn instance_by(plan: &Plan, own: &dyn Fn(Plan) -> Result<Plan>, leaf: &mut Leaf<'_>) -> Result<Plan> {
+pub fn instance_by(plan: &Plan, own: &dyn Fn(Plan) -> Result<Plan>, leaf: &mut Leaf<'_>) -> Result<Plan> {
     let children = plan.children();
     if children.is_empty()
         && let Some(other) = leaf(plan)?
@@ -103,7 +108,7 @@ pub(crate) fn instance_by(plan: &Plan, own: &dyn Fn(Plan) -> Result<Plan>, leaf:
 }
 
 /// `expr` with values in its slots.
-pub(crate) fn with_values(expr: &Expr, schema: &Schema, values: &dyn Values) -> Result<Expr> {
+pub fn with_values(expr: &Expr, schema: &Schema, values: &dyn Values) -> Result<Expr> {
     Ok(replaced(expr, schema, &|part| filled(part, values))?.data)
 }
 
@@ -156,7 +161,7 @@ pub fn encode(values: &[ScalarValue]) -> Result<Bytes> {
 
 /// # Errors
 /// For bytes that another build wrote.
-pub(crate) fn decode(bytes: &Bytes) -> Result<Vec<Scalar>> {
+pub fn decode(bytes: &Bytes) -> Result<Vec<Scalar>> {
     match bytes.is_empty() {
         true => Ok(Vec::new()),
         false => serde_json::from_slice(bytes).map_err(broken),
@@ -194,7 +199,7 @@ pub fn scalar(value: &ScalarValue) -> Option<Scalar> {
 }
 
 /// The other way.
-pub(crate) fn value(scalar: &Scalar, ty: &DataType) -> Option<ScalarValue> {
+pub fn value(scalar: &Scalar, ty: &DataType) -> Option<ScalarValue> {
     Some(match (scalar, ty) {
         (Scalar::Int(v), DataType::Boolean) => ScalarValue::Boolean(Some(*v != 0)),
         (Scalar::Int(v), DataType::Int16) => ScalarValue::Int16(Some((*v).try_into().ok()?)),

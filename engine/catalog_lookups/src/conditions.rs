@@ -1,7 +1,6 @@
 //! The expressions of one operator: where their values come from, and which clauses follow if one is true.
 
-use super::graph::{Clause, Form, Graph, Place, Source, SourceId, Test};
-use crate::parameters::is_parameter;
+use crate::graph::{Clause, Form, Graph, Place, Source, SourceId, Test};
 use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchema, ScalarValue};
@@ -10,6 +9,7 @@ use functions::arrays::quantified::ANY;
 use functions::internal::column_type::COLUMN_TYPE;
 use functions::internal::subquery::OUTCOME;
 use functions::scalar::Function;
+use parameter::placeholder::is_parameter;
 use semantics::host::HostFunction;
 use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ const CLAUSES_OF_OR_MAX: usize = 16;
 
 /// What is known of a column or an expression.
 #[derive(Clone, Default)]
-pub(super) struct Origin {
+pub(crate) struct Origin {
     pub values: Option<SourceId>,
     /// If a scan leaves out the rows with some value at one of these, the only effect here is that rows with that value are missing.
     pub places: Vec<Place>,
@@ -28,7 +28,7 @@ pub(super) struct Origin {
 
 /// What the expressions of an operator can read.
 #[derive(Clone, Copy)]
-pub(super) struct Operands<'a> {
+pub(crate) struct Operands<'a> {
     pub inputs: &'a [(&'a DFSchema, Vec<Origin>)],
     pub subqueries: &'a [(Arc<LogicalPlan>, Origin)],
 }
@@ -172,12 +172,12 @@ impl<'a> Operands<'a> {
 }
 
 /// The clauses of `left = right`.
-pub(super) fn equal(left: &Origin, right: &Origin) -> Vec<Clause> {
+pub(crate) fn equal(left: &Origin, right: &Origin) -> Vec<Clause> {
     [passing(left, right.values.map(Test::Among)), passing(right, left.values.map(Test::Among))].concat()
 }
 
 /// The clauses of `value NOT IN (SELECT listed …)`. Without NULLs on either side, only the listed rows that equal a value matter.
-pub(super) fn not_in(value: &Origin, listed: &Origin, graph: &mut Graph) -> Vec<Clause> {
+pub(crate) fn not_in(value: &Origin, listed: &Origin, graph: &mut Graph) -> Vec<Clause> {
     let clauses = listed.places.iter().flat_map(|place| {
         let values = value.values.map(|values| graph.add(Source::WithoutNulls(values, *place)));
         passing(&Origin { values: None, places: vec![*place] }, values.map(Test::Among))

@@ -1,9 +1,8 @@
 //! Reads the scans of a graph for one run. Each is read once, with the keys that are known by then.
 
-use super::graph::{Clause, Graph, Source, SourceId, Test};
-use super::spelling;
-use crate::context::{Allowed, CatalogTable, Effort, Key};
-use crate::parameters::with_values;
+use crate::graph::{Clause, Graph, Source, SourceId, Test};
+use crate::spelling;
+use crate::table::{Allowed, CatalogTable, Effort, Key};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, RecordBatchOptions};
 use arrow::compute::{cast, filter_record_batch};
 use arrow::datatypes::{DataType, FieldRef, Int64Type, Schema};
@@ -14,6 +13,7 @@ use datafusion::logical_expr::execution_props::ExecutionProps;
 use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext;
 use datafusion::physical_expr::create_physical_expr;
 use functions::error::raise;
+use parameter::placeholder::with_values;
 use semantics::host::is_called;
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
@@ -31,7 +31,7 @@ type Values = Rc<[ScalarValue]>;
 ///
 /// # Errors
 /// Those of `table_of`, and of reading a table.
-pub(crate) fn read(
+pub fn read(
     graph: &Graph,
     parameters: &[ScalarValue],
     options: &ConfigOptions,

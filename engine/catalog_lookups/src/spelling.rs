@@ -1,17 +1,17 @@
 //! The names that a pattern or a quoted identifier stands for.
 
-use crate::context::Allowed;
+use crate::table::Allowed;
 
 /// A longer pattern is not looked up, because it would be copied for each name that starts like it.
 const PATTERN_BYTES_MAX: usize = 256;
 
-pub(super) fn like(text: &str) -> Option<Allowed> {
+pub(crate) fn like(text: &str) -> Option<Allowed> {
     let (start, special) = pattern(text, '_', "%")?;
     allowed(start, special.is_none())
 }
 
 /// `^start…`, `^name$`, or `^(name)$` as psql writes it.
-pub(super) fn regex(text: &str) -> Option<Allowed> {
+pub(crate) fn regex(text: &str) -> Option<Allowed> {
     let text = text.strip_prefix('^')?;
     let whole = text.strip_suffix('$').map(|whole| between(whole, '(', ')').unwrap_or(whole));
     let text = whole.unwrap_or(text);
@@ -25,7 +25,7 @@ pub(super) fn regex(text: &str) -> Option<Allowed> {
 }
 
 /// The only name for which `quote_ident` can give `text`.
-pub(super) fn unquoted(text: &str) -> String {
+pub(crate) fn unquoted(text: &str) -> String {
     between(text, '"', '"').map_or_else(|| text.to_owned(), |name| name.replace("\"\"", "\""))
 }
 

@@ -7,24 +7,24 @@ use std::collections::BTreeSet;
 use tree::RelationName;
 
 #[derive(Debug)]
-pub(crate) struct Graph {
-    pub(super) scans: Vec<Scan>,
-    pub(super) clauses: Vec<Clause>,
+pub struct Graph {
+    pub(crate) scans: Vec<Scan>,
+    pub(crate) clauses: Vec<Clause>,
     /// A call of the session may change what the functions of the catalog answer, so these cannot be computed in advance.
-    pub(super) calls_session: bool,
+    pub(crate) calls_session: bool,
     /// Each with the scans that must be read before its values are known.
     sources: Vec<(Source, BTreeSet<usize>)>,
 }
 
 #[derive(Debug)]
-pub(crate) struct Scan {
+pub struct Scan {
     pub relation: RelationName,
     pub columns: Vec<usize>,
 }
 
 /// A column of a scan, by its position among those that are read.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Place {
+pub(crate) struct Place {
     pub scan: usize,
     pub position: usize,
     pub form: Form,
@@ -32,7 +32,7 @@ pub(super) struct Place {
 
 /// What the values of a column have passed through.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) enum Form {
+pub(crate) enum Form {
     Plain,
     /// `quote_ident`.
     Quoted,
@@ -42,13 +42,13 @@ pub(super) enum Form {
 
 /// Only those rows of the scan matter that pass one of the tests, each of the column at its position.
 #[derive(Debug, Clone)]
-pub(super) struct Clause {
+pub(crate) struct Clause {
     pub scan: usize,
     pub tests: Vec<(usize, Test)>,
 }
 
 #[derive(Debug, Clone)]
-pub(super) enum Test {
+pub(crate) enum Test {
     Among(SourceId),
     /// The same, but computing the values is only worthwhile when nothing can be looked up.
     AmongPossible(SourceId),
@@ -60,11 +60,11 @@ pub(super) enum Test {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct SourceId(usize);
+pub(crate) struct SourceId(usize);
 
 /// At least the values that an expression has in any row, including NULL.
 #[derive(Debug)]
-pub(super) enum Source {
+pub(crate) enum Source {
     Column(Place),
     /// As `CatalogTable::possible_names`.
     Possible(Place),
@@ -79,7 +79,7 @@ pub(super) enum Source {
 }
 
 impl Graph {
-    pub(super) fn new(scans: Vec<Scan>) -> Graph {
+    pub(crate) fn new(scans: Vec<Scan>) -> Graph {
         Graph { scans, clauses: Vec::new(), calls_session: false, sources: Vec::new() }
     }
 
@@ -87,7 +87,7 @@ impl Graph {
         !self.clauses.is_empty()
     }
 
-    pub(super) fn add(&mut self, source: Source) -> SourceId {
+    pub(crate) fn add(&mut self, source: Source) -> SourceId {
         let scans = match &source {
             Source::Column(place) => BTreeSet::from([place.scan]),
             Source::Constant(_) | Source::Possible(_) => BTreeSet::new(),
@@ -99,11 +99,11 @@ impl Graph {
         SourceId(self.sources.len() - 1)
     }
 
-    pub(super) fn source(&self, id: SourceId) -> &Source {
+    pub(crate) fn source(&self, id: SourceId) -> &Source {
         &self.sources[id.0].0
     }
 
-    pub(super) fn scans_of(&self, id: SourceId) -> impl Iterator<Item = usize> {
+    pub(crate) fn scans_of(&self, id: SourceId) -> impl Iterator<Item = usize> {
         self.sources[id.0].1.iter().copied()
     }
 }

@@ -1,7 +1,7 @@
 //! The origin of each column of a plan, from its leaves up. Of the output of an operator that is not listed here, nothing is known.
 
-use super::conditions::{Operands, Origin, equal, not_in};
-use super::graph::{Form, Graph, Place, Source, SourceId};
+use crate::conditions::{Operands, Origin, equal, not_in};
+use crate::graph::{Form, Graph, Place, Source, SourceId};
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{JoinType, NullEquality, ScalarValue};
 use datafusion::logical_expr::logical_plan::{MaterializedCteId, MaterializedCtePlan};
@@ -17,7 +17,7 @@ use std::sync::Arc;
 use subqueries::{Apply, outer_row_number};
 use tree::stack::with_large_stack;
 
-pub(super) struct Flow {
+pub(crate) struct Flow {
     pub graph: Graph,
     number_of: fn(&TableScan) -> Option<usize>,
     null: SourceId,
