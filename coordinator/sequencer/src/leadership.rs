@@ -211,7 +211,7 @@ impl Sequencer {
         let (record, oldest, newest) = {
             let history = self.history.lock();
             let Some(record) = history.unrecorded() else { return };
-            (record, history.oldest(), history.oldest().and(history.moments.back()).map(|(_, seq)| *seq))
+            (record, history.oldest(), history.newest())
         };
         let appended = self.tip.lock().apply_once(&record, || self.log.append(&record));
         let Ok(position) = appended else { return };

@@ -41,7 +41,7 @@ pub(crate) struct History {
     /// What `shortage` said when it was last logged.
     logged: Option<String>,
     /// From when on each snapshot was the newest; ascending in both, never empty.
-    pub(crate) moments: VecDeque<(i64, CommitSeq)>,
+    moments: VecDeque<(i64, CommitSeq)>,
     /// That of the first moment and all later ones, durable or not.
     pub(crate) catalogs: Versions,
     /// The oldest and the newest snapshot that the durable log knows.
@@ -50,6 +50,9 @@ pub(crate) struct History {
     /// The latest time that was noted, and the monotonic clock then.
     noted: (i64, Duration),
     jump: Option<Jump>,
+    /// This leader's first snapshot, until a majority has agreed on the time. Of the moments from there on, only the intervals
+    /// between them are known, so they are neither read nor recorded.
+    undated: Option<CommitSeq>,
 }
 
 /// A jump of the time ahead. A single server cannot know whether its clock was wrong before or is wrong now, so the jump makes
@@ -85,9 +88,8 @@ impl History {
         for at in (1..moments.len()).rev() {
             moments[at - 1].0 = moments[at - 1].0.min(moments[at].0);
         }
-        let (last, now_us, elapsed) =
-            (moments.back().copied(), agreed_us.unwrap_or_else(|| clock.now_us()), clock.elapsed());
-        let jump = last.filter(|(last_us, _)| agreed_us.is_none() && now_us > *last_us);
+        let last = moments.back().copied();
+        let now_us = agreed_us.or(last.map(|(last_us, _)| last_us)).unwrap_or_else(|| clock.now_us());
         moments.push_back((last.map_or(now_us, |(last_us, _)| now_us.max(last_us)), sequence.snapshot()));
         History {
             wanted_us: length.as_micros() as i64,
@@ -100,14 +102,24 @@ impl History {
             moments,
             catalogs,
             recorded_newest: last.map(|(_, seq)| seq),
-            noted: (now_us, elapsed),
-            jump: jump.map(|(last_us, after)| Jump { ahead_us: now_us - last_us, after, at: elapsed }),
+            noted: (now_us, clock.elapsed()),
+            jump: None,
+            undated: agreed_us.is_none().then(|| sequence.snapshot()),
         }
     }
 
     /// The oldest snapshot that can be read. `None` when no past is kept.
     pub(crate) fn oldest(&self) -> Option<CommitSeq> {
         (self.length_us > 0).then_some(self.moments[0].1)
+    }
+
+    /// The newest snapshot that can be read.
+    pub(crate) fn newest(&self) -> Option<CommitSeq> {
+        self.oldest().and(self.dated_count().checked_sub(1)).map(|at| self.moments[at].1)
+    }
+
+    fn dated_count(&self) -> usize {
+        self.moments.partition_point(|(_, seq)| self.undated.is_none_or(|first| *seq < first))
     }
 
     /// The oldest snapshot that the nodes must keep for it. Ask for the readers afterwards, or one may come in between.
@@ -121,7 +133,8 @@ impl History {
         let oldest = self.oldest();
         let known_count =
             self.moments.partition_point(|(_, seq)| oldest.is_none() || Some(*seq) <= self.recorded_newest);
-        let moments = thinned(&self.moments.range(known_count..).copied().collect::<Vec<_>>(), RECORDED_MAX);
+        let lacking = self.moments.range(..self.dated_count()).skip(known_count);
+        let moments = thinned(&lacking.copied().collect::<Vec<_>>(), RECORDED_MAX);
         (!moments.is_empty() || oldest != self.recorded_oldest).then_some(Record::History { moments, oldest })
     }
 
@@ -166,22 +179,30 @@ impl History {
         let now_us = agreed_us.unwrap_or(expected_us);
         self.noted = (now_us, elapsed);
         self.jump.take_if(|jump| since_us(jump.at) >= self.length_us);
-        if now_us - expected_us > JUMP_MIN_US {
+        if let Some(first) = self.undated.take_if(|_| agreed_us.is_some()) {
+            self.shift(first, now_us - expected_us);
+        } else if now_us - expected_us > JUMP_MIN_US {
             let newest = self.moments.back().expect("it is never empty").1;
             let (earlier_us, after) = self.jump.take().map_or((0, newest), |jump| (jump.ahead_us, jump.after));
             self.jump = Some(Jump { ahead_us: earlier_us + now_us - expected_us, after, at: elapsed });
         } else if let Some(jump) = self.jump.as_mut().filter(|_| expected_us - now_us > JUMP_MIN_US) {
             let back_us = jump.ahead_us.min(expected_us - now_us);
             jump.ahead_us -= back_us;
-            let mut previous_us = i64::MIN;
-            for (time_us, seq) in &mut self.moments {
-                if *seq > jump.after {
-                    *time_us = previous_us.max(*time_us - back_us);
-                }
-                previous_us = *time_us;
-            }
+            let first = CommitSeq(jump.after.0 + 1);
+            self.shift(first, -back_us);
         }
         now_us
+    }
+
+    /// Moves the moments from this snapshot on, but not before the earlier ones.
+    fn shift(&mut self, first: CommitSeq, by_us: i64) {
+        let mut previous_us = i64::MIN;
+        for (time_us, seq) in &mut self.moments {
+            if *seq >= first {
+                *time_us = previous_us.max(*time_us + by_us);
+            }
+            previous_us = *time_us;
+        }
     }
 
     fn note(&mut self, agreed_us: Option<i64>, elapsed: Duration, snapshot: CommitSeq) {
@@ -212,13 +233,18 @@ impl History {
     /// `None`: now.
     ///
     /// # Errors
-    /// 72000 for a time before the history.
+    /// 72000 for a time before the history, and 55000 while it is not known what was committed by then.
     pub(crate) fn moment(&self, mirror: &Mirror, time_us: Option<i64>) -> Result<Moment> {
         let now_us = mirror.clock.now_us();
         let snapshot = match time_us {
             None => mirror.sequence.read(),
             Some(time_us) => {
                 let at = self.moments.partition_point(|(since_us, _)| *since_us <= time_us).checked_sub(1);
+                if self.oldest().is_some() && at.unwrap_or(0) >= self.dated_count() {
+                    return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "the servers' clocks disagree")
+                        .detail("The times of the latest commits are not known.")
+                        .hint("Correct the clocks, or start the servers that are down."));
+                }
                 let Some(at) = self.oldest().and(at) else {
                     let reason = self.shortage().map(|reason| format!(", because {reason}")).unwrap_or_default();
                     return Err(Error::new(SqlState::SNAPSHOT_TOO_OLD, "snapshot too old")
@@ -309,6 +335,19 @@ mod tests {
             history.follow_disks([("dn1".into(), usage), ("unknown".into(), NodeUsage::default())].into_iter());
             history.note(None, Duration::from_secs(1000), CommitSeq(1000));
             assert_eq!((history.horizon(), history.shortage().is_some()), (horizon, free_gib < 4));
+        }
+    }
+
+    #[test]
+    fn a_leader_dates_its_commits_only_when_a_majority_agrees_on_the_time() {
+        for began_us in [NEW_YEAR_US - 7200 * SECOND_US, NEW_YEAR_US + 7200 * SECOND_US] {
+            let machine = Machine::new(CatalogState::new(ClusterId::NONE));
+            let mut history = History::new(Duration::from_hours(1), None, &FixedClock, &Sequence::new(0), &machine);
+            history.note(None, Duration::from_secs(10), CommitSeq(1));
+            assert!(matches!(history.unrecorded(), Some(Record::History { moments, .. }) if moments.is_empty()));
+            history.note(Some(began_us + 20 * SECOND_US), Duration::from_secs(20), CommitSeq(2));
+            let seconds = history.moments.iter().map(|(time_us, _)| (time_us - began_us) / SECOND_US);
+            assert_eq!(seconds.collect::<Vec<_>>(), [0, 10, 20]);
         }
     }
 
