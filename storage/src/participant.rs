@@ -2,7 +2,7 @@
 
 use crate::{StorageError, Store};
 use proto::failpoint::has_bug;
-use proto::{Changed, ChunkWrite, ReplicaId, Resolved, Round, SubTxn, TxnId, TxnOutcome, WriteKind};
+use proto::{Changed, ChunkWrite, ReplicaId, Resolved, Round, SubTxn, TxnId, TxnOutcome, TxnStep, WriteKind};
 use std::borrow::Borrow;
 
 /// Looks up the row of a write by key, and computes its successor. `None` declines.
@@ -15,8 +15,19 @@ pub fn stage(
     txn: TxnId,
     sub: SubTxn,
     continues: bool,
-    mut writes: Vec<ChunkWrite>,
+    writes: Vec<ChunkWrite>,
 ) -> Result<(), StorageError> {
+    store.stage(txn, sub, resolved_writes(store, resolve, txn, continues, writes)?)
+}
+
+/// What is to be staged for the writes, after a check that they come in their turn.
+fn resolved_writes(
+    store: &Store,
+    resolve: &Resolve<'_>,
+    txn: TxnId,
+    continues: bool,
+    mut writes: Vec<ChunkWrite>,
+) -> Result<Vec<ChunkWrite>, StorageError> {
     if let [change @ ChunkWrite { kind: WriteKind::Change, .. }] = &writes[..] {
         // Its statement has counted on one row, and must run again otherwise.
         let resolved = resolve(txn, change)
@@ -28,7 +39,7 @@ pub fn stage(
         false if store.holds_rows_of(txn) => {
             Err(StorageError::Txn { txn, reason: "its first rows came twice".to_owned() })
         }
-        _ => store.stage(txn, sub, writes),
+        _ => Ok(writes),
     }
 }
 
@@ -41,7 +52,14 @@ pub fn step_all(store: &Store, resolve: &Resolve<'_>, rounds: Vec<Round>) -> Vec
             if store.may_wait(&writes) {
                 return Ok(false);
             }
-            stage(store, resolve, txn, sub, false, writes)?;
+            let seq = match step {
+                TxnStep::Commit(seq, _) => Some(seq),
+                TxnStep::Prepare => None,
+            };
+            match store.stage_for(txn, sub, seq, resolved_writes(store, resolve, txn, false, writes)?) {
+                Err(StorageError::Overtaken) => return Ok(false),
+                staged => staged?,
+            }
         }
         steps.push((txn, step));
         Ok(true)

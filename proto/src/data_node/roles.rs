@@ -121,7 +121,7 @@ pub trait NodeTransactions: Send + Sync + 'static {
     }
 
     /// `stage` of all that the transaction writes anywhere, and `commit` in one round. `false`: the node would have to wait
-    /// before it can take the rows, and has done nothing.
+    /// before it can take the rows, or a later commit may have freed their keys. It has done nothing.
     ///
     /// # Errors
     /// As `commit`. One that is lost may still arrive: abort the transaction before it counts as one that never was.

@@ -19,6 +19,8 @@ use std::time::Duration;
 /// What one `stage` adds.
 pub(super) struct Staging {
     pub(super) sub: SubTxn,
+    /// The sequence of a commit that comes with its rows.
+    pub(super) seq: Option<CommitSeq>,
     /// With their index in the log record.
     pub(super) writes: Vec<(usize, StagedWrite)>,
     pub(super) removals: Vec<(ReplicaId, Arc<Removal>)>,
@@ -37,6 +39,13 @@ impl Staging {
         let keyed = self.writes.iter().filter(|(_, write)| self.removals.is_empty() && !write.layout.keys.is_empty());
         let removed = keyed.filter_map(|(_, write)| Some(state.chunks.get(&write.chunk)?.last_removed));
         locked.chain(removed).fold(CommitSeq::ZERO, CommitSeq::max)
+    }
+
+    /// Whether a commit with a later sequence may have freed its rows or keys. A snapshot between the two would show a key twice.
+    pub(super) fn is_overtaken(&self, state: &State) -> bool {
+        let keyed = self.writes.iter().filter(|(_, write)| !write.layout.keys.is_empty());
+        let removed = keyed.filter_map(|(_, write)| Some(state.chunks.get(&write.chunk)?.last_removed));
+        self.seq.is_some_and(|seq| seq < removed.fold(self.predecessor(state), CommitSeq::max))
     }
 }
 

@@ -19,7 +19,7 @@ use crate::deletes::{Part, Removal};
 use crate::delta::{DeltaRows, Intakes};
 use crate::error::{Result, StorageError};
 use parking_lot::MutexGuard;
-use proto::{ChunkWrite, ClusterId, SubTxn, TxnId, TxnOutcome, WriteKind, failpoint};
+use proto::{ChunkWrite, ClusterId, CommitSeq, SubTxn, TxnId, TxnOutcome, WriteKind, failpoint};
 use std::sync::Arc;
 use wal::Lsn;
 
@@ -81,6 +81,20 @@ impl Store {
     /// that has ended or voted. The transaction, which now lacks changes, can only be aborted, or the sub-transaction
     /// discarded.
     pub fn stage(&self, txn: TxnId, sub: SubTxn, writes: Vec<ChunkWrite>) -> Result<(), StorageError> {
+        self.stage_for(txn, sub, None, writes)
+    }
+
+    /// As `stage`. `seq` is the sequence of the transaction's commit, if it has one already.
+    ///
+    /// # Errors
+    /// Also `Overtaken`, which leaves the transaction as it was.
+    pub(crate) fn stage_for(
+        &self,
+        txn: TxnId,
+        sub: SubTxn,
+        seq: Option<CommitSeq>,
+        writes: Vec<ChunkWrite>,
+    ) -> Result<()> {
         self.core.check()?;
         failpoint::pass("d1");
         self.core.see_epoch(txn)?;
@@ -88,27 +102,31 @@ impl Store {
             self.core.delay_write();
         }
         // Who was refused for a time comes again.
-        let for_good = |error: &StorageError| !matches!(error, StorageError::LockTimeout { holder: Some(_), .. });
+        let for_good = |error: &StorageError| {
+            !matches!(error, StorageError::LockTimeout { holder: Some(_), .. } | StorageError::Overtaken)
+        };
         let lacks = |error: &_| {
             if for_good(error) {
                 self.core.note_lack(txn, sub)
             }
         };
         match writes.iter().any(names_identities) {
-            true => self.add_identified(txn, sub, &writes),
-            false if writes.iter().any(|write| write.kind == WriteKind::Upsert) => self.add_upserts(txn, sub, writes),
-            false => self.add(txn, sub, writes),
+            true => self.add_identified(txn, sub, seq, &writes),
+            false if writes.iter().any(|write| write.kind == WriteKind::Upsert) => {
+                self.add_upserts(txn, sub, seq, writes)
+            }
+            false => self.add(txn, sub, seq, writes),
         }
         .inspect_err(lacks)
     }
 
-    fn add_identified(&self, txn: TxnId, sub: SubTxn, writes: &[ChunkWrite]) -> Result<()> {
+    fn add_identified(&self, txn: TxnId, sub: SubTxn, seq: Option<CommitSeq>, writes: &[ChunkWrite]) -> Result<()> {
         let relocations = || self.core.state.lock().relocations.count;
         let mut lookups = 1;
         loop {
             let before = relocations();
             let addressed = writes.iter().map(|write| self.core.addressed(txn, write.clone()));
-            match self.add(txn, sub, addressed.collect::<Result<_>>()?) {
+            match self.add(txn, sub, seq, addressed.collect::<Result<_>>()?) {
                 Err(StorageError::Conflict(_)) if lookups < LOOKUPS_MAX && relocations() != before => {
                     proto::mark!("retry: rows moved while they were looked up");
                     lookups += 1
@@ -118,8 +136,8 @@ impl Store {
         }
     }
 
-    fn add(&self, txn: TxnId, sub: SubTxn, writes: Vec<ChunkWrite>) -> Result<()> {
-        let staging = decode(sub, &writes, &self.core.intakes)?;
+    fn add(&self, txn: TxnId, sub: SubTxn, seq: Option<CommitSeq>, writes: Vec<ChunkWrite>) -> Result<()> {
+        let staging = decode(sub, seq, &writes, &self.core.intakes)?;
         let probes = probes(&staging)?;
         self.add_decoded(txn, writes, staging, probes)
     }
@@ -270,6 +288,10 @@ impl Core {
                     probes.iter().any(|probe| probe.unsearched(state, &staging.writes[probe.write].1).next().is_some());
                 if outdated { Ok(None) } else { self.keys_busy(state, txn, &staging, &probes) }
             })?;
+            if staging.is_overtaken(&state) {
+                proto::mark!("retry: a later commit overtook one that came with its rows");
+                return Err(StorageError::Overtaken);
+            }
             if !outdated {
                 return Ok(self.register(&mut state, txn, staging, is_relocated));
             }
@@ -378,8 +400,8 @@ impl Core {
     }
 }
 
-pub(super) fn decode(sub: SubTxn, writes: &[ChunkWrite], intakes: &Intakes) -> Result<Staging> {
-    let mut staging = Staging { sub, writes: Vec::new(), removals: Vec::new(), locks: Vec::new(), bytes: 0 };
+pub(super) fn decode(sub: SubTxn, seq: Option<CommitSeq>, writes: &[ChunkWrite], intakes: &Intakes) -> Result<Staging> {
+    let mut staging = Staging { sub, seq, writes: Vec::new(), removals: Vec::new(), locks: Vec::new(), bytes: 0 };
     for (index, write) in writes.iter().enumerate() {
         match write.kind {
             WriteKind::Insert => {

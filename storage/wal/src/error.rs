@@ -62,6 +62,10 @@ pub enum StorageError {
     #[error("could not serialize access due to concurrent update")]
     Conflict(ReplicaId),
 
+    /// The rows came with their commit, and need a later sequence.
+    #[error("a later commit has changed the chunk first")]
+    Overtaken,
+
     #[error("canceling statement due to lock timeout")]
     LockTimeout { chunk: ReplicaId, holder: Option<TxnId> },
 
@@ -128,7 +132,7 @@ impl From<StorageError> for proto::Error {
             StorageError::Fenced { .. } => (SqlState::ADMIN_SHUTDOWN, Reaction::Abort),
             StorageError::SnapshotTooOld { .. } => (SqlState::SNAPSHOT_TOO_OLD, Reaction::Abort),
             StorageError::Duplicate { .. } => (SqlState::UNIQUE_VIOLATION, Reaction::Report),
-            StorageError::Conflict(_) => (SqlState::SERIALIZATION_FAILURE, Reaction::Abort),
+            StorageError::Conflict(_) | StorageError::Overtaken => (SqlState::SERIALIZATION_FAILURE, Reaction::Abort),
             StorageError::LockTimeout { .. } => (SqlState::LOCK_NOT_AVAILABLE, Reaction::Abort),
             StorageError::OutcomeUnknown { .. } => (SqlState::TRANSACTION_RESOLUTION_UNKNOWN, Reaction::Resolve),
             StorageError::Identity(_) => (SqlState::DATA_NODE_ASSIGNMENT, Reaction::Report),

@@ -55,12 +55,18 @@ impl Replaced {
 
 impl Store {
     /// As `add`, for upserts and inserts.
-    pub(in crate::store) fn add_upserts(&self, txn: TxnId, sub: SubTxn, mut inserts: Vec<ChunkWrite>) -> Result<()> {
+    pub(in crate::store) fn add_upserts(
+        &self,
+        txn: TxnId,
+        sub: SubTxn,
+        seq: Option<CommitSeq>,
+        mut inserts: Vec<ChunkWrite>,
+    ) -> Result<()> {
         let overwrites = inserts.iter_mut().map(into_insert).collect::<Result<Vec<_>>>()?;
         let mut refused: Option<(Vec<ChunkWrite>, StorageError)> = None;
         for _ in 0..SEARCHES_MAX {
             let mut writes = inserts.clone();
-            let mut staging = decode(sub, &writes, &self.core.intakes)?;
+            let mut staging = decode(sub, seq, &writes, &self.core.intakes)?;
             let probes = self.core.resolve_upserts(txn, &overwrites, &mut writes, &mut staging)?;
             let removals = writes[inserts.len()..].to_vec();
             if refused.as_ref().is_some_and(|(former, _)| *former == removals) {

@@ -2,7 +2,7 @@
 
 use super::*;
 use arrow::array::Int32Array;
-use proto::{SqlState, UniqueKey};
+use proto::{Round, SqlState, TxnStep, UniqueKey};
 
 pub(super) fn keyed(chunk: u32, rows: &[Row]) -> ChunkWrite {
     let mut write = write(chunk, rows);
@@ -63,6 +63,27 @@ fn a_write_is_compared_only_with_the_open_transactions_that_it_meets() {
     }
     let by_new_key = state.txns.near_keys(chunk, &[HOST], || staged.blocks()[0].rows.key_rows(&[HOST]));
     assert_eq!(by_new_key.unwrap().len(), 50);
+}
+
+#[test]
+fn a_commit_that_comes_with_its_rows_takes_no_key_from_a_later_one() {
+    for also_removes in [false, true] {
+        let (_vfs, store) = new_store();
+        let (old, new) = ([row(1, "a", 1.0, 1), row(1, "b", 1.0, 2)], [row(1, "a", 2.0, 3)]);
+        add(&store, 1, &old).unwrap();
+        store.stage(txn(3), SubTxn::FIRST, vec![removal(1, &[address(&store, 1)])]).unwrap();
+        store.commit(txn(3), CommitSeq(3), CommitMode::OnePhase).unwrap();
+        let commit_as = |seq| {
+            let removed = also_removes.then(|| removal(1, &[address(&store, 2)]));
+            let stage = Some((SubTxn::FIRST, removed.into_iter().chain([keyed(1, &new)]).collect()));
+            let round = Round { txn: txn(2), stage, step: TxnStep::Commit(CommitSeq(seq), CommitMode::OnePhase) };
+            crate::participant::step_all(&store, &|_, _| None, vec![round]).remove(0).unwrap()
+        };
+        assert!(!commit_as(2));
+        assert!(commit_as(4));
+        assert_eq!(read(&store, 1, 2).unwrap(), old);
+        assert!(read(&store, 1, 4).unwrap().contains(&new[0]));
+    }
 }
 
 #[test]
