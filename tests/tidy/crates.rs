@@ -76,9 +76,15 @@ pub const CRATES: &[Crate] = &[
     },
     Crate { name: "parameter", folder: "engine/parameter", edges: &["proto", "functions", "semantics", "samples"] },
     Crate {
+        name: "grouping",
+        folder: "engine/grouping",
+        edges: &["proto", "kernels", "types", "functions", "aggregates"],
+    },
+    Crate {
         name: "exec",
         folder: "engine/exec",
         edges: &[
+            "grouping",
             "parameter",
             "kernels",
             "proto",
@@ -387,6 +393,7 @@ const CONFINED: &[(&str, &[&str])] = &[
             "semantics",
             "samples",
             "lowering",
+            "grouping",
             "exec",
             "cost",
             "subqueries",

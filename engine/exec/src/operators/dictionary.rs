@@ -21,6 +21,7 @@ use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::projection::ProjectionExec;
+pub(super) use grouping::dictionary::{is_coded, is_each_once, is_same, texts};
 use kernels::Kernels;
 use lowering::routine::RoutineFunction;
 use parking_lot::Mutex;
@@ -43,10 +44,6 @@ const SMALL_ENTRIES_MAX: usize = 256;
 /// Texts as codes.
 pub(crate) fn coded_type() -> DataType {
     DataType::Dictionary(Box::new(DataType::UInt32), Box::new(DataType::Utf8))
-}
-
-pub(super) fn is_coded(ty: &DataType) -> bool {
-    matches!(ty, DataType::Dictionary(code, text) if **code == DataType::UInt32 && **text == DataType::Utf8)
 }
 
 /// `plan`, whose scan gives codes for its texts, and so does the plan itself. `None`: it has none, or they are used in a way
@@ -121,28 +118,6 @@ pub(super) fn values_or_codes(expr: &Arc<dyn PhysicalExpr>, batch: &RecordBatch)
         Some(of) => of.column.evaluate(batch)?.into_array(batch.num_rows()),
         None => expr.evaluate(batch)?.into_array(batch.num_rows()),
     }
-}
-
-/// The texts themselves, when `array` has codes of them.
-pub(super) fn texts(array: &ArrayRef) -> Result<ArrayRef> {
-    let Some(codes) = array.as_dictionary_opt::<UInt32Type>() else { return Ok(Arc::clone(array)) };
-    if is_each_once(codes) {
-        return Ok(Arc::clone(codes.values()));
-    }
-    Ok(take(codes.values(), codes.keys(), None)?)
-}
-
-/// Whether the dictionary is the column itself: it had none.
-pub(super) fn is_each_once(codes: &DictionaryArray<UInt32Type>) -> bool {
-    let keys = codes.keys();
-    keys.len() == codes.values().len()
-        && keys.null_count() == 0
-        && keys.values().iter().zip(0..).fold(true, |same, (key, at)| same & (*key == at))
-}
-
-/// Whether these are the same dictionary, not only equal ones.
-pub(super) fn is_same(a: &ArrayRef, b: &ArrayRef) -> bool {
-    Arc::ptr_eq(a, b)
 }
 
 /// An expression over one text column.

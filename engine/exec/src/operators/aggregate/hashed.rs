@@ -2,15 +2,12 @@
 //! runs. Stands for an `AggregateExec`, of which it has groups, accumulators, schema and states.
 
 use super::distinct::{has_lists, with_short_lists};
-use super::first_values::FirstValues;
-use super::formula::Formula;
 use super::keys::{Grouped, Keys};
 use super::overflow::{merged, states_schema};
 use super::states::{Fold, Runs, fold, masked};
 use crate::operators::buckets::{HELD_BYTES_MIN, deferred, with_columns};
 use crate::operators::comparisons::vectorized;
 use crate::operators::dictionary::{is_coded, over_codes, takes_codes};
-use crate::operators::groups::Groups;
 use crate::operators::steps::with_steps;
 use crate::operators::substitute::{Operator, Run};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, new_null_array};
@@ -30,6 +27,9 @@ use datafusion::physical_plan::metrics::BaselineMetrics;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, SendableRecordBatchStream};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
+use grouping::first_values::FirstValues;
+use grouping::formula::Formula;
+use grouping::groups::Groups;
 use lowering::lazy::evaluate_where;
 use std::sync::Arc;
 
@@ -236,7 +236,8 @@ impl Table {
                 arguments.into_iter().map(|argument| over_codes(with_steps(&argument, given), takes_codes(function)));
             let filter = filter.clone().filter(|_| !merges).map(|filter| over_codes(filter, false)).transpose()?;
             let filter = filter.map(|filter| vectorized(&with_steps(&filter, given)));
-            let formula = if merges { None } else { Formula::of(function, &input, given) };
+            let formula =
+                if merges { None } else { Formula::of(function, &input, |it| over_codes(Arc::clone(it), false).ok()) };
             Ok(Function {
                 formula,
                 arguments: arguments.collect::<Result<_>>()?,

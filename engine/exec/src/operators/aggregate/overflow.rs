@@ -10,7 +10,6 @@ use crate::operators::buckets::{
     BUCKETS_COUNT, Batches, Bucket, DEPTH_MAX, HELD_BYTES_MIN, Workspace, by_hash, chained, deferred, keeping, taken,
     with_columns,
 };
-use crate::operators::groups::Groups;
 use crate::operators::substitute::Run;
 use arrow::array::RecordBatch;
 use arrow::compute::{CastOptions, cast_with_options};
@@ -23,6 +22,7 @@ use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateInputMode, AggregateMode};
 use datafusion::physical_plan::{ExecutionPlan, SendableRecordBatchStream};
 use futures::{StreamExt, TryStreamExt, stream};
+use grouping::groups::Groups;
 use std::ops::Range;
 use std::sync::Arc;
 

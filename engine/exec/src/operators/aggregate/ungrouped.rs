@@ -1,7 +1,6 @@
 //! An aggregate without GROUP BY. Unlike DataFusion's, it takes codes for texts, and passes its states on when it runs out of memory.
 
 use super::distinct::{state_of, with_short_lists};
-use super::formula::Formula;
 use super::overflow::{merged, states_schema};
 use super::states::{Fold, Runs, fold};
 use crate::operators::buckets::{HELD_BYTES_MIN, deferred, listed, with_columns};
@@ -22,6 +21,7 @@ use datafusion::physical_plan::aggregates::{
 };
 use datafusion::physical_plan::metrics::BaselineMetrics;
 use futures::{StreamExt, TryStreamExt, stream};
+use grouping::formula::Formula;
 use semantics::plans::Plan;
 use std::sync::Arc;
 use types::numeric::FREE;
@@ -69,7 +69,11 @@ fn formulas(aggregate: &AggregateExec, given: &Schema) -> Vec<Option<Formula>> {
     aggregate
         .aggr_expr()
         .iter()
-        .map(|function| if merges { None } else { Formula::of(function, &input, given) })
+        .map(
+            |function| {
+                if merges { None } else { Formula::of(function, &input, |it| over_codes(it, given, false).ok()) }
+            },
+        )
         .collect()
 }
 

@@ -2,7 +2,6 @@
 //! holds the first rows of each group, and others that were met early.
 
 use crate::operators::dictionary::values_or_codes;
-use crate::operators::groups::Groups;
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::SortOptions;
@@ -14,6 +13,7 @@ use datafusion::logical_expr::ColumnarValue;
 use datafusion::physical_expr::expressions::Literal;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use functions::internal::first_of_group::{BEFORE_KEYS, FIRST_OF_GROUP};
+use grouping::groups::Groups;
 use parking_lot::Mutex;
 use std::collections::BinaryHeap;
 use std::fmt;

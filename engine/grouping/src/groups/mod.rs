@@ -11,7 +11,7 @@ mod pairs;
 mod tests;
 mod texts;
 
-use crate::operators::dictionary;
+use crate::dictionary;
 use arrow::array::{ArrayRef, AsArray, UInt32Array};
 use arrow::compute::take;
 use arrow::datatypes::{DataType, Field, Schema, UInt32Type};
@@ -32,7 +32,7 @@ const PREFETCH_ROWS: usize = 128;
 /// A hash table of so many keys stays in the cache.
 const CACHED_KEYS: usize = 1024;
 
-pub(super) struct Groups {
+pub struct Groups {
     /// Of the keys as they leave.
     types: Vec<DataType>,
     table: Table,
@@ -94,6 +94,10 @@ impl Groups {
             Table::Paired { columns, pairs } => pairs.last().map_or_else(|| columns[0].len(), Pairs::len),
             Table::Wide(table) => table.len(),
         }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
     }
 
     pub fn size_bytes(&self) -> usize {

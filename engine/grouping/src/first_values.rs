@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// The place of a group that has had no row.
 const UNSET: (usize, usize) = (0, 0);
 
-pub(super) struct FirstValues {
+pub struct FirstValues {
     /// One NULL, and then the values that each batch has added.
     pieces: Vec<ArrayRef>,
     pieces_bytes: usize,

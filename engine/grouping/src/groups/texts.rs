@@ -1,7 +1,7 @@
 //! Numbers for texts, by open addressing with linear probing. An entry of a dictionary is looked up when a row first has it.
 
-use super::super::dictionary::{is_each_once, is_same};
 use super::{CACHED_KEYS, PREFETCH_ROWS, slots_count, slots_min, validity};
+use crate::dictionary::{is_each_once, is_same};
 use arrow::array::{Array, ArrayRef, AsArray, StringArray, UInt32Array};
 use arrow::buffer::OffsetBuffer;
 use arrow::datatypes::UInt32Type;

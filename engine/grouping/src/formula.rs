@@ -5,7 +5,6 @@
 //! the ordinary expression.
 
 use super::quotients::by_constant;
-use crate::operators::dictionary::over_codes;
 use arrow::array::{Array, ArrayRef, AsArray, Decimal128Array, RecordBatch};
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::compute::cast;
@@ -26,7 +25,7 @@ use types::numeric::{FREE, Numbers, Rounding, Word};
 const DEPTH_MAX: usize = 16;
 const SCALE_MAX: u16 = 18;
 
-pub(super) struct Formula {
+pub struct Formula {
     root: Root,
     /// Of the ordinary expression.
     ty: DataType,
@@ -58,8 +57,12 @@ struct Digits {
 }
 
 impl Formula {
-    /// For a function that takes the rows of `input`, not states. In the batches, which have the schema `given`, texts may be codes.
-    pub fn of(function: &AggregateFunctionExpr, input: &Schema, given: &Schema) -> Option<Formula> {
+    /// For a function that takes the rows of `input`, not states. `prepared` gives a condition the form in which it is computed.
+    pub fn of(
+        function: &AggregateFunctionExpr,
+        input: &Schema,
+        prepared: impl Fn(&Arc<dyn PhysicalExpr>) -> Option<Arc<dyn PhysicalExpr>>,
+    ) -> Option<Formula> {
         let [argument] = &function.expressions()[..] else { return None };
         let is_total = matches!(function.fun().name(), "sum" | "avg") && function.order_bys().is_empty();
         if !is_total || function.is_distinct() || argument.children().is_empty() {
@@ -73,7 +76,7 @@ impl Formula {
                 Some(otherwise) => Some(term(otherwise)?),
                 None => None,
             };
-            Root::Choice(over_codes(condition, given, false).ok()?, term(then)?, otherwise)
+            Root::Choice(prepared(condition)?, term(then)?, otherwise)
         } else if let Some(call) = argument.downcast_ref::<ScalarFunctionExpr>()
             && let ("numeric_div", [dividend, divisor]) = (call.name(), call.args())
         {
