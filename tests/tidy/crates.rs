@@ -105,6 +105,11 @@ pub const CRATES: &[Crate] = &[
         edges: &["proto", "types", "definitions", "functions", "semantics", "lowering", "exec"],
     },
     Crate {
+        name: "exclusion",
+        folder: "engine/exclusion",
+        edges: &["proto", "types", "definitions", "functions", "semantics", "exec"],
+    },
+    Crate {
         name: "subqueries",
         folder: "engine/subqueries",
         edges: &["proto", "types", "tree", "definitions", "functions", "resources", "semantics"],
@@ -121,6 +126,7 @@ pub const CRATES: &[Crate] = &[
             "catalog_lookups",
             "parameter",
             "cost",
+            "exclusion",
             "subqueries",
             "proto",
             "types",
@@ -396,6 +402,7 @@ const CONFINED: &[(&str, &[&str])] = &[
             "grouping",
             "exec",
             "cost",
+            "exclusion",
             "subqueries",
             "parameter",
             "catalog_lookups",

@@ -8,7 +8,6 @@ use super::runtime_filter::{Traced, keys_worth_listing};
 use super::shuffle::{self, ExchangeInput, Started};
 use super::subquery_results;
 use crate::context::Scope;
-use crate::scans::bounds;
 use bytes::Bytes;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::common::{DataFusionError, Result};
@@ -236,7 +235,7 @@ fn narrow(
         let scan = node.downcast_ref::<ChunkScan>();
         let told = scan.and_then(|scan| Some((scan, predicates.get(&scan.scan)?, scan.source.as_ref()?)));
         if let Some((scan, more, source)) = told {
-            let surviving = bounds::surviving(&source.table, &source.chunks.iter().cloned().collect(), more);
+            let surviving = exclusion::surviving(&source.table, &source.chunks.iter().cloned().collect(), more);
             let told = more.iter().map(|predicate| Learnt {
                 predicate: predicate.clone(),
                 scan: scan.scan,

@@ -1,11 +1,9 @@
 //! The leaves of a plan.
 //!
-//! The `provider` of a table excludes chunks by `bounds` and `calendar_bounds`, estimates their rows by `statistics`, and leaves a
+//! The `provider` of a table excludes chunks with the crate `exclusion`, estimates their rows by `statistics`, and leaves a
 //! `ChunkScan`. A `rows_scan` reads rows that the coordinator has, such as those of a `catalog_table`, which the crate `catalog_lookups`
 //! narrows. `references` name the leaves.
 
-pub(crate) mod bounds;
-mod calendar_bounds;
 pub(crate) mod catalog_table;
 pub(crate) mod provider;
 pub(crate) mod references;

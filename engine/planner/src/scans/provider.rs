@@ -5,7 +5,6 @@
 //! other planners, so that its future holds none of them: the compiler would need ten seconds for each to prove that all
 //! kinds of plans may change threads.
 
-use super::bounds;
 use super::catalog_table::CatalogProvider;
 use super::rows_scan::RowsScan;
 use crate::context::{Relation, Scope};
@@ -217,12 +216,12 @@ impl Located {
         let mut conditions = with_values(filters, values)?;
         conditions.extend(narrowing.clone());
         let zone = &scope.context.settings.time_zone;
-        let mut predicates = bounds::predicates(&table, zone, &conditions);
+        let mut predicates = exclusion::predicates(&table, zone, &conditions);
         let excludes = scope.shortcuts().takes(Shortcut::ChunkExclusion, !predicates.is_empty());
         let excluding = if excludes { &predicates[..] } else { &[] };
         let is_shown = scope.statistics.access.get().is_none_or(|access| access.is_for_explain);
         let count = if is_shown { chunks.count() } else { chunks.rough_count() };
-        let chunks = bounds::surviving_in(slices, &table, &chunks, excluding);
+        let chunks = exclusion::surviving_in(slices, &table, &chunks, excluding);
         let chunks_total = count.max(chunks.len());
         let (relation, filters) = (name.clone(), filters.to_vec());
         let aggregate = scope.context.relations.aggregates().and_then(|aggregates| {
@@ -236,7 +235,7 @@ impl Located {
             ScanSource { table, aggregate, chunks, chunks_total, relation, filters, slices, as_of, estimate: None };
         if let Some(statistics) = scope.statistics.of(source.table.id) {
             conditions.retain(|condition| {
-                bounds::predicates(&source.table, zone, std::slice::from_ref(condition)).is_empty()
+                exclusion::predicates(&source.table, zone, std::slice::from_ref(condition)).is_empty()
             });
             let now_us = scope.context.settings.now_us;
             source.estimate = statistics.scan(&source, schema, &predicates, &conditions, now_us).map(Arc::new);

@@ -1,7 +1,8 @@
 //! What filters say about single columns: a conservative extraction of ranges and value lists from logical
 //! expressions, and the chunks they exclude. Whatever is not understood says nothing.
 
-use super::calendar_bounds;
+mod calendar_bounds;
+
 use arrow::array::ArrayRef;
 use arrow::datatypes::DataType;
 use datafusion::common::ScalarValue;
@@ -22,7 +23,7 @@ use types::{PgType, uuid_time};
 const DAY_US: i64 = 86_400_000_000;
 
 /// The conjunctive bounds on columns of `table` that `filters` imply in the session's `zone`.
-pub(crate) fn predicates(table: &TableDef, zone: &str, filters: &[Expr]) -> Vec<ColumnPredicate> {
+pub fn predicates(table: &TableDef, zone: &str, filters: &[Expr]) -> Vec<ColumnPredicate> {
     let mut found = Vec::new();
     filters.iter().for_each(|filter| collect(table, zone, filter, &mut found));
     found
@@ -202,11 +203,11 @@ fn timestamp_us(value: &ScalarValue) -> Option<Scalar> {
 }
 
 /// The chunks that may hold rows satisfying all `predicates`.
-pub(crate) fn surviving(table: &TableDef, chunks: &TableChunks, predicates: &[ColumnPredicate]) -> Vec<Arc<ChunkDef>> {
+pub fn surviving(table: &TableDef, chunks: &TableChunks, predicates: &[ColumnPredicate]) -> Vec<Arc<ChunkDef>> {
     surviving_in(None, table, chunks, predicates)
 }
 
-pub(super) fn surviving_in(
+pub fn surviving_in(
     slices: Option<Slices>,
     table: &TableDef,
     chunks: &TableChunks,
