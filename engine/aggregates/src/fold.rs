@@ -4,7 +4,7 @@
 
 use crate::frame_queue::{FrameQueue, Joinable};
 use crate::state::scalars_of;
-use arrow::array::{ArrayRef, BooleanArray};
+use arrow::array::{Array, ArrayRef, BooleanArray};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{Accumulator, EmitTo, GroupsAccumulator};
 use std::fmt::Debug;
@@ -37,6 +37,12 @@ pub(crate) trait Fold: Copy + Debug + Send + Sync + 'static {
     fn groups_accumulator(self) -> Box<dyn GroupsAccumulator> {
         Box::new(Groups { fold: self, groups: Vec::new() })
     }
+}
+
+/// Whether the FILTER of a call lets the row through.
+#[inline]
+pub fn passes(filter: Option<&BooleanArray>, row: usize) -> bool {
+    filter.is_none_or(|filter| filter.is_valid(row) && filter.value(row))
 }
 
 #[derive(Debug)]

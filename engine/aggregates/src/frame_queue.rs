@@ -14,6 +14,22 @@ pub(crate) trait Joinable: Clone {
     }
 }
 
+/// `None` stands for rows that the aggregate skips.
+impl<T: Joinable> Joinable for Option<T> {
+    #[inline]
+    fn join(&self, next: &Self) -> Self {
+        joined(self.as_ref(), next.as_ref())
+    }
+
+    #[inline]
+    fn with_row(&self, row: &Self) -> Self {
+        match (self, row) {
+            (Some(rows), Some(row)) => Some(rows.with_row(row)),
+            (only, None) | (None, only) => only.clone(),
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct FrameQueue<T> {
     /// The oldest last.
@@ -45,6 +61,11 @@ impl<T: Joinable> FrameQueue<T> {
             self.joined = None;
         }
         self.older.pop();
+    }
+
+    /// Drops all but the youngest `count` rows.
+    pub fn keep(&mut self, count: usize) {
+        (count..self.older.len() + self.younger.len()).for_each(|_| self.pop());
     }
 
     /// All rows; `None` when there is none.

@@ -11,6 +11,7 @@
 //! - Nodes send each other states, and continuous aggregates store them. The fields of a state never change.
 //! - No function holds state of a session, because a data node looks it up by name.
 
+mod array_agg;
 mod bookend;
 pub mod distinct_values;
 mod extremes;
@@ -28,7 +29,8 @@ mod string_agg;
 pub mod sums;
 pub mod windows;
 
-pub use ordered_set::BETWEEN;
+pub use fold::passes;
+pub use ordered_set::{BETWEEN, Choice, Pick, discrete};
 
 use datafusion::execution::SessionStateDefaults;
 use datafusion::logical_expr::AggregateUDF;
@@ -37,7 +39,7 @@ use std::sync::Arc;
 /// DataFusion's aggregates that we use.
 #[rustfmt::skip]
 const AGGREGATES: &[&str] = &[
-    "array_agg", "bit_and", "bit_or", "bit_xor", "bool_and", "bool_or", "corr", "count", "covar_pop", "covar_samp",
+    "bit_and", "bit_or", "bit_xor", "bool_and", "bool_or", "corr", "count", "covar_pop", "covar_samp",
     "first_value", "last_value", "nth_value", "percentile_cont", "regr_avgx", "regr_avgy",
     "regr_count", "regr_intercept", "regr_r2", "regr_slope", "regr_sxx", "regr_sxy", "regr_syy",
 ];
@@ -52,7 +54,7 @@ pub fn all() -> impl Iterator<Item = Arc<AggregateUDF>> {
         });
     let ours = [
         bookend::functions(),
-        vec![distinct_values::aggregate()],
+        vec![array_agg::aggregate(), distinct_values::aggregate()],
         extremes::functions(),
         histogram::functions(),
         ordered_set::functions(),

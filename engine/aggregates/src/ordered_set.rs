@@ -33,7 +33,7 @@ pub fn functions() -> Vec<Arc<AggregateUDF>> {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-enum Pick {
+pub enum Pick {
     /// The most frequent value; of several the first in the order.
     Mode,
     /// The first value whose position reaches the fraction.
@@ -142,9 +142,9 @@ impl AggregateUDFImpl for OrderedSet {
 
 /// How a result is chosen from the values of a group.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Choice {
-    pick: Pick,
-    descending: bool,
+pub struct Choice {
+    pub pick: Pick,
+    pub descending: bool,
 }
 
 impl Choice {
@@ -172,7 +172,8 @@ impl Choice {
         }
     }
 
-    fn order(&self, a: &f64, b: &f64) -> Ordering {
+    #[inline]
+    pub fn order(&self, a: &f64, b: &f64) -> Ordering {
         if self.descending { b.total_cmp(a) } else { a.total_cmp(b) }
     }
 }
@@ -267,7 +268,7 @@ impl Values {
 }
 
 /// The place of the first of so many values that reaches the fraction.
-fn discrete(fraction: f64, count: usize) -> usize {
+pub fn discrete(fraction: f64, count: usize) -> usize {
     ((fraction * count as f64).ceil() as usize).clamp(1, count) - 1
 }
 

@@ -8,9 +8,7 @@ use datafusion::functions_aggregate::array_agg::array_agg_udaf;
 use datafusion::functions_aggregate::string_agg::string_agg_udaf;
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::utils::AggregateOrderSensitivity;
-use datafusion::logical_expr::{
-    Accumulator, AggregateUDF, AggregateUDFImpl, GroupsAccumulator, ReversedUDAF, Signature,
-};
+use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, GroupsAccumulator, Signature};
 use datafusion::physical_expr::expressions::Literal;
 use functions::raise;
 use functions::scalar::no_function;
@@ -22,7 +20,7 @@ pub fn functions() -> Vec<Arc<AggregateUDF>> {
     vec![Arc::new(StringAgg { texts: string_agg_udaf() }.into())]
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, PartialEq, Eq, Hash)]
 struct StringAgg {
     texts: Arc<AggregateUDF>,
 }
@@ -103,10 +101,6 @@ impl AggregateUDFImpl for StringAgg {
 
     fn with_beneficial_ordering(self: Arc<Self>, _is_sorted: bool) -> Result<Option<Arc<dyn AggregateUDFImpl>>> {
         Ok(Some(self))
-    }
-
-    fn reverse_expr(&self) -> ReversedUDAF {
-        ReversedUDAF::Reversed(Arc::new(self.clone().into()))
     }
 }
 

@@ -57,6 +57,14 @@ struct Digits {
 }
 
 impl Formula {
+    /// For arithmetic on decimals outside of an aggregate. Its values are those of the ordinary expression.
+    pub fn of_decimals(expr: &Arc<dyn PhysicalExpr>, input: &Schema) -> Option<Formula> {
+        let ty @ DataType::Decimal128(..) = expr.downcast_ref::<BinaryExpr>()?.data_type(input).ok()? else {
+            return None;
+        };
+        Some(Formula { root: Root::Term(Term::of(expr, input, 0)?), ty })
+    }
+
     /// For a function that takes the rows of `input`, not states. `prepared` gives a condition the form in which it is computed.
     pub fn of(
         function: &AggregateFunctionExpr,

@@ -1,7 +1,41 @@
-//! The loops of our aggregation. They work on columns, and know no plan, stream or memory pool: the operators are in `exec`.
+//! The loops of our aggregation, sorts and windows. They work on columns, and know no stream or memory pool: the operators are in `exec`.
+//!
+//! `groups` numbers the groups of rows, whose texts may have a `dictionary`. `formula` and `quotients` compute arguments as integers.
+//! `lists`, `extremes` and `first_values` are accumulators for all groups at once. `sort` orders rows, and `frames` finds those of windows.
+//!
+//! Invariants
+//! - An accumulator has the states of the function's own, so either can merge what the other has made.
 
 pub mod dictionary;
-pub mod first_values;
+mod extremes;
+mod first_values;
 pub mod formula;
+pub mod frames;
 pub mod groups;
+pub mod lists;
 mod quotients;
+pub mod sort;
+
+use datafusion::common::Result;
+use datafusion::logical_expr::GroupsAccumulator;
+use datafusion::physical_expr::GroupsAccumulatorAdapter;
+use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
+use std::sync::Arc;
+
+/// The quickest accumulator for the groups of a call. They must leave it all together.
+pub fn accumulator(function: &Arc<AggregateFunctionExpr>) -> Result<Box<dyn GroupsAccumulator>> {
+    if let Some(values) = first_values::FirstValues::of(function) {
+        return Ok(Box::new(values));
+    }
+    if let Some(extremes) = extremes::Extremes::of(function) {
+        return Ok(Box::new(extremes));
+    }
+    if let Some(lists) = lists::Lists::of(function) {
+        return Ok(Box::new(lists));
+    }
+    if function.groups_accumulator_supported() {
+        return function.create_groups_accumulator();
+    }
+    let function = Arc::clone(function);
+    Ok(Box::new(GroupsAccumulatorAdapter::new(move || function.create_accumulator())))
+}

@@ -1,6 +1,8 @@
 //! An accumulator of DataFusion's behind another argument and result type. Its state stays as it is, so states merge.
 
+use super::totals::average;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
+use arrow::buffer::NullBuffer;
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, UInt64Type};
 use datafusion::common::{Result, ScalarValue};
@@ -10,7 +12,7 @@ use functions::raise;
 use proto::Error;
 use std::sync::Arc;
 use types::Zone;
-use types::numeric::{Numbers, Numeric, NumericBuilder};
+use types::numeric::{Numbers, Numeric, computed};
 
 fn widened(values: &[ArrayRef], argument: &Option<DataType>) -> Result<Vec<ArrayRef>> {
     let widen = |array: &ArrayRef| match argument {
@@ -122,16 +124,9 @@ fn quotients(state: &[ArrayRef]) -> Result<ArrayRef> {
         return Err(raise(Error::internal("the state of an average is a count and a sum")));
     };
     let counts = counts.as_primitive::<UInt64Type>();
-    let sums = Numbers::new(sums).map_err(raise)?;
-    let mut results = NumericBuilder::with_capacity(counts.len());
-    for row in 0..counts.len() {
-        let count = if counts.is_valid(row) { counts.value(row) } else { 0 };
-        match sums.get(row).map_err(raise)? {
-            Some(sum) if count > 0 => {
-                results.append(&sum.divided_by(&Numeric::from_integer(count)).map_err(raise)?);
-            }
-            _ => results.append_null(),
-        }
-    }
-    Ok(results.finish())
+    let counted: NullBuffer = counts.iter().map(|count| count > Some(0)).collect();
+    let (nulls, sums) = (NullBuffer::union(Some(&counted), sums.nulls()), Numbers::new(sums).map_err(raise)?);
+    let quick = |row| sums.word(row).and_then(|sum| average(sum.digits.into(), sum.scale, counts.value(row)));
+    let general = |row| sums.get(row)?.unwrap_or(Numeric::ZERO).divided_by(&Numeric::from_integer(counts.value(row)));
+    computed(counts.len(), nulls, quick, general).map_err(raise)
 }

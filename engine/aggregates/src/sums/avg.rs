@@ -4,7 +4,7 @@ use super::adapter::Adapter;
 use super::distinct_intervals::DistinctIntervals;
 use super::float_moments::{Distinct, OfFloats};
 use super::float_sums::{FloatSums, Measure};
-use super::intervals::IntervalAvg;
+use super::intervals::{OfIntervals, average_state_fields};
 use super::moments::{self, Moment};
 use crate::fold::Fold;
 use crate::signature::typed_by;
@@ -79,8 +79,10 @@ impl AggregateUDFImpl for Avg {
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
         let is_distinct = args.is_distinct;
         Ok(match Way::of_call(&args) {
-            Way::Interval if is_distinct => Box::new(DistinctIntervals::new(Box::new(IntervalAvg::default()))),
-            Way::Interval => Box::new(IntervalAvg::default()),
+            Way::Interval if is_distinct => {
+                Box::new(DistinctIntervals::new(OfIntervals(Measure::Average).accumulator()))
+            }
+            Way::Interval => OfIntervals(Measure::Average).accumulator(),
             Way::Moments => moments::accumulator(Moment::Average, is_distinct),
             Way::Decimal(scale) => {
                 let return_field = decimal_result(&args.return_field, scale);
@@ -97,7 +99,7 @@ impl AggregateUDFImpl for Avg {
     fn state_fields(&self, args: StateFieldsArgs) -> Result<Vec<FieldRef>> {
         match Way::of(args.input_fields[0].data_type(), args.is_distinct) {
             Way::Interval if args.is_distinct => Ok(DistinctIntervals::state_fields(args.name)),
-            Way::Interval => Ok(IntervalAvg::state_fields(args.name)),
+            Way::Interval => Ok(average_state_fields(args.name)),
             Way::Moments => Ok(moments::state_fields(args.name, args.is_distinct)),
             Way::Decimal(scale) => {
                 let return_field = decimal_result(&args.return_field, scale);
@@ -108,11 +110,7 @@ impl AggregateUDFImpl for Avg {
     }
 
     fn groups_accumulator_supported(&self, args: AccumulatorArgs) -> bool {
-        match Way::of_call(&args) {
-            Way::Interval => false,
-            Way::Moments | Way::Float => !args.is_distinct,
-            Way::Decimal(_) => true,
-        }
+        !args.is_distinct
     }
 
     fn create_groups_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn GroupsAccumulator>> {
@@ -123,7 +121,8 @@ impl AggregateUDFImpl for Avg {
                 let inner = avg_udaf().create_groups_accumulator(AccumulatorArgs { return_field, ..args })?;
                 Adapter::average(inner)
             }
-            _ => Box::new(FloatSums::new(Measure::Average, 0)),
+            Way::Interval => OfIntervals(Measure::Average).groups_accumulator(),
+            Way::Float => Box::new(FloatSums::new(Measure::Average, 0)),
         })
     }
 
@@ -132,6 +131,7 @@ impl AggregateUDFImpl for Avg {
             Way::Float if args.is_distinct => avg_udaf().create_sliding_accumulator(args),
             Way::Float => Ok(OfFloats(Moment::Average).sliding_accumulator()),
             Way::Moments => Ok(moments::sliding_accumulator(Moment::Average, args.is_distinct)),
+            Way::Interval if !args.is_distinct => Ok(OfIntervals(Measure::Average).sliding_accumulator()),
             _ => self.accumulator(args),
         }
     }

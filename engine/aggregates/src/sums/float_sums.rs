@@ -13,6 +13,7 @@ use datafusion_functions_aggregate_common::aggregate::groups_accumulator::nulls:
 use functions::columns::unsigned_nan;
 use functions::numbers::arithmetic::float_out_of_range;
 use functions::raise;
+use kernels::Kernels;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -138,7 +139,11 @@ fn results(groups: &[Total], measure: Measure) -> Float64Array {
 impl Accumulator for FloatSums {
     fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
         let (floats, total) = (values[0].as_primitive::<Float64Type>(), &mut self.groups[0]);
-        let sum = total.sum + signed(arrow::compute::sum(floats).unwrap_or_default(), floats.iter().flatten());
+        let sum = match floats.null_count() {
+            0 => Kernels::best().sum_f64(floats.values()),
+            _ => arrow::compute::sum(floats).unwrap_or_default(),
+        };
+        let sum = total.sum + signed(sum, floats.iter().flatten());
         *total = match sum.is_finite() || total.sum.is_nan() {
             true => Total { sum, count: total.count + (floats.len() - floats.null_count()) as u64 },
             false => total.with(floats, 0..floats.len())?,

@@ -1,96 +1,79 @@
-//! Sums and averages of intervals, part by part, as PostgreSQL adds and divides them.
+//! Sums and averages of intervals, part by part, as PostgreSQL adds and divides them. The state is the sum, which in `avg` is
+//! followed by the count.
 
+use super::float_sums::Measure;
+use crate::fold::{Fold, passes};
+use crate::frame_queue::Joinable;
 use crate::state::state_field;
-use arrow::array::{ArrayRef, AsArray};
+use arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array, IntervalMonthDayNanoArray};
 use arrow::datatypes::{DataType, FieldRef, Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType};
 use datafusion::common::{Result, ScalarValue};
-use datafusion::logical_expr::Accumulator;
 use functions::raise;
 use functions::time::interval_arithmetic::{added, interval_out_of_range, scaled_interval};
+use std::sync::Arc;
 
-#[derive(Debug, Default)]
-pub struct IntervalSum {
-    total: Option<IntervalMonthDayNano>,
-}
-
-impl IntervalSum {
-    fn add(&mut self, values: &ArrayRef, sign: i32) -> Result<()> {
-        for value in values.as_primitive::<IntervalMonthDayNanoType>().iter().flatten() {
-            let total = self.total.unwrap_or(IntervalMonthDayNano::new(0, 0, 0));
-            self.total = Some(added(total, value, sign).ok_or_else(|| raise(interval_out_of_range()))?);
-        }
-        Ok(())
-    }
-}
-
-impl Accumulator for IntervalSum {
-    fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
-        self.add(&values[0], 1)
-    }
-
-    fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
-        self.add(&states[0], 1)
-    }
-
-    fn state(&mut self) -> Result<Vec<ScalarValue>> {
-        Ok(vec![self.evaluate()?])
-    }
-
-    fn evaluate(&mut self) -> Result<ScalarValue> {
-        Ok(ScalarValue::IntervalMonthDayNano(self.total))
-    }
-
-    fn size(&self) -> usize {
-        size_of_val(self)
-    }
-}
-
-/// Its state is the sum and how many were added.
-#[derive(Debug, Default)]
-pub struct IntervalAvg {
-    sum: IntervalSum,
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Total {
+    sum: IntervalMonthDayNano,
     count: i64,
+    /// The error waits until the sum is asked for, because a frame takes its new rows before the old ones leave.
+    overflowed: bool,
 }
 
-impl IntervalAvg {
-    pub fn state_fields(name: &str) -> Vec<FieldRef> {
-        vec![state_field(name, "sum", functions::types::INTERVAL), state_field(name, "count", DataType::Int64)]
+impl Total {
+    fn measured(&self, measure: Measure) -> Result<Option<IntervalMonthDayNano>> {
+        match measure {
+            _ if self.overflowed => Err(raise(interval_out_of_range())),
+            _ if self.count == 0 => Ok(None),
+            Measure::Sum => Ok(Some(self.sum)),
+            Measure::Average => Ok(scaled_interval(self.sum, |part| part / self.count as f64)),
+        }
     }
 }
 
-impl Accumulator for IntervalAvg {
-    fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
-        self.count += (values[0].len() - values[0].null_count()) as i64;
-        self.sum.add(&values[0], 1)
+impl Joinable for Total {
+    #[inline]
+    fn join(&self, next: &Total) -> Total {
+        let sum = added(self.sum, next.sum, 1).filter(|_| !self.overflowed && !next.overflowed);
+        Total { sum: sum.unwrap_or_default(), count: self.count + next.count, overflowed: sum.is_none() }
+    }
+}
+
+pub fn average_state_fields(name: &str) -> Vec<FieldRef> {
+    vec![state_field(name, "sum", functions::types::INTERVAL), state_field(name, "count", DataType::Int64)]
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct OfIntervals(pub Measure);
+
+impl Fold for OfIntervals {
+    type State = Total;
+
+    fn rows(arrays: &[ArrayRef], filter: Option<&BooleanArray>) -> Result<impl Iterator<Item = Option<Total>>> {
+        let values = arrays[0].as_primitive::<IntervalMonthDayNanoType>().iter().enumerate();
+        let alone = |sum| Total { sum, count: 1, overflowed: false };
+        Ok(values.map(move |(row, value)| value.filter(|_| passes(filter, row)).map(alone)))
     }
 
-    fn retract_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
-        self.count -= (values[0].len() - values[0].null_count()) as i64;
-        self.sum.add(&values[0], -1)
+    fn write(self, groups: &[Total]) -> Result<Vec<ArrayRef>> {
+        let mut columns = vec![OfIntervals(Measure::Sum).results(groups)?];
+        if self.0 == Measure::Average {
+            columns.push(Arc::new(Int64Array::from_iter_values(groups.iter().map(|group| group.count))));
+        }
+        Ok(columns)
     }
 
-    fn supports_retract_batch(&self) -> bool {
-        true
+    fn read(self, columns: &[ArrayRef]) -> Result<Vec<Total>> {
+        let count = |row: usize| columns.get(1).map_or(1, |counts| counts.as_primitive::<Int64Type>().value(row));
+        let sums = Self::rows(columns, None)?.enumerate();
+        Ok(sums.map(|(row, sum)| sum.map(|sum| Total { count: count(row), ..sum }).unwrap_or_default()).collect())
     }
 
-    fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
-        self.count += states[1].as_primitive::<Int64Type>().iter().flatten().sum::<i64>();
-        self.sum.add(&states[0], 1)
+    fn result(self, group: &Total) -> Result<ScalarValue> {
+        group.measured(self.0).map(ScalarValue::IntervalMonthDayNano)
     }
 
-    fn state(&mut self) -> Result<Vec<ScalarValue>> {
-        Ok(vec![self.sum.evaluate()?, ScalarValue::Int64(Some(self.count))])
-    }
-
-    fn evaluate(&mut self) -> Result<ScalarValue> {
-        let average = match (self.sum.total, self.count) {
-            (Some(total), count @ 1..) => scaled_interval(total, |part| part / count as f64),
-            _ => None,
-        };
-        Ok(ScalarValue::IntervalMonthDayNano(average))
-    }
-
-    fn size(&self) -> usize {
-        size_of_val(self)
+    fn results(self, groups: &[Total]) -> Result<ArrayRef> {
+        Ok(Arc::new(groups.iter().map(|group| group.measured(self.0)).collect::<Result<IntervalMonthDayNanoArray>>()?))
     }
 }

@@ -3,13 +3,13 @@
 mod adapter;
 mod avg;
 mod distinct_intervals;
-mod float_moments;
+pub(crate) mod float_moments;
 pub mod float_sums;
-mod intervals;
-mod moments;
+pub(crate) mod intervals;
+pub(crate) mod moments;
 mod money;
 mod sum;
-mod totals;
+pub(crate) mod totals;
 mod variance;
 
 use datafusion::logical_expr::AggregateUDF;

@@ -73,7 +73,7 @@ fn visit(array: &ArrayRef, mut each: impl FnMut(usize, &Numeric)) -> Result<()> 
 }
 
 /// Calls `merge` with the states that have counted something.
-pub(super) fn visit_states(states: &[ArrayRef], mut merge: impl FnMut(usize, u64, &Numeric, &Numeric)) -> Result<()> {
+fn visit_states(states: &[ArrayRef], mut merge: impl FnMut(usize, u64, &Numeric, &Numeric)) -> Result<()> {
     let counts = states[0].as_primitive::<UInt64Type>();
     let (sums, squares) = (Numbers::new(&states[1]).map_err(raise)?, Numbers::new(&states[2]).map_err(raise)?);
     for row in 0..counts.len() {

@@ -6,7 +6,7 @@ use super::adapter::Adapter;
 use super::distinct_intervals::DistinctIntervals;
 use super::float_moments::{Distinct, OfFloats};
 use super::float_sums::{FloatSums, Measure};
-use super::intervals::IntervalSum;
+use super::intervals::OfIntervals;
 use super::moments::{self, Moment};
 use super::money::MoneySum;
 use crate::fold::Fold;
@@ -126,8 +126,10 @@ impl AggregateUDFImpl for Sum {
 
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
         Ok(match way_of(&args) {
-            Way::Interval if args.is_distinct => Box::new(DistinctIntervals::new(Box::new(IntervalSum::default()))),
-            Way::Interval => Box::new(IntervalSum::default()),
+            Way::Interval if args.is_distinct => {
+                Box::new(DistinctIntervals::new(OfIntervals(Measure::Sum).accumulator()))
+            }
+            Way::Interval => OfIntervals(Measure::Sum).accumulator(),
             Way::Money => Box::new(MoneySum::default()),
             Way::Moments => moments::accumulator(Moment::Sum, args.is_distinct),
             Way::Theirs { state: DataType::Float64, argument } if !args.is_distinct => {
@@ -146,7 +148,7 @@ impl AggregateUDFImpl for Sum {
     }
 
     fn groups_accumulator_supported(&self, args: AccumulatorArgs) -> bool {
-        !matches!(args.return_field.data_type(), DataType::Interval(_) | DataType::Utf8) && !args.is_distinct
+        *args.return_field.data_type() != DataType::Utf8 && !args.is_distinct
     }
 
     fn create_groups_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn GroupsAccumulator>> {
@@ -160,6 +162,7 @@ impl AggregateUDFImpl for Sum {
                 let inner = sum_udaf().create_groups_accumulator(AccumulatorArgs { return_field, ..args })?;
                 Ok(Adapter::cast(inner, argument, result))
             }
+            Way::Interval => Ok(OfIntervals(Measure::Sum).groups_accumulator()),
             _ => Ok(moments::groups_accumulator(Moment::Sum)),
         }
     }
@@ -176,6 +179,7 @@ impl AggregateUDFImpl for Sum {
                 Ok(Adapter::cast(inner, argument, result))
             }
             Way::Moments => Ok(moments::sliding_accumulator(Moment::Sum, args.is_distinct)),
+            Way::Interval if !args.is_distinct => Ok(OfIntervals(Measure::Sum).sliding_accumulator()),
             _ => self.accumulator(args),
         }
     }

@@ -1,10 +1,12 @@
 //! `sum` and `avg` of numerics in machine words. Each group adds up digits at the largest scale that it has seen. Only what does
 //! not fit there goes to a `Moments`. The states are those of `moments`, with zero for the squares.
 
-use super::moments::{Moment, visit_states};
+use super::moments::Moment;
+use crate::frame_queue::Joinable;
 use crate::state::scalars_of;
-use arrow::array::{Array, ArrayRef, BooleanArray, UInt64Array};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Decimal128Array, Int64Array, UInt64Array};
 use arrow::buffer::NullBuffer;
+use arrow::datatypes::{DataType, UInt64Type};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{Accumulator, EmitTo, GroupsAccumulator};
 use functions::numbers::digits;
@@ -12,25 +14,52 @@ use functions::raise;
 use kernels::UNREAD;
 use proto::numeric::POWERS;
 use std::sync::Arc;
-use types::numeric::{Decimal, Integer, Moments, Numbers, Numeric, NumericBuilder, computed};
+use types::numeric::{Decimal, Integer, Moments, Numbers, Numeric, Word, computed};
 
 /// A total up to this has room for as many more words as there can be rows.
 const DIGITS_MAX: u128 = 1 << 126;
 
-#[derive(Debug, Default)]
-struct Total {
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Total {
     digits: i128,
     scale: u16,
     count: u64,
     rest: Option<Box<Moments>>,
 }
 
+impl Joinable for Total {
+    #[inline(always)]
+    fn join(&self, next: &Total) -> Total {
+        let count = self.count + next.count;
+        if self.rest.is_none()
+            && next.rest.is_none()
+            && self.scale == next.scale
+            && is_within(self.digits, 125)
+            && is_within(next.digits, 125)
+        {
+            return Total { digits: self.digits + next.digits, scale: self.scale, count, rest: None };
+        }
+        let mut both = Total { count, ..self.clone() };
+        both.add(&Numeric::from((next.digits, next.scale)));
+        next.rest.iter().for_each(|rest| both.add(&rest.sum()));
+        both
+    }
+}
+
 impl Total {
+    /// Of a row that is not NULL.
+    #[inline(always)]
+    pub fn of(numbers: &Numbers, row: usize) -> Result<Total> {
+        let mut total = Total::default();
+        total.add_row(numbers, row).map(|()| total)
+    }
+
     /// Adds a row that is not NULL.
     #[inline(always)]
     fn add_row(&mut self, numbers: &Numbers, row: usize) -> Result<()> {
         match numbers.word(row) {
             Some(word) if word.scale == self.scale => self.digits += i128::from(word.digits),
+            Some(word) if self.count == 0 => (self.digits, self.scale) = word.scaled(),
             Some(word) if let Some(Ok(digits)) = word.widened(self.scale).map(i64::try_from) => {
                 self.digits += i128::from(digits);
             }
@@ -92,10 +121,11 @@ pub(super) fn each_row(
     wanted: Option<&NullBuffer>,
     mut visit: impl FnMut(usize) -> Result<()>,
 ) -> Result<()> {
-    for row in 0..rows_count {
-        if wanted.is_none_or(|wanted| wanted.is_valid(row)) {
-            visit(row)?;
-        }
+    let mut wanted = wanted.map(NullBuffer::valid_indices);
+    let mut all = 0..rows_count;
+    // With a single call, `visit` is inlined.
+    while let Some(row) = wanted.as_mut().map_or_else(|| all.next(), Iterator::next) {
+        visit(row)?;
     }
     Ok(())
 }
@@ -158,25 +188,52 @@ impl Totals {
     }
 
     fn merge(&mut self, states: &[ArrayRef], group_of: impl Fn(usize) -> usize) -> Result<()> {
-        visit_states(states, |row, count, sum, _| {
-            let total = &mut self.groups[group_of(row)];
-            total.add(sum);
-            total.count += count;
+        let (counts, sums) = (states[0].as_primitive::<UInt64Type>(), Numbers::new(&states[1]).map_err(raise)?);
+        each_row(counts.len(), NullBuffer::union(counts.nulls(), states[1].nulls()).as_ref(), |row| {
+            if let Some(others) = counts.value(row).checked_sub(1) {
+                let total = &mut self.groups[group_of(row)];
+                total.add_row(&sums, row)?;
+                total.count += others;
+            }
+            Ok(())
         })
     }
 }
 
+fn where_counted(groups: &[Total]) -> Option<NullBuffer> {
+    Some(groups.iter().map(|total| total.count > 0).collect::<NullBuffer>()).filter(|nulls| nulls.null_count() > 0)
+}
+
 fn results(moment: Moment, groups: &[Total]) -> Result<ArrayRef> {
-    let mut results = NumericBuilder::with_capacity(groups.len());
-    for total in groups {
-        let sum = total.sum().map_err(raise)?;
-        match (total.count, moment) {
-            (0, _) => results.append_null(),
-            (count, Moment::Average) => results.append(&sum.divided_by(&Numeric::from_integer(count)).map_err(raise)?),
-            _ => results.append(&sum),
+    let quick = |at: usize| match (&groups[at], moment) {
+        (Total { rest: Some(_), .. }, _) => None,
+        (&Total { digits, scale, count, .. }, Moment::Average) => average(digits, scale, count),
+        (total, _) => Some((total.digits, total.scale)),
+    };
+    let general = |at: usize| match moment {
+        Moment::Average => groups[at].sum()?.divided_by(&Numeric::from_integer(groups[at].count)),
+        _ => groups[at].sum(),
+    };
+    computed(groups.len(), where_counted(groups), quick, general).map_err(raise)
+}
+
+/// The digits and the scale of an average, if machine words can compute it.
+#[inline]
+pub(super) fn average(digits: i128, scale: u16, count: u64) -> Option<(i128, u16)> {
+    let sum = Word { digits: digits.try_into().ok().filter(|_| usize::from(scale) < POWERS.len())?, scale };
+    sum.divided_by(Word { digits: count.try_into().ok()?, scale: 0 })
+}
+
+/// The results as `ty`. If that is `bigint` or a decimal, all values had its scale, and it has room for their sum.
+pub(crate) fn typed_results(moment: Moment, groups: &[Total], ty: &DataType) -> Result<ArrayRef> {
+    let digits = groups.iter().map(|total| total.digits);
+    Ok(match ty {
+        DataType::Int64 => Arc::new(Int64Array::new(digits.map(|sum| sum as i64).collect(), where_counted(groups))),
+        DataType::Decimal128(..) => {
+            Arc::new(Decimal128Array::new(digits.collect(), where_counted(groups)).with_data_type(ty.clone()))
         }
-    }
-    Ok(results.finish())
+        _ => results(moment, groups)?,
+    })
 }
 
 fn states(groups: &[Total]) -> Result<Vec<ArrayRef>> {

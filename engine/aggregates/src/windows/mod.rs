@@ -1,5 +1,6 @@
 //! Window functions, and aggregates over the frames of a window.
 
+pub mod columns;
 pub mod excluded;
 mod frame_aggregate;
 pub mod range_frame;

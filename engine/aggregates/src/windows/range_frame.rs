@@ -44,6 +44,45 @@ pub enum Distance {
     Interval { months: i32, days: i32, nanoseconds: i64, zone: String },
 }
 
+/// The place of NULL, which lies beyond those of all values. That of NaN is next to it.
+const NULL_PLACE: i128 = 1 << 100;
+
+impl RangeFrame {
+    /// Whether `places` takes keys of this type.
+    pub fn has_places(key: &DataType) -> bool {
+        matches!(
+            class(key),
+            Class::Integer | Class::Float | Class::Date | Class::Time | Class::Timestamp | Class::Timestamptz
+        )
+    }
+
+    /// For each key, the start of its frame, the key itself and the end of its frame, as numbers that ascend in the window's order.
+    ///
+    /// # Errors
+    /// 22008 when a distance leads out of the range of timestamps.
+    pub fn places(&self, column: &ArrayRef) -> Result<Vec<[i128; 3]>> {
+        let (Frames { start, end, descending, .. }, keys) = (Frames::new(self)?, Keys::new(column)?);
+        let place = |point: Option<Point>| match point {
+            Some(Point::Whole(key)) if descending => -key.min(NULL_PLACE - 1),
+            Some(Point::Whole(key)) => key.min(NULL_PLACE - 1),
+            Some(Point::Exact(_)) => unreachable!("numerics have no places"),
+            None if self.nulls_first => -NULL_PLACE,
+            None => NULL_PLACE,
+        };
+        let mut places = Vec::with_capacity(column.len());
+        for row in 0..column.len() {
+            let own = place(keys.point(row, None)?);
+            let at = |edge: &Edge, is_upper: bool, unbounded: i128| match edge {
+                Edge::Unbounded => Ok(unbounded),
+                Edge::At(None) => Ok(own),
+                Edge::At(step) => keys.edge(row, step.as_ref(), is_upper).map(place),
+            };
+            places.push([at(&start, descending, -NULL_PLACE)?, own, at(&end, !descending, NULL_PLACE)?]);
+        }
+        Ok(places)
+    }
+}
+
 /// Finds the frames of one window partition's rows, in their order.
 #[derive(Debug)]
 pub(super) struct Frames {
@@ -228,6 +267,7 @@ impl Keys {
     }
 
     /// The upper or the lower end of the frame of `row`. Infinity minus infinity shuts out no number.
+    #[inline(always)]
     fn edge(&self, row: usize, step: Option<&Step>, is_upper: bool) -> Result<Option<Point>> {
         let moved = self.point(row, step)?;
         if !moved.as_ref().is_some_and(Point::is_nan) || self.point(row, None)? == moved {
@@ -240,6 +280,7 @@ impl Keys {
     }
 
     /// The key of `row`, moved by `step`; `None` for NULL.
+    #[inline(always)]
     fn point(&self, row: usize, step: Option<&Step>) -> Result<Option<Point>> {
         let point = match (self, step) {
             (Keys::Whole(keys), _) if keys.is_null(row) => return Ok(None),

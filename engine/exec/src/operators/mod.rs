@@ -33,6 +33,7 @@ pub(crate) use dictionary::coded_type;
 pub use feed::Feed;
 pub use filter::in_turn::conditions_in_turn;
 pub(crate) use filter::in_turn::operands_in_turn;
+pub(crate) use filter::ranges::filter_ranges;
 pub(crate) use filter::scan_predicates::scan_predicates;
 pub(crate) use filter::sieve::with_schema;
 pub use join::{ColumnBounds, Inequality, JoinDef, hinted_values};
@@ -71,6 +72,9 @@ use window::functions::WindowFunctions;
 pub(crate) fn with_values(node: Plan, values: &dyn Values) -> Result<Plan> {
     if let Some(filter) = node.downcast_ref::<FilterExec>() {
         let predicate = parameter::with_values(filter.predicate(), &filter.input().schema(), values)?;
+        if let Some(scan) = filter.input().downcast_ref::<crate::bind::BoundScan>() {
+            scan.require(&predicate, filter.projection().as_deref());
+        }
         let scan = filter::scan_predicates::filtered(filter.input(), &predicate, values);
         return Ok(match SieveExec::of(filter, Arc::clone(&predicate)) {
             Some(sieve) if let Some(scan) = &scan => Arc::new(sieve.over(Arc::clone(scan))),
@@ -193,7 +197,7 @@ fn own_aggregate(node: &Plan, aggregate: &AggregateExec, input: Plan) -> Result<
         None if let Some(input) = Ungrouped::coded_input(aggregate, &input)? => {
             SubstituteExec::plan(node, input, Ungrouped(Arc::new(aggregate.clone())))
         }
-        None if Ungrouped::takes_numerics(aggregate) || Ungrouped::takes_steps(aggregate) => {
+        None if Ungrouped::is_quicker(aggregate) || Ungrouped::takes_steps(aggregate) => {
             SubstituteExec::plan(node, input, Ungrouped(Arc::new(aggregate.clone())))
         }
         None => return Ok(None),

@@ -21,7 +21,7 @@ use datafusion::physical_plan::aggregates::group_values::{GroupValues, new_group
 use datafusion::physical_plan::aggregates::order::GroupClustering;
 use integers::Integers;
 use numerics::Numerics;
-use pairs::Pairs;
+pub(crate) use pairs::Pairs;
 use std::sync::Arc;
 use texts::Texts;
 
@@ -202,7 +202,7 @@ impl Column {
         match self {
             Column::Integers(table) => table.into_values(ty),
             Column::Numerics(table) => table.into_values(ty),
-            Column::Texts(table) => table.into_values(),
+            Column::Texts(table) => Ok(table.into_values()),
             Column::Other(mut table) => Ok(table.emit(EmitTo::All)?.swap_remove(0)),
         }
     }

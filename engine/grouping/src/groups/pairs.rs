@@ -11,7 +11,7 @@ const CACHED_CELLS: usize = if cfg!(test) { 16 } else { 1 << 16 };
 const PAIRS_PER_EXCEPTION: usize = 8;
 
 #[derive(Default)]
-pub(super) struct Pairs {
+pub(crate) struct Pairs {
     table: Table,
     decided: Option<Decided>,
     /// `decided` gets one try.

@@ -1,9 +1,8 @@
 //! Numbers for texts, by open addressing with linear probing. An entry of a dictionary is looked up when a row first has it.
 
-use super::{CACHED_KEYS, PREFETCH_ROWS, slots_count, slots_min, validity};
+use super::{CACHED_KEYS, PREFETCH_ROWS, slots_count, slots_min};
 use crate::dictionary::{is_each_once, is_same};
-use arrow::array::{Array, ArrayRef, AsArray, StringArray, UInt32Array};
-use arrow::buffer::OffsetBuffer;
+use arrow::array::{Array, ArrayRef, AsArray, StringArray, StringBuilder, UInt32Array};
 use arrow::datatypes::UInt32Type;
 use datafusion::common::Result;
 use functions::error::raise;
@@ -19,9 +18,8 @@ const MET: u32 = u32::MAX - 1;
 
 pub(super) struct Texts {
     slots: Vec<Slot>,
-    /// All texts by number, as in an array; NULL is empty.
-    bytes: Vec<u8>,
-    offsets: Vec<i32>,
+    /// All texts by number. Unlike bytes, they need no second check of their encoding.
+    texts: StringBuilder,
     null: Option<u32>,
     /// The dictionary met last, and the numbers of its entries; behind them that of a row without an entry.
     dictionary: Option<(ArrayRef, Vec<u32>)>,
@@ -36,7 +34,7 @@ struct Slot {
 
 impl Default for Texts {
     fn default() -> Texts {
-        Texts { slots: Vec::new(), bytes: Vec::new(), offsets: vec![0], null: None, dictionary: None }
+        Texts { slots: Vec::new(), texts: StringBuilder::with_capacity(0, 0), null: None, dictionary: None }
     }
 }
 
@@ -55,18 +53,18 @@ impl Texts {
     }
 
     pub fn len(&self) -> usize {
-        self.offsets.len() - 1
+        self.texts.offsets_slice().len() - 1
     }
 
     pub fn size_bytes(&self) -> usize {
         let entries = self.dictionary.as_ref().map_or(0, |(_, numbers)| numbers.len());
-        size_of_val(&self.slots[..]) + self.bytes.capacity() + (self.offsets.capacity() + entries) * size_of::<u32>()
+        size_of_val(&self.slots[..])
+            + self.texts.values_capacity()
+            + (self.texts.offsets_capacity() + entries) * size_of::<u32>()
     }
 
-    pub fn into_values(self) -> Result<ArrayRef> {
-        let nulls = validity(self.len(), self.null);
-        let offsets = OffsetBuffer::new(self.offsets.into());
-        Ok(Arc::new(StringArray::try_new(offsets, self.bytes.into(), nulls)?))
+    pub fn into_values(mut self) -> ArrayRef {
+        Arc::new(self.texts.finish())
     }
 
     fn of_codes(&mut self, codes: &UInt32Array, entries: &ArrayRef) -> Result<Vec<u32>> {
@@ -98,16 +96,16 @@ impl Texts {
 
     /// The numbers of `count` texts, of which `row` says where they are. A row behind the last is NULL.
     fn of_rows(&mut self, texts: &StringArray, count: usize, row: impl Fn(usize) -> usize) -> Result<Vec<u32>> {
-        let (offsets, bytes, nulls) = (texts.value_offsets(), texts.value_data(), texts.nulls());
+        let nulls = texts.nulls();
         let text = |row: usize| {
             let is_there = row < texts.len() && nulls.is_none_or(|nulls| nulls.is_valid(row));
-            is_there.then(|| &bytes[offsets[row] as usize..offsets[row + 1] as usize])
+            is_there.then(|| texts.value(row))
         };
         let (mut numbers, mut block) = (Vec::with_capacity(count), Vec::with_capacity(count.min(PREFETCH_ROWS)));
         for start in (0..count).step_by(PREFETCH_ROWS) {
             block.clear();
             let texts = (start..count.min(start + PREFETCH_ROWS)).map(|at| text(row(at)));
-            block.extend(texts.map(|text| (text, text.map_or(0, |text| (xxh3_64(text) >> 32) as u32))));
+            block.extend(texts.map(|text| (text, text.map_or(0, |text| (xxh3_64(text.as_bytes()) >> 32) as u32))));
             self.make_room(block.len());
             self.prefetch(&block);
             for (text, hash) in &block {
@@ -121,7 +119,7 @@ impl Texts {
     }
 
     /// Loads the slots, and then the offsets and both ends of the texts that will be compared.
-    fn prefetch(&self, block: &[(Option<&[u8]>, u32)]) {
+    fn prefetch(&self, block: &[(Option<&str>, u32)]) {
         if self.len() <= CACHED_KEYS {
             return;
         }
@@ -131,32 +129,32 @@ impl Texts {
             let matching = |slot: Slot| select_unpredictable(slot.hash == *hash, slot.stored, 0);
             *stored = matching(self.slots[at]).max(matching(self.slots[at ^ 1])) as usize;
         }
-        let stored = &stored[..block.len()];
-        black_box(stored.iter().fold(0, |any, stored| any | self.offsets[*stored]));
-        let byte = |text: usize| self.bytes.get(self.offsets[text] as usize).copied().unwrap_or(0);
+        let (stored, offsets) = (&stored[..block.len()], self.texts.offsets_slice());
+        black_box(stored.iter().fold(0, |any, stored| any | offsets[*stored]));
+        let byte = |text: usize| self.texts.values_slice().get(offsets[text] as usize).copied().unwrap_or(0);
         black_box(stored.iter().fold(0, |any, stored| any | byte(stored.saturating_sub(1)) | byte(*stored)));
     }
 
     fn text(&self, number: usize) -> &[u8] {
-        &self.bytes[self.offsets[number] as usize..self.offsets[number + 1] as usize]
+        let offsets = self.texts.offsets_slice();
+        &self.texts.values_slice()[offsets[number] as usize..offsets[number + 1] as usize]
     }
 
-    fn number(&mut self, text: &[u8], hash: u32) -> Result<u32> {
+    fn number(&mut self, text: &str, hash: u32) -> Result<u32> {
         let mut at = home(hash, self.slots.len());
         while let slot @ Slot { stored: 1.., .. } = self.slots[at] {
-            if slot.hash == hash && self.text(slot.stored as usize - 1) == text {
+            if slot.hash == hash && self.text(slot.stored as usize - 1) == text.as_bytes() {
                 return Ok(slot.stored - 1);
             }
             at = (at + 1) & (self.slots.len() - 1);
         }
-        let end = i32::try_from(self.bytes.len() + text.len()).map_err(|_| {
+        i32::try_from(self.texts.values_slice().len() + text.len()).map_err(|_| {
             raise(Error::new(
                 SqlState::PROGRAM_LIMIT_EXCEEDED,
                 "the texts that rows are grouped by have more than 2 GiB",
             ))
         })?;
-        self.bytes.extend_from_slice(text);
-        self.offsets.push(end);
+        self.texts.append_value(text);
         self.slots[at] = Slot { hash, stored: self.len() as u32 };
         Ok(self.len() as u32 - 1)
     }
@@ -164,7 +162,7 @@ impl Texts {
     fn null(&mut self) -> u32 {
         let next = self.len() as u32;
         *self.null.get_or_insert_with(|| {
-            self.offsets.push(self.bytes.len() as i32);
+            self.texts.append_null();
             next
         })
     }

@@ -1,7 +1,7 @@
 //! `count`, `sum` and `avg` of DISTINCT values. The state of a group is the list of its values, so a single state can outgrow the
 //! memory, or a message. Here such states are taken apart, and `overflow` puts the results together.
 
-use super::hashed::{accumulator, add_empty_groups};
+use super::hashed::add_empty_groups;
 use crate::operators::buckets::{Batches, listed, with_columns};
 use arrow::array::{Array, ArrayRef, AsArray, ListArray, RecordBatch, UInt32Array};
 use arrow::buffer::OffsetBuffer;
@@ -15,6 +15,7 @@ use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_plan::aggregates::AggregateExec;
 use functions::keys::nested_keys::keys;
 use futures::{StreamExt, TryStreamExt, stream};
+use grouping::accumulator;
 use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 use types::PgType;

@@ -10,15 +10,16 @@ use crate::operators::comparisons::vectorized;
 use crate::operators::dictionary::{is_coded, over_codes, takes_codes};
 use crate::operators::steps::with_steps;
 use crate::operators::substitute::{Operator, Run};
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, new_null_array};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, UInt32Array, new_null_array};
 use arrow::buffer::BooleanBuffer;
+use arrow::compute::take_arrays;
 use arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion::common::{DataFusionError, Result};
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
+use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
-use datafusion::physical_expr::expressions::Column;
-use datafusion::physical_expr::{GroupsAccumulatorAdapter, PhysicalExpr};
+use datafusion::physical_expr::expressions::{CaseExpr, Column, Literal};
 use datafusion::physical_plan::aggregates::order::GroupClusteringMode;
 use datafusion::physical_plan::aggregates::{
     AggregateExec, AggregateInputMode, AggregateOutputMode, aggregate_expressions,
@@ -27,9 +28,10 @@ use datafusion::physical_plan::metrics::BaselineMetrics;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, SendableRecordBatchStream};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
-use grouping::first_values::FirstValues;
+use grouping::accumulator;
 use grouping::formula::Formula;
 use grouping::groups::Groups;
+use grouping::lists::Lists;
 use lowering::lazy::evaluate_where;
 use std::sync::Arc;
 
@@ -44,7 +46,8 @@ impl Aggregation {
         let groups = aggregate.group_expr();
         // Keys that are constant count as clustered, but then nobody relies on an order.
         let is_unordered = *aggregate.group_clustering_mode() == GroupClusteringMode::None
-            || (has_lists(aggregate) && aggregate.input().properties().output_ordering().is_none());
+            || ((has_lists(aggregate) || aggregate.aggr_expr().iter().any(|function| Lists::of(function).is_some()))
+                && aggregate.input().properties().output_ordering().is_none());
         let is_plain = !groups.is_empty() && groups.is_single() && aggregate.limit_options().is_none() && is_unordered;
         is_plain.then(|| Aggregation(Arc::new(aggregate.clone())))
     }
@@ -215,6 +218,15 @@ struct Input {
     filter: Option<BooleanArray>,
 }
 
+impl Input {
+    fn wanted(&self) -> Option<BooleanBuffer> {
+        self.filter.as_ref().map(|filter| match filter.nulls() {
+            None => filter.values().clone(),
+            Some(nulls) => nulls.inner() & filter.values(),
+        })
+    }
+}
+
 impl Table {
     /// `given`: the input's schema as it comes, with codes for texts.
     fn new(aggregate: &AggregateExec, given: &Schema) -> Result<Table> {
@@ -232,12 +244,20 @@ impl Table {
             let states = function.state_fields()?;
             let fold = if merges { None } else { fold(function, &input) };
             let fold = fold.and_then(|fold| Some((fold, states.last()?.data_type().clone())));
-            let arguments =
-                arguments.into_iter().map(|argument| over_codes(with_steps(&argument, given), takes_codes(function)));
-            let filter = filter.clone().filter(|_| !merges).map(|filter| over_codes(filter, false)).transpose()?;
+            let (arguments, filter) = match conditional(function, &input).filter(|_| !merges && filter.is_none()) {
+                Some([condition, value]) => (vec![value], Some(condition)),
+                None => (arguments, filter.clone()),
+            };
+            let is_computed = arguments.iter().any(|argument| !argument.children().is_empty());
+            let as_codes = takes_codes(function) || (function.is_distinct() && Lists::of(function).is_some());
+            let arguments = arguments.into_iter().map(|argument| over_codes(with_steps(&argument, given), as_codes));
+            let filter = filter.filter(|_| !merges).map(|filter| over_codes(filter, false)).transpose()?;
             let filter = filter.map(|filter| vectorized(&with_steps(&filter, given)));
-            let formula =
-                if merges { None } else { Formula::of(function, &input, |it| over_codes(Arc::clone(it), false).ok()) };
+            let formula = if merges || !is_computed {
+                None
+            } else {
+                Formula::of(function, &input, |it| Some(vectorized(&over_codes(Arc::clone(it), false).ok()?)))
+            };
             Ok(Function {
                 formula,
                 arguments: arguments.collect::<Result<_>>()?,
@@ -253,7 +273,7 @@ impl Table {
             groups: Groups::new(types)?,
             merges,
             functions: functions.collect::<Result<_>>()?,
-            twins: if merges { Vec::new() } else { twins(aggregate) },
+            twins: twins(aggregate),
             schema: aggregate.schema(),
             found: Vec::new(),
             of_rows: Vec::new(),
@@ -283,7 +303,7 @@ impl Table {
                 }
             }
             let of_rows = if ends.is_some() { &self.of_rows } else { &self.found };
-            function.groups.update_batch(&input.arguments, of_rows, input.filter.as_ref(), groups_count)?;
+            function.update(&input, of_rows, groups_count)?;
         }
         Ok(())
     }
@@ -345,11 +365,25 @@ impl Table {
     }
 }
 
+/// The condition and the value of a call like `sum(CASE WHEN c THEN column END)`, which equals `sum(column) FILTER (WHERE c)`.
+fn conditional(function: &AggregateFunctionExpr, input: &Schema) -> Option<[Arc<dyn PhysicalExpr>; 2]> {
+    let [argument] = &function.expressions()[..] else { return None };
+    let case = argument.downcast_ref::<CaseExpr>()?;
+    let (None, [(condition, value)], None) = (case.expr(), case.when_then_expr(), case.else_expr()) else {
+        return None;
+    };
+    let skips_nulls =
+        matches!(function.fun().name(), "count" | "sum" | "avg" | "min" | "max") && function.order_bys().is_empty();
+    let is_plain =
+        (value.is::<Column>() || value.is::<Literal>()) && condition.data_type(input).ok()? == DataType::Boolean;
+    (skips_nulls && is_plain).then(|| [Arc::clone(condition), Arc::clone(value)])
+}
+
 /// `sum` and `avg` of the same numerics have the same states, and reading the numerics is most of their work.
-fn twins(aggregate: &AggregateExec) -> Vec<Option<usize>> {
-    let input = aggregate.input().schema();
+pub(super) fn twins(aggregate: &AggregateExec) -> Vec<Option<usize>> {
+    let (input, merges) = (aggregate.input().schema(), aggregate.mode().input_mode() == AggregateInputMode::Partial);
     let totals = aggregate.aggr_expr().iter().zip(aggregate.filter_expr()).map(|(function, filter)| {
-        let is_plain = filter.is_none() && !function.is_distinct() && function.order_bys().is_empty();
+        let is_plain = !merges && filter.is_none() && !function.is_distinct() && function.order_bys().is_empty();
         let argument =
             function.expressions().pop().filter(|_| is_plain && matches!(function.fun().name(), "sum" | "avg"))?;
         (argument.data_type(&input).ok()? == types::numeric::FREE).then_some(argument.downcast_ref::<Column>()?.index())
@@ -375,16 +409,25 @@ impl Function {
         })
     }
 
+    /// Accumulators test a filter with a branch for each row. Picking out the rows first is quicker, unless most of them pass.
+    fn update(&mut self, input: &Input, groups: &[usize], groups_count: usize) -> Result<()> {
+        let is_sparse = |wanted: &BooleanBuffer| (1..=wanted.len() / 2).contains(&wanted.count_set_bits());
+        let Some(wanted) = input.wanted().filter(is_sparse) else {
+            return self.groups.update_batch(&input.arguments, groups, input.filter.as_ref(), groups_count);
+        };
+        let rows = UInt32Array::from(wanted.set_indices_u32().collect::<Vec<_>>());
+        let groups: Vec<usize> = rows.values().iter().map(|row| groups[*row as usize]).collect();
+        // Without a filter, DataFusion's accumulators assume that each new group has a row.
+        let all = BooleanArray::from(BooleanBuffer::new_set(rows.len()));
+        self.groups.update_batch(&take_arrays(&input.arguments, &rows, None)?, &groups, Some(&all), groups_count)
+    }
+
     /// The states of the runs; `None` when there is no loop that makes them.
     fn states(&self, input: &Input, ends: &[u32]) -> Result<Option<Vec<ArrayRef>>> {
         let (Some((fold, state)), [argument]) = (&self.fold, &input.arguments[..]) else { return Ok(None) };
         let there = argument.logical_nulls().filter(|nulls| nulls.null_count() > 0);
         let there = there.map(|nulls| nulls.into_inner());
-        let wanted = input.filter.as_ref().map(|filter| match filter.nulls() {
-            None => filter.values().clone(),
-            Some(nulls) => nulls.inner() & filter.values(),
-        });
-        let mask: Option<BooleanBuffer> = match (there, wanted) {
+        let mask: Option<BooleanBuffer> = match (there, input.wanted()) {
             (Some(there), Some(wanted)) => Some(&there & &wanted),
             (there, wanted) => there.or(wanted),
         };
@@ -404,17 +447,6 @@ pub(super) fn add_empty_groups(
     let keys = function.order_bys().iter().map(|key| Arc::clone(&key.expr));
     let nulls = function.expressions().into_iter().chain(keys).map(|it| Ok(new_null_array(&it.data_type(rows)?, 1)));
     groups.update_batch(&nulls.collect::<Result<Vec<_>>>()?, &[0], Some(&BooleanArray::from(vec![false])), groups_count)
-}
-
-pub(crate) fn accumulator(function: &Arc<AggregateFunctionExpr>) -> Result<Box<dyn GroupsAccumulator>> {
-    if let Some(values) = FirstValues::of(function) {
-        return Ok(Box::new(values));
-    }
-    if function.groups_accumulator_supported() {
-        return function.create_groups_accumulator();
-    }
-    let function = Arc::clone(function);
-    Ok(Box::new(GroupsAccumulatorAdapter::new(move || function.create_accumulator())))
 }
 
 /// The group of each row from those of the runs.

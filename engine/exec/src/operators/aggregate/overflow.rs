@@ -5,7 +5,7 @@
 //! duplicates. The same function without DISTINCT then takes them.
 
 use super::distinct::{any_value, has_lists, listed_value, unnested, without_distinct};
-use super::hashed::{accumulator, add_empty_groups};
+use super::hashed::add_empty_groups;
 use crate::operators::buckets::{
     BUCKETS_COUNT, Batches, Bucket, DEPTH_MAX, HELD_BYTES_MIN, Workspace, by_hash, chained, deferred, keeping, taken,
     with_columns,
@@ -22,6 +22,7 @@ use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateInputMode, AggregateMode};
 use datafusion::physical_plan::{ExecutionPlan, SendableRecordBatchStream};
 use futures::{StreamExt, TryStreamExt, stream};
+use grouping::accumulator;
 use grouping::groups::Groups;
 use std::ops::Range;
 use std::sync::Arc;

@@ -1,6 +1,7 @@
 //! An aggregate without GROUP BY. Unlike DataFusion's, it takes codes for texts, and passes its states on when it runs out of memory.
 
 use super::distinct::{state_of, with_short_lists};
+use super::hashed::twins;
 use super::overflow::{merged, states_schema};
 use super::states::{Fold, Runs, fold};
 use crate::operators::buckets::{HELD_BYTES_MIN, deferred, listed, with_columns};
@@ -22,6 +23,7 @@ use datafusion::physical_plan::aggregates::{
 use datafusion::physical_plan::metrics::BaselineMetrics;
 use futures::{StreamExt, TryStreamExt, stream};
 use grouping::formula::Formula;
+use grouping::lists::Lists;
 use semantics::plans::Plan;
 use std::sync::Arc;
 use types::numeric::FREE;
@@ -29,11 +31,13 @@ use types::numeric::FREE;
 pub(crate) struct Ungrouped(pub Arc<AggregateExec>);
 
 impl Ungrouped {
-    /// Whether it has a quicker way than DataFusion for a function of numerics.
-    pub fn takes_numerics(aggregate: &AggregateExec) -> bool {
+    /// Whether it has a quicker way than DataFusion for one of the functions.
+    pub fn is_quicker(aggregate: &AggregateExec) -> bool {
         aggregate.group_expr().is_true_no_grouping()
             && (formulas(aggregate, &aggregate.input().schema()).iter().any(Option::is_some)
-                || extremes(aggregate).iter().any(Option::is_some))
+                || folds(aggregate).iter().any(Option::is_some)
+                || twins(aggregate).iter().any(Option::is_some)
+                || aggregate.aggr_expr().iter().any(|function| Lists::of_one_group(function).is_some()))
     }
 
     /// Whether it has no groups, and an argument or a FILTER has a step function of time.
@@ -69,20 +73,23 @@ fn formulas(aggregate: &AggregateExec, given: &Schema) -> Vec<Option<Formula>> {
     aggregate
         .aggr_expr()
         .iter()
-        .map(
-            |function| {
-                if merges { None } else { Formula::of(function, &input, |it| over_codes(it, given, false).ok()) }
-            },
-        )
+        .map(|function| {
+            if merges {
+                None
+            } else {
+                Formula::of(function, &input, |it| Some(vectorized(&over_codes(it, given, false).ok()?)))
+            }
+        })
         .collect()
 }
 
-/// The loops for `min` and `max` of numerics, whose state is the value.
-fn extremes(aggregate: &AggregateExec) -> Vec<Option<Fold>> {
+/// The loops that make a state of a whole batch, each with the type of the state's last part.
+fn folds(aggregate: &AggregateExec) -> Vec<Option<(Fold, DataType)>> {
     let (input, merges) = (aggregate.input().schema(), aggregate.mode().input_mode() == AggregateInputMode::Partial);
     let folds = aggregate.aggr_expr().iter().map(|function| {
-        let is_extreme = matches!(function.fun().name(), "min" | "max") && *function.field().data_type() == FREE;
-        if is_extreme && !merges { fold(function, &input) } else { None }
+        let pays = matches!(function.fun().name(), "sum" | "avg") || *function.field().data_type() == FREE;
+        let fold = (pays && !merges).then(|| fold(function, &input))??;
+        Some((fold, function.state_fields().ok()?.last()?.data_type().clone()))
     });
     folds.collect()
 }
@@ -104,7 +111,8 @@ impl Operator for Ungrouped {
         let mut work = Work {
             arguments: arguments.collect::<Result<_>>()?,
             formulas: formulas(&aggregate, &given),
-            extremes: extremes(&aggregate),
+            folds: folds(&aggregate),
+            twins: twins(&aggregate),
             filters: filters.map(Option::transpose).collect::<Result<_>>()?,
             aggregate: Arc::clone(&aggregate),
             input: Some(input),
@@ -131,7 +139,9 @@ struct Work {
     aggregate: Arc<AggregateExec>,
     arguments: Vec<Vec<Arc<dyn PhysicalExpr>>>,
     formulas: Vec<Option<Formula>>,
-    extremes: Vec<Option<Fold>>,
+    folds: Vec<Option<(Fold, DataType)>>,
+    /// For each function, an earlier one that adds up the same states. Only that one is given the rows.
+    twins: Vec<Option<usize>>,
     filters: Vec<Option<Arc<dyn PhysicalExpr>>>,
     /// `None` once it has ended.
     input: Option<SendableRecordBatchStream>,
@@ -145,16 +155,23 @@ impl Work {
     /// Gives rows to new accumulators, until the input or the memory ends.
     async fn fill(&mut self) -> Result<()> {
         for function in self.aggregate.aggr_expr() {
-            self.accumulators.push(function.create_accumulator()?);
+            self.accumulators.push(Lists::of_one_group(function).map_or_else(|| function.create_accumulator(), Ok)?);
         }
         while let Some(input) = &mut self.input {
-            let Some(batch) = input.try_next().await? else { break };
+            let Some(batch) = input.try_next().await? else {
+                self.input = None;
+                break;
+            };
             let bytes = self.add(&batch)?;
             if self.memory.try_resize(bytes).is_err() && bytes > HELD_BYTES_MIN {
-                return Ok(());
+                break;
             }
         }
-        self.input = None;
+        for (at, twin) in self.twins.iter().enumerate() {
+            let Some(twin) = *twin else { continue };
+            let shared = state_of(self.accumulators[twin].as_mut())?;
+            self.accumulators[at].merge_batch(&shared)?;
+        }
         Ok(())
     }
 
@@ -162,8 +179,8 @@ impl Work {
     fn add(&mut self, batch: &RecordBatch) -> Result<usize> {
         let _busy = self.busy.elapsed_compute().timer();
         let merges = self.aggregate.mode().input_mode() == AggregateInputMode::Partial;
-        let inputs = self.arguments.iter().zip(&self.filters).zip(self.formulas.iter().zip(&self.extremes));
-        for (accumulator, ((arguments, filter), (formula, extreme))) in self.accumulators.iter_mut().zip(inputs) {
+        for (at, accumulator) in self.accumulators.iter_mut().enumerate().filter(|(at, _)| self.twins[*at].is_none()) {
+            let (arguments, filter, formula) = (&self.arguments[at], &self.filters[at], &self.formulas[at]);
             let rows = match filter {
                 Some(filter) => {
                     filter_record_batch(batch, filter.evaluate(batch)?.into_array(batch.num_rows())?.as_boolean())?
@@ -175,11 +192,12 @@ impl Work {
                 Some(argument) => vec![argument],
                 None => values.collect::<Result<Vec<_>>>()?,
             };
-            let extreme = extreme.filter(|_| values[0].null_count() == 0);
-            let values = extreme
-                .and_then(|fold| fold(&values[0], &FREE, &Runs { ends: &[rows.num_rows() as u32] }))
-                .unwrap_or(values);
-            if merges { accumulator.merge_batch(&values)? } else { accumulator.update_batch(&values)? }
+            let fold = self.folds[at].as_ref().filter(|_| values[0].null_count() == 0);
+            match fold.and_then(|(fold, state)| fold(&values[0], state, &Runs { ends: &[rows.num_rows() as u32] })) {
+                Some(states) => accumulator.merge_batch(&states)?,
+                None if merges => accumulator.merge_batch(&values)?,
+                None => accumulator.update_batch(&values)?,
+            }
         }
         Ok(self.accumulators.iter().map(|accumulator| accumulator.size()).sum())
     }

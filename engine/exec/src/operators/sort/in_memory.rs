@@ -1,103 +1,170 @@
-//! A sort of all rows in memory. Their keys become bytes that compare as the rows do (Arrow's row format); the rows are sorted by
-//! the first eight of these as a number, those that are equal there by the next eight, and so on. Equal rows keep their order.
-//! What does not fit into memory is left to DataFusion's sort, which spills.
+//! A sort in memory, by keys that are bytes (`grouping::sort`). What does not fit is left to DataFusion's sort.
+//!
+//! With a large limit it needs no heap. Whenever it holds twice the rows that are wanted, it selects the better half. The last of
+//! those rejects later rows, and bounds the scan.
 
+use super::top_rows::publish;
+use crate::bind::BoundScan;
+use crate::operators::buckets::taken;
 use crate::operators::feed::Feed;
 use crate::operators::substitute::{Operator, Run};
 use arrow::array::RecordBatch;
 use arrow::compute::interleave_record_batch;
 use arrow::row::{RowConverter, Rows, SortField};
 use datafusion::common::Result;
+use datafusion::common::tree_node::TreeNode;
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
-use datafusion::physical_expr::LexOrdering;
+use datafusion::physical_expr::{LexOrdering, PhysicalExpr};
 use datafusion::physical_plan::metrics::MetricValue;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
 use futures::{StreamExt, TryStreamExt, stream};
+use grouping::sort::{Entry, first_rows, in_order};
 use resources::bytes_of;
 use std::sync::Arc;
 
 /// Sorting them takes about a second, in which nobody can cancel it.
 const ROWS_MAX: usize = 8 << 20;
-/// So few rows are compared by all that is left of their keys.
-const FEW_ROWS: usize = 8;
-const WORD_BYTES: usize = size_of::<u64>();
+/// For a lower limit, DataFusion's heap stays in the cache and bounds the scan sooner.
+const LIMIT_MIN: usize = 2048;
 
+#[derive(Clone)]
 pub(crate) struct Sort {
     order: LexOrdering,
     fields: Vec<SortField>,
+    limit: Option<usize>,
+    /// The condition that a best-first scan follows.
+    bound: Option<Arc<dyn PhysicalExpr>>,
 }
 
 impl Sort {
-    /// `None` for a sort with a limit, of rows that are in order already, or by types without such bytes.
+    /// `None` for a sort with a small limit, of rows that are in order already, or by types without such bytes.
     pub fn of(sort: &SortExec) -> Result<Option<Sort>> {
-        if sort.fetch().is_some() || sort.input().equivalence_properties().ordering_satisfy(sort.expr().clone())? {
+        let limit = sort.fetch();
+        // With a limit, DataFusion stops early if the rows are sorted by the first key.
+        let helpful = sort.expr().iter().take(if limit.is_some() { 1 } else { usize::MAX }).cloned();
+        if limit.is_some_and(|limit| limit < LIMIT_MIN)
+            || sort.input().equivalence_properties().ordering_satisfy(helpful)?
+        {
             return Ok(None);
         }
+        let has_scan = limit.is_some() && sort.input().exists(|node| Ok(node.is::<BoundScan>()))?;
+        let bound = sort.dynamic_expressions_produced().pop().filter(|_| has_scan);
         let schema = sort.schema();
         let fields =
             sort.expr().iter().map(|key| Ok(SortField::new_with_options(key.expr.data_type(&schema)?, key.options)));
         let fields = fields.collect::<Result<Vec<_>>>()?;
         let fits = RowConverter::supports_fields(&fields) && !schema.fields().is_empty();
-        Ok(fits.then(|| Sort { order: sort.expr().clone(), fields }))
+        Ok(fits.then(|| Sort { order: sort.expr().clone(), fields, limit, bound }))
     }
 }
 
 impl Operator for Sort {
     fn run(&self, input: SendableRecordBatchStream, run: Run) -> Result<SendableRecordBatchStream> {
         let schema = Arc::clone(&run.schema);
-        let sorted = sorted(self.order.clone(), RowConverter::new(self.fields.clone())?, input, run);
+        let sorted = sorted(self.clone(), input, run);
         Ok(Box::pin(RecordBatchStreamAdapter::new(schema, stream::once(sorted).try_flatten())))
     }
 }
 
-/// A row, and the part of its key that is looked at.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Entry {
-    word: u64,
-    batch: u32,
-    row: u32,
+/// The rows that a stream holds, in the order in which they came.
+struct Held {
+    sort: Sort,
+    converter: RowConverter,
+    batches: Vec<RecordBatch>,
+    keys: Vec<Rows>,
+    rows_count: usize,
+    bytes: usize,
+    /// Only rows before this key can still be wanted.
+    last_key: Option<Vec<u8>>,
 }
 
-async fn sorted(
-    order: LexOrdering,
-    converter: RowConverter,
-    mut input: SendableRecordBatchStream,
-    run: Run,
-) -> Result<SendableRecordBatchStream> {
+impl Held {
+    fn add(&mut self, batch: RecordBatch) -> Result<()> {
+        let columns = self.sort.order.iter().map(|key| key.expr.evaluate(&batch)?.into_array(batch.num_rows()));
+        let keys = self.converter.convert_columns(&columns.collect::<Result<Vec<_>>>()?)?;
+        match &self.last_key {
+            Some(last) => {
+                let wanted = keys.iter().map(|key| key.data() < &last[..]).collect();
+                self.push_where(&batch, &keys, wanted)?;
+            }
+            None => self.push(batch, keys),
+        }
+        // The first bound comes as early as it can.
+        let factor = if self.last_key.is_some() { 2 } else { 1 };
+        self.sort
+            .limit
+            .filter(|limit| self.rows_count / factor >= *limit)
+            .map_or(Ok(()), |limit| self.keep_first(limit))
+    }
+
+    fn push(&mut self, batch: RecordBatch, keys: Rows) {
+        self.bytes += bytes_of(&batch) + keys.size() + batch.num_rows() * size_of::<Entry>();
+        self.rows_count += batch.num_rows();
+        self.batches.push(batch);
+        self.keys.push(keys);
+    }
+
+    fn push_where(&mut self, batch: &RecordBatch, keys: &Rows, wanted: Vec<bool>) -> Result<()> {
+        let rows: Vec<u32> = (0..).zip(wanted).filter_map(|(row, is_wanted)| is_wanted.then_some(row)).collect();
+        if !rows.is_empty() {
+            let own = rows.iter().map(|row| keys.row(*row as usize));
+            let mut kept = self.converter.empty_rows(rows.len(), own.clone().map(|key| key.data().len()).sum());
+            own.for_each(|key| kept.push(key));
+            self.push(taken(batch, rows)?, kept);
+        }
+        Ok(())
+    }
+
+    fn keep_first(&mut self, count: usize) -> Result<()> {
+        let (batches, keys) = (std::mem::take(&mut self.batches), std::mem::take(&mut self.keys));
+        let first = first_rows(&keys, count);
+        let last = keys[first[count - 1].batch as usize].row(first[count - 1].row as usize);
+        if let Some(bound) = &self.sort.bound {
+            publish(bound, self.sort.order.first(), &self.converter.convert_rows([last])?[0])?;
+        }
+        (self.rows_count, self.bytes, self.last_key) = (0, 0, Some(last.data().to_vec()));
+        let mut wanted: Vec<Vec<bool>> = keys.iter().map(|keys| vec![false; keys.num_rows()]).collect();
+        first.iter().for_each(|entry| wanted[entry.batch as usize][entry.row as usize] = true);
+        batches
+            .into_iter()
+            .zip(keys)
+            .zip(wanted)
+            .try_for_each(|((batch, keys), wanted)| self.push_where(&batch, &keys, wanted))
+    }
+}
+
+async fn sorted(sort: Sort, mut input: SendableRecordBatchStream, run: Run) -> Result<SendableRecordBatchStream> {
     let memory = MemoryConsumer::new(format!("Sort[{}]", run.stream)).with_can_spill(true);
-    let memory = memory.register(run.context.memory_pool());
-    let (mut batches, mut keys, mut rows) = (Vec::new(), Vec::new(), 0);
+    let (memory, converter) = (memory.register(run.context.memory_pool()), RowConverter::new(sort.fields.clone())?);
+    let mut held =
+        Held { sort, converter, batches: Vec::new(), keys: Vec::new(), rows_count: 0, bytes: 0, last_key: None };
     while let Some(batch) = input.try_next().await? {
         let busy = run.metrics.elapsed_compute().timer();
-        let columns = order.iter().map(|key| key.expr.evaluate(&batch)?.into_array(batch.num_rows()));
-        let own = converter.convert_columns(&columns.collect::<Result<Vec<_>>>()?)?;
-        let bytes = bytes_of(&batch) + own.size() + batch.num_rows() * size_of::<Entry>();
-        rows += batch.num_rows();
-        batches.push(batch);
-        keys.push(own);
+        held.add(batch)?;
         busy.done();
-        if rows > ROWS_MAX || memory.try_grow(bytes).is_err() {
-            let all = stream::iter(batches).map(Ok).chain(input);
+        if held.rows_count > ROWS_MAX || memory.try_resize(held.bytes).is_err() {
+            let all = stream::iter(held.batches).map(Ok).chain(input);
             let all = Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&run.schema), all));
-            drop((keys, memory));
-            let spilling = external(order, all, &run)?;
+            drop((held.keys, memory));
+            let spilling = external(held.sort, all, &run)?;
             let counted = spilling.inspect_ok(move |batch| run.metrics.record_output(batch.num_rows()));
             return Ok(Box::pin(RecordBatchStreamAdapter::new(counted.get_ref().schema(), counted)));
         }
     }
     let busy = run.metrics.elapsed_compute().timer();
-    let entries = in_order(&keys);
-    memory.shrink(keys.iter().map(Rows::size).sum());
+    let mut entries = in_order(&held.keys, std::iter::once(0..held.rows_count));
+    entries.truncate(held.sort.limit.unwrap_or(usize::MAX));
+    memory.shrink(held.keys.iter().map(Rows::size).sum());
     busy.done();
-    Ok(gathered(batches, entries, memory, run))
+    Ok(gathered(held.batches, entries, memory, run))
 }
 
-/// DataFusion's sort, which spills. What it spills and its time count as the run's.
-fn external(order: LexOrdering, rows: SendableRecordBatchStream, run: &Run) -> Result<SendableRecordBatchStream> {
-    let sort = SortExec::new(order, Feed::of(rows));
+/// DataFusion's sort, which spills unless it has a limit. What it spills and its time count as the run's.
+fn external(sort: Sort, rows: SendableRecordBatchStream, run: &Run) -> Result<SendableRecordBatchStream> {
+    let sort = SortExec::new(sort.order, Feed::of(rows)).with_fetch(sort.limit);
     let output = sort.execute(0, Arc::clone(&run.context))?;
     for metric in sort.metrics().unwrap_or_default().iter() {
         if matches!(metric.value(), MetricValue::SpilledBytes(_) | MetricValue::ElapsedCompute(_)) {
@@ -105,50 +172,6 @@ fn external(order: LexOrdering, rows: SendableRecordBatchStream, run: &Run) -> R
         }
     }
     Ok(output)
-}
-
-fn in_order(keys: &[Rows]) -> Vec<Entry> {
-    let key = |entry: &Entry| keys[entry.batch as usize].row(entry.row as usize).data();
-    let mut entries = Vec::with_capacity(keys.iter().map(Rows::num_rows).sum());
-    for (batch, rows) in (0..).zip(keys) {
-        entries.extend((0..rows.num_rows() as u32).map(|row| Entry { word: 0, batch, row }));
-    }
-    // Rows in the order in which they came, and how many bytes of their keys are equal.
-    let mut ties = vec![(0..entries.len(), 0)];
-    while let Some((range, equal)) = ties.pop() {
-        let (first, tied) = (range.start, &mut entries[range]);
-        if tied.len() <= FEW_ROWS {
-            tied.sort_by_key(|entry| &key(entry)[equal..]);
-            continue;
-        }
-        let common = |length: usize, entry: &Entry| {
-            let (a, b) = (&key(&tied[0])[equal..], &key(entry)[equal..]);
-            Some(a[..length].iter().zip(b).take_while(|(a, b)| a == b).count()).filter(|length| *length > 0)
-        };
-        let equal = equal + tied.iter().try_fold(key(&tied[0]).len() - equal, common).unwrap_or(0);
-        // No key begins with another whole one: if one ends here, all do.
-        if key(&tied[0]).len() == equal {
-            continue;
-        }
-        tied.iter_mut().for_each(|entry| entry.word = word(&key(entry)[equal..]));
-        tied.sort_unstable();
-        let mut start = first;
-        for same in tied.chunk_by(|a, b| a.word == b.word) {
-            if same.len() > 1 && key(&same[0]).len() > equal + WORD_BYTES {
-                ties.push((start..start + same.len(), equal + WORD_BYTES));
-            }
-            start += same.len();
-        }
-    }
-    entries
-}
-
-fn word(bytes: &[u8]) -> u64 {
-    u64::from_be_bytes(bytes.first_chunk().copied().unwrap_or_else(|| {
-        let mut padded = [0; WORD_BYTES];
-        padded[..bytes.len()].copy_from_slice(bytes);
-        padded
-    }))
 }
 
 fn gathered(
@@ -166,38 +189,4 @@ fn gathered(
         Ok(batch)
     });
     datafusion::physical_plan::coop::make_cooperative(Box::pin(RecordBatchStreamAdapter::new(schema, output)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use arrow::array::{ArrayRef, Int32Array, StringArray};
-    use arrow::compute::SortOptions;
-    use arrow::datatypes::DataType;
-    use proptest::prelude::*;
-    use std::cmp::Reverse;
-
-    proptest! {
-        /// Texts ascending with NULL first, then numbers descending with NULL last: as Rust orders these.
-        #[test]
-        fn rows_are_in_the_order_of_a_stable_sort(
-            batches in prop::collection::vec(prop::collection::vec(
-                (prop::option::of("(a long common beginning|b)?[ab\\x00]{0,3}"), prop::option::of(-3..3i32)), 0..200), 0..5),
-        ) {
-            let descending = SortOptions { descending: true, nulls_first: false };
-            let fields = vec![SortField::new(DataType::Utf8), SortField::new_with_options(DataType::Int32, descending)];
-            let converter = RowConverter::new(fields).unwrap();
-            let keys = batches.iter().map(|rows| {
-                let texts: ArrayRef = Arc::new(rows.iter().map(|row| row.0.clone()).collect::<StringArray>());
-                let numbers: ArrayRef = Arc::new(rows.iter().map(|row| row.1).collect::<Int32Array>());
-                converter.convert_columns(&[texts, numbers]).unwrap()
-            });
-            let found = in_order(&keys.collect::<Vec<_>>());
-            let places = batches.iter().enumerate().flat_map(|(batch, rows)| (0..rows.len()).map(move |row| (batch, row)));
-            let mut wanted = places.collect::<Vec<_>>();
-            wanted.sort_by_key(|(batch, row)| (&batches[*batch][*row].0, Reverse(batches[*batch][*row].1)));
-            let found = found.iter().map(|entry| (entry.batch as usize, entry.row as usize));
-            prop_assert_eq!(found.collect::<Vec<_>>(), wanted);
-        }
-    }
 }

@@ -7,7 +7,7 @@ use crate::bind::BoundScan;
 use crate::operators::filter::sieve::SieveExec;
 use datafusion::common::Result;
 use datafusion::execution::TaskContext;
-use datafusion::physical_expr::expressions::Column;
+use datafusion::physical_expr::expressions::{CastExpr, Column};
 use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
@@ -84,7 +84,11 @@ pub(crate) fn source(plan: &Plan, at: usize) -> Option<(&BoundScan, usize)> {
     let at = if let Some(sieve) = plan.downcast_ref::<SieveExec>() {
         sieve.source_of(at)?
     } else {
-        plan.downcast_ref::<ProjectionExec>()?.expr().get(at)?.expr.downcast_ref::<Column>()?.index()
+        let list = plan.downcast_ref::<ProjectionExec>()?;
+        let expr = &list.expr().get(at)?.expr;
+        // A UNION casts the columns of a branch even if it only makes them nullable.
+        let below = expr.downcast_ref::<CastExpr>().map_or(expr, CastExpr::expr).downcast_ref::<Column>()?.index();
+        (list.input().schema().field(below).data_type() == plan.schema().field(at).data_type()).then_some(below)?
     };
     source(plan.children().first()?, at)
 }

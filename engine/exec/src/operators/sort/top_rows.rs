@@ -13,8 +13,8 @@ use arrow::datatypes::DataType;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::Operator;
-use datafusion::physical_expr::PhysicalExpr;
-use datafusion::physical_expr::expressions::{BinaryExpr, Column, DynamicFilterPhysicalExpr, Literal};
+use datafusion::physical_expr::expressions::{BinaryExpr, Column, DynamicFilterPhysicalExpr, Literal, is_null, lit};
+use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr};
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::union::UnionExec;
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
@@ -70,6 +70,21 @@ impl SortBound {
         })?;
         Ok(())
     }
+}
+
+/// Renews the `condition` of a sort as DataFusion does, but only for the first key. `last` has its value in the last row that is wanted.
+pub(super) fn publish(condition: &Arc<dyn PhysicalExpr>, key: &PhysicalSortExpr, last: &ArrayRef) -> Result<()> {
+    let last = ScalarValue::try_from_array(last, 0)?;
+    let condition = condition.downcast_ref::<DynamicFilterPhysicalExpr>();
+    let Some(condition) = condition.filter(|_| !last.is_null() && !last.data_type().is_nested()) else { return Ok(()) };
+    let binary = |left, operator, right| Arc::new(BinaryExpr::new(left, operator, right)) as Arc<dyn PhysicalExpr>;
+    let compared = |operator| binary(Arc::clone(&key.expr), operator, lit(last.clone()));
+    let before = compared(if key.options.descending { Operator::Gt } else { Operator::Lt });
+    condition.update(binary(
+        binary(before, Operator::Or, compared(Operator::Eq)),
+        Operator::Or,
+        is_null(Arc::clone(&key.expr))?,
+    ))
 }
 
 /// The store's own ranges do not cover numerics.

@@ -1,15 +1,13 @@
-//! `row_number`, `rank`, `dense_rank`, `lag`, `lead` and the `aggregates` over sorted rows, a batch at a time, however many
+//! `row_number`, `rank`, `dense_rank`, `lag`, `lead` and functions of frames over sorted rows, a batch at a time, however many
 //! window partitions it has. DataFusion keeps a state for each partition, which costs microseconds: as much as hundreds of rows.
 
-use super::aggregates::{Frame, Running, WindowAggregate};
-use super::held::counted;
+use super::held::{counted, in_batches};
 use crate::operators::substitute::{Operator, Run};
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch, Scalar, UInt32Array, UInt64Array};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::kernels::zip::zip;
-use arrow::compute::{concat_batches, partition, take};
-use arrow::datatypes::DataType;
-use datafusion::common::float_semantics::normalize_floats;
+use arrow::compute::{concat_batches, take};
+use arrow::datatypes::{DataType, Schema};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::physical_expr::PhysicalExpr;
@@ -20,10 +18,11 @@ use datafusion::physical_plan::InputOrderMode;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowUDFExpr};
 use futures::{TryStreamExt, stream};
+use grouping::frames::{FrameCursor, FramedCall, WindowRows, changes};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// So many rows are carried from batch to batch at most, each way.
+/// For `lag` and `lead`, so many rows are carried from batch to batch at most.
 const OFFSET_MAX: usize = 1024;
 
 type Expr = Arc<dyn PhysicalExpr>;
@@ -37,7 +36,7 @@ pub(crate) struct WindowFunctions {
 #[derive(Clone)]
 enum Function {
     RowNumber,
-    Aggregate(WindowAggregate),
+    Framed(FramedCall),
     Rank {
         order_by: Vec<Expr>,
         is_dense: bool,
@@ -63,38 +62,28 @@ impl WindowFunctions {
         if window.input_order_mode != InputOrderMode::Sorted || !window.window_expr().iter().all(is_plain) {
             return None;
         }
-        let functions = window.window_expr().iter().map(Function::of).collect::<Option<_>>()?;
+        let functions = window
+            .window_expr()
+            .iter()
+            .map(|call| Function::of(call, &window.input().schema()))
+            .collect::<Option<_>>()?;
         Some(WindowFunctions { partition_by, functions })
     }
 
-    /// How many rows before a row decide its values, and how many behind it.
+    /// How many rows before a row decide its rank or its shifted value, and how many after it.
     fn reach(&self) -> (usize, usize) {
         self.functions.iter().fold((1, 0), |(before, behind), function| match function {
             Function::Shift { rows: rows @ ..0, .. } => (before.max(rows.unsigned_abs()), behind),
             Function::Shift { rows, .. } => (before, behind.max(rows.unsigned_abs())),
-            Function::Aggregate(WindowAggregate { frame: Frame::Moving { before: back, behind: ahead }, .. }) => {
-                (before.max(*back), behind.max(*ahead))
-            }
             _ => (before, behind),
         })
-    }
-
-    /// For each function whose frame ends with the last peer, which rows begin a set of peers.
-    fn peers(&self, rows: &RecordBatch) -> Result<Vec<Option<Vec<bool>>>> {
-        let peers = self.functions.iter().map(|function| match function {
-            Function::Aggregate(WindowAggregate { frame: Frame::UpToLastPeer(keys), .. }) if rows.num_rows() > 0 => {
-                changes(keys, rows).map(Some)
-            }
-            _ => Ok(None),
-        });
-        peers.collect()
     }
 }
 
 impl Function {
-    fn of(function: &Arc<dyn WindowExpr>) -> Option<Function> {
-        if let Some(aggregate) = WindowAggregate::of(function) {
-            return Some(Function::Aggregate(aggregate));
+    fn of(function: &Arc<dyn WindowExpr>, input: &Schema) -> Option<Function> {
+        if let Some(call) = FramedCall::of(function, input) {
+            return Some(Function::Framed(call));
         }
         let call = function.as_any().downcast_ref::<StandardWindowExpr>()?.get_standard_func_expr();
         let udf = call.as_any().downcast_ref::<WindowUDFExpr>()?;
@@ -126,14 +115,24 @@ impl Function {
 
 impl Operator for WindowFunctions {
     fn run(&self, input: SendableRecordBatchStream, run: Run) -> Result<SendableRecordBatchStream> {
-        let schema = Arc::clone(&run.schema);
+        let (schema, batch_rows) = (Arc::clone(&run.schema), run.batch_rows());
         let (carried, ranks) = (RecordBatch::new_empty(input.schema()), vec![0; self.functions.len()]);
-        let running = self.functions.iter().map(|_| Running::default()).collect();
+        let cursors = self
+            .functions
+            .iter()
+            .filter_map(|function| match function {
+                Function::Framed(call) => Some(call.start()),
+                _ => None,
+            })
+            .collect();
         counted(input, &Arc::clone(&run.context), |input| {
             let (window, input) = (self.clone(), Some(input));
-            let work = Work { window, input, carried, done: 0, row_number: 0, ranks, running, run };
-            let batches =
-                stream::try_unfold(work, |mut work| async move { Ok(work.next().await?.map(|batch| (batch, work))) });
+            let work = Work { window, input, carried, done: 0, row_number: 0, ranks, cursors, run };
+            let batches = stream::try_unfold(work, |mut work| async move {
+                let batch = work.next().await;
+                batch.map(|batch| batch.zip(Some(work)))
+            });
+            let batches = batches.map_ok(move |all| in_batches(all, batch_rows)).try_flatten();
             Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))
         })
     }
@@ -149,7 +148,8 @@ struct Work {
     /// Of the last row that has left; a rank for each function.
     row_number: u64,
     ranks: Vec<u64>,
-    running: Vec<Running>,
+    /// One for each function of frames.
+    cursors: Vec<FrameCursor>,
     run: Run,
 }
 
@@ -161,26 +161,39 @@ impl Work {
             let metrics = self.run.metrics.clone();
             let _busy = metrics.elapsed_compute().timer();
             let rows = concat_batches(batches.last().unwrap_or(&self.carried).schema_ref(), &batches)?;
-            let peers = self.window.peers(&rows)?;
-            let last_peers =
-                peers.iter().flatten().filter_map(|peers| Some(peers.iter().rev().position(|begins| *begins)? + 1));
-            let waiting = if self.input.is_some() { last_peers.fold(behind, usize::max) } else { 0 };
-            let ready = self.done..rows.num_rows().saturating_sub(waiting).max(self.done);
-            let kept = ready.end.saturating_sub(before);
-            (self.carried, self.done) = (rows.slice(kept, rows.num_rows() - kept), ready.end - kept);
-            if !ready.is_empty() {
-                metrics.record_output(ready.len());
-                return self.computed(&rows, ready, &peers).map(Some);
+            if rows.num_rows() == self.done {
+                continue;
             }
+            let (begins, is_complete) = (changes(&self.window.partition_by, &rows)?, self.input.is_none());
+            let mut end = rows.num_rows().saturating_sub(if is_complete { 0 } else { behind });
+            for cursor in &mut self.cursors {
+                end = end.min(cursor.find(&WindowRows {
+                    batch: &rows,
+                    begins: &begins,
+                    done: self.done,
+                    is_complete,
+                })?);
+            }
+            if end <= self.done {
+                self.carried = rows;
+                continue;
+            }
+            let output = self.computed(&rows, self.done..end, &begins)?;
+            let dropped =
+                self.cursors.iter().map(FrameCursor::first_needed).fold(end.saturating_sub(before), usize::min);
+            self.cursors.iter_mut().for_each(|cursor| cursor.drop_rows(dropped));
+            (self.carried, self.done) = (rows.slice(dropped, rows.num_rows() - dropped), end - dropped);
+            metrics.record_output(output.num_rows());
+            return Ok(Some(output));
         }
         Ok(None)
     }
 
-    /// The carried rows and the next ones. It reads at least as many as are waiting, so that a long set of peers is not copied
+    /// The carried rows and the next ones. It reads at least as many as are carried, so that a long frame is not copied
     /// again for each batch.
     async fn read(&mut self) -> Result<Vec<RecordBatch>> {
         let mut batches = Vec::from_iter((self.carried.num_rows() > 0).then(|| self.carried.clone()));
-        let mut wanted = (self.carried.num_rows() - self.done).max(1);
+        let mut wanted = self.carried.num_rows().max(1);
         while wanted > 0
             && let Some(input) = &mut self.input
         {
@@ -195,25 +208,18 @@ impl Work {
     }
 
     /// The `ready` ones of the rows with their values. The first of the rows is among them only if no row came before it.
-    fn computed(
-        &mut self,
-        rows: &RecordBatch,
-        ready: Range<usize>,
-        peers: &[Option<Vec<bool>>],
-    ) -> Result<RecordBatch> {
-        let begins = changes(&self.window.partition_by, rows)?;
+    fn computed(&mut self, rows: &RecordBatch, ready: Range<usize>, begins: &[bool]) -> Result<RecordBatch> {
         let row_numbers = begins[ready.clone()].iter().map(|begins| {
             self.row_number = if *begins { 1 } else { self.row_number + 1 };
             self.row_number
         });
         let row_numbers = UInt64Array::from_iter_values(row_numbers);
         let mut columns = rows.slice(ready.start, ready.len()).columns().to_vec();
-        for (at, (function, rank)) in self.window.functions.iter().zip(&mut self.ranks).enumerate() {
+        let mut cursors = self.cursors.iter_mut();
+        for (function, rank) in self.window.functions.iter().zip(&mut self.ranks) {
             columns.push(match function {
                 Function::RowNumber => Arc::new(row_numbers.clone()),
-                Function::Aggregate(aggregate) => {
-                    aggregate.computed(&mut self.running[at], rows, ready.clone(), &begins, peers[at].as_deref())?
-                }
+                Function::Framed(_) => cursors.next().expect("it has one").values(rows, ready.len())?,
                 Function::Rank { order_by, is_dense } => {
                     let differs = changes(order_by, rows)?;
                     let ranks = ready.clone().zip(row_numbers.values()).map(|(row, row_number)| {
@@ -226,23 +232,12 @@ impl Work {
                 }
                 Function::Shift { value, rows: by, default } => {
                     let values = value.evaluate(rows)?.into_array(rows.num_rows())?;
-                    shifted(&values, &begins, ready.clone(), *by, default)?
+                    shifted(&values, begins, ready.clone(), *by, default)?
                 }
             });
         }
         Ok(RecordBatch::try_new(Arc::clone(&self.run.schema), columns)?)
     }
-}
-
-/// Whether each row differs from the one before it in these keys; the first does.
-fn changes(keys: &[Expr], rows: &RecordBatch) -> Result<Vec<bool>> {
-    let mut changes = vec![false; rows.num_rows()];
-    changes[0] = true;
-    if !keys.is_empty() {
-        let keys = keys.iter().map(|key| Ok(normalize_floats(&key.evaluate(rows)?.into_array(rows.num_rows())?)));
-        partition(&keys.collect::<Result<Vec<_>>>()?)?.ranges().iter().for_each(|same| changes[same.start] = true);
-    }
-    Ok(changes)
 }
 
 fn shifted(values: &ArrayRef, begins: &[bool], ready: Range<usize>, by: isize, default: &ArrayRef) -> Result<ArrayRef> {

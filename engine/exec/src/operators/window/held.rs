@@ -16,6 +16,7 @@ use datafusion::physical_plan::execution_plan::replace_children_if_necessary;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
 use functions::error::raise;
 use futures::{StreamExt, TryStreamExt, stream};
+use grouping::frames::{FramedCall, WindowRows};
 use parking_lot::Mutex;
 use proto::budget::{Held, Pressure};
 use resources::bytes_of;
@@ -26,6 +27,8 @@ use std::sync::Arc;
 
 /// A window that holds less is never refused.
 const SMALL_BYTES_MAX: usize = 4 << 20;
+/// An accumulator costs as much as finding the frames of so many rows.
+const ACCUMULATOR_ROWS: usize = 128;
 const PURPOSE: &str = "a window partition";
 
 /// `None` unless `node` is one of DataFusion's windows.
@@ -135,19 +138,32 @@ impl WholePartitions {
         let rows = concat_batches(first.schema_ref(), &batches)?;
         drop(batches);
         let (partitions, mut columns) = (self.partitions(&rows)?, rows.columns().to_vec());
+        let mut begins = vec![false; rows.num_rows()];
+        partitions.iter().for_each(|own| begins[own.start] = true);
+        let are_small = rows.num_rows() < partitions.len() * ACCUMULATOR_ROWS;
         for function in self.0.iter() {
+            let call = FramedCall::of(function, rows.schema_ref());
+            if let Some(call) = call.filter(|call| are_small || !call.is_of_whole_partitions()) {
+                let mut cursor = call.start();
+                cursor.find(&WindowRows { batch: &rows, begins: &begins, done: 0, is_complete: true })?;
+                columns.push(cursor.values(&rows, rows.num_rows())?);
+                continue;
+            }
             let values = partitions.iter().map(|own| function.evaluate(&rows.slice(own.start, own.len())));
             let values = values.collect::<Result<Vec<_>>>()?;
             columns.push(concat(&values.iter().map(AsRef::as_ref).collect::<Vec<&dyn Array>>())?);
         }
-        let (all, batch_rows) = (RecordBatch::try_new(Arc::clone(&run.schema), columns)?, run.batch_rows());
-        run.metrics.record_output(all.num_rows());
-        if all.num_rows() <= 2 * batch_rows {
-            return Ok(stream::iter([Ok(all)]).boxed());
-        }
-        // Copies, because operators count a slice as all of its batch.
-        let end = all.num_rows() as u32;
-        let starts = stream::iter((0..end).step_by(batch_rows));
-        Ok(starts.map(move |start| taken(&all, (start..end).take(batch_rows).collect())).boxed())
+        run.metrics.record_output(rows.num_rows());
+        Ok(in_batches(RecordBatch::try_new(Arc::clone(&run.schema), columns)?, run.batch_rows()))
     }
+}
+
+pub(super) fn in_batches(all: RecordBatch, batch_rows: usize) -> Batches {
+    if all.num_rows() <= 2 * batch_rows {
+        return stream::iter([Ok(all)]).boxed();
+    }
+    // Copies, because operators count a slice as all of its batch.
+    let end = all.num_rows() as u32;
+    let starts = stream::iter((0..end).step_by(batch_rows));
+    starts.map(move |start| taken(&all, (start..end).take(batch_rows).collect())).boxed()
 }

@@ -1,5 +1,4 @@
-//! Window `functions` and `aggregates` over sorted rows, a batch at a time, and the memory of the rows that are `held`.
+//! Window `functions` over sorted rows, a batch at a time, and the memory of the rows that are `held`.
 
-mod aggregates;
 pub(super) mod functions;
 pub(super) mod held;

@@ -1,0 +1,206 @@
+//! The common functions over frames, for many rows and window partitions at a time. A row costs the same however long its frame is.
+//!
+//! The rows of a moving frame come again with the next call. Those of a frame that only grows do not, so its state is carried over.
+
+use crate::fold::Fold;
+use crate::frame_queue::{FrameQueue, Joinable};
+use crate::regression::Statistic;
+use crate::sums::float_moments::OfFloats;
+use crate::sums::float_sums::{self, Measure};
+use crate::sums::intervals::OfIntervals;
+use crate::sums::moments::Moment;
+use crate::sums::totals::{Total, typed_results};
+use arrow::array::{
+    Array, ArrayRef, AsArray, Float64Builder, Int64Array, UInt32Array, make_comparator, new_null_array,
+};
+use arrow::compute::{SortOptions, cast, concat, take};
+use arrow::datatypes::{DataType, Float64Type};
+use datafusion::common::{Result, ScalarValue};
+use functions::casts::cast::convert;
+use functions::keys::canonical::{canonical, has_intervals};
+use functions::raise;
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::Arc;
+use types::Zone;
+use types::numeric::{Numbers, Spread};
+
+/// Floats in shorter frames are added up anew for each, in the order of their rows. That gives PostgreSQL's last digits.
+const ADDED_ANEW_ROWS_MAX: usize = 128;
+
+/// Neither end lies before that of the frame before it.
+#[derive(Debug, Clone)]
+pub struct Frame {
+    pub rows: Range<usize>,
+    /// Whether it is the first of its window partition.
+    pub is_first: bool,
+}
+
+pub struct Frames<'a> {
+    pub list: &'a [Frame],
+    /// Set if all begin with their window partition: where the last frame of the previous call ended.
+    pub grown_to: Option<usize>,
+}
+
+/// Takes the arguments of some rows, and gives a value for each frame among them.
+pub type OverFrames = Box<dyn FnMut(&[ArrayRef], &Frames<'_>) -> Result<ArrayRef> + Send>;
+
+/// For a call without DISTINCT and IGNORE NULLS whose result has the type `ty`. `None` if it has no loop here.
+pub fn over_frames(name: &str, ty: &DataType) -> Option<OverFrames> {
+    use DataType::{BinaryView, Decimal128, Float32, Float64, Int64, Interval};
+    let (measure, moment) =
+        if name == "avg" { (Measure::Average, Moment::Average) } else { (Measure::Sum, Moment::Sum) };
+    Some(match (name, ty) {
+        (_, ty) if ty.is_null() || ty.is_nested() => return None,
+        ("count", Int64) => counts(),
+        ("sum" | "avg", Float32 | Float64) => float_totals(measure, moment, ty.clone()),
+        ("sum" | "avg", Int64 | Decimal128(_, 0..) | BinaryView) => exact_totals(moment, ty.clone()),
+        ("sum" | "avg", Interval(_)) => folded(OfIntervals(measure)),
+        ("stddev" | "stddev_pop" | "variance" | "var_pop", Float64) => folded(OfFloats(Moment::Spread(Spread {
+            sample: !name.ends_with("pop"),
+            root: name.starts_with("stddev"),
+        }))),
+        ("min" | "bool_and", _) => picked(ty, |values, frames| extremes(values, frames, false)),
+        ("max" | "bool_or", _) => picked(ty, |values, frames| extremes(values, frames, true)),
+        ("first_value", _) => picked(ty, |values, frames| Ok(first_rows(values.len() - 1, frames))),
+        ("last_value", _) => picked(ty, |_, frames| {
+            Ok(frames.list.iter().map(|frame| frame.rows.clone().next_back().map(|row| row as u32)).collect())
+        }),
+        _ => folded(Statistic::named(name)?),
+    })
+}
+
+impl Frames<'_> {
+    /// Each frame, and those of its rows that the one before it did not have.
+    fn with_entering(&self) -> impl Iterator<Item = (&Frame, Range<usize>)> {
+        self.list.iter().scan(self.grown_to.unwrap_or(0), |end, frame| {
+            let start = std::mem::replace(end, frame.rows.end).max(frame.rows.start);
+            Some((frame, start..frame.rows.end))
+        })
+    }
+
+    /// The state of each frame. `state_of` is asked for rows in their order, and for none twice.
+    fn states<T: Joinable + Default>(
+        &self,
+        grown: &mut Option<T>,
+        mut state_of: impl FnMut(usize) -> Result<Option<T>>,
+    ) -> Result<Vec<T>> {
+        let (mut states, mut queue) = (Vec::with_capacity(self.list.len()), FrameQueue::<Option<T>>::default());
+        for (frame, entering) in self.with_entering() {
+            if self.grown_to.is_some() {
+                grown.take_if(|_| frame.is_first);
+                for row in entering {
+                    *grown = grown.with_row(&state_of(row)?);
+                }
+                states.push(grown.clone().unwrap_or_default());
+            } else {
+                queue.keep(frame.rows.len() - entering.len());
+                for row in entering {
+                    queue.push(state_of(row)?);
+                }
+                states.push(queue.whole().flatten().unwrap_or_default());
+            }
+        }
+        Ok(states)
+    }
+}
+
+#[derive(Clone, Default)]
+struct Count(i64);
+
+impl Joinable for Count {
+    fn join(&self, next: &Count) -> Count {
+        Count(self.0 + next.0)
+    }
+}
+
+fn counts() -> OverFrames {
+    let mut grown = None;
+    Box::new(move |arguments, frames| {
+        let nulls = arguments[0].logical_nulls();
+        let one = |row| Ok(nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row)).then_some(Count(1)));
+        Ok(Arc::new(Int64Array::from_iter_values(frames.states(&mut grown, one)?.iter().map(|count| count.0))))
+    })
+}
+
+fn folded<F: Fold>(fold: F) -> OverFrames {
+    let mut grown = None;
+    Box::new(move |arguments, frames| {
+        let (mut rows, mut next) = (F::rows(arguments, None)?, 0);
+        let state_of = |row: usize| Ok(rows.nth(row - std::mem::replace(&mut next, row + 1)).flatten());
+        fold.results(&frames.states(&mut grown, state_of)?)
+    })
+}
+
+fn float_totals(measure: Measure, moment: Moment, ty: DataType) -> OverFrames {
+    let (mut total, mut of_long_frames) = (float_sums::Total::default(), folded(OfFloats(moment)));
+    Box::new(move |arguments, frames| {
+        let (floats, moves) = (cast(&arguments[0], &DataType::Float64)?, frames.grown_to.is_none());
+        if moves && frames.list.iter().any(|frame| frame.rows.len() > ADDED_ANEW_ROWS_MAX) {
+            return convert(&of_long_frames(&[floats], frames)?, &ty, Zone::UTC, 0);
+        }
+        let (floats, mut results) =
+            (floats.as_primitive::<Float64Type>(), Float64Builder::with_capacity(frames.list.len()));
+        for (frame, entering) in frames.with_entering() {
+            total = match moves || frame.is_first {
+                true => float_sums::Total::default().with(floats, frame.rows.clone())?,
+                false => total.with(floats, entering)?,
+            };
+            results.append_option(total.measured(measure));
+        }
+        convert(&(Arc::new(results.finish()) as ArrayRef), &ty, Zone::UTC, 0)
+    })
+}
+
+fn exact_totals(moment: Moment, ty: DataType) -> OverFrames {
+    let mut grown = None;
+    Box::new(move |arguments, frames| {
+        let (numbers, nulls) = (Numbers::new(&arguments[0]).map_err(raise)?, arguments[0].logical_nulls());
+        let state_of =
+            |row| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row)).then(|| Total::of(&numbers, row)).transpose();
+        typed_results(moment, &frames.states(&mut grown, state_of)?, &ty)
+    })
+}
+
+/// A function that gives the value of one row. `pick` gets the values, and after them the last result of the previous call.
+fn picked(ty: &DataType, pick: fn(&ArrayRef, &Frames<'_>) -> Result<UInt32Array>) -> OverFrames {
+    let mut last = new_null_array(ty, 1);
+    Box::new(move |arguments, frames| {
+        let values = concat(&[arguments[0].as_ref(), last.as_ref()])?;
+        let results = take(&values, &pick(&values, frames)?, None)?;
+        last = ScalarValue::try_from_array(&results, results.len() - 1)?.to_array()?;
+        Ok(results)
+    })
+}
+
+fn first_rows(carried: usize, frames: &Frames<'_>) -> UInt32Array {
+    let mut first = frames.grown_to.filter(|end| frames.list[0].rows.start < *end).map(|_| carried);
+    let rows = frames.list.iter().map(|frame| {
+        first = first.filter(|_| !frame.is_first);
+        (!frame.rows.is_empty()).then(|| first.unwrap_or(frame.rows.start) as u32)
+    });
+    rows.collect()
+}
+
+/// Of equal values the later one wins, as in PostgreSQL.
+fn extremes(values: &ArrayRef, frames: &Frames<'_>, greatest: bool) -> Result<UInt32Array> {
+    let keys = if has_intervals(values.data_type()) { canonical(values) } else { Arc::clone(values) };
+    let compare = make_comparator(&keys, &keys, SortOptions { descending: greatest, nulls_first: false })?;
+    // The rows that no later one beats, with the best first. NULL loses to any value.
+    let mut candidates = VecDeque::from_iter(frames.grown_to.map(|_| values.len() - 1));
+    let rows = frames.with_entering().map(|(frame, entering)| {
+        while candidates.front().is_some_and(|row| frame.is_first || *row < frame.rows.start) {
+            candidates.pop_front();
+        }
+        for row in entering {
+            while candidates.back().is_some_and(|other| compare(row, *other).is_le()) {
+                candidates.pop_back();
+            }
+            if candidates.is_empty() || frames.grown_to.is_none() {
+                candidates.push_back(row);
+            }
+        }
+        candidates.front().map(|row| *row as u32)
+    });
+    Ok(rows.collect())
+}
