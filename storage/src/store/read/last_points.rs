@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use proto::{ColumnId, ColumnPredicate, CommitSeq, LastPoint, PredicateKind, ReplicaId, Scalar};
 use roaring::RoaringBitmap;
 use segment::projection::{Projection, ScanColumn};
-use segment::{PAGE_ROWS, READ_ROWS, SegmentScan, Selection, selected, tells_last};
+use segment::{PAGE_ROWS, SegmentScan, Selection, selected, tells_last};
 use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,6 +29,10 @@ const READ_PART: usize = 4;
 const EXAMINED_ROWS_MAX: usize = 4 << 20;
 /// Series that have one row each are not worth remembering, unless they are few.
 const SERIES_MIN: usize = 4096;
+/// Finding, remembering or fetching the last row of a series costs as much as reading and grouping so many rows.
+const SERIES_COST_ROWS: usize = 16;
+/// A segment whose series have fewer rows than that is examined only after it has been read so many times.
+const COSTLY_READS: usize = 8;
 const SERIES_BYTES: usize = 48;
 const SEGMENT_BYTES: usize = 256;
 /// A full cache starts again after this time. Until then it serves the segments that it has.
@@ -50,6 +54,8 @@ pub(in crate::store) struct LastPointCache {
 enum Entry {
     /// Scans have read so many rows of the segment.
     Unexamined(usize),
+    /// The same, and it is known to have many series.
+    Costly(usize),
     Known(Arc<LastRows>),
     Useless,
 }
@@ -101,6 +107,11 @@ impl Core {
             let Some(seen) = seen else { continue };
             let Some(last) = self.last_rows(part, request, wanted, &mut examined_rows)? else { continue };
             let unseen = seen.lock().unseen(&last);
+            if unseen.len() as usize > cheap_series_max(part.segment.record.rows as usize) && part.view.hidden.is_none()
+            {
+                seen.lock().add(&last, unseen);
+                continue;
+            }
             let mut positions = match unseen.len() == last.series.len() {
                 true => last.positions.clone(),
                 false => unseen.iter().map(|series| last.positions[last.series.rank(series) as usize - 1]).collect(),
@@ -129,11 +140,12 @@ impl Core {
         let (key, rows) =
             ((request.chunk, part.segment.record.number, ids, wanted.earliest), part.segment.record.rows as usize);
         let mut cache = self.last_points.lock();
-        let read_before = match cache.segments.get(&key).cloned() {
+        let (read_before, is_costly) = match cache.segments.get(&key).cloned() {
             Some(Entry::Known(last)) => return Ok(Some(last)),
             Some(Entry::Useless) => return Ok(None),
-            Some(Entry::Unexamined(read)) => read,
-            None => 0,
+            Some(Entry::Unexamined(read)) => (read, false),
+            Some(Entry::Costly(read)) => (read, true),
+            None => (0, false),
         };
         if !cache.make_room(self.clock.elapsed(), self.options.open_bytes_max as usize / 2) {
             return Ok(None);
@@ -141,17 +153,27 @@ impl Core {
         drop(cache);
         let selected = selected(&part.segment, &request.predicates, &Arc::default())?.rows_count();
         let read = read_before + selected.next_multiple_of(PAGE_ROWS);
-        if read * READ_PART < rows || *examined_rows >= EXAMINED_ROWS_MAX {
+        let is_due = if is_costly { read >= rows * COSTLY_READS } else { read * READ_PART >= rows };
+        if !is_due || *examined_rows >= EXAMINED_ROWS_MAX {
             part.last_only &= selected > PAGE_ROWS;
-            self.last_points.lock().insert(key, Entry::Unexamined(read));
+            self.last_points.lock().insert(key, if is_costly { Entry::Costly(read) } else { Entry::Unexamined(read) });
             return Ok(None);
         }
-        let found = examine(part, projection, request, wanted, examined_rows)?;
+        let (series_max, otherwise) = match is_costly {
+            true => (SERIES_MIN.max(rows / 2), Entry::Useless),
+            false => (cheap_series_max(rows), Entry::Costly(read)),
+        };
+        let found = examine(part, projection, request, wanted, series_max, examined_rows)?;
         let mut cache = self.last_points.lock();
         let last = found.map(|found| Arc::new(cache.numbered(found)));
-        cache.insert(key, last.clone().map_or(Entry::Useless, Entry::Known));
+        cache.insert(key, last.clone().map_or(otherwise, Entry::Known));
         Ok(last)
     }
+}
+
+/// With more series, it is cheaper to read all rows of a segment than their last ones.
+fn cheap_series_max(rows: usize) -> usize {
+    SERIES_MIN.max(rows / SERIES_COST_ROWS)
 }
 
 /// Whether a bound on the time may leave out the last rows, but not all others.
@@ -200,6 +222,7 @@ fn examine(
     projection: Projection,
     request: &ScanRequest,
     wanted: &LastPoint,
+    series_max: usize,
     examined_rows: &mut usize,
 ) -> Result<Option<Search>> {
     let (segment, view) = (&part.segment, PartView::whole(request.chunk, part.view.part));
@@ -213,8 +236,8 @@ fn examine(
         return Ok(search.add(&rows, positions.into_iter()).map(|()| search));
     }
     *examined_rows += segment.record.rows as usize;
-    let (series_max, mut start) = (SERIES_MIN.max(segment.record.rows as usize / 2), 0u32);
-    for rows in SegmentScan::new(Arc::clone(segment), view, projection, &[], CommitSeq::MAX, READ_ROWS)? {
+    let mut start = 0u32;
+    for rows in SegmentScan::new(Arc::clone(segment), view, projection, &[], CommitSeq::MAX, SERIES_MIN)? {
         let rows = rows?;
         if search.add(&rows, start..).is_none() || search.best.len() > series_max {
             return Ok(None);
