@@ -89,12 +89,18 @@ shortcuts! {
     SubqueryBatches = "subquery_batches",
     /// Joins are reordered by statistics.
     JoinOrder = "join_order",
+    /// The conditions on one side of a join also apply below the aggregates, windows and subqueries of the other side.
+    JoinRestrictions = "join_restrictions",
     /// The smaller side of a join becomes its hash table, instead of the left one.
     BuildSides = "build_sides",
     /// Conditions move below joins, groups and subqueries even if no expression there can fail.
     FilterPushDown = "filter_push_down",
     /// A large input is grouped before it is joined.
     EagerAggregation = "eager_aggregation",
+    /// A `WITH` query, a view or a subquery that a statement reads several times is computed once.
+    SharedSubplans = "shared_subplans",
+    /// A join that finds its estimates wrong builds or broadcasts its other side.
+    AdaptiveJoins = "adaptive_joins",
     /// A query of a hypertable is answered from its continuous aggregates.
     ContinuousAggregates = "continuous_aggregates",
     /// A query computes a user-defined function itself, instead of calling the session for each row.

@@ -50,6 +50,9 @@ pub struct Sample {
     pub chunks: Vec<(ReplicaId, ChunkExtent)>,
     /// In the order of the request.
     pub columns: Vec<ColumnSample>,
+    /// How many rows the sample was drawn from.
+    #[serde(default)]
+    pub population_rows: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -61,11 +64,14 @@ pub struct ChunkExtent {
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ColumnSample {
-    /// The [`sample_key`] of each value that is not NULL.
+    /// The [`sample_key`] of each value that is not NULL, in the order in which the rows are stored.
     pub keys: Vec<i64>,
     pub nulls_count: u64,
     /// The length of all sampled texts together.
     pub text_bytes: u64,
+    /// The least and the greatest integer in the oldest chunks and in the newest ones, if these are different chunks.
+    #[serde(default)]
+    pub ends: [Option<(i64, i64)>; 2],
 }
 
 /// What stands for a value in a sample. Numbers keep their order, and texts are hashed.

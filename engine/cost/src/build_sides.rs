@@ -11,6 +11,7 @@ use datafusion::physical_optimizer::{PhysicalOptimizerContext, PhysicalOptimizer
 use datafusion::physical_plan::statistics::StatisticsArgs;
 use exec::fragment::estimate::Estimate;
 use exec::fragment::scan::ChunkScan;
+use exec::shuffle::SpoolScan;
 use semantics::plans::Plan;
 use std::sync::Arc;
 
@@ -29,7 +30,7 @@ pub fn build_weight(input: &Estimate) -> f64 {
 /// Takes the place of DataFusion's rule `join_selection`.
 pub fn choose_build_sides(plan: Plan, config: &ConfigOptions) -> Result<Plan> {
     // DataFusion knows the exact sizes of rows in memory, such as those of the catalogs.
-    match plan.exists(|node| Ok(node.is::<ChunkScan>()))? {
+    match plan.exists(|node| Ok(node.is::<ChunkScan>() || node.is::<SpoolScan>()))? {
         true => JoinSelection::new().optimize_with_context(plan, &Weights(config)),
         false => JoinSelection::new().optimize(plan, config),
     }

@@ -4,12 +4,13 @@
 //! rows, which nodes do from memory, and samples only columns that are new or outdated. What a silent node last said is kept.
 //! Most refreshes of a long hypertable count only its newest chunks, and those of a table with many partitions only the last ones.
 
-use crate::table::{ColumnStatistics, TableStatistics, kind_of};
+use crate::column::ColumnStatistics;
+use crate::table::{TableStatistics, kind_of};
 use datafusion::common::runtime::SpawnedTask;
 use definitions::{ChunkDef, TableChunks, TableDef};
 use futures::future::join_all;
 use parking_lot::Mutex;
-use proto::statistics::{ColumnSample, Sample, SampleRequest, ScalarKind};
+use proto::statistics::{Sample, SampleRequest, ScalarKind};
 use proto::{ChunkId, Clock, ColumnId, CommitSeq, NodeName, NodeQueries, ReplicaId, TableId};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -220,13 +221,7 @@ impl Refresh {
             return TableStatistics { is_complete: false, ..table };
         };
         for (at, (id, _)) in due.iter().enumerate() {
-            let mut all = ColumnSample::default();
-            for part in samples.iter().filter_map(|sample| sample.columns.get(at)) {
-                all.keys.extend(&part.keys);
-                all.nulls_count += part.nulls_count;
-                all.text_bytes += part.text_bytes;
-            }
-            table.columns.insert(*id, Arc::new(ColumnStatistics::of(all, rows, now)));
+            table.columns.insert(*id, Arc::new(ColumnStatistics::of(&samples, at, rows, now)));
         }
         table
     }

@@ -12,7 +12,7 @@
 use crate::formulas::grouped;
 use crate::join_order::with_inputs;
 use crate::logical::{Estimator, columns_of};
-use crate::{ROWS_MIN, has_effects, unprojected};
+use crate::{ROWS_MIN, has_effects, is_exact, unprojected};
 use arrow::datatypes::DataType;
 use datafusion::common::metadata::FieldMetadata;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
@@ -55,18 +55,6 @@ pub(crate) fn grouped_early(plan: &LogicalPlan, estimator: &Estimator<'_>) -> Re
 
 /// Whether `input` can and should be grouped by `keys`, given the rows of the join that reads it.
 fn pays(input: &LogicalPlan, keys: &[Expr], joined_rows: f64, estimator: &Estimator<'_>) -> bool {
-    // A group must stand for identical values. The two zeros of floats, for example, would become one.
-    let is_exact = |ty: DataType| {
-        ty.is_integer()
-            || matches!(
-                ty,
-                DataType::Utf8
-                    | DataType::Boolean
-                    | DataType::Date32
-                    | DataType::Timestamp(..)
-                    | DataType::Decimal128(..)
-            )
-    };
     let estimate = estimator.of(input);
     let (rows, columns) = (estimate.rows, columns_of(keys, input.schema(), &estimate));
     let is_clustered = columns.iter().any(|column| column.is_clustered);

@@ -1,24 +1,39 @@
-//! The estimate of an operator from those of its inputs. Values are taken to be spread evenly, and of two joined columns, the one
-//! with fewer values to have only values of the other.
+//! The estimate of an operator from that of its input. Values are taken to be spread evenly.
 
 use arrow::datatypes::{DataType, Schema};
-use datafusion::common::{JoinType, ScalarValue};
-use exec::fragment::estimate::{ColumnEstimate, Confidence, Estimate};
+use datafusion::common::ScalarValue;
+use exec::fragment::estimate::{ColumnEstimate, Confidence, Estimate, Origin};
 use types::calendar::US_PER_DAY;
 
 /// The shares of rows that pass a condition about which statistics say nothing.
 pub(crate) const RANGE: f64 = 1.0 / 3.0;
 pub(crate) const PATTERN: f64 = 0.05;
 pub(crate) const EQUALITY: f64 = 0.01;
-/// The least share of rows without a match. Whoever asks for them expects some.
-const UNMATCHED_MIN: f64 = 0.05;
 /// Keeps products of many inputs finite.
-const ROWS_MAX: f64 = 1e18;
+pub(crate) const ROWS_MAX: f64 = 1e18;
 /// The size of an input about which nothing is known.
 pub(crate) const UNKNOWN_ROWS: f64 = 1_000.0;
+/// The costs of an aggregation for each row and for each group.
+const GROUPED_ROW_COST: f64 = 2.0;
+const GROUP_COST: f64 = 6.0;
 
 pub(crate) fn filtered(input: Estimate, share: f64) -> Estimate {
     Estimate { rows: (input.rows * share).max(1.0), confidence: input.confidence.min(Confidence::Estimated), ..input }
+}
+
+/// The rows in which the column at `at` has one value that is not known yet.
+pub(crate) fn with_one_value(mut input: Estimate, at: usize) -> Estimate {
+    let column = input.columns[at];
+    let share = if input.is_guessed() { RANGE } else { 1.0 / column.distinct };
+    narrow_along(&mut input.columns, &column, share);
+    input.columns[at].narrow(0.0);
+    filtered(input, share)
+}
+
+/// The columns that rise with `column` keep the same share of their values.
+pub(crate) fn narrow_along(columns: &mut [ColumnEstimate], column: &ColumnEstimate, share: f64) {
+    let along = columns.iter_mut().filter(|it| it.is_rising && it.origin.number == column.origin.number);
+    along.filter(|_| column.is_rising).for_each(|it| it.narrow(share));
 }
 
 pub(crate) fn limited(input: Estimate, fetch: Option<usize>) -> Estimate {
@@ -40,9 +55,35 @@ pub(crate) fn computed(
     columns: &[ColumnEstimate],
     bucket_width: Option<&ScalarValue>,
 ) -> ColumnEstimate {
-    let distinct = columns.iter().map(|column| column.distinct).product::<f64>().min(ROWS_MAX);
-    let buckets = columns.first().and_then(|time| Some((time.span? / width_of(bucket_width?)?.max(1.0)).floor() + 1.0));
-    ColumnEstimate::of_type(ty, buckets.map_or(distinct, |buckets| buckets.min(distinct)))
+    let span = columns.first().and_then(|time| time.range).map(|(min, max)| max - min);
+    let buckets = span.and_then(|span| Some((span / width_of(bucket_width?)?.max(1.0)).floor() + 1.0));
+    let new = ColumnEstimate::of_type(ty, combinations(columns.iter()).min(buckets.unwrap_or(ROWS_MAX)));
+    match columns {
+        [only] => ColumnEstimate { origin: only.origin, is_rising: only.is_rising, ..new },
+        _ => new,
+    }
+}
+
+/// How many values the columns draw from together. Those of one table have no more than it has rows, and those that rise with each
+/// other no more than the finest of them.
+pub(crate) fn combinations<'a>(columns: impl Iterator<Item = &'a ColumnEstimate> + Clone) -> f64 {
+    let mut all = 1.0;
+    for (at, first) in columns.clone().enumerate() {
+        let is_sibling = |other: &&ColumnEstimate| other.origin.number == first.origin.number;
+        if columns.clone().take(at).any(|earlier| is_sibling(&earlier)) {
+            continue;
+        }
+        let (mut rising, mut others, mut rows) = (1.0, 1.0, 1.0);
+        for column in columns.clone().filter(is_sibling) {
+            match column.is_rising {
+                true => rising = column.distinct.max(rising),
+                false => others *= column.distinct,
+            }
+            rows = column.origin.rows.max(column.distinct).max(rows);
+        }
+        all *= f64::min(rising * others, rows);
+    }
+    f64::min(all, ROWS_MAX)
 }
 
 pub(crate) fn is_bucket(function: &str) -> bool {
@@ -72,12 +113,15 @@ fn width_of(width: &ScalarValue) -> Option<f64> {
 }
 
 /// It has only the keys as columns.
-pub(crate) fn grouped(input: Estimate, keys: Vec<ColumnEstimate>) -> Estimate {
-    let rows = keys.iter().map(|key| key.distinct).product::<f64>().min(input.rows);
+pub(crate) fn grouped(input: Estimate, mut keys: Vec<ColumnEstimate>) -> Estimate {
+    let rows = combinations(keys.iter()).min(input.rows);
+    for key in &mut keys {
+        (key.origin, key.is_rising) = (Origin::of(rows), false);
+    }
     let confidence = input.confidence.min(Confidence::Estimated);
     Estimate {
         rows,
-        cost: input.cost + input.rows,
+        cost: input.cost + input.rows * GROUPED_ROW_COST + rows * GROUP_COST,
         confidence,
         is_spread: input.is_spread && !keys.is_empty(),
         columns: keys,
@@ -87,52 +131,11 @@ pub(crate) fn grouped(input: Estimate, keys: Vec<ColumnEstimate>) -> Estimate {
 pub(crate) fn united(mut all: Estimate, more: Estimate) -> Estimate {
     for (own, other) in all.columns.iter_mut().zip(&more.columns) {
         own.distinct = own.distinct.max(other.distinct);
+        own.range = own.range.zip(other.range).map(|(own, other)| (own.0.min(other.0), own.1.max(other.1)));
+        own.origin.rows += other.origin.rows;
+        own.is_even &= other.is_even;
+        own.is_rising &= other.is_rising;
     }
     let (confidence, is_spread) = (all.confidence.min(more.confidence), all.is_spread || more.is_spread);
     Estimate { rows: all.rows + more.rows, cost: all.cost + more.cost, confidence, is_spread, ..all }
-}
-
-/// `keys` are the pairs that must be equal. `is_filtered`: the join has further conditions. It lacks the column of a mark join.
-pub(crate) fn joined(
-    kind: JoinType,
-    (left, right): (&Estimate, &Estimate),
-    keys: &[(ColumnEstimate, ColumnEstimate)],
-    is_filtered: bool,
-) -> Estimate {
-    let confidence = left.confidence.min(right.confidence).min(Confidence::Estimated);
-    let domains = || keys.iter().map(|(own, other)| own.distinct.max(other.distinct));
-    let domain = match confidence {
-        Confidence::Guessed if !keys.is_empty() => left.rows.min(right.rows),
-        // Several keys mostly name one row together, and are far from independent.
-        _ => domains().product::<f64>().min(domains().fold(left.rows.min(right.rows), f64::max)),
-    };
-    let share = if is_filtered { RANGE } else { 1.0 };
-    let pairs = left.rows * right.rows / domain * share;
-    let matched_by = |other: &Estimate, distinct: f64| (distinct.min(other.rows) / domain).min(1.0) * share;
-    let of_left = matched_by(right, keys.iter().map(|(_, key)| key.distinct).product());
-    let of_right = matched_by(left, keys.iter().map(|(key, _)| key.distinct).product());
-    let both = || [&left.columns[..], &right.columns[..]].concat();
-    let (rows, columns) = match kind {
-        JoinType::Inner => (pairs, both()),
-        JoinType::Left => (pairs.max(left.rows), both()),
-        JoinType::Right => (pairs.max(right.rows), both()),
-        JoinType::Full => (pairs.max(left.rows).max(right.rows), both()),
-        JoinType::LeftSemi => (left.rows * of_left, left.columns.clone()),
-        JoinType::RightSemi => (right.rows * of_right, right.columns.clone()),
-        JoinType::LeftAnti => (left.rows * (1.0 - of_left).max(UNMATCHED_MIN), left.columns.clone()),
-        JoinType::RightAnti => (right.rows * (1.0 - of_right).max(UNMATCHED_MIN), right.columns.clone()),
-        JoinType::LeftMark => (left.rows, left.columns.clone()),
-        JoinType::RightMark => (right.rows, right.columns.clone()),
-    };
-    let rows = rows.clamp(1.0, ROWS_MAX);
-    // The smaller input is also sent to the nodes of the other, and put into a hash table.
-    let work =
-        if keys.is_empty() { left.rows * right.rows } else { left.rows + right.rows + 2.0 * left.rows.min(right.rows) };
-    Estimate {
-        rows,
-        cost: left.cost + right.cost + work + rows,
-        confidence,
-        is_spread: left.is_spread || right.is_spread,
-        columns,
-    }
 }

@@ -1,17 +1,23 @@
 //! Estimates of logical plans and their expressions.
 
 use crate::formulas::{self, EQUALITY, PATTERN, RANGE, UNKNOWN_ROWS};
+use crate::joins::{JoinInputs, Key, passing_share};
 use arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
-use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, FetchType, LogicalPlan, Operator, TableScan};
+use datafusion::logical_expr::utils::{grouping_set_to_exprlist, split_conjunction};
+use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, FetchType, Join, LogicalPlan, Operator, TableScan};
 use exec::fragment::estimate::{ColumnEstimate, Confidence, Estimate};
 use exec::widening::{FirstRows, Widening};
+use semantics::security::is_barrier;
 use std::cell::RefCell;
 
 /// Gives the rows that a scan's filters leave, if there are statistics.
 pub type Scans<'a> = dyn Fn(&TableScan) -> Option<Estimate> + 'a;
 
-pub(crate) struct Estimator<'a> {
+/// The cost of sorting a row and computing window functions for it.
+const WINDOW_COST: f64 = 6.0;
+
+pub struct Estimator<'a> {
     scans: &'a Scans<'a>,
     /// Estimating a scan takes a look at each of its chunks.
     known: RefCell<Vec<(TableScan, Option<Estimate>)>>,
@@ -43,18 +49,21 @@ impl<'a> Estimator<'a> {
             LogicalPlan::Extension(own) if let Some(widening) = own.node.as_any().downcast_ref::<Widening>() => {
                 counted(widening.estimated_rows())
             }
-            LogicalPlan::Window(window) => self.of(&window.input),
+            LogicalPlan::Extension(own) if is_barrier(own.node.as_ref()) => self.of(plan.inputs()[0]),
+            LogicalPlan::Window(window) => {
+                let input = self.of(&window.input);
+                Estimate { cost: input.cost + input.rows * WINDOW_COST, ..input }
+            }
             LogicalPlan::Sort(sort) => formulas::limited(self.of(&sort.input), sort.fetch),
             LogicalPlan::Limit(limit) => match limit.get_fetch_type() {
                 Ok(FetchType::Literal(fetch)) => formulas::limited(self.of(&limit.input), fetch),
                 _ => self.of(&limit.input),
             },
-            // The scan has the same conditions.
-            LogicalPlan::Filter(filter) if is_filtered_scan(&filter.input) => self.of(&filter.input),
             LogicalPlan::Filter(filter) => {
-                let input = self.of(&filter.input);
-                let share = selectivity(&filter.predicate, filter.input.schema(), &input);
-                formulas::filtered(input, share)
+                // A scan has the same conditions, except for those with subqueries.
+                let is_new = |it: &&Expr| !is_filtered_scan(&filter.input) || it.contains_scalar_subquery();
+                let conditions = split_conjunction(&filter.predicate).into_iter().filter(is_new);
+                conditions.fold(self.of(&filter.input), |input, condition| filtered(input, condition, plan.schema()))
             }
             LogicalPlan::Projection(projection) => {
                 let input = self.of(&projection.input);
@@ -62,16 +71,14 @@ impl<'a> Estimator<'a> {
             }
             LogicalPlan::Aggregate(groups) => {
                 let input = self.of(&groups.input);
-                let keys = columns_of(&groups.group_expr, groups.input.schema(), &input);
+                let keys = grouping_set_to_exprlist(&groups.group_expr).ok()?;
+                let keys = columns_of(&keys.into_iter().cloned().collect::<Vec<_>>(), groups.input.schema(), &input);
                 formulas::grouped(input, keys)
             }
             LogicalPlan::Union(union) => union.inputs.iter().map(|input| self.of(input)).reduce(formulas::united)?,
             LogicalPlan::Join(join) => {
-                let (left, right) = (self.of(&join.left), self.of(&join.right));
-                let keys = join.on.iter().map(|(own, other)| {
-                    (column_of(own, join.left.schema(), &left), column_of(other, join.right.schema(), &right))
-                });
-                formulas::joined(join.join_type, (&left, &right), &keys.collect::<Vec<_>>(), join.filter.is_some())
+                let sides = [&self.of(&join.left), &self.of(&join.right)];
+                JoinInputs { kind: join.join_type, sides, keys: &keys_of(join, sides), share: share_of(join) }.joined()
             }
             _ => return None,
         })
@@ -87,12 +94,39 @@ impl<'a> Estimator<'a> {
     }
 }
 
+fn filtered(input: Estimate, condition: &Expr, schema: &DFSchema) -> Estimate {
+    if let Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) = condition
+        && let Some(at) = left.try_as_col().and_then(|column| schema.maybe_index_of_column(column))
+        && matches!(**right, Expr::ScalarSubquery(_))
+    {
+        return formulas::with_one_value(input, at);
+    }
+    let share = selectivity(condition, schema, &input);
+    formulas::filtered(input, share)
+}
+
 fn is_filtered_scan(plan: &LogicalPlan) -> bool {
     match plan {
         LogicalPlan::Projection(projection) => is_filtered_scan(&projection.input),
         LogicalPlan::TableScan(scan) => !scan.filters.is_empty(),
         _ => false,
     }
+}
+
+pub(crate) fn keys_of(join: &Join, [left, right]: [&Estimate; 2]) -> Vec<[Key; 2]> {
+    let key = |expr: &Expr, plan: &LogicalPlan, input: &Estimate| Key {
+        at: expr.try_as_col().and_then(|column| plan.schema().maybe_index_of_column(column)),
+        values: column_of(expr, plan.schema(), input),
+    };
+    join.on.iter().map(|(own, other)| [key(own, &join.left, left), key(other, &join.right, right)]).collect()
+}
+
+pub(crate) fn share_of(join: &Join) -> f64 {
+    passing_share(join.filter.iter().flat_map(split_conjunction).map(is_unequal))
+}
+
+pub(crate) fn is_unequal(condition: &Expr) -> bool {
+    matches!(condition, Expr::BinaryExpr(BinaryExpr { op: Operator::NotEq, .. }))
 }
 
 pub(crate) fn columns_of(exprs: &[Expr], schema: &DFSchema, input: &Estimate) -> Vec<ColumnEstimate> {
@@ -120,7 +154,11 @@ pub(crate) fn column_of(expr: &Expr, schema: &DFSchema, input: &Estimate) -> Col
 /// The share of rows that pass a condition, by its form.
 pub(crate) fn selectivity(condition: &Expr, schema: &DFSchema, input: &Estimate) -> f64 {
     let of = |part: &Expr| selectivity(part, schema, input);
-    let one_value = |expr: &Expr| (1.0 / column_of(expr, schema, input).distinct).max(EQUALITY);
+    let one_value = |expr: &Expr| match column_of(expr, schema, input) {
+        // Its values have been sampled.
+        ColumnEstimate { distinct, range: Some(_), .. } => 1.0 / distinct,
+        ColumnEstimate { distinct, .. } => (1.0 / distinct).max(EQUALITY),
+    };
     let unless = |negated: bool, share: f64| if negated { (1.0 - share).max(EQUALITY) } else { share };
     match condition {
         Expr::BinaryExpr(BinaryExpr { left, op, right }) => match op {

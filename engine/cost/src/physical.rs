@@ -1,20 +1,25 @@
 //! Estimates of physical plans, for the choice of build sides, the cut and EXPLAIN.
 
 use crate::formulas::{self, RANGE, UNKNOWN_ROWS};
+use crate::joins::{JoinInputs, Key, passing_share};
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::JoinType;
-use datafusion::physical_expr::expressions::{Column, Literal};
-use datafusion::physical_expr::utils::collect_columns;
+use datafusion::logical_expr::Operator;
+use datafusion::physical_expr::expressions::{BinaryExpr, Column, Literal};
+use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
+use datafusion::physical_expr::utils::{collect_columns, split_conjunction};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::filter::FilterExec;
+use datafusion::physical_plan::joins::utils::JoinFilter;
 use datafusion::physical_plan::joins::{CrossJoinExec, HashJoinExec, NestedLoopJoinExec};
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::statistics::{StatisticsArgs, StatisticsContext};
 use datafusion::physical_plan::union::UnionExec;
 use exec::fragment::estimate::{ColumnEstimate, Confidence, Estimate};
 use exec::fragment::scan::ChunkScan;
+use exec::shuffle::SpoolScan;
 use std::sync::Arc;
 
 /// Gives the estimates of operators that this crate does not know.
@@ -40,6 +45,9 @@ fn of_leaf(plan: &dyn ExecutionPlan) -> Estimate {
         let guess = || Estimate::of_rows(source.estimated_rows() as f64, &plan.schema(), Confidence::Guessed);
         return source.estimate.as_deref().map_or_else(guess, Estimate::clone);
     }
+    if let Some(scan) = plan.downcast_ref::<SpoolScan>() {
+        return scan.estimate.clone();
+    }
     let statistics = StatisticsContext::new().compute(plan, &StatisticsArgs::new()).ok();
     match statistics.and_then(|statistics| statistics.num_rows.get_value().copied()) {
         Some(rows) => Estimate::of_rows(rows as f64, &plan.schema(), Confidence::Counted),
@@ -51,7 +59,11 @@ fn of_unary(plan: &dyn ExecutionPlan, input: Estimate) -> Estimate {
     let below = plan.children()[0];
     let schema = below.schema();
     if let Some(filter) = plan.downcast_ref::<FilterExec>() {
-        let kept = if is_filtered_scan(below.as_ref()) { input } else { formulas::filtered(input, RANGE) };
+        let conditions = split_conjunction(filter.predicate());
+        let fixed = conditions.iter().filter_map(|condition| equal_to_subquery(condition));
+        let is_counted = is_filtered_scan(below.as_ref()) || fixed.clone().count() == conditions.len();
+        let input = fixed.fold(input, formulas::with_one_value);
+        let kept = if is_counted { input } else { formulas::filtered(input, RANGE) };
         return projected(kept, filter.projection().as_ref().map(|columns| &columns[..]));
     }
     if let Some(projection) = plan.downcast_ref::<ProjectionExec>() {
@@ -63,6 +75,12 @@ fn of_unary(plan: &dyn ExecutionPlan, input: Estimate) -> Estimate {
         return formulas::grouped(input, keys);
     }
     input
+}
+
+/// The column of `column = (SELECT …)`.
+fn equal_to_subquery(condition: &Arc<dyn PhysicalExpr>) -> Option<usize> {
+    let equation = condition.downcast_ref::<BinaryExpr>().filter(|both| *both.op() == Operator::Eq)?;
+    equation.left().downcast_ref::<Column>().filter(|_| equation.right().is::<ScalarSubqueryExpr>()).map(Column::index)
 }
 
 /// Whether it is a scan whose estimate already counts the filter above it.
@@ -77,18 +95,26 @@ fn is_filtered_scan(plan: &dyn ExecutionPlan) -> bool {
 }
 
 fn of_join(plan: &dyn ExecutionPlan, left: &Estimate, right: &Estimate) -> Option<Estimate> {
+    let joined = |kind: JoinType, keys: &[[Key; 2]], filter: Option<&JoinFilter>| {
+        let conditions = filter.into_iter().flat_map(|filter| split_conjunction(filter.expression()));
+        let operators = conditions.map(|condition| condition.downcast_ref::<BinaryExpr>().map(BinaryExpr::op));
+        let share = passing_share(operators.map(|operator| operator == Some(&Operator::NotEq)));
+        JoinInputs { kind, sides: [left, right], keys, share }.joined()
+    };
     if let Some(join) = plan.downcast_ref::<HashJoinExec>() {
-        let keys = join.on.iter().map(|(own, other)| {
-            (column_of(own, &join.left.schema(), left), column_of(other, &join.right.schema(), right))
-        });
-        let all = formulas::joined(join.join_type, (left, right), &keys.collect::<Vec<_>>(), join.filter.is_some());
+        let key = |expr: &Arc<dyn PhysicalExpr>, side: usize| Key {
+            at: expr.downcast_ref::<Column>().map(Column::index),
+            values: column_of(expr, &[&join.left, &join.right][side].schema(), [left, right][side]),
+        };
+        let keys = join.on.iter().map(|(own, other)| [key(own, 0), key(other, 1)]).collect::<Vec<_>>();
+        let all = joined(join.join_type, &keys, join.filter.as_ref());
         return Some(projected(all, join.projection.as_deref()));
     }
     if let Some(join) = plan.downcast_ref::<NestedLoopJoinExec>() {
-        let all = formulas::joined(*join.join_type(), (left, right), &[], join.filter().is_some());
+        let all = joined(*join.join_type(), &[], join.filter());
         return Some(projected(all, join.projection().as_ref().map(|columns| &columns[..])));
     }
-    plan.is::<CrossJoinExec>().then(|| formulas::joined(JoinType::Inner, (left, right), &[], false))
+    plan.is::<CrossJoinExec>().then(|| joined(JoinType::Inner, &[], None))
 }
 
 fn projected(input: Estimate, projection: Option<&[usize]>) -> Estimate {

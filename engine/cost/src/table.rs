@@ -1,24 +1,26 @@
-//! What is known about a table, and how many rows a scan of it yields. Conditions on different columns count as independent.
+//! What is known about a table, and how many rows a scan of it yields. Conditions on different columns count as independent,
+//! unless the columns rise together: a year of a calendar is also a short range of its keys.
 
+use crate::column::{ColumnStatistics, hull};
 use crate::formulas::{PATTERN, RANGE, filtered};
 use crate::logical::selectivity;
 use arrow::datatypes::{DataType, Schema};
-use datafusion::common::DFSchema;
+use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::Expr;
 use definitions::{ChunkDef, SharedMap, TableDef};
-use exec::fragment::estimate::{ColumnEstimate, Confidence, Estimate};
+use exec::fragment::comparisons::compared;
+use exec::fragment::estimate::{ColumnEstimate, Confidence, Estimate, Origin};
 use exec::fragment::scan::ScanSource;
-use proto::statistics::{ChunkExtent, ColumnSample, ScalarKind, sample_key};
+use proto::statistics::{ChunkExtent, ScalarKind, sample_key};
 use proto::{ChunkId, ColumnId, ColumnPredicate, KeyList, PredicateKind, Scalar, TimeRanges};
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
 use types::PgType;
 use types::calendar::US_PER_DAY;
 
-const QUANTILES_MAX: usize = 1_024;
-/// A value that is this many of the quantiles is a common one, and they tell its share.
-const COMMON_QUANTILES_MIN: usize = 4;
+/// A sample may miss so many.
+const NULL_SHARE_MIN: f64 = 0.001;
 /// A chunk whose newest row was younger than this when it was counted is taken to have grown since, at its former rate.
 const GROWING_US: u64 = 600_000_000;
 
@@ -32,18 +34,6 @@ pub struct TableStatistics {
     pub(crate) is_complete: bool,
 }
 
-pub(crate) struct ColumnStatistics {
-    /// The size of the table and the time when the sample was taken.
-    pub rows: f64,
-    pub sampled: Duration,
-    distinct: f64,
-    /// The share of rows that are not NULL.
-    valid: f64,
-    /// Evenly spaced keys of the sorted sample.
-    quantiles: Vec<i64>,
-    text_bytes: f64,
-}
-
 /// `None` for a type that is not sampled.
 pub(crate) fn kind_of(ty: &PgType) -> Option<ScalarKind> {
     match ty.arrow() {
@@ -51,41 +41,6 @@ pub(crate) fn kind_of(ty: &PgType) -> Option<ScalarKind> {
         DataType::Float32 | DataType::Float64 | DataType::Decimal128(..) => Some(ScalarKind::Float),
         DataType::Boolean | DataType::Date32 | DataType::Time64(_) | DataType::Timestamp(..) => Some(ScalarKind::Int),
         ty => ty.is_integer().then_some(ScalarKind::Int),
-    }
-}
-
-impl ColumnStatistics {
-    pub fn of(ColumnSample { mut keys, nulls_count, text_bytes }: ColumnSample, rows: f64, sampled: Duration) -> Self {
-        keys.sort_unstable();
-        let count = (keys.len() as f64).max(1.0);
-        let valid = count / (count + nulls_count as f64);
-        let seen = keys.chunk_by(|a, b| a == b).count() as f64;
-        let [once, twice] =
-            [1, 2].map(|times| keys.chunk_by(|a, b| a == b).filter(|run| run.len() == times).count() as f64);
-        // Chao's estimator for a sample without replacement. Unlike PostgreSQL's, it is not misled by a few very common values.
-        let unsampled = (rows * valid - count).max(0.0);
-        let unseen = once * once * unsampled / (2.0 * twice * unsampled + once * count).max(1.0);
-        let distinct = (seen + unseen).max(1.0);
-        let quantiles = keys.iter().copied().step_by(keys.len().div_ceil(QUANTILES_MAX).max(1)).collect();
-        ColumnStatistics { rows, sampled, distinct, valid, quantiles, text_bytes: text_bytes as f64 * valid / count }
-    }
-
-    /// How many quantiles are between these keys, both included.
-    fn between(&self, min: i64, max: i64) -> usize {
-        self.quantiles.partition_point(|key| *key <= max) - self.quantiles.partition_point(|key| *key < min)
-    }
-
-    fn share_of(&self, value: &Scalar) -> f64 {
-        let (key, all) = (sample_key(value), self.quantiles.len().max(1) as f64);
-        match self.between(key, key) {
-            count if count >= COMMON_QUANTILES_MIN => count as f64 / all,
-            count => (1.0 / self.distinct).min((count + 1) as f64 / all),
-        }
-    }
-
-    fn share_within(&self, keys: &TimeRanges) -> f64 {
-        let count = keys.iter().map(|range| self.between(range.start(), range.end() - 1)).sum::<usize>();
-        (count as f64).max(0.5) / self.quantiles.len().max(1) as f64
     }
 }
 
@@ -121,6 +76,14 @@ impl<'a> Allowed<'a> {
         self.keys = Some(self.keys.iter().fold(keys, |keys, known| keys.intersection(known)));
     }
 
+    /// The least and the greatest sample key.
+    fn range(&self) -> Option<(i64, i64)> {
+        match self.values {
+            Some(values) => hull(values.iter().map(|value| sample_key(&value)).map(|key| (key, key))),
+            None => hull(self.keys.as_ref()?.iter().map(|range| (range.start(), range.end() - 1))),
+        }
+    }
+
     /// The share of the rows that pass, if there is a condition. Lowers the distinct values of `column` accordingly.
     fn apply(&self, known: Option<&ColumnStatistics>, column: &mut ColumnEstimate) -> Option<f64> {
         let share = match (self.values, &self.keys, known) {
@@ -133,6 +96,21 @@ impl<'a> Allowed<'a> {
         column.distinct =
             self.values.map_or(column.distinct * share, |values| values.len() as f64).clamp(1.0, column.distinct);
         Some(share * known.map_or(1.0, |known| known.valid))
+    }
+}
+
+/// The part of a table that the conditions on its rising columns leave.
+struct Stretch {
+    share: f64,
+    /// Where it begins and ends, from 0 to 1.
+    ranks: Option<(f64, f64)>,
+}
+
+impl Stretch {
+    fn narrow(&mut self, share: f64, ranks: Option<(f64, f64)>) {
+        if share < self.share {
+            *self = Stretch { share, ranks };
+        }
     }
 }
 
@@ -150,32 +128,48 @@ impl TableStatistics {
             return None;
         }
         let table = &*source.table;
+        let mut predicates = Cow::Borrowed(predicates);
+        let mut others = Vec::from_iter(others);
+        others.retain(|condition| of_decimal(table, condition).map(|found| predicates.to_mut().push(found)).is_none());
+        let predicates = &*predicates;
         let times = table.stored_time().and_then(|time| Allowed::of(time, predicates).keys);
-        let (rows, time_span) = self.rows_within(&source.chunks, times.as_ref(), now_us);
+        let (rows, time_range) = self.rows_within(&source.chunks, times.as_ref(), now_us);
         let mut estimate = Estimate::of_rows(rows, schema, Confidence::Counted);
         estimate.is_spread = table.hypertable.is_some() || table.is_partitioned();
         let (sort, mut share) = (table.layout().sort, 1.0);
-        for (field, column) in schema.fields().iter().zip(&mut estimate.columns) {
+        let by_time = if times.is_some() { rows / self.rows.max(1.0) } else { 1.0 };
+        let (mut stretch, mut rising) = (Stretch { share: by_time, ranks: None }, Vec::new());
+        for (at, (field, column)) in schema.fields().iter().zip(&mut estimate.columns).enumerate() {
+            column.origin = Origin { has_events: table.hypertable.is_some(), ..Origin::of(self.rows) };
             let Some(id) = table.column(field.name()).map(|column| column.id) else { continue };
             let (known, mut allowed) = (self.columns.get(&id).map(|known| &**known), Allowed::of(id, predicates));
+            let (mut range, wanted) = (known.and_then(|known| known.range), allowed.range());
             if let Some(known) = known {
-                column.distinct = known.distinct;
-                match (field.data_type(), &known.quantiles[..]) {
-                    (DataType::Utf8, _) => column.bytes = known.text_bytes + size_of::<i32>() as f64,
-                    (DataType::Timestamp(..), [min, .., max]) => column.span = Some(max.abs_diff(*min) as f64),
-                    _ => {}
+                (column.distinct, column.is_even) = (known.distinct, known.is_even);
+                column.is_rising =
+                    if column.origin.has_events { known.rises_with_time } else { known.rises_with_position };
+                if *field.data_type() == DataType::Utf8 {
+                    column.bytes = known.text_bytes + size_of::<i32>() as f64;
                 }
             }
             column.is_clustered = sort.len() > 1 && sort[0] == id;
             if Some(id) == table.stored_time() {
-                let unit = if *field.data_type() == DataType::Date32 { US_PER_DAY } else { 1 };
-                column.span = time_span.map(|span| span * unit as f64);
-                if allowed.keys.take().is_some() {
-                    column.distinct = (column.distinct * rows / self.rows.max(1.0)).max(1.0);
-                }
+                (range, allowed.keys) = (time_range, None);
+                column.distinct = (column.distinct * known.map_or(1.0, |_| by_time)).max(1.0);
             }
-            share *=
-                allowed.apply(known, column).map_or(1.0, |own| (own * concentration(table, id, &allowed)).min(1.0));
+            let own = allowed.apply(known, column);
+            share *= own.map_or(1.0, |own| (own * concentration(table, id, &allowed)).min(1.0));
+            let (min, max) = wanted.unwrap_or((i64::MIN, i64::MAX));
+            set_range(column, field.data_type(), range.map(|all| (all.0.max(min), all.1.min(max))));
+            match (known.filter(|_| column.is_rising), own) {
+                (Some(known), Some(own)) => {
+                    // The narrowest of these conditions implies the others.
+                    share /= own.max(stretch.share).clamp(f64::MIN_POSITIVE, 1.0);
+                    stretch.narrow(own, wanted.filter(|_| column.range.is_some()).map(|keys| known.ranks_of(keys)));
+                }
+                (Some(known), None) if wanted.is_none() => rising.push((at, known)),
+                _ => {}
+            }
         }
         if table.is_partitioned() {
             // The same conditions have excluded the other partitions.
@@ -183,13 +177,42 @@ impl TableStatistics {
         }
         if !others.is_empty() {
             let schema = DFSchema::try_from(schema.clone()).ok()?;
-            share *= others.iter().map(|condition| selectivity(condition, &schema, &estimate)).product::<f64>();
+            for condition in &others {
+                let own =
+                    self.null_share(table, condition).unwrap_or_else(|| selectivity(condition, &schema, &estimate));
+                let read = condition.column_refs();
+                let rises = |name: &String| rising.iter().any(|(at, _)| schema.field(*at).name() == name);
+                if read.len() == 1 && read.iter().all(|column| rises(&column.name)) {
+                    stretch.narrow(own, None);
+                }
+                share *= own;
+            }
+        }
+        for (at, known) in rising.into_iter().filter(|_| stretch.share < 1.0) {
+            let column = &mut estimate.columns[at];
+            column.narrow(stretch.share);
+            if let Some(keys) = stretch.ranks.and_then(|ranks| known.keys_at(ranks)) {
+                column.is_even = known.is_even;
+                set_range(column, schema.field(at).data_type(), Some(keys));
+            }
         }
         Some(if predicates.is_empty() && others.is_empty() { estimate } else { filtered(estimate, share) })
     }
 
-    /// The rows of the chunks at these times, and the time from the first of them to the last.
-    fn rows_within(&self, chunks: &[Arc<ChunkDef>], times: Option<&TimeRanges>, now_us: i64) -> (f64, Option<f64>) {
+    /// The share of rows that pass `IS NULL`.
+    fn null_share(&self, table: &TableDef, condition: &Expr) -> Option<f64> {
+        let Expr::IsNull(tested) = condition else { return None };
+        let known = self.columns.get(&table.column(&tested.try_as_col()?.name)?.id)?;
+        Some((1.0 - known.valid).max(NULL_SHARE_MIN))
+    }
+
+    /// The rows of the chunks at these times, and the first and the last of their times.
+    fn rows_within(
+        &self,
+        chunks: &[Arc<ChunkDef>],
+        times: Option<&TimeRanges>,
+        now_us: i64,
+    ) -> (f64, Option<(i64, i64)>) {
         let (mut rows, mut first, mut last) = (0.0, i64::MAX, i64::MIN);
         let all = TimeRanges::all();
         for chunk in chunks {
@@ -211,8 +234,26 @@ impl TableStatistics {
             }
             rows += count * f64::min(covered / (max.abs_diff(min) as f64 + 1.0), 1.0);
         }
-        (rows, (first <= last).then(|| last.abs_diff(first) as f64))
+        (rows, (first <= last).then_some((first, last)))
     }
+}
+
+/// A comparison of a decimal column with a constant, in floats. That is too rough for a scan, but it is how decimals are sampled.
+fn of_decimal(table: &TableDef, condition: &Expr) -> Option<ColumnPredicate> {
+    let Expr::BinaryExpr(both) = condition else { return None };
+    let ScalarValue::Decimal128(Some(digits), _, scale) = *both.right.as_literal()? else { return None };
+    let kind = compared(both.op, Scalar::Float(digits as f64 / 10_f64.powi(scale.into())))?;
+    Some(ColumnPredicate { column: table.column(&both.left.try_as_col()?.name)?.id, kind })
+}
+
+/// Only integers, dates and times get one.
+fn set_range(column: &mut ColumnEstimate, ty: &DataType, keys: Option<(i64, i64)>) {
+    let Some((min, max)) = keys.filter(|(min, max)| min <= max && (ty.is_integer() || ty.is_temporal())) else {
+        return;
+    };
+    let unit = if *ty == DataType::Date32 { US_PER_DAY as f64 } else { 1.0 };
+    column.range = Some((min as f64 * unit, max as f64 * unit));
+    column.distinct = column.distinct.min(max.abs_diff(min) as f64 + 1.0);
 }
 
 /// How many times more common some values of the space column are in the chunks that can hold them than in the whole table.

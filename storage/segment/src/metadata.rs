@@ -1,7 +1,6 @@
 //! What the footer and the directory of series tell about rows, for readers that want that in place of the rows.
 
 use super::columns::{Stored, comparable, restore};
-use super::read::last_rows_of;
 use super::{OpenSegment, PAGE_ROWS, Selection, series};
 use crate::address::PartView;
 use crate::error::Result;
@@ -10,8 +9,9 @@ use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, UInt64Ar
 use arrow::compute::{cast, nullif};
 use arrow::datatypes::{DataType, Float64Type, Int64Type};
 use parquet::arrow::arrow_reader::statistics::StatisticsConverter;
-use proto::{ColumnMetadata, MetadataSink, PartsMetadata, ScanTally};
+use proto::{ColumnMetadata, CommitSeq, LastPoint, MetadataSink, PartsMetadata, ScanTally};
 use std::ops::Range;
+use std::sync::Arc;
 
 impl OpenSegment {
     /// Offers the row groups to the sink, and returns the rows of those that it declines. The reader's snapshot has all commits of
@@ -49,7 +49,8 @@ impl OpenSegment {
         declined
     }
 
-    fn described(&self, wanted: &ScanColumn) -> Option<ColumnMetadata> {
+    /// What the footer says about the column in each row group.
+    pub fn described(&self, wanted: &ScanColumn) -> Option<ColumnMetadata> {
         let (root, ty) = (self.root(wanted.id)?, wanted.value_type());
         let field = self.field(wanted.id).filter(|field| field.data_type() == ty && !ty.is_nested())?;
         let (groups, stored) = (self.parquet().row_groups(), self.columns[root].stored);
@@ -96,6 +97,45 @@ impl OpenSegment {
     pub fn is_untied(&self) -> bool {
         series::is_untied(self.parquet())
     }
+}
+
+/// Whether the last rows of its series are all that `last_point` wants of the segment, and the reader sees it whole.
+pub fn tells_last(
+    segment: &OpenSegment,
+    view: &PartView,
+    projection: &Projection,
+    last_point: &LastPoint,
+    snapshot: CommitSeq,
+) -> bool {
+    let by_series = segment.record.sort.split_last().is_some_and(|(time, keys)| {
+        *time == last_point.time && last_point.of.iter().all(|column| keys.contains(column))
+    });
+    let whole = segment.record.seq_max <= snapshot.0 && view.hidden.is_none() && !projection.addresses();
+    let untied = !last_point.ties || series::is_untied(segment.parquet());
+    by_series && whole && untied && series::place(segment.parquet()).is_some()
+}
+
+/// The last row of each series, of a segment that tells them.
+///
+/// # Errors
+/// When the directory of series cannot be read.
+pub fn last_rows(segment: &OpenSegment, projection: &Projection, tally: &ScanTally) -> Result<Option<RecordBatch>> {
+    let Some(entries) = segment.last_rows(tally)? else { return Ok(None) };
+    tally.rows_read.add(entries.num_rows());
+    tally.rows_skipped_by_last.add(segment.record.rows as usize - entries.num_rows());
+    last_rows_of(segment, &entries, projection).map(Some)
+}
+
+/// Entries of the directory of series as the reader wants them.
+pub(super) fn last_rows_of(
+    segment: &OpenSegment,
+    entries: &RecordBatch,
+    projection: &Projection,
+) -> Result<RecordBatch> {
+    projection.batch(entries.num_rows(), |wanted| {
+        let root = segment.root(projection.columns[wanted].id)?;
+        Some(restore(segment.columns[root].stored, Arc::clone(entries.column(root))))
+    })
 }
 
 /// NULL for bounds that no row may have: shortened texts, and zeros, which Parquet gives a sign of its own.

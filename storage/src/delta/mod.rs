@@ -35,7 +35,7 @@ mod view;
 mod watermarks;
 
 pub(crate) use block::{DeltaBlock, DeltaWrite};
-pub(crate) use column::{compact, integers, is_integer};
+pub(crate) use column::{Bounds, compact, integers, is_integer};
 pub(crate) use dictionary::{Dictionary, SharedEntries};
 pub(crate) use intake::Intakes;
 pub(crate) use lookup::KeyLookup;

@@ -36,6 +36,12 @@ SELECT region, sum(value) FROM readings JOIN devices ON device = id JOIN sites U
 
 SELECT value FROM readings JOIN devices ON device = id JOIN sites USING (site) WHERE region = 'r1' AND value + site < 12 ORDER BY 1
 
+SELECT site, n FROM sites JOIN (SELECT time_bucket(2, value) v, count(*) n FROM readings GROUP BY 1) r ON v = site WHERE region = 'r2' ORDER BY 1
+
+WITH sums AS (SELECT device, sum(value) FROM readings GROUP BY 1) SELECT device FROM sums WHERE sum = (SELECT max(sum) FROM sums)
+
+SELECT count(*) FROM (SELECT generate_series(site, 2000) n FROM sites) many JOIN readings ON value = n WHERE value < 3000
+
 SELECT count(*) FROM readings JOIN sites ON value BETWEEN site * 10 AND site * 10 + 2
 
 WITH RECURSIVE r (n) AS (SELECT 0 UNION ALL SELECT site FROM r JOIN sites ON site = n + 3) SELECT sum(n) FROM r

@@ -5,11 +5,15 @@
 //! | The first n rows or buckets by time; `min`, `max`, `first` and `last` by time | One time slice | `slices` |
 //! | The first n rows of a join, in the order of one side | 2 n rows of that side, or more if few are expected to match | `rows` |
 //! | n rows with `SKIP LOCKED` | n + 8 rows | `rows` |
+//! | n rows `WITH TIES` | 2 n + 8 rows | `rows` |
+//! | A time that is compared with a subquery | None: the subquery runs before the rest is planned | `time_bounds` |
 
 mod rows;
 mod slices;
+mod time_bounds;
 
 use crate::logical::{Estimator, Scans};
+use arrow::datatypes::FieldRef;
 use datafusion::common::Result;
 use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{Expr, LogicalPlan, Sort, TableScan};
@@ -30,7 +34,10 @@ pub trait Sources {
     /// Whether the node adds the results of a subquery to each row of its only input.
     fn is_apply(&self, node: &LogicalPlan) -> bool;
 
-    /// How many time slices the table has, if this column is its time.
+    /// Whether the table is a plain one, and its sealed rows are in the order of this column.
+    fn is_sorted_by(&self, scan: &TableScan, column: &str) -> bool;
+
+    /// How many time slices the table has, if this column is its time. Range partitions count as slices of their key.
     fn slices_count(&self, scan: &TableScan, column: &str) -> Option<usize>;
 
     fn sliced(&self, scan: TableScan, slices: Slices) -> TableScan;
@@ -41,21 +48,29 @@ pub trait Sources {
     fn skipped_rows_max(&self, condition: &Expr) -> Option<usize>;
 }
 
+/// Makes a parameter, given its position after those that the plan has.
+pub type NewParameter<'a> = dyn Fn(usize, FieldRef) -> Result<Expr> + 'a;
+
 /// The plan with guesses, if any part of it gets some.
 ///
 /// # Errors
 /// None that a valid plan would cause.
-pub fn widened(plan: &LogicalPlan, sources: &dyn Sources, scans: &Scans<'_>) -> Result<Option<LogicalPlan>> {
+pub fn widened(
+    plan: &LogicalPlan,
+    sources: &dyn Sources,
+    scans: &Scans<'_>,
+    parameter: &NewParameter<'_>,
+) -> Result<Option<LogicalPlan>> {
     let may_apply = |node: &LogicalPlan| match node {
         LogicalPlan::Sort(sort) => sort.fetch.is_some(),
         LogicalPlan::Aggregate(aggregate) => aggregate.group_expr.is_empty(),
-        _ => false,
+        _ => matches!(node, LogicalPlan::Window(_) | LogicalPlan::Subquery(_)),
     };
     if !any_node(plan, may_apply) {
         return Ok(None);
     }
     let new = Guesser { sources, estimator: Estimator::new(scans) }.everywhere(plan.clone())?;
-    Ok(new.transformed.then_some(new.data))
+    Ok(time_bounds::computed_first(&new.data, sources, parameter)?.or(new.transformed.then_some(new.data)))
 }
 
 struct Guesser<'a> {
@@ -69,6 +84,9 @@ impl Guesser<'_> {
             let new = match &node {
                 LogicalPlan::Sort(sort) => self.of_sort(sort)?,
                 LogicalPlan::Aggregate(aggregate) => self.ends_of_time(aggregate)?,
+                LogicalPlan::Filter(filter) if matches!(*filter.input, LogicalPlan::Window(_)) => {
+                    self.first_ranks(filter)?
+                }
                 LogicalPlan::Filter(filter) => self.unlocked_rows(filter)?,
                 _ => None,
             };

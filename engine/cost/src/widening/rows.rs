@@ -1,9 +1,12 @@
-//! Guesses of how many sorted rows a query needs: of one side of a join, or to find some that nobody has locked.
+//! Guesses of how many sorted rows a query needs: of one side of a join, for its first ranks, or to find some that nobody has locked.
 
 use super::{Guesser, ROWS_MAX, growing, position, row_wise_input};
+use crate::ROWS_MIN;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
-use datafusion::common::{Column, JoinType, Result};
-use datafusion::logical_expr::{Expr, ExprSchemable, Filter, LogicalPlan, SkipType, Sort, SortExpr};
+use datafusion::common::{Column, JoinType, Result, ScalarValue};
+use datafusion::logical_expr::{
+    BinaryExpr, Expr, ExprSchemable, Filter, LogicalPlan, Operator, SkipType, Sort, SortExpr,
+};
 use exec::widening::{Enough, FirstRows, GROWTH, Widening};
 use functions::effects::{Rewrite, may};
 use semantics::plans::any_node;
@@ -12,6 +15,8 @@ use std::sync::Arc;
 
 /// A smaller side is joined sooner than a guess has been to its node and back. Tests cross the limit with few rows.
 const SIDE_ROWS_MIN: f64 = if cfg!(debug_assertions) { 16.0 } else { 5_000.0 };
+/// A row of a guess costs as much as so many rows of a plain join, since it is sorted and visits the coordinator.
+const SORTED_ROW_COST: usize = if cfg!(debug_assertions) { 2 } else { 100 };
 /// Each guess may have to read all of the other side.
 const JOIN_GUESSES_MAX: usize = 3;
 
@@ -41,18 +46,26 @@ impl Guesser<'_> {
     fn counts(&self, sort: &Sort, side: &Side<'_>, count: usize) -> Vec<usize> {
         let (own, joined) = (self.estimator.of(side.plan), self.estimator.of(&sort.input));
         let (factor, guesses_count) = match joined.is_guessed() {
+            _ if any_beside(&sort.input, &side.path[1..], &|node| self.filters_many_groups(node)) => return Vec::new(),
             false if own.rows * (count as f64) < joined.rows.powi(2) => {
                 ((own.rows / joined.rows).round().max(1.0), JOIN_GUESSES_MAX)
             }
             // A condition on another side may leave so few rows that it is better to begin there.
-            _ if filters_others(&sort.input, &side.path[1..]) => return Vec::new(),
+            _ if any_beside(&sort.input, &side.path[1..], &is_filter) => return Vec::new(),
             // Few rows are expected to match, but without a condition that estimate is often wrong.
             false => (1.0, 1),
             true => (1.0, JOIN_GUESSES_MAX),
         };
         let rows = if own.is_guessed() { f64::INFINITY } else { own.rows };
-        let is_useful = |guess: &usize| rows >= SIDE_ROWS_MIN && *guess <= ROWS_MAX.min(rows as usize / 2);
+        let is_useful =
+            |guess: &usize| rows >= SIDE_ROWS_MIN && *guess <= ROWS_MAX.min(rows as usize / SORTED_ROW_COST);
         growing((2.0 * count as f64 * factor) as usize).take(guesses_count).take_while(is_useful).collect()
+    }
+
+    /// Nothing is known of how many groups pass a `HAVING`, and each guess that fails may have computed them all.
+    fn filters_many_groups(&self, node: &LogicalPlan) -> bool {
+        let below = std::iter::successors(Some(node), |node| row_wise_input(node)).last().unwrap_or(node);
+        is_filter(node) && matches!(below, LogicalPlan::Aggregate(_)) && self.estimator.of(below).cost >= ROWS_MIN
     }
 
     /// The table below the deepest join from which the first key of the sort comes.
@@ -112,6 +125,16 @@ impl Guesser<'_> {
         Ok(FirstRows { input: self.everywhere(LogicalPlan::Sort(sort))?.data, count, tie_keys }.node())
     }
 
+    /// `WITH TIES` is a condition on `rank()`. If a guess has n rows and ends between two different keys, all other rows rank lower.
+    pub(super) fn first_ranks(&self, filter: &Filter) -> Result<Option<LogicalPlan>> {
+        let Some((side, count)) = ranked_side(filter) else { return Ok(None) };
+        let plain = LogicalPlan::Filter(filter.clone());
+        let guess = |count| replaced(plain.clone(), &side.path, &self.first_rows(&side, count)?);
+        let counts = growing(2 * count + GROWTH).take_while(|count| *count <= ROWS_MAX);
+        let guesses = counts.map(guess).collect::<Result<_>>()?;
+        Ok(Some(Widening { guesses, plain, enough: Enough::Rows(count) }.node()))
+    }
+
     /// A guess ends between two different keys. So the next one begins with the same rows, and no row is tried twice.
     pub(super) fn unlocked_rows(&self, filter: &Filter) -> Result<Option<LogicalPlan>> {
         let Some(skipped_max) = self.sources.skipped_rows_max(&filter.predicate) else { return Ok(None) };
@@ -139,6 +162,24 @@ impl Side<'_> {
     }
 }
 
+/// The table and the n of `rank() OVER (ORDER BY …) <= n`.
+fn ranked_side(filter: &Filter) -> Option<(Side<'_>, usize)> {
+    let LogicalPlan::Window(window) = filter.input.as_ref() else { return None };
+    let [call] = &window.window_expr[..] else { return None };
+    let Expr::WindowFunction(call) = call.clone().unalias_nested().data else { return None };
+    let Expr::BinaryExpr(BinaryExpr { left, op: Operator::LtEq, right }) = &filter.predicate else { return None };
+    let (Expr::Cast(rank), Some(ScalarValue::Int64(Some(count)))) = (left.as_ref(), right.as_literal()) else {
+        return None;
+    };
+    let count = usize::try_from(*count).ok().filter(|count| (1..ROWS_MAX / GROWTH).contains(count))?;
+    let side = Side { plan: &window.input, path: vec![0, 0], keys: call.params.order_by.clone(), needs_ties: true };
+    let is_rank = call.fun.name() == "rank"
+        && call.params.partition_by.is_empty()
+        && position(&rank.expr, &filter.input)? == side.plan.schema().fields().len();
+    let has_keys = side.keys.first()?.expr.any_column_refs() && side.keys.iter().all(|key| is_movable(key, side.plan));
+    (is_rank && has_keys && is_table(side.plan) && side.can_tell_ties()).then_some((side, count))
+}
+
 fn is_movable(key: &SortExpr, input: &LogicalPlan) -> bool {
     let has_subquery = key.expr.exists(|part| Ok(matches!(part, Expr::ScalarSubquery(_))));
     may(Rewrite::Move, &key.expr, input.schema()) && matches!(has_subquery, Ok(false))
@@ -148,12 +189,16 @@ fn is_table(plan: &LogicalPlan) -> bool {
     matches!(plan, LogicalPlan::TableScan(_)) || row_wise_input(plan).is_some_and(is_table)
 }
 
-/// Whether an input beside the path has a condition.
-fn filters_others(plan: &LogicalPlan, path: &[usize]) -> bool {
+fn is_filter(node: &LogicalPlan) -> bool {
+    matches!(node, LogicalPlan::Filter(_))
+}
+
+/// Whether an input beside the path has such a node.
+fn any_beside(plan: &LogicalPlan, path: &[usize], is: &dyn Fn(&LogicalPlan) -> bool) -> bool {
     let Some((next, rest)) = path.split_first() else { return false };
     plan.inputs().into_iter().enumerate().any(|(number, input)| match number == *next {
-        true => filters_others(input, rest),
-        false => any_node(input, |node| matches!(node, LogicalPlan::Filter(_))),
+        true => any_beside(input, rest, is),
+        false => any_node(input, is),
     })
 }
 

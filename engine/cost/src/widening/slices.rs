@@ -10,7 +10,7 @@ use functions::effects::{Rewrite, may};
 use semantics::plans::projected;
 use std::sync::Arc;
 
-/// A column that follows the time of a hypertable.
+/// A column that follows the time of a hypertable. The key of range partitions is one too, and that of a plain table has one slice.
 #[derive(Clone, Copy)]
 struct Time {
     slices_count: usize,
@@ -28,10 +28,13 @@ impl Guesser<'_> {
         Ok(Some(Widening { guesses, plain: LogicalPlan::Sort(sort.clone()), enough: Enough::Rows(wanted) }))
     }
 
-    /// Each end of time is searched by itself.
+    /// Each end of time is searched by itself, because a best-first scan has one direction.
     pub(super) fn ends_of_time(&self, aggregate: &Aggregate) -> Result<Option<LogicalPlan>> {
         let ends = aggregate.aggr_expr.iter().map(|call| self.end(call, &aggregate.input)).collect::<Option<Vec<_>>>();
         let Some(ends) = ends.filter(|_| aggregate.group_expr.is_empty()) else { return Ok(None) };
+        if ends.iter().all(|(time, is_newest)| time.slices_count < SLICES_RATIO_MIN && *is_newest == ends[0].1) {
+            return Ok(None);
+        }
         let mut parts = Vec::new();
         for are_newest in [false, true] {
             let calls = aggregate.aggr_expr.iter().zip(&ends).filter(|(_, (_, end))| *end == are_newest);
@@ -40,7 +43,11 @@ impl Guesser<'_> {
                 let plain =
                     LogicalPlan::Aggregate(Aggregate::try_new(Arc::clone(&aggregate.input), Vec::new(), calls)?);
                 let guesses = self.by_slices(&plain, ends[0].0, are_newest)?;
-                parts.push(Widening { guesses, plain, enough: Enough::Values }.node());
+                parts.push(if guesses.is_empty() {
+                    plain
+                } else {
+                    Widening { guesses, plain, enough: Enough::Values }.node()
+                });
             }
         }
         let [oldest, newest] = &parts[..] else { return Ok(parts.pop()) };
@@ -80,8 +87,10 @@ impl Guesser<'_> {
     fn time_at(&self, at: usize, plan: &LogicalPlan) -> Option<Time> {
         match plan {
             LogicalPlan::TableScan(scan) if scan.fetch.is_none() => {
-                let slices_count = self.sources.slices_count(scan, plan.schema().field(at).name())?;
-                (slices_count >= SLICES_RATIO_MIN).then_some(Time { slices_count, is_bucket: false })
+                let column = plan.schema().field(at).name();
+                let count = self.sources.slices_count(scan, column).filter(|count| *count >= SLICES_RATIO_MIN);
+                let slices_count = count.or_else(|| self.sources.is_sorted_by(scan, column).then_some(1))?;
+                Some(Time { slices_count, is_bucket: false })
             }
             LogicalPlan::Projection(own) => self.time(&own.expr[at], &own.input),
             LogicalPlan::Aggregate(own) => {

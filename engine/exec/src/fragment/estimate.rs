@@ -17,7 +17,7 @@ pub struct Estimate {
     /// The work of the operator and its inputs, in rows handled.
     pub cost: f64,
     pub confidence: Confidence,
-    /// Whether rows of a hypertable or a partitioned table are among its inputs. They may be on several nodes.
+    /// Whether the rows may be on several nodes, as those of a hypertable or a partitioned table are.
     pub is_spread: bool,
     /// One for each output column.
     pub columns: Vec<ColumnEstimate>,
@@ -34,14 +34,36 @@ pub enum Confidence {
 
 #[derive(Debug, Clone, Copy)]
 pub struct ColumnEstimate {
-    /// How many values the rows draw from; at least 1. A condition on another column does not lower it, so it may exceed the rows.
+    /// How many values the rows draw from; at least 1. A condition on an unrelated column does not lower it, so it may exceed the rows.
     pub distinct: f64,
     /// The mean size of a value.
     pub bytes: f64,
-    /// The greatest value minus the least, for times in microseconds.
-    pub span: Option<f64>,
+    /// The least and the greatest value. Dates and times are in microseconds.
+    pub range: Option<(f64, f64)>,
+    /// The values are spread evenly over that range.
+    pub is_even: bool,
+    /// It grows along with the other rising columns of its origin, as the key, the date and the year of a calendar do.
+    pub is_rising: bool,
+    pub origin: Origin,
     /// Segments are sorted by it, so equal values follow each other.
     pub is_clustered: bool,
+}
+
+/// The table or the aggregation that a column comes from.
+#[derive(Debug, Clone, Copy)]
+pub struct Origin {
+    /// Tells the origins of one operator's columns apart.
+    pub number: u32,
+    /// Before any condition.
+    pub rows: f64,
+    /// Whether it is a hypertable.
+    pub has_events: bool,
+}
+
+impl Origin {
+    pub fn of(rows: f64) -> Origin {
+        Origin { number: 0, rows, has_events: false }
+    }
 }
 
 impl Estimate {
@@ -67,6 +89,13 @@ impl ColumnEstimate {
             DataType::Boolean => (distinct.min(2.0), 1),
             _ => (distinct, ty.primitive_width().unwrap_or(VALUE_BYTES)),
         };
-        ColumnEstimate { distinct, bytes: bytes as f64, span: None, is_clustered: false }
+        let (bytes, origin) = (bytes as f64, Origin::of(distinct));
+        ColumnEstimate { distinct, bytes, range: None, is_even: false, is_rising: false, origin, is_clustered: false }
+    }
+
+    /// Leaves this share of the values, in an unknown part of their range.
+    pub fn narrow(&mut self, share: f64) {
+        self.distinct = (self.distinct * share).max(1.0);
+        self.is_even &= share > 0.5;
     }
 }

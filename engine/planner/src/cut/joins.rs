@@ -2,19 +2,22 @@
 //!
 //! 1. Rows that match are on one node: it joins there.
 //! 2. One side may go to the nodes of the other: it is sent along, unless statistics say that it is too large. If it turns out
-//!    to be, the plan is cut again.
-//! 3. Both sides are large: the nodes send each other their rows (`shuffle`), and join what they got.
+//!    to be, the plan is cut again, and the other side is tried if that seems small.
+//! 3. Both sides are large: the nodes send each other their rows (`shuffle`), and join what they got. First the coordinator
+//!    looks whether a side has few rows after all.
 //! 4. The coordinator joins. If the side it reads first is small, the other is told which rows can match.
 
-use super::cutter::{Cutter, ordered_inputs};
+use super::cutter::{Cutter, one_stream, ordered_inputs};
 use super::placement::{Piece, cannot_travel, limits_all};
+use super::shuffles::refused;
 use crate::exchange::broadcast::SentRows;
-use crate::exchange::build_side::{BYTES_MAX, CollectedExec};
-use crate::exchange::runtime_filter::traced;
-use crate::exchange::runtime_inputs::{KeyFilter, Matching};
+use crate::exchange::build_side::{BYTES_MAX, CollectedExec, Seen};
+use crate::exchange::runtime_filter::{traced, traced_into_sides};
+use crate::exchange::runtime_inputs::{KeyFilter, Matching, Outcome, whole};
 use crate::join::{Join, SENT_ROWS_MAX, Side};
 use cost::build_weight;
 use datafusion::common::Result;
+use datafusion::common::tree_node::TreeNode;
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion::physical_plan::repartition::RepartitionExec;
@@ -29,8 +32,13 @@ use std::sync::Arc;
 
 /// How many times too high an estimate is expected to be at most.
 const OVERESTIMATE_MAX: f64 = 4.0;
+/// A side with a higher estimate is still sent if it has one part in so many of the limit. Looking for that costs little.
+const UNEXPECTED_PART: usize = 8;
+/// After a side was too large to be sent, the other is tried if its estimate is at most this share of the limit.
+const SECOND_CHOICE_SHARE: f64 = 0.5;
 
 /// One input of a join.
+#[derive(Clone)]
 pub(crate) struct Input {
     /// Where its streams meet for the join.
     pub exchange: Option<Plan>,
@@ -60,6 +68,19 @@ impl Input {
             // The limits of a join without keys or ranges are too low for an estimate to decide, and a try is cheap.
             _ => join.rows_max() == SENT_ROWS_MAX && self.excess(join) > OVERESTIMATE_MAX,
         }
+    }
+
+    /// Whether it was tried after the other side, and both have too many rows.
+    pub fn is_refused_second(&self) -> bool {
+        self.piece.plan.downcast_ref::<CollectedExec>().is_some_and(|rows| rows.is_second_choice && rows.is_refused())
+    }
+
+    /// Whether all its rows have been collected, so that its estimate no longer matters.
+    fn is_in_hand(&self) -> bool {
+        self.piece
+            .plan
+            .downcast_ref::<CollectedExec>()
+            .is_some_and(|rows| matches!(rows.collected.known(), Some(Seen::All(_))))
     }
 
     pub fn streams(&self) -> usize {
@@ -109,7 +130,7 @@ impl Cutter<'_> {
             _ if let Some(why) = cannot_travel(plan) => why,
             _ if limits_all(plan) => "one limit over all data nodes is wanted".to_owned(),
             _ if self.scope.context.settings.shuffle == Shuffling::On
-                && let Some(shuffled) = self.shuffled(plan, join, &inputs, None)? =>
+                && let Some(shuffled) = self.shuffled(plan, join, &inputs, [None, None])? =>
             {
                 return Ok(shuffled);
             }
@@ -122,8 +143,14 @@ impl Cutter<'_> {
                     Ok(shards) => return Ok(Piece { plan: as_they_are(inputs)?, shards: Some(shards) }),
                     Err(why) => match self.side_to_send(join, &inputs) {
                         Some(side) => return self.send(plan, join, side, inputs),
+                        None if let Some((side, inputs)) = self.second_choice(join, &inputs)? => {
+                            return self.send(plan, join, side, inputs);
+                        }
                         None if self.both_large(join, &inputs) => {
-                            let few = self.perhaps_few(join, &inputs[0], &why)?;
+                            let few = [
+                                self.perhaps_few(join, Side::Left, &inputs, &why)?,
+                                self.perhaps_few(join, Side::Right, &inputs, &why)?,
+                            ];
                             match self.shuffled(plan, join, &inputs, few)? {
                                 Some(shuffled) => return Ok(shuffled),
                                 None => why,
@@ -169,6 +196,39 @@ impl Cutter<'_> {
         self.scope.shortcuts().attempt(Shortcut::BroadcastJoins, side)
     }
 
+    /// If one side was too large to be sent: the other, and the inputs with the first one back on its nodes.
+    fn second_choice(&mut self, join: &Join, inputs: &[Input; 2]) -> Result<Option<(Side, [Input; 2])>> {
+        let first = [Side::Left, Side::Right]
+            .into_iter()
+            .find_map(|side| Some((side, refused(&inputs[side as usize].piece.plan)?)));
+        let Some((first, remote)) = first else { return Ok(None) };
+        let (side, mut inputs) = (first.other(), inputs.clone());
+        let (kept, sent) = (&inputs[first as usize], &inputs[side as usize]);
+        let is_promising = !kept.is_refused_second()
+            && remote.fragment.runtime.inputs.is_empty()
+            && !matches!(remote.outcome(), Some(Outcome::Instead(_)))
+            && may_go(join, side, sent)
+            && sent.excess(join) <= SECOND_CHOICE_SHARE;
+        let shards =
+            sent.piece.shards.as_ref().filter(|_| self.scope.shortcuts().takes(Shortcut::AdaptiveJoins, is_promising));
+        let Some(shards) = shards else { return Ok(None) };
+        let again = whole(Arc::clone(&remote.fragment.plan), &remote.fragment.runtime)?;
+        let is_merged = again.is::<CoalescePartitionsExec>() && again.fetch().is_none();
+        let mut again = self.place(Arc::clone(if is_merged { again.children()[0] } else { &again }))?;
+        if again.shards.is_none() {
+            return Ok(None);
+        }
+        proto::mark!("query: the other side of a join is broadcast");
+        if kept.exchange.is_none() {
+            again.plan = one_stream(again.plan, false);
+        }
+        let mut rows =
+            CollectedExec::new(self.gather(Arc::clone(&sent.piece.plan), shards, false, "")?, join.rows_max());
+        rows.is_second_choice = true;
+        (inputs[first as usize].piece, inputs[side as usize].piece) = (again, Piece::local(Arc::new(rows)));
+        Ok(Some((side, inputs)))
+    }
+
     /// The rows of `side` go to the nodes of the other, when they are few.
     fn send(&mut self, plan: &Plan, join: &Join, side: Side, inputs: [Input; 2]) -> Result<Piece> {
         let [left, right] = inputs;
@@ -186,7 +246,7 @@ impl Cutter<'_> {
         };
         self.learn(join, side, &collected, &kept.piece.plan);
         let number = u32::try_from(self.sides.len()).expect("a statement of four billion joins is refused before");
-        let leaf = sent.spread(Arc::new(SentRows::new(number, collected.schema(), sent.estimate.clone())))?;
+        let leaf = sent.spread(Arc::new(SentRows::new(number, Arc::clone(&collected), sent.estimate.clone())))?;
         self.sides.push(collected);
         let shards = kept.piece.shards.take().map(|shards| join.sent(side, &shards));
         let kept = kept.joined(kept.piece.plan.clone())?;
@@ -228,12 +288,29 @@ impl Cutter<'_> {
         replace_children_if_necessary(Arc::clone(plan), joined)
     }
 
-    /// The left rows as the coordinator would read them: should they be few, that is better than a shuffle. `None` when
+    /// The rows of a side as the coordinator would read them: should they be few, that is better than a shuffle. `None` when
     /// they are known to be many.
-    fn perhaps_few(&mut self, join: &Join, left: &Input, why: &str) -> Result<Option<Plan>> {
-        let Some(shards) = left.piece.shards.as_ref().filter(|_| !left.is_too_large(join)) else { return Ok(None) };
-        let rows = self.gather(left.piece.plan.clone(), shards, left.ordered, why)?;
-        Ok(Some(Arc::new(CollectedExec::new(rows, join.rows_max()))))
+    fn perhaps_few(&mut self, join: &Join, side: Side, inputs: &[Input; 2], why: &str) -> Result<Option<Plan>> {
+        let (input, other) = (&inputs[side as usize], &inputs[side.other() as usize]);
+        let Some(shards) = input.piece.shards.as_ref().filter(|_| !other.is_refused_second()) else { return Ok(None) };
+        // These operators would do all their work twice.
+        let holds_rows = |node: &Plan| {
+            Ok(["AggregateExec", "SortExec", "ShuffledRows"].iter().any(|name| node.name().starts_with(name)))
+        };
+        let rows_max = if side == Side::Left && !input.is_too_large(join) {
+            join.rows_max()
+        } else if self.scope.shortcuts().allows(Shortcut::AdaptiveJoins)
+            && input.estimate.confidence != Confidence::Counted
+            && other.piece.shards.is_some()
+            && may_go(join, side, input)
+            && !input.piece.plan.exists(holds_rows)?
+        {
+            join.rows_max() / UNEXPECTED_PART
+        } else {
+            return Ok(None);
+        };
+        let rows = self.gather(input.piece.plan.clone(), shards, input.ordered, why)?;
+        Ok(Some(Arc::new(CollectedExec::new(rows, rows_max))))
     }
 
     /// Scans below `other` will be told the keys and ranges of `rows`, which are those of `side`. Whether there are any.
@@ -244,6 +321,8 @@ impl Cutter<'_> {
         };
         let before = self.filters.len();
         let schema = other.schema();
+        // A side that waits for keys must not be needed before them, and a join reads its left input first.
+        let traced = if side == Side::Left { traced_into_sides } else { traced };
         let mut tell = |column: usize, matching: Matching| {
             let filter = |scanned| KeyFilter { rows: Arc::clone(&rows.collected), matching: matching.clone(), scanned };
             self.filters.extend(traced(other, column).into_iter().map(filter));
@@ -269,13 +348,21 @@ fn sendable(join: &Join, side: Side, inputs: &[Input; 2]) -> bool {
         Side::Right => (&inputs[1], &inputs[0]),
     };
     let larger = build_weight(&sent.estimate) > build_weight(&kept.estimate) || sent.is_too_large(join);
+    may_go(join, side, sent)
+        && kept.piece.shards.is_some()
+        && (!larger || sent.is_in_hand())
+        && !too_many(&sent.piece.plan)
+}
+
+/// Whether the join gives the right rows if `sent`, which is its `side`, goes to all nodes.
+fn may_go(join: &Join, side: Side, sent: &Input) -> bool {
     // What is above may rely on its order, or on how its streams are made.
     let relied_on = side == Side::Right
         && join.is_inner()
         && (sent.joined(sent.piece.plan.clone()).is_ok_and(|plan| plan.output_ordering().is_some())
             || (sent.exchange.is_none()
                 && !matches!(sent.piece.plan.output_partitioning(), Partitioning::UnknownPartitioning(_))));
-    join.may_send(side) && kept.piece.shards.is_some() && !larger && !relied_on && !too_many(&sent.piece.plan)
+    join.may_send(side) && !relied_on
 }
 
 /// Whether its rows are known to be too many.

@@ -2,7 +2,6 @@
 //! gives way to the rows when the fragment leaves; it never travels and cannot be executed.
 
 use arrow::array::RecordBatch;
-use arrow::datatypes::SchemaRef;
 use datafusion::catalog::memory::MemorySourceConfig;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -22,14 +21,16 @@ use std::sync::Arc;
 pub(crate) struct SentRows {
     /// Which of the fragment's sides.
     pub side: u32,
+    /// The plan that collects them.
+    pub rows: Plan,
     pub estimate: Estimate,
     properties: Arc<PlanProperties>,
 }
 
 impl SentRows {
-    pub fn new(side: u32, schema: SchemaRef, estimate: Estimate) -> SentRows {
-        let properties = unordered(schema, 1);
-        SentRows { side, estimate, properties: Arc::new(properties) }
+    pub fn new(side: u32, rows: Plan, estimate: Estimate) -> SentRows {
+        let properties = unordered(rows.schema(), 1);
+        SentRows { side, rows, estimate, properties: Arc::new(properties) }
     }
 
     /// `plan` with `leaf` in the places of its sent rows.

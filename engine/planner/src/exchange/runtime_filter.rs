@@ -1,8 +1,11 @@
 //! Which scans a column comes from, where leaving out rows by that column below is leaving out the same rows above: a
 //! filter on the column, learnt while the statement runs, may then go down to the scans.
 
+use super::broadcast::SentRows;
+use super::build_side::CollectedExec;
 use super::remote::RemoteExec;
 use crate::join::{Join, Side};
+use datafusion::common::JoinType;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
@@ -38,23 +41,39 @@ pub(crate) fn keys_worth_listing(plan: &Plan, scanned: Traced) -> usize {
 
 /// The scans behind output column `index` of `plan`, as far as they can be told.
 pub(crate) fn traced(plan: &Plan, index: usize) -> Vec<Traced> {
-    let mut found = Vec::new();
+    let mut found = Found::default();
     trace(plan, index, &mut found);
-    found
+    found.scans
 }
 
-fn trace(plan: &Plan, index: usize, found: &mut Vec<Traced>) {
+/// The same, and also those behind the sides of joins that have yet to be collected.
+pub(crate) fn traced_into_sides(plan: &Plan, index: usize) -> Vec<Traced> {
+    let mut found = Found { enters_sides: true, ..Found::default() };
+    trace(plan, index, &mut found);
+    found.scans
+}
+
+#[derive(Default)]
+struct Found {
+    enters_sides: bool,
+    scans: Vec<Traced>,
+}
+
+fn trace(plan: &Plan, index: usize, found: &mut Found) {
     if let Some(scan) = plan.downcast_ref::<ChunkScan>() {
         let column = scan.columns[index].id;
         // The last row of a series among those with other values is not the last row.
         let kept = scan.last_point.as_ref().is_none_or(|last_point| last_point.of.contains(&column));
         if kept && scan.limit.is_none() {
-            found.push(Traced { scan: scan.scan, column });
+            found.scans.push(Traced { scan: scan.scan, column });
         }
         return;
     }
     if let Some(remote) = plan.downcast_ref::<RemoteExec>() {
         return trace(&remote.fragment.plan, index, found);
+    }
+    if let Some(sent) = plan.downcast_ref::<SentRows>() {
+        return trace(&sent.rows, index, found);
     }
     // Other rows would come in the places of those left out.
     if plan.fetch().is_some() {
@@ -64,6 +83,9 @@ fn trace(plan: &Plan, index: usize, found: &mut Vec<Traced>) {
         return trace_join(&join, index, found);
     }
     let below = match plan.name() {
+        _ if let Some(side) = plan.downcast_ref::<CollectedExec>() => {
+            (found.enters_sides && side.collected.known().is_none()).then_some(index)
+        }
         "ProjectionExec" | "FilterExec" => outputs(plan.as_ref()).get(index).copied().flatten(),
         "AggregateExec" => group_column(plan, index),
         "WindowAggExec" | "BoundedWindowAggExec" => Some(index).filter(|index| is_window_key(plan, *index)),
@@ -94,7 +116,7 @@ fn is_window_key(plan: &Plan, index: usize) -> bool {
     keys.is_some_and(|keys| keys.iter().any(is_it))
 }
 
-fn trace_join(join: &Join, index: usize, found: &mut Vec<Traced>) {
+fn trace_join(join: &Join, index: usize, found: &mut Found) {
     let Some((side, index)) = join.origin(index) else { return };
     if join.only_loses(side) {
         trace(join.input(side), index, found);
@@ -105,7 +127,7 @@ fn trace_join(join: &Join, index: usize, found: &mut Vec<Traced>) {
             Side::Left => (left, right),
             Side::Right => (right, left),
         };
-        if join.is_inner()
+        if matches!(join.kind, JoinType::Inner | JoinType::LeftSemi | JoinType::RightSemi)
             && column(own) == Some(index)
             && let Some(other) = column(other)
         {

@@ -2,18 +2,25 @@
 //!
 //! Single rows are drawn, because the rows of one page belong to few series. That decodes most pages of a segment, so a large table
 //! is represented by some of its segments and blocks. The choice is pseudorandom, and the same for the same files.
+//! The statistics of the oldest and the newest chunks show the ranges that such a sample misses.
 
 use super::{Stored, hull, projection_of, scalar_at};
 use crate::deletes;
+use crate::delta::{self, Bounds, is_integer};
 use crate::error::{Result, StorageError};
 use crate::store::Store;
 use proto::statistics::{ChunkExtent, ColumnSample, Sample, SampleRequest, sample_key};
-use proto::{CommitSeq, ReplicaId, Scalar};
+use proto::{ColumnId, CommitSeq, ReplicaId, Scalar, ScanTally};
 use roaring::RoaringBitmap;
+use segment::OpenSegment;
+use segment::projection::ScanColumn;
+use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 const CHUNKS_MAX: usize = 32;
 const SEGMENTS_MAX: usize = 32;
+/// How many segments and blocks stand for the oldest chunks, and as many for the newest.
+const END_PARTS_MAX: usize = 16;
 /// No further segment or block is chosen once the chosen ones have this many rows.
 const POPULATION_ROWS: u64 = 1 << 20;
 const SAMPLE_ROWS_MAX: u32 = 1 << 16;
@@ -40,7 +47,49 @@ impl Store {
                 }
             })?;
         }
-        Ok(Sample { chunks, columns })
+        if !columns.is_empty() {
+            self.note_ends(request, &chunks, &mut columns)?;
+        }
+        Ok(Sample { chunks, columns, population_rows: total as u64 })
+    }
+
+    fn note_ends(
+        &self,
+        request: &SampleRequest,
+        chunks: &[(ReplicaId, ChunkExtent)],
+        columns: &mut [ColumnSample],
+    ) -> Result<()> {
+        let timed = || chunks.iter().filter_map(|(id, extent)| Some((*id, extent.time.filter(|_| extent.rows > 0)?)));
+        let times = timed().map(|(_, (_, max))| max).min().zip(timed().map(|(_, (min, _))| min).max());
+        let Some((old, new)) = times.filter(|(old, new)| old < new) else { return Ok(()) };
+        for (end, time) in [old, new].into_iter().enumerate() {
+            let parts =
+                self.parts_of(timed().filter(|(_, (min, max))| (*min..=*max).contains(&time)).map(|(id, _)| id));
+            for (chunk, stored) in parts.iter().rev().step_by(parts.len().div_ceil(END_PARTS_MAX).max(1)) {
+                let open = match stored {
+                    Stored::Segment(segment, _) => {
+                        self.core.open_segment(*chunk, segment, &Arc::<ScanTally>::default())?
+                    }
+                    Stored::Block(_) => None,
+                };
+                for ((id, _), sample) in request.columns.iter().zip(&mut *columns) {
+                    let both = [sample.ends[end], integer_range(stored, open.as_deref(), *id)];
+                    sample.ends[end] = hull(both.into_iter().filter(Option::is_some));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The segments and blocks of the first of these chunks.
+    fn parts_of(&self, chunks: impl Iterator<Item = ReplicaId>) -> Vec<(ReplicaId, Stored)> {
+        let mut all = Vec::new();
+        for id in chunks.take(CHUNKS_MAX) {
+            if let Some(chunk) = self.core.state.lock().chunks.get(&id) {
+                all.extend(Stored::all_of(chunk, CommitSeq::MAX).map(|stored| (id, stored)));
+            }
+        }
+        all
     }
 
     /// Takes the lock for one chunk only, so that commits pass between chunks.
@@ -57,26 +106,31 @@ impl Store {
         let mut chunks = chunks.iter().filter(|(_, extent)| extent.rows > 0).collect::<Vec<_>>();
         // A larger chunk is more likely to come first.
         chunks.sort_by_cached_key(|(id, extent)| random(id.0.into(), 0) / extent.rows);
-        let mut all = Vec::new();
-        for (id, _) in chunks.into_iter().take(CHUNKS_MAX) {
-            let state = self.core.state.lock();
-            for stored in state.chunks.get(id).into_iter().flat_map(|chunk| Stored::all_of(chunk, CommitSeq::MAX)) {
-                let rank = random(all.len() as u64, 1) / u64::from(stored.rows_count().max(1));
-                all.push((rank, *id, stored));
-            }
-        }
-        all.sort_by_key(|(rank, ..)| *rank);
+        let mut all = self.parts_of(chunks.into_iter().map(|(id, _)| *id)).into_iter().enumerate().collect::<Vec<_>>();
+        all.sort_by_cached_key(|(at, (_, stored))| random(*at as u64, 1) / u64::from(stored.rows_count().max(1)));
         let (mut chosen, mut rows_count, mut segments_count) = (Vec::new(), 0, 0);
-        for (_, id, stored) in all {
+        for (at, (id, stored)) in all {
             rows_count += u64::from(stored.rows_count());
             segments_count += usize::from(matches!(stored, Stored::Segment(..)));
-            chosen.push((id, stored));
+            chosen.push((id, at, stored));
             if rows_count >= POPULATION_ROWS || segments_count == SEGMENTS_MAX {
                 break;
             }
         }
-        chosen
+        chosen.sort_by_key(|(id, at, _)| (*id, *at));
+        chosen.into_iter().map(|(id, _, stored)| (id, stored)).collect()
     }
+}
+
+/// By the statistics of a block, or of a segment that is `open`.
+fn integer_range(stored: &Stored, open: Option<&OpenSegment>, id: ColumnId) -> Option<(i64, i64)> {
+    if let Stored::Block(block) = stored {
+        return if let Bounds::Int(min, max) = block.rows.column(id)?.bounds() { Some((min, max)) } else { None };
+    }
+    let field = open?.field(id).filter(|field| is_integer(field.data_type()))?;
+    let groups = open?.described(&ScanColumn { id, field, missing: None })?;
+    let (mins, maxes) = (delta::integers(&groups.mins)?, delta::integers(&groups.maxes)?);
+    arrow::compute::min(&mins).zip(arrow::compute::max(&maxes))
 }
 
 fn add(sample: &mut ColumnSample, value: Option<Scalar>) {

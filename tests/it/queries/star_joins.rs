@@ -1,0 +1,137 @@
+//! Plans of reports over facts and their dimensions. The model of an answer is the same query with its joins as they were written.
+
+use crate::cluster::{Cluster, Session, Shape};
+
+const TABLES: [&str; 6] = [
+    // The calendar has 40 years of 400 days, and the sales have two of them.
+    "CREATE TABLE days AS SELECT n AS day, n / 8 AS week, n / 400 AS year, 'q' || n / 100 AS quarter, n % 8 AS weekday
+        FROM generate_series(0, 15999) n",
+    "CREATE TABLE items AS SELECT n AS item, n % 100 AS kind, (nullif(n % 4, 0) / 4.0)::numeric(7,2) AS price
+        FROM generate_series(0, 299) n",
+    "CREATE TABLE sales (day integer NOT NULL, item integer, ticket integer, amount integer)",
+    "SELECT create_distributed_hypertable('sales', 'day', 'item', chunk_time_interval => 200)",
+    "INSERT INTO sales SELECT 8000 + n / 15, nullif(n % 293, 5), n / 3, n % 7 FROM generate_series(0, 11999) n",
+    "CREATE TABLE stock AS SELECT 8000 + n % 100 * 8 AS day FROM generate_series(0, 999) n",
+];
+
+async fn loaded() -> (Cluster, Session) {
+    let cluster = Cluster::start(Shape::Processes).await;
+    let session = cluster.connect().await;
+    for statement in TABLES {
+        session.run(statement).await;
+    }
+    (cluster, session)
+}
+
+/// The numbers of rows in a line of a plan: the estimated one, and then the actual one.
+fn rows(line: &str) -> Vec<f64> {
+    line.split(" rows=").skip(1).map(|rest| rest.split(' ').next().unwrap().parse().unwrap()).collect()
+}
+
+/// The most rows that an operator with this in its title has given.
+async fn rows_max(session: &Session, query: &str, title: &str) -> f64 {
+    let plan = session.lines(&format!("EXPLAIN ANALYZE {query}")).await;
+    let lines = plan.iter().filter(|line| line.contains(title));
+    lines.filter_map(|line| rows(line).get(1).copied()).reduce(f64::max).unwrap()
+}
+
+async fn assert_same_answer(session: &Session, query: &str) {
+    let answer = session.lines(query).await;
+    session.run("SET seriatim.disable_shortcuts = 'join_order, join_restrictions'").await;
+    assert_eq!(answer, session.lines(query).await, "{query}");
+    session.run("RESET seriatim.disable_shortcuts").await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn estimates_know_which_part_of_a_calendar_the_facts_cover() {
+    let (_cluster, session) = loaded().await;
+    for query in [
+        "SELECT amount FROM sales JOIN days USING (day) WHERE year = 20",
+        "SELECT amount FROM sales JOIN days USING (day) WHERE year >= 21",
+        "SELECT amount FROM sales JOIN days USING (day) WHERE weekday = 3",
+        "SELECT amount FROM sales JOIN days USING (day) WHERE quarter = 'q81' AND year = 20",
+        "SELECT amount FROM sales JOIN days USING (day) WHERE year = (SELECT max(kind) - 79 FROM items)",
+        "SELECT week, sum(amount) FROM sales JOIN days USING (day) GROUP BY year, week",
+        "SELECT day FROM stock JOIN days USING (day) WHERE week BETWEEN 1010 AND 1029",
+        "SELECT item FROM items WHERE price BETWEEN 0.20 AND 0.80",
+        "SELECT item FROM items WHERE price IS NULL",
+        "SELECT amount FROM sales WHERE day >= 8700 AND ticket >= 3500",
+    ] {
+        let actual = session.number(&format!("SELECT count(*) FROM ({query}) q")).await as f64;
+        let estimate = rows(&session.lines(&format!("EXPLAIN {query}")).await[0])[0];
+        assert!((0.6..1.6).contains(&(estimate / actual)), "{query}: {estimate} for {actual} rows");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_most_selective_of_twenty_tables_is_joined_first() {
+    let (_cluster, session) = loaded().await;
+    session.run("SET seriatim.disable_shortcuts = 'runtime_filters, eager_aggregation'").await;
+    let joins = (1..19).map(|n| format!(" JOIN items i{n} ON i{n}.item = amount + {n}")).collect::<String>();
+    let query =
+        format!("SELECT count(*), sum(ticket) FROM sales s{joins} JOIN items i ON i.item = s.item WHERE i.kind = 7");
+    assert!(rows_max(&session, &query, "Join").await <= 300.0);
+    assert_same_answer(&session, &query).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn restrictions_cross_aggregates_windows_and_semi_joins() {
+    let (_cluster, session) = loaded().await;
+    // Without the restriction, each of these operators gives thousands of rows. No runtime filter passes a cast or a bucket.
+    for (title, rest) in [
+        ("Aggregate", "JOIN (SELECT time_bucket(2, ticket) k, sum(amount) FROM sales GROUP BY 1) s ON k = item"),
+        ("Aggregate", "LEFT JOIN (SELECT ticket::bigint k, count(*) FROM sales GROUP BY 1) s ON k = item"),
+        (
+            "Window",
+            "JOIN (SELECT k, rank() OVER (PARTITION BY k ORDER BY amount) FROM (SELECT ticket::bigint k, amount FROM sales) s) s ON k = item",
+        ),
+        (
+            "Join",
+            "WHERE item IN (SELECT a.ticket::bigint FROM sales a JOIN sales b ON a.ticket = b.ticket AND a.item <> b.item)",
+        ),
+    ] {
+        let query = format!(
+            "SELECT q::text FROM (SELECT * FROM (SELECT item FROM items WHERE kind = 8) i {rest}) q ORDER BY 1"
+        );
+        assert!(rows_max(&session, &query, title).await < 50.0, "{query}");
+        assert_same_answer(&session, &query).await;
+    }
+    // The keys of the weeks reach the calendar, although that is broadcast.
+    let weekly = "SELECT * FROM (SELECT item + 1000 AS week FROM items WHERE item < 2 ORDER BY 1 LIMIT 2) w
+        LEFT JOIN (SELECT week, sum(100 / (amount + 1)) FROM sales JOIN days USING (day) GROUP BY 1) s USING (week) ORDER BY 1";
+    assert_eq!(rows_max(&session, weekly, "Aggregate").await, 2.0);
+    // In these, rows with other keys matter.
+    for rest in [
+        "RIGHT JOIN (SELECT ticket::bigint k, count(*) n FROM sales GROUP BY 1) s ON k = item",
+        "JOIN (SELECT ticket::bigint k, rank() OVER (PARTITION BY amount ORDER BY ticket) n FROM sales) s ON k = item",
+        "JOIN (SELECT ticket::bigint k, count(*) n FROM sales GROUP BY 1 ORDER BY 1 LIMIT 150) s ON k = item",
+        "JOIN (SELECT coalesce(ticket, 8) k, count(*) n FROM sales GROUP BY ROLLUP (ticket)) s ON k = item",
+        "JOIN (SELECT coalesce(ticket, 8) k, count(*) n FROM items i LEFT JOIN sales USING (item) GROUP BY 1) s ON k = item",
+        "CROSS JOIN (SELECT 1 n) s WHERE item * 9 NOT IN (SELECT item::bigint FROM sales GROUP BY 1 HAVING count(*) > 1)",
+    ] {
+        let query = format!("SELECT count(*), sum(n) FROM (SELECT item FROM items WHERE kind = 8) i {rest}");
+        assert_same_answer(&session, &query).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn shortcuts_are_declined_where_they_cost_more() {
+    let (_cluster, session) = loaded().await;
+    let query = "EXPLAIN SELECT day FROM days WHERE day IN (SELECT ticket FROM sales GROUP BY 1 HAVING sum(amount) > 99) ORDER BY 1 LIMIT 3";
+    let plan = session.lines(query).await.join("\n");
+    assert!(!plan.contains("Widening"), "{plan}");
+
+    session.run("CREATE TABLE payments (time integer NOT NULL, account integer, bank integer)").await;
+    session.run("SELECT create_hypertable('payments', 'time', chunk_time_interval => 100000)").await;
+    session.run("INSERT INTO payments SELECT n, n % 5000, n % 10 FROM generate_series(0, 14999) n").await;
+    session.run("ALTER TABLE payments SET (timescaledb.compress)").await;
+    session.run("SELECT compress_chunk(c) FROM show_chunks('payments') c").await;
+    for (key, count, read) in [("bank", 10, 10.0), ("account", 5_000, 15_000.0)] {
+        let query = format!("SELECT sum(t) FROM (SELECT min(time) t FROM payments GROUP BY {key}) s");
+        // The store examines a segment with many series after some scans.
+        for _ in 0..10 {
+            assert_eq!(session.number(&query).await, count * (count - 1) / 2);
+        }
+        assert_eq!(rows_max(&session, &query, "Scan on payments").await, read);
+    }
+}
