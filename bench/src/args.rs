@@ -1,6 +1,7 @@
 //! What the user may choose.
 
 use crate::cluster::Mode;
+use crate::folder::FolderArgs;
 use crate::growth::GrowthArgs;
 use crate::lookups::LookupsArgs;
 use anyhow::{Context, Result, ensure};
@@ -22,6 +23,8 @@ pub enum Command {
     Events(EventsArgs),
     /// A fleet of devices, loaded in small commits and not compressed: 24 queries, then a dashboard while more rows arrive.
     Live(LiveArgs),
+    /// A folder of schema, data and queries from elsewhere, beside DuckDB and ClickHouse, with the answers compared.
+    Folder(FolderArgs),
     /// Prometheus' remote write, and a dashboard in PromQL.
     Metrics(MetricsArgs),
     /// TSBS or the web events with more and more rows: how cost grows.
@@ -52,6 +55,8 @@ pub enum Command {
     Large(LargeArgs),
     /// Bytes a second of the vector kernels and of their scalar twins, next to the bandwidth of memory.
     Kernels,
+    /// A sum, a filtered count and a grouped mean over the time to sum a plain array; first runs, and a moving range.
+    Scans(ScansArgs),
 }
 
 #[derive(Parser)]
@@ -71,6 +76,15 @@ pub struct ScaleOutArgs {
     /// Only the workloads with this in their name.
     #[arg(long)]
     pub only: Option<String>,
+    #[command(flatten)]
+    pub place: PlaceArgs,
+}
+
+#[derive(Parser)]
+pub struct ScansArgs {
+    /// Readings of 100 devices.
+    #[arg(long, default_value_t = 40_000_000, value_parser = clap::value_parser!(u32).range(1..=2_000_000_000))]
+    pub rows: u32,
     #[command(flatten)]
     pub place: PlaceArgs,
 }

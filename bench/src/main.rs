@@ -5,8 +5,9 @@
 //! joins, `lines` ingest by line protocol, `import` that of files, `foreign-keys` what such a key costs a row, `large` jobs larger than memory.
 //! `scale-out` shows how the work divides among servers. `live` queries rows as they arrive, and `metrics` measures remote write and PromQL.
 //! `growth` shows what more tables, chunks, roles and clients cost, and `lookups` what small queries cost.
+//! `folder` runs a benchmark from elsewhere, such as TPC-H.
 //!
-//! It is not a test, and it speaks what clients speak. Only `kernels` calls our code directly, to measure the vector loops.
+//! It is not a test, and it speaks what clients speak. Only `kernels` and `scans` call our vector loops directly.
 //!
 //! A run, top-down: `args` → `workload` writes CSV files and makes the statements → `cluster` starts processes of the release
 //! binary → `load` copies the files → `timing` runs the statements → `profile` looks where their time goes and `flamegraph`
@@ -18,6 +19,7 @@ mod cluster;
 mod commits;
 mod dashboard;
 mod flamegraph;
+mod folder;
 mod foreign_keys;
 mod growth;
 mod http;
@@ -34,6 +36,7 @@ mod profile;
 mod replicas;
 mod report;
 mod scale_out;
+mod scans;
 mod servers;
 mod timing;
 mod workload;
@@ -59,6 +62,7 @@ fn main() -> Result<()> {
         Command::Live(LiveArgs { rows, comparison }) => {
             runtime.block_on(of_rows(EventsArgs { rows, comparison }, workload::live::generate))
         }
+        Command::Folder(args) => runtime.block_on(folder::run(&args)),
         Command::Metrics(args) => runtime.block_on(metrics::run(&args)),
         Command::Lines(args) => runtime.block_on(lines::run(&args)),
         Command::Import(args) => runtime.block_on(import::run(&args)),
@@ -67,6 +71,7 @@ fn main() -> Result<()> {
             kernels::run();
             Ok(())
         }
+        Command::Scans(args) => runtime.block_on(scans::run(&args)),
         Command::Large(args) => runtime.block_on(large::run(&args)),
         Command::Scale(args) => runtime.block_on(scale(args)),
         Command::ScaleOut(args) => runtime.block_on(scale_out::run(&args)),

@@ -27,6 +27,14 @@ class DuckDb:
     def run(self, statement):
         return self.connection.execute(statement).to_arrow_table().num_rows
 
+    def load(self, files: list) -> None:
+        for table, path in files:
+            self.execute(f"COPY {table} FROM {quoted(path)} (HEADER false, AUTO_DETECT false, ALLOW_QUOTED_NULLS false)")
+        self.execute("CHECKPOINT")
+
+    def answer(self, statement: str) -> list:
+        return self.connection.sql(statement).project("COLUMNS(*)::VARCHAR").fetchall()
+
 
 class ClickHouse:
     def __init__(self, order):
@@ -49,6 +57,16 @@ class ClickHouse:
         # Parquet would cost more than the answer; rows are counted in the native format.
         result = self.session.query(statement, "Native")
         return result.rows_read()
+
+    def load(self, files: list) -> None:
+        for table, path in files:
+            self.execute(f"INSERT INTO {table} FROM INFILE {quoted(path)} FORMAT CSV")
+        for table in dict(files):
+            self.execute(f"OPTIMIZE TABLE {table} FINAL")
+
+    def answer(self, statement: str) -> list:
+        lines = self.session.query(statement, "JSONCompactStringsEachRow").bytes().splitlines()
+        return [[None if value == "ᴺᵁᴸᴸ" else value for value in json.loads(line)] for line in lines]
 
 
 class Flight:
@@ -100,6 +118,10 @@ class OneCall:
         return client.do_get(endpoint.ticket, self.options).read_all().num_rows
 
 
+def quoted(text: str) -> str:
+    return "'" + text.replace("'", "''") + "'"
+
+
 def measure(engine, name, statements):
     try:
         engine.run(statements[0])
@@ -113,12 +135,7 @@ def measure(engine, name, statements):
         return {"name": name, "times_ms": [], "rows": 0, "error": str(error)[:300]}
 
 
-def main():
-    order = json.load(sys.stdin)
-    # What a library prints must not end up in the result.
-    result_out = os.fdopen(os.dup(1), "w")
-    os.dup2(2, 1)
-    engine = {"duckdb": DuckDb, "clickhouse": ClickHouse, "ADBC": Flight, "pyarrow": OneCall}[order["engine"]](order)
+def run_workload(engine: Any, order: dict) -> dict:
     for statement in order.get("create", []):
         engine.execute(statement)
     started = time.perf_counter()
@@ -129,7 +146,38 @@ def main():
         engine.execute(statement)
     queries = [measure(engine, name, statements) for name, statements in order["queries"]]
     size = engine.bytes(order.get("table"))
-    json.dump({"version": engine.version, "load_s": load_s, "bytes": size, "queries": queries}, result_out)
+    return {"version": engine.version, "load_s": load_s, "bytes": size, "queries": queries}
+
+
+def measure_and_answer(engine: Any, query: dict, repeats: int) -> dict:
+    try:
+        elapsed_ms, processor_ms = [], []
+        for _ in range(1 + repeats):
+            used, started = time.process_time(), time.perf_counter()
+            engine.run(query["timed"])
+            elapsed_ms.append((time.perf_counter() - started) * 1e3)
+            processor_ms.append((time.process_time() - used) * 1e3)
+        return {"Ok": {"elapsed_ms": elapsed_ms, "processor_ms": processor_ms, "answer": engine.answer(query["checked"])}}
+    except Exception as error:
+        return {"Err": str(error)[:300]}
+
+
+def run_folder(engine: Any, folder: dict) -> dict:
+    engine.execute(folder["schema"])
+    engine.load(folder["files"])
+    # The first result imports libraries, which is no part of a query's time.
+    engine.run("SELECT 1")
+    queries = [measure_and_answer(engine, query, folder["repeats"]) for query in folder["queries"]]
+    return {"version": engine.version, "queries": queries}
+
+
+def main():
+    order = json.load(sys.stdin)
+    # What a library prints must not end up in the result.
+    result_out = os.fdopen(os.dup(1), "w")
+    os.dup2(2, 1)
+    engine = {"duckdb": DuckDb, "clickhouse": ClickHouse, "ADBC": Flight, "pyarrow": OneCall}[order["engine"]](order)
+    json.dump(run_folder(engine, order["folder"]) if "folder" in order else run_workload(engine, order), result_out)
     result_out.flush()
 
 

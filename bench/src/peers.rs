@@ -4,6 +4,7 @@ use crate::report::{EngineResult, Timing};
 use crate::workload::{Dialect, Kind, Table, Workload};
 use anyhow::{Context, Result, bail};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::json;
 use std::io::Write;
 use std::net::SocketAddr;
@@ -52,7 +53,7 @@ pub fn measure(peer: &Peer, threads: u32, workload: &Workload, store: &Path) -> 
         "table": workload.main().name,
         "queries": listed(&(workload.kinds)(peer.dialect)),
     });
-    let measured = ordered(&order)?;
+    let measured: Measured = ordered(&order)?;
     let queries = timings(measured.queries);
     Ok(EngineResult {
         engine: peer.name.to_owned(),
@@ -75,7 +76,7 @@ pub fn measure(peer: &Peer, threads: u32, workload: &Workload, store: &Path) -> 
 /// When Python or the client is missing.
 pub fn over_flight(client: &str, address: SocketAddr, kinds: &[Kind], layout: &str) -> Result<EngineResult> {
     println!("over Arrow Flight, with {client}");
-    let measured = ordered(&json!({ "engine": client, "address": address, "queries": listed(kinds) }))?;
+    let measured: Measured = ordered(&json!({ "engine": client, "address": address, "queries": listed(kinds) }))?;
     Ok(EngineResult {
         engine: format!("seriatim, Flight ({client})"),
         version: measured.version,
@@ -103,7 +104,8 @@ fn timings(queries: Vec<MeasuredQuery>) -> Vec<Timing> {
     timings.inspect(|timing| println!("{}", timing.line())).collect()
 }
 
-fn ordered(order: &serde_json::Value) -> Result<Measured> {
+/// Runs the script, and returns what it prints.
+pub fn ordered<T: DeserializeOwned>(order: &serde_json::Value) -> Result<T> {
     let mut command = Command::new("python3");
     command.args(["-c", SCRIPT]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().context("python3")?;

@@ -116,6 +116,11 @@ pub fn percentile(sorted: &[f64], share: f64) -> f64 {
     low + (high - low) * place.fract()
 }
 
+pub fn geometric_mean(ratios: impl Iterator<Item = f64>) -> Option<f64> {
+    let logarithms = ratios.map(f64::ln).collect::<Vec<_>>();
+    (!logarithms.is_empty()).then(|| (logarithms.iter().sum::<f64>() / logarithms.len() as f64).exp())
+}
+
 impl Report {
     pub fn markdown(&self) -> String {
         let mut text = String::new();
@@ -167,8 +172,7 @@ impl EngineResult {
     fn ratio(&self, peer: &EngineResult) -> Option<f64> {
         let both = self.queries.iter().zip(&peer.queries);
         let both = both.filter(|(ours, theirs)| ours.error.is_none() && theirs.error.is_none());
-        let ratios = both.map(|(ours, theirs)| (ours.p50_ms / theirs.p50_ms).ln()).collect::<Vec<_>>();
-        (!ratios.is_empty()).then(|| (ratios.iter().sum::<f64>() / ratios.len() as f64).exp())
+        geometric_mean(both.map(|(ours, theirs)| ours.p50_ms / theirs.p50_ms))
     }
 
     fn peak_text(&self) -> String {

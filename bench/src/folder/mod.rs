@@ -1,0 +1,134 @@
+//! Runs a benchmark from elsewhere, given as a folder of schema, data and queries, beside DuckDB and ClickHouse.
+//!
+//! One engine runs at a time. It loads the files, times each query, and then runs it once more for the answer.
+
+mod answers;
+mod files;
+mod results;
+
+use crate::args::PlaceArgs;
+use crate::cluster::{Cluster, Mode};
+use crate::load::{connect, copy_file};
+use crate::{peers, timing};
+use answers::Row;
+use anyhow::{Context, Result, ensure};
+use clap::Parser;
+use files::{Folder, Query};
+use results::{Engine, Measured, Results};
+use serde_json::json;
+use std::collections::HashMap;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+use tokio_postgres::{Client, SimpleQueryMessage};
+
+#[derive(Parser)]
+pub struct FolderArgs {
+    /// The folder with schema.sql, data/TABLE.csv and queries/NAME.sql.
+    dir: PathBuf,
+    /// The engines to compare with, through their Python packages duckdb and chdb.
+    #[arg(long, value_delimiter = ',', default_value = "duckdb,clickhouse", value_parser = ["duckdb", "clickhouse"])]
+    peers: Vec<String>,
+    /// Threads each peer may use.
+    #[arg(long, default_value_t = 2)]
+    peer_threads: u32,
+    /// Only the queries with these names.
+    #[arg(long, value_delimiter = ',')]
+    only: Vec<String>,
+    /// Timed runs of each query after the first.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
+    repeats: u32,
+    /// Data nodes, a process each beside the coordinator.
+    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..=16))]
+    nodes: u32,
+    /// The pause after the load. Data nodes seal a plain table after 90 seconds without a write.
+    #[arg(long, default_value_t = 100)]
+    pause_seconds: u64,
+    #[command(flatten)]
+    place: PlaceArgs,
+}
+
+/// # Errors
+/// When an engine cannot load the folder. After the report, when we failed a query or the peers contradict our answer.
+pub async fn run(args: &FolderArgs) -> Result<()> {
+    let folder = Folder::read(&args.dir, "seriatim", &args.only)?;
+    let binary = args.place.binary()?;
+    let scratch = || tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&args.place.scratch);
+    let mut peers = Vec::new();
+    for peer in &args.peers {
+        println!("{peer}");
+        peers.push(measure_peer(args, peer, scratch()?.path()).with_context(|| peer.clone())?);
+    }
+    println!("seriatim");
+    let dir = scratch()?;
+    let cluster = Cluster::start(&binary, dir.path(), Mode::Processes(args.nodes), false).await?;
+    let client = connect(&cluster.url()).await?;
+    load(&client, &folder).await?;
+    tokio::time::sleep(Duration::from_secs(args.pause_seconds)).await;
+    let mut ours = Engine { version: "Seriatim".to_owned(), queries: Vec::new() };
+    for query in &folder.queries {
+        ours.queries.push(measure(&cluster, &client, query, args.repeats).await.map_err(|error| format!("{error:#}")));
+    }
+    let results = Results { names: folder.queries.into_iter().map(|query| query.name).collect(), ours, peers };
+    println!("\n{}", results.markdown());
+    let wrong = results.wrong();
+    ensure!(wrong.is_empty(), "these queries failed, or no peer gave the same answer: {}", wrong.join(", "));
+    Ok(())
+}
+
+fn measure_peer(args: &FolderArgs, peer: &str, scratch: &Path) -> Result<Engine> {
+    let Folder { schema, files, queries } = Folder::read(&args.dir, peer, &args.only)?;
+    peers::ordered(&json!({
+        "engine": peer,
+        "store": scratch.join(peer),
+        "threads": args.peer_threads,
+        "folder": { "schema": schema, "files": files, "queries": queries, "repeats": args.repeats },
+    }))
+}
+
+async fn load(client: &Client, folder: &Folder) -> Result<()> {
+    client.batch_execute(&folder.schema).await.context("the schema")?;
+    for (table, path) in &folder.files {
+        copy_file(client, table, path).await.with_context(|| path.display().to_string())?;
+    }
+    let statements = "SELECT format('SELECT compress_chunk(c) FROM show_chunks(%L) c', \
+        format('%I.%I', hypertable_schema, hypertable_name)) \
+        FROM timescaledb_information.hypertables WHERE compression_enabled";
+    for statement in answer(client, statements).await?.into_iter().flatten().flatten() {
+        client.batch_execute(&statement).await.context(statement)?;
+    }
+    Ok(())
+}
+
+async fn measure(cluster: &Cluster, client: &Client, query: &Query, repeats: u32) -> Result<Measured> {
+    let (mut elapsed_ms, mut processor_ms) = (Vec::new(), Vec::new());
+    for _ in 0..=repeats {
+        let (before, started) = (thread_times_ms(cluster)?, Instant::now());
+        timing::fetch(client, &query.timed).await?;
+        elapsed_ms.push(started.elapsed().as_secs_f64() * 1e3);
+        let after = thread_times_ms(cluster)?;
+        processor_ms.push(after.iter().map(|(thread, ms)| ms - before.get(thread).unwrap_or(&0.0)).sum::<f64>());
+    }
+    Ok(Measured { elapsed_ms, processor_ms, answer: answer(client, &query.checked).await? })
+}
+
+/// The processor time of each thread. That of a whole process is counted in steps of 10 ms, which is too coarse for one run.
+fn thread_times_ms(cluster: &Cluster) -> Result<HashMap<PathBuf, f64>> {
+    let mut times = HashMap::new();
+    for (_, id) in cluster.processes() {
+        for thread in std::fs::read_dir(format!("/proc/{id}/task"))? {
+            let path = thread?.path().join("schedstat");
+            // An idle thread may have just ended.
+            let Ok(text) = std::fs::read_to_string(&path) else { continue };
+            times.insert(path, text.split(' ').next().unwrap_or_default().parse::<f64>()? / 1e6);
+        }
+    }
+    Ok(times)
+}
+
+async fn answer(client: &Client, statement: &str) -> Result<Vec<Row>> {
+    let rows = client.simple_query(statement).await?.into_iter().filter_map(|message| match message {
+        SimpleQueryMessage::Row(row) => Some((0..row.len()).map(|index| row.get(index).map(String::from)).collect()),
+        _ => None,
+    });
+    Ok(rows.collect())
+}
