@@ -1,11 +1,11 @@
 //! Fragments at work: each is a task on the node's query threads, watched by the stream it fills. Those that are not
-//! short take turns (`resources::AdmissionControl`). A light one over rows in memory begins on its caller's thread, and becomes
+//! short take turns (`resources::AdmissionControl`). A light one begins on its caller's thread (`proto::in_place`), and becomes
 //! such a task only if it does not end at once.
 //!
 //! Calls that write, commit, or ask how the node is, are on other threads and never wait for these.
 
 use exec::Executor;
-use futures::{StreamExt, poll, stream};
+use futures::{FutureExt, StreamExt, poll, stream};
 use proto::budget::Pressure;
 use proto::{Clock, Error, FetchRequest, FragmentMessage, FragmentRequest, FragmentStream, Result};
 use resources::{Admission, AdmissionControl, Task, Unread, Workers, bytes_of};
@@ -25,6 +25,9 @@ const MESSAGES_AHEAD: usize = 2;
 const PARK_AFTER: Duration = Duration::from_millis(10);
 /// One that waits for the disk shall not keep everybody waiting.
 const SLOTS_MIN: usize = 2;
+
+/// A larger plan is not decoded in place, and after so many bytes of rows a fragment moves to the query threads.
+const IN_PLACE_BYTES_MAX: usize = 32 << 10;
 
 /// Fragments that may wait for their turn to compute.
 const WAITING_MAX: usize = 512;
@@ -56,40 +59,65 @@ impl Queries {
     }
 
     pub(crate) fn start(&self, request: FragmentRequest) -> FragmentStream {
-        self.run(false, move |executor, admission| executor.start_in(&request, None, Some(admission)))
+        self.run(self.admission(), move |executor, admission| executor.start_in(&request, None, Some(admission)))
+            .messages()
     }
 
-    /// As `start`, for a fragment that is expected to be brief, and reads nothing from the disk.
+    /// As `start`, for a fragment that is expected to be brief.
     pub(crate) fn start_brief(&self, request: FragmentRequest) -> FragmentStream {
-        let known = self.executor.known(&request);
-        let is_light = known.as_ref().is_some_and(|known| known.is_light);
-        self.run(is_light, move |executor, admission| executor.start_in(&request, known, Some(admission)))
+        if request.plan.len() > IN_PLACE_BYTES_MAX {
+            return self.start(request);
+        }
+        let (admission, mut known) = (self.admission(), None);
+        let begun = self.workers.attempt(|| {
+            known = self.executor.decoded(&request).ok();
+            let light = known.clone().filter(|known| known.begins_in_place())?;
+            let mut stream = self.executor.start_in(&request, Some(light), Some(&admission)).ok()?;
+            Some((first_messages(&mut stream), stream))
+        });
+        if let (None, Some(known)) = (&begun, &known) {
+            known.note_given_up();
+        }
+        match begun.flatten() {
+            Some((first, _)) if first.last().is_some_and(is_last) => stream::iter(first).boxed(),
+            Some((first, rest)) => {
+                self.run(admission, move |_, _| Ok(stream::iter(first).chain(rest).boxed())).messages()
+            }
+            None => self
+                .run(admission, move |executor, admission| executor.start_in(&request, known, Some(admission)))
+                .messages(),
+        }
     }
 
-    /// On return the rows can be fetched.
+    fn admission(&self) -> Arc<Admission> {
+        Arc::new(self.admission_control.admission())
+    }
+
+    /// On return the rows can be fetched. Those of a shared subplan are kept after the last message, until the stream is dropped.
     pub(crate) async fn publish(&self, request: FragmentRequest) -> Result<FragmentStream> {
-        self.started(move |executor| executor.start(&request)).await
+        let answer = self.started(move |executor| executor.start(&request)).await?;
+        Ok(Answer { waits_for_task: true, ..answer }.messages())
     }
 
     /// On return the rows are taken; whoever does not want them drops the stream.
     pub(crate) async fn fetch(&self, request: FetchRequest) -> Result<FragmentStream> {
-        self.started(move |executor| executor.fetch(&request)).await
+        self.started(move |executor| executor.fetch(&request)).await.map(Answer::messages)
     }
 
     async fn started(
         &self,
         start: impl FnOnce(&Executor) -> Result<FragmentStream> + Send + 'static,
-    ) -> Result<FragmentStream> {
+    ) -> Result<Answer> {
         let (started, waiting) = oneshot::channel();
-        let mut stream = self.run(false, move |executor, _| {
+        let mut answer = self.run(self.admission(), move |executor, _| {
             let stream = start(executor)?;
             // Whoever waited may be gone, and with it the stream.
             started.send(()).ok();
             Ok(stream)
         });
         match waiting.await {
-            Ok(()) => Ok(stream),
-            Err(_) => match stream.next().await {
+            Ok(()) => Ok(answer),
+            Err(_) => match answer.next().await {
                 Some(Err(error)) => Err(error),
                 _ => Err(Error::internal("a fragment ended before it began")),
             },
@@ -98,11 +126,11 @@ impl Queries {
 
     fn run(
         &self,
-        begins_in_place: bool,
+        admission: Arc<Admission>,
         start: impl FnOnce(&Executor, &Arc<Admission>) -> Result<FragmentStream> + Send + 'static,
-    ) -> FragmentStream {
+    ) -> Answer {
         let (messages, received) = mpsc::channel(MESSAGES_AHEAD);
-        let (executor, admission) = (Arc::clone(&self.executor), Arc::new(self.admission_control.admission()));
+        let executor = Arc::clone(&self.executor);
         let unread = executor.unread();
         let waiting = Arc::clone(&unread);
         let work = Box::pin(async move {
@@ -110,16 +138,16 @@ impl Queries {
                 messages.send((vec![Err(error)], 0)).await.ok();
             }
         });
-        let task = if begins_in_place { self.workers.start_in_place(work) } else { self.workers.start(work) };
-        let start = Answer {
+        let task = self.workers.start(work);
+        Answer {
             received,
             unread,
             ready: VecDeque::new(),
             task,
             ended: false,
+            waits_for_task: false,
             _counted: Arc::clone(&self.answers),
-        };
-        stream::unfold(start, |mut answer| async move { Some((answer.next().await?, answer)) }).boxed()
+        }
     }
 
     /// Whether nobody waits for the rows of a fragment.
@@ -136,6 +164,25 @@ impl Queries {
 type Message = Result<FragmentMessage>;
 /// Messages that leave together, and what their rows take.
 type Together = (Vec<Message>, usize);
+
+fn is_last(message: &Message) -> bool {
+    matches!(message, Err(_) | Ok(FragmentMessage::Metrics(..)))
+}
+
+/// The messages that come without a wait.
+fn first_messages(stream: &mut FragmentStream) -> Vec<Message> {
+    let (mut messages, mut bytes) = (Vec::new(), 0);
+    while bytes <= IN_PLACE_BYTES_MAX
+        && !messages.last().is_some_and(is_last)
+        && let Some(message) = stream.next().now_or_never().flatten()
+    {
+        if let Ok(FragmentMessage::Batch(batch)) = &message {
+            bytes += bytes_of(batch);
+        }
+        messages.push(message);
+    }
+    messages
+}
 
 async fn run(
     executor: &Executor,
@@ -185,11 +232,20 @@ struct Answer {
     _counted: Arc<()>,
     /// The last message was given out.
     ended: bool,
+    /// The stream ends with the task, and not with the last message.
+    waits_for_task: bool,
 }
 
 impl Answer {
+    fn messages(self) -> FragmentStream {
+        stream::unfold(self, |mut answer| async move { Some((answer.next().await?, answer)) }).boxed()
+    }
+
     async fn next(&mut self) -> Option<Message> {
         if self.ended {
+            if self.waits_for_task {
+                self.received.recv().await;
+            }
             return None;
         }
         if self.ready.is_empty()
@@ -202,7 +258,7 @@ impl Answer {
             Some(message) => message,
             None => Err(self.cut_off().await),
         };
-        self.ended = matches!(message, Err(_) | Ok(FragmentMessage::Metrics(..)));
+        self.ended = is_last(&message);
         Some(message)
     }
 

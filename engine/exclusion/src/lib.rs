@@ -1,5 +1,8 @@
 //! What filters say about single columns: a conservative extraction of ranges and value lists from logical
-//! expressions, and the chunks they exclude. Whatever is not understood says nothing.
+//! expressions, and the chunks they exclude. It is not a filter: the conditions stay in the plan.
+//!
+//! Invariants
+//! - Whatever is not understood says nothing, so no matching row is ever excluded.
 
 mod calendar_bounds;
 
@@ -213,6 +216,12 @@ pub fn surviving_in(
     chunks: &TableChunks,
     predicates: &[ColumnPredicate],
 ) -> Vec<Arc<ChunkDef>> {
+    if let Some((scheme, slices)) = table.partition.scheme.as_ref().zip(slices)
+        && scheme.ordering_column(table).is_some()
+    {
+        let each = scheme.surviving_in_order(table, predicates, slices.are_newest).map(|it| chunks.of_partitions(&it));
+        return each.filter(|chunks| !chunks.is_empty()).take(slices.count).flatten().collect();
+    }
     if let Some(scheme) = table.partition.scheme.as_ref().filter(|_| !predicates.is_empty()) {
         return chunks.of_partitions(&scheme.surviving(table, predicates));
     }

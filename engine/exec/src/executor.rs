@@ -1,14 +1,14 @@
 //! Runs fragments on a node: decode, bind, execute, stream.
 
-use super::decoded::is_lasting;
+use super::decoded::{Decoded, is_lasting};
 use super::metrics::fragment_metrics;
 use crate::bind::bind;
 use crate::fragment::codec;
 use crate::fragment::metrics::FragmentMetrics;
 use crate::fragment::narrow::narrow;
-use crate::light::is_light;
+use crate::light::{is_light, only_streams};
 use crate::operators::{coded_batches, has_codes, runnable};
-use crate::shuffle::{Sources, publish};
+use crate::shuffle::{Sources, publish, publish_spool};
 use crate::store::ChunkStore;
 use arrow::array::RecordBatch;
 use bytes::Bytes;
@@ -20,12 +20,12 @@ use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::execution::{SpillFile, TaskContext, TempFileFactory};
 use datafusion::physical_plan::execute_stream;
 use datafusion::prelude::SessionConfig;
-use definitions::cache::{Cache, Key};
+use definitions::cache::Cache;
 use definitions::{Settings, Stage};
 use functions::error::from_datafusion;
 use functions::options::{QueryMemory, config};
 use futures::stream::BoxStream;
-use futures::{Stream, StreamExt, stream};
+use futures::{FutureExt, Stream, StreamExt, stream};
 use proto::metrics::METRICS;
 use proto::{
     Clock, Error, FetchRequest, FragmentMessage, FragmentRequest, FragmentStream, MemoryShare, Publishers, Reaction,
@@ -38,7 +38,6 @@ use resources::queue::Meters;
 use resources::quota::Quotas;
 use resources::spill::Spill;
 use resources::unread::{Unread, bytes_of};
-use semantics::plans::Plan;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::task::Poll;
@@ -135,14 +134,7 @@ pub struct Executor {
     meters: Arc<Meters>,
     published: Sources,
     /// By the bytes of a plan, and whether it runs in one stream.
-    decoded: Cache<(Bytes, bool), Decoded>,
-}
-
-/// The plan of a fragment, as a node keeps it.
-#[derive(Clone)]
-pub struct Decoded {
-    plan: Plan,
-    pub is_light: bool,
+    decoded: Cache<(Bytes, bool), Arc<Decoded>>,
 }
 
 impl Executor {
@@ -159,7 +151,7 @@ impl Executor {
     }
 
     /// Starts a fragment. The work happens where the stream is polled, and on that runtime's threads; dropping the
-    /// stream ends it. The last message holds the metrics.
+    /// stream ends it. The last message holds the metrics. The stream of a shared subplan stays open after it, and keeps the rows.
     ///
     /// # Errors
     /// When the plan cannot be decoded or does not fit the request; `CONNECTION_FAILURE` when the request counts on other time
@@ -169,14 +161,14 @@ impl Executor {
     }
 
     /// As `start`, for one of many fragments. Those that nodes send each other rows for take no turns: one that waits for
-    /// another must not keep it from working. `known` is what [`Executor::known`] gave for the request, if it was asked.
+    /// another must not keep it from working. `known` is what [`Executor::decoded`] gave for the request, if it was asked.
     ///
     /// # Errors
     /// As `start`.
     pub fn start_in(
         &self,
         request: &FragmentRequest,
-        known: Option<Decoded>,
+        known: Option<Arc<Decoded>>,
         admission: Option<&Arc<Admission>>,
     ) -> proto::Result<FragmentStream> {
         let started = self.clock.elapsed();
@@ -186,20 +178,20 @@ impl Executor {
             return Err(Error::new(SqlState::CONNECTION_FAILURE, text).reaction(Reaction::Retry));
         }
         let admission = admission.filter(|_| request.shuffle == Shuffle::default());
-        let (settings, runtime) = (settings_of(request), self.runtime_of(request));
-        let (meter, reports) = self.meters.of(request.query);
-        let context = task(
-            config(&settings).with_extension(Arc::clone(&meter)),
-            &meter.measuring(&runtime),
-            Scheduling { clock: Arc::clone(&self.clock), admission: admission.cloned() },
-        );
-        let plan = match known.or_else(|| self.known(request)) {
-            Some(known) => known.plan,
-            None => self.decode(request, &settings, &runtime)?,
+        let decoded = known.map_or_else(|| self.decoded(request), Ok)?;
+        let (context, reports) = match &decoded.context {
+            Some(context) => (Arc::clone(context), stream::empty().boxed()),
+            None => {
+                let (meter, reports) = self.meters.of(request.query);
+                let runtime = meter.measuring(&self.runtime_of(request));
+                let config = config(&settings_of(request)).with_extension(meter);
+                (task(config, &runtime, self.scheduling(admission)), reports.boxed())
+            }
         };
-        let plan =
-            bind(&plan, request, &self.store, &self.clock, admission, &self.published).map_err(from_datafusion)?;
-        let plan = runnable(plan, settings.shortcuts).map_err(from_datafusion)?;
+        let plan = bind(&decoded.plan, request, &self.store, &self.clock, admission, &self.published)
+            .map_err(from_datafusion)?;
+        let plan = runnable(plan, request.shortcuts).map_err(from_datafusion)?;
+        let mut kept = None;
         let batches = match request.shuffle.publishes {
             None if request.takes_dictionaries && has_codes(&plan) => {
                 let batches = execute_stream(Arc::clone(&plan), context).map_err(from_datafusion)?;
@@ -209,9 +201,15 @@ impl Executor {
             }
             None => messages(execute_stream(Arc::clone(&plan), context).map_err(from_datafusion)?).boxed(),
             Some(number) => {
-                let key = (request.snapshot, number);
-                let taken = publish(&self.published.exchanges, &plan, key, &context).map_err(from_datafusion)?;
-                stream::once(taken).filter_map(|()| async { None }).boxed()
+                let (key, exchanges) = ((request.snapshot, number), &self.published.exchanges);
+                let done = match publish_spool(exchanges, &plan, key, &context).map_err(from_datafusion)? {
+                    Some((filled, open)) => {
+                        kept = Some(open);
+                        filled.boxed()
+                    }
+                    None => publish(exchanges, &plan, key, &context).map_err(from_datafusion)?.boxed(),
+                };
+                stream::once(done).filter_map(|()| async { None }).boxed()
             }
         };
         let clock = Arc::clone(&self.clock);
@@ -221,7 +219,8 @@ impl Executor {
             let elapsed_us = elapsed.as_micros() as u64;
             Ok(FragmentMessage::Metrics(fragment_metrics(plan.as_ref(), elapsed_us).encode(), None))
         });
-        Ok(with_reports(batches, reports.boxed()).chain(metrics).boxed())
+        let end = stream::poll_fn(move |_| if kept.is_some() { Poll::Pending } else { Poll::Ready(None) });
+        Ok(with_reports(batches, reports).chain(metrics).chain(end).boxed())
     }
 
     /// A stream of what a fragment publishes here. The work of that fragment happens where the stream is polled.
@@ -253,25 +252,33 @@ impl Executor {
         }
     }
 
+    fn scheduling(&self, admission: Option<&Arc<Admission>>) -> Scheduling {
+        Scheduling { clock: Arc::clone(&self.clock), admission: admission.cloned() }
+    }
+
     /// Statements come again, and decoding their plan costs as much as running it. What is kept was never executed.
-    pub fn known(&self, request: &FragmentRequest) -> Option<Decoded> {
-        self.decoded.get(&self.key(request)?)
-    }
-
-    fn key(&self, request: &FragmentRequest) -> Option<Key<(Bytes, bool)>> {
-        (request.plan.len() <= DECODED_BYTES_MAX)
-            .then(|| self.decoded.key((request.plan.clone(), narrows(request)), &settings_of(request)))
-    }
-
-    fn decode(&self, request: &FragmentRequest, settings: &Settings, runtime: &Arc<RuntimeEnv>) -> proto::Result<Plan> {
-        let key = self.key(request);
-        let plan = codec::decode(&request.plan, &decoding(settings, runtime))?;
+    ///
+    /// # Errors
+    /// When the plan cannot be decoded.
+    pub fn decoded(&self, request: &FragmentRequest) -> proto::Result<Arc<Decoded>> {
+        let settings = settings_of(request);
+        let key = (request.plan.len() <= DECODED_BYTES_MAX)
+            .then(|| self.decoded.key((request.plan.clone(), narrows(request)), &settings));
+        if let Some(known) = key.as_ref().and_then(|key| self.decoded.get(key)) {
+            return Ok(known);
+        }
+        let runtime = self.runtime_of(request);
+        let plan = codec::decode(&request.plan, &decoding(&settings, &runtime))?;
         let plan = crate::operators::operands_in_turn(plan).map_err(from_datafusion)?;
         let plan = if narrows(request) { narrow(plan).map_err(from_datafusion)? } else { plan };
-        if let Some(key) = key.filter(|_| is_lasting(&plan)) {
-            self.decoded.put(key, Decoded { plan: Arc::clone(&plan), is_light: is_light(&plan) });
+        let is_light = narrows(request) && is_light(&plan);
+        let context =
+            (is_light && only_streams(&plan)).then(|| task(config(&settings), &runtime, self.scheduling(None)));
+        let decoded = Arc::new(Decoded::new(plan, is_light, context));
+        if let Some(key) = key.filter(|_| is_lasting(&decoded.plan)) {
+            self.decoded.put(key, Arc::clone(&decoded));
         }
-        Ok(plan)
+        Ok(decoded)
     }
 }
 

@@ -50,6 +50,15 @@ pub fn opaque(part: Expr) -> Result<Transformed<Expr>> {
     Ok(Transformed::yes(ScalarUDF::from(function).call(Vec::new())))
 }
 
+/// If `part` is parameter `n`, parameter `numbers[n]` in the same form.
+pub fn renumbered(part: Expr, numbers: &[usize]) -> Result<Transformed<Expr>> {
+    let other = slot_of(&part).and_then(|slot| Some(parameter(*numbers.get(slot.number)?, slot.field)));
+    match other {
+        Some(other) if matches!(part, Expr::ScalarFunction(_)) => opaque(other),
+        other => Ok(other.map_or(Transformed::no(part), Transformed::yes)),
+    }
+}
+
 /// The slot for a call that [`opaque`] has made.
 pub fn slot_for(expr: &Arc<dyn PhysicalExpr>) -> Option<&Slot> {
     Some(&expr.downcast_ref::<ScalarFunctionExpr>()?.fun().inner().downcast_ref::<Opaque>()?.slot)

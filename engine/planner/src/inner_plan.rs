@@ -4,8 +4,10 @@
 use crate::context::Scope;
 use crate::cut::fragment;
 use crate::exchange::remote::RemoteExec;
+use crate::physical_planner::without_sharing;
 use crate::rules::{first_buckets, last_point, ranked_rows};
 use crate::scans::provider::scanned_table;
+use crate::scans::statistics::{Needs, estimate};
 use datafusion::common::Result;
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::LogicalPlan;
@@ -26,7 +28,7 @@ impl InnerPlans for CutInnerPlans {
         is_for_batch: bool,
     ) -> BoxFuture<'a, Result<Plan>> {
         Box::pin(async move {
-            let physical = with_large_stack_async(state.query_planner().create_physical_plan(plan, state)).await?;
+            let physical = with_large_stack_async(without_sharing(plan, state)).await?;
             // Tests of the semantics have no nodes, and plans without a scope.
             let Some(scope) = state.config().get_extension::<Scope>() else { return Ok(physical) };
             let (config, shortcuts) = (state.config_options(), scope.shortcuts());
@@ -39,6 +41,22 @@ impl InnerPlans for CutInnerPlans {
             let marked = scope.rewritten(Shortcut::TimeLimits, marked, first_buckets::mark)?;
             let cut = conditions_in_turn(fragment(marked, &scope, config)?)?;
             runnable(if is_for_batch { on_coordinator(cut, shortcuts)? } else { cut }, shortcuts)
+        })
+    }
+
+    fn largest_scan<'a>(&self, plan: &'a LogicalPlan, state: &'a SessionState) -> BoxFuture<'a, usize> {
+        let needs = Needs::of(plan, false, state).ok().flatten();
+        Box::pin(async move {
+            let Some((needs, scope)) = needs.zip(state.config().get_extension::<Scope>()) else { return 0 };
+            needs.gather().await;
+            let (mut open, mut largest) = (vec![plan], 0);
+            while let Some(node) = open.pop() {
+                open.extend(node.inputs());
+                if let LogicalPlan::TableScan(scan) = node {
+                    largest = estimate(scan, state, &scope).map_or(0, |it| it.rows as usize).max(largest);
+                }
+            }
+            largest
         })
     }
 

@@ -6,8 +6,8 @@
 //! 2. Values replace `parameters`, and DataFusion optimizes with the rules that `state` lists. A GROUP BY may be answered from a
 //!    `continuous` aggregate. A statement that runs again takes its plan from the `plan_cache`, and [`constant_exchange`] says which
 //!    statements can share one.
-//! 3. The `physical_planner` has the crate `cost` order the joins, and makes operators. `scans` exclude chunks, and `rules` tell them
-//!    which rows they may leave out.
+//! 3. The `physical_planner` has the crate `sharing` find repeated subplans and `cost` order the joins, and makes operators. `scans`
+//!    exclude chunks, and `rules` tell them which rows they may leave out.
 //! 4. `cut` divides the plan, as each `join` allows. What can run where the rows are becomes a fragment.
 //! 5. Executing the rest makes each `exchange` call `NodeQueries::execute`. On the nodes, `exec` runs the fragment, and batches stream
 //!    back. `explain` shows such a plan, with the `titles` that PostgreSQL's users know.

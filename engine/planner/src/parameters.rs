@@ -6,7 +6,8 @@ use datafusion::common::{ParamValues, Result, ScalarValue};
 use datafusion::logical_expr::expr::Placeholder;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, LogicalPlan};
-use parameter::placeholder::{opaque, valued};
+use parameter::placeholder::{opaque, renumbered, valued};
+use std::collections::HashMap;
 use std::sync::Arc;
 use subqueries::Apply;
 
@@ -52,6 +53,22 @@ pub(crate) fn with_opaque_calls(plan: LogicalPlan) -> Result<LogicalPlan> {
         node => map_expressions(node, |expr| expr.transform_up(opaque)),
     });
     replaced.data()
+}
+
+/// For each value, the position of the first that equals it.
+pub(crate) fn first_equals(values: &[ScalarValue]) -> Vec<usize> {
+    #[allow(clippy::mutable_key_type, reason = "the arrays in a value never change")]
+    let mut firsts = HashMap::new();
+    values.iter().enumerate().map(|(at, value)| *firsts.entry((value, value.data_type())).or_insert(at)).collect()
+}
+
+/// Each copy of a subplan has parameters of its own. With one parameter for equal values, the copies are alike again.
+pub(crate) fn with_equals_united(plan: LogicalPlan, values: &[ScalarValue]) -> Result<LogicalPlan> {
+    let numbers = first_equals(values);
+    plan.transform_up_with_subqueries(|node| {
+        map_expressions(node, |expr| expr.transform_up(|part| renumbered(part, &numbers)))
+    })
+    .data()
 }
 
 /// Changes the expressions of one node. They keep their names, by which the nodes above refer to them.

@@ -1,27 +1,47 @@
-//! From an optimized logical plan to operators: joins are ordered by statistics, and each of our logical nodes gets its operator.
+//! From an optimized logical plan to operators. Repeated subplans are shared, joins are ordered by statistics, and each of our logical
+//! nodes gets its operator.
 
 use crate::context::Scope;
 use crate::inner_plan::CutInnerPlans;
-use crate::parameters::TemplateValues;
+use crate::parameters::{TemplateValues, with_equals_united};
 use crate::prometheus;
 use crate::scans::catalog_table::narrowed;
+use crate::scans::provider::is_plain_scan;
 use crate::scans::statistics::{Needs, estimate};
+use cost::Estimator;
 use datafusion::catalog::Session;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{DFSchema, Result};
 use datafusion::execution::context::QueryPlanner;
+use datafusion::execution::memory_pool::MemoryLimit;
 use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext;
-use datafusion::logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNode};
+use datafusion::logical_expr::{Expr, LogicalPlan, TableScan, UserDefinedLogicalNode};
 use datafusion::physical_planner::{DefaultPhysicalPlanner, ExtensionPlanner, PhysicalPlanner};
+use exec::shuffle::SpoolScan;
 use exec::widening::{FirstRows, Widening, WideningExec};
+use functions::options::{QueryMemory, shortcuts};
 use futures::future::{BoxFuture, ready};
+use parameter::placeholder::{opaque, parameter};
 use proto::Shortcut;
 use semantics::as_of::{self, with_own_nodes};
 use semantics::gapfill;
 use semantics::plans::Plan;
 use semantics::rules::order;
 use semantics::security::{self, without_barriers};
+use sharing::Sharing;
 use std::sync::Arc;
 use subqueries::with_buffers;
+
+/// A subplan is not shared if its rows are expected to take more than one part in so many of query memory. They would be spilled.
+const SHARED_PART: usize = 8;
+
+/// The rewrites that only some plans get.
+#[derive(Clone, Copy, PartialEq)]
+enum Rewrites {
+    None,
+    Widening,
+    WideningAndSharing,
+}
 
 /// DataFusion's planner, with our nodes.
 #[derive(Debug)]
@@ -38,29 +58,92 @@ impl QueryPlanner for OperatorPlanner {
         'b: 'future,
         'c: 'future,
     {
-        planned(plan, session, true)
+        planned(plan, session, Rewrites::WideningAndSharing)
     }
 }
 
 /// Adds no widening to those that the plan has.
 pub(crate) fn without_guesses<'a>(plan: &'a LogicalPlan, session: &'a dyn Session) -> BoxFuture<'a, Result<Plan>> {
-    planned(plan, session, false)
+    planned(plan, session, Rewrites::None)
+}
+
+/// For a plan that may run many times.
+pub(crate) fn without_sharing<'a>(plan: &'a LogicalPlan, session: &'a dyn Session) -> BoxFuture<'a, Result<Plan>> {
+    planned(plan, session, Rewrites::Widening)
 }
 
 fn widened(plan: &LogicalPlan, session: &dyn Session) -> Result<Option<LogicalPlan>> {
     let Some(scope) = session.config().get_extension::<Scope>() else { return Ok(None) };
-    let guess = || cost::widened(plan, &*scope, &|scan| estimate(scan, session, &scope));
+    let known_count = TemplateValues::of(session).map_or(scope.values().len(), |values| values.0.len());
+    let further = |at: usize, field| opaque(parameter(known_count + at, field)).map(|call| call.data);
+    let guess = || cost::widened(plan, &*scope, &|scan| estimate(scan, session, &scope), &further);
     scope.shortcuts().try_attempt(Shortcut::Widening, guess)
 }
 
-fn planned<'a>(plan: &'a LogicalPlan, session: &'a dyn Session, may_guess: bool) -> BoxFuture<'a, Result<Plan>> {
+fn planned<'a>(plan: &'a LogicalPlan, session: &'a dyn Session, rewrites: Rewrites) -> BoxFuture<'a, Result<Plan>> {
     Box::pin(async move {
-        let needs = Needs::of(plan, session)?;
+        let has_repeats = rewrites == Rewrites::WideningAndSharing
+            && shortcuts(session.config_options()).allows(Shortcut::SharedSubplans)
+            && sharing::has_repeats(plan, is_plain_scan);
+        let needs = Needs::of(plan, has_repeats, session)?;
         if let Some(needs) = &needs {
             needs.gather().await;
         }
-        let guessing = if may_guess { widened(plan, session)? } else { None };
+        let guessing = if rewrites != Rewrites::None { widened(plan, session)? } else { None };
         let plan = guessing.as_ref().unwrap_or(plan);
+        let shared = if has_repeats { with_subplans(plan, needs.as_ref(), session).await } else { Ok(None) };
+        let operators = match shared.inspect_err(|error| tracing::debug!(%error, "no subplan is shared")) {
+            Ok(Some(shared)) => shared,
+            _ => operators(plan, needs.as_ref(), session).await?,
+        };
+        // Templates, and the rules that mark scans, must see all operators.
+        let opened = operators.transform_down(|node| {
+            let spool = node.downcast_ref::<SpoolScan>().map(|scan| Arc::clone(&scan.spool));
+            Ok(spool.map_or(Transformed::no(node), Transformed::yes))
+        });
+        opened.data()
+    })
+}
+
+/// `None` if no subplan is worth sharing.
+fn with_subplans<'a>(
+    plan: &'a LogicalPlan,
+    needs: Option<&'a Needs>,
+    session: &'a dyn Session,
+) -> BoxFuture<'a, Result<Option<Plan>>> {
+    Box::pin(async move {
+        let Some(Sharing { main, mut subplans }) = shared(plan, session)? else { return Ok(None) };
+        while let Some((subplan, plan)) = subplans.pop() {
+            subplan.set_planned(operators(&plan, needs, session).await?, session.config().target_partitions());
+        }
+        operators(&main, needs, session).await.map(Some)
+    })
+}
+
+fn shared(plan: &LogicalPlan, session: &dyn Session) -> Result<Option<Sharing>> {
+    let Some(scope) = session.config().get_extension::<Scope>() else { return Ok(None) };
+    let plan = match TemplateValues::of(session) {
+        Some(values) => with_equals_united(plan.clone(), &values.0)?,
+        None => plan.clone(),
+    };
+    let pool = session.config_options().extensions.get::<QueryMemory>().and_then(QueryMemory::pool);
+    let bytes_max = match pool.map(|pool| pool.memory_limit()) {
+        Some(MemoryLimit::Finite(bytes)) => bytes / SHARED_PART,
+        _ => usize::MAX,
+    };
+    let scans = |scan: &TableScan| estimate(scan, session, &scope);
+    let estimator = Estimator::new(&scans);
+    scope
+        .shortcuts()
+        .try_attempt(Shortcut::SharedSubplans, || sharing::shared(plan, is_plain_scan, &estimator, bytes_max))
+}
+
+fn operators<'a>(
+    plan: &'a LogicalPlan,
+    needs: Option<&'a Needs>,
+    session: &'a dyn Session,
+) -> BoxFuture<'a, Result<Plan>> {
+    Box::pin(async move {
         let cheaper = needs.and_then(|needs| needs.optimized(plan, session));
         let plan = cheaper.as_ref().unwrap_or(plan);
         let narrowed = narrowed(plan, session)?;

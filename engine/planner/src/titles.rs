@@ -6,6 +6,7 @@ use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::joins::HashJoinExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use exec::fragment::scan::ChunkScan;
+use exec::fragment::shuffled_rows::ShuffledRows;
 use std::fmt;
 
 /// What an operator is called: `name (detail) on relation`.
@@ -93,6 +94,16 @@ pub(crate) fn operator(plan: &dyn ExecutionPlan) -> Title {
         "GlobalLimitExec" | "LocalLimitExec" => "Limit",
         "ScalarSubqueryExec" => "InitPlan",
         "SentRows" => "Broadcast Scan",
+        "SpoolExec" => "Materialize",
+        "SpoolScan" => "Shared Scan",
+        "ShuffledRows"
+            if plan
+                .downcast_ref::<ShuffledRows>()
+                .and_then(|rows| rows.from.as_ref())
+                .is_some_and(|from| from.publication.is_some()) =>
+        {
+            "Shared Scan"
+        }
         "ShuffledRows" => "Shuffle Scan",
         "SortPreservingMergeExec" => "Merge Append",
         "InterleaveExec" | "UnionExec" | "UnionInTurnExec" => "Append",

@@ -18,6 +18,7 @@ use crate::fragment::function_codec;
 use crate::fragment::resort::resorted;
 use crate::fragment::scan::{ChunkScan, FirstBuckets, ScannedColumn};
 use crate::fragment::shuffled_rows::ShuffledRows;
+use crate::shuffle::SpoolExec;
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use arrow::datatypes::{DataType, Field, Schema};
 use bytes::Bytes;
@@ -45,6 +46,7 @@ use semantics::as_of::AsOfMergeExec;
 use semantics::gapfill::GapFillExec;
 use semantics::plans::Plan;
 use serde::{Deserialize, Serialize};
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 const PLAN: [u8; 4] = *b"PLAN";
@@ -161,6 +163,10 @@ enum Unary<F> {
     /// A `Filling`, or a reference to one.
     GapFill(F),
     Series(Mode, Text),
+    Spool {
+        number: usize,
+        streams: NonZeroUsize,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -223,6 +229,11 @@ impl PhysicalExtensionCodec for ScanCodec {
             };
             return serde_json::to_writer(buffer, &Unary::<()>::Series(series.mode, task)).map_err(damaged);
         }
+        if let Some(spool) = plan.downcast_ref::<SpoolExec>() {
+            let streams = spool.streams().try_into().map_err(damaged)?;
+            return serde_json::to_writer(buffer, &Unary::<()>::Spool { number: spool.number, streams })
+                .map_err(damaged);
+        }
         if let Some(join) = plan.downcast_ref::<AsOfMergeExec>() {
             return serde_json::to_writer(buffer, &join.matching).map_err(damaged);
         }
@@ -269,6 +280,7 @@ impl PhysicalExtensionCodec for ScanCodec {
             let input = Arc::clone(input);
             return Ok(match serde_json::from_slice::<Unary<_>>(buffer).map_err(damaged)? {
                 Unary::GapFill(filling) => Arc::new(GapFillExec::new(input, filling)?),
+                Unary::Spool { number, streams } => SpoolExec::plan(number, input, streams.get()),
                 Unary::Series(mode, Text::Literal(task)) => SeriesExec::plan(input, lit(task), mode),
                 Unary::Series(mode, Text::Slot(number)) => {
                     let field = Arc::new(Field::new("", DataType::Utf8, false));

@@ -15,6 +15,7 @@ use functions::error::raise;
 use proto::Error;
 use semantics::operator_methods;
 use semantics::plans::Plan;
+use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 
@@ -30,7 +31,7 @@ pub struct ShuffledRows {
 /// The coordinator's side of it.
 #[derive(Debug, Clone)]
 pub struct ShuffledFrom {
-    /// A `RemoteExec` whose fragment publishes.
+    /// A `RemoteExec` whose fragment publishes. For a shared subplan, a `SpoolScan` of that.
     pub producer: Plan,
     /// Whom the rows go to.
     pub shards: Shards,
@@ -38,6 +39,8 @@ pub struct ShuffledFrom {
     pub exchanges: bool,
     /// A `CollectedExec` over the same rows: if it finds few, they are not shuffled.
     pub few: Option<Plan>,
+    /// The planner's `Publication`, if these are the rows of a shared subplan. They stay on their nodes.
+    pub publication: Option<Arc<dyn Any + Send + Sync>>,
 }
 
 impl ShuffledRows {

@@ -28,7 +28,7 @@ const READ_BYTES: usize = 64 << 10;
 /// What a batch costs beside its rows.
 const BATCH_BYTES: usize = 256;
 /// What a row costs in a hash table or a sort, beside its columns.
-const ROW_BYTES: usize = 32;
+pub(super) const ROW_BYTES: usize = 32;
 
 pub(super) type Batches = BoxStream<'static, Result<RecordBatch>>;
 

@@ -1,16 +1,18 @@
-//! Rows a node holds for others: the output of fragments that publish, stream by stream, until it is fetched.
+//! Rows a node holds for others: the output of fragments that publish, stream by stream, until it is fetched. The rows of a shared
+//! subplan can be fetched any number of times, until their fragment is dropped.
 
+use super::SpoolExec;
 use arrow::array::RecordBatch;
 use datafusion::common::Result;
 use datafusion::execution::TaskContext;
 use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use datafusion::physical_plan::{ExecutionPlanProperties, SendableRecordBatchStream};
-use functions::error::raise;
+use functions::error::{from_datafusion, raise};
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
-use proto::{CommitSeq, Error, SqlState};
+use proto::{CommitSeq, Error, Reaction, SqlState};
 use semantics::plans::Plan;
 use std::collections::HashMap;
 use std::future::Future;
@@ -26,8 +28,12 @@ pub struct Exchanges {
 /// Numbers of coordinators of different epochs are different ones.
 type Key = (u64, u64);
 
-/// Those nobody has fetched.
-type Streams = HashMap<u32, Published>;
+enum Streams {
+    /// Those nobody has fetched.
+    Shuffled(HashMap<u32, Published>),
+    /// Those of a [`SpoolExec`].
+    Spooled(Plan, Arc<TaskContext>),
+}
 
 /// One stream. Nothing is computed before the first of all streams is polled.
 struct Published {
@@ -66,18 +72,35 @@ impl Published {
 }
 
 impl Exchanges {
-    /// Takes a stream; it can be taken once. The rows of all streams are computed on the caller's runtime, if this
+    /// Takes a stream; that of a shuffle can be taken once. The rows of all streams are computed on the caller's runtime, if this
     /// is the first.
     ///
     /// # Errors
     /// When it is not here (any more).
     pub fn take(&self, snapshot: CommitSeq, exchange: u64, stream: u32) -> proto::Result<Rows> {
         let mut open = self.open.lock();
-        let found = open.get_mut(&(snapshot.epoch(), exchange)).and_then(|streams| streams.remove(&stream));
+        let found = match open.get_mut(&(snapshot.epoch(), exchange)) {
+            Some(Streams::Shuffled(streams)) => streams.remove(&stream),
+            Some(Streams::Spooled(spool, context)) => {
+                return Ok(spool.execute(stream as usize, Arc::clone(context)).map_err(from_datafusion)?.boxed());
+            }
+            None => None,
+        };
         drop(open);
+        // If the statement is still running, the node has restarted or lost its connection since.
+        let text = "the rows to be fetched are gone: the query that published them has ended";
         found
             .map(Published::begun)
-            .ok_or_else(|| Error::internal("the rows to be fetched are gone: the query that published them has ended"))
+            .ok_or_else(|| Error::new(SqlState::CONNECTION_FAILURE, text).reaction(Reaction::Retry))
+    }
+
+    fn insert(self: &Arc<Self>, (snapshot, number): (CommitSeq, u64), streams: Streams) -> Result<Open> {
+        let (key, mut all) = ((snapshot.epoch(), number), self.open.lock());
+        if all.contains_key(&key) {
+            return Err(raise(Error::internal(format!("exchange {number} is published already"))));
+        }
+        all.insert(key, streams);
+        Ok(Open { exchanges: Arc::clone(self), key })
     }
 
     pub fn is_empty(&self) -> bool {
@@ -86,11 +109,9 @@ impl Exchanges {
 }
 
 /// Takes back what was published when it is dropped.
-struct Open {
+pub(crate) struct Open {
     exchanges: Arc<Exchanges>,
     key: Key,
-    /// Closed by being dropped.
-    _open: watch::Sender<()>,
 }
 
 impl Drop for Open {
@@ -109,7 +130,7 @@ impl Drop for Open {
 pub(crate) fn publish(
     exchanges: &Arc<Exchanges>,
     plan: &Plan,
-    (snapshot, number): (CommitSeq, u64),
+    key: (CommitSeq, u64),
     context: &Arc<TaskContext>,
 ) -> Result<impl Future<Output = ()> + Send + use<>> {
     // Results of subqueries that came along are above it.
@@ -121,23 +142,31 @@ pub(crate) fn publish(
         )));
     }
     let (taken, mut all_taken) = mpsc::channel(1);
-    let (_open, open) = watch::channel(());
-    let mut streams = Streams::new();
+    let (is_open, open) = watch::channel(());
+    let mut streams = HashMap::new();
     for (number, stream) in (0..).zip(0..plan.output_partitioning().partition_count()) {
         let rows = plan.execute(stream, Arc::clone(context))?;
         streams.insert(number, Published { rows, taken: taken.clone(), open: open.clone() });
     }
-    let key = (snapshot.epoch(), number);
-    let mut all = exchanges.open.lock();
-    if all.contains_key(&key) {
-        return Err(raise(Error::internal(format!("exchange {number} is published already"))));
-    }
-    all.insert(key, streams);
-    drop(all);
-    let open = Open { exchanges: Arc::clone(exchanges), key, _open };
+    let open = (exchanges.insert(key, Streams::Shuffled(streams))?, is_open);
     Ok(async move {
         // Nothing is ever sent: it ends when nobody could.
         all_taken.recv().await;
         drop(open);
     })
+}
+
+/// Publishes the rows of `plan` if it is a [`SpoolExec`]. The future computes them, and leaves any error to their readers.
+///
+/// # Errors
+/// When the number is taken.
+pub(crate) fn publish_spool(
+    exchanges: &Arc<Exchanges>,
+    plan: &Plan,
+    key: (CommitSeq, u64),
+    context: &Arc<TaskContext>,
+) -> Result<Option<(impl Future<Output = ()> + Send + use<>, Open)>> {
+    let Some(spool) = plan.downcast_ref::<SpoolExec>() else { return Ok(None) };
+    let open = exchanges.insert(key, Streams::Spooled(Arc::clone(plan), Arc::clone(context)))?;
+    Ok(Some((spool.filled(context).map(drop), open)))
 }

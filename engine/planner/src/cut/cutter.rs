@@ -12,16 +12,17 @@ use super::recursion::{KeptSidesExec, Term};
 use super::row_by_row::row_by_row;
 use crate::context::Scope;
 use crate::exchange::broadcast::SentRows;
+use crate::exchange::estimate::estimate;
 use crate::exchange::remote::{Fragment, NodePart, RemoteExec};
 use crate::exchange::runtime_inputs::{KeyFilter, RuntimeInputs};
-use crate::exchange::shuffle::ExchangeInput;
+use crate::exchange::shuffle::{ExchangeInput, Publication};
 use crate::exchange::subquery_results;
 use crate::join::Join;
 use crate::rules::missed_order::with_missing_sorts;
 use bytes::Bytes;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
-use datafusion::config::ConfigOptions;
+use datafusion::config::{ConfigOptions, OptimizerOptions};
 use datafusion::physical_expr::expressions::col;
 use datafusion::physical_optimizer::sanity_checker::check_plan_tree_sanity;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
@@ -39,7 +40,7 @@ use proto::{NodeName, ReplicaId, ScanChunks, Shortcut};
 use samples::{KEY, Mode, SeriesExec};
 use semantics::plans::Plan;
 use semantics::rules::order::without_in_order;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Turns a plan with `ChunkScan` leaves into one the coordinator can execute. With push-down off, nodes return bare
@@ -69,10 +70,16 @@ fn cut(plan: Plan, bare: Option<String>, scope: &Scope, options: &ConfigOptions)
     let plan = match whole(&plan).filter(|_| cutter.bare.is_none()) {
         Some(shards) => cutter.gather(plan, &shards, false, "")?,
         // Had the statement asked for an order, the plan would end in a merge.
-        None => with_missing_sorts(cutter.placed(plan)?)?,
+        None => cutter.placed(plan)?,
     };
+    checked(plan, &options.optimizer)
+}
+
+/// Completes a plan that has been cut.
+pub(super) fn checked(plan: Plan, options: &OptimizerOptions) -> Result<Plan> {
+    let plan = with_missing_sorts(plan)?;
     scans_declare_no_hash(plan.as_ref())?;
-    check_plan_tree_sanity(&plan, &options.optimizer)?;
+    check_plan_tree_sanity(&plan, options)?;
     // Sorts that are seen were gathered as one stream.
     row_by_row(without_in_order(plan)?)
 }
@@ -97,11 +104,21 @@ pub(crate) struct Cutter<'a> {
     pub sides: Vec<Plan>,
     /// What scans will be told.
     pub filters: Vec<KeyFilter>,
+    /// The leaves that read shared subplans, by their numbers.
+    pub shared: BTreeMap<usize, Plan>,
 }
 
 impl<'a> Cutter<'a> {
     fn new(bare: Option<String>, parallelism: usize, scope: &'a Scope) -> Cutter<'a> {
-        Cutter { scope, bare, parallelism, fragments: 0, sides: Vec::new(), filters: Vec::new() }
+        Cutter {
+            scope,
+            bare,
+            parallelism,
+            fragments: 0,
+            sides: Vec::new(),
+            filters: Vec::new(),
+            shared: BTreeMap::new(),
+        }
     }
 
     /// The whole of `plan` as the coordinator runs it.
@@ -110,6 +127,11 @@ impl<'a> Cutter<'a> {
             Piece { plan, shards: Some(shards) } => self.gather(plan, &shards, false, "")?,
             Piece { plan, shards: None } => plan,
         };
+        self.told(plan)
+    }
+
+    /// Gives the fragments of a cut plan their filters.
+    pub fn told(&self, plan: Plan) -> Result<Plan> {
         if self.filters.is_empty() {
             return Ok(plan);
         }
@@ -135,6 +157,9 @@ impl<'a> Cutter<'a> {
         }
         if let Some(series) = plan.downcast_ref::<SeriesExec>() {
             return Ok(place_series(series, self.place(Arc::clone(&series.input))?));
+        }
+        if let Some(spool) = plan.downcast_ref() {
+            return self.place_shared(spool);
         }
         if let Some(rows) = plan.downcast_ref::<ShuffledRows>() {
             let shards = rows.from.as_ref().map(|from| from.shards.clone());
@@ -216,7 +241,7 @@ impl<'a> Cutter<'a> {
         if let Some(exchange) = plan.downcast_ref::<RepartitionExec>() {
             let shipped = match exchange.preserve_order() {
                 true => input,
-                false => reduced(exchange, input)?,
+                false => reduced(exchange, input, shards.nodes.len())?,
             };
             let remote = self.gather(shipped, shards, exchange.preserve_order(), why)?;
             let again = RepartitionExec::try_new(remote, exchange.partitioning().clone())?;
@@ -270,11 +295,12 @@ impl<'a> Cutter<'a> {
                 runtime.sides.push((sent.side, self.sides[sent.side as usize].clone()));
             }
             runtime.inputs.extend(node.downcast_ref().and_then(ExchangeInput::of));
+            runtime.shared.extend(node.downcast_ref().and_then(Publication::of));
             Ok(TreeNodeRecursion::Continue)
         })?;
         let (bytes, values) = (Cutter::encoded(&plan, &runtime)?, Bytes::new());
         let (number, why) = (self.next_fragment(), why.to_owned());
-        Ok(RemoteExec::new(Fragment { number, plan, bytes, values, parts, why, runtime, narrow: false }))
+        Ok(RemoteExec::new(Fragment { number, plan, bytes, values, parts, why, runtime }))
     }
 
     pub fn next_fragment(&mut self) -> u32 {
@@ -323,11 +349,13 @@ pub(crate) fn one_stream(plan: Plan, ordered: bool) -> Plan {
 
 /// Below a hash exchange, the groups of a partial aggregate are united inside each node: one state row per group and
 /// node crosses the wire, not one per group and stream.
-fn reduced(exchange: &RepartitionExec, input: Plan) -> Result<Plan> {
+fn reduced(exchange: &RepartitionExec, input: Plan, nodes_count: usize) -> Result<Plan> {
     let Some(partial) = input.downcast_ref::<AggregateExec>() else { return Ok(input) };
     let states_only = *partial.mode() == AggregateMode::Partial;
     let ordered = partial.aggr_expr().iter().any(|aggregate| !aggregate.order_bys().is_empty());
-    if !states_only || ordered || partial.group_expr().is_empty() {
+    // With grouping sets, even one stream has many states of a group.
+    let pays = || !partial.group_expr().is_single() || uniting_pays(&input, nodes_count);
+    if !states_only || ordered || partial.group_expr().is_empty() || !pays() {
         return Ok(input);
     }
     let groups = partial.group_expr().as_final();
@@ -336,6 +364,15 @@ fn reduced(exchange: &RepartitionExec, input: Plan) -> Result<Plan> {
     let spread = Arc::new(RepartitionExec::try_new(input.clone(), exchange.partitioning().clone())?);
     let mode = AggregateMode::PartialReduce;
     Ok(Arc::new(AggregateExec::try_new(mode, groups, aggregates, filters, spread, schema)?))
+}
+
+/// Uniting hashes all states once more. For many groups, that pays only if it leaves fewer than half of them.
+fn uniting_pays(partial: &Plan, nodes_count: usize) -> bool {
+    const FEW_GROUPS: f64 = 4096.0;
+    let (groups, streams) = (estimate(partial.as_ref()).rows, partial.output_partitioning().partition_count() as f64);
+    let rows = estimate(partial.children()[0].as_ref()).rows / nodes_count as f64;
+    let groups_among = |rows: f64| groups * (1.0 - (-rows / groups).exp());
+    groups <= FEW_GROUPS || streams * groups_among(rows / streams) > 2.0 * groups_among(rows)
 }
 
 /// The operator runs wherever its input is. It is the root of its plan, so nothing relies on its having one stream.

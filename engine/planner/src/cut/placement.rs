@@ -16,6 +16,7 @@ use semantics::host::HostFunction;
 use semantics::plans::Plan;
 
 /// Part of the plan, and where its rows are: `None` is the coordinator.
+#[derive(Clone)]
 pub(crate) struct Piece {
     pub plan: Plan,
     pub shards: Option<Shards>,

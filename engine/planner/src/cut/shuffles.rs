@@ -29,14 +29,14 @@ type Keys = Vec<Arc<dyn PhysicalExpr>>;
 const DEPTH_MAX: usize = 2;
 
 impl Cutter<'_> {
-    /// The join, over rows that its nodes send each other; unless those of the left side, which `few` gathers, turn out to
+    /// The join, over rows that its nodes send each other; unless those of a side, which `few` gathers, turn out to
     /// be few. `None` when it cannot be done so.
     pub fn shuffled(
         &mut self,
         plan: &Plan,
         join: &Join,
         inputs: &[Input; 2],
-        few: Option<Plan>,
+        [left_few, right_few]: [Option<Plan>; 2],
     ) -> Result<Option<Piece>> {
         let [left, right] = inputs;
         let (Some(left_rows), Some(right_rows)) = (Rows::of(left), Rows::of(right)) else { return Ok(None) };
@@ -61,7 +61,9 @@ impl Cutter<'_> {
         let keys = join.on.iter().map(|(l, r)| join.spaces(&columns(l), &columns(r))).collect();
         let shards = Shards { nodes, homes, spaces: BTreeSet::new(), keys };
         let mut children = Vec::with_capacity(2);
-        for (input, rows, keys, few) in [(left, left_rows, left_keys, few), (right, right_rows, right_keys, None)] {
+        for (input, rows, keys, few) in
+            [(left, left_rows, left_keys, left_few), (right, right_rows, right_keys, right_few)]
+        {
             children.push(self.exchanged(input, rows, keys, few, &shards)?);
         }
         let plan = replace_children_if_necessary(Arc::clone(plan), children)?;
@@ -70,7 +72,8 @@ impl Cutter<'_> {
 
     /// Whether both sides are too large for anything else, as far as the planner can guess.
     pub fn both_large(&self, join: &Join, inputs: &[Input; 2]) -> bool {
-        inputs.iter().all(|input| input.excess(join) > 1.0 || refused(&input.piece.plan).is_some())
+        inputs.iter().any(Input::is_refused_second)
+            || inputs.iter().all(|input| input.excess(join) > 1.0 || refused(&input.piece.plan).is_some())
     }
 
     /// What the join reads in the place of `input`.
@@ -92,7 +95,8 @@ impl Cutter<'_> {
             exchange.is::<RepartitionExec>() && exchange.output_partitioning().partition_count() == width
         };
         let exchanges = input.exchange.as_ref().is_some_and(wide);
-        let from = ShuffledFrom { producer: Arc::new(producer), shards: shards.clone(), exchanges, few };
+        let from =
+            ShuffledFrom { producer: Arc::new(producer), shards: shards.clone(), exchanges, few, publication: None };
         let leaf: Plan = Arc::new(ShuffledRows::new(self.scope.next_scan(), schema, width, Some(from)));
         match (&input.exchange, &input.wanted) {
             (Some(_), _) if exchanges => Ok(leaf),
@@ -153,7 +157,7 @@ fn below(fragment: &Fragment) -> usize {
 }
 
 /// What gathers rows of which the first have shown that they are too many.
-fn refused(plan: &Plan) -> Option<&RemoteExec> {
+pub(super) fn refused(plan: &Plan) -> Option<&RemoteExec> {
     let collected = plan.downcast_ref::<CollectedExec>().filter(|collected| collected.is_refused())?;
     collected.children()[0].downcast_ref()
 }

@@ -7,7 +7,7 @@ use crate::parameters::{TemplateValues, filled_in};
 use crate::physical_planner::without_guesses;
 use crate::plan_cache::{Instance, Template};
 use crate::scans::provider::has_few_slices;
-use datafusion::common::Result;
+use datafusion::common::{Result, ScalarValue};
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::LogicalPlan;
 use exec::widening::{Attempt, AttemptPlanner, SLICES_RATIO_MIN, WideningExec};
@@ -21,12 +21,18 @@ use tree::stack::with_large_stack_async;
 pub(super) struct Attempts;
 
 impl AttemptPlanner for Attempts {
-    fn planned<'a>(&self, attempt: &'a Attempt, context: &'a TaskContext) -> BoxFuture<'a, Result<(Plan, bool)>> {
+    fn planned<'a>(
+        &self,
+        attempt: &'a Attempt,
+        found: &'a [ScalarValue],
+        context: &'a TaskContext,
+    ) -> BoxFuture<'a, Result<(Plan, bool)>> {
         Box::pin(async move {
             let scope = scope(context);
-            let Instance { plan, small } = match from_template(attempt, &scope, context)? {
+            let values = [scope.values(), found].concat();
+            let Instance { plan, small } = match from_template(attempt, &values, &scope, context)? {
                 Some(instance) => instance,
-                None => with_large_stack_async(Box::pin(newly_planned(attempt, &scope, context))).await?,
+                None => with_large_stack_async(Box::pin(newly_planned(attempt, &values, &scope, context))).await?,
             };
             Ok((finished(plan, scope.shortcuts())?, small))
         })
@@ -45,25 +51,37 @@ fn scope(context: &TaskContext) -> Arc<Scope> {
     context.session_config().get_extension().expect("the engine executes with its scope in the config")
 }
 
-fn from_template(attempt: &Attempt, scope: &Scope, context: &TaskContext) -> Result<Option<Instance>> {
+fn from_template(
+    attempt: &Attempt,
+    values: &[ScalarValue],
+    scope: &Scope,
+    context: &TaskContext,
+) -> Result<Option<Instance>> {
     let template = attempt.template.lock().clone().and_then(|template| template.downcast::<Template>().ok());
-    template.map_or(Ok(None), |template| template.instance(scope.values(), scope, context.session_config().options()))
+    template.map_or(Ok(None), |template| {
+        template.instance(values, scope, &|| Arc::clone(context.session_config().options()))
+    })
 }
 
-async fn newly_planned(attempt: &Attempt, scope: &Arc<Scope>, context: &TaskContext) -> Result<Instance> {
+async fn newly_planned(
+    attempt: &Attempt,
+    values: &[ScalarValue],
+    scope: &Arc<Scope>,
+    context: &TaskContext,
+) -> Result<Instance> {
     let state = state(scope, &context.runtime_env());
     if attempt.is_cached.load(Ordering::Relaxed) {
         let mut state = state.clone();
-        state.config_mut().set_extension(Arc::new(TemplateValues(scope.values().to_vec())));
+        state.config_mut().set_extension(Arc::new(TemplateValues(values.to_vec())));
         let plan = without_guesses(&attempt.plan, &state).await?;
-        let template = Template::new(plan, |plan| marked(plan, &state, scope))?;
+        let template = Template::new(plan, values, |plan| marked(plan, &state, scope))?;
         attempt.is_cached.store(template.is_some(), Ordering::Relaxed);
         *attempt.template.lock() = template.map(|template| Arc::new(template) as _);
-        if let Some(instance) = from_template(attempt, scope, context)? {
+        if let Some(instance) = from_template(attempt, values, scope, context)? {
             return Ok(instance);
         }
     }
-    let plan = without_guesses(&filled_in(attempt.plan.clone(), scope.values())?, &state).await?;
+    let plan = without_guesses(&filled_in(attempt.plan.clone(), values)?, &state).await?;
     Ok(Instance { plan: fragment(marked(plan, &state, scope)?, scope, state.config_options())?, small: false })
 }
 
@@ -73,7 +91,7 @@ pub(super) async fn plan_first_guesses(plan: &Plan, context: &TaskContext) -> Re
     while let Some(node) = open.pop() {
         open.extend(node.children().into_iter().cloned().chain(node.downcast_ref().map(ApplyExec::inner)));
         if let Some(widening) = node.downcast_ref::<WideningExec>() {
-            open.push(widening.planned(0, context).await?.0);
+            open.push(widening.first_plan(context).await?);
         }
     }
     Ok(())

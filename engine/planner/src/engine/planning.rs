@@ -5,13 +5,15 @@ use super::{Engine, Prepared};
 use crate::context::{Dependencies, QueryContext, Relation, Scope};
 use crate::continuous;
 use crate::cut::fragment;
+use crate::exchange::remote::RemoteExec;
 use crate::parameters::TemplateValues;
 use crate::physical_planner::without_guesses;
 use crate::plan_cache::{Evaluator, GenericPlan, Instance, Template};
 use crate::prepare::{OutputColumn, Planner};
-use crate::prometheus::{Scan, ScanRunner};
+use crate::prometheus::{Scan, ScanRunner, computes_series};
 use crate::rules::{first_buckets, last_point, newest_samples, ranked_rows};
 use crate::state::{session_state, with_session};
+use arrow::array::RecordBatch;
 use datafusion::common::metadata::ScalarAndMetadata;
 use datafusion::common::{ParamValues, ScalarValue};
 use datafusion::execution::runtime_env::RuntimeEnv;
@@ -24,14 +26,14 @@ use exec::executor::{STREAMS_MAX, task};
 use exec::operators::{conditions_in_turn, on_coordinator, runnable};
 use exec::widening::AttemptPlanner;
 use functions::error::from_datafusion;
-use functions::options::{QueryMemory, config, shortcuts};
+use functions::options::{QueryMemory, config};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use proto::{Error, Result, Shortcut, Shortcuts};
-use resources::workers::Rows;
+use resources::workers::{Rows, move_to_workers};
 use semantics::host;
 use semantics::plans::Plan;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use tree::stack::with_large_stack_async;
 
 /// Statements with more expressions are planned for each run, so that cached plans take little memory.
@@ -39,23 +41,40 @@ const CACHED_EXPRESSIONS_MAX: usize = 4_000;
 
 pub(super) struct Planned {
     pub plan: Plan,
-    pub task: Arc<TaskContext>,
+    pub scope: Arc<Scope>,
+    pub work: Work,
     /// It is expected to read little.
     pub small: bool,
 }
 
+/// What a run leaves to the coordinator.
+pub(super) enum Work {
+    Operators(Arc<TaskContext>),
+    /// The plan is one brief fragment, whose rows are passed on.
+    Relay(RemoteExec),
+    /// The plan lists these constants.
+    Row(RecordBatch),
+}
+
 impl Planned {
     pub fn interruptible(self) -> Result<Planned> {
-        let shortcuts = shortcuts(self.task.session_config().options());
-        let plan = finished(self.plan, shortcuts);
+        let Work::Operators(_) = self.work else { return Ok(self) };
+        let plan = finished(self.plan, self.scope.shortcuts());
         Ok(Planned { plan: plan.map_err(from_datafusion)?, ..self })
     }
 
     /// Begins when the first is asked for, on the runtime of whoever asks.
     pub fn rows(self) -> Rows {
-        let begun =
-            async move { Ok(execute_stream(self.plan, self.task).map_err(from_datafusion)?.map_err(from_datafusion)) };
-        futures::stream::once(begun).try_flatten().boxed()
+        let Planned { plan, scope, work, .. } = self;
+        match work {
+            Work::Operators(task) => {
+                let begun =
+                    async move { Ok(execute_stream(plan, task).map_err(from_datafusion)?.map_err(from_datafusion)) };
+                futures::stream::once(begun).try_flatten().boxed()
+            }
+            Work::Relay(remote) => remote.node_rows(0, None, scope),
+            Work::Row(row) => futures::stream::iter([Ok(row)]).boxed(),
+        }
     }
 }
 
@@ -85,18 +104,28 @@ impl Engine {
         let (typed, shortcuts) = (prepared.typed(params)?, context.settings.shortcuts);
         if !prepared.cache.is_empty() {
             let scope = self.scope(prepared, context);
-            let mut config = configured(config(&context.settings), &scope);
-            config.options_mut().extensions.insert(self.query_memory());
-            context.relations.host().into_iter().for_each(|host| host::attach(config.options_mut(), host));
-            let evaluator = Evaluator { params: &typed, config: config.options() };
+            let made = OnceLock::new();
+            let options = || Arc::clone(made.get_or_init(|| self.config(&scope)).options());
+            let evaluator = Evaluator { params: &typed, config: &options };
             if let Some((generic, values)) =
                 shortcuts.attempt(Shortcut::PlanCache, || prepared.cache.find(&scope, &evaluator))
             {
-                let instance = generic.template().map(|template| template.instance(&values, &scope, config.options()));
-                return match instance.transpose().map_err(from_datafusion)?.flatten() {
-                    Some(instance) => Ok(self.ready(instance, config)),
-                    None => with_large_stack_async(Box::pin(self.by_generic_plan(&generic, values, &scope))).await,
-                };
+                if let Some(template) = generic.template() {
+                    if let Some(row) = shortcuts.attempt(Shortcut::SmallQueries, || template.constant_row(&values)) {
+                        return Ok(Planned {
+                            plan: Arc::clone(&template.plan),
+                            scope,
+                            work: Work::Row(row),
+                            small: true,
+                        });
+                    }
+                    if let Some(instance) = template.instance(&values, &scope, &options).map_err(from_datafusion)? {
+                        return Ok(
+                            self.ready(instance, &scope, || made.into_inner().unwrap_or_else(|| self.config(&scope)))
+                        );
+                    }
+                }
+                return with_large_stack_async(Box::pin(self.by_generic_plan(&generic, values, &scope))).await;
             }
         }
         if shortcuts.allows(Shortcut::PlanCache)
@@ -138,7 +167,7 @@ impl Engine {
         &self,
         analyzed: LogicalPlan,
         state: &SessionState,
-        scope: &Scope,
+        scope: &Arc<Scope>,
     ) -> Result<Planned> {
         let optimized = state.optimizer().optimize(analyzed, state, |_, _| {}).map_err(from_datafusion)?;
         self.cut(physical(&optimized, true, state).await?, state, scope)
@@ -157,7 +186,7 @@ impl Engine {
         if reads_clock {
             return Err(Error::internal("its plan holds the current time"));
         }
-        let evaluator = Evaluator { params, config: state.config_options() };
+        let evaluator = Evaluator { params, config: &|| Arc::clone(state.config_options()) };
         let generic =
             GenericPlan::new(&plan, dependencies, pinned, &evaluator, &state, &scope).map_err(from_datafusion)?;
         let values = generic.values(&evaluator).ok_or_else(|| Error::internal("its constants change within a run"))?;
@@ -179,12 +208,14 @@ impl Engine {
             let mut state = state.clone();
             state.config_mut().set_extension(Arc::new(TemplateValues(values.clone())));
             let plan = physical(&plan, generic.reads_partials(), &state).await?;
-            let template =
-                Template::new(plan, |plan| marked(plan, &state, scope)).map_err(from_datafusion)?.map(Arc::new);
+            let template = Template::new(plan, &values, |plan| marked(plan, &state, scope))
+                .map_err(from_datafusion)?
+                .map(Arc::new);
             generic.set_template(template.clone());
-            let instance = template.map(|template| template.instance(&values, scope, state.config_options()));
+            let instance =
+                template.map(|template| template.instance(&values, scope, &|| Arc::clone(state.config_options())));
             if let Some(instance) = instance.transpose().map_err(from_datafusion)?.flatten() {
-                return Ok(self.ready(instance, state.config().clone()));
+                return Ok(self.ready(instance, scope, || state.config().clone()));
             }
         }
         let plan = generic.with_values(&values).map_err(from_datafusion)?;
@@ -197,20 +228,38 @@ impl Engine {
         scope
     }
 
-    fn cut(&self, plan: Plan, state: &SessionState, scope: &Scope) -> Result<Planned> {
+    fn cut(&self, plan: Plan, state: &SessionState, scope: &Arc<Scope>) -> Result<Planned> {
         let plan = marked(plan, state, scope).and_then(|plan| fragment(plan, scope, state.config_options()));
-        Ok(self.ready(Instance { plan: plan.map_err(from_datafusion)?, small: false }, state.config().clone()))
+        Ok(self
+            .ready(Instance { plan: plan.map_err(from_datafusion)?, small: false }, scope, || state.config().clone()))
     }
 
-    fn ready(&self, Instance { plan, small }: Instance, mut config: SessionConfig) -> Planned {
+    /// Of a run that needs no planner.
+    fn config(&self, scope: &Arc<Scope>) -> SessionConfig {
+        let mut config = configured(config(&scope.context.settings), scope);
+        config.options_mut().extensions.insert(self.query_memory());
+        scope.context.relations.host().into_iter().for_each(|host| host::attach(config.options_mut(), host));
+        config
+    }
+
+    fn ready(&self, instance: Instance, scope: &Arc<Scope>, config: impl FnOnce() -> SessionConfig) -> Planned {
+        let Instance { plan, small } = instance;
+        if let Some(meter) = &self.meter {
+            scope.meter.get_or_init(|| Arc::clone(meter));
+        }
+        let work = match plan.downcast_ref::<RemoteExec>() {
+            Some(remote) if remote.is_brief() && remote.fragment.runtime.is_empty() => Work::Relay(remote.clone()),
+            _ => Work::Operators(self.task(config())),
+        };
+        Planned { plan, scope: Arc::clone(scope), work, small }
+    }
+
+    fn task(&self, mut config: SessionConfig) -> Arc<TaskContext> {
         config.set_extension::<&'static dyn AttemptPlanner>(Arc::new(&Attempts));
         config.set_extension::<Box<dyn ScanRunner>>(Arc::new(Box::new(self.clone())));
-        if let Some((scope, meter)) = config.get_extension::<Scope>().zip(self.meter.as_ref()) {
-            scope.meter.get_or_init(|| Arc::clone(meter));
-            config.set_extension(Arc::clone(meter));
-        }
+        self.meter.iter().for_each(|meter| config.set_extension(Arc::clone(meter)));
         let measuring = self.meter.as_ref().map(|meter| meter.measuring(&self.runtime));
-        Planned { plan, task: task(config, measuring.as_ref().unwrap_or(&self.runtime), self.scheduling()), small }
+        task(config, measuring.as_ref().unwrap_or(&self.runtime), self.scheduling())
     }
 }
 
@@ -229,6 +278,9 @@ impl ScanRunner for Engine {
                 false => self.planned(&prepared, params, context).await?,
             };
             let planned = planned.interruptible()?;
+            if !planned.small || computes_series(&planned.plan) {
+                move_to_workers().await;
+            }
             Ok((Arc::clone(&planned.plan), planned.rows()))
         })
     }

@@ -1,14 +1,15 @@
 //! Where and when a planned query runs: on which threads, and after what wait in the queue (`resources::queue`).
 
-use super::planning::Planned;
+use super::planning::{Planned, Work};
 use super::{Engine, Prepared};
 use crate::context::QueryContext;
 use crate::exchange::direct::{Direct, TextForm};
+use crate::prometheus::is_bare_request;
 use datafusion::common::ScalarValue;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::Expr;
 use futures::{StreamExt, stream};
-use proto::{Error, Result};
+use proto::{Error, Result, Shortcut};
 use resources::queue::{Profile, Query};
 use resources::workers::Rows;
 use semantics::host;
@@ -47,7 +48,10 @@ impl Engine {
 
     /// The rows as they are computed on the workers. A small plan moves there only if it takes long.
     fn carried(&self, planned: Planned, calls_session: bool) -> Result<Rows> {
-        let (is_small, rows, memory) = (planned.small, planned.rows(), Arc::clone(&self.runtime.memory_pool));
+        let Work::Operators(_) = planned.work else { return Ok(planned.rows()) };
+        let is_small = planned.small
+            || (is_bare_request(&planned.plan) && planned.scope.shortcuts().allows(Shortcut::SmallQueries));
+        let (rows, memory) = (planned.rows(), Arc::clone(&self.runtime.memory_pool));
         Ok(match self.workers.clone() {
             _ if calls_session => host::workers()?.carry(rows, &memory),
             Some(workers) if is_small => workers.carry_if_long(rows, &memory, Arc::clone(&self.clock)),
@@ -60,7 +64,7 @@ impl Engine {
 /// Other plans never wait, so that an operator can always look at the system views and cancel a query.
 fn may_read_much(plan: &Plan) -> bool {
     matches!(plan.name(), "RemoteExec" | "PromqlExec" | "StreamingTableExec" | "LazyMemoryExec" | "WorkTableExec")
-        || plan.name() == "WideningExec"
+        || matches!(plan.name(), "WideningExec" | "SpoolScan")
         || plan.downcast_ref::<ApplyExec>().is_some_and(|apply| may_read_much(&apply.inner()))
         || plan.children().into_iter().any(may_read_much)
 }
@@ -93,7 +97,7 @@ impl Query for Queued {
         let (prepared, params, texts) = statement.as_ref().ok_or_else(|| Error::internal("a query runs twice"))?;
         context.query = context.nodes.next_query().unwrap_or(context.query);
         let planned = engine.planned(prepared, params, context).await?;
-        if let Some(direct) = Direct::of(&planned.plan, &planned.task) {
+        if let Some(direct) = Direct::of(&planned.plan, &planned.scope) {
             direct.deliver(*texts);
         }
         engine.carried(planned.interruptible()?, false)

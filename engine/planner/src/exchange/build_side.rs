@@ -96,6 +96,8 @@ impl fmt::Debug for Collected {
 pub(crate) struct CollectedExec {
     input: Plan,
     pub rows_max: usize,
+    /// The other side of its join was too large to be sent.
+    pub is_second_choice: bool,
     pub collected: Arc<Collected>,
     properties: Arc<PlanProperties>,
 }
@@ -119,7 +121,7 @@ impl CollectedExec {
             ),
         };
         let properties = Arc::new(properties.with_partitioning(Partitioning::UnknownPartitioning(1)));
-        CollectedExec { input, rows_max, collected, properties }
+        CollectedExec { input, rows_max, is_second_choice: false, collected, properties }
     }
 
     /// Whether its rows are known to be too many.
@@ -207,7 +209,8 @@ impl ExecutionPlan for CollectedExec {
 
     fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
         let input = children.pop().expect("it has one child");
-        Ok(Arc::new(CollectedExec::over(input, self.rows_max, Arc::clone(&self.collected))))
+        let same = CollectedExec::over(input, self.rows_max, Arc::clone(&self.collected));
+        Ok(Arc::new(CollectedExec { is_second_choice: self.is_second_choice, ..same }))
     }
 
     /// Those who wait for the rows know them by `collected`, so that it stays.

@@ -1,8 +1,9 @@
 //! The coordinator's side of running fragments.
 //!
-//! `remote` sends a fragment and gathers the answers, unless a client fetches them (`direct`). First the fragment waits for its
+//! `remote` sends a fragment and gathers the answers (`node_answer`), unless a client fetches them (`direct`). First the fragment waits for its
 //! `runtime_inputs`: a `build_side` that takes the place of a `broadcast` leaf, `subquery_results`, the values that a scan can skip
-//! (`runtime_filter`), and the nodes that publish for a `shuffle`. If these show that the cut was a bad one, that part is cut again.
+//! (`runtime_filter`), and the nodes that publish for a `shuffle` or keep a shared subplan. If these show that the cut was
+//! a bad one, that part is cut again.
 //!
 //! `small_query` learns from the answers which plans read little, and `estimate` looks through the exchanges.
 
@@ -10,6 +11,7 @@ pub(crate) mod broadcast;
 pub(crate) mod build_side;
 pub(crate) mod direct;
 pub(crate) mod estimate;
+mod node_answer;
 pub(crate) mod remote;
 pub(crate) mod runtime_filter;
 pub(crate) mod runtime_inputs;

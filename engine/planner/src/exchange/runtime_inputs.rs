@@ -5,7 +5,7 @@ use super::broadcast::SentRows;
 use super::build_side::{Collected, CollectedExec, Head, Seen, Work};
 use super::remote::{Fragment, NodePart};
 use super::runtime_filter::{Traced, keys_worth_listing};
-use super::shuffle::{self, ExchangeInput, Started};
+use super::shuffle::{self, ExchangeInput, Publication, Started};
 use super::subquery_results;
 use crate::context::Scope;
 use bytes::Bytes;
@@ -20,6 +20,7 @@ use exec::fragment::codec;
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shuffled_rows::ShuffledRows;
 use exec::operators::{ColumnBounds, conditions_in_turn, hinted_values, runnable};
+use exec::shuffle::SpoolExec;
 use futures::future::Shared;
 use proto::{ColumnPredicate, PredicateKind, ReplicaId, Shortcut};
 use semantics::plans::Plan;
@@ -51,8 +52,11 @@ pub(crate) struct RuntimeInputs {
     pub filters: Vec<KeyFilter>,
     /// Results of scalar subqueries the plan uses.
     pub results: Option<ScalarSubqueryResults>,
+    pub with_slots: subquery_results::WithSlots,
     /// What it reads of other fragments, which are to publish it.
     pub inputs: Vec<ExchangeInput>,
+    /// The shared subplans that it reads.
+    pub shared: Vec<Arc<Publication>>,
     /// How wide the coordinator runs what it has to do itself after all.
     pub parallelism: usize,
 }
@@ -60,7 +64,7 @@ pub(crate) struct RuntimeInputs {
 /// How a fragment leaves.
 pub(crate) enum Dispatch {
     /// To its nodes, with these bytes and chunks.
-    Sent { bytes: Bytes, parts: Vec<NodePart>, learnt: Vec<Learnt>, inputs: Vec<Started> },
+    Sent { bytes: Bytes, values: Bytes, parts: Vec<NodePart>, learnt: Vec<Learnt>, inputs: Vec<Arc<Started>> },
     /// Not at all: a side has too many rows, of this fragment or of one that was to publish for it, or rows that were to be
     /// shuffled are few; and the coordinator runs this in one stream instead. Where the plan still takes the rows that are in hand, they are kept here until
     /// then.
@@ -93,7 +97,7 @@ pub(crate) struct Learnt {
 
 impl RuntimeInputs {
     pub fn is_empty(&self) -> bool {
-        self.is_known() && self.inputs.is_empty()
+        self.is_known() && self.inputs.is_empty() && self.shared.is_empty()
     }
 
     /// Whether plan and chunks are as they were encoded.
@@ -140,31 +144,44 @@ pub(crate) async fn resolve_inputs(fragment: &Fragment, context: &Arc<TaskContex
     }
     let scope = context.session_config().get_extension::<Scope>();
     let scope = scope.expect("the engine executes with its scope in the config");
-    if stays {
+    let shared =
+        runtime.shared.iter().filter(|_| !stays).map(|shared| shared.started(context, &scope)).collect::<Vec<_>>();
+    let shared = futures::future::try_join_all(shared).await.map_err(DataFusionError::Shared)?;
+    if stays || shared.iter().any(Option::is_none) {
         drop(below);
-        let plan = whole(Arc::clone(&fragment.plan), runtime)?;
+        let plan = fragment.plan.downcast_ref::<SpoolExec>().map_or(&fragment.plan, |spool| &spool.input);
+        let plan = whole(Arc::clone(plan), runtime)?;
         let plan =
             runnable(conditions_in_turn(crate::cut::recut(plan, runtime.parallelism, &scope)?)?, scope.shortcuts())?;
         let sides = runtime.sides.iter().map(|(number, _)| runtime.side(*number));
         let _in_hand = sides.zip(in_hand).filter(|(side, _)| side.is_in(&plan)).map(|(_, rows)| rows).collect();
         return Ok(Dispatch::Instead { plan, _in_hand });
     }
-    let (bytes, parts, learnt) = match runtime.is_known() {
-        true => (fragment.bytes.clone(), fragment.parts.clone(), Vec::new()),
+    let (bytes, values, parts, learnt) = match runtime.is_known() {
+        true => (fragment.bytes.clone(), fragment.values.clone(), fragment.parts.clone(), Vec::new()),
         false => completed(fragment, &heads, &scope).await?,
     };
     let started = runtime.inputs.iter().zip(below).map(|(input, dispatch)| shuffle::start(input, dispatch, &scope));
     let inputs = futures::future::try_join_all(started).await?;
-    Ok(Dispatch::Sent { bytes, parts, learnt, inputs })
+    let inputs = inputs.into_iter().map(Arc::new).chain(shared.into_iter().flatten()).collect();
+    Ok(Dispatch::Sent { bytes, values, parts, learnt, inputs })
 }
 
 /// The plan of a fragment that does not leave, with all that it was to be sent or to read from others below it.
-fn whole(plan: Plan, runtime: &RuntimeInputs) -> Result<Plan> {
+pub(crate) fn whole(plan: Plan, runtime: &RuntimeInputs) -> Result<Plan> {
     let plan = SentRows::replaced(plan, |sent| {
         let side = runtime.sides.iter().find(|(number, _)| *number == sent.side);
         Ok(Arc::clone(&side.expect("a fragment has all the sides its plan names").1))
     })?;
     ShuffledRows::replaced(plan, |rows| {
+        match rows.from.as_ref().zip(Publication::of(rows)) {
+            Some((from, shared)) if shared.has_stayed() => {
+                proto::mark!("query: a shared subplan is kept on the coordinator after all");
+                return Ok(Arc::clone(&from.producer));
+            }
+            Some(_) => return Ok(Arc::new(rows.clone()) as Plan),
+            None => {}
+        }
         let input = runtime.inputs.iter().find(|input| input.number == rows.input);
         let input = input.expect("a fragment has all the inputs its plan names");
         let published = &input.producer().fragment;
@@ -189,7 +206,7 @@ async fn completed(
     fragment: &Fragment,
     heads: &BTreeMap<u32, Head>,
     scope: &Scope,
-) -> Result<(Bytes, Vec<NodePart>, Vec<Learnt>)> {
+) -> Result<(Bytes, Bytes, Vec<NodePart>, Vec<Learnt>)> {
     let runtime = &fragment.runtime;
     let plan = SentRows::replaced(Arc::clone(&fragment.plan), |sent| match &heads[&sent.side].seen {
         Seen::All(rows) => sent.filled(vec![rows.clone()]),
@@ -215,12 +232,18 @@ async fn completed(
     }
     let (mut parts, mut learnt) = (fragment.parts.clone(), Vec::new());
     narrow(&plan, &mut parts, &mut learnt, &predicates)?;
+    if let Some(results) = runtime.results.as_ref().filter(|_| runtime.sides.is_empty() && fragment.values.is_empty())
+        && scope.shortcuts().allows(Shortcut::NodeCache)
+        && let Some((bytes, values)) = runtime.with_slots.encoded(&fragment.plan, results)
+    {
+        return Ok((bytes, values, parts, learnt));
+    }
     let plan = match &runtime.results {
         Some(results) => subquery_results::with_results(plan, results)?,
         None => plan,
     };
     let bytes = codec::encode(&plan).map_err(functions::error::raise)?;
-    Ok((bytes, parts, learnt))
+    Ok((bytes, fragment.values.clone(), parts, learnt))
 }
 
 /// Tells the scans of `plan` their `predicates`, and leaves in `parts` the chunks that may match.

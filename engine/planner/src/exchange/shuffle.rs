@@ -22,23 +22,27 @@
 //! the query and spill, as in DataFusion's exchanges; when all readers rest, so do the scans.
 //!
 //! Nothing outlives a statement: it holds the answer of every fragment that publishes, and dropping one drops the rows.
+//!
+//! The rows of a shared subplan are published in the same way, but stay on their nodes ([`Publication`]).
 
 use super::build_side::{CollectedExec, Seen};
-use super::remote::{RemoteExec, request};
-use super::runtime_inputs::Dispatch;
+use super::remote::{RemoteExec, Work, request};
+use super::runtime_inputs::{Dispatch, Outcome};
 use crate::context::Scope;
 use datafusion::common::runtime::SpawnedTask;
 use datafusion::common::{DataFusionError, Result};
+use datafusion::execution::TaskContext;
 use exec::fragment::shuffled_rows::ShuffledRows;
+use exec::shuffle::SpoolExec;
 use functions::error::raise;
-use futures::StreamExt;
-use futures::future::try_join_all;
+use futures::future::{BoxFuture, Shared, try_join_all};
+use futures::{FutureExt, StreamExt};
 use proto::{Error, FragmentMessage, FragmentStream, NodeAddress, NodeName, PublishingNode, Shuffle, ShuffledInput};
 use resources::queue::Meter;
 use semantics::plans::Plan;
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 /// Counts the exchanges of this process.
 static EXCHANGES: AtomicU64 = AtomicU64::new(1);
@@ -60,9 +64,9 @@ pub(crate) struct ExchangeInput {
 }
 
 impl ExchangeInput {
-    /// `None` when `rows` is a node's.
+    /// `None` when `rows` is a node's, or reads a shared subplan.
     pub fn of(rows: &ShuffledRows) -> Option<ExchangeInput> {
-        let from = rows.from.as_ref()?;
+        let from = rows.from.as_ref().filter(|from| from.publication.is_none())?;
         Some(ExchangeInput {
             number: rows.input,
             producer: Arc::clone(&from.producer),
@@ -87,11 +91,57 @@ impl ExchangeInput {
     }
 }
 
+type Starting = Shared<BoxFuture<'static, Result<Option<Arc<Started>>, Arc<DataFusionError>>>>;
+
+/// A shared subplan whose rows stay on the nodes that compute them. Its fragment publishes them when the first reader leaves, and each
+/// reader takes those of its own node. The nodes keep them until the coordinator drops the last fragment that could read them.
+///
+/// If the fragment does not leave, the coordinator keeps the rows instead, and each reader is cut again.
+#[derive(Debug)]
+pub(crate) struct Publication {
+    pub input: ExchangeInput,
+    /// With the fragment's inputs, which are needed again if it does not leave.
+    starting: OnceLock<(Starting, Shared<Work>)>,
+}
+
+impl Publication {
+    pub fn new(input: ExchangeInput) -> Publication {
+        Publication { input, starting: OnceLock::new() }
+    }
+
+    /// `None` if `rows` are those of a shuffle.
+    pub fn of(rows: &ShuffledRows) -> Option<Arc<Publication>> {
+        rows.from.as_ref()?.publication.clone()?.downcast().ok()
+    }
+
+    /// Gives `None` if the fragment does not leave.
+    pub fn started(&self, context: &Arc<TaskContext>, scope: &Arc<Scope>) -> Starting {
+        let begin = || {
+            let inputs = self.input.producer().wait_for_inputs(context);
+            let (resolving, input, scope) = (inputs.clone(), self.input.clone(), Arc::clone(scope));
+            let starting = async move {
+                let dispatch = resolving.await?;
+                if matches!(*dispatch, Dispatch::Instead { .. }) {
+                    return Ok(None);
+                }
+                start(&input, dispatch, &scope).await.map(|started| Some(Arc::new(started))).map_err(Arc::new)
+            };
+            (starting.boxed().shared(), inputs)
+        };
+        self.starting.get_or_init(begin).0.clone()
+    }
+
+    pub fn has_stayed(&self) -> bool {
+        matches!(self.input.producer().outcome(), Some(Outcome::Instead(_)))
+    }
+}
+
 /// An exchange at work. Dropping it ends what publishes.
 pub(crate) struct Started {
     input: ExchangeInput,
     exchange: u64,
-    sources: Vec<NodeAddress>,
+    /// `None` if each reader takes all that its own node publishes.
+    sources: Option<Vec<NodeAddress>>,
     _publishing: Vec<SpawnedTask<()>>,
     /// What the publishing fragments themselves read.
     _below: Arc<Dispatch>,
@@ -110,9 +160,17 @@ impl Started {
         let Some(own) = readers.iter().position(|reader| reader == node) else {
             return ShuffledInput { input, exchange: self.exchange, streams: Vec::new(), sources: Vec::new() };
         };
+        let Some(sources) = &self.sources else {
+            return ShuffledInput {
+                input,
+                exchange: self.exchange,
+                streams: (0..).take(width).collect(),
+                sources: vec![PublishingNode::Here],
+            };
+        };
         let streams = (own * width..(own + 1) * width)
             .map(|stream| u32::try_from(stream).expect("streams of all nodes together are fewer than four billion"));
-        let sources = self.sources.iter().map(|source| match source.identity.name == *node {
+        let sources = sources.iter().map(|source| match source.identity.name == *node {
             true => PublishingNode::Here,
             false => PublishingNode::Peer(source.clone()),
         });
@@ -121,24 +179,25 @@ impl Started {
     }
 }
 
-/// Has the nodes of `input`'s fragment publish. On return everything can be fetched; nothing is computed before.
+/// Has the nodes of `input`'s fragment publish. On return everything can be fetched. A shuffle computes nothing before.
 ///
 /// # Errors
 /// When one of them does not take its fragment.
 pub(crate) async fn start(input: &ExchangeInput, dispatch: Arc<Dispatch>, scope: &Scope) -> Result<Started> {
-    let Dispatch::Sent { bytes, parts, inputs, .. } = dispatch.as_ref() else {
+    let Dispatch::Sent { bytes, values, parts, inputs, .. } = dispatch.as_ref() else {
         unreachable!("what the coordinator runs itself is not published");
     };
     let remote = input.producer();
     let names = parts.iter().map(|part| part.node.clone()).collect::<Vec<_>>();
-    let sources = scope.context.nodes.addresses(&names);
-    let sources = sources.ok_or_else(|| raise(Error::internal("nodes that do not find each other were to shuffle")))?;
+    let apart = || raise(Error::internal("nodes that do not find each other were to shuffle"));
+    let is_shuffled = !remote.fragment.plan.is::<SpoolExec>();
+    let sources = is_shuffled.then(|| scope.context.nodes.addresses(&names).ok_or_else(apart)).transpose()?;
     let exchange = scope.context.query.exchange(EXCHANGES.fetch_add(1, Ordering::Relaxed));
     let publishing = parts.iter().enumerate().map(|(at, part)| async move {
         let failed = |error: Error| raise(error.on_node(&part.node));
         let inputs = inputs.iter().map(|input| input.for_node(&part.node)).collect();
         let shuffle = Shuffle { publishes: Some(exchange), inputs };
-        let request = request(bytes.clone(), remote.fragment.values.clone(), part.scans.clone(), shuffle, scope);
+        let request = request(bytes.clone(), values.clone(), part.scans.clone(), shuffle, scope);
         let node = scope.context.nodes.node(&part.node).map_err(failed)?;
         let messages = node.execute(request).await.map_err(failed)?;
         Ok::<_, DataFusionError>(SpawnedTask::spawn(ended(messages, remote.clone(), at, scope.meter.get().cloned())))

@@ -57,7 +57,8 @@ pub(crate) fn explanation(
     options: &ExplainOptions,
     shortcuts: proto::Shortcuts,
 ) -> Explained {
-    let mut root = Walk { options, analyzed: analyzed.is_some(), shortcuts }.coordinator(plan);
+    let mut root =
+        Walk { options, analyzed: analyzed.is_some(), shortcuts, shared: &Default::default() }.coordinator(plan);
     if let Some(analyzed) = analyzed {
         let time = options.timing.then_some(analyzed.execution);
         root.actual = Some(Actual { time, rows: analyzed.rows as u64 });

@@ -5,7 +5,7 @@ use super::ExplainOptions;
 use super::estimate::Estimate;
 use super::spent::{input_rows, input_rows_of, size, subtotal, times, traffic, with_below};
 use super::tree::{Actual, PlanNode, Value};
-use super::words::{details, plumbing, rows_of, shown, silent, unwrapped};
+use super::words::{details, plumbing, rows_of, shown, silent, spool_of, unwrapped};
 use crate::cut::recursion::KeptSidesExec;
 use crate::exchange::broadcast::SentRows;
 use crate::exchange::build_side::{BYTES_MAX, CollectedExec, Seen};
@@ -25,10 +25,13 @@ use exec::fragment::metrics::{Answer, OperatorMetrics};
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shuffled_rows::ShuffledRows;
 use exec::operators::JoinDef;
+use exec::shuffle::SpoolScan;
 use exec::widening::WideningExec;
 use proto::{PredicateKind, ScanTotals, Shortcut, Shortcuts};
 use resources::cooperative;
 use semantics::continuous::ranges_of;
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use subqueries::{ApplyExec, OuterRowExec};
 
@@ -37,6 +40,8 @@ pub(crate) struct Walk<'a> {
     /// It has run.
     pub analyzed: bool,
     pub shortcuts: Shortcuts,
+    /// The shared subplans that have been shown.
+    pub shared: &'a RefCell<BTreeSet<usize>>,
 }
 
 impl Walk<'_> {
@@ -99,6 +104,7 @@ impl Walk<'_> {
         }
         let shown = children.iter().filter(|child| !child.is::<OuterRowExec>());
         node.children.extend(shown.map(|child| self.coordinator(child.as_ref())));
+        node.children.extend(self.subplans(plan));
         if let Some(call) = plan.downcast_ref::<PromqlExec>() {
             if call.constants().is_some() {
                 node.children.clear();
@@ -163,7 +169,19 @@ impl Walk<'_> {
         let runtime = &remote.fragment.runtime;
         node.children.extend(runtime.sides.iter().map(|(_, side)| self.broadcast(side.as_ref())));
         node.children.extend(runtime.inputs.iter().map(|input| self.shuffle(input)));
+        node.children.extend(self.subplans(remote.fragment.plan.as_ref()));
         node
+    }
+
+    /// The shared subplans of which `plan` has the first reader.
+    fn subplans(&self, plan: &dyn ExecutionPlan) -> Vec<PlanNode> {
+        let Some(spool) = spool_of(plan).filter(|spool| self.shared.borrow_mut().insert(spool.number)) else {
+            return plan.children().into_iter().flat_map(|child| self.subplans(child.as_ref())).collect();
+        };
+        let mut node = self.node(Title::new("Shared Subplan"), spool, None);
+        node.properties.extend(details(plan));
+        node.children.push(self.coordinator(spool.input.as_ref()));
+        vec![node]
     }
 
     /// Rows that data nodes send to those of a fragment, each to one of them.
@@ -377,12 +395,23 @@ fn reads_nodes(plan: &dyn ExecutionPlan) -> bool {
 /// What became of a fragment that did not leave, and why.
 fn instead(remote: &RemoteExec, plan: &dyn ExecutionPlan) -> (&'static str, &'static str) {
     if remote.fragment.runtime.inputs.iter().any(ExchangeInput::is_few) {
-        return ("Shuffle", "not needed, one side had few rows; joined on the access node");
+        return match joins_here(plan) {
+            true => ("Shuffle", "not needed, one side had few rows; joined on the access node"),
+            false => ("Shuffle", "not needed, one side had few rows; broadcast"),
+        };
     }
     match shuffles(plan) {
         true => ("Broadcast", "given up, the rows were too many; shuffled"),
+        false if !joins_here(plan) => ("Broadcast", "given up, the rows were too many; the other side was sent"),
         false => ("Broadcast", "given up, the rows were too many; joined on the access node"),
     }
+}
+
+fn joins_here(plan: &dyn ExecutionPlan) -> bool {
+    !plan.is::<RemoteExec>()
+        && (JoinDef::of(plan).is_some()
+            || plan.is::<SpoolScan>()
+            || plan.children().into_iter().any(|child| joins_here(child.as_ref())))
 }
 
 fn shuffles(plan: &dyn ExecutionPlan) -> bool {

@@ -15,7 +15,9 @@ use datafusion::physical_plan::sorts::sort_preserving_merge::SortPreservingMerge
 use datafusion::scalar::ScalarValue;
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shards::plain;
+use exec::fragment::shuffled_rows::ShuffledRows;
 use exec::operators::JoinDef;
+use exec::shuffle::{SpoolExec, SpoolScan};
 use functions::keys::canonical::original;
 use lowering::lower::without_numbers;
 use resources::cooperative;
@@ -74,11 +76,20 @@ pub(crate) fn details(plan: &dyn ExecutionPlan) -> Vec<(&'static str, Value)> {
         });
         details.push(("Sort Key", Value::List(keys.collect())));
     }
+    details.extend(spool_of(plan).map(|spool| ("Subplan", Value::Count(spool.number as u64))));
     details.extend(plan.downcast_ref().and_then(series_details));
     if let Some(rows) = plan.fetch() {
         details.push(("Limit", Value::Count(rows as u64)));
     }
     details
+}
+
+/// The shared subplan that a leaf reads.
+pub(crate) fn spool_of(plan: &dyn ExecutionPlan) -> Option<&SpoolExec> {
+    match plan.downcast_ref::<ShuffledRows>() {
+        Some(rows) => spool_of(rows.from.as_ref()?.producer.as_ref()),
+        None => plan.downcast_ref::<SpoolScan>()?.spool.downcast_ref(),
+    }
 }
 
 /// `rows of a, b`: the tables a side of a join is made of.
@@ -90,6 +101,7 @@ pub(crate) fn rows_of(plan: &dyn ExecutionPlan) -> String {
         if let Some(remote) = plan.downcast_ref::<RemoteExec>() {
             tables(remote.fragment.plan.as_ref(), names);
         }
+        names.extend(spool_of(plan).map(|spool| format!("subplan {}", spool.number)));
         plan.children().into_iter().for_each(|child| tables(child.as_ref(), names));
     }
     let mut names = Vec::new();

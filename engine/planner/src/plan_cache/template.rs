@@ -4,15 +4,18 @@
 //! The cut and its encoded fragments are kept while the same chunks are left, unless the fragments wait for rows or results of their
 //! run. Then each run is cut anew, and so decides again between sending a join's side along and shuffling.
 
+use super::Options;
 use crate::context::Scope;
 use crate::cut::placement::can_travel;
 use crate::cut::{fragment, ids_on, makes_call};
 use crate::exchange::build_side::CollectedExec;
 use crate::exchange::remote::{RemoteExec, Run};
-use crate::exchange::small_query::Load;
+use crate::exchange::small_query::{Forecast, Load};
 use crate::join::Join;
+use crate::parameters::first_equals;
 use crate::scans::provider::{Located, narrowed};
 use crate::scans::rows_scan::{CatalogRows, RowsScan};
+use arrow::array::{RecordBatch, RecordBatchOptions};
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Result, ScalarValue};
@@ -21,12 +24,14 @@ use datafusion::logical_expr::physical_planning_context::ScalarSubqueryResults;
 use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use definitions::ChunkDef;
 use exec::fragment::narrow::narrow;
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shards::home;
 use exec::light::is_light;
+use exec::shuffle::SpoolExec;
 use exec::widening::WideningExec;
 use parameter::placeholder::slot_for;
 use parking_lot::Mutex;
@@ -45,20 +50,32 @@ const OPERATORS_MAX: usize = 200;
 const GROWTH_MAX: usize = 4;
 const FEW_ROWS: usize = 1_000;
 /// Beside those that travel to nodes, the operators of which `reset_state` gives a copy that shares nothing with other runs.
-const COPIED: [&str; 7] =
-    ["ChunkScan", "DataSourceExec", "FirstRowsExec", "InOrderExec", "PromqlExec", "RowsScan", "WideningExec"];
+const COPIED: [&str; 8] = [
+    "ChunkScan",
+    "DataSourceExec",
+    "FirstRowsExec",
+    "InOrderExec",
+    "PromqlExec",
+    "RowsScan",
+    "SpoolExec",
+    "WideningExec",
+];
 
 pub(crate) struct Template {
     /// Not cut yet.
-    plan: Plan,
+    pub plan: Plan,
     /// Its `ChunkScan`s and `RowsScan`s.
     leaves: Vec<Plan>,
     widenings: Vec<WideningExec>,
     has_joins: bool,
     has_subqueries: bool,
     has_locks: bool,
+    /// If it shares subplans: for each parameter, the one that has taken its place because their values were equal.
+    equals: Option<Vec<usize>>,
     /// The last used first.
     cuts: Mutex<Vec<Arc<Cut>>>,
+    /// What the last runs with cuts of their own have read.
+    load: Arc<Load>,
 }
 
 /// A template's plan for chunks at certain places.
@@ -70,6 +87,8 @@ struct Cut {
     narrow: OnceLock<Plan>,
     /// What its last runs have read.
     load: Arc<Load>,
+    /// So many answers in a row include one for each of its fragments.
+    answers_count: usize,
     /// It reads nothing, and computes little.
     is_light: bool,
 }
@@ -101,7 +120,11 @@ struct Inputs<'a> {
 impl Template {
     /// `plan` was made of `GenericPlan::for_template`, and `finish` is the last step before the cut. `None` when a run could not
     /// get a copy of its own.
-    pub fn new(plan: Plan, finish: impl FnOnce(Plan) -> Result<Plan>) -> Result<Option<Template>> {
+    pub fn new(
+        plan: Plan,
+        values: &[ScalarValue],
+        finish: impl FnOnce(Plan) -> Result<Plan>,
+    ) -> Result<Option<Template>> {
         let slot = |part: &Arc<dyn PhysicalExpr>| Ok(slot_for(part).map(|slot| Arc::new(slot.clone()) as _));
         let plan = finish(plan.transform_up(|node| parameter::replaced_in(node, &slot)).data()?)?;
         let (mut leaves, mut count, mut has_joins, mut has_subqueries) = (Vec::new(), 0, false, false);
@@ -134,27 +157,44 @@ impl Template {
             let is_copied = can_travel(node.name()) || COPIED.contains(&node.name()) || node.is::<ScalarSubqueryExec>();
             Ok(walk? == TreeNodeRecursion::Stop || !is_copied || (locks && !is_replaced) || count > OPERATORS_MAX)
         })?;
-        let cuts = Mutex::default();
-        Ok((!is_unfit).then_some(Template { plan, leaves, widenings, has_joins, has_subqueries, has_locks, cuts }))
+        let equals = plan.exists(|node| Ok(node.is::<SpoolExec>()))?.then(|| first_equals(values));
+        // Sharing depends on sizes as a join does.
+        has_joins |= equals.is_some();
+        let (cuts, load) = Default::default();
+        Ok((!is_unfit).then_some(Template {
+            plan,
+            leaves,
+            widenings,
+            has_joins,
+            has_subqueries,
+            has_locks,
+            equals,
+            cuts,
+            load,
+        }))
     }
 
-    /// The plan of one run, cut. `None` when it was planned for inputs of very different sizes.
-    pub fn instance(&self, values: &[ScalarValue], scope: &Scope, options: &ConfigOptions) -> Result<Option<Instance>> {
+    /// The plan of one run, cut. `None` when it was planned for inputs of very different sizes, or for equal values.
+    pub fn instance(&self, values: &[ScalarValue], scope: &Scope, options: Options<'_>) -> Result<Option<Instance>> {
+        if self.equals.iter().flatten().zip(values).any(|(first, value)| values[*first] != *value) {
+            proto::mark!("query: the copies of a shared subplan differ in this run");
+            return Ok(None);
+        }
         let Some(inputs) = self.inputs(values, scope, options)? else { return Ok(None) };
         if !self.widenings.is_empty() {
             scope.values.get_or_init(|| values.to_vec());
         }
         let is_narrowed = inputs.tables.values().any(|table| table.narrowing.is_some());
-        let shares_cut = !is_narrowed && !self.has_subqueries && !self.has_locks;
+        let shares_cut = !is_narrowed && !self.has_locks && self.equals.is_none();
         let cut = shares_cut.then(|| self.cut(&inputs, scope, options)).transpose()?;
         let Some((Some(wide), cut)) = cut.as_ref().map(|cut| (&cut.plan, cut)) else {
             let plan = with_large_stack(|| {
                 let leaf = &mut |leaf: &Plan| Ok(inputs.scan(leaf)?.or_else(|| inputs.rows(leaf)));
                 let plan = parameter::instance(&self.plan, &values, leaf)?;
-                let plan = if self.has_locks { with_own_locks(plan, options)? } else { plan };
-                fragment(if self.has_subqueries { with_own_results(plan)? } else { plan }, scope, options)
+                let plan = if self.has_locks { with_own_locks(plan, &options())? } else { plan };
+                fragment(if self.has_subqueries { with_own_results(plan)? } else { plan }, scope, &options())
             });
-            return Ok(Some(Instance { plan: plan?, small: false }));
+            return Ok(Some(self.with_forecast(plan?, scope)));
         };
         let encoded = parameter::encode(values)?;
         let chunks = |scan: u32, node: &NodeName| {
@@ -168,10 +208,14 @@ impl Template {
         };
         let chunks_count = inputs.tables.values().map(|table| most_on_a_node(&table.source.chunks)).sum();
         let only_widens = self.leaves.is_empty() && !self.widenings.is_empty();
-        let small = (only_widens || cut.is_light || cut.load.is_small(chunks_count))
+        let small = (only_widens || cut.is_light || cut.load.are_small(cut.answers_count, chunks_count))
             && self.widenings.iter().all(WideningExec::is_small);
         let small = scope.shortcuts().takes(Shortcut::SmallQueries, small);
-        let run = Run { values: &encoded, chunks: &chunks, narrow: small, load: &cut.load };
+        let run = Run {
+            values: &encoded,
+            chunks: &chunks,
+            forecast: Forecast { load: Arc::clone(&cut.load), is_small: small },
+        };
         let leaf = &mut |leaf: &Plan| {
             let remote = leaf.downcast_ref::<RemoteExec>();
             Ok(remote.map(|remote| Arc::new(remote.again(&run)) as Plan).or_else(|| inputs.rows(leaf)))
@@ -181,10 +225,32 @@ impl Template {
             cut.narrow.set(narrow(Arc::clone(wide))?).ok();
         }
         let plan = cut.narrow.get().filter(|_| small).unwrap_or(wide);
-        Ok(Some(Instance { plan: parameter::instance(plan, &values, leaf)?, small }))
+        let plan = parameter::instance(plan, &values, leaf)?;
+        Ok(Some(Instance { plan: if self.has_subqueries { with_own_results(plan)? } else { plan }, small }))
     }
 
-    fn inputs(&self, values: &[ScalarValue], scope: &Scope, options: &ConfigOptions) -> Result<Option<Inputs<'_>>> {
+    /// The whole answer, if the plan only lists constants.
+    pub fn constant_row(&self, values: &[ScalarValue]) -> Option<RecordBatch> {
+        let list = self.plan.downcast_ref::<ProjectionExec>().filter(|it| it.input().name() == "PlaceholderRowExec")?;
+        let columns = list.expr().iter().map(|column| parameter::constant(&column.expr, &values)?.to_array().ok());
+        let options = RecordBatchOptions::new().with_row_count(Some(1));
+        RecordBatch::try_new_with_options(list.schema(), columns.collect::<Option<_>>()?, &options).ok()
+    }
+
+    /// Tells the fragments of a plan that was cut for this run what those of the last runs have read.
+    fn with_forecast(&self, plan: Plan, scope: &Scope) -> Instance {
+        let remotes = remotes(&plan);
+        let parts = || remotes.iter().flat_map(|remote| &remote.fragment.parts);
+        let chunks_count = parts().map(|part| part.chunks_count()).max().unwrap_or(0);
+        let shuffles = remotes.iter().any(|remote| !remote.fragment.runtime.inputs.is_empty());
+        let is_small = !shuffles && self.equals.is_none() && self.load.are_small(parts().count(), chunks_count);
+        let is_small = scope.shortcuts().takes(Shortcut::SmallQueries, is_small);
+        let forecast = Forecast { load: Arc::clone(&self.load), is_small };
+        remotes.iter().for_each(|remote| remote.set_forecast(&forecast));
+        Instance { small: forecast.is_brief() && is_light(&plan), plan }
+    }
+
+    fn inputs(&self, values: &[ScalarValue], scope: &Scope, options: Options<'_>) -> Result<Option<Inputs<'_>>> {
         let catalogs = CatalogRows::of(&self.leaves, values, scope, options)?;
         let mut inputs = Inputs::default();
         for leaf in &self.leaves {
@@ -221,7 +287,7 @@ impl Template {
         Ok(Some(inputs))
     }
 
-    fn cut(&self, inputs: &Inputs, scope: &Scope, options: &ConfigOptions) -> Result<Arc<Cut>> {
+    fn cut(&self, inputs: &Inputs, scope: &Scope, options: Options<'_>) -> Result<Arc<Cut>> {
         let places = Places::of(inputs.tables.values().map(|table| &table.source.chunks));
         let mut cuts = self.cuts.lock();
         if let Some(found) = cuts.iter().position(|cut| cut.places.same(&places)) {
@@ -230,14 +296,21 @@ impl Template {
         }
         drop(cuts);
         let placed = |node: Plan| Ok(inputs.scan(&node)?.map_or(Transformed::no(node), Transformed::yes));
-        let plan = with_large_stack(|| fragment(Arc::clone(&self.plan).transform_up(placed).data()?, scope, options))?;
+        let plan =
+            with_large_stack(|| fragment(Arc::clone(&self.plan).transform_up(placed).data()?, scope, &options()))?;
         let waits = plan.exists(|node| {
             let remote = node.downcast_ref::<RemoteExec>();
             Ok(node.is::<CollectedExec>() || remote.is_some_and(|remote| !remote.fragment.runtime.is_empty()))
         })?;
-        let is_light = is_light(&plan);
+        let is_light =
+            is_light(&plan) && !plan.exists(|node| Ok(matches!(node.name(), "RemoteExec" | "DataSourceExec")))?;
+        let answers_count = match &remotes(&plan)[..] {
+            [_] => 1,
+            several => several.iter().map(|remote| remote.fragment.parts.len()).sum(),
+        };
         let plan = (!waits).then_some(plan);
-        let cut = Arc::new(Cut { places, plan, narrow: OnceLock::new(), load: Arc::default(), is_light });
+        let cut =
+            Arc::new(Cut { places, plan, narrow: OnceLock::new(), load: Arc::default(), answers_count, is_light });
         let mut cuts = self.cuts.lock();
         cuts.insert(0, Arc::clone(&cut));
         cuts.truncate(CUTS_MAX);
@@ -257,6 +330,10 @@ impl Inputs<'_> {
     fn rows(&self, leaf: &Plan) -> Option<Plan> {
         self.rows.iter().find(|(scan, _)| Arc::ptr_eq(scan, leaf)).map(|(_, rows)| Arc::clone(rows))
     }
+}
+
+fn remotes(plan: &Plan) -> Vec<&RemoteExec> {
+    plan.downcast_ref::<RemoteExec>().into_iter().chain(plan.children().into_iter().flat_map(remotes)).collect()
 }
 
 pub(super) fn locks_row(function: &ScalarUDF) -> bool {

@@ -63,6 +63,12 @@ pub(crate) fn scanned_relation(scan: &TableScan) -> Option<RelationName> {
     provider.downcast_ref::<HypertableProvider>().map(|own| own.name.clone())
 }
 
+/// Whether `scan` reads only the columns of a stored table, and all its slices.
+pub(crate) fn is_plain_scan(scan: &TableScan) -> bool {
+    let is_plain = |own: &HypertableProvider| own.system_columns.is_empty() && own.slices.is_none();
+    source_as_provider(&scan.source).is_ok_and(|provider| provider.downcast_ref().is_some_and(is_plain))
+}
+
 fn provider_of(scan: &TableScan) -> Option<HypertableProvider> {
     source_as_provider(&scan.source).ok()?.downcast_ref().cloned()
 }
@@ -77,7 +83,9 @@ pub(crate) fn has_few_slices(scan: &TableScan, ratio: usize, scope: &Scope) -> b
     let Some(HypertableProvider { name, slices: Some(slices), .. }) = provider_of(scan) else { return false };
     let wider = Slices { count: slices.count * ratio, ..slices };
     let found = Located::of(&name, scan.projected_schema.as_arrow(), &scan.filters, Some(wider), scope.values(), scope);
-    found.is_ok_and(|found| found.source.chunks.chunk_by(|a, b| a.time == b.time).count() < wider.count)
+    found.is_ok_and(|found| {
+        found.source.chunks.chunk_by(|a, b| (a.table, a.time) == (b.table, b.time)).count() < wider.count
+    })
 }
 
 /// Whether a plan holds rows that were made as it was planned, such as those of `generate_series`.

@@ -1,6 +1,6 @@
 //! Which statistics a statement uses, and how long it waits for them.
 //!
-//! Only joins and EXPLAIN need any. A statement that finds a cached plan or looks a row up by a key takes what the server knows,
+//! Only joins, repeated subplans and EXPLAIN need any. A statement that finds a cached plan or looks a row up by a key takes what the server knows,
 //! and others wait briefly for recent counts. A statement from which rows are hidden gets none, because its plan would tell about them.
 
 use super::provider::{Located, scanned_relation, scanned_table};
@@ -28,10 +28,10 @@ pub(crate) struct Needs {
 
 impl Needs {
     /// `plan` is optimized. `None` if it gets no statistics.
-    pub fn of(plan: &LogicalPlan, session: &dyn Session) -> Result<Option<Needs>> {
+    pub fn of(plan: &LogicalPlan, has_repeats: bool, session: &dyn Session) -> Result<Option<Needs>> {
         let Some(scope) = session.config().get_extension::<Scope>() else { return Ok(None) };
         let Some(access) = access_of(&scope).cloned() else { return Ok(None) };
-        if !any_node(plan, |node| matches!(node, LogicalPlan::Join(_))) && !access.is_for_explain {
+        if !any_node(plan, |node| matches!(node, LogicalPlan::Join(_))) && !has_repeats && !access.is_for_explain {
             return Ok(None);
         }
         let (mut names, mut relations, mut has_lookup) = (HashSet::new(), Vec::new(), false);
@@ -80,6 +80,9 @@ impl Needs {
 
 /// By the statistics that were gathered.
 pub(crate) fn estimate(scan: &TableScan, session: &dyn Session, scope: &Scope) -> Option<Estimate> {
+    if let Some(shared) = sharing::estimate(scan) {
+        return Some(shared);
+    }
     let template = TemplateValues::of(session);
     let values = template.as_ref().map_or(&[][..], |template| &template.0);
     let (name, schema) = (scanned_relation(scan)?, scan.projected_schema.as_arrow());

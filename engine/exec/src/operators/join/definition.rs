@@ -78,6 +78,13 @@ impl JoinDef {
         swapped
     }
 
+    /// The side that an output column comes from, and its place there. A mark has none.
+    pub(super) fn origin(&self, output: usize) -> Option<(usize, usize)> {
+        let at = self.projection.as_ref().map_or(Some(output), |columns| columns.get(output).copied())?;
+        let shown = [LEFT, RIGHT].into_iter().filter(|side| self.gives_pairs() || self.tracks(*side));
+        shown.flat_map(|side| (0..self.inputs[side].fields().len()).map(move |at| (side, at))).nth(at)
+    }
+
     /// Whether each match is a row of the result.
     pub(super) fn gives_pairs(&self) -> bool {
         matches!(self.kind, JoinType::Inner | JoinType::Left | JoinType::Right | JoinType::Full)

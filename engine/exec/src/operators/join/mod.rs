@@ -1,6 +1,7 @@
 //! The join that spills. It reads the build side, which is the left one. If that fits into memory, DataFusion's hash join runs as it was
 //! planned, or a `range` join if the condition has inequalities. Otherwise `grace` divides both sides among files, and `order` restores the
 //! order of the probe side. `kept` joins many inputs with one build side. `probe_keys` narrows the scan of the probe side.
+//! If that side turns out to be far smaller, `swap` builds it instead.
 //!
 //! The process that runs the join decides this by itself, so nothing of it travels with a plan. To the rest of the plan
 //! it is DataFusion's hash join or nested loop, whose partitioning and order it keeps.
@@ -11,11 +12,12 @@ mod kept;
 mod order;
 mod probe_keys;
 mod range;
+mod swap;
 
 pub use definition::JoinDef;
 pub use range::{ColumnBounds, Inequality, hinted_values};
 
-use super::buckets::{Batches, Block, Input, Workspace, deferred, keeping, listed, with_columns};
+use super::buckets::{Batches, Block, Input, ROW_BYTES, Workspace, deferred, keeping, listed, with_columns};
 use super::feed::Feed;
 use super::substitute::Run;
 use crate::executor::with_pool;
@@ -31,6 +33,7 @@ use datafusion::physical_plan::limit::LimitStream;
 use datafusion::physical_plan::metrics::{ExecutionPlanMetricsSet, MetricsSet};
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties, PlanProperties};
 use definition::{LEFT, RIGHT};
+use functions::options::shortcuts;
 use futures::future::{BoxFuture, Shared};
 use futures::{FutureExt, StreamExt};
 use grace::{Grace, Side};
@@ -42,7 +45,7 @@ use semantics::plans::Plan;
 use std::any::Any;
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 type Building = Shared<BoxFuture<'static, Result<Arc<Build>, Arc<DataFusionError>>>>;
 
@@ -61,6 +64,9 @@ struct Join {
     is_by_range: bool,
     left: Arc<Feed>,
     right: Arc<Feed>,
+    /// The streams of the probe side that wait for their build side.
+    waiting: Mutex<HashMap<usize, SendableRecordBatchStream>>,
+    may_swap: OnceLock<bool>,
     /// The spilled probe sides of the streams that have left their work to the last one.
     probes: Mutex<Vec<Side>>,
     metrics: ExecutionPlanMetricsSet,
@@ -76,6 +82,11 @@ enum Build {
         _memory: MemoryReservation,
     },
     Spilled(Side),
+    /// The join has all its inputs, and one stream for each of the probe side that meets this build side.
+    Swapped {
+        join: Plan,
+        _memory: Vec<MemoryReservation>,
+    },
 }
 
 impl SpillingJoinExec {
@@ -105,13 +116,18 @@ impl SpillingJoinExec {
         let in_memory =
             by_hash.map(|join| join.builder().with_new_children(feeds)?.reset_state().build()).transpose()?;
         let (probes, metrics) = (Mutex::default(), ExecutionPlanMetricsSet::new());
-        let join = Arc::new(Join { planned, in_memory, is_by_range, left, right, probes, metrics });
+        let (waiting, may_swap) = Default::default();
+        let join = Arc::new(Join { planned, in_memory, is_by_range, left, right, waiting, may_swap, probes, metrics });
         Ok(Arc::new(SpillingJoinExec { join, shared: Mutex::default() }))
     }
 
     fn building(&self, stream: usize, context: &Arc<TaskContext>) -> Result<Building> {
         let start = |stream: usize| -> Result<Building> {
             let rows = self.join.input(LEFT).execute(stream, Arc::clone(context))?;
+            for probe in self.join.probes_of(stream) {
+                let rows = self.join.input(RIGHT).execute(probe, Arc::clone(context))?;
+                self.join.waiting.lock().insert(probe, rows);
+            }
             let build = Arc::clone(&self.join).build(rows, stream, Arc::clone(context));
             Ok(build.map(|build| build.map(Arc::new).map_err(Arc::new)).boxed().shared())
         };
@@ -143,6 +159,43 @@ impl Join {
         if self.shares_build() { self.input(RIGHT).output_partitioning().partition_count() } else { 1 }
     }
 
+    /// The streams of the probe side that meet one of the build side.
+    fn probes_of(&self, stream: usize) -> std::ops::Range<usize> {
+        stream..stream + self.probes_count()
+    }
+
+    fn take_probe(&self, stream: usize) -> Result<SendableRecordBatchStream> {
+        let rows = self.waiting.lock().remove(&stream);
+        rows.ok_or_else(|| DataFusionError::Internal("the probe side of a join was read twice".to_owned()))
+    }
+
+    /// The hash join, if its sides may change places.
+    fn swappable(&self, context: &TaskContext) -> Option<&HashJoinExec> {
+        let is_allowed =
+            !self.is_by_range && shortcuts(context.session_config().options()).allows(Shortcut::AdaptiveJoins);
+        let join = self.planned.downcast_ref().filter(|_| is_allowed)?;
+        self.may_swap.get_or_init(|| matches!(swap::is_possible(join, self.probes_count()), Ok(true))).then_some(join)
+    }
+
+    /// The whole probe side, if it is far smaller than a build side with at least `build_rows`.
+    async fn small_probes(
+        &self,
+        stream: usize,
+        build_rows: usize,
+        context: &TaskContext,
+    ) -> Result<Option<Vec<swap::Head>>> {
+        let probes = self.probes_of(stream).map(|probe| self.take_probe(probe)).collect::<Result<_>>()?;
+        let heads = swap::heads(probes, build_rows, context).await?;
+        let is_small = heads.iter().all(|head| head.is_all);
+        Shortcut::AdaptiveJoins.note(is_small);
+        if is_small {
+            return Ok(Some(heads));
+        }
+        let probes = heads.into_iter().map(|head| with_columns(self.input(RIGHT).schema(), head.batches()));
+        self.waiting.lock().extend(self.probes_of(stream).zip(probes));
+        Ok(None)
+    }
+
     async fn build(
         self: Arc<Self>,
         rows: SendableRecordBatchStream,
@@ -150,11 +203,24 @@ impl Join {
         context: Arc<TaskContext>,
     ) -> Result<Build> {
         let schema = self.input(LEFT).schema();
-        let Block { batches, memory, rest } = block(Input::new(rows), self.is_by_range, &context).await?;
+        let Block { batches, memory, rest } =
+            match swap::deciding_rows(self.input(RIGHT)).filter(|_| self.swappable(&context).is_some()) {
+                Some(rows_max) => Block::read_up_to(Input::new(rows), rows_max, ROW_BYTES, &context).await?,
+                None => block(Input::new(rows), self.is_by_range, &context).await?,
+            };
+        if rest.is_none() && self.probes_count() == self.input(RIGHT).output_partitioning().partition_count() {
+            probe_keys::tell(&self.definition(), self.is_by_range, &batches, self.input(RIGHT));
+        }
+        let rows_count = batches.iter().map(|batch| batch.num_rows()).sum();
+        if rows_count >= swap::BUILD_ROWS_MIN
+            && let Some(join) = self.swappable(&context)
+            && let Some(heads) = self.small_probes(stream, rows_count, &context).await?
+        {
+            let rows = keeping(listed(batches), memory).chain(rest.map_or_else(|| listed(Vec::new()), Input::batches));
+            let (join, _memory) = swap::swapped(join, rows.boxed(), heads, &context)?;
+            return Ok(Build::Swapped { join, _memory });
+        }
         let Some(rest) = rest else {
-            if self.shares_build() || self.input(RIGHT).output_partitioning().partition_count() == 1 {
-                probe_keys::tell(&self.definition(), self.is_by_range, &batches, self.input(RIGHT));
-            }
             if self.is_by_range && !range::keys_suffice(&self.definition(), &batches)? {
                 let join = RangeJoin::new(self.definition(), LEFT, batches, self.probes_count())?;
                 return Ok(Build::ByRange { join, _memory: memory });
@@ -168,25 +234,22 @@ impl Join {
         Ok(Build::Spilled(grace.scatter_left(rows, 0).await?))
     }
 
-    async fn probe(
-        self: Arc<Self>,
-        building: Building,
-        rows: SendableRecordBatchStream,
-        stream: usize,
-        context: Arc<TaskContext>,
-    ) -> Result<Batches> {
+    async fn probe(self: Arc<Self>, building: Building, stream: usize, context: Arc<TaskContext>) -> Result<Batches> {
         let build = building.await.map_err(DataFusionError::Shared)?;
         if let (Build::InMemory { .. }, Some(join)) = (&*build, &self.in_memory) {
-            self.right.put(stream, rows);
+            self.right.put(stream, self.take_probe(stream)?);
             return Ok(keeping(join.execute(stream, unmetered(&context))?.boxed(), build));
         }
         let run = Run::new(self.planned.as_ref(), &self.metrics, stream, Arc::clone(&context));
         let joined = match &*build {
-            Build::Spilled(left) => self.spilled(left.clone(), rows, Workspace::new(&run)).await?,
+            Build::Spilled(left) => self.spilled(left.clone(), self.take_probe(stream)?, Workspace::new(&run)).await?,
             Build::ByRange { join, .. } => keeping(
-                Arc::clone(join).joined(rows, context, run.metrics.elapsed_compute().clone()),
+                Arc::clone(join).joined(self.take_probe(stream)?, context, run.metrics.elapsed_compute().clone()),
                 Arc::clone(&build),
             ),
+            Build::Swapped { join, .. } => {
+                keeping(join.execute(stream % self.probes_count(), unmetered(&context))?.boxed(), Arc::clone(&build))
+            }
             Build::InMemory { .. } => unreachable!("only a hash join is fed"),
         };
         Ok(LimitStream::new(with_columns(run.schema, joined), 0, self.planned.fetch(), run.metrics).boxed())
@@ -303,8 +366,7 @@ impl ExecutionPlan for SpillingJoinExec {
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let building = self.building(partition, &context)?;
-        let rows = self.join.input(RIGHT).execute(partition, Arc::clone(&context))?;
-        Ok(with_columns(self.schema(), deferred(Arc::clone(&self.join).probe(building, rows, partition, context))))
+        Ok(with_columns(self.schema(), deferred(Arc::clone(&self.join).probe(building, partition, context))))
     }
 }
 

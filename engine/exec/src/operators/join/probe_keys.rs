@@ -37,6 +37,10 @@ fn source(plan: &Plan, at: usize) -> Option<(&BoundScan, usize)> {
     if let Some(scan) = plan.downcast_ref::<BoundScan>() {
         return Some((scan, at));
     }
+    if let Some(join) = JoinDef::of(plan.as_ref()).filter(|join| !join.is_not_in && plan.fetch().is_none()) {
+        let (side, at) = join.origin(at).filter(|(side, _)| !join.tracks(1 - side))?;
+        return source(plan.children()[side], at);
+    }
     let has_all_groups = plan.downcast_ref::<AggregateExec>().is_some_and(|own| own.limit_options().is_none());
     let below = match plan.name() {
         _ if let Some(sieve) = plan.downcast_ref::<SieveExec>() => sieve.source_of(at)?,

@@ -11,9 +11,11 @@ use datafusion::datasource::memory::MemorySourceConfig;
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column};
 use datafusion::physical_expr::{LexOrdering, PhysicalSortExpr};
+use datafusion::physical_plan::Partitioning;
 use datafusion::physical_plan::collect;
 use datafusion::physical_plan::joins::HashJoinExecBuilder;
 use datafusion::physical_plan::joins::utils::{ColumnIndex, JoinFilter};
+use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::prelude::SessionConfig;
 use proto::SystemClock;
 use resources::Spill;
@@ -61,6 +63,13 @@ async fn check(join: HashJoinExecBuilder) {
     let own = SpillingJoinExec::in_place_of(&join, Shortcuts::NONE).unwrap().unwrap();
     let found = collect(Arc::clone(&own), task(SessionConfig::new(), &runtime, scheduling)).await.unwrap();
     let expected = collect(Arc::clone(&join), Arc::default()).await.unwrap();
+    assert_same(&join, found, expected);
+    assert!(own.metrics().unwrap().spilled_bytes().unwrap() > 0);
+    drop(own);
+    assert_eq!((runtime.memory_pool.reserved(), runtime.disk_manager.used_disk_space()), (0, 0));
+}
+
+fn assert_same(join: &Plan, found: Vec<RecordBatch>, expected: Vec<RecordBatch>) {
     let [found, expected] = [found, expected].map(|batches| {
         let all = concat_batches(&join.schema(), &batches).unwrap();
         let fields = all.columns().iter().map(|column| SortField::new(column.data_type().clone())).collect();
@@ -72,9 +81,6 @@ async fn check(join: HashJoinExecBuilder) {
         rows
     });
     assert!(found == expected, "{}", datafusion::physical_plan::displayable(join.as_ref()).one_line());
-    assert!(own.metrics().unwrap().spilled_bytes().unwrap() > 0);
-    drop(own);
-    assert_eq!((runtime.memory_pool.reserved(), runtime.disk_manager.used_disk_space()), (0, 0));
 }
 
 fn probes(has_null: bool) -> Vec<Option<i64>> {
@@ -104,5 +110,37 @@ async fn a_null_in_one_bucket_decides_not_in_for_all() {
             check(join(kind, true, &right, 2).with_null_aware(true)).await;
             check(join(kind, false, &right, 2).with_null_aware(true)).await;
         }
+    }
+}
+
+#[tokio::test]
+async fn a_far_smaller_probe_side_is_built_unless_its_streams_or_its_order_matter() {
+    use JoinType::*;
+    let keys = (0..swap::BUILD_ROWS_MIN as i64 + 10).map(|n| (n != 5).then_some(n / 2 + 3)).collect::<Vec<_>>();
+    let (left, few) = (table(&keys, 0, 1), probes(true));
+    let (by_chance, by_hash) = (Partitioning::RoundRobinBatch(2), Partitioning::Hash(vec![column("k", 0)], 2));
+    let kinds = [Inner, Left, Right, Full, LeftSemi, RightSemi, LeftAnti, RightAnti, LeftMark, RightMark];
+    let others = [
+        (Inner, &few[..], Some(&by_hash), false),
+        (Inner, &few[..], None, false),
+        (Inner, &keys[..9000], Some(&by_chance), false),
+    ];
+    for (kind, right, streams, is_swapped) in
+        kinds.map(|kind| (kind, &few[..], Some(&by_chance), true)).into_iter().chain(others)
+    {
+        let [planned, model] = [(); 2].map(|()| {
+            let right = match streams {
+                Some(streams) => Arc::new(RepartitionExec::try_new(table(right, 1, 2), streams.clone()).unwrap()),
+                None => table(right, 1, 1),
+            };
+            let join = HashJoinExecBuilder::new(Arc::clone(&left), right, vec![(column("k", 0), column("k", 0))], kind);
+            join.with_partition_mode(PartitionMode::CollectLeft).build_exec().unwrap()
+        });
+        let own = SpillingJoinExec::in_place_of(&planned, Shortcuts::default()).unwrap().unwrap();
+        let scheduling = Scheduling { clock: Arc::new(SystemClock::new()), admission: None };
+        let context = task(SessionConfig::new(), &runtime(&EngineOptions::default()), scheduling);
+        let found = collect(Arc::clone(&own), context).await.unwrap();
+        assert_same(&planned, found, collect(model, Arc::default()).await.unwrap());
+        assert_eq!(own.metrics().unwrap().sum_by_name("build_input_rows").is_none(), is_swapped, "{kind}");
     }
 }
