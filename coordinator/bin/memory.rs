@@ -100,6 +100,8 @@ pub fn default_write_memory_bytes() -> usize {
 pub fn store_options(write_bytes: usize, stores_count: usize) -> StoreOptions {
     let largest = StoreOptions::default();
     let share = |bytes_max: usize| budget::share(32 * stores_count, 0..=bytes_max);
+    // In a large budget, write memory does not take all of its quarter.
+    let spare_bytes = budget::share(4, 0..=usize::MAX).saturating_sub(write_bytes.max(DEFAULT_WRITE_BYTES_MAX));
     StoreOptions {
         delta_bytes_max: write_bytes / stores_count,
         // A seal or a compaction holds up to three times the segment that it writes.
@@ -107,6 +109,7 @@ pub fn store_options(write_bytes: usize, stores_count: usize) -> StoreOptions {
         // Memory is freed only when a seal ends, so it should not have many segments to write.
         seal_bytes: largest.seal_bytes.min(2 * share(largest.segment_bytes_max)),
         open_bytes_max: share(largest.open_bytes_max as usize) as u64,
+        page_bytes_max: share(largest.page_bytes_max) + spare_bytes / stores_count,
         // A start reads one file of the log at a time.
         log_segment_bytes_max: share(largest.log_segment_bytes_max as usize) as u64,
         ..largest

@@ -1,6 +1,6 @@
 //! What the readers of all chunks of one scan share, so that they can leave rows unread.
 
-use crate::ReplicaId;
+use crate::{ColumnId, ReplicaId};
 use arrow::array::{ArrayRef, UInt64Array};
 use std::any::Any;
 use std::fmt;
@@ -12,6 +12,26 @@ pub struct SharedScan {
     pub sink: Option<Arc<dyn MetadataSink>>,
     /// What the store remembers from one chunk to the next.
     pub memo: OnceLock<Box<dyn Any + Send + Sync>>,
+    /// What the filter right above the scan requires. A column has one range at most.
+    pub ranges: OnceLock<Vec<FilterRange>>,
+}
+
+/// Exactly the values of a column that pass its comparisons with constants. A store may leave out rows with other values or NULL.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct FilterRange {
+    pub column: ColumnId,
+    pub bounds: NumberBounds,
+    /// Nothing else looks at the column. For a value within the bounds, a store may then return any other value within them.
+    pub is_only_use: bool,
+}
+
+/// The least and the greatest value, in the type that the scan wants.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum NumberBounds {
+    /// Of integers, times, and the digits of decimals that fit into 64 bits.
+    Integers(i64, i64),
+    /// Of `double precision`. They say nothing about NaN.
+    Floats(f64, f64),
 }
 
 /// An aggregation that can use the metadata of rows in place of the rows.

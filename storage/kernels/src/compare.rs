@@ -2,7 +2,7 @@
 
 use crate::Kernels;
 use fearless_simd::prelude::*;
-use fearless_simd::{f64x4, i32x8, i64x4, u8x32, u32x8};
+use fearless_simd::{f64x4, i16x16, i32x8, i64x4, u8x32, u16x16, u32x8};
 
 macro_rules! between {
     ($name:ident, $type:ty, $vector:ident, $lanes:literal) => {
@@ -22,6 +22,10 @@ macro_rules! between {
 }
 
 impl Kernels {
+    between!(between_u8, u8, u8x32, 32);
+    between!(between_u16, u16, u16x16, 16);
+    between!(between_u32, u32, u32x8, 8);
+    between!(between_i16, i16, i16x16, 16);
     between!(between_i32, i32, i32x8, 8);
     between!(between_i64, i64, i64x4, 4);
     between!(between_f64, f64, f64x4, 4);

@@ -1,7 +1,7 @@
 //! Inner loops in vector instructions, which are chosen at run time: SSE2 to AVX-512 on x86-64, and NEON on AArch64.
 //!
 //! A kernel is a method of [`Kernels`] over plain slices. Its vector loop takes whole vectors from the start, and its scalar twin takes
-//! the rest. With [`Kernels::SCALAR`] the twin takes everything. Only the optional module `arrays` knows of Arrow and NULL.
+//! the rest. With [`Kernels::SCALAR`] the twin takes everything. Only the optional modules `arrays` and `texts` know of Arrow and NULL.
 //!
 //! Invariants
 //! - A kernel gives the same result with every instruction set, so an answer does not depend on the machine.
@@ -22,6 +22,7 @@ macro_rules! vectors {
 
 #[cfg(feature = "arrow")]
 pub mod arrays;
+mod compact;
 mod compare;
 mod decode;
 mod filter;
@@ -31,7 +32,10 @@ mod round;
 mod sum;
 #[cfg(test)]
 mod tests;
+#[cfg(feature = "arrow")]
+pub mod texts;
 
+pub use compact::Compact;
 pub use hash::hash;
 pub use numerics::UNREAD;
 

@@ -7,7 +7,24 @@ use fearless_simd::{f64x8, i32x8, i64x4, i64x8};
 /// Floats are added up in this many sums side by side, whatever the instruction set, so they are always rounded alike.
 const LANES: usize = 8;
 
+macro_rules! magnitude {
+    ($name:ident, $type:ty) => {
+        /// The least `n` for which all values lie in `-2^n..2^n`. The compiler makes the vector loop.
+        pub fn $name(self, values: &[$type]) -> u32 {
+            let (mut bits, with) = (0, |bits: $type, value: &$type| bits | (value ^ (value << 1)));
+            let done = vectors!(self, _ => {
+                bits = values.iter().fold(0, with);
+                values.len()
+            });
+            (values[done..].iter().fold(bits, with) | 1).cast_unsigned().ilog2()
+        }
+    };
+}
+
 impl Kernels {
+    magnitude!(magnitude_i32, i32);
+    magnitude!(magnitude_i64, i64);
+
     pub fn sum_f64(self, values: &[f64]) -> f64 {
         let mut lanes = [0.0; LANES];
         let done = vectors!(self, simd => sum_f64(simd, values, &mut lanes));

@@ -155,3 +155,49 @@ fn hashes_agree_and_spread_regular_keys() {
         assert!(slots.len() > 2900, "{} slots for steps of {step}", slots.len());
     }
 }
+
+#[test]
+fn compact_pages_are_read_and_compared_as_their_values() {
+    for words in samples().filter(|words| words.len() > 190) {
+        let spans = [1, 256, 257, 1 << 16, (1 << 16) + 1, 1 << 32];
+        let offsets = spans.map(|span: u64| mapped(&words, |word| (word % span) as i64));
+        let steps = [0, 1, -7, 1 << 20];
+        let runs = (0..words.len()).map(|row| 500 + steps[words[row / 70] as usize % 4] * (row % 70) as i64).collect();
+        for offsets in offsets.into_iter().chain([runs]) {
+            for min in [i64::MIN, i32::MIN.into(), -100, i64::MAX - (1 << 32)] {
+                let values = offsets.iter().map(|offset| min + offset).collect::<Vec<_>>();
+                check_compact(&values, words[0] as usize % 80..words.len() - words[1] as usize % 80);
+            }
+        }
+    }
+    assert!(Kernels::best().compact(&[i64::MIN, i64::MAX].repeat(64), usize::MAX).is_none());
+    assert!(Kernels::best().compact(&[0, 256].repeat(64), 255).is_none());
+}
+
+fn check_compact(values: &[i64], rows: std::ops::Range<usize>) {
+    let (page, part) = (Kernels::best().compact(values, usize::MAX).unwrap(), &values[rows.clone()]);
+    assert_eq!(agreed(|kernels| kernels.expand_i64(&page, rows.clone())), part);
+    let narrow = agreed(|kernels| kernels.expand_i32(&page, rows.clone()));
+    assert!(narrow.into_iter().eq(part.iter().map(|value| *value as i32)));
+    for power in [1e0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e12] {
+        let floats = agreed(|kernels| kernels.expand_scaled(&page, rows.clone(), power));
+        assert!(floats.into_iter().eq(part.iter().map(|value| (*value as f64 / power).to_bits() as i64)), "{power}");
+    }
+    let bounds = [i64::MIN, part[0], part[9], part[20] + 1, part[part.len() - 1], i64::MAX];
+    for (min, max) in bounds.into_iter().flat_map(|min| bounds.map(|max| (min, max))) {
+        let found = agreed(|kernels| kernels.between_compact(&page, rows.clone(), min, max));
+        assert_eq!(found, Kernels::SCALAR.between_i64(part, min, max), "{min} to {max}");
+    }
+    let mut picked = Vec::new();
+    page.pick(&rows.step_by(7).map(|row| row as u32 + 5).collect::<Vec<_>>(), 5, &mut picked);
+    assert!(picked.iter().eq(part.iter().step_by(7)));
+}
+
+#[test]
+fn the_magnitude_is_that_of_the_widest_value() {
+    for (value, bits) in [(0, 0), (-1, 0), (1, 1), (-8, 3), (7, 3), (8, 4), (-9, 4), (i32::MIN, 31), (i32::MAX, 31)] {
+        let values = filled(99, |out| out[40] = value);
+        assert_eq!(agreed(|kernels| kernels.magnitude_i32(&values)), bits);
+        assert_eq!(agreed(|kernels| kernels.magnitude_i64(&[0, value.into()])), bits);
+    }
+}

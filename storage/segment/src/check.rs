@@ -16,7 +16,7 @@ const WHOLE_FACTOR: usize = 4;
 pub(super) struct Check {
     /// The column's position in the file.
     pub root: usize,
-    kind: PredicateKind,
+    pub kind: PredicateKind,
     is_sorted: bool,
     /// The most recent dictionary.
     known: Option<(ArrayRef, Known)>,

@@ -35,7 +35,7 @@ const STORED: &str = "seriatim.stored";
 /// Decimal places tried; beyond them a column of floats is not made of decimals that someone typed.
 const SCALE_MAX: u8 = 12;
 const DECIMAL_PRECISION: u8 = 18;
-const EXACT_MAX: f64 = (1u64 << 53) as f64;
+pub(super) const EXACT_MAX: f64 = (1u64 << 53) as f64;
 pub(super) const POWERS: [f64; SCALE_MAX as usize + 1] =
     [1e0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12];
 const INTERVAL_BYTES: i32 = 16;

@@ -159,6 +159,8 @@ pub(super) fn properties(schema: &Schema, sort: &[usize]) -> WriterPropertiesBui
         // In the form that parquet.thrift wants: other readers look in it for versions with known faults.
         .set_created_by(concat!("seriatim version ", env!("CARGO_PKG_VERSION")).to_owned())
         .set_compression(Compression::ZSTD(ZstdLevel::default()))
+        // As in `encodings`: random floats shrink by a twentieth, and would then take twice as long to read.
+        .set_data_page_v2_compression_ratio_threshold(0.9)
         .set_max_row_group_row_count(Some(ROW_GROUP_ROWS))
         .set_data_page_row_count_limit(PAGE_ROWS)
         .set_write_batch_size(PAGE_ROWS)

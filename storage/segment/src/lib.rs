@@ -56,8 +56,9 @@ pub use dump::dump_segment;
 pub use encodings::PAGE_ROWS;
 pub use index::{PageIndex, ValueFilter, build_index, check_index, index_file_name};
 pub use matching::{by_code, matches, matches_rows};
-pub use prune::Selection;
-pub use read::{SegmentScan, last_rows, selected, tells_last};
+pub use metadata::{last_rows, tells_last};
+pub use prune::{Selection, selected_pages};
+pub use read::{SegmentScan, selected};
 use series::check_series;
 pub use skip_scan::{can_skip, skip_scan};
 pub use sort::check_order;
@@ -77,7 +78,7 @@ use parking_lot::Mutex;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::errors::ParquetError;
 use parquet::file::metadata::{ColumnChunkMetaData, PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
-use proto::{ColumnId, ColumnPredicate, CommitSeq, ReplicaId, ScanTally};
+use proto::{ColumnId, ColumnPredicate, CommitSeq, ReplicaId, ScanTally, in_place};
 use serde::{Deserialize, Serialize};
 use series_search::Series;
 use std::collections::{HashMap, VecDeque};
@@ -191,7 +192,7 @@ impl Segment {
     }
 
     pub fn open(self: &Arc<Self>, vfs: &dyn Vfs, files: &OpenFiles, tally: &ScanTally) -> Result<Arc<OpenSegment>> {
-        let mut opened = self.opened.lock();
+        let mut opened = in_place::lock(&self.opened);
         let tail_bytes = (self.record.bytes - self.record.tail_offset) as usize;
         if let Some(open) = opened.as_ref() {
             tally.bytes_remembered.add(tail_bytes);
@@ -361,7 +362,6 @@ pub struct OpenFiles {
     max: usize,
     bytes_max: u64,
     queue: Mutex<Queue>,
-    /// It may take `bytes_max` again.
     pages: Arc<PageCache>,
 }
 
@@ -372,8 +372,8 @@ struct Queue {
 }
 
 impl OpenFiles {
-    pub fn new(max: usize, bytes_max: u64) -> OpenFiles {
-        OpenFiles { max, bytes_max, queue: Mutex::default(), pages: PageCache::new(bytes_max as usize) }
+    pub fn new(max: usize, bytes_max: u64, page_bytes_max: usize) -> OpenFiles {
+        OpenFiles { max, bytes_max, queue: Mutex::default(), pages: PageCache::new(page_bytes_max) }
     }
 
     fn opened(&self, segment: &Arc<Segment>, weight: u64) {
@@ -389,7 +389,7 @@ impl OpenFiles {
             }
         }
         for oldest in closing {
-            *oldest.opened.lock() = None;
+            *in_place::lock(&oldest.opened) = None;
         }
     }
 }

@@ -1,7 +1,9 @@
 //! Predicates held against values: what `prune` cannot tell from statistics. They are hints, so that whatever is not
 //! certain counts as a match.
 
-use arrow::array::{Array, ArrayRef, ArrowPrimitiveType, AsArray, BooleanArray, PrimitiveArray, UInt32Array};
+use arrow::array::{
+    Array, ArrayRef, ArrowPrimitiveType, AsArray, BooleanArray, Decimal128Array, PrimitiveArray, UInt32Array,
+};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::take;
 use arrow::datatypes::{
@@ -159,6 +161,11 @@ fn between<T: ArrowPrimitiveType<Native: Into<i64>>>(values: &PrimitiveArray<T>,
         }
         _ => each(values, |value| (min <= value.into()) & (value.into() <= max)),
     }
+}
+
+/// The decimals whose digits, which fit into 64 bits, are neither below `min` nor above `max`.
+pub(super) fn of_decimals(values: &Decimal128Array, min: i64, max: i64) -> BooleanArray {
+    each(values, |digits| (min <= digits as i64) & (digits as i64 <= max))
 }
 
 fn floats<T: ArrowPrimitiveType<Native: Into<f64>>>(

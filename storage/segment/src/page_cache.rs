@@ -3,6 +3,7 @@
 //! Eviction is by CLOCK. A full cache admits only a few of the pages that it is offered, so a scan of more than fits leaves most
 //! of it in place (bimodal insertion: Qureshi and others, "Adaptive insertion policies for high performance caching").
 
+use crate::pages::CompactPage;
 use arrow::array::ArrayRef;
 use encodings::page::Kind;
 use parking_lot::Mutex;
@@ -21,6 +22,7 @@ const PAGES_MIN: usize = 4;
 pub(crate) enum CachedPage {
     /// Bit-packed values, which are quickly decoded and take a fraction of the memory.
     Encoded(Kind, Arc<Vec<u8>>),
+    Compact(Arc<CompactPage>),
     Decoded(ArrayRef),
 }
 
@@ -82,6 +84,7 @@ impl SegmentPages {
         let bytes = ENTRY_BYTES
             + match &page {
                 CachedPage::Encoded(_, bytes) => bytes.capacity(),
+                CachedPage::Compact(page) => page.bytes(),
                 CachedPage::Decoded(values) => values.get_buffer_memory_size(),
             };
         let (key, bytes_max, mut state) = ((self.segment, offset), self.cache.bytes_max, self.cache.state.lock());

@@ -2,10 +2,14 @@
 //! straight into the Arrow array the reader gets. Covers the forms in which time series are kept; columns in any other
 //! form (`ColumnPages::new` gives none) are left to the parquet crate.
 
+mod compact;
 mod picked;
+mod range_check;
 mod sorted;
 
+pub(super) use compact::CompactPage;
 pub(super) use picked::Picked;
+pub(super) use range_check::RangeCheck;
 
 use super::OpenSegment;
 use super::blocks::BlockReader;
@@ -54,9 +58,26 @@ pub(super) struct ColumnPages {
     coded: bool,
     group: Option<Group>,
     /// Those that were read last, with their rows: predicates and the reader mostly want the same.
-    pages: VecDeque<(Range<u32>, Page)>,
+    pages: VecDeque<(Range<u32>, Loaded)>,
+    pages_max: usize,
     /// Whether it uses the store's page cache.
     pub(super) is_cached: bool,
+}
+
+/// A page in the hands of a scan.
+enum Loaded {
+    Decoded(Page),
+    /// Only the wanted rows are decoded.
+    Compact(Arc<CompactPage>),
+}
+
+/// Where a page is.
+struct Place {
+    group: usize,
+    /// Within its row group.
+    number: usize,
+    rows: Range<u32>,
+    location: PageLocation,
 }
 
 /// The row group in work.
@@ -67,7 +88,7 @@ struct Group {
 
 /// Pages kept: a batch of a page's length touches two when it begins within one.
 const PAGES_KEPT: usize = 2;
-/// Bit-packed values are cached decoded if that takes at most so many times the memory.
+/// Bit-packed values are cached compact or decoded if that takes at most so many times the memory.
 const DECODED_FACTOR_MAX: usize = 4;
 
 type Decoded<T> = std::result::Result<T, String>;
@@ -109,6 +130,7 @@ impl ColumnPages {
             coded,
             group: None,
             pages: VecDeque::with_capacity(PAGES_KEPT),
+            pages_max: PAGES_KEPT,
             is_cached: true,
         })
     }
@@ -158,33 +180,33 @@ impl ColumnPages {
         for range in rows {
             let mut start = range.start;
             while start < range.end {
-                let (rows, page) = self.page_of(start)?;
+                let at = self.page_of(start)?;
+                let (rows, page) = &self.pages[at];
                 let end = range.end.min(rows.end);
-                let length = (end - start) as usize;
-                parts.push(take(before, page.slice((start - rows.start) as usize, length))?);
+                let (offset, length) = ((start - rows.start) as usize, (end - start) as usize);
+                let part = match page {
+                    Loaded::Decoded(page) => page.slice(offset, length),
+                    Loaded::Compact(page) => Page::Values(self.expanded(page, offset..offset + length)?),
+                };
+                parts.push(take(before, part)?);
                 (start, before) = (end, before + length);
             }
         }
         Ok(parts)
     }
 
-    fn page_of(&mut self, row: u32) -> Result<(Range<u32>, &Page)> {
-        let known = self.pages.iter().position(|(rows, _)| rows.contains(&row));
-        let at = match known {
-            Some(at) => at,
-            None => {
-                let page = self.load(row)?;
-                self.pages.truncate(PAGES_KEPT - 1);
-                self.pages.push_front(page);
-                0
-            }
-        };
-        let (rows, page) = &self.pages[at];
-        Ok((rows.clone(), page))
+    /// The position of the row's page in `pages`.
+    fn page_of(&mut self, row: u32) -> Result<usize> {
+        if let Some(at) = self.pages.iter().position(|(rows, _)| rows.contains(&row)) {
+            return Ok(at);
+        }
+        let page = self.load(row)?;
+        self.pages.truncate(self.pages_max - 1);
+        self.pages.push_front(page);
+        Ok(0)
     }
 
-    /// The row group of a row, and the rows and the location of its page.
-    fn locate(&self, row: u32) -> Result<(usize, Range<u32>, PageLocation)> {
+    fn locate(&self, row: u32) -> Result<Place> {
         let segment = &self.segment;
         let number = segment.group_starts.partition_point(|start| *start <= row) - 1;
         let group_start = segment.group_starts[number];
@@ -195,11 +217,12 @@ impl ColumnPages {
             |page: usize| offsets.get(page).map_or(group_end, |location| group_start + location.first_row_index as u32);
         let page = offsets.partition_point(|location| group_start + location.first_row_index as u32 <= row);
         let page = page.checked_sub(1).ok_or_else(|| self.damaged("a row lies in no page"))?;
-        Ok((number, first_row(page)..first_row(page + 1), PageLocation::clone(&offsets[page])))
+        let rows = first_row(page)..first_row(page + 1);
+        Ok(Place { group: number, number: page, rows, location: PageLocation::clone(&offsets[page]) })
     }
 
-    fn load(&mut self, row: u32) -> Result<(Range<u32>, Page)> {
-        let (number, rows, location) = self.locate(row)?;
+    fn load(&mut self, row: u32) -> Result<(Range<u32>, Loaded)> {
+        let Place { group: number, rows, location, .. } = self.locate(row)?;
         let group = match self.group.take() {
             Some(group) if group.number == number => group,
             _ => self.open_group(number)?,
@@ -209,28 +232,31 @@ impl ColumnPages {
         Ok((rows, page))
     }
 
-    fn cached_or_read(&self, group: &Group, location: &PageLocation, rows: usize) -> Result<Page> {
+    fn cached_or_read(&self, group: &Group, location: &PageLocation, rows: usize) -> Result<Loaded> {
         let cache = self.segment.pages.as_ref().filter(|_| self.is_cached);
-        let decode = |kind: &Kind, padded: &[u8]| {
-            self.decode(kind, padded, rows, group.dictionary.as_ref()).map_err(|reason| self.damaged(reason))
+        let decode = |kind: &Kind, padded: &[u8], compacts: bool| {
+            self.decode(kind, padded, rows, group.dictionary.as_ref(), compacts).map_err(|reason| self.damaged(reason))
         };
         if let Some(cached) = cache.and_then(|cache| cache.get(location.offset)) {
             self.input.tally.bytes_remembered.add(location.compressed_page_size as usize);
             return match cached {
-                CachedPage::Encoded(kind, padded) => decode(&kind, &padded),
-                CachedPage::Decoded(values) => Ok(Page::Values(values)),
+                CachedPage::Encoded(kind, padded) => decode(&kind, &padded, false),
+                CachedPage::Compact(page) => Ok(Loaded::Compact(page)),
+                CachedPage::Decoded(values) => Ok(Loaded::Decoded(Page::Values(values))),
             };
         }
         let (kind, mut padded) =
             self.page_at(group.number, location.offset, i64::from(location.compressed_page_size))?;
         padded.resize(padded.len() + SLACK_BYTES, 0);
-        let page = decode(&kind, &padded)?;
+        let page = decode(&kind, &padded, cache.is_some())?;
         if let Some(cache) = cache {
             // Numerics take several times as long to decode as other values.
             let is_numeric = matches!(self.segment.columns[self.root].stored, Stored::Numeric { .. });
             let cached = match &page {
-                Page::Values(values) if is_numeric => CachedPage::Decoded(Arc::clone(values)),
-                Page::Values(values) if values.get_buffer_memory_size() <= DECODED_FACTOR_MAX * padded.len() => {
+                Loaded::Compact(page) => CachedPage::Compact(Arc::clone(page)),
+                Loaded::Decoded(Page::Values(values))
+                    if is_numeric || values.get_buffer_memory_size() <= DECODED_FACTOR_MAX * padded.len() =>
+                {
                     CachedPage::Decoded(Arc::clone(values))
                 }
                 _ => CachedPage::Encoded(kind, Arc::new(padded)),
@@ -254,7 +280,9 @@ impl ColumnPages {
             let texts = plain_texts(&bytes, values).map_err(|reason| self.damaged(reason))?;
             let texts: ArrayRef = Arc::new(texts);
             if let Some(cache) = cache {
-                cache.offer(start, CachedPage::Decoded(Arc::clone(&texts)));
+                if self.is_cached {
+                    cache.offer(start, CachedPage::Decoded(Arc::clone(&texts)));
+                }
                 return Ok(Group { number, dictionary: Some(texts) });
             }
             let mut known = self.segment.dictionaries.lock();
@@ -273,7 +301,14 @@ impl ColumnPages {
     }
 
     /// `page` ends in `SLACK_BYTES` that are not its own.
-    fn decode(&self, kind: &Kind, page: &[u8], rows: usize, texts: Option<&ArrayRef>) -> Decoded<Page> {
+    fn decode(
+        &self,
+        kind: &Kind,
+        page: &[u8],
+        rows: usize,
+        texts: Option<&ArrayRef>,
+        compacts: bool,
+    ) -> Decoded<Loaded> {
         let Kind::Data { rows: told, nulls: null_count, encoding, levels } = *kind else {
             return Err("a page of rows is missing".to_owned());
         };
@@ -294,39 +329,40 @@ impl ColumnPages {
             return Err("a page has other NULLs than it says".to_owned());
         }
         let there = rows - null_count;
-        match self.form {
-            Form::Packed { narrow } => match nulls {
-                Some(nulls)
-                    if null_count > there
-                        && !matches!(self.segment.columns[self.root].stored, Stored::Numeric { .. }) =>
-                {
-                    Ok(Page::Sparse { values: self.packed(padded, narrow, there, None)?, nulls })
+        let page = match self.form {
+            Form::Packed { .. } => {
+                let mut values = packed::decode(padded)?;
+                if values.len() != there {
+                    return Err(format!("a page has {} values in place of {there}", values.len()));
                 }
-                nulls => self.packed(padded, narrow, there, nulls).map(Page::Values),
-            },
+                let is_numeric = matches!(self.segment.columns[self.root].stored, Stored::Numeric { .. });
+                match nulls {
+                    Some(nulls) if null_count > there && !is_numeric => {
+                        Ok(Page::Sparse { values: self.restored(values, None)?, nulls })
+                    }
+                    nulls => {
+                        if compacts && let Some(page) = self.compacted(&mut values, nulls.as_ref(), page.len()) {
+                            return Ok(Loaded::Compact(Arc::new(page)));
+                        }
+                        self.restored(values, nulls).map(Page::Values)
+                    }
+                }
+            }
             Form::Floats { bytes } => self.floats(values, encoding, bytes, there, nulls).map(Page::Values),
             Form::Booleans => booleans(values, there, nulls).map(Page::Values),
             Form::Text => {
                 texts_of(if encoding == Encoding::PLAIN { values } else { padded }, encoding, texts, there, nulls)
             }
-        }
-    }
-
-    fn packed(&self, padded: &[u8], narrow: bool, there: usize, nulls: Option<NullBuffer>) -> Decoded<ArrayRef> {
-        let values = packed::decode(padded)?;
-        if values.len() != there {
-            return Err(format!("a page has {} values in place of {there}", values.len()));
-        }
-        self.restored(values, narrow, nulls)
+        };
+        page.map(Loaded::Decoded)
     }
 
     /// Stored integers as readers see them.
-    fn restored(&self, mut values: Vec<i64>, narrow: bool, nulls: Option<NullBuffer>) -> Decoded<ArrayRef> {
+    fn restored(&self, mut values: Vec<i64>, nulls: Option<NullBuffer>) -> Decoded<ArrayRef> {
         fn mapped<T>(values: &[i64], value: impl Fn(i64) -> T) -> Vec<T> {
             values.iter().copied().map(value).collect()
         }
-        let data_type = self.segment.metadata.schema().field(self.root).data_type();
-        let stored = self.segment.columns[self.root].stored;
+        let ((stored, data_type), narrow) = (self.stored(), self.form == Form::Packed { narrow: true });
         let wanted = &restored_type(stored, data_type);
         match (stored, data_type) {
             (Stored::Numeric { .. }, _) => Ok(restore(stored, primitive(values, nulls, data_type)?)),

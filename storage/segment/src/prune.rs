@@ -79,13 +79,23 @@ enum Bounds {
 /// # Errors
 /// When the directory of series or a bloom filter cannot be read.
 pub(super) fn select(segment: &OpenSegment, input: &BlockReader, predicates: &[ColumnPredicate]) -> Result<Selection> {
-    select_counting(segment, input, predicates, &input.tally)
+    select_counting(segment, input, predicates, true, &input.tally)
+}
+
+/// The pages that may match, for a reader that searches their keys itself. The directory of series would load all keys of the segment.
+///
+/// # Errors
+/// When a bloom filter cannot be read.
+pub fn selected_pages(segment: &Arc<OpenSegment>, predicates: &[ColumnPredicate]) -> Result<Selection> {
+    let input = BlockReader::new(Arc::clone(segment), Arc::default());
+    select_counting(segment, &input, predicates, false, &input.tally)
 }
 
 fn select_counting(
     segment: &OpenSegment,
     input: &BlockReader,
     predicates: &[ColumnPredicate],
+    uses_directory: bool,
     tally: &ScanTally,
 ) -> Result<Selection> {
     let parquet = segment.parquet();
@@ -151,7 +161,8 @@ fn select_counting(
         }
         selected.extend(kept);
     }
-    if !selected.is_empty()
+    if uses_directory
+        && !selected.is_empty()
         && let Some(series) = segment.series(predicates, tally)?
     {
         let (rows, decided) = series.select(predicates, &selected);
@@ -182,7 +193,7 @@ fn select_any(
 ) -> Result<Vec<Range<u32>>> {
     let (each, mut all, mut union) = (ScanTally::default(), Vec::new(), Vec::new());
     for alternative in alternatives.chunks(1) {
-        all.extend(select_counting(segment, input, alternative, &each)?.rows);
+        all.extend(select_counting(segment, input, alternative, true, &each)?.rows);
     }
     all.sort_by_key(|rows| rows.start);
     all.into_iter().for_each(|rows| append(&mut union, rows));
@@ -367,6 +378,11 @@ fn may_match(kind: &PredicateKind, bounds: &Bounds) -> bool {
         }
         PredicateKind::OneOf(keys) => !keys.between(low.borrowed(), high.borrowed()).is_empty(),
     }
+}
+
+/// Whether every value from `min` to `max` satisfies the predicate.
+pub(super) fn holds_between(kind: &PredicateKind, (min, max): (Scalar, Scalar)) -> bool {
+    must_match(kind, &Bounds::Within(min, max))
 }
 
 /// Whether every value within the bounds satisfies the predicate.

@@ -6,9 +6,9 @@ use super::blocks::BlockReader;
 use super::check::Check;
 use super::columns::restore;
 use super::matching::matches;
-use super::pages::{ColumnPages, Picked};
-use super::prune::{Selection, select};
-use super::{OpenSegment, SEQ, series};
+use super::pages::{ColumnPages, Picked, RangeCheck};
+use super::prune::{Selection, holds_between, select};
+use super::{OpenSegment, SEQ};
 use crate::address::{PartView, positions_array};
 use crate::error::Result;
 use crate::projection::{Projection, is_coded};
@@ -20,7 +20,8 @@ use encodings::PAGE_ROWS;
 use kernels::arrays::filter;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder, RowSelection};
-use proto::{ColumnPredicate, CommitSeq, LastPoint, MovingBound, PredicateKind, ScanTally};
+use proto::{ColumnPredicate, CommitSeq, FilterRange, MovingBound, PredicateKind, ScanTally};
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
@@ -41,6 +42,7 @@ pub struct SegmentScan {
     batch_rows: usize,
     /// Rows of the segment that are still to be read.
     rows: VecDeque<Range<u32>>,
+    range_checks: Vec<RangeCheck>,
     /// A row must pass one check of each.
     checks: Vec<Vec<Check>>,
     /// The position of the first sort column and its open predicates, if one of these allows a search.
@@ -75,9 +77,14 @@ impl SegmentScan {
     ) -> Result<SegmentScan> {
         let tally = Arc::default();
         let selection = selected(&segment, predicates, &tally)?;
-        let mut scan = SegmentScan::of(segment, view, projection, predicates, selection, snapshot, batch_rows, tally)?;
-        scan.pages.values_mut().for_each(|column| column.is_cached = false);
-        Ok(scan)
+        SegmentScan::of(segment, view, projection, predicates, selection, snapshot, batch_rows, tally)
+            .map(Self::uncached)
+    }
+
+    /// The same, but it adds nothing to the page cache.
+    pub fn uncached(mut self) -> SegmentScan {
+        self.pages.values_mut().for_each(|column| column.is_cached = false);
+        self
     }
 
     /// Of the rows that were selected by these predicates.
@@ -150,6 +157,7 @@ impl SegmentScan {
             snapshot,
             batch_rows,
             rows,
+            range_checks: Vec::new(),
             checks,
             searched,
             bound: None,
@@ -164,6 +172,22 @@ impl SegmentScan {
     pub fn within(mut self, bound: Option<&MovingBound>) -> SegmentScan {
         let root = bound.and_then(|bound| self.segment.root(bound.column)).filter(|root| self.pages.contains_key(root));
         self.bound = root.zip(bound.cloned());
+        self
+    }
+
+    /// The same for a reader whose filter requires these ranges. They take the place of the predicates that follow from them.
+    pub fn filtered(mut self, ranges: &[FilterRange]) -> SegmentScan {
+        for range in ranges {
+            let mut uses = self.projection.columns.iter().zip(&self.roots).filter(|(it, _)| it.id == range.column);
+            let (Some((column, Some(root))), None) = (uses.next(), uses.next()) else { continue };
+            let pages = self.pages.get_mut(root).filter(|_| self.segment.columns[*root].id.is_some());
+            let Some(exact) = pages.and_then(|pages| RangeCheck::new(pages, *range, column.field.data_type())) else {
+                continue;
+            };
+            let follows = |check: &Check| check.root == *root && holds_between(&check.kind, exact.scalars());
+            self.checks.retain(|alternatives| !alternatives.iter().any(follows));
+            self.range_checks.push(exact);
+        }
         self
     }
 
@@ -205,19 +229,19 @@ impl SegmentScan {
             }
         }
         let shown = self.shown(ranges, &mut whole)?;
-        if shown.as_ref().is_some_and(|shown| shown.true_count() == 0) {
+        let rows_count = ranges.iter().map(|range| range.len()).sum::<usize>();
+        let count = shown.as_ref().map_or(rows_count, BooleanArray::true_count);
+        if count == 0 {
             return Ok(None);
         }
-        let shown = shown.filter(|shown| shown.true_count() < shown.len());
-        let count = ranges.iter().map(|range| range.len()).sum::<usize>();
+        let shown = shown.filter(|_| count < rows_count);
         // In a sorted segment the shown rows mostly follow each other.
-        let long = shown.as_ref().is_none_or(|shown| {
-            shown.values().set_slices().nth((shown.true_count() / STRETCH_ROWS_MIN).max(1)).is_none()
-        });
-        let narrow = match &shown {
-            Some(shown) if long || shown.true_count() * NARROW_BELOW < count => narrowed(ranges, shown.values()),
+        let long =
+            shown.as_ref().is_none_or(|it| it.values().set_slices().nth((count / STRETCH_ROWS_MIN).max(1)).is_none());
+        let narrow = LazyCell::new(|| match &shown {
+            Some(shown) if long || count * NARROW_BELOW < rows_count => narrowed(ranges, shown.values()),
             _ => (ranges.to_vec(), shown.clone()),
-        };
+        });
         let kept = |array: &ArrayRef, rows: &Option<BooleanArray>| -> Result<ArrayRef> {
             match rows {
                 None => Ok(Arc::clone(array)),
@@ -232,11 +256,14 @@ impl SegmentScan {
                 Some(rows) => Ok(filter(array, rows)?),
             }
         };
-        let picked = Picked::new(ranges, shown.as_ref(), self.rows.front());
+        let picked = Picked::new(ranges, shown.as_ref(), count, self.rows.front());
         let mut columns = BTreeMap::new();
         for root in self.roots.iter().flatten() {
             if !columns.contains_key(root) {
+                let compared = self.range_checks.iter_mut().find(|it| it.root == *root && it.range.is_only_use);
+                let stand_ins = compared.map(|check| check.stand_ins(&self.pages[root], count)).transpose()?;
                 let column = match whole.get(root) {
+                    _ if let Some(values) = &stand_ins => Arc::clone(values),
                     Some(array) => kept(array, &shown)?,
                     None if let Some(picked) = &picked
                         && let Some(values) = self.pages[root].read_picked(picked)? =>
@@ -257,19 +284,17 @@ impl SegmentScan {
                 columns.insert(*root, column);
             }
         }
-        let addresses =
-            if self.projection.addresses() { positions_array(ranges) } else { Int64Array::from(vec![0; 0]) };
-        let addresses = match &shown {
-            Some(shown) if self.projection.addresses() => filter(&addresses, shown)?,
-            _ => Arc::new(addresses),
+        let addresses: Option<ArrayRef> = match &shown {
+            _ if !self.projection.addresses() => None,
+            Some(shown) => Some(filter(&positions_array(ranges), shown)?),
+            None => Some(Arc::new(positions_array(ranges))),
         };
-        let count = shown.as_ref().map_or(count, |shown| shown.true_count());
         let batch = self.projection.batch(count, |wanted| match self.roots[wanted] {
             Some(_) if self.segment.record.is_spilled && self.projection.columns[wanted].id == SEQ => {
                 Some(Arc::new(Int64Array::from_value(self.segment.record.seq_min as i64, count)) as ArrayRef)
             }
             Some(root) => Some(Arc::clone(&columns[&root])),
-            None => self.view.address(self.projection.columns[wanted].id, addresses.as_primitive::<Int64Type>()),
+            None => self.view.address(self.projection.columns[wanted].id, addresses.as_ref()?.as_primitive()),
         });
         batch.map(Some)
     }
@@ -279,7 +304,7 @@ impl SegmentScan {
         let mut shown = self.view.shown(ranges);
         let also = |shown: &mut Option<BooleanArray>, more: BooleanArray| -> Result<bool> {
             let both = shown.as_ref().map_or(Ok(more.clone()), |shown| and(shown, &more))?;
-            let any = both.true_count() > 0;
+            let any = both.has_true();
             *shown = Some(both);
             Ok(any)
         };
@@ -315,6 +340,14 @@ impl SegmentScan {
                 }
             }
         }
+        for check in &self.range_checks {
+            let pages = self.pages.get_mut(&check.root).expect("it is read in pages");
+            if let Some(found) = check.passing(pages, ranges)?
+                && !also(&mut shown, BooleanArray::new(found, None))?
+            {
+                return Ok(shown);
+            }
+        }
         'checks: for alternatives in &mut self.checks {
             let mut found = None::<BooleanArray>;
             for check in alternatives {
@@ -345,45 +378,6 @@ pub fn selected(
     tally: &Arc<ScanTally>,
 ) -> Result<Selection> {
     select(segment, &BlockReader::new(Arc::clone(segment), Arc::clone(tally)), predicates)
-}
-
-/// Whether the last rows of its series are all that `last_point` wants of the segment, and the reader sees it whole.
-pub fn tells_last(
-    segment: &OpenSegment,
-    view: &PartView,
-    projection: &Projection,
-    last_point: &LastPoint,
-    snapshot: CommitSeq,
-) -> bool {
-    let by_series = segment.record.sort.split_last().is_some_and(|(time, keys)| {
-        *time == last_point.time && last_point.of.iter().all(|column| keys.contains(column))
-    });
-    let whole = segment.record.seq_max <= snapshot.0 && view.hidden.is_none() && !projection.addresses();
-    let untied = !last_point.ties || series::is_untied(segment.parquet());
-    by_series && whole && untied && series::place(segment.parquet()).is_some()
-}
-
-/// The last row of each series, of a segment that tells them.
-///
-/// # Errors
-/// When the directory of series cannot be read.
-pub fn last_rows(segment: &OpenSegment, projection: &Projection, tally: &ScanTally) -> Result<Option<RecordBatch>> {
-    let Some(entries) = segment.last_rows(tally)? else { return Ok(None) };
-    tally.rows_read.add(entries.num_rows());
-    tally.rows_skipped_by_last.add(segment.record.rows as usize - entries.num_rows());
-    last_rows_of(segment, &entries, projection).map(Some)
-}
-
-/// Entries of the directory of series as the reader wants them.
-pub(super) fn last_rows_of(
-    segment: &OpenSegment,
-    entries: &RecordBatch,
-    projection: &Projection,
-) -> Result<RecordBatch> {
-    projection.batch(entries.num_rows(), |wanted| {
-        let root = segment.root(projection.columns[wanted].id)?;
-        Some(restore(segment.columns[root].stored, Arc::clone(entries.column(root))))
-    })
 }
 
 /// Fewer rows around the shown ones, and which of them are shown; `None`: all.

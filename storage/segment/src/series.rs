@@ -7,7 +7,7 @@
 //! order, in the stored form of the segment; a further column, `__end`, counts the rows up to and with each. The footer
 //! has a `seriatim.series.untied` when no other row of a series has the time of its last one.
 
-use super::read::last_rows_of;
+use super::metadata::last_rows_of;
 use super::series_search::Series;
 use super::slices::{SERIES_ROWS_MIN, series_of};
 use super::{OpenSegment, READ_ROWS, STORED_SEQ, SegmentScan};

@@ -138,6 +138,16 @@ fn predicate(dice: &mut Dice, rows: &RecordBatch) -> Option<ColumnPredicate> {
     Some(ColumnPredicate { column: ColumnId(id), kind })
 }
 
+fn filter_range(predicate: &ColumnPredicate) -> Option<proto::FilterRange> {
+    let PredicateKind::Range { min: Some(min), max: Some(max) } = &predicate.kind else { return None };
+    let bounds = match (min, max) {
+        (Scalar::Int(min), Scalar::Int(max)) => proto::NumberBounds::Integers(*min, *max),
+        (Scalar::Float(min), Scalar::Float(max)) => proto::NumberBounds::Floats(*min, *max),
+        _ => return None,
+    };
+    Some(proto::FilterRange { column: predicate.column, bounds, is_only_use: false })
+}
+
 /// The first and last values of every type, and stretches without any, of whole pages too. Columns as in `rows`.
 fn extreme_rows(dice: &mut Dice, count: usize) -> RecordBatch {
     let texts = ["", "a", "host", &"long ".repeat(30), &"\u{10ffff}".repeat(40)].map(|text| text.to_owned());
@@ -208,8 +218,13 @@ fn check(dice: &mut Dice, seed: u64, whole: RecordBatch) -> (bool, bool) {
         };
         let view = PartView { chunk: CHUNK, part: Part::segment(1), hidden: hidden.clone().map(Arc::new) };
         let batch_rows = [1000, 8192, 100_000][dice.below(3) as usize];
-        let scan = SegmentScan::new(segment.clone(), view, projection.clone(), &predicates, snapshot, batch_rows);
-        let batches = scan.unwrap().collect::<Result<Vec<_>>>().unwrap();
+        let (tally, columns) = (Arc::default(), projection.clone());
+        let rows = selected(&segment, &predicates, &tally).unwrap();
+        let scan = SegmentScan::of(segment.clone(), view, columns, &predicates, rows, snapshot, batch_rows, tally);
+        let mut ranges = predicates.iter().filter_map(filter_range).collect::<Vec<_>>();
+        ranges.truncate(seed as usize % 3);
+        ranges.dedup_by_key(|range| range.column);
+        let batches = scan.unwrap().filtered(&ranges).collect::<Result<Vec<_>>>().unwrap();
         let found = concat_batches(&projection.schema, &batches).unwrap();
         let places = found.column(wanted.len()).as_any().downcast_ref::<Int64Array>().unwrap().values().to_vec();
         assert!(places.is_sorted_by(|a, b| a < b), "seed {seed}: rows come once, in order");
@@ -325,10 +340,10 @@ fn what_is_read_of_open_segments_is_bounded_in_number_and_in_bytes() {
     };
     let segments = [segment(), segment(), segment()];
     let open = || segments.iter().map(|segment| segment.opened.lock().is_some()).collect::<Vec<_>>();
-    let roomy = OpenFiles::new(2, u64::MAX);
+    let roomy = OpenFiles::new(2, u64::MAX, usize::MAX);
     segments.iter().for_each(|segment| drop(segment.open(&vfs, &roomy, &ScanTally::default()).unwrap()));
     assert_eq!(open(), [false, true, true]);
-    let narrow = OpenFiles::new(100, 1);
+    let narrow = OpenFiles::new(100, 1, usize::MAX);
     drop(segments[0].open(&vfs, &narrow, &ScanTally::default()).unwrap());
     assert_eq!(open(), [true; 3], "one may be as large as it is");
     let other = Segment::new(segments[0].record.clone(), dir, ReplicaId(99));

@@ -40,6 +40,7 @@ impl Page {
 
     pub(super) fn slice(&self, offset: usize, length: usize) -> Page {
         match self {
+            Page::Values(values) if length == values.len() => Page::Values(Arc::clone(values)),
             Page::Values(values) => Page::Values(values.slice(offset, length)),
             Page::Sparse { values, nulls } => {
                 let (before, nulls) = (nulls.inner().slice(0, offset).count_set_bits(), nulls.slice(offset, length));

@@ -22,7 +22,7 @@
 //!
 //! Locks, in the order they are taken: `seal_queue` or `merging` (one merge at a time), `sealing` (one seal at a time, and none while a
 //! merge ends), `durable` (the manifest), `state`. No disk access under `state`. With `spilling` or `resetting`, only `state`
-//! is taken.
+//! is taken. Scans and `stage` may run in place, so whatever else they wait for is wrapped (`proto::in_place`).
 
 mod chunks;
 mod commit;
@@ -39,7 +39,6 @@ mod open;
 mod outcome;
 mod private_segment;
 mod read;
-pub(crate) mod record;
 mod relocation;
 mod relog;
 mod replica;
@@ -63,7 +62,7 @@ use crate::manifest::{Edit, ManifestFile};
 use crate::vfs::{DirLock, Vfs};
 use agenda::Sizes;
 use parking_lot::{Condvar, Mutex};
-use proto::{Clock, CommitSeq, NodeIdentity, NodeStatus, ReplicaId, Rng, ScanTally, TxnId};
+use proto::{Clock, CommitSeq, NodeIdentity, NodeStatus, ReplicaId, Rng, ScanTally, TxnId, in_place};
 use segment::{OpenFiles, OpenSegment, Segment};
 use state::State;
 use std::path::{Path, PathBuf};
@@ -103,6 +102,8 @@ pub struct StoreOptions {
     /// Snapshots that old may be refused: removed rows that only they see are left out by merges.
     pub snapshot_age_max: Duration,
     pub log_segment_bytes_max: u64,
+    /// So many bytes of staged rows may wait for the next write to the log, which is mostly that of their commit.
+    pub log_buffer_bytes: usize,
     /// How long an asynchronous commit may wait for its fsync to begin: PostgreSQL's `wal_writer_delay`.
     pub sync_delay: Duration,
     /// Room kept on the disk for when it is full; see `Reserve`.
@@ -111,6 +112,8 @@ pub struct StoreOptions {
     pub open_files_max: usize,
     /// Memory, about, for what was read of them: metadata, page index, directory of series.
     pub open_bytes_max: u64,
+    /// The size of the cache of pages that queries have read.
+    pub page_bytes_max: usize,
     /// Seal and merge in threads of the store's own; else only `seal`, `seal_due` and `merge_due` do it.
     pub background: bool,
 }
@@ -130,10 +133,12 @@ impl Default for StoreOptions {
             merge_segments_min: 4,
             snapshot_age_max: Duration::from_hours(24),
             log_segment_bytes_max: 64 << 20,
+            log_buffer_bytes: 32 << 10,
             sync_delay: Duration::from_millis(200),
             reserve_bytes: RESERVE_BYTES,
             open_files_max: 1000,
             open_bytes_max: 256 << 20,
+            page_bytes_max: 256 << 20,
             background: true,
         }
     }
@@ -305,23 +310,27 @@ impl Core {
         self.changed.notify_all();
     }
 
-    /// Syncs the log; a failure is the end of the store.
+    /// Syncs the log; any failure but a full disk is the end of the store.
     fn sync_log(&self, lsn: Lsn) -> Result<()> {
-        self.log.sync(lsn).inspect_err(|error| self.poison(error.to_string()))
+        in_place::blocking(|| self.log.sync(lsn)).inspect_err(|error| {
+            if !error.is_disk_full() {
+                self.poison(error.to_string());
+            }
+        })
     }
 
     /// Appends rows to the log. They are refused while no room can be kept for the ends of transactions.
     fn append_rows(&self, parts: &[&[u8]]) -> Result<Lsn> {
-        let has_room = self.reserve.lock().restore();
+        let has_room = in_place::lock(&self.reserve).restore();
         match has_room {
-            true => self.try_append(parts),
+            true => self.try_append(parts, self.options.log_buffer_bytes),
             false => Err(StorageError::io("write", &self.dir.join(LOG_DIR))(std::io::ErrorKind::StorageFull.into())),
         }
     }
 
     /// Appends to the log what must be written on a full disk too.
     fn append_log(&self, parts: &[&[u8]]) -> Result<Lsn> {
-        self.with_reserve(|| self.try_append(parts))
+        self.with_reserve(|| self.try_append(parts, 0))
     }
 
     /// Does what must be done on a full disk too, then with the room that is kept for it. There may be some now even if none was
@@ -329,7 +338,7 @@ impl Core {
     fn with_reserve<T>(&self, mut work: impl FnMut() -> Result<T>) -> Result<T> {
         match work() {
             Err(error) if error.is_disk_full() => {
-                self.reserve.lock().give_up();
+                in_place::lock(&self.reserve).give_up();
                 work()
             }
             done => done,
@@ -337,10 +346,10 @@ impl Core {
     }
 
     /// Any failure but a full disk is the end of the store.
-    fn try_append(&self, parts: &[&[u8]]) -> Result<Lsn> {
+    fn try_append(&self, parts: &[&[u8]], buffer_bytes: usize) -> Result<Lsn> {
         let fatal =
             |error: &StorageError| !error.is_disk_full() && !matches!(error, StorageError::RecordTooLong { .. });
-        self.log.append(parts).inspect_err(|error| {
+        self.log.append_buffered(parts, buffer_bytes).inspect_err(|error| {
             if fatal(error) {
                 self.poison(error.to_string())
             }

@@ -3,7 +3,6 @@
 
 use super::maintenance::background;
 use super::private_segment::PrivateSegment;
-use super::record::{Kind, decode};
 use super::state::{Chunk, ChunkMap, Damage, Ended, Phase, StagedRemoval, StagedWrite, State, Txn, TxnMap};
 use super::{Core, LOG_DIR, SEGMENTS_DIR, Store, StoreOptions, format};
 use crate::deletes::{self, Part, Removal, RowSet};
@@ -14,6 +13,7 @@ use crate::vfs::{DirLock, Vfs};
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
 use proto::{Clock, CommitSeq, Rng, SubTxn, WriteKind, failpoint};
+use redo::{Kind, decode};
 use segment::{OpenFiles, Segment};
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -63,7 +63,7 @@ pub(super) fn open(
     let reserve = Reserve::new(Arc::clone(&vfs), dir, options.reserve_bytes);
     let core = Arc::new(Core {
         series: crate::series_index::SeriesCache::new(options.open_bytes_max as usize / 2),
-        files: OpenFiles::new(options.open_files_max, options.open_bytes_max),
+        files: OpenFiles::new(options.open_files_max, options.open_bytes_max, options.page_bytes_max),
         vfs,
         clock,
         dir: dir.to_owned(),

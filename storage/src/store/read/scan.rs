@@ -70,6 +70,7 @@ pub struct ChunkScan {
     pub(super) projection: Projection,
     pub(super) predicates: Vec<ColumnPredicate>,
     pub(super) bound: Option<MovingBound>,
+    shared: Option<Arc<SharedScan>>,
     snapshot: CommitSeq,
     batch_rows: usize,
     pub(super) tally: Arc<ScanTally>,
@@ -182,6 +183,7 @@ impl Store {
             projection,
             predicates: request.predicates,
             bound: request.bound,
+            shared: request.shared,
             snapshot: request.snapshot,
             batch_rows: request.batch_rows,
             tally,
@@ -234,6 +236,7 @@ impl ChunkScan {
             projection: self.projection.clone(),
             predicates: self.predicates.clone(),
             bound: self.bound.clone(),
+            shared: self.shared.clone(),
             snapshot: self.snapshot,
             batch_rows: self.batch_rows,
             tally: Arc::clone(&self.tally),
@@ -303,7 +306,8 @@ impl ChunkScan {
                 let (predicates, tally) = (&self.predicates, Arc::clone(&self.tally));
                 let scan =
                     SegmentScan::of(segment, view, projection, predicates, rows, self.snapshot, batch_rows, tally)?;
-                Ok(scan.within(self.bound.as_ref()))
+                let ranges = self.shared.as_ref().and_then(|shared| shared.ranges.get());
+                Ok(scan.within(self.bound.as_ref()).filtered(ranges.map_or(&[], Vec::as_slice)))
             });
             match scan {
                 Ok(scan) => self.current = Some(scan),
