@@ -219,6 +219,14 @@ impl BoundScan {
         Some(Arc::new(scan))
     }
 
+    /// Tells the store the ranges of the filter that is the scan's only reader, and passes the columns at `output` on.
+    pub(crate) fn require(&self, condition: &Arc<dyn PhysicalExpr>, output: Option<&[usize]>) {
+        if self.limit.is_none() && self.last_point.is_none() && self.shortcuts.allows(Shortcut::ScanPredicates) {
+            let is_first = self.shared.ranges.set(operators::filter_ranges(condition, &self.columns, output)).is_ok();
+            assert!(is_first, "each filter has a scan of its own");
+        }
+    }
+
     /// Its predicates, and those by the results of subqueries. The coordinator has sent the latter unless they ran on this node.
     fn current_predicates(&self) -> Vec<ColumnPredicate> {
         let mut all = self.predicates.clone();
@@ -232,7 +240,8 @@ impl BoundScan {
 
     /// The same without the rows whose metadata the sink takes. `None` if it does not read all rows.
     pub(crate) fn offering(&self, sink: Arc<dyn MetadataSink>) -> Option<BoundScan> {
-        let shared = Arc::new(SharedScan { sink: Some(sink), ..SharedScan::default() });
+        let shared =
+            Arc::new(SharedScan { sink: Some(sink), ranges: self.shared.ranges.clone(), ..SharedScan::default() });
         self.limit.is_none().then(|| BoundScan { shared, ..self.again() })
     }
 
@@ -277,13 +286,18 @@ impl BoundScan {
         }
     }
 
-    /// Whether so many keys or ranges of the column at `at` may save more than they cost. A closed range in their place says that the
-    /// coordinator, which has statistics, has decided against them.
+    /// Whether so many keys or ranges of the column at `at` may save more than they cost. They exclude little of a range of integers
+    /// in which they are dense.
     pub(crate) fn gains_by(&self, at: usize, keys_count: usize) -> bool {
         let mut known = self.predicates.iter().filter(|known| known.column == self.columns[at].id);
-        let has_range = known.any(|known| matches!(known.kind, PredicateKind::Range { min: Some(_), max: Some(_) }));
+        let is_dense = known.any(|known| match &known.kind {
+            PredicateKind::Range { min: Some(proto::Scalar::Int(min)), max: Some(proto::Scalar::Int(max)) } => {
+                max.abs_diff(*min) <= (keys_count * KEY_ROWS) as u64
+            }
+            _ => false,
+        });
         let rows_count = || self.chunks.iter().map(|chunk| self.store.stored_rows(*chunk)).sum::<usize>();
-        keys_count <= FEW_KEYS || (!has_range && keys_count * KEY_ROWS <= rows_count())
+        keys_count <= FEW_KEYS || (!is_dense && keys_count * KEY_ROWS <= rows_count())
     }
 
     /// Streams that begin from now on may leave out the rows that fail this in the column at `at`.

@@ -174,10 +174,10 @@ fn step(cursor: &mut Cursor) -> Result<Option<RecordBatch>> {
             }
             None => cursor.rows = None,
             Some(batch) => {
-                let batch = batch.slice(0, batch.num_rows().min(cursor.rows_left));
-                cursor.rows_left -= batch.num_rows();
-                let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-                let columns = batch.columns().to_vec();
+                let batch = if batch.num_rows() > cursor.rows_left { batch.slice(0, cursor.rows_left) } else { batch };
+                let (_, columns, rows_count) = batch.into_parts();
+                cursor.rows_left -= rows_count;
+                let options = RecordBatchOptions::new().with_row_count(Some(rows_count));
                 return Ok(Some(RecordBatch::try_new_with_options(cursor.schema.clone(), columns, &options)?));
             }
         }

@@ -5,12 +5,13 @@ use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ColumnarValue, Operator};
-use datafusion::physical_expr::expressions::{BinaryExpr, Column, Literal};
+use datafusion::physical_expr::expressions::{BinaryExpr, Column, LikeExpr, Literal};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use functions::keys::comparison::NUMERIC_KEY;
-use kernels::Kernels;
+use kernels::{Kernels, texts};
 use lowering::lazy;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 /// Replaces the comparisons that `AND` and `OR` combine into `condition`.
@@ -21,14 +22,28 @@ pub(super) fn vectorized(condition: &Arc<dyn PhysicalExpr>) -> Arc<dyn PhysicalE
             Arc::clone(condition).with_new_children(sides).expect("it has two sides")
         }
         Some(one) if (one.left().is::<Column>() || below_key(one.left()).is_some()) && one.right().is::<Literal>() => {
-            Arc::new(Comparison(one.clone()))
+            Arc::new(Comparison(Arc::clone(lazy::original(condition))))
         }
+        None if condition.is::<LikeExpr>() => Arc::new(Comparison(Arc::clone(condition))),
         _ => Arc::clone(condition),
     }
 }
 
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct Comparison(BinaryExpr);
+/// Of a binary operator or a `LIKE`.
+#[derive(Debug, Eq)]
+struct Comparison(Arc<dyn PhysicalExpr>);
+
+impl PartialEq for Comparison {
+    fn eq(&self, other: &Comparison) -> bool {
+        self.0.eq(&other.0)
+    }
+}
+
+impl Hash for Comparison {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.0.hash(state);
+    }
+}
 
 /// `None` if there is no kernel for it.
 fn compare(column: &dyn Array, operator: Operator, constant: &ScalarValue) -> Option<BooleanArray> {
@@ -44,6 +59,11 @@ fn compare(column: &dyn Array, operator: Operator, constant: &ScalarValue) -> Op
     };
     let (is_point, data, rows) = (matches!(operator, Eq | NotEq), column.to_data(), column.len());
     let words = match *constant {
+        ScalarValue::Utf8(Some(ref value)) if is_point => texts::equal(column.as_string(), value),
+        ScalarValue::Int16(Some(value)) => {
+            let (min, max) = (value.checked_add(is_strict.into())?, if is_point { value } else { i16::MAX });
+            Kernels::best().between_i16(&data.buffer(0)[..rows], min, max)
+        }
         ScalarValue::Int32(Some(value)) | ScalarValue::Date32(Some(value)) => {
             let (min, max) = (value.checked_add(is_strict.into())?, if is_point { value } else { i32::MAX });
             Kernels::best().between_i32(&data.buffer(0)[..rows], min, max)
@@ -99,11 +119,18 @@ pub(super) fn compare_numerics(
 
 impl Comparison {
     fn answers(&self, batch: &RecordBatch) -> Option<BooleanArray> {
-        let (operator, constant) = (*self.0.op(), self.0.right().downcast_ref::<Literal>()?.value());
         let values = |column: &Column| batch.columns().get(column.index());
-        match below_key(self.0.left()) {
+        if let Some(like) = self.0.downcast_ref::<LikeExpr>().filter(|like| !like.case_insensitive()) {
+            let pattern = like.pattern().downcast_ref::<Literal>()?.value().try_as_str()??;
+            let column = values(like.expr().downcast_ref::<Column>()?)?;
+            let found = texts::like(column.as_string_opt()?, pattern)?;
+            return Some(BooleanArray::new(if like.negated() { !&found } else { found }, column.nulls().cloned()));
+        }
+        let both = self.0.downcast_ref::<BinaryExpr>()?;
+        let (operator, constant) = (*both.op(), both.right().downcast_ref::<Literal>()?.value());
+        match below_key(both.left()) {
             Some(column) => compare_numerics(values(column)?.as_binary_view_opt()?, operator, constant),
-            None => compare(values(self.0.left().downcast_ref::<Column>()?)?, operator, constant),
+            None => compare(values(both.left().downcast_ref::<Column>()?)?, operator, constant),
         }
     }
 }
@@ -129,7 +156,7 @@ impl PhysicalExpr for Comparison {
     }
 
     fn with_new_children(self: Arc<Self>, children: Vec<Arc<dyn PhysicalExpr>>) -> Result<Arc<dyn PhysicalExpr>> {
-        Ok(vectorized(&Arc::new(self.0.clone()).with_new_children(children)?))
+        Ok(vectorized(&Arc::clone(&self.0).with_new_children(children)?))
     }
 
     fn fmt_sql(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -154,6 +181,8 @@ mod tests {
         use Operator::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
         let floats = [f64::NEG_INFINITY, -1.5, -5e-324, -0.0, 0.0, 5e-324, f64::MAX, f64::INFINITY, f64::NAN];
         for mut values in [
+            ["", "a", "b", "ab", "12345678", "123456789", "123456780"].map(ScalarValue::from).to_vec(),
+            [i16::MIN, -1, 0, 1, i16::MAX].map(ScalarValue::from).to_vec(),
             [i32::MIN, -1, 0, 1, i32::MAX].map(ScalarValue::from).to_vec(),
             [i64::MIN, -1, 0, 1, i64::MAX].map(ScalarValue::from).to_vec(),
             floats.map(ScalarValue::from).to_vec(),

@@ -1,6 +1,7 @@
 //! Text columns stay dictionary-encoded from the scan to the groups. An expression over one text column is computed once for each
 //! dictionary entry, groups are found by numbers (`groups`), and a text is decoded only where it is needed.
 
+use super::comparisons::vectorized;
 use super::filter::sieve::SieveExec;
 use super::substitute::SubstituteExec;
 use crate::bind::BoundScan;
@@ -165,7 +166,7 @@ impl OfEntries {
             Some(column) => Ok(Transformed::yes(Arc::new(Column::new(column.name(), 0)) as Arc<dyn PhysicalExpr>)),
             None => Ok(Transformed::no(part)),
         });
-        let expr = expr.data()?;
+        let expr = vectorized(&expr.data()?);
         let as_codes = as_codes && expr.data_type(&alone)? == DataType::Utf8;
         let verdicts = (expr.data_type(&alone)? == DataType::Boolean).then(Mutex::default);
         let calls_routine = expr.exists(|part| {

@@ -7,18 +7,25 @@ use crate::scalar::{Call, Function, Overload};
 use crate::types::{Class, class, wider_integer};
 use arrow::array::{ArrayRef, AsArray, Datum};
 use arrow::compute::kernels::numeric;
-use arrow::datatypes::{DataType, Float32Type, Float64Type};
+use arrow::datatypes::{DataType, Float32Type, Float64Type, Int32Type, Int64Type};
 use arrow::error::ArrowError;
-use datafusion::common::Result;
+use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::ColumnarValue;
+use kernels::Kernels;
 use proto::{Error, SqlState};
 use std::sync::Arc;
 
 pub fn functions() -> Vec<Function> {
     vec![
-        Function::new("int_add", integers, |call| checked(call, numeric::add)).operator("+").chained(),
-        Function::new("int_sub", integers, |call| checked(call, numeric::sub)).operator("-"),
-        Function::new("int_mul", integers, |call| checked(call, numeric::mul)).operator("*"),
+        Function::new("int_add", integers, |call| integer(call, numeric::add, numeric::add_wrapping, u32::max))
+            .operator("+")
+            .chained(),
+        Function::new("int_sub", integers, |call| integer(call, numeric::sub, numeric::sub_wrapping, u32::max))
+            .operator("-"),
+        Function::new("int_mul", integers, |call| {
+            integer(call, numeric::mul, numeric::mul_wrapping, u32::saturating_add)
+        })
+        .operator("*"),
         Function::new("float_add", floats, |call| float(call, numeric::add, sum_verdict)).operator("+").chained(),
         Function::new("float_sub", floats, |call| float(call, numeric::sub, sum_verdict)).operator("-"),
         Function::new("float_mul", floats, |call| float(call, numeric::mul, product_verdict)).operator("*"),
@@ -69,6 +76,22 @@ pub fn datum(value: &ColumnarValue) -> Result<Box<dyn Datum>> {
         ColumnarValue::Array(array) => Box::new(Arc::clone(array)),
         ColumnarValue::Scalar(scalar) => Box::new(scalar.to_scalar()?),
     })
+}
+
+/// Checks each row only if the operands are large enough to overflow. From their magnitudes, `bits` gives the result's but for one.
+fn integer(call: &Call, checking: Kernel, wrapping: Kernel, bits: fn(u32, u32) -> u32) -> Result<ArrayRef> {
+    let magnitude = |value: &ColumnarValue| match value {
+        ColumnarValue::Scalar(ScalarValue::Int32(value)) => Some(Kernels::SCALAR.magnitude_i32(value.as_slice())),
+        ColumnarValue::Scalar(ScalarValue::Int64(value)) => Some(Kernels::SCALAR.magnitude_i64(value.as_slice())),
+        ColumnarValue::Scalar(_) => None,
+        ColumnarValue::Array(values) => Some(match values.as_primitive_opt::<Int32Type>() {
+            Some(values) => Kernels::best().magnitude_i32(values.values()),
+            None => Kernels::best().magnitude_i64(values.as_primitive_opt::<Int64Type>()?.values()),
+        }),
+    };
+    let bits_max = if *call.result == DataType::Int64 { 63 } else { 31 };
+    let fits = magnitude(&call.args[0]).zip(magnitude(&call.args[1])).is_some_and(|(a, b)| bits(a, b) < bits_max);
+    checked(call, if fits { wrapping } else { checking })
 }
 
 pub(super) fn checked(call: &Call, kernel: Kernel) -> Result<ArrayRef> {

@@ -1,6 +1,7 @@
 //! Regular expressions. `pattern` reads PostgreSQL's syntax, `set` has its sets of characters, and `search` finds matches,
-//! with an automaton of what `translate` writes.
+//! with an automaton of what `translate` writes. Most matches need only a `greedy` walk.
 
+mod greedy;
 mod pattern;
 mod search;
 mod set;

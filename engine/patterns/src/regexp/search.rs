@@ -5,6 +5,7 @@
 //! that each position is looked at once per node and not once per way to it. Look-around and references need that for every
 //! place; all work is counted, and a pattern that takes too much of it ends with an error.
 
+use super::greedy::walk;
 use super::pattern::{Assertion, Node, Options, Pattern, Preference, TOO_COMPLEX, invalid, parse};
 use super::set::is_word;
 use super::translate::translate;
@@ -93,12 +94,19 @@ impl Regex {
         let (groups, ignores_case) = (vec![None; self.groups_count() + 1], self.pattern.ignores_case);
         let refers = self.automaton.is_none() && has_references(&self.pattern.root);
         let mut matcher = Matcher { text, limit: text.len(), groups, ignores_case, refers, steps };
+        // Many patterns match from the first character on.
+        if from == 0 && self.automaton.is_some() && matcher.walks_from(&self.pattern.root, 0)? {
+            return Ok(Some(matcher.groups));
+        }
         let mut from = from;
         loop {
             if let Some(automaton) = &self.automaton {
                 match automaton.find_at(text, from) {
                     Some(found) => from = found.start(),
                     None => return Ok(None),
+                }
+                if from > 0 && matcher.walks_from(&self.pattern.root, from)? {
+                    return Ok(Some(matcher.groups));
                 }
             }
             if matcher.matches_from(&self.pattern.root, from)? {
@@ -144,6 +152,13 @@ impl Matcher<'_> {
         PATTERNS.charge(bytes).map(|memory| (self.groups.clone(), memory))
     }
 
+    /// As `matches_from`, but false also means that a greedy walk cannot tell.
+    fn walks_from(&mut self, root: &Node, start: usize) -> Result<bool, Error> {
+        let mut end = start;
+        self.groups[0] = walk(root, self.text, &mut end, &mut self.groups).map(|()| start..end);
+        self.steps.take(end - start).map(|()| self.groups[0].is_some())
+    }
+
     /// Whether a match begins there; notes it and its groups.
     fn matches_from(&mut self, root: &Node, start: usize) -> Result<bool, Error> {
         self.limit = self.text.len();
@@ -166,7 +181,7 @@ impl Matcher<'_> {
                 let after = |at: usize| self.next_char(at).filter(|c| set.contains(*c)).map(|c| at + c.len_utf8());
                 starts.into_iter().filter_map(after).collect()
             }
-            Node::Assertion(assertion) => starts.into_iter().filter(|at| self.holds(*assertion, *at)).collect(),
+            Node::Assertion(assertion) => starts.into_iter().filter(|at| holds(self.text, *assertion, *at)).collect(),
             Node::Look { ahead, negated, inner } => {
                 let mut kept = Vec::new();
                 for at in starts {
@@ -240,21 +255,6 @@ impl Matcher<'_> {
         let mut ends: Positions = seen.into_iter().collect();
         ends.sort_unstable();
         Ok(ends)
-    }
-
-    fn holds(&self, assertion: Assertion, at: usize) -> bool {
-        let (before, after) = (self.text[..at].chars().next_back(), self.text[at..].chars().next());
-        let (word_before, word_after) = (before.is_some_and(is_word), after.is_some_and(is_word));
-        match assertion {
-            Assertion::TextStart => before.is_none(),
-            Assertion::TextEnd => after.is_none(),
-            Assertion::LineStart => before.is_none_or(|c| c == '\n'),
-            Assertion::LineEnd => after.is_none_or(|c| c == '\n'),
-            Assertion::WordStart => !word_before && word_after,
-            Assertion::WordEnd => word_before && !word_after,
-            Assertion::WordEdge => word_before != word_after,
-            Assertion::NoWordEdge => word_before == word_after,
-        }
     }
 
     fn is_before(&mut self, inner: &Node, at: usize) -> Result<bool, Error> {
@@ -450,6 +450,21 @@ impl Matcher<'_> {
             Node::Sequence(parts) | Node::Choice(parts) => parts.iter().for_each(|part| self.forget(part)),
             Node::Set(_) | Node::Assertion(_) | Node::Look { .. } | Node::Reference(..) => {}
         }
+    }
+}
+
+pub(super) fn holds(text: &str, assertion: Assertion, at: usize) -> bool {
+    let (before, after) = (text[..at].chars().next_back(), text[at..].chars().next());
+    let (word_before, word_after) = (|| before.is_some_and(is_word), || after.is_some_and(is_word));
+    match assertion {
+        Assertion::TextStart => before.is_none(),
+        Assertion::TextEnd => after.is_none(),
+        Assertion::LineStart => before.is_none_or(|c| c == '\n'),
+        Assertion::LineEnd => after.is_none_or(|c| c == '\n'),
+        Assertion::WordStart => !word_before() && word_after(),
+        Assertion::WordEnd => word_before() && !word_after(),
+        Assertion::WordEdge => word_before() != word_after(),
+        Assertion::NoWordEdge => word_before() == word_after(),
     }
 }
 

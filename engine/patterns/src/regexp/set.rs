@@ -49,6 +49,11 @@ impl Set {
         after > 0 && c <= self.ranges[after - 1].1
     }
 
+    /// Whether it has every character.
+    pub fn is_full(&self) -> bool {
+        *self.ranges == [(char::MIN, char::MAX)]
+    }
+
     pub fn contains(&self, c: char) -> bool {
         match c.is_ascii() {
             true => self.ascii >> (c as u32) & 1 == 1,

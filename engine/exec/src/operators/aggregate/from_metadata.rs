@@ -106,7 +106,12 @@ impl FromMetadata {
         let mut accumulators = create_accumulators(self.aggregate.aggr_expr())?;
         while let Some(batch) = input.try_next().await? {
             let _busy = run.metrics.elapsed_compute().timer();
-            for (accumulator, function) in accumulators.iter_mut().zip(self.aggregate.aggr_expr()) {
+            for (at, (accumulator, function)) in accumulators.iter_mut().zip(self.aggregate.aggr_expr()).enumerate() {
+                if let Function::Count(None) = self.sink.functions[at] {
+                    accumulator
+                        .merge_batch(&[Arc::new(Int64Array::from(vec![batch.num_rows() as i64])) as ArrayRef])?;
+                    continue;
+                }
                 let arguments = function.expressions().into_iter();
                 let arguments = arguments.map(|argument| argument.evaluate(&batch)?.into_array(batch.num_rows()));
                 accumulator.update_batch(&arguments.collect::<Result<Vec<_>>>()?)?;

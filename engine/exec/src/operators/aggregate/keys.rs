@@ -9,7 +9,9 @@ use arrow::array::{
 };
 use arrow::compute::kernels::cmp::distinct;
 use arrow::compute::take;
-use arrow::datatypes::{ArrowNativeTypeOp, DataType, Schema, TimeUnit, TimestampMicrosecondType, UInt32Type};
+use arrow::datatypes::{
+    ArrowNativeTypeOp, DataType, Schema, TimeUnit, TimestampMicrosecondType, ToByteSlice, UInt32Type,
+};
 use datafusion::common::Result;
 use datafusion::physical_expr::expressions::Literal;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
@@ -171,10 +173,7 @@ fn split(array: &ArrayRef, ends: &[u32], most: usize) -> Vec<u32> {
 
 fn split_primitive<T: ArrowPrimitiveType>(array: &PrimitiveArray<T>, ends: &[u32], most: usize) -> Vec<u32> {
     let values = array.values();
-    let block = |from: usize, to: usize| {
-        let before = &values[from - 1..to - 1];
-        before.iter().zip(&values[from..to]).fold(true, |same, (a, b)| same & a.is_eq(*b))
-    };
+    let block = |from: usize, to: usize| values[from - 1..to - 1].to_byte_slice() == values[from..to].to_byte_slice();
     split_by(ends, most, block, |row| values[row].is_eq(values[row - 1]))
 }
 

@@ -3,5 +3,6 @@
 
 pub(super) mod first_of_group;
 pub(super) mod in_turn;
+pub(super) mod ranges;
 pub(super) mod scan_predicates;
 pub(super) mod sieve;

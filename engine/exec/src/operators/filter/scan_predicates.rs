@@ -5,6 +5,7 @@
 //! above the scan is used, so a query's own conditions never pass the filter of a row-level policy.
 
 use crate::bind::BoundScan;
+use crate::operators::comparisons::vectorized;
 use crate::store::ScanColumn;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, new_null_array};
 use arrow::buffer::BooleanBuffer;
@@ -185,7 +186,7 @@ impl Condition {
         let selector = selector.and_then(|(_, selection)| Compiled::of(selection).ok());
         let condition = Condition {
             is_alone,
-            expr: alone.ok()?.data,
+            expr: vectorized(&alone.ok()?.data),
             schema,
             json: json(expr),
             selector,
