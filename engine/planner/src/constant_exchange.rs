@@ -1,12 +1,16 @@
 //! Which constants of a statement parameters can stand for: those for which a parameter means the same. In a condition that
 //! is beside a column, when the type the planner gives the parameter reads the constant's text as PostgreSQL would; in SET
 //! and VALUES the parameter has the type of the column it goes to.
+//!
+//! A constant in another place of a query may help the planner, so it is exchanged only once it is known to keep changing.
 
 use datafusion::scalar::ScalarValue;
 use definitions::TableDef;
 use functions::scalar_value::parse_scalar;
 use syntax::Constant;
-use syntax::ast::{Const, Expr, ExprKind, InsertStmt, Node, SelectClause, SetClause, Statement};
+use syntax::ast::{
+    Const, DistinctClause, Expr, ExprKind, GroupingSet, InsertStmt, Node, SelectClause, SetClause, Statement,
+};
 use types::{PgType, TimeContext};
 
 /// More rows of VALUES rarely come in the same number again.
@@ -27,14 +31,16 @@ pub struct Exchanged {
 enum Purpose {
     /// A column is compared with it.
     Compared,
+    /// It is cast to this type of time.
+    Time(PgType),
     /// It is the new value of a column.
     Assigned,
     /// The new value of a column is computed with it and another column. That has this name, if it can only be of the target.
     Computed(Option<String>),
 }
 
-/// The constants that `$1` and so on are to stand for.
-pub fn exchange(statement: &Statement, constants: &[Constant]) -> Vec<Exchanged> {
+/// The constants that `$1` and so on are to stand for. `moves` tells whether the one at a place keeps changing.
+pub fn exchange(statement: &Statement, constants: &[Constant], moves: impl Fn(usize) -> bool) -> Vec<Exchanged> {
     let mut exchange = Exchange { constants, exchanged: Vec::new() };
     match statement {
         _ if matches!(statement, Statement::Select(_)) || statement.with().is_some() => exchange.queries(statement),
@@ -52,7 +58,44 @@ pub fn exchange(statement: &Statement, constants: &[Constant]) -> Vec<Exchanged>
         Statement::Insert(insert) => exchange.rows(insert),
         _ => {}
     }
-    exchange.exchanged
+    let mut found = std::mem::take(&mut exchange.exchanged);
+    if matches!(statement, Statement::Select(_))
+        && (0..constants.len()).any(&moves)
+        && !keys_have_any(statement, constants)
+    {
+        exchange.everywhere(Node::Statement(statement));
+    }
+    for other in exchange.exchanged {
+        if moves(other.place) && found.iter().all(|known| known.place != other.place) {
+            proto::mark!("statement cache: a constant keeps changing");
+            found.push(other);
+        }
+    }
+    found
+}
+
+/// Whether a key of groups or of an order has a constant to exchange. The key would no longer equal its copy in the select list.
+fn keys_have_any(statement: &Statement, constants: &[Constant]) -> bool {
+    let mut keys = Exchange { constants, exchanged: Vec::new() };
+    Node::Statement(statement).visit(&mut |node| match node {
+        Node::GroupingSet(_) => keys.everywhere(node),
+        Node::SelectStmt(query) => query.order_by.iter().for_each(|key| keys.everywhere(Node::Expr(&key.expr))),
+        Node::SelectClause(SelectClause::Select(select)) => {
+            if let Some(DistinctClause::On(exprs)) = &select.distinct {
+                exprs.iter().for_each(|key| keys.everywhere(Node::Expr(key)));
+            }
+            // A set may name its keys by their places in the select list.
+            if select.group_by.is_some() && node.find_map(|part| is_set(part).then_some(())).is_some() {
+                select.targets.iter().for_each(|target| keys.everywhere(Node::Expr(&target.value)));
+            }
+        }
+        _ => {}
+    });
+    !keys.exchanged.is_empty()
+}
+
+fn is_set(node: Node<'_>) -> bool {
+    matches!(node, Node::GroupingSet(set) if !matches!(set, GroupingSet::Simple(_)))
 }
 
 impl Exchanged {
@@ -71,6 +114,9 @@ impl Exchanged {
     /// names and writes to.
     pub fn reads_alike(&self, constants: &[Constant], ty: &PgType, target: Option<&TableDef>) -> bool {
         let constant = &constants[self.place];
+        if let Purpose::Time(cast) = &self.purpose {
+            return !constant.number && cast == ty;
+        }
         if let Purpose::Computed(name) = &self.purpose {
             // A `smallint` or a `real` would be computed with in its own type, the number is of another.
             let is_whole = constant.text.bytes().all(|b| b.is_ascii_digit());
@@ -132,6 +178,26 @@ impl Exchange<'_> {
         Node::Statement(statement).visit(&mut |node| {
             if let Node::SelectClause(SelectClause::Select(select)) = node {
                 select.condition.iter().for_each(|condition| self.condition(condition));
+            }
+        });
+    }
+
+    /// Comparisons with columns, as in `ON` and `FILTER`, and times with a type, as in `timestamptz '…' - interval '1 day'`.
+    fn everywhere(&mut self, root: Node<'_>) {
+        root.visit(&mut |node| {
+            let Node::Expr(expr) = node else { return };
+            match &expr.kind {
+                ExprKind::BoolExpr { .. } => {}
+                ExprKind::TypeCast { arg, type_name, .. } if type_name.modifiers.is_empty() => {
+                    let ty = match type_name.keyword() {
+                        Some("date") => PgType::Date,
+                        Some("timestamp") => PgType::Timestamp,
+                        Some("timestamptz") => PgType::Timestamptz,
+                        _ => return,
+                    };
+                    self.constant(arg, Purpose::Time(ty));
+                }
+                _ => self.condition(expr),
             }
         });
     }

@@ -8,6 +8,11 @@ use std::net::TcpStream;
 
 const TABLE: &str = "CREATE TABLE counters (id integer PRIMARY KEY, n integer, name text, seen timestamptz);
     INSERT INTO counters SELECT id, id, 'a' FROM generate_series(1, 100) id";
+const READINGS: &str = "CREATE TABLE readings (time timestamptz NOT NULL, id integer, v integer, UNIQUE (id, time));
+    SELECT create_hypertable('readings', 'time');
+    ALTER TABLE readings SET (timescaledb.compress);
+    INSERT INTO readings SELECT '2024-01-01', id, -id FROM generate_series(1, 100) id";
+const SEAL: &str = "SELECT compress_chunk(chunk) FROM show_chunks('readings') chunk";
 /// Until a statement has its cached plan, and is known to read little.
 const FIRST_RUNS: u64 = 8;
 const ROUNDS_MAX: usize = 200;
@@ -60,12 +65,18 @@ async fn a_short_statement_wakes_only_the_thread_that_reads_it() {
     for shape in [Shape::Embedded, Shape::Processes] {
         let cluster = Cluster::start(shape).await;
         let session = cluster.connect().await;
-        session.run(TABLE).await;
+        for sql in [TABLE, READINGS, SEAL] {
+            session.run(sql).await;
+        }
         for sql in [
             "SELECT $1::integer",
             "SELECT now(), $1 + 1",
             "SELECT * FROM counters WHERE id = $1",
             "SELECT n * 2 FROM counters WHERE id = $1 AND name = 'a' LIMIT 1",
+            "SELECT upper(name) || n, n * 1.5 FROM counters WHERE id = $1",
+            "SELECT v FROM readings WHERE id = $1",
+            "SELECT EXISTS (SELECT FROM counters WHERE id = $1)",
+            "SELECT b.n FROM counters a JOIN counters b ON b.id = a.n WHERE a.id = $1",
         ] {
             check(&session, sql, || cluster.wake_ups("query"), 0).await;
             if matches!(shape, Shape::Embedded) {
@@ -76,23 +87,51 @@ async fn a_short_statement_wakes_only_the_thread_that_reads_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_write_wakes_no_other_thread_before_its_commit() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    for sql in [TABLE, READINGS, SEAL, "BEGIN"] {
+        session.run(sql).await;
+    }
+    for sql in [
+        "UPDATE counters SET n = n + 1 WHERE id = $1",
+        "UPDATE readings SET v = v + 1 WHERE id = $1 AND time = '2024-01-01'",
+        "SELECT n FROM counters WHERE id = $1 + 1 FOR UPDATE",
+    ] {
+        check(&session, sql, || cluster.wake_ups("seriatim") + cluster.wake_ups("query"), RUNS + 1).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_short_statement_leaves_its_thread_to_read_the_disk() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let (session, sql) = (cluster.connect().await, "SELECT v FROM readings WHERE id = $1");
+    session.run(READINGS).await;
+    let statement = session.client.prepare(sql).await.unwrap();
+    let run = async || assert_eq!(session.client.query_one(&statement, &[&7_i32]).await.unwrap().get::<_, i32>(0), -7);
+    for _ in 0..FIRST_RUNS {
+        run().await;
+    }
+    session.run(SEAL).await;
+    let before = cluster.wake_ups("query");
+    for _ in 0..RUNS {
+        run().await;
+    }
+    assert_ne!(cluster.wake_ups("query"), before);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn what_may_take_long_runs_on_the_query_threads_however_quick_it_has_been() {
     let cluster = Cluster::start(Shape::Embedded).await;
     let session = cluster.connect().await;
     session.run(TABLE).await;
-    let sealed = "CREATE TABLE sealed (time timestamptz NOT NULL, id integer);
-        SELECT create_hypertable('sealed', 'time');
-        ALTER TABLE sealed SET (timescaledb.compress);
-        INSERT INTO sealed VALUES ('2024-01-01', 7)";
-    session.run(sealed).await;
-    session.run("SELECT compress_chunk(chunk) FROM show_chunks('sealed') chunk").await;
+    session.run("INSERT INTO counters VALUES (0, 7, repeat('a', 100000))").await;
     for sql in [
         "SELECT repeat(name, n) FROM counters WHERE id = $1",
         "SELECT n FROM counters WHERE id = $1 AND name ~ name",
-        "SELECT count(*) FROM counters a JOIN counters b USING (name) WHERE a.id = $1",
+        "SELECT count(*) FROM counters a JOIN counters b ON a.n + b.n = 9 WHERE a.id = $1",
         "SELECT count(*) FROM generate_series(1, $1::integer)",
-        "SELECT ctid::text FROM counters WHERE id = $1",
-        "SELECT time FROM sealed WHERE id = $1",
+        "SELECT length(upper(name)) FROM counters WHERE n = $1 AND id = 0",
     ] {
         let (statement, mut counts) = (session.client.prepare(sql).await.unwrap(), Vec::new());
         for _ in 0..3 * FIRST_RUNS {
@@ -122,4 +161,23 @@ async fn what_a_statement_keeps_from_its_last_run_does_not_change_its_answer() {
         let count = session.client.execute(&statement, &[&last]).await;
         assert_eq!(count.map_err(|error| error.code().unwrap().code().to_owned()), wanted);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_moving_range_is_not_planned_for_each_run() {
+    let (_cluster, session, port) = started().await;
+    session.run(TABLE).await;
+    session.run("UPDATE counters SET seen = timestamptz '2024-01-01' + id * interval '1 min'").await;
+    let mut costs = Vec::new();
+    for minute in 10..30 {
+        let (end, before) = (format!("'2024-01-01 00:{minute}'"), allocations(port));
+        let range = format!("seen > timestamptz {end} - interval '3 min' AND seen <= {end}::timestamptz");
+        assert_eq!(session.number(&format!("SELECT sum(n) FROM counters WHERE {range}")).await, 3 * minute - 3);
+        costs.push(allocations(port) - before);
+
+        // The key must stay equal to its copy, which is NULL in the other set.
+        let sets = format!("SELECT n > {minute} late FROM counters GROUP BY GROUPING SETS (n, (n > {minute}))");
+        assert_eq!(session.number(&format!("SELECT count(*) FROM ({sets}) sets WHERE late")).await, 1);
+    }
+    assert!(2 * costs[10..].iter().min().unwrap() < *costs[..4].iter().min().unwrap(), "{costs:?}");
 }

@@ -216,7 +216,17 @@ impl CacheKey {
         parsed: &Parsed,
         declared: &[Option<PgType>],
     ) -> Option<Arc<Shape>> {
-        let learned = match self.learned(session, self.sql.as_deref()?, parsed, declared).await {
+        let sql = self.sql.as_deref()?;
+        // A statement that has run out of variants has constants that keep changing, such as the range of a dashboard.
+        let variants = match session.protocol.statement_cache.0.get(&self.key) {
+            Some(Known::Learned(shapes)) if shapes.len() == VARIANTS_MAX && !self.parameterised => shapes,
+            _ => Vec::new(),
+        };
+        let mut learned = self.learned(session, sql, parsed, declared, &variants).await;
+        if !variants.is_empty() && !matches!(learned, Ok(Some(_))) {
+            learned = self.learned(session, sql, parsed, declared, &[]).await;
+        }
+        let learned = match learned {
             Ok(learned) => learned,
             Err(error) if REFUSALS.into_iter().any(|code| error.code == SqlState::new(code)) => None,
             Err(_) => return None,
@@ -229,7 +239,7 @@ impl CacheKey {
         shape
     }
 
-    /// `None` when its plan cannot be shared.
+    /// `None` when its plan cannot be shared. Constants in which it differs from one of the `variants` are exchanged if possible.
     ///
     /// # Errors
     /// Of the statement, which may be none another day.
@@ -239,9 +249,14 @@ impl CacheKey {
         sql: &str,
         parsed: &Parsed,
         declared: &[Option<PgType>],
+        variants: &[Arc<Shape>],
     ) -> Result<Option<Shape>> {
         let statement = &parsed.statement;
-        let exchanged = if self.parameterised { Vec::new() } else { exchange(statement, &self.constants) };
+        let moves = |place: usize| {
+            let is_same = |(at, text): &(usize, String)| *at == place && *text == self.constants[place].text;
+            variants.iter().any(|shape| !shape.fixed.iter().any(is_same))
+        };
+        let exchanged = if self.parameterised { Vec::new() } else { exchange(statement, &self.constants, moves) };
         let replaced = exchanged.iter().map(|it| (self.constants[it.place].at, it.negative)).collect::<Vec<_>>();
         let general = if replaced.is_empty() { Some(statement.clone()) } else { with_placeholders(sql, &replaced) };
         let Some(statement) = general else { return Ok(None) };
