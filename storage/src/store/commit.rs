@@ -1,11 +1,11 @@
 //! The steps of a commit, votes and the commit itself: of one transaction, or of several that have nothing to do with each
 //! other. One fsync serves them all.
 
-use super::record::Kind;
 use super::state::Phase;
 use super::{Core, Store, committed_otherwise, refused};
 use crate::error::{Result, StorageError};
 use proto::{CommitMode, CommitSeq, TxnId, TxnStep, failpoint};
+use redo::Kind;
 use std::collections::BTreeSet;
 use wal::Lsn;
 

@@ -6,7 +6,6 @@
 //! it: at recovery the discarded ones are gone before their transaction votes.
 
 use super::private_segment::Garbage;
-use super::record::Kind;
 use super::spill::rows_under;
 use super::state::{Phase, State, Txn};
 use super::{Core, Store, refused};
@@ -14,6 +13,7 @@ use crate::deletes::RowSet;
 use crate::error::{Result, StorageError};
 use parking_lot::MutexGuard;
 use proto::{ScanTally, SubTxn, TxnId, failpoint};
+use redo::Kind;
 use std::ops::Range;
 
 impl Store {

@@ -9,13 +9,13 @@
 
 use super::Core;
 use super::private_segment::PrivateSegment;
-use super::record::{Kind, Record, encode, stage_parts};
 use super::staged::{RemainingRows, StagedChunk};
 use super::state::{StagedRemoval, StagedWrite, State, Txn};
 use crate::deletes::{Part, Removal, RowSet};
 use crate::error::{Result, SYNC, StorageError};
 use parking_lot::MutexGuard;
 use proto::{ChunkWrite, ReplicaId, SubTxn, TxnId, WriteKind};
+use redo::{Kind, Record, encode, stage_parts};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wal::Lsn;

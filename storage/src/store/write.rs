@@ -11,7 +11,6 @@
 
 use super::conflicts::Staging;
 use super::keys::key_search::{Probe, probes};
-use super::record::{Kind, Record, encode, stage_parts};
 use super::replica::names_identities;
 use super::state::{Phase, RowLock, StagedRemoval, StagedWrite, State, Txn};
 use super::{Core, Store, committed_otherwise, refused};
@@ -19,7 +18,8 @@ use crate::deletes::{Part, Removal};
 use crate::delta::{DeltaRows, Intakes};
 use crate::error::{Result, StorageError};
 use parking_lot::MutexGuard;
-use proto::{ChunkWrite, ClusterId, CommitSeq, SubTxn, TxnId, TxnOutcome, WriteKind, failpoint};
+use proto::{ChunkWrite, ClusterId, CommitSeq, SubTxn, TxnId, TxnOutcome, WriteKind, failpoint, in_place};
+use redo::{Kind, Record, encode, stage_parts};
 use std::sync::Arc;
 use wal::Lsn;
 
@@ -27,6 +27,8 @@ use wal::Lsn;
 const LOOKUPS_MAX: usize = 8;
 /// Writes that take no longer than a few changes of threads.
 const QUICK_BYTES: usize = 64 << 10;
+/// A few rows.
+const BRIEF_BYTES: usize = 8 << 10;
 
 impl Store {
     /// Refuses coordinators of older epochs from now on. Durable on return.
@@ -69,6 +71,16 @@ impl Store {
             chunk.is_some_and(|chunk| chunk.moves()) || searches && state.all_segments(write.chunk).next().is_some()
         };
         bytes > QUICK_BYTES || !self.core.has_room(&state, None, bytes) || writes.iter().any(waits)
+    }
+
+    /// Whether these are a few rows that are likely to need nothing but memory, and perhaps the cached pages of their keys.
+    pub fn are_brief(&self, writes: &[ChunkWrite]) -> bool {
+        let bytes = writes.iter().map(|write| write.body.len()).sum::<usize>();
+        let state = self.core.state.lock();
+        let waits = |write: &ChunkWrite| {
+            state.chunks.get(&write.chunk).is_some_and(|chunk| chunk.moves()) || names_identities(write)
+        };
+        bytes <= BRIEF_BYTES && self.core.has_room(&state, None, bytes) && !writes.iter().any(waits)
     }
 
     /// Adds changes to a transaction, which starts with its first `stage`, under the number of a sub-transaction
@@ -393,7 +405,7 @@ impl Core {
         let committing =
             |state: &State| state.txns.get(&txn).is_some_and(|entry| matches!(entry.phase, Phase::Committing { .. }));
         while committing(state) {
-            self.changed.wait(state);
+            in_place::blocking(|| self.changed.wait(state));
             self.check()?;
         }
         Ok(())

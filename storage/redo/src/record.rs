@@ -18,14 +18,15 @@
 //!     kind 9 removal  chunk u32, then to the end: part i64, length u32, rows as a portable Roaring bitmap of that length
 //! ```
 //! Unique keys are not kept: they are checked before the record is written. Each write takes more than eight bytes, so
-//! that the record's position plus a write's index names the write (`deletes::Part`). Bodies are 8-byte aligned so that
+//! that the record's position plus a write's index names the write (`Part`). Bodies are 8-byte aligned so that
 //! the arrays of a replayed record can point into the file's bytes.
 
-use crate::deletes::{Part, Removal, RowSet};
+use crate::removal::{Removal, RowSet};
 use bytes::Bytes;
 use proto::{ChunkLayout, ChunkWrite, ClusterId, ColumnId, CommitSeq, ReplicaId, SubTxn, TableId, TxnId, WriteKind};
 use roaring::RoaringBitmap;
 use segment::SegmentRecord;
+use segment::address::Part;
 use std::ops::Range;
 use std::sync::Arc;
 use wal::Lsn;
@@ -34,14 +35,14 @@ const FIXED_BYTES: usize = 48;
 const HAS_TIME: u32 = 1;
 const REMOVES: u32 = 2;
 
-pub(crate) struct Record {
-    pub(crate) txn: TxnId,
+pub struct Record {
+    pub txn: TxnId,
     /// Nothing of the transaction lies before it.
-    pub(crate) first: Lsn,
-    pub(crate) kind: Kind,
+    pub first: Lsn,
+    pub kind: Kind,
 }
 
-pub(crate) enum Kind {
+pub enum Kind {
     Stage(SubTxn, Vec<ChunkWrite>),
     Discard(Range<SubTxn>),
     Prepare,
@@ -54,7 +55,7 @@ pub(crate) enum Kind {
 }
 
 /// Everything but the bodies of a stage record.
-pub(crate) fn encode(record: &Record) -> Vec<u8> {
+pub fn encode(record: &Record) -> Vec<u8> {
     let number = match record.kind {
         Kind::Stage(..) => 1,
         Kind::Prepare => 2,
@@ -114,7 +115,7 @@ pub(crate) fn encode(record: &Record) -> Vec<u8> {
 }
 
 /// The parts of a whole stage record, given its `encode`d head.
-pub(crate) fn stage_parts<'a>(head: &'a [u8], writes: &'a [ChunkWrite]) -> Vec<&'a [u8]> {
+pub fn stage_parts<'a>(head: &'a [u8], writes: &'a [ChunkWrite]) -> Vec<&'a [u8]> {
     const ZEROS: [u8; 8] = [0; 8];
     let bodies = writes.iter().flat_map(|write| {
         let padding = write.body.len().next_multiple_of(8) - write.body.len();
@@ -125,7 +126,7 @@ pub(crate) fn stage_parts<'a>(head: &'a [u8], writes: &'a [ChunkWrite]) -> Vec<&
 
 /// # Errors
 /// In words, when the bytes are not a record of this version.
-pub(crate) fn decode(bytes: &Bytes) -> Result<Record, &'static str> {
+pub fn decode(bytes: &Bytes) -> Result<Record, &'static str> {
     let mut cursor = Cursor { bytes, at: 0 };
     let kind = cursor.take(8)?[0];
     let cluster = ClusterId(cursor.take(16)?.try_into().expect("16 bytes"));
