@@ -10,13 +10,14 @@
 //! All integers big-endian. A value is as `typsend` writes it (`types`).
 
 use super::RECORD_BYTES_MAX;
+use crate::formatted::in_blocks;
 use crate::parse::malformed;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::{Schema, SchemaRef};
 use proto::budget::Load;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
-use types::{ColumnBinary, ColumnBuilder, PgType, TimeContext};
+use types::{Cells, ColumnBinary, ColumnBuilder, PgType, TimeContext};
 
 const SIGNATURE: &[u8; 11] = b"PGCOPY\n\xff\r\n\0";
 const HEADER_BYTES: usize = 19;
@@ -224,20 +225,16 @@ impl BinaryWriter {
         assert_eq!(batch.num_columns(), self.types.len(), "a batch has the columns of its query");
         let columns = batch.columns().iter().zip(&self.types).map(|(array, ty)| ColumnBinary::new(array, ty));
         let columns = columns.collect::<Result<Vec<_>>>()?;
-        for row in 0..batch.num_rows() {
-            out.extend_from_slice(&(columns.len() as i16).to_be_bytes());
-            for column in &columns {
-                let start = out.len();
-                out.extend_from_slice(&(-1_i32).to_be_bytes());
-                if !column.is_null(row) {
-                    column.write(row, out)?;
-                    let length = (out.len() - start - 4) as i32;
-                    out[start..start + 4].copy_from_slice(&length.to_be_bytes());
+        in_blocks(&columns, batch.num_rows(), out, Cells::fill_binary, |block, rows_count, out| {
+            for row in 0..rows_count {
+                out.extend_from_slice(&(block.len() as i16).to_be_bytes());
+                for column in block {
+                    out.extend_from_slice(&column.value(row).map_or(-1_i32, |value| value.len() as i32).to_be_bytes());
+                    column.append(row, out);
                 }
+                ends.push(out.len());
             }
-            ends.push(out.len());
-        }
-        Ok(())
+        })
     }
 }
 

@@ -6,7 +6,7 @@
 //! stream that one of them splits: `ParallelParser` (`parallel`), what sessions use.
 //! `options` checks the statement's options, and `line_ends` tells LF, CR LF and CR apart.
 //! Out: `CopyWriter` (`writer`). `binary` has both ways of the binary form, on one thread: there is little to parse.
-//! `parquet_file` writes and reads Parquet.
+//! Both writers lay out `formatted` columns. `parquet_file` writes and reads Parquet.
 //!
 //! Invariants
 //! - After an error a parser is good for nothing but dropping: no part of a COPY is kept.
@@ -15,6 +15,7 @@
 
 mod binary;
 mod fields;
+mod formatted;
 mod line_ends;
 mod lines;
 mod options;

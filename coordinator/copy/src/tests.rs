@@ -251,6 +251,28 @@ fn text_and_csv_are_written() {
 }
 
 #[test]
+fn a_rare_value_is_escaped_in_whichever_block_and_column_it_is() {
+    let lines = |common: &str, rare: [&str; 2]| {
+        [common.repeat(700), rare[0].to_owned(), common.repeat(700), rare[1].to_owned(), common.repeat(700)].concat()
+    };
+    let columns = columns("int;text;text");
+    let mut parser = CopyParser::new(CopyOptions::text(), &columns, TimeContext::UTC, "t").unwrap();
+    let mut batches = parser.push(lines("1\ta\t\\N\n", ["-1\ta\t\n", "1\ta\\nb\t\"\n"]).as_bytes()).unwrap();
+    batches.extend(parser.finish().unwrap());
+    for (with, expected) in [
+        ("(DELIMITER '-')", lines("1-a-\\N\n", ["\\-1-a-\n", "1-a\\nb-\"\n"])),
+        ("(DELIMITER '-', FORMAT csv)", lines("1-a-\n", ["\"-1\"-a-\"\"\n", "1-\"a\nb\"-\"\"\"\"\n"])),
+    ] {
+        let options = options(&format!("TO STDOUT {with}")).unwrap();
+        let writer = CopyWriter::new(options, columns.clone(), Formatter::UTC).unwrap();
+        let (mut out, mut ends) = (Vec::new(), Vec::new());
+        batches.iter().for_each(|batch| writer.write_rows(batch, &mut out, &mut ends).unwrap());
+        assert_eq!((ends.len(), ends.last()), (2102, Some(&out.len())));
+        assert_eq!(String::from_utf8(out).unwrap(), expected);
+    }
+}
+
+#[test]
 fn an_end_marker_within_a_line_is_not_data() {
     for text in [&b"a\\.\nb\n"[..], b"\\.a\n"] {
         assert_eq!(copied(&CopyOptions::text(), "text", text, 1).unwrap_err().code.as_str(), "22P04");

@@ -1,9 +1,13 @@
 //! Columns to COPY's text and CSV.
+//!
+//! Few columns have a *special* byte, which may need an escape or quotes. So values are first copied unchecked, and the special bytes
+//! of a whole block are counted. If there are more than expected, the block is written again, with a check of the columns that have any.
 
 use super::{CopyFormat, CopyOptions, Forced, HeaderLine};
+use crate::formatted::{Formatted, in_blocks};
 use arrow::array::RecordBatch;
 use proto::{Error, Result, SqlState};
-use types::{ColumnText, Formatter, PgType};
+use types::{Cells, ColumnText, Formatter, PgType};
 
 pub struct CopyWriter {
     options: CopyOptions,
@@ -67,38 +71,82 @@ impl CopyWriter {
             .zip(&self.columns)
             .map(|(array, (_, ty))| ColumnText::new(array, ty, &self.formatter))
             .collect::<Result<_>>()?;
-        let mut text = Vec::new();
-        for row in 0..batch.num_rows() {
-            for (index, column) in columns.iter().enumerate() {
+        let mut checked = self.force_quote.clone();
+        in_blocks(&columns, batch.num_rows(), out, Cells::fill_text, |block, rows_count, out| {
+            let (start, ends_count) = (out.len(), ends.len());
+            let expected = self.lay_out(block, rows_count, &checked, out, ends);
+            if self.special_count(&out[start..]) != expected {
+                for (is_checked, column) in checked.iter_mut().zip(block) {
+                    *is_checked |=
+                        (0..rows_count).filter_map(|row| column.value(row)).any(|text| self.special_count(text) > 0);
+                }
+                out.truncate(start);
+                ends.truncate(ends_count);
+                self.lay_out(block, rows_count, &checked, out, ends);
+            }
+        })
+    }
+
+    /// Returns how many special bytes it has appended, without those of unchecked values.
+    fn lay_out(
+        &self,
+        block: &[Formatted<'_>],
+        rows_count: usize,
+        checked: &[bool],
+        out: &mut Vec<u8>,
+        ends: &mut Vec<usize>,
+    ) -> usize {
+        let null = self.options.null.as_bytes();
+        let (in_null, mut count) = (self.special_count(null), rows_count * block.len().max(1));
+        for row in 0..rows_count {
+            for (index, (column, is_checked)) in block.iter().zip(checked).enumerate() {
                 if index > 0 {
                     out.push(self.options.delimiter);
                 }
-                if column.is_null(row) {
-                    out.extend_from_slice(self.options.null.as_bytes());
-                    continue;
+                match column.value(row) {
+                    None => {
+                        out.extend_from_slice(null);
+                        count += in_null;
+                    }
+                    Some(text) if *is_checked || self.is_reserved(text) => {
+                        let start = out.len();
+                        self.value(text, self.force_quote[index], out);
+                        count += self.special_count(&out[start..]);
+                    }
+                    Some(_) => column.append(row, out),
                 }
-                text.clear();
-                column.write(row, &mut text);
-                self.value(&text, self.force_quote[index], out);
             }
             out.push(b'\n');
             ends.push(out.len());
         }
-        Ok(())
+        count
+    }
+
+    fn special_count(&self, bytes: &[u8]) -> usize {
+        let CopyOptions { delimiter, quote, .. } = self.options;
+        let mark = if matches!(self.options.format, CopyFormat::Csv) { quote } else { b'\\' };
+        let is_special = |byte: &u8| u8::from((*byte <= b'\r') | (*byte == delimiter) | (*byte == mark));
+        // Sums that fit into a byte are computed by vector instructions.
+        bytes.chunks(128).map(|part| usize::from(part.iter().map(is_special).fold(0, u8::wrapping_add))).sum()
     }
 
     fn value(&self, text: &[u8], force_quote: bool, out: &mut Vec<u8>) {
         match self.options.format {
-            CopyFormat::Text => self.escape(text, out),
+            CopyFormat::Text if self.special_count(text) > 0 => self.escape(text, out),
             CopyFormat::Csv if force_quote || self.needs_quotes(text) => self.quote(text, out),
-            CopyFormat::Csv => out.extend_from_slice(text),
+            CopyFormat::Text | CopyFormat::Csv => out.extend_from_slice(text),
         }
     }
 
+    /// Whether CSV would read it as NULL or, alone on its line, as the end of the data.
+    #[inline(always)]
+    fn is_reserved(&self, text: &[u8]) -> bool {
+        matches!(self.options.format, CopyFormat::Csv)
+            && (text == self.options.null.as_bytes() || self.columns.len() == 1 && text == b"\\.")
+    }
+
     fn needs_quotes(&self, text: &[u8]) -> bool {
-        text == self.options.null.as_bytes()
-            // Alone on its line it would end the data.
-            || self.columns.len() == 1 && text == b"\\."
+        self.is_reserved(text)
             || memchr::memchr3(self.options.delimiter, self.options.quote, b'\n', text).is_some()
             || memchr::memchr(b'\r', text).is_some()
     }

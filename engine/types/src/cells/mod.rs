@@ -10,7 +10,7 @@ use crate::values::{Column, Texts, Values};
 use crate::{ColumnBinary, ColumnText, DateStyle, PgType, is_finite};
 use arrow::buffer::Buffer;
 use proto::{Error, Result, SqlState};
-use slots::{SLOT_BYTES, Slot, Timestamps, fixed_point, float, integer, put};
+use slots::{SLOT_BYTES, Slot, Timestamps, fixed_point, float, integer, put, real};
 use std::ops::Range;
 
 /// Where a value lies in [`Cells::bytes`].
@@ -64,12 +64,21 @@ impl Cells {
             Values::Int2(all) => self.in_slots(&all.values()[at], |value, slot| integer(i64::from(value), slot)),
             Values::Int4(all) => self.in_slots(&all.values()[at], |value, slot| integer(i64::from(value), slot)),
             Values::Int8(all) => self.in_slots(&all.values()[at], integer),
+            Values::Bool(all) => {
+                let letters = at.map(|row| if all.value(row) { b't' } else { b'f' }).collect::<Vec<u8>>();
+                self.in_slots(&letters, |letter, slot| Some(put([letter], 0, slot)))
+            }
+            Values::Float4(all) if styles.float_digits.is_none() => self.in_slots(&all.values()[at], real),
             Values::Float8(all) if styles.float_digits.is_none() => self.in_slots(&all.values()[at], float),
             Values::Decimal(all) if let Ok(places) = usize::try_from(all.scale()) => {
                 self.in_slots(&all.values()[at], |value, slot| fixed_point(i64::try_from(value).ok()?, places, slot))
             }
             Values::Words(all) => {
                 self.in_slots(&all[at], |word, slot| fixed_point(word.digits, usize::from(word.scale), slot))
+            }
+            Values::Date(all) if styles.date == DateStyle::Iso => {
+                let mut dates = Timestamps::new(None);
+                self.in_slots(&all.values()[at], |days, slot| dates.write_date(days, slot))
             }
             Values::Timestamp(all) if styles.date == DateStyle::Iso => {
                 let mut times = Timestamps::new((column.ty == PgType::Timestamptz).then_some(text.formatter.zone));

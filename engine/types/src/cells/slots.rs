@@ -103,14 +103,37 @@ pub(super) fn float(value: f64, slot: &mut Slot) -> Option<Range<usize>> {
     let (magnitude, scale) = (value.abs(), EIGHT_DIGITS as f64);
     let rounded = magnitude * scale + ROUNDER;
     if !(1e-4..1e7).contains(&magnitude) || (rounded - ROUNDER) / scale != magnitude {
-        return None;
+        return (1e-4..1e15).contains(&magnitude).then(|| shortest(value, slot));
     }
     let digits = rounded.to_bits() - ROUNDER.to_bits();
     let places = fraction(digits % EIGHT_DIGITS, POINT, slot);
     Some(whole(value < 0.0, digits / EIGHT_DIGITS, slot)?.start..end_of(POINT, places))
 }
 
-/// Timestamps in the ISO style. A date is formatted once for all consecutive rows that have it.
+/// As `float`, with six digits instead of 15.
+#[inline(always)]
+pub(super) fn real(value: f32, slot: &mut Slot) -> Option<Range<usize>> {
+    let magnitude = value.abs();
+    if !(1e-4..1e6).contains(&magnitude) {
+        return None;
+    }
+    let places = [1.0, 1e1, 1e2, 1e3, 1e4, 1e5].into_iter().filter(|power| magnitude < *power).count();
+    let scale = POWERS[places] as f64;
+    let decimal = (f64::from(magnitude) * scale + ROUNDER - ROUNDER) / scale;
+    if decimal as f32 == magnitude { float(decimal.copysign(value.into()), slot) } else { Some(shortest(value, slot)) }
+}
+
+/// For a finite value that needs no exponent.
+#[inline(never)]
+fn shortest(value: impl ryu::Float, slot: &mut Slot) -> Range<usize> {
+    let mut buffer = ryu::Buffer::new();
+    let text = buffer.format_finite(value);
+    let text = text.strip_suffix(".0").unwrap_or(text);
+    slot[..text.len()].copy_from_slice(text.as_bytes());
+    0..text.len()
+}
+
+/// Dates and timestamps in the ISO style. A date is formatted once for all consecutive rows that have it.
 pub(super) struct Timestamps {
     /// `None` for timestamps without a zone.
     zone: Option<TimeZone>,
@@ -162,6 +185,16 @@ impl Timestamps {
             }
             _ => None,
         }
+    }
+
+    #[inline(always)]
+    pub(super) fn write_date(&mut self, days: i32, slot: &mut Slot) -> Option<Range<usize>> {
+        let us = i64::from(days).checked_mul(US_PER_DAY).filter(|us| COMMON_TIMES_US.contains(us))?;
+        if !self.day_us.contains(&us) {
+            self.move_to(days.into());
+        }
+        *slot = self.prefix;
+        Some(0..10)
     }
 
     fn move_to(&mut self, days: i64) {

@@ -3,8 +3,8 @@
 use super::Cells;
 use crate::{ColumnBinary, ColumnText, Formatter, PgType, TimeZone, write_binary};
 use arrow::array::{
-    Array, Decimal128Array, DictionaryArray, Float64Array, Int64Array, StringArray, TimestampMicrosecondArray,
-    UInt32Array,
+    Array, BooleanArray, Date32Array, Decimal128Array, DictionaryArray, Float32Array, Float64Array, Int64Array,
+    StringArray, TimestampMicrosecondArray, UInt32Array,
 };
 use proptest::prelude::*;
 use std::sync::Arc;
@@ -48,6 +48,13 @@ proptest! {
         let floats = numbers().map(|n| n.map(|n| n as f64 / 10_f64.powi(places.into())));
         let floats: Float64Array = floats.chain([f64::NAN, f64::INFINITY, -0.0, 1e-4, 1e-5, 1e7].map(Some)).collect();
         check(&floats, &floats, &PgType::Float8, &Formatter::UTC);
+        let reals: Float32Array = floats.iter().map(|n| n.map(|n| n as f32)).collect();
+        check(&reals, &reals, &PgType::Float4, &Formatter::UTC);
+        let booleans: BooleanArray = numbers().map(|n| n.map(|n| n % 2 == 0)).collect();
+        check(&booleans, &booleans, &PgType::Bool, &Formatter::UTC);
+        let days = numbers().map(|n| n.map(|n| (n % 4_000_000) as i32));
+        let dates: Date32Array = days.chain([i32::MIN, i32::MAX].map(Some)).collect();
+        check(&dates, &dates, &PgType::Date, &Formatter::UTC);
         let times: TimestampMicrosecondArray = numbers().collect();
         check(&times, &times, &PgType::Timestamp, &Formatter::UTC);
         for east_s in [0, 3600, -12_600, 3208] {
