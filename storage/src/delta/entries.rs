@@ -2,8 +2,8 @@
 
 use arrow::array::{Array, ArrayRef, AsArray, BooleanBufferBuilder, StringArray, StringBuilder, UInt32Array};
 use arrow::compute::{concat, take};
-use proto::{PredicateKind, Scalar};
-use segment::matches;
+use proto::{PredicateKind, Scalar, in_place};
+use segment::{PAGE_ROWS, matches};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -105,7 +105,8 @@ impl Piece {
 
     fn matching(&self, kinds: &[&PredicateKind]) -> Vec<u32> {
         let mut open = kinds.to_vec();
-        let mut left = self.search(&mut open);
+        let reads_many = self.order.get().is_none() && self.texts.len() > PAGE_ROWS;
+        let mut left = in_place::blocking_if(reads_many, || self.search(&mut open));
         for kind in open {
             let texts = match &left {
                 Some(left) if left.is_empty() => break,

@@ -25,6 +25,8 @@ const ENTRIES_PER_ROW_MAX: usize = 4;
 const GATHERED_PART: usize = 4;
 /// A batch ends, empty or not, once so many rows have been filtered for it. The reader can then be interrupted.
 const FILTERED_ROWS_MAX: usize = 128 << 10;
+/// The parts with which a best-first scan begins a block. Together they are a page.
+const FIRST_PARTS_ROWS: [usize; 2] = [PAGE_ROWS / 8, PAGE_ROWS / 8 * 7];
 
 pub(crate) struct DeltaScan {
     reader: Arc<Reader>,
@@ -85,8 +87,8 @@ impl DeltaScan {
         let keys = selector.map(|selector| SelectedKeys::new(selector, &views));
         let mut filter = Filter::new(&request.predicates, &views, keys.as_ref());
         views.retain(|view| filter.may_match(view));
-        if let Some(keys) = keys.as_ref().filter(|_| selector.is_some_and(|selector| selector.is_listing)) {
-            keys.list(&mut views, &filter, listed);
+        if let Some((keys, selector)) = keys.as_ref().zip(selector.filter(|selector| selector.is_listing)) {
+            keys.list(selector, &mut views, &filter, listed);
             filter.rows_count = views.iter().map(DeltaView::len).sum();
         }
         tally.memory_rows.add(all_count);
@@ -133,7 +135,7 @@ impl DeltaScan {
         DeltaScan { reader: Arc::clone(&self.reader), views: views.into(), last_point: self.last_point.clone() }
     }
 
-    /// Takes all rows away for a best-first scan. Rows mostly ascend, so a large block begins with a page at its better end.
+    /// Takes all rows away for a best-first scan. Rows mostly ascend, so a large block begins with small parts at its better end.
     pub(crate) fn take_ranked(
         &mut self,
         bound: &MovingBound,
@@ -145,10 +147,12 @@ impl DeltaScan {
         let mut ranked = Vec::with_capacity(self.views.len());
         for mut view in std::mem::take(&mut self.views) {
             let Some(rank) = view.rank(bound, ty, predicates) else { continue };
-            if view.len() > PAGE_ROWS && !self.reader.has_keys {
-                let (all, rest) = (view.len(), view.len() - PAGE_ROWS);
-                let (first, rest) =
-                    if bound.order.descending { (rest..all, 0..rest) } else { (0..PAGE_ROWS, PAGE_ROWS..all) };
+            for count in FIRST_PARTS_ROWS {
+                if view.len() <= count || self.reader.has_keys {
+                    break;
+                }
+                let (all, rest) = (view.len(), view.len() - count);
+                let (first, rest) = if bound.order.descending { (rest..all, 0..rest) } else { (0..count, count..all) };
                 ranked.push((rank.clone(), DeltaView { positions: view.positions.slice(first), ..view.clone() }));
                 view.positions = view.positions.slice(rest);
             }
@@ -193,7 +197,12 @@ impl Iterator for DeltaScan {
 
     fn next(&mut self) -> Option<Result<RecordBatch>> {
         if let Some(last_point) = self.last_point.take() {
-            self.views.iter_mut().for_each(|view| self.reader.select(view));
+            let reader = &self.reader;
+            let select = |view: &mut DeltaView| reader.select(view);
+            let skipped = last_rows::skip_older(self.views.make_contiguous(), &last_point, &reader.filter, select);
+            reader.tally.memory_rows_skipped.add(skipped);
+            self.views.retain(|view| !view.positions.is_empty());
+            self.views.iter_mut().for_each(select);
             self.views.retain(|view| !view.positions.is_empty());
             let before = self.rows_count();
             last_rows::keep(self.views.make_contiguous(), &last_point);

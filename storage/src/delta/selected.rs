@@ -64,7 +64,7 @@ impl SelectedKeys {
     }
 
     /// Leaves one row of each class. Blocks with plain keys stay as they are.
-    pub(super) fn list(&self, views: &mut Vec<DeltaView>, filter: &Filter, listed: &mut Listed) {
+    pub(super) fn list(&self, selector: &Selector, views: &mut Vec<DeltaView>, filter: &Filter, listed: &mut Listed) {
         for (_, matches) in &self.matches {
             let mut unlisted = matches.unlisted(listed);
             for view in views.iter_mut().rev() {
@@ -74,7 +74,11 @@ impl SelectedKeys {
                 };
                 let mut kept = Vec::new();
                 if !unlisted.is_empty() {
-                    let shown = filter.select(view);
+                    let witnesses = view
+                        .is_whole()
+                        .then(|| selector.block_witnesses(&view.block.rows, keys.array.as_primitive(), matches));
+                    let shown = witnesses.flatten().and_then(|all| if_all_shown(unlisted.among(&all), view, filter));
+                    let shown = shown.unwrap_or_else(|| filter.select(view));
                     let ranks = matches.ranks(keys.at(&shown).array.as_primitive::<UInt32Type>().values());
                     kept.extend((0..ranks.len()).filter(|at| unlisted.take(ranks[*at])).map(|at| shown.get(at)));
                 }
@@ -92,4 +96,11 @@ impl SelectedKeys {
         let ranks = matches.ranks(keys.array.as_primitive::<UInt32Type>().values());
         Some(Arc::new(DictionaryArray::new(UInt32Array::from(ranks), entries)))
     }
+}
+
+/// `None` if the reader does not see one of these rows, so that another row of its class may be needed.
+fn if_all_shown(positions: Vec<u32>, view: &DeltaView, filter: &Filter) -> Option<Positions> {
+    let count = positions.len();
+    Some(filter.select(&DeltaView { positions: Positions::of(positions), ..view.clone() }))
+        .filter(|shown| shown.len() == count)
 }

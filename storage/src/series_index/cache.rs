@@ -15,8 +15,8 @@ pub(super) enum Subject {
     Chunk,
     /// With its checksum, because a chunk that is copied here again may reuse numbers.
     Segment(u64, u32),
-    /// By its address, which the entry must keep from being reused.
-    Dictionary(usize),
+    /// A dictionary or a block by its address, which the entry must keep from being reused.
+    Address(usize),
 }
 
 impl Subject {

@@ -2,12 +2,16 @@
 
 use super::cache::Subject;
 use super::{Listed, Selector};
-use crate::delta::Dictionary;
-use arrow::array::{Array, ArrayRef, AsArray, BooleanBufferBuilder};
+use crate::delta::{DeltaRows, Dictionary};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanBufferBuilder, UInt32Array};
 use arrow::buffer::{BooleanBuffer, ScalarBuffer};
-use proto::PredicateKind;
+use proto::{PredicateKind, in_place};
 use segment::PAGE_ROWS;
 use std::sync::{Arc, Weak};
+
+/// A block gets witnesses if it has so many rows, and the classes have so many keys on average.
+const WITNESSED_ROWS_MIN: usize = if cfg!(test) { 4 } else { 512 };
+const WITNESSED_KEYS_MIN: usize = if cfg!(test) { 1 } else { 8 };
 
 pub(crate) struct Matches {
     dictionary: Weak<Dictionary>,
@@ -28,17 +32,57 @@ struct Classes {
     hashes: Vec<u128>,
 }
 
+/// The last row of each class in a block of the delta.
+pub(crate) struct BlockWitnesses {
+    _block: Weak<DeltaRows>,
+    /// Each position with the hash of its class, ascending.
+    rows: Vec<(u32, u128)>,
+}
+
 impl Selector {
     /// They cover at least the entries that the dictionary has now.
     pub(crate) fn matches(&self, dictionary: &Arc<Dictionary>) -> Arc<Matches> {
-        let subject = Subject::Dictionary(Arc::as_ptr(dictionary).addr());
+        let subject = Subject::Address(Arc::as_ptr(dictionary).addr());
         let known = self.cache.get::<Matches>(&self.name, subject);
-        if let Some(known) = known.as_ref().filter(|known| known.covers(dictionary)) {
-            return Arc::clone(known);
+        // The caller's next step is in proportion to the matches, too.
+        in_place::blocking_if(known.as_ref().is_some_and(|known| known.codes.len() > PAGE_ROWS), || {
+            if let Some(known) = known.as_ref().filter(|known| known.covers(dictionary)) {
+                return Arc::clone(known);
+            }
+            let matches = Arc::new(self.extended(known.as_deref(), dictionary));
+            self.cache.put(&self.name, subject, &matches, matches.bytes());
+            matches
+        })
+    }
+
+    /// `None` if it is as quick to look at the matching rows. `codes` are the block's keys.
+    pub(crate) fn block_witnesses(
+        &self,
+        block: &Arc<DeltaRows>,
+        codes: &UInt32Array,
+        matches: &Matches,
+    ) -> Option<Arc<BlockWitnesses>> {
+        let Classes { numbers, hashes } = &matches.classes;
+        if codes.len() < WITNESSED_ROWS_MIN || numbers.len() < hashes.len() * WITNESSED_KEYS_MIN {
+            return None;
         }
-        let matches = Arc::new(self.extended(known.as_deref(), dictionary));
-        self.cache.put(&self.name, subject, &matches, matches.bytes());
-        matches
+        let subject = Subject::Address(Arc::as_ptr(block).addr());
+        self.cache.get::<BlockWitnesses>(&self.name, subject).or_else(|| {
+            let rows = (0_u32..).zip(codes).filter_map(|(position, code)| Some((position, code?)));
+            let (positions, codes): (Vec<u32>, Vec<u32>) =
+                rows.filter(|row| matches.entries.value(row.1 as usize)).unzip();
+            let mut last = vec![None::<u32>; hashes.len()];
+            for (rank, position) in matches.ranks(&codes).into_iter().zip(positions) {
+                last[numbers[rank as usize] as usize] = Some(position);
+            }
+            let mut rows =
+                last.into_iter().zip(hashes).filter_map(|(last, hash)| Some((last?, *hash))).collect::<Vec<_>>();
+            rows.sort_unstable();
+            rows.shrink_to_fit();
+            let witnesses = Arc::new(BlockWitnesses { _block: Arc::downgrade(block), rows });
+            self.cache.put(&self.name, subject, &witnesses, size_of_val(&witnesses.rows[..]));
+            Some(witnesses)
+        })
     }
 
     fn extended(&self, known: Option<&Matches>, dictionary: &Arc<Dictionary>) -> Matches {
@@ -131,6 +175,11 @@ pub(crate) struct Unlisted<'a> {
 impl Unlisted<'_> {
     pub(crate) fn is_empty(&self) -> bool {
         self.count == 0
+    }
+
+    /// The positions of the witnesses whose classes are wanted.
+    pub(crate) fn among(&self, witnesses: &BlockWitnesses) -> Vec<u32> {
+        witnesses.rows.iter().filter(|(_, class)| !self.listed.contains(class)).map(|(position, _)| *position).collect()
     }
 
     pub(super) fn wants(&self, rank: u32) -> bool {

@@ -4,6 +4,7 @@
 //!    of each key are. After that, a `scan` decodes no keys.
 //! 2. A selector is tested once for each entry of such a dictionary, or of the delta's. These `matches` are extended when it grows.
 //! 3. A listing needs one row of each class of keys. If it spans all metrics, `witnesses` has such rows for each segment.
+//!    The matches find them once for each block of the delta.
 //!
 //! All this lives in one bounded `cache`. It describes every stored row, so each scan still applies its own snapshot, removals and
 //! range of time.

@@ -8,9 +8,9 @@ use crate::error::Result;
 use arrow::array::{AsArray, RecordBatch, UInt32Array};
 use arrow::compute::take;
 use arrow::datatypes::{Int64Type, UInt32Type};
-use proto::{CommitSeq, ScanTally};
+use proto::{CommitSeq, ScanTally, in_place};
 use segment::projection::Projection;
-use segment::{OpenSegment, READ_ROWS, SegmentScan};
+use segment::{OpenSegment, READ_ROWS, SegmentScan, selected_pages};
 use std::sync::{Arc, Weak};
 
 /// The keys of one metric may take one part in so many of the cache.
@@ -55,7 +55,7 @@ impl Selector {
         if cache.get::<TooManyKeys>(name, subject).is_some() {
             return Ok(None);
         }
-        let Some(runs) = self.read_runs(segment, &keys, tally)? else {
+        let Some(runs) = in_place::blocking(|| self.read_runs(segment, &keys, tally))? else {
             // The dictionary may be full of series that have ended.
             fresh();
             cache.put(name, subject, &Arc::new(TooManyKeys), 0);
@@ -75,7 +75,11 @@ impl Selector {
     ) -> Result<Option<Vec<Run>>> {
         let view = PartView::whole(self.chunk, Part::segment(segment.record.number));
         let (projection, mut all) = (Projection::new(vec![self.key.clone(), position_column()]), Vec::new());
-        for rows in SegmentScan::new(Arc::clone(segment), view, projection, &self.ranges, CommitSeq::MAX, READ_ROWS)? {
+        // The page cache keeps the dictionary, which neighbouring metrics share.
+        let (pages, segment, ranges) = (selected_pages(segment, &self.ranges)?, Arc::clone(segment), &self.ranges);
+        for rows in
+            SegmentScan::of(segment, view, projection, ranges, pages, CommitSeq::MAX, READ_ROWS, Arc::default())?
+        {
             let rows = rows?;
             tally.rows_read.add(rows.num_rows());
             let runs = runs_of(&rows);

@@ -10,7 +10,7 @@ use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::{Int64Type, UInt32Type};
 use proto::{ColumnPredicate, CommitSeq, PredicateKind, Scalar, ScanTally};
 use segment::projection::Projection;
-use segment::{OpenSegment, READ_ROWS, SegmentScan, selected};
+use segment::{OpenSegment, READ_ROWS, SegmentScan, selected_pages};
 use std::sync::Arc;
 
 /// The witnesses of one segment may take one part in so many of the cache.
@@ -64,11 +64,11 @@ impl Selector {
         let projection = Projection::new(vec![self.key.clone(), self.time.clone(), position_column()]);
         let mut predicates = self.ranges.clone();
         predicates.push(ColumnPredicate { column: self.key.id, kind: PredicateKind::Test(Arc::clone(&self.test)) });
-        let (selection, mut all) = (selected(segment, &predicates, tally)?, Witnesses::default());
+        let (selection, mut all) = (selected_pages(segment, &predicates)?, Witnesses::default());
         let (segment, tally) = (Arc::clone(segment), Arc::clone(tally));
-        for rows in
-            SegmentScan::of(segment, view, projection, &predicates, selection, CommitSeq::MAX, READ_ROWS, tally)?
-        {
+        let scan =
+            SegmentScan::of(segment, view, projection, &predicates, selection, CommitSeq::MAX, READ_ROWS, tally)?;
+        for rows in scan.uncached() {
             if self.add_witnesses(&rows?, &mut all).is_none()
                 || all.len() * CLASS_BYTES * WITNESSES_PART > self.cache.bytes_max
             {
