@@ -22,8 +22,8 @@ const AFTERMATH: Duration = Duration::from_secs(5);
 /// One column of the report.
 struct Measured {
     name: &'static str,
-    /// Samples a second, microseconds of processor time for a sample, and the processes' joint peak memory in MiB.
-    write: Option<[f64; 3]>,
+    /// Samples a second, microseconds of processor time for a sample, and the processes' joint peak memory in MiB, before and after the panels.
+    write: Option<[f64; 4]>,
     panels: Vec<Panel>,
 }
 
@@ -75,7 +75,8 @@ async fn measure(name: &'static str, addr: SocketAddr, processes: &[u32], scrape
     let sample_us = (used()? - before).as_secs_f64() * 1e6 / scrapes.samples as f64;
     let mib = joint_peak_mib(processes);
     println!("{name}: {rate:.0} samples/s, {sample_us:.2} µs for a sample, {mib} MiB");
-    Ok(Measured { name, write: Some([rate, sample_us, mib as f64]), panels: panels::time(addr, scrapes).await? })
+    let panels = panels::time(addr, scrapes).await?;
+    Ok(Measured { name, write: Some([rate, sample_us, mib as f64, joint_peak_mib(processes) as f64]), panels })
 }
 
 fn print_table(all: &[Measured]) {
@@ -85,7 +86,9 @@ fn print_table(all: &[Measured]) {
     row("", &|one| one.name.to_owned());
     println!("|---|{}", "---:|".repeat(all.len()));
     for (at, (label, places)) in
-        [("samples/s", 0), ("CPU for a sample, µs", 2), ("peak memory, MiB", 0)].into_iter().enumerate()
+        [("samples/s", 0), ("CPU for a sample, µs", 2), ("peak memory, MiB", 0), ("the same after the dashboard", 0)]
+            .into_iter()
+            .enumerate()
     {
         row(label, &|one| one.write.map_or("-".to_owned(), |write| format!("{:.places$}", write[at])));
     }

@@ -8,11 +8,13 @@ use serde_json::Value;
 use std::net::SocketAddr;
 use std::time::Instant;
 
-const INSTANCES: usize = 5;
+const INSTANCES: usize = 15;
 const RANGE: &str = "query_range?query";
 /// The name, the route with its parameter, and that parameter's value.
-const PANELS: [(&str, &str, &str); 12] = [
+const PANELS: [(&str, &str, &str); 14] = [
     ("hosts", "label/instance/values?match[]", "node_load1"),
+    ("values of a label", "label/instance/values?limit", "40000"),
+    ("label names", "labels?limit", "40000"),
     ("metric names", "label/__name__/values?limit", "40000"),
     ("host: CPU", RANGE, "sum by (mode) (rate(node_cpu_seconds_total{HOST}[1m]))"),
     ("host: memory", RANGE, "1 - node_memory_MemAvailable_bytes{HOST} / node_memory_MemTotal_bytes{HOST}"),

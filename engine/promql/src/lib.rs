@@ -35,5 +35,5 @@ pub use leaf::{Aggregation, Fold, Grid, Grouping, Leaf, RangeFunction, STALE};
 pub use matcher::{Comparison, Filter, Matcher};
 pub use partial::Partial;
 pub use plan::parse_selector;
-pub use query::{Answer, LOOKBACK_MS, Query, Samples, Value, When};
+pub use query::{Answer, LOOKBACK_MS, Query, Samples, Value, When, is_quickly_read};
 pub use text::{decimal, parse_duration_ms, write_value};

@@ -4,7 +4,7 @@ use crate::budget::Budget;
 use crate::labels::Labels;
 use crate::leaf::{Grid, Leaf};
 use crate::partial::Partial;
-use crate::plan::Program;
+use crate::plan::{Instruction, Program};
 use crate::{evaluate, plan};
 use proto::{Error, Result};
 use serde::{Deserialize, Serialize};
@@ -12,6 +12,19 @@ use std::sync::Arc;
 
 /// How far a selector looks back for a sample, unless the client chooses.
 pub const LOOKBACK_MS: i64 = 300_000;
+/// Reading so much text takes about a millisecond at most, and so do instructions that pass over so many bytes in all.
+const QUICK_TEXT_BYTES_MAX: usize = 512;
+const QUICK_WORK_BYTES_MAX: usize = 1 << 20;
+
+/// Whether a query or a pattern is certain to be compiled in a moment. Counted repetitions, flags and classes can make a short
+/// pattern large, and escapes can hide them.
+pub fn is_quickly_read(text: &str) -> bool {
+    let is_harmless = |pair: &[u8]| match pair {
+        [b'\\', next] => matches!(next, b'\\' | b'.'),
+        pair => !matches!(pair, [b'{', b'0'..=b'9'] | [b'(', b'?']),
+    };
+    text.len() <= QUICK_TEXT_BYTES_MAX && text.as_bytes().windows(2).all(is_harmless)
+}
 
 /// The times at which a query is evaluated, in milliseconds since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -39,6 +52,24 @@ impl Query {
     /// No two leaves are equal.
     pub fn leaves(&self) -> &[Leaf] {
         &self.program.leaves
+    }
+
+    /// Whether it is certain to be evaluated in a moment from partials of this size. No instruction may multiply its input.
+    pub fn is_quickly_evaluated(&self, partials_bytes: usize) -> bool {
+        use Instruction as I;
+        let work = self.program.instructions.iter().map(|(instruction, grid)| {
+            let is_linear = match instruction {
+                I::Leaf(number) => self.leaves()[*number].grid.count == grid.count,
+                I::Range { .. } | I::Relabel { .. } | I::CountValues(..) => false,
+                I::Join(_, matching) => matching.copied.is_empty(),
+                I::Empty | I::Number(_) | I::Time | I::Map(_) | I::Calendar(_) | I::Round | I::Clamp => true,
+                I::Timestamp | I::Scalar | I::Absent(_) | I::Sort(_) | I::Fold(_) | I::Quantile(_) => true,
+                I::HistogramQuantile | I::HistogramFraction | I::NativeHistogram(_) | I::First(..) => true,
+                I::WithScalar(..) | I::And(_) | I::Or(_) | I::Unless(_) => true,
+            };
+            is_linear.then(|| partials_bytes + grid.count * size_of::<f64>())
+        });
+        work.sum::<Option<usize>>().is_some_and(|bytes| bytes <= QUICK_WORK_BYTES_MAX)
     }
 
     /// Computes the answer from the complete partial of each leaf. The sizes that `budget` is told include the partials.

@@ -196,3 +196,17 @@ fn the_budget_ends_an_evaluation() {
     let slow = shown("max_over_time(sum_over_time(vector(1)[1d:1s])[1d:1s])", &brief);
     assert_eq!(slow.unwrap_err().code, SqlState::QUERY_CANCELED);
 }
+
+#[test]
+fn what_multiplies_its_input_is_not_quick() {
+    let is_quick = |text: &str, bytes: usize| {
+        let query = Query::parse(text, When::Range(Grid::between(0, 60_000, 1000).unwrap())).unwrap();
+        is_quickly_read(text) && query.is_quickly_evaluated(bytes)
+    };
+    let panel = r"sum by (a) (rate(m{b=~'x\\.y|z.*'}[1m])) / n";
+    assert!(is_quick(panel, 10_000) && !is_quick(panel, 1 << 20));
+    let patterns = ["m{a=~'b{9}'}", r"m{a=~'b\x7b9}'}", r"m{a=~'\\pL'}", "m{a=~'(?i)b'}"];
+    for text in patterns.into_iter().chain(["m @ 0", "count_values('a', m)", "max_over_time(m[1m:1s])"]) {
+        assert!(!is_quick(text, 0), "{text}");
+    }
+}

@@ -6,12 +6,12 @@ use crate::unread::{Unread, bytes_of};
 use arrow::array::RecordBatch;
 use datafusion::execution::memory_pool::MemoryPool;
 use futures::stream::BoxStream;
-use futures::{FutureExt, Stream, StreamExt, TryStreamExt, stream};
+use futures::{Stream, StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
-use proto::{Clock, Error, Result, SqlState};
-use std::future::Future;
+use proto::{Clock, Error, Result, SqlState, in_place};
+use std::cell::Cell;
+use std::future::{Future, poll_fn};
 use std::io;
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -27,8 +27,11 @@ pub type Rows = BoxStream<'static, Result<RecordBatch>>;
 const STACK_BYTES: usize = 64 << 20;
 /// Batches that may wait for whoever takes them, if they are small.
 const BATCHES_AHEAD: usize = 2;
-/// Going to another thread and back takes a good part of this.
-const BRIEF: Duration = Duration::from_millis(1);
+
+tokio::task_local! {
+    /// It exists while `Brief` computes its rows in place.
+    static MUST_MOVE: Cell<bool>;
+}
 
 /// Ended when dropped, without waiting.
 pub struct Workers {
@@ -61,22 +64,14 @@ impl Workers {
     /// Runs until the returned task is dropped.
     pub fn start(&self, work: impl Future<Output = ()> + Send + 'static) -> Task {
         let wanted = Wanted::new();
-        Task { running: Some(self.handle.spawn(wanted.scope(work))), _wanted: wanted }
+        Task { running: self.handle.spawn(wanted.scope(work)), _wanted: wanted }
     }
 
-    /// As `start`, but the caller's thread does the work until it first waits or gives way, which must be soon.
-    pub fn start_in_place(&self, work: impl Future<Output = ()> + Send + 'static) -> Task {
-        if self.runtime.lock().is_none() {
-            return self.start(work);
-        }
-        let wanted = Wanted::new();
-        let mut work = Box::pin(wanted.scope(work));
-        let running = match catch_unwind(AssertUnwindSafe(|| work.as_mut().now_or_never())) {
-            Ok(Some(())) => None,
-            Ok(None) => Some(self.handle.spawn(work)),
-            Err(panic) => Some(self.handle.spawn(async move { resume_unwind(panic) })),
-        };
-        Task { running, _wanted: wanted }
+    /// As [`in_place::attempt`]. The tasks that the work spawns run here. `None` also after `stop`.
+    pub fn attempt<T>(&self, work: impl FnOnce() -> T) -> Option<T> {
+        self.runtime.lock().as_ref()?;
+        let _entered = self.handle.enter();
+        in_place::attempt(work)
     }
 
     /// Cuts everything off. Does not wait for threads that read from the disk.
@@ -111,6 +106,18 @@ impl Workers {
     }
 }
 
+/// Within the rows of [`Workers::carry_if_long`], it returns once they have moved to the workers. Elsewhere it does nothing.
+pub async fn move_to_workers() {
+    let moved = poll_fn(|context| match MUST_MOVE.try_with(|must_move| must_move.set(true)) {
+        Ok(()) => {
+            context.waker().wake_by_ref();
+            Poll::Pending
+        }
+        Err(_) => Poll::Ready(()),
+    });
+    moved.await;
+}
+
 /// Rows that have not taken long so far.
 struct Brief {
     wanted: Wanted,
@@ -126,7 +133,7 @@ impl Stream for Brief {
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let Some((workers, memory)) = self.workers.clone() else { return self.rows.poll_next_unpin(context) };
-        if self.spent > BRIEF {
+        if self.spent > in_place::TIME_MAX {
             let rows = std::mem::replace(&mut self.rows, stream::empty().boxed());
             self.rows = workers.carry(rows, &memory);
             self.workers = None;
@@ -134,9 +141,11 @@ impl Stream for Brief {
         }
         let started = self.clock.elapsed();
         let Brief { wanted, rows, .. } = &mut *self;
-        let polled = wanted.sync_scope(|| rows.poll_next_unpin(context));
+        let (polled, must_move) = MUST_MOVE.sync_scope(Cell::new(false), || {
+            (wanted.sync_scope(|| rows.poll_next_unpin(context)), MUST_MOVE.with(Cell::get))
+        });
         let took = self.clock.elapsed().saturating_sub(started);
-        self.spent += took;
+        self.spent = if must_move { Duration::MAX } else { self.spent + took };
         polled
     }
 }
@@ -149,15 +158,14 @@ impl Drop for Workers {
 
 /// Work under way; dropping it ends the work where it next waits.
 pub struct Task {
-    /// `None`: it has ended where it began.
-    running: Option<JoinHandle<()>>,
+    running: JoinHandle<()>,
     _wanted: Wanted,
 }
 
 impl Task {
     /// Why it is gone without having said how it ended; `None` when it came to its end.
     pub async fn cut_off(&mut self) -> Option<Error> {
-        match self.running.as_mut()?.await {
+        match (&mut self.running).await {
             Ok(()) => None,
             Err(error) if error.is_panic() => Some(Error::internal("a query stopped on an internal error")),
             Err(_) => Some(Error::new(SqlState::ADMIN_SHUTDOWN, "the process that ran the query is shutting down")),
@@ -167,7 +175,7 @@ impl Task {
 
 impl Drop for Task {
     fn drop(&mut self) {
-        self.running.iter().for_each(JoinHandle::abort);
+        self.running.abort();
     }
 }
 
@@ -191,24 +199,11 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn work_leaves_the_thread_of_its_caller_when_it_first_gives_way() {
-        let (workers, (seen, threads)) = (Workers::new(1, 1).unwrap(), std::sync::mpsc::channel());
-        let mut task = workers.start_in_place(async move {
-            for _ in 0..2 {
-                seen.send(std::thread::current().name() == Some("query")).unwrap();
-                tokio::task::yield_now().await;
-            }
-        });
-        assert!(task.cut_off().await.is_none());
-        assert_eq!(threads.try_iter().collect::<Vec<_>>(), [false, true]);
-    }
-
-    #[tokio::test]
-    async fn work_in_place_is_cut_off_by_a_panic_and_by_a_stop() {
+    async fn an_attempt_spawns_on_the_workers_and_does_not_begin_after_their_stop() {
         let workers = Workers::new(1, 1).unwrap();
-        let error = workers.start_in_place(async { panic!("on purpose") }).cut_off().await;
-        assert_eq!(error.unwrap().code, SqlState::INTERNAL_ERROR);
+        let task = workers.attempt(|| tokio::spawn(async { std::thread::current().name() == Some("query") }));
+        assert!(task.unwrap().await.unwrap());
         workers.stop();
-        assert_eq!(workers.start_in_place(async {}).cut_off().await.unwrap().code, SqlState::ADMIN_SHUTDOWN);
+        assert_eq!(workers.attempt(|| ()), None);
     }
 }

@@ -8,7 +8,7 @@ use crate::{KEY, LABELS, METRIC, TIME, VALUE};
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, StringArray};
 use arrow::datatypes::{Float64Type, TimestampMicrosecondType, UInt32Type};
 use foldhash::{HashMap, HashSet};
-use promql::{Budget, Labels, NAME, Partial, STALE};
+use promql::{Budget, Labels, Leaf, NAME, Partial, STALE};
 use proto::{Error, Result};
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -236,6 +236,12 @@ impl Collector {
                 None => _ = self.push(series),
             }
         }
+    }
+
+    /// An upper bound on the samples and steps that the computation of a leaf visits.
+    pub(crate) fn work_for(&self, leaf: &Leaf) -> usize {
+        let windows_count = ((leaf.range_ms / leaf.grid.step_ms.max(1)) as usize + 1).min(leaf.grid.count);
+        self.series.iter().map(|series| series.samples.len() * windows_count + leaf.grid.count).sum()
     }
 
     /// Divides the series among at most `count` collectors, which take no more rows.

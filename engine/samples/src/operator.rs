@@ -25,7 +25,7 @@ use futures::future::{BoxFuture, try_join_all};
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt, TryFutureExt, TryStreamExt};
 use promql::{Budget, Leaf, Partial};
-use proto::{Error, SqlState};
+use proto::{Error, SqlState, in_place};
 use semantics::operator_methods;
 use semantics::plans::Plan;
 use serde::{Deserialize, Serialize};
@@ -37,6 +37,8 @@ type Output = (Box<dyn Iterator<Item = Part> + Send>, Vec<Account>);
 
 /// Remote read needs no whole series, so its samples leave after this many batches.
 const READ_BATCHES: usize = 8;
+/// A fragment that has begun in place moves to the query threads before it visits more samples and steps.
+const IN_PLACE_WORK_MAX: usize = 50_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Mode {
@@ -162,6 +164,9 @@ impl Run {
         let (Goal::Leaf(leaf), true) = (&self.task.goal, self.mode.has_whole_series) else {
             return Ok((Box::new(all.into_parts()), accounts));
         };
+        if in_place::is_active() && all.work_for(leaf) > IN_PLACE_WORK_MAX {
+            tokio::task::yield_now().await;
+        }
         let mut jobs = Vec::new();
         for share in all.split(threads_count.max(1)) {
             jobs.push(Arc::clone(&self).computed(share, leaf.clone()).boxed());

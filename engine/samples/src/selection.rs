@@ -3,8 +3,8 @@
 use crate::key::{Members, labels_of_columns};
 use crate::task::Listing;
 use parking_lot::Mutex;
-use promql::{Comparison, Filter, Matcher, NAME};
-use proto::{Error, Result};
+use promql::{Comparison, Filter, Matcher, NAME, is_quickly_read};
+use proto::{Error, Result, in_place};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
@@ -13,6 +13,8 @@ use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128, xxh3_128_with_seed};
 
 /// Shares must not follow the hash that places rows, or each would lie on one node.
 const SHARE_SEED: u64 = 1;
+/// A longer selection is not compiled in place.
+const QUICK_BYTES_MAX: usize = 1024;
 
 /// The selections of running scans, by their texts. A condition is called for each batch, and must not compile its patterns again.
 static RUNNING: LazyLock<Mutex<HashMap<String, Weak<Compiled>>>> = LazyLock::new(Mutex::default);
@@ -96,8 +98,10 @@ impl Compiled {
         if let Some(known) = RUNNING.lock().get(text).and_then(Weak::upgrade) {
             return Ok(known);
         }
-        let selection = serde_json::from_str(text).map_err(|error| Error::internal(error.to_string()))?;
-        let compiled = Arc::new(Compiled::new(selection)?);
+        let selection = in_place::blocking_if(text.len() > QUICK_BYTES_MAX, || serde_json::from_str::<Selection>(text));
+        let selection = selection.map_err(|error| Error::internal(error.to_string()))?;
+        let is_quick = selection.matchers.iter().all(|matcher| is_quickly_read(&matcher.value));
+        let compiled = Arc::new(in_place::blocking_if(!is_quick, || Compiled::new(selection))?);
         let mut running = RUNNING.lock();
         running.retain(|_, other| other.strong_count() > 0);
         let entry = running.entry(text.to_owned()).or_default();

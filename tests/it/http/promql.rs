@@ -107,6 +107,25 @@ async fn a_policy_that_hides_some_series_of_a_metric_does_not_hide_its_name() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn only_a_request_that_may_take_long_wakes_the_query_threads() {
+    let (cluster, session, port) = started().await;
+    let wakes = |query: &str| {
+        let before = cluster.wake_ups("query");
+        for _ in 0..4 {
+            port.post("/api/v1/query?time=60", &[], format!("query={query}")).is(200, r#"[60,"2"]"#);
+        }
+        cluster.wake_ups("query") != before
+    };
+    // A busy machine disturbs many rounds.
+    assert!((0..200).any(|_| !wakes("2")));
+    for query in ["max_over_time(vector(2)[2s:1s])", "vector(2)+or+up{a=~'b{2}'}"] {
+        assert!((0..5).all(|_| wakes(query)), "{query}");
+    }
+    session.run("ALTER ROLE postgres SET seriatim.disable_shortcuts = 'small_queries'").await;
+    assert!((0..5).all(|_| wakes("2")));
+}
+
 async fn until_queries_run(session: &Session, count: i64) {
     let running = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'panel' AND state = 'active'";
     for _ in 0..5000 {

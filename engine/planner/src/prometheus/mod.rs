@@ -6,6 +6,8 @@
 //! 3. `reading` runs a `scan` for each selector, at the statement's snapshot. A scan is a prepared statement whose parameters are
 //!    the times, the matchers and the work for each series, so a few cached plans serve all queries.
 //! 4. The nodes compute the series that they have in full. Their results are merged, and the rest of the query is evaluated here.
+//!
+//! A request of the HTTP API begins on the thread of its connection, and moves to the query threads before any step that may take long.
 
 mod node;
 mod operator;
@@ -13,5 +15,5 @@ mod reading;
 mod scan;
 
 pub(crate) use node::{Node, Operation, calls_session, is_own, physical};
-pub(crate) use operator::{PromqlExec, show_scans};
-pub(crate) use scan::{Scan, ScanRunner, Table};
+pub(crate) use operator::{PromqlExec, is_bare_request, show_scans};
+pub(crate) use scan::{Scan, ScanRunner, Table, computes_series};

@@ -7,7 +7,7 @@ use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::execution::TaskContext;
 use datafusion::physical_expr::EquivalenceProperties;
-use datafusion::physical_expr::expressions::Literal;
+use datafusion::physical_expr::expressions::{Column, Literal};
 use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType, ReplaceChildrenOptions};
 use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet};
 use datafusion::physical_plan::projection::ProjectionExec;
@@ -18,9 +18,9 @@ use datafusion::physical_plan::{
 use functions::error::{from_datafusion, raise};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
-use promql::{Budget, Filter, Grid, Query, When};
+use promql::{Budget, Filter, Grid, Query, When, is_quickly_read};
 use proto::{Error, SqlState};
-use resources::workers::Rows;
+use resources::workers::{Rows, move_to_workers};
 use samples::{Account, PartWriter, PointRows, Request, parts_schema, points_schema, write_answer};
 use semantics::plans::Plan;
 use semantics::{display_by_name, operator_methods};
@@ -29,6 +29,8 @@ use std::sync::Arc;
 const DAY_MS: i64 = 86_400_000;
 /// What a request takes for each byte of its text, once it is decoded and has become the parameters of scans.
 const REQUEST_BYTES_PER_BYTE: usize = 16;
+/// A longer request is decoded on the query threads.
+const QUICK_REQUEST_BYTES_MAX: usize = 1024;
 
 #[derive(Debug)]
 pub(crate) struct PromqlExec {
@@ -69,6 +71,16 @@ impl PromqlExec {
     }
 }
 
+/// Whether the plan does nothing but answer a request of the HTTP API. It then knows when to move to the query threads.
+pub(crate) fn is_bare_request(plan: &Plan) -> bool {
+    match plan.downcast_ref::<ProjectionExec>() {
+        Some(names) => names.expr().iter().all(|column| column.expr.is::<Column>()) && is_bare_request(names.input()),
+        None => plan
+            .downcast_ref::<PromqlExec>()
+            .is_some_and(|call| call.is_request && exec::light::is_light(&call.arguments)),
+    }
+}
+
 /// Makes the calls in a plan keep their scans for EXPLAIN. If the plan is not going to run, these are planned here.
 pub(crate) fn show_scans(
     plan: &Plan,
@@ -105,6 +117,9 @@ fn answer(reading: Arc<Reading>, row: RecordBatch) -> BoxFuture<'static, proto::
         {
             let account = Account::new(&reading.context);
             account.resize(request.len() * REQUEST_BYTES_PER_BYTE)?;
+            if request.len() > QUICK_REQUEST_BYTES_MAX {
+                move_to_workers().await;
+            }
             return serve(&reading, Request::decode(request)?).await;
         }
         let Some(query) = query_of(&arguments)? else { return Ok(stream::empty().boxed()) };
@@ -114,6 +129,14 @@ fn answer(reading: Arc<Reading>, row: RecordBatch) -> BoxFuture<'static, proto::
 }
 
 async fn serve(reading: &Reading, request: Request) -> proto::Result<Rows> {
+    let is_quick = match &request {
+        Request::Evaluate { query, .. } => is_quickly_read(query),
+        Request::List { selectors, .. } => selectors.iter().flatten().all(|matcher| is_quickly_read(&matcher.value)),
+        Request::Read { .. } => false,
+    };
+    if !is_quick {
+        move_to_workers().await;
+    }
     match request {
         Request::Evaluate { query, mut when, lookback_ms } => {
             if let When::Range(Grid { start_ms, step_ms, count, rest_ms }) = when {

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use promql::{Answer, Budget, Labels, Leaf, Matcher, NAME, Partial, Query};
 use proto::{Error, Result, SqlState};
 use resources::interrupt;
-use resources::workers::Rows;
+use resources::workers::{Rows, move_to_workers};
 use samples::{Account, Collector, Compiled, Goal, Identity, Listing, Part, Selection, Share, Task, read_parts};
 use semantics::plans::Plan;
 use std::ops::RangeInclusive;
@@ -25,6 +25,8 @@ const SHARES_FACTOR: u64 = 4;
 const SHARES_MAX: u64 = 256;
 /// Evaluating more than this takes milliseconds, during which the thread's other tasks move elsewhere.
 const QUICK_BYTES_MAX: usize = 4 << 20;
+/// A selector with larger results is merged on the query threads.
+const IN_PLACE_BYTES_MAX: usize = 128 << 10;
 const SHOWN_MAX: usize = 32;
 
 /// The plans of the scans so far. `None` unless EXPLAIN wants them.
@@ -62,6 +64,9 @@ impl Reading {
         let merged = in_turn(scans).await?;
         let partials = merged.into_iter().filter_map(|merged| merged.partial).collect::<Vec<_>>();
         let (account, bytes) = (Account::new(&self.context), partials.iter().map(Partial::bytes).sum::<usize>());
+        if !query.is_quickly_evaluated(bytes) {
+            move_to_workers().await;
+        }
         let evaluate = || query.evaluate(partials, &account);
         let answer = if bytes <= QUICK_BYTES_MAX { evaluate() } else { interrupt::blocking(evaluate) }?;
         Ok((answer, account))
@@ -154,8 +159,11 @@ impl Merged {
                 self.take(part, &mut series).map_err(Stop::Merge)?;
             }
             for_samples.resize(series.bytes()).map_err(Stop::Scan)?;
-            let reserved = self.account.resize(self.items.bytes() + self.partial.as_ref().map_or(0, Partial::bytes));
-            reserved.map_err(Stop::Merge)?;
+            let bytes = self.items.bytes() + self.partial.as_ref().map_or(0, Partial::bytes);
+            self.account.resize(bytes).map_err(Stop::Merge)?;
+            if bytes > IN_PLACE_BYTES_MAX || series.bytes() > 0 {
+                move_to_workers().await;
+            }
         }
         match &mut self.partial {
             Some(partial) => series.compute(partial, &self.account).await.map_err(Stop::Scan),

@@ -19,7 +19,7 @@ use promql::{Comparison, NAME};
 use proto::{Error, Result, SqlState};
 use resources::workers::Rows;
 use samples::conditions::{self, KEY_MATCHES, LABELS_MATCH, METRIC_MATCHES};
-use samples::{Compiled, Identity, KEY, LABELS, METRIC, Mode, TIME, Task, VALUE};
+use samples::{Compiled, Identity, KEY, LABELS, METRIC, Mode, SeriesExec, TIME, Task, VALUE};
 use semantics::plans::Plan;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -139,6 +139,11 @@ impl Bindable for Scan {
         rows.and_then(|rows| Node::plan(Operation::Series(self.mode), rows, vec![parameter(6)]))
             .map_err(from_datafusion)
     }
+}
+
+/// Whether the cut plan of a scan computes series on the coordinator.
+pub(crate) fn computes_series(plan: &Plan) -> bool {
+    plan.is::<SeriesExec>() || plan.children().into_iter().any(computes_series)
 }
 
 /// Whoever runs a statement also runs the scans of its calls, and puts itself into the statement's config as a `Box<dyn ScanRunner>`.

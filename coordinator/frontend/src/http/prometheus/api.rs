@@ -70,8 +70,7 @@ pub async fn query(
 }
 
 async fn find(client: &mut Client, api: Api, request: &Request, parameters: &Parameters, now_ms: i64) -> Result<Found> {
-    let selectors =
-        if parameters.text("match[]").is_some() { block_in_place(|| parameters.selectors())? } else { Vec::new() };
+    let selectors = parameters.selectors()?;
     Ok(match api {
         Api::Query => evaluate(client, parameters, When::Instant(parameters.time_ms("time", Some(now_ms))?)).await?,
         Api::QueryRange => {

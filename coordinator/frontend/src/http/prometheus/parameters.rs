@@ -3,7 +3,7 @@
 use crate::http::answer::{invalid, too_large};
 use crate::http::request::Request;
 use chrono::DateTime;
-use promql::{Matcher, parse_duration_ms, parse_selector};
+use promql::{Matcher, is_quickly_read, parse_duration_ms, parse_selector};
 use proto::{Error, Result, SqlState};
 use std::fmt::Display;
 use std::ops::RangeInclusive;
@@ -59,8 +59,11 @@ impl Parameters {
     }
 
     pub(super) fn selectors(&self) -> Result<Vec<Vec<Matcher>>> {
-        let selectors = self.0.iter().filter(|pair| pair.0 == "match[]").map(|pair| parse_selector(&pair.1));
-        selectors.collect::<Result<_>>().map_err(|error| refused_parameter("match[]", error))
+        let texts = self.0.iter().filter(|pair| pair.0 == "match[]").map(|pair| &*pair.1).collect::<Vec<&str>>();
+        let parse = || texts.iter().copied().map(parse_selector).collect::<Result<Vec<_>>>();
+        let is_quick = texts.len() <= 1 && texts.iter().copied().all(is_quickly_read);
+        let selectors = if is_quick { parse() } else { tokio::task::block_in_place(parse) };
+        selectors.map_err(|error| refused_parameter("match[]", error))
     }
 
     fn parsed(&self, name: &str, kind: &str, default: Option<i64>, parse: impl Fn(&str) -> Option<i64>) -> Result<i64> {

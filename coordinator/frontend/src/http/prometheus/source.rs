@@ -12,6 +12,8 @@ use std::ops::RangeInclusive;
 const STATEMENT: &str = "SELECT * FROM pg_catalog.promql_request($1)";
 /// What a part takes beside its texts and numbers, which take up to twice as much as their encoding.
 const PART_BYTES: usize = 2 * size_of::<Part>();
+/// So many are sorted within a millisecond, for which the thread's other tasks need not move.
+const QUICK_ITEMS_MAX: usize = 4096;
 
 pub async fn evaluate(client: &mut Client, text: &str, when: When, lookback_ms: i64) -> Result<Answer> {
     answer_of(parts(client, Request::Evaluate { query: text.to_owned(), when, lookback_ms }).await?)
@@ -24,9 +26,7 @@ pub async fn series(
     times_ms: RangeInclusive<i64>,
 ) -> Result<Vec<Labels>> {
     let items = list(client, Listing::Series, selectors, times_ms).await?;
-    let mut series = items.iter().map(|item| Labels::from_encoded(item)).collect::<Result<Vec<_>>>()?;
-    tokio::task::block_in_place(|| series.sort());
-    Ok(series)
+    items.iter().map(|item| Labels::from_encoded(item)).collect::<Result<Vec<_>>>().map(sorted)
 }
 
 pub async fn label_names(
@@ -55,9 +55,15 @@ async fn list(
     let selectors = if selectors.is_empty() { vec![Vec::new()] } else { selectors.to_vec() };
     let parts = parts(client, Request::List { listing, selectors, times_ms }).await?;
     let items = parts.into_iter().filter_map(|part| if let Part::Item(item) = part { Some(item) } else { None });
-    let mut items = items.collect::<Vec<_>>();
-    tokio::task::block_in_place(|| items.sort_unstable());
-    Ok(items)
+    Ok(sorted(items.collect()))
+}
+
+fn sorted<T: Ord>(mut items: Vec<T>) -> Vec<T> {
+    match items.len() <= QUICK_ITEMS_MAX {
+        true => items.sort_unstable(),
+        false => tokio::task::block_in_place(|| items.sort_unstable()),
+    }
+    items
 }
 
 async fn parts(client: &mut Client, request: Request) -> Result<Vec<Part>> {
