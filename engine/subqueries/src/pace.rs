@@ -12,6 +12,8 @@ const ROWS_MAX: usize = GROWTH.pow(6);
 const RESULT_BYTES: usize = 8 << 20;
 /// Each plan that a batch runs gets the time of this many single runs, whatever its rows are.
 const RUNS_PER_PLAN: usize = 6;
+/// A first batch that takes less has mostly been planned, so the next size is skipped.
+const PLANNING_TIME: Duration = Duration::from_millis(15);
 /// For a busy machine.
 const SPARE_TIME: Duration = Duration::from_millis(40);
 /// After a slow batch, this many times its rows run alone. That bounds the share of the time which is lost to further tries.
@@ -47,13 +49,14 @@ impl Pace {
         self.single_runs_time += time;
     }
 
-    pub fn ran_batch(&mut self, rows: usize, bytes: usize) {
-        self.batch_rows = (self.batch_rows * GROWTH).min(rows * RESULT_BYTES / bytes.max(1)).clamp(GROWTH, ROWS_MAX);
+    pub fn ran_batch(&mut self, rows: usize, bytes: usize, time: Duration) {
+        let growth = if rows == GROWTH && time < PLANNING_TIME { GROWTH * GROWTH } else { GROWTH };
+        self.batch_rows = (self.batch_rows * growth).min(rows * RESULT_BYTES / bytes.max(1)).clamp(GROWTH, ROWS_MAX);
     }
 
     /// A larger batch may still be quicker, if most of the time goes to a scan.
     pub fn was_slow(&mut self, rows: usize) {
-        self.ran_batch(rows, 0);
+        self.ran_batch(rows, 0, Duration::MAX);
         self.single_rows = rows * BACK_OFF;
     }
 

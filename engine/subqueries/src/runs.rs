@@ -39,6 +39,9 @@ pub trait InnerPlans: Sync {
         is_for_batch: bool,
     ) -> BoxFuture<'a, Result<Plan>>;
 
+    /// The estimated rows of the largest scan in a plan with joins, or 0 if nothing is known.
+    fn largest_scan<'a>(&self, plan: &'a LogicalPlan, state: &'a SessionState) -> BoxFuture<'a, usize>;
+
     /// Whether the plan can be run again when its operators are reset.
     fn is_reusable(&self, plan: &Plan) -> bool;
 
@@ -141,9 +144,18 @@ impl Run<'_> {
             pace.lock().go_alone(count);
             return Ok(None);
         };
+        if plan.loses(self.inner.plans, &self.inner.state).await {
+            pace.lock().go_alone(usize::MAX);
+            return Ok(None);
+        }
+        let started = self.elapsed();
         match self.in_time(count, self.completed(plan, outer)).await.map(|ran| ran.map_err(from_datafusion)) {
             Some(Ok(parts)) => {
-                pace.lock().ran_batch(count, parts.iter().map(Part::bytes).sum());
+                pace.lock().ran_batch(
+                    count,
+                    parts.iter().map(Part::bytes).sum(),
+                    self.elapsed().saturating_sub(started),
+                );
                 return Ok(Some(parts));
             }
             Some(Err(error)) if matches!(&error.code.as_str()[..2], "08" | "40" | "57") => return Err(raise(error)),

@@ -5,34 +5,37 @@
 //! are too many it does not leave: the coordinator does its work in its place ([`runtime`](super::runtime_inputs)). One that reads
 //! what others publish has those below it; they are started before it leaves, and are never executed as operators.
 
+use super::node_answer::NodeAnswer;
 use super::runtime_inputs::{Dispatch, KeyFilter, Outcome, RuntimeInputs, resolve_inputs};
 use super::shuffle::ExchangeInput;
-use super::small_query::Load;
+use super::small_query::Forecast;
 use crate::context::Scope;
+use arrow::array::RecordBatch;
 use bytes::Bytes;
 use datafusion::common::{DataFusionError, Result};
 use datafusion::execution::TaskContext;
 use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
-use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet, Time};
-use datafusion::physical_plan::stream::RecordBatchReceiverStream;
+use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet};
+use datafusion::physical_plan::stream::{RecordBatchReceiverStream, RecordBatchStreamAdapter};
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, EmptyRecordBatchStream, ExecutionPlan, Partitioning, PlanProperties,
     SendableRecordBatchStream, execute_stream,
 };
 use definitions::Settings;
-use exec::fragment::answer::{conformed, conformed_with_codes, cut_short};
 use exec::fragment::metrics::{Answer, FragmentMetrics};
 use functions::error::raise;
 use futures::future::{BoxFuture, Shared, WeakShared};
+use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use parking_lot::Mutex;
-use proto::{CommitSeq, Error, FragmentMessage, FragmentRequest, NodeName, ScanChunks, Shuffle, Traffic};
+use proto::{CommitSeq, FragmentRequest, NodeName, ScanChunks, Shortcut, Shuffle, Traffic};
 use resources::unread::{Unread, bytes_of};
+use resources::workers::{Rows, move_to_workers};
 use semantics::operator_methods;
 use semantics::plans::Plan;
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use types::TimeZone;
 
 /// Batches of one node that may wait for their consumer, if they are small.
@@ -51,8 +54,6 @@ pub(crate) struct Fragment {
     pub why: String,
     /// What is known only when it leaves. `bytes` and `parts` are without it.
     pub runtime: RuntimeInputs,
-    /// Nodes run it in one stream, whatever the statement's settings are.
-    pub narrow: bool,
 }
 
 /// What one node reads for a fragment.
@@ -74,8 +75,7 @@ pub(crate) struct RemoteExec {
     /// What each node reported at its end.
     answers: Arc<Mutex<Vec<Option<Answer>>>>,
     state: Arc<DispatchState>,
-    /// Of its earlier runs.
-    load: Option<Arc<Load>>,
+    forecast: OnceLock<Forecast>,
     properties: Arc<PlanProperties>,
     metrics: ExecutionPlanMetricsSet,
 }
@@ -89,7 +89,7 @@ impl RemoteExec {
             fragment: Arc::new(fragment),
             answers,
             state: Arc::default(),
-            load: None,
+            forecast: OnceLock::new(),
             properties: Arc::new(properties),
             metrics: ExecutionPlanMetricsSet::new(),
         }
@@ -116,7 +116,7 @@ impl RemoteExec {
     /// What one node's run has cost.
     pub fn answered(&self, part: usize, metrics: &Bytes, waited_us: u64, traffic: Option<Traffic>) {
         let metrics = FragmentMetrics::decode(metrics);
-        if let (Some(load), Some(metrics)) = (&self.load, &metrics) {
+        if let (Some(Forecast { load, .. }), Some(metrics)) = (self.forecast.get(), &metrics) {
             load.answered(
                 metrics,
                 self.fragment.parts[part].chunks_count(),
@@ -153,15 +153,74 @@ impl RemoteExec {
 
     /// For another run.
     pub fn again(&self, run: &Run<'_>) -> RemoteExec {
-        let (values, narrow) = (run.values.clone(), run.narrow);
-        let mut fragment = Fragment { values, narrow, ..self.fragment.as_ref().clone() };
+        let mut fragment = Fragment { values: run.values.clone(), ..self.fragment.as_ref().clone() };
         for part in &mut fragment.parts {
             part.scans.iter_mut().for_each(|scan| *scan = (run.chunks)(scan.scan, &part.node));
         }
         let answers = Arc::new(Mutex::new(vec![None; fragment.parts.len()]));
         let (properties, metrics) = (Arc::clone(&self.properties), ExecutionPlanMetricsSet::new());
-        let (fragment, load) = (Arc::new(fragment), Some(Arc::clone(run.load)));
-        RemoteExec { fragment, answers, state: Arc::default(), load, properties, metrics }
+        let (fragment, forecast) = (Arc::new(fragment), OnceLock::from(run.forecast.clone()));
+        RemoteExec { fragment, answers, state: Arc::default(), forecast, properties, metrics }
+    }
+
+    /// For a fragment that was cut for this run.
+    pub fn set_forecast(&self, forecast: &Forecast) {
+        self.forecast.get_or_init(|| forecast.clone());
+    }
+
+    /// Whether a single node is expected to answer at once, with few rows.
+    pub fn is_brief(&self) -> bool {
+        self.fragment.parts.len() == 1 && self.forecast.get().is_some_and(Forecast::is_brief)
+    }
+
+    /// One node's rows. The request leaves when they are first asked for.
+    pub fn node_rows(&self, part: usize, dispatch: Option<&Dispatch>, scope: Arc<Scope>) -> Rows {
+        let (fragment, name) = (&self.fragment, &self.fragment.parts[part].node);
+        let (bytes, values, parts, inputs) = match dispatch {
+            Some(Dispatch::Sent { bytes, values, parts, inputs, .. }) => {
+                (bytes, values, parts, inputs.iter().map(|input| input.for_node(name)).collect())
+            }
+            _ => (&fragment.bytes, &fragment.values, &fragment.parts, Vec::new()),
+        };
+        let (scans, shuffle) = (parts[part].scans.clone(), Shuffle { publishes: None, inputs });
+        let mut request = request(bytes.clone(), values.clone(), scans, shuffle, &scope);
+        if let Some(forecast) = self.forecast.get().filter(|forecast| forecast.is_small)
+            && scope.shortcuts().allows(Shortcut::SmallQueries)
+        {
+            request.parallelism = 1;
+            request.is_brief = !self.schema().fields().is_empty() && forecast.is_brief();
+        }
+        request.takes_dictionaries = !request.is_brief && scope.takes_dictionaries.load(Ordering::Relaxed);
+        let remote = self.clone();
+        let answered = move |metrics: &Bytes, waited_us, traffic| remote.answered(part, metrics, waited_us, traffic);
+        NodeAnswer::rows(name.clone(), request, self.schema(), scope, answered)
+    }
+
+    /// One stream's rows, from its node or from what runs in the fragment's place.
+    fn rows(
+        &self,
+        part: usize,
+        scope: Arc<Scope>,
+        context: Arc<TaskContext>,
+    ) -> BoxStream<'static, Result<RecordBatch>> {
+        if self.fragment.runtime.is_empty() {
+            return self.node_rows(part, None, scope).map_err(raise).boxed();
+        }
+        let (resolving, remote) = (self.wait_for_inputs(&context), self.clone());
+        let begun = async move {
+            let dispatch = resolving.await.map_err(DataFusionError::Shared)?;
+            let rows = match &*dispatch {
+                Dispatch::Sent { .. } => remote.node_rows(part, Some(&*dispatch), scope).map_err(raise).boxed(),
+                Dispatch::Instead { .. } if part > 0 => stream::empty().boxed(),
+                Dispatch::Instead { plan, .. } => {
+                    // The run may have been expected to be small.
+                    move_to_workers().await;
+                    execute_stream(Arc::clone(plan), context)?.boxed()
+                }
+            };
+            Ok::<_, DataFusionError>(rows.inspect(move |_| _ = &dispatch))
+        };
+        stream::once(begun).try_flatten().boxed()
     }
 
     /// How one node answered, once its answer is complete.
@@ -175,8 +234,7 @@ pub(crate) struct Run<'a> {
     pub values: &'a Bytes,
     /// What a node reads for a scan.
     pub chunks: &'a dyn Fn(u32, &NodeName) -> ScanChunks,
-    pub narrow: bool,
-    pub load: &'a Arc<Load>,
+    pub forecast: Forecast,
 }
 
 /// How a fragment with runtime inputs left, for all streams and for EXPLAIN.
@@ -277,16 +335,17 @@ impl ExecutionPlan for RemoteExec {
         });
         let inputs = inputs.collect();
         Ok(Arc::new(RemoteExec {
-            load: self.load.clone(),
+            forecast: self.forecast.clone(),
             ..self.with_runtime(RuntimeInputs { sides, inputs, ..runtime })
         }))
     }
 
     /// A fragment that runs for each step or each outer row learns from its answers, as that of a template does.
     fn reset_state(self: Arc<Self>) -> Result<Plan> {
-        let (load, fragment) = (self.load.clone().unwrap_or_default(), self.fragment.as_ref().clone());
-        let narrow = fragment.runtime.inputs.is_empty() && load.is_small(0);
-        Ok(Arc::new(RemoteExec { load: Some(load), ..RemoteExec::new(Fragment { narrow, ..fragment }) }))
+        let (load, fragment) =
+            (self.forecast.get().map(|it| Arc::clone(&it.load)).unwrap_or_default(), self.fragment.as_ref().clone());
+        let is_small = fragment.runtime.inputs.is_empty() && load.is_small(0);
+        Ok(Arc::new(RemoteExec { forecast: Forecast { load, is_small }.into(), ..RemoteExec::new(fragment) }))
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
@@ -296,10 +355,18 @@ impl ExecutionPlan for RemoteExec {
         if partition > 0 && matches!(self.outcome(), Some(Outcome::Instead(_))) {
             return Ok(Box::pin(EmptyRecordBatchStream::new(self.schema())));
         }
-        let resolving = (!self.fragment.runtime.is_empty()).then(|| self.wait_for_inputs(&context));
-        let (fragment, schema, remote) = (self.fragment.clone(), self.schema(), self.clone());
-        let rows = BaselineMetrics::new(&self.metrics, partition);
-        let waited = Time::new();
+        let is_brief = self.is_brief() && scope.shortcuts().allows(Shortcut::SmallQueries);
+        let metrics = BaselineMetrics::new(&self.metrics, partition);
+        let rows = self.rows(partition, scope, Arc::clone(&context));
+        let mut rows = rows.inspect_ok(move |batch| metrics.record_output(batch.num_rows()));
+        if is_brief {
+            // It reads ahead to the answer's metrics, which a limit above would never ask for.
+            let rows = rows.try_ready_chunks(2).flat_map(|ready| {
+                let (batches, error) = ready.map_or_else(|failed| (failed.0, Some(Err(failed.1))), |all| (all, None));
+                stream::iter(batches.into_iter().map(Ok).chain(error))
+            });
+            return Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), rows)));
+        }
 
         // The request leaves at once, not when the first batch is asked for: all nodes work at the same time.
         let mut stream = RecordBatchReceiverStream::builder(self.schema(), BATCHES_AHEAD);
@@ -307,70 +374,14 @@ impl ExecutionPlan for RemoteExec {
         let unread = Unread::new(context.memory_pool());
         let waiting = Arc::clone(&unread);
         stream.spawn(async move {
-            let name = &fragment.parts[partition].node;
-            let failed = |error: Error| raise(error.on_node(name));
-            let dispatch = match resolving {
-                Some(resolving) => Some(resolving.await.map_err(DataFusionError::Shared)?),
-                None => None,
-            };
-            let (bytes, parts, inputs) = match dispatch.as_deref() {
-                None => (&fragment.bytes, &fragment.parts, Vec::new()),
-                Some(Dispatch::Sent { bytes, parts, inputs, .. }) => {
-                    (bytes, parts, inputs.iter().map(|input| input.for_node(name)).collect())
-                }
-                Some(Dispatch::Instead { .. }) if partition > 0 => return Ok(()),
-                Some(Dispatch::Instead { plan, .. }) => {
-                    let mut instead = execute_stream(Arc::clone(plan), context)?;
-                    while let Some(batch) = instead.try_next().await? {
-                        rows.record_output(batch.num_rows());
-                        waiting.enter(bytes_of(&batch)).await;
-                        if batches.send(Ok(batch)).await.is_err() {
-                            break;
-                        }
-                    }
-                    return Ok(());
-                }
-            };
-            let shuffle = Shuffle { publishes: None, inputs };
-            let scans = parts[partition].scans.clone();
-            let mut request = request(bytes.clone(), fragment.values.clone(), scans, shuffle, &scope);
-            if fragment.narrow && scope.shortcuts().allows(proto::Shortcut::SmallQueries) {
-                request.parallelism = 1;
-                request.is_brief =
-                    !schema.fields().is_empty() && remote.load.as_ref().is_some_and(|load| load.is_brief());
-            }
-            request.takes_dictionaries = !request.is_brief && scope.takes_dictionaries.load(Ordering::Relaxed);
-            let conform = if request.takes_dictionaries { conformed_with_codes } else { conformed };
-            let node = scope.context.nodes.node(name).map_err(failed)?;
-            let mut messages = timed(&waited, node.execute(request)).await.map_err(failed)?;
-            let mut complete = false;
-            while let Some(message) = timed(&waited, messages.next()).await {
-                match message.map_err(failed)? {
-                    FragmentMessage::Batch(batch) => {
-                        let batch = conform(batch, &schema).map_err(failed)?;
-                        rows.record_output(batch.num_rows());
-                        waiting.enter(bytes_of(&batch)).await;
-                        if batches.send(Ok(batch)).await.is_err() {
-                            return Ok(());
-                        }
-                    }
-                    FragmentMessage::Memory(share) => scope.meter.get().iter().for_each(|meter| meter.note(share)),
-                    FragmentMessage::Metrics(bytes, traffic) => {
-                        complete = true;
-                        let waited_us = waited.value() as u64 / 1_000;
-                        remote.answered(partition, &bytes, waited_us, traffic);
-                    }
+            while let Some(batch) = rows.try_next().await? {
+                waiting.enter(bytes_of(&batch)).await;
+                if batches.send(Ok(batch)).await.is_err() {
+                    break;
                 }
             }
-            // A stream that just stops must not pass for a shorter result.
-            complete.then_some(()).ok_or_else(|| failed(cut_short()))
+            Ok(())
         });
         Ok(unread.taken(stream.build()))
     }
-}
-
-/// Adds the time until `wanted` is there.
-async fn timed<T>(waited: &Time, wanted: impl Future<Output = T>) -> T {
-    let _waiting = waited.timer();
-    wanted.await
 }

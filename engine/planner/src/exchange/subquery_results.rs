@@ -1,24 +1,30 @@
 //! Scalar subqueries in fragments. The coordinator works a subquery out before anything that uses it; a fragment that
-//! does takes the result along: above its plan goes an operator that yields the result as DataFusion's own subqueries do,
-//! from a row that is already there.
+//! does takes the result along. If possible it goes as a parameter, so that the plan stays the same and its nodes keep it decoded.
+//! Otherwise an operator above the plan yields it as DataFusion's own subqueries do, from a row that is already there.
 
 use super::runtime_filter::{Traced, traced};
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Field, Schema};
+use bytes::Bytes;
 use datafusion::catalog::memory::MemorySourceConfig;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::physical_planning_context::{ScalarSubqueryResults, SubqueryIndex};
 use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_expr::{PhysicalExpr, split_conjunction};
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::scalar_subquery::{ScalarSubqueryExec, ScalarSubqueryLink};
 use datafusion::scalar::ScalarValue;
+use exec::fragment::codec;
 use exec::fragment::comparisons::of_subquery;
 use functions::error::raise;
+use parameter::Slot;
 use proto::{ColumnPredicate, Error};
 use semantics::plans::Plan;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+
+/// Parameters travel as JSON, which is slow for long values.
+const VALUE_BYTES_MAX: usize = 1 << 10;
 
 /// Where the results are that `plan` uses and does not compute itself.
 ///
@@ -45,6 +51,41 @@ pub(crate) fn results_used(plan: &Plan) -> Result<Option<ScalarSubqueryResults>>
         })
     })?;
     Ok(used)
+}
+
+/// A plan, and its encoding with slots for results if it has one. All runs of a fragment share it.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct WithSlots(Arc<OnceLock<(Plan, Option<Bytes>)>>);
+
+impl WithSlots {
+    /// The encoded plan and the values of this run. `plan` has no other parameters.
+    pub fn encoded(&self, plan: &Plan, results: &ScalarSubqueryResults) -> Option<(Bytes, Bytes)> {
+        let values = (0..).map_while(|index| results.get(SubqueryIndex::new(index))).collect::<Vec<_>>();
+        values
+            .iter()
+            .all(|value| value.size() <= VALUE_BYTES_MAX && parameter::scalar(value).is_some())
+            .then_some(())?;
+        let (known, bytes) = self.0.get_or_init(|| (Arc::clone(plan), with_slots(plan, results)));
+        Some((bytes.clone().filter(|_| Arc::ptr_eq(known, plan))?, parameter::encode(&values).ok()?))
+    }
+}
+
+/// `None` unless only filters read the results. Elsewhere a slot, which is never NULL, would change a schema.
+fn with_slots(plan: &Plan, results: &ScalarSubqueryResults) -> Option<Bytes> {
+    let slot = |part: &Arc<dyn PhysicalExpr>| -> Result<Option<Arc<dyn PhysicalExpr>>> {
+        let read = part.downcast_ref::<ScalarSubqueryExpr>();
+        let Some(read) = read.filter(|it| ScalarSubqueryResults::ptr_eq(it.results(), results)) else {
+            return Ok(None);
+        };
+        let field = Arc::unwrap_or_clone(part.return_field(&Schema::empty())?).with_nullable(false);
+        Ok(Some(Arc::new(Slot { number: read.index().as_usize(), field: Arc::new(field) })))
+    };
+    let plan = Arc::clone(plan).transform_up(|node| match node.is::<FilterExec>() {
+        true => parameter::replaced_in(node, &slot),
+        false => Ok(Transformed::no(node)),
+    });
+    let plan = plan.ok()?.data;
+    results_used(&plan).ok()?.is_none().then(|| codec::encode(&plan).ok())?
 }
 
 /// `plan` with the results it uses, which must be there.

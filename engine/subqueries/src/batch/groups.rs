@@ -2,6 +2,7 @@
 
 use super::declined;
 use super::numbered::{Numbered, Rewriter, named};
+use super::widening::open_range;
 use crate::answer::{grouped, over_no_rows};
 use crate::outer::once;
 use arrow::datatypes::DataType;
@@ -24,6 +25,7 @@ impl Rewriter<'_> {
         let keys = grouping_set_to_exprlist(&aggregate.group_expr)?;
         let exprs = keys.iter().copied().chain(&aggregate.aggr_expr).cloned().collect();
         let extreme = self.extreme_row(aggregate);
+        self.meets_most_rows |= extreme.is_none() && open_range(&aggregate.input, self.table_of).is_some();
         let (rows, exprs) = self.input(extreme.as_ref().unwrap_or(&aggregate.input), exprs)?;
         let is_kept = |node: &LogicalPlan| matches!(node, LogicalPlan::Extension(it) if is_in_order(it.node.as_ref()));
         let (ties_count, names) = (any_node(&aggregate.input, is_kept), self.names(exprs.len()));

@@ -17,7 +17,7 @@ mod numbered;
 mod references;
 mod widening;
 
-use crate::runs::{Bounds, Run, too_many_rows};
+use crate::runs::{Bounds, InnerPlans, Run, too_many_rows};
 use crate::tables::TableOf;
 use arrow::array::{ArrayRef, AsArray, Int32Array, RecordBatch, RecordBatchOptions, UInt64Array, new_null_array};
 use arrow::compute::{SortColumn, SortOptions, lexsort_to_indices, take, take_record_batch};
@@ -35,6 +35,8 @@ use widening::Widening;
 pub const ROWS_MIN: usize = 4;
 /// A batch that yields more is given up.
 const RESULT_BYTES_MAX: usize = 64 << 20;
+/// Beyond this, the pairs of one outer row with a large part of a table cost more than a run of its own.
+const MET_ROWS_MAX: usize = 100_000;
 
 /// An inner plan in its form for batches.
 pub struct BatchPlan {
@@ -42,6 +44,8 @@ pub struct BatchPlan {
     values: Vec<FieldRef>,
     stages: Vec<Stage>,
     last: Query,
+    /// It aggregates a range with an open end, so each outer row meets a large part of a table.
+    meets_most_rows: bool,
 }
 
 enum Stage {
@@ -86,7 +90,17 @@ impl BatchPlan {
         }
         let mut rewriter = Rewriter::new(number, row, state, table_of);
         let last = rewriter.query(inner.clone(), is_scalar)?;
-        Ok(BatchPlan { values: rewriter.values, stages: rewriter.stages, last })
+        Ok(BatchPlan {
+            values: rewriter.values,
+            stages: rewriter.stages,
+            last,
+            meets_most_rows: rewriter.meets_most_rows,
+        })
+    }
+
+    /// Whether single runs are expected to be quicker.
+    pub async fn loses(&self, plans: &dyn InnerPlans, state: &SessionState) -> bool {
+        self.meets_most_rows && plans.largest_scan(&self.last.plan, state).await > MET_ROWS_MAX
     }
 
     /// The inner rows for each row of `outer`. Those with `None` are few, and need a run of their own.

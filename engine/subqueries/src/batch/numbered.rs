@@ -39,6 +39,8 @@ pub(super) struct Rewriter<'a> {
     pub table_of: TableOf,
     pub values: Vec<FieldRef>,
     pub stages: Vec<Stage>,
+    /// See [`super::BatchPlan`].
+    pub meets_most_rows: bool,
     shared: Vec<(MaterializedCteId, Staged)>,
     names_count: usize,
 }
@@ -83,6 +85,7 @@ impl<'a> Rewriter<'a> {
             table_of,
             values: row.fields().to_vec(),
             stages: Vec::new(),
+            meets_most_rows: false,
             shared: Vec::new(),
             names_count: 0,
         }
@@ -155,7 +158,8 @@ impl<'a> Rewriter<'a> {
             LogicalPlan::Sort(sort) => self.nearest(sort)?.map_or_else(|| self.sort(sort), Ok),
             LogicalPlan::Limit(limit) => match (limit.get_skip_type()?, limit.get_fetch_type()?) {
                 (SkipType::Literal(skip), FetchType::Literal(fetch)) => {
-                    let rows = self.rows(&limit.input)?;
+                    let nearest = fetch.and_then(|count| self.any_rows(&limit.input, skip.saturating_add(count)));
+                    let rows = self.rows(nearest.as_ref().unwrap_or(&limit.input))?;
                     self.limited(rows, skip, fetch)
                 }
                 _ => Err(declined("a computed limit")),

@@ -18,7 +18,8 @@ use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{
-    Aggregate, BinaryExpr, Expr, ExprSchemable, Filter, JoinType, LogicalPlan, Operator, Sort, TableScan, binary_expr,
+    Aggregate, BinaryExpr, Expr, ExprSchemable, Filter, JoinType, LogicalPlan, Operator, Sort, SortExpr, TableScan,
+    binary_expr,
 };
 use datafusion::physical_expr::PhysicalExpr;
 use semantics::plans::filtered;
@@ -95,6 +96,12 @@ impl Rewriter<'_> {
         self.closed(&sort).map(|_| LogicalPlan::Sort(sort))
     }
 
+    /// A limit without an order may take the nearest rows, which are found without a look at all pairs.
+    pub(super) fn any_rows(&self, plan: &LogicalPlan, count: usize) -> Option<LogicalPlan> {
+        let key = open_range(plan, self.table_of).filter(|_| matches!(plan, LogicalPlan::Filter(_)))?;
+        Some(LogicalPlan::Sort(Sort { expr: vec![key], input: Arc::new(plan.clone()), fetch: Some(count) }))
+    }
+
     /// The far end is the outer value that is added next.
     fn closed(&self, sort: &Sort) -> Option<Closed> {
         let key = sort.expr.first()?;
@@ -105,6 +112,22 @@ impl Rewriter<'_> {
         let input = Arc::new(ends.closed(&sort.input, key.expr.clone())?);
         Some(Closed { sort: Sort { input, ..sort.clone() }, near: ends.near?, far })
     }
+}
+
+/// The order from the near end, if all that ties a stored table to the outer row is one end of a column's range.
+pub(super) fn open_range(plan: &LogicalPlan, table_of: TableOf) -> Option<SortExpr> {
+    let filter = match plan {
+        LogicalPlan::Projection(_) | LogicalPlan::SubqueryAlias(_) => return open_range(plan.inputs()[0], table_of),
+        LogicalPlan::Filter(filter) => filter,
+        _ => return None,
+    };
+    let LogicalPlan::TableScan(scan) = filter.input.as_ref() else { return None };
+    let mut correlated = split_conjunction(&filter.predicate);
+    correlated.retain(|condition| condition.contains_outer());
+    let ([only], Some(_)) = (&correlated[..], table_of(scan)) else { return None };
+    let key = Expr::Column(only.column_refs().into_iter().next()?.clone());
+    let ascends = [true, false].into_iter().find(|is_lower| end(only, &key, *is_lower).is_some())?;
+    Some(key.sort(ascends, false))
 }
 
 /// The first guess of the distance between two rows, and the greatest value. A guess that is too wide costs less than another run.
