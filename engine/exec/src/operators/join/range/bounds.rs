@@ -13,6 +13,8 @@ use std::collections::BTreeMap;
 
 /// Beyond this, the shortest gaps are read too.
 const RANGES_MAX: usize = 4_096;
+/// Gaps of up to this part of their neighbours exclude too few rows to pay for a search in the scan.
+const NARROW_GAP_PART: u64 = 8;
 
 /// The inequalities between one column and the rows of the other side.
 #[derive(Debug, Clone)]
@@ -66,8 +68,17 @@ impl ColumnBounds {
         }
         let ranges =
             ranges.into_iter().filter_map(|(min, max)| TimeRange::new(min.min(i64::MAX - 1), max.saturating_add(1)));
-        Some(PredicateKind::Within(ranges.collect::<TimeRanges>().coarsened(RANGES_MAX)))
+        let ranges = ranges.collect::<TimeRanges>();
+        let count = if has_wide_gap(&ranges) { RANGES_MAX } else { 1 };
+        Some(PredicateKind::Within(ranges.coarsened(count)))
     }
+}
+
+fn has_wide_gap(ranges: &TimeRanges) -> bool {
+    ranges.iter().zip(ranges.iter().skip(1)).any(|(a, b)| {
+        let shorter = a.end().abs_diff(a.start()).min(b.end().abs_diff(b.start()));
+        b.start().abs_diff(a.end()) > shorter / NARROW_GAP_PART
+    })
 }
 
 /// The values of `expr`, to tell a scan. `None` if it fails, perhaps for a row that the join rules out first.

@@ -40,22 +40,33 @@ pub(super) const ROW_BYTES: usize = 80;
 /// A block has at least so many rows, and as many as search it, if there is memory for them.
 const BLOCK_ROWS_MIN: usize = 64 << 10;
 
-/// A hash join is quicker while no key has more rows.
-const KEY_ROWS_MAX: usize = 12;
+/// A hash join is quicker while a row shares its key with no more rows on average.
+const KEY_ROWS_MEAN_MAX: usize = 12;
+/// All rows of the other side may have the most frequent key.
+const KEY_ROWS_MAX: u8 = 64;
 
 /// Whether the keys alone leave so few of the `left` rows that a search would gain nothing.
 pub(super) fn keys_suffice(join: &JoinDef, left: &[RecordBatch]) -> Result<bool> {
     if join.keys[LEFT].is_empty() || join.nearest(&join.inequalities()).is_some() {
         return Ok(false);
     }
-    let mut hashes = Vec::new();
+    // Keys that share a counter only seem more frequent.
+    let rows_count = left.iter().map(RecordBatch::num_rows).sum::<usize>();
+    let mask = (2 * rows_count).next_power_of_two() - 1;
+    let (mut counts, mut pairs_count) = (vec![0_u8; mask + 1], 0);
     for batch in left {
-        let start = hashes.len();
-        hashes.resize(start + batch.num_rows(), 0_u64);
-        create_hashes(&values(&join.keys[LEFT], batch)?[..], &RandomState::with_seed(0), &mut hashes[start..])?;
+        let mut hashes = vec![0_u64; batch.num_rows()];
+        create_hashes(&values(&join.keys[LEFT], batch)?[..], &RandomState::with_seed(0), &mut hashes)?;
+        for hash in hashes {
+            let count = &mut counts[hash as usize & mask];
+            if *count == KEY_ROWS_MAX {
+                return Ok(false);
+            }
+            pairs_count += 2 * usize::from(*count) + 1;
+            *count += 1;
+        }
     }
-    hashes.sort_unstable();
-    Ok(hashes.chunk_by(u64::eq).all(|same| same.len() <= KEY_ROWS_MAX))
+    Ok(pairs_count <= KEY_ROWS_MEAN_MAX * rows_count)
 }
 
 /// A join with all rows of one side.

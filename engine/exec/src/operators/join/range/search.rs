@@ -63,7 +63,9 @@ impl Search {
         check: impl FnOnce(&Search, Pairs) -> Result<Option<BooleanBuffer>>,
     ) -> Result<Pairs> {
         let (index, own) = (Arc::clone(&self.index), 1 - self.index.side);
-        let (mut turns, mut entries, mut tried) = (Vec::new(), Vec::new(), Pairs::default());
+        let count = pairs_max.min(self.unfinished.len() + self.rows.len());
+        let (mut turns, mut entries, mut tried) =
+            (Vec::with_capacity(count), Vec::with_capacity(count), Pairs::default());
         while entries.len().max(turns.len()) < pairs_max
             && let Some(mut cursor) = self.unfinished.pop().or_else(|| self.begin())
         {
