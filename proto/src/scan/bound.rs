@@ -176,10 +176,10 @@ impl<T> RankedParts<T> {
         self.parts.pop_first().map(|(_, part)| part)
     }
 
-    /// The best parts, to be read together: one at first, and then up to half as many as were read before. So a scan that skips
+    /// The best parts, to be read together: one at first, and then up to as many as were read before. So a scan that skips
     /// little needs few readers.
     pub fn pop_portion(&mut self) -> Vec<T> {
-        let count = (self.popped_count / 2).clamp(1, PORTION_PARTS_MAX);
+        let count = self.popped_count.clamp(1, PORTION_PARTS_MAX);
         std::iter::from_fn(|| self.pop()).take(count).collect()
     }
 }

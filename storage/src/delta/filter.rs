@@ -99,6 +99,11 @@ impl Filter {
         all.filter(|(set, column)| set.form == column.form)
     }
 
+    /// The integers or codes that are wanted of a column and lie within the block's bounds. `None`: any may be wanted.
+    pub(super) fn listed<'a>(&'a self, view: &'a DeltaView, id: ColumnId) -> Option<&'a [i64]> {
+        self.sets_of(view).find(|(set, _)| set.column == id).and_then(|(set, column)| set.within(column))
+    }
+
     /// Whether the block's bounds leave a value of each set.
     pub(super) fn may_match(&self, view: &DeltaView) -> bool {
         self.sets_of(view).all(|(set, column)| set.within(column).is_none_or(|values| !values.is_empty()))

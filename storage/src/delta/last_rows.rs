@@ -2,6 +2,7 @@
 //! A block that has them in another form, and a row with a NULL among them, are left as they are.
 
 use super::column::{Bounds, Positions, integers};
+use super::filter::Filter;
 use super::view::DeltaView;
 use arrow::array::{Array, AsArray};
 use arrow::datatypes::UInt32Type;
@@ -9,6 +10,10 @@ use proto::LastPoint;
 
 /// Series are numbered by a hash table if their values span more combinations than this, or than there are rows.
 const DIRECT_MAX: u64 = 1 << 20;
+/// Listed series are looked for among so many of the newest rows for each.
+const ROWS_PER_LISTED: usize = 16;
+/// Of more series, one has probably stopped reporting.
+const LISTED_MAX: usize = 4096;
 /// The series of a row with a NULL.
 const NO_SERIES: u64 = u64::MAX;
 
@@ -21,6 +26,39 @@ struct Best {
 }
 
 const NO_ROW: Best = Best { rank: i64::MIN, view: u32::MAX, position: 0 };
+
+/// If the scan lists its series, this finds a recent row of each, and empties the views that have only older rows. Returns how
+/// many rows those had.
+pub(super) fn skip_older(
+    views: &mut [DeltaView],
+    wanted: &LastPoint,
+    filter: &Filter,
+    select: impl Fn(&mut DeltaView),
+) -> usize {
+    let ([id], Some(model), false) = (&wanted.of[..], views.last().cloned(), wanted.earliest) else { return 0 };
+    let (mut found, mut looked_count, mut skipped_count) = (foldhash::HashMap::<i64, i64>::default(), 0, 0);
+    for view in views.iter_mut().rev().filter(|view| is_usable(view, &model, wanted)) {
+        let times = view.block.rows.column(wanted.time).map(|times| times.stored_bounds());
+        let (Some(listed), Some(Bounds::Int(_, last))) = (filter.listed(view, *id), times) else { break };
+        let rows_max = (listed.len() * ROWS_PER_LISTED).saturating_sub(looked_count);
+        if listed.iter().all(|series| found.get(series).is_some_and(|time| *time > last)) {
+            skipped_count += view.len();
+            view.positions = Positions::Range(0..0);
+        } else if rows_max > 0 && listed.len() <= LISTED_MAX {
+            select(view);
+            let positions = view.positions.slice(view.len().saturating_sub(rows_max)..view.len());
+            let end = DeltaView { positions, ..view.clone() };
+            let times = end.block.rows.column(wanted.time).and_then(|times| integers(&times.at(&end.positions).array));
+            let rows =
+                series_of(&end, wanted, &[(0, 1)]).into_iter().zip(times.iter().flat_map(|it| it.values().iter()));
+            for (series, time) in rows.filter(|(series, _)| *series != NO_SERIES) {
+                found.entry(series as i64).and_modify(|known| *known = (*known).max(*time)).or_insert(*time);
+            }
+            looked_count += end.len();
+        }
+    }
+    skipped_count
+}
 
 /// The views have been selected.
 pub(super) fn keep(views: &mut [DeltaView], wanted: &LastPoint) {

@@ -125,6 +125,26 @@ fn history_is_read_only_for_series_that_have_no_better_row() {
 }
 
 #[test]
+fn listed_series_keep_their_last_rows_among_late_and_missing_ones() {
+    for seed in 0..8 {
+        let (store, mut dice) = (open(&SimVfs::new(seed)), Dice(seed));
+        let (hosts, mut all) = (["host_0", "host_1", "host_2"], Vec::new());
+        for seq in 1..=6 {
+            let (start, hosts_count) = (dice.below(4) as i64 * 300, 2 + dice.below(2) as usize);
+            let rows = (0..400).map(|i| row(start + i, hosts[i as usize % hosts_count], 1.0, seq as i64));
+            let rows = rows.collect::<Vec<_>>();
+            insert(&store, seq, seq, 1, &rows).unwrap();
+            all.extend(rows);
+            let kind = proto::PredicateKind::one_of(hosts.map(|host| proto::Scalar::Text(host.to_owned())));
+            let predicates = vec![proto::ColumnPredicate { column: HOST, kind }];
+            let last_point = Some(LastPoint { of: vec![HOST], time: TIME, ties: true, earliest: false });
+            let last = rows_of(store.scan(ScanRequest { last_point, predicates, ..request(1, seq) }).unwrap()).unwrap();
+            assert_eq!(youngest(last, &[HOST]), youngest(all.clone(), &[HOST]), "seed {seed}, commit {seq}");
+        }
+    }
+}
+
+#[test]
 fn last_rows_come_in_batches_as_wide_as_the_reader_wants() {
     let (_vfs, store) = new_store();
     let rows = (0..24_000).map(|i| row(i, &format!("host_{:04}", i % 1200), 1.0, i)).collect::<Vec<_>>();
