@@ -12,7 +12,7 @@ type Choice = dyn Fn(&Arc<ChunkDef>) -> Arc<ChunkDef> + Send + Sync;
 /// Returns the chunks of these partitions, or of all.
 type Lookup = dyn Fn(Option<&[TableId]>) -> Vec<Arc<ChunkDef>> + Send + Sync;
 
-/// The time slices at one end of a hypertable. Those without a wanted chunk do not count.
+/// The time slices at one end of a hypertable, or such range partitions. Those without a wanted chunk do not count.
 #[derive(Debug, Clone, Copy)]
 pub struct Slices {
     pub count: usize,

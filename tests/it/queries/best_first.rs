@@ -96,3 +96,27 @@ async fn the_best_row_is_found_among_more_chunks_than_are_open_at_once() {
         assert!(rows_read(&session, &sql).await < 30, "{sql}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn both_ends_of_a_key_and_the_newest_buckets_cost_a_page_each() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    let load = "CREATE TABLE keys (id bigint PRIMARY KEY, twin int DEFAULT 0); INSERT INTO keys SELECT generate_series(1, 30000);
+        CREATE TABLE ticks (time timestamptz NOT NULL); SELECT create_hypertable('ticks', 'time');
+        INSERT INTO ticks SELECT to_timestamp(id) FROM keys ORDER BY id;
+        CREATE MATERIALIZED VIEW seconds WITH (timescaledb.continuous, timescaledb.materialized_only = false) AS
+            SELECT time_bucket('1 s', time) AS start, count(*) FROM ticks GROUP BY 1;
+        INSERT INTO ticks VALUES (to_timestamp(90000)), (to_timestamp(90000))";
+    for sql in load.split(';') {
+        session.run(sql).await;
+    }
+    for (sql, expected) in [
+        ("SELECT max(id) - min(id) FROM keys WHERE (id + twin) % 7 = 0", 29_988),
+        ("SELECT count FROM seconds ORDER BY start DESC LIMIT 1", 2),
+        ("SELECT count FROM seconds ORDER BY start DESC LIMIT 1 OFFSET 1", 1),
+    ] {
+        assert_eq!(session.number(sql).await, expected, "{sql}");
+        let read = rows_read(&session, sql).await;
+        assert!(read <= 2 * PAGE_ROWS, "{sql} read {read} rows");
+    }
+}

@@ -58,7 +58,7 @@ async fn a_guess_that_is_too_small_changes_no_answer() {
     let cluster = Cluster::start(Shape::Embedded).await;
     let session = cluster.connect().await;
     fill(&session, 1000, 40).await;
-    session.run("DELETE FROM items WHERE id > 960").await;
+    session.run("DELETE FROM items WHERE id > 880").await;
     for (sql, limit) in [
         ("SELECT * FROM readings WHERE device = {} ORDER BY time DESC", 3),
         // A bucket of the first guess has three of its six rows.
@@ -120,4 +120,63 @@ async fn skip_locked_looks_further_and_locks_only_what_it_returns() {
             session.run("COMMIT").await;
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_time_from_a_subquery_excludes_chunks_before_they_are_listed() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    fill(&session, 2, 130).await;
+    let sql = "SELECT value FROM readings
+        WHERE time BETWEEN (SELECT max(time) FROM readings WHERE device = {}) - interval '30 min'
+            AND (SELECT max(time) FROM readings WHERE value >= 0) AND value < 389 ORDER BY 1 DESC";
+    assert_eq!(counted(&session, &sql.replace("{}", "1"), "Read: chunks", " of ").await, 1);
+    for (device, first) in [("1", 387), ("2", 388), ("7", 389), ("9", 0), ("0", 386)] {
+        let expected = (first..389).rev().map(|value| value.to_string()).collect::<Vec<_>>();
+        assert_eq!(session.lines(&sql.replace("{}", device)).await, expected);
+    }
+    assert_eq!(session.code("SELECT * FROM readings WHERE time = (SELECT time FROM readings)").await, "21000");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn range_partitions_are_tried_from_one_end_unless_there_is_a_default() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run("CREATE TABLE parts (id bigint) PARTITION BY RANGE (id)").await;
+    for n in [3, 0, 4, 1, 2] {
+        session.run(&format!("CREATE TABLE part{n} PARTITION OF parts FOR VALUES FROM ({n}0) TO ({n}9)")).await;
+    }
+    session.run("INSERT INTO parts SELECT generate_series(0, 48, 2)").await;
+    let last = "SELECT id FROM parts ORDER BY id DESC LIMIT 1";
+    assert_eq!(counted(&session, last, "Read: chunks", " of ").await, 1);
+    for _ in 0..3 {
+        assert_eq!(session.number(last).await, 48);
+        assert_eq!(session.number(&format!("{last} OFFSET 7")).await, 34);
+        assert_eq!(session.number("SELECT min(id) * max(id) FROM parts WHERE id % 30 > 20").await, 22 * 28);
+    }
+    session.run("CREATE TABLE others PARTITION OF parts DEFAULT; INSERT INTO parts VALUES (19)").await;
+    assert_eq!(session.number(last).await, 48);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn ties_are_found_without_ranking_all_rows() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    fill(&session, 1000, 1).await;
+    for (order, limit, expected) in [("day", 1, 6), ("day", 7, 13), ("day DESC", 7, 7), ("id / 50", 2, 49)] {
+        let sql = format!("SELECT id FROM orders ORDER BY {order} FETCH FIRST {limit} ROWS WITH TIES");
+        assert!((1..100).contains(&counted(&session, &sql, "WindowAgg", "rows=").await), "{sql}");
+        for _ in 0..3 {
+            assert_eq!(session.lines(&sql).await.len(), expected, "{sql}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn no_batch_pairs_its_rows_with_most_of_a_large_table() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run("CREATE TABLE numbers AS SELECT generate_series(1, 120000) AS id").await;
+    let sql = "SELECT (SELECT count(*) FROM numbers WHERE id > n) FROM generate_series(1, 9) n";
+    assert_eq!(counted(&session, sql, "", "Runs: ").await, 9);
 }

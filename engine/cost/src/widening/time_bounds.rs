@@ -36,9 +36,7 @@ pub(super) fn computed_first(
         parameter(at, Arc::new(field.with_nullable(false))).map(Transformed::yes)
     };
     let rest = plan.clone().transform_up(|node| match node {
-        LogicalPlan::Filter(_) | LogicalPlan::TableScan(_) => {
-            node.map_expressions(|expr| expr.transform_down(replaced))
-        }
+        LogicalPlan::Filter(_) => node.map_expressions(|expr| expr.transform_down(replaced)).map(with_scan_told),
         _ => Ok(Transformed::no(node)),
     })?;
     // The optimizer may have copied a subquery, and a second run of it might give another result.
@@ -52,6 +50,16 @@ pub(super) fn computed_first(
     let columns = bounds.into_iter().enumerate().map(|(at, bound)| bound.clone().alias(format!("bound{at}")));
     let first = projected(LogicalPlanBuilder::empty(true).build()?, columns.collect())?;
     Ok(Some(Widening { guesses: vec![first, rest.data], plain: plan.clone(), enough: Enough::Parameters }.node()))
+}
+
+/// The optimizer tells a scan no condition with a subquery.
+fn with_scan_told(mut filter: Transformed<LogicalPlan>) -> Transformed<LogicalPlan> {
+    if let (true, LogicalPlan::Filter(filter)) = (filter.transformed, &mut filter.data)
+        && let LogicalPlan::TableScan(scan) = Arc::make_mut(&mut filter.input)
+    {
+        scan.filters = split_conjunction(&filter.predicate).into_iter().cloned().collect();
+    }
+    filter
 }
 
 /// What the condition compares the table's time with, if that has a subquery and may be computed twice.

@@ -2,7 +2,8 @@
 
 use super::{KeyItem, Partition, Scheme, Strategy, Value, values};
 use crate::TableDef;
-use proto::{ColumnPredicate, PredicateKind, Scalar, TableId};
+use arrow::datatypes::DataType::{Date32, Int16, Int32, Int64, Timestamp};
+use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar, TableId};
 use std::cmp::Ordering;
 use std::collections::VecDeque;
 use types::PgType;
@@ -23,10 +24,7 @@ impl Scheme {
     pub fn surviving(&self, table: &TableDef, predicates: &[ColumnPredicate]) -> Vec<TableId> {
         let (mut found, mut schemes) = (Vec::new(), VecDeque::from([self]));
         while let Some(scheme) = schemes.pop_front() {
-            let mut partitions = scheme.candidates(table, predicates);
-            partitions.sort_by(|a, b| if a.table == b.table { Ordering::Equal } else { a.bound.cmp(&b.bound) });
-            partitions.dedup_by_key(|partition| partition.table);
-            for partition in partitions {
+            for partition in scheme.sorted_candidates(table, predicates) {
                 match &partition.scheme {
                     Some(below) => schemes.push_back(below),
                     None => found.push(partition.table),
@@ -34,6 +32,39 @@ impl Scheme {
             }
         }
         found
+    }
+
+    /// The column in which all rows of a partition come before those of the next, and none has NULL.
+    pub fn ordering_column(&self, table: &TableDef) -> Option<ColumnId> {
+        let (Strategy::Range, [KeyItem::Column(id)], None) = (&self.strategy, &self.key[..], self.default_partition())
+        else {
+            return None;
+        };
+        matches!(table.column_by_id(*id)?.ty.arrow(), Int16 | Int32 | Int64 | Date32 | Timestamp(..)).then_some(*id)
+    }
+
+    /// As `surviving`, for each partition directly below the table, in the order of their bounds.
+    pub fn surviving_in_order(
+        &self,
+        table: &TableDef,
+        predicates: &[ColumnPredicate],
+        is_descending: bool,
+    ) -> impl Iterator<Item = Vec<TableId>> {
+        let mut partitions = self.sorted_candidates(table, predicates);
+        if is_descending {
+            partitions.reverse();
+        }
+        partitions.into_iter().map(move |partition| match &partition.scheme {
+            Some(below) => below.surviving(table, predicates),
+            None => vec![partition.table],
+        })
+    }
+
+    fn sorted_candidates(&self, table: &TableDef, predicates: &[ColumnPredicate]) -> Vec<&Partition> {
+        let mut partitions = self.candidates(table, predicates);
+        partitions.sort_by(|a, b| if a.table == b.table { Ordering::Equal } else { a.bound.cmp(&b.bound) });
+        partitions.dedup_by_key(|partition| partition.table);
+        partitions
     }
 
     /// They may repeat.

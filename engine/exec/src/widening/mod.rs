@@ -34,6 +34,8 @@ pub enum Enough {
     Values,
     /// The reader asks for no further row. Each plan must begin with the rows of the one before, which are not given twice.
     ReaderStops,
+    /// The first of two yields a row of further parameters for the second, which gives the result. A NULL calls for the plain plan.
+    Parameters,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

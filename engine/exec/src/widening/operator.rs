@@ -5,7 +5,7 @@ use super::{Enough, Widening};
 use crate::fragment::answer::conformed;
 use arrow::array::{Array, RecordBatch};
 use datafusion::common::stats::Precision;
-use datafusion::common::{Result, Statistics};
+use datafusion::common::{Result, ScalarValue, Statistics};
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::execution_plan::SchedulingType;
@@ -38,8 +38,14 @@ pub struct Attempt {
 
 /// The planner's part. A `&'static` one is an extension of the task's config.
 pub trait AttemptPlanner: Sync {
-    /// Makes a plan that is ready for one run. Also tells whether it is expected to read little.
-    fn planned<'a>(&self, attempt: &'a Attempt, context: &'a TaskContext) -> BoxFuture<'a, Result<(Plan, bool)>>;
+    /// Makes a plan that is ready for one run. Also tells whether it is expected to read little. The values that were
+    /// `found` follow the parameters of the statement.
+    fn planned<'a>(
+        &self,
+        attempt: &'a Attempt,
+        found: &'a [ScalarValue],
+        context: &'a TaskContext,
+    ) -> BoxFuture<'a, Result<(Plan, bool)>>;
 
     /// Whether the guess is a number of time slices, and the conditions of this run leave not many more.
     fn saves_little(&self, attempt: &Attempt, context: &TaskContext) -> bool;
@@ -87,16 +93,23 @@ impl WideningExec {
         self.latest.lock().clone()
     }
 
-    /// Plans the attempt with this number, or the last one in its place. Also tells whether the plan has a guess.
+    /// The plan that EXPLAIN shows if it runs nothing.
     ///
     /// # Errors
     /// Of planning.
-    pub async fn planned(&self, number: usize, context: &TaskContext) -> Result<(Plan, bool)> {
+    pub async fn first_plan(&self, context: &TaskContext) -> Result<Plan> {
+        let number = if self.enough == Enough::Parameters { self.attempts.len() - 1 } else { 0 };
+        Ok(self.planned(number, &[], context).await?.0)
+    }
+
+    /// Plans the attempt with this number, or the last one in its place. Also tells whether the plan has a guess.
+    async fn planned(&self, number: usize, found: &[ScalarValue], context: &TaskContext) -> Result<(Plan, bool)> {
         let (planner, plain) = (planner(context), self.attempts.len() - 1);
         let is_guess = number < plain && !planner.saves_little(&self.attempts[number], context);
         // The plan before may hold the table of a join.
         let runs_count = self.latest.lock().take().map_or(0, |(count, _)| count);
-        let (plan, is_small) = planner.planned(&self.attempts[if is_guess { number } else { plain }], context).await?;
+        let (plan, is_small) =
+            planner.planned(&self.attempts[if is_guess { number } else { plain }], found, context).await?;
         self.is_small.store(is_small, Ordering::Relaxed);
         *self.latest.lock() = Some((runs_count + 1, Arc::clone(&plan)));
         Ok((plan, is_guess))
@@ -108,7 +121,7 @@ impl WideningExec {
         Progress { number, given }: Progress,
         context: &Arc<TaskContext>,
     ) -> Result<(Rows, Option<Progress>)> {
-        let ((plan, is_guess), plain) = (self.planned(number, context).await?, self.attempts.len() - 1);
+        let ((plan, is_guess), plain) = (self.planned(number, &[], context).await?, self.attempts.len() - 1);
         let rows = execute_stream(Arc::clone(&plan), Arc::clone(context))?;
         if !is_guess {
             return Ok((after(given, rows.boxed()), None));
@@ -125,6 +138,7 @@ impl WideningExec {
             Enough::Rows(wanted) => count >= wanted,
             Enough::Values => batches.iter().flat_map(RecordBatch::columns).all(|it| it.logical_null_count() == 0),
             Enough::ReaderStops => false,
+            Enough::Parameters => return Ok((self.with_parameters(batches, context).await?, None)),
         };
         let rows = stream::iter(batches).map(move |batch| {
             let _kept = &memory;
@@ -138,11 +152,26 @@ impl WideningExec {
             // All new rows tie, and those of the next guess probably would too.
             Enough::ReaderStops if count <= given => (rows, Some(Progress { number: plain, given })),
             Enough::ReaderStops => (rows, Some(Progress { number: number + 1, given: count })),
-            Enough::Rows(_) | Enough::Values => {
+            _ => {
                 proto::mark!("retry: a guess was too small");
                 (stream::empty().boxed(), Some(Progress { number: number + 1, given }))
             }
         })
+    }
+
+    /// The result, given the row of the first attempt.
+    async fn with_parameters(&self, row: Vec<RecordBatch>, context: &Arc<TaskContext>) -> Result<Rows> {
+        let mut found = Vec::new();
+        for batch in row.into_iter().filter(|batch| batch.num_rows() > 0) {
+            for column in conformed(batch, self.attempts[0].plan.schema().inner()).map_err(raise)?.columns() {
+                found.push(ScalarValue::try_from_array(column, 0)?);
+            }
+        }
+        let (number, found) = if found.iter().any(ScalarValue::is_null) { (2, Vec::new()) } else { (1, found) };
+        let was_small = self.is_small();
+        let (plan, _) = self.planned(number, &found, context).await?;
+        self.is_small.fetch_and(was_small, Ordering::Relaxed);
+        Ok(execute_stream(plan, Arc::clone(context))?.boxed())
     }
 }
 

@@ -3,9 +3,9 @@
 //!
 //! Invariant: the optimizer can compute nothing of a lifted plan that another run would compute differently.
 
+use super::Options;
 use crate::parameters::{map_expressions, position};
 use arrow::datatypes::{DataType, Field};
-use datafusion::common::config::ConfigOptions;
 use datafusion::common::metadata::ScalarAndMetadata;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchema, Result, ScalarValue};
@@ -48,7 +48,7 @@ enum Role {
 /// Computes constants for one run.
 pub(crate) struct Evaluator<'a> {
     pub params: &'a [ScalarAndMetadata],
-    pub config: &'a Arc<ConfigOptions>,
+    pub config: Options<'a>,
 }
 
 impl Evaluator<'_> {
@@ -82,7 +82,7 @@ impl Evaluator<'_> {
     }
 
     fn simplifier(&self) -> ExprSimplifier {
-        ExprSimplifier::new(SimplifyContext::builder().with_config_options(Arc::clone(self.config)).build())
+        ExprSimplifier::new(SimplifyContext::builder().with_config_options((self.config)()).build())
     }
 }
 
@@ -103,7 +103,7 @@ pub(super) fn lift(plan: LogicalPlan, keys: Keys, evaluator: &Evaluator) -> Resu
         let place = Place {
             schema: merge_schema(&node.inputs()),
             is_condition: matches!(node, LogicalPlan::Filter(_) | LogicalPlan::Join(_)),
-            decides: keys == Keys::All || matches!(node, LogicalPlan::Limit(_)),
+            decides: keys == Keys::All || is_limit(&node),
         };
         lifter.known.clear();
         let node = map_expressions(node, |expr| expr.transform_down(|part| lifter.part(part, &place)))?;
@@ -111,6 +111,14 @@ pub(super) fn lift(plan: LogicalPlan, keys: Keys, evaluator: &Evaluator) -> Resu
         if lifter.constants.is_empty() { Ok(node) } else { node.map_data(LogicalPlan::recompute_schema) }
     });
     Ok((lifted?.data, lifter.constants))
+}
+
+/// `WITH TIES` is a condition right above a window. One that a user has written is above a select list.
+fn is_limit(node: &LogicalPlan) -> bool {
+    match node {
+        LogicalPlan::Filter(filter) => matches!(*filter.input, LogicalPlan::Window(_)),
+        _ => matches!(node, LogicalPlan::Limit(_)),
+    }
 }
 
 /// An expression of an optimized plan without what kept its stable calls from being computed.

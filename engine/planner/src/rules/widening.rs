@@ -4,6 +4,7 @@ use crate::context::{Relation, Scope};
 use crate::scans::provider::{scanned_relation, scanned_table, with_slices};
 use datafusion::logical_expr::{Expr, LogicalPlan, TableScan};
 use definitions::Slices;
+use exec::widening::Widening;
 use semantics::host::HostFunction;
 use semantics::plans::{any_expr, any_node};
 use semantics::rules::effects::all_nodes;
@@ -21,6 +22,11 @@ impl cost::Sources for Scope {
         Apply::of(node).is_some_and(|apply| apply.is_sealed)
     }
 
+    fn is_sorted_by(&self, scan: &TableScan, column: &str) -> bool {
+        let plain = scanned_table(scan).filter(|table| table.hypertable.is_none() && !table.is_partitioned());
+        plain.is_some_and(|table| table.column(column).is_some_and(|it| table.layout().sort.first() == Some(&it.id)))
+    }
+
     fn slices_count(&self, scan: &TableScan, column: &str) -> Option<usize> {
         let (Relation::Table { def, chunks }
         | Relation::Target { def, chunks, .. }
@@ -28,6 +34,9 @@ impl cost::Sources for Scope {
         else {
             return None;
         };
+        if let Some(scheme) = &def.partition.scheme {
+            return (def.column(column)?.id == scheme.ordering_column(&def)?).then(|| chunks.rough_count());
+        }
         (def.column(column)?.id == def.stored_time()?).then(|| chunks.slices_count())?
     }
 
@@ -58,6 +67,7 @@ fn may_repeat(plan: &LogicalPlan, within: Option<usize>) -> bool {
         LogicalPlan::TableScan(scan) => {
             scanned_table(scan).is_some() || (within.is_some() && outer_row_number(scan) == within)
         }
+        LogicalPlan::Extension(own) if own.node.as_any().is::<Widening>() => true,
         LogicalPlan::Extension(own) => is_barrier(own.node.as_ref()) || is_in_order(own.node.as_ref()),
         // It may cost more than the guesses save.
         LogicalPlan::Subquery(_) => !any_node(node, is_hypertable),
