@@ -14,6 +14,7 @@ use proto::statistics::{Sample, SampleRequest, ScalarKind};
 use proto::{ChunkId, Clock, ColumnId, CommitSeq, NodeName, NodeQueries, ReplicaId, TableId};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -33,6 +34,9 @@ const RECENT_PER_CHUNK: Duration = Duration::from_micros(100);
 const NEWEST_CHUNKS: usize = 128;
 /// The counts of the others last this long for each chunk of the table.
 const FULL_AGE_PER_CHUNK: Duration = Duration::from_millis(100);
+/// How long a statement waits for the first sample of a column, if all nodes have answered so far. A join of large tables that is
+/// planned without one may lose more.
+const FIRST_SAMPLE_PATIENCE: Duration = Duration::from_secs(2);
 
 /// Gives the node of this name, if it may be asked.
 pub type Connect<'a> = dyn Fn(&NodeName) -> Option<Arc<dyn NodeQueries>> + 'a;
@@ -78,6 +82,7 @@ struct Entry {
     columns: BTreeSet<ColumnId>,
     /// Has the former statistics until the refresh ends, which closes the channel.
     statistics: watch::Receiver<Arc<TableStatistics>>,
+    takes_first_sample: Arc<AtomicBool>,
     /// Dropping it cancels the refresh.
     _task: SpawnedTask<()>,
 }
@@ -162,14 +167,16 @@ impl StatisticsCache {
             chunks,
             is_full,
             columns: sampled.collect(),
+            takes_first_sample: Arc::default(),
             clock: Arc::clone(&self.clock),
         };
+        let takes_first_sample = Arc::clone(&refresh.takes_first_sample);
         let (sender, statistics) = watch::channel(Arc::clone(&known));
         let _task = SpawnedTask::spawn(async move {
             let statistics = refresh.run(TableStatistics::clone(&known)).await;
             sender.send_replace(Arc::new(statistics));
         });
-        tables.insert(demand.table.id, Entry { started: now, full, columns, statistics, _task });
+        tables.insert(demand.table.id, Entry { started: now, full, columns, statistics, takes_first_sample, _task });
         if tables.len() > TABLES_MAX {
             let oldest = tables.iter().min_by_key(|(_, entry)| entry.started).map(|(id, _)| *id);
             tables.retain(|id, _| Some(*id) != oldest);
@@ -179,11 +186,17 @@ impl StatisticsCache {
 
     /// Waits for the table's refresh, unless that has been running for too long.
     pub async fn wait(&self, demand: &Demand) {
-        let last = self.tables.lock().get(&demand.table.id).map(|entry| (entry.started, entry.statistics.clone()));
-        let Some((started, mut statistics)) = last else { return };
-        let left = (started + demand.freshness.patience()).saturating_sub(self.clock.elapsed());
-        if !left.is_zero() {
-            tokio::time::timeout(left, async move { while statistics.changed().await.is_ok() {} }).await.ok();
+        let parts = |entry: &Entry| (entry.started, entry.statistics.clone(), Arc::clone(&entry.takes_first_sample));
+        let last = self.tables.lock().get(&demand.table.id).map(parts);
+        let Some((started, mut statistics, takes_first_sample)) = last else { return };
+        for patience in [demand.freshness.patience(), FIRST_SAMPLE_PATIENCE] {
+            let left = (started + patience).saturating_sub(self.clock.elapsed());
+            if !left.is_zero() {
+                tokio::time::timeout(left, async { while statistics.changed().await.is_ok() {} }).await.ok();
+            }
+            if demand.freshness == Freshness::Known || !takes_first_sample.load(Ordering::Relaxed) {
+                break;
+            }
         }
     }
 
@@ -198,6 +211,7 @@ struct Refresh {
     /// Whether those are all that the table has.
     is_full: bool,
     columns: Vec<(ColumnId, ScalarKind)>,
+    takes_first_sample: Arc<AtomicBool>,
     clock: Arc<dyn Clock>,
 }
 
@@ -214,6 +228,8 @@ impl Refresh {
         if !self.is_full || due.is_empty() || rows == 0.0 {
             return table;
         }
+        let is_first = due.iter().any(|(id, _)| !table.columns.contains_key(id));
+        self.takes_first_sample.store(is_first && table.is_complete, Ordering::Relaxed);
         let shares = rows_by_node.iter().map(|own| own / rows).collect::<Vec<_>>();
         let samples = self.ask(&due, &shares).await;
         let samples = samples.into_iter().zip(shares).filter_map(|(sample, share)| (share > 0.0).then_some(sample));

@@ -137,9 +137,15 @@ impl JoinInputs<'_> {
         let is_of_one = |side: usize| {
             self.keys.iter().all(|pair| pair[side].values.origin.number == first[side].values.origin.number)
         };
-        let names_row = is_of_one(0) && is_of_one(1) && !first.iter().all(|key| key.values.origin.has_events);
+        let sides = [0, 1].map(|side| is_of_one(side).then_some(first[side].values.origin.has_events));
         let [left, right] = [0, 1].map(|side| self.combinations(side));
-        product.min(if names_row { left.min(right) } else { left.max(right) }).max(largest)
+        let most = match sides {
+            [Some(false), Some(_)] | [Some(_), Some(false)] => left.min(right),
+            [Some(true), None] => left,
+            [None, Some(true)] => right,
+            _ => left.max(right),
+        };
+        product.min(most).max(largest)
     }
 
     fn combinations(&self, side: usize) -> f64 {

@@ -83,7 +83,10 @@ impl<'a> Search<'a> {
             for right_size in 1..=if is_greedy { 1 } else { size / 2 } {
                 for left in by_size[size - right_size].iter().take(if is_greedy { 1 } else { usize::MAX }) {
                     for right in by_size[right_size].iter().filter(|right| self.is_worth_trying(left, right)) {
-                        let sides = [&**left, &**right];
+                        // Of two small sides, the left one is built.
+                        let stays =
+                            left.estimate.rows <= right.estimate.rows || self.graph.attached(right.set).is_some();
+                        let sides = if stays { [&**left, &**right] } else { [&**right, &**left] };
                         let Some(joined) = self.join(sides, |join| join.without_columns()) else { continue };
                         trials_count += 1;
                         // Its rows must pass the joins to come, and those of its inputs no longer have to be looked at.
