@@ -56,6 +56,7 @@ use datafusion::physical_plan::sorts::sort::SortExec;
 use dictionary::coded;
 use filter::first_of_group::FirstOfGroup;
 use filter::sieve::{Sieve, SieveExec};
+use grouping::lists::{Lists, with_lists};
 use join::SpillingJoinExec;
 use parameter::Values;
 use projection::Projection;
@@ -199,6 +200,13 @@ fn own_aggregate(node: &Plan, aggregate: &AggregateExec, input: Plan) -> Result<
         }
         None if Ungrouped::is_quicker(aggregate) || Ungrouped::takes_steps(aggregate) => {
             SubstituteExec::plan(node, input, Ungrouped(Arc::new(aggregate.clone())))
+        }
+        None if !aggregate.group_expr().is_empty()
+            && aggregate.aggr_expr().iter().any(|it| Lists::of(it).is_some()) =>
+        {
+            let calls = aggregate.aggr_expr().iter().map(|call| with_lists(call, aggregate.input_schema()));
+            let own = aggregate.with_new_aggr_exprs(calls.collect::<Result<Vec<_>>>()?);
+            replace_children_if_necessary(Arc::new(own), vec![input])?
         }
         None => return Ok(None),
     }))

@@ -4,8 +4,11 @@
 //! The values of all groups go into the same columns, and are arranged by group once, at the end (`rows`). `results` then sorts each
 //! group. The states are those of the functions' own accumulators, which accept lists in any order.
 
+mod call;
 mod results;
 mod rows;
+
+pub use call::with_lists;
 
 use aggregates::passes;
 use arrow::array::{
@@ -22,7 +25,6 @@ use rows::{Block, Collected};
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-/// Its groups can only leave all together.
 pub struct Lists {
     function: Arc<AggregateFunctionExpr>,
     finish: Finish,
@@ -83,10 +85,16 @@ impl Lists {
         Ok(states)
     }
 
-    fn take_all(&mut self, emit_to: EmitTo) -> Result<(Collected, usize)> {
-        assert!(matches!(emit_to, EmitTo::All), "our aggregation emits all groups together");
-        let empty = Collected::new(&self.items, self.function.is_distinct())?;
-        Ok((std::mem::replace(&mut self.rows, empty), std::mem::take(&mut self.groups_count)))
+    /// The rows of the groups that leave, and the number of these groups.
+    fn take_groups(&mut self, emit_to: EmitTo) -> Result<(Collected, usize)> {
+        let empty = || Collected::new(&self.items, self.function.is_distinct());
+        let (all, all_count) = (std::mem::replace(&mut self.rows, empty()?), std::mem::take(&mut self.groups_count));
+        let EmitTo::First(count) = emit_to else { return Ok((all, all_count)) };
+        let (all, mut first) = (all.arranged(&self.items, all_count)?, empty()?);
+        first.add_block(all.block(0..count)?)?;
+        self.rows.add_block(all.block(count..all_count)?)?;
+        self.groups_count = all_count - count;
+        Ok((first, count))
     }
 }
 
@@ -108,10 +116,12 @@ impl GroupsAccumulator for Lists {
         self.groups_count = groups_count;
         let (mut columns, mut of_elements) = (Vec::new(), Vec::new());
         for lists in states[..self.items.len()].iter().map(|state| state.as_list::<i32>()) {
-            let mut elements = Vec::new();
+            // DataFusion's lists of distinct values may have a NULL.
+            let (mut elements, nulls) = (Vec::new(), lists.values().nulls().filter(|_| self.function.is_distinct()));
+            let counts = |at: &u32| nulls.is_none_or(|nulls| nulls.is_valid(*at as usize));
             of_elements.clear();
             for (row, ends) in lists.offsets().windows(2).enumerate().filter(|(row, _)| lists.is_valid(*row)) {
-                elements.extend(ends[0] as u32..ends[1] as u32);
+                elements.extend((ends[0] as u32..ends[1] as u32).filter(counts));
                 of_elements.resize(elements.len(), groups[row] as u32);
             }
             columns.push(take(lists.values(), &UInt32Array::from(elements), None)?);
@@ -126,12 +136,12 @@ impl GroupsAccumulator for Lists {
     }
 
     fn state(&mut self, emit_to: EmitTo) -> Result<Vec<ArrayRef>> {
-        let (rows, groups_count) = self.take_all(emit_to)?;
+        let (rows, groups_count) = self.take_groups(emit_to)?;
         self.states(rows.arranged(&self.items, groups_count)?.block(0..groups_count)?)
     }
 
     fn evaluate(&mut self, emit_to: EmitTo) -> Result<ArrayRef> {
-        let (rows, groups_count) = self.take_all(emit_to)?;
+        let (rows, groups_count) = self.take_groups(emit_to)?;
         if matches!(self.finish, Finish::Count) {
             return Ok(Arc::new(Int64Array::from(rows.counts(groups_count))));
         }

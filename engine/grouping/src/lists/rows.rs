@@ -70,6 +70,12 @@ impl Collected {
         i32::try_from(rows_count).map(drop).map_err(too_many)
     }
 
+    pub fn add_block(&mut self, block: Block) -> Result<()> {
+        let mut of_rows: Vec<u32> = Vec::new();
+        block.groups().zip(0..).for_each(|(rows, group)| of_rows.resize(rows.end, group));
+        self.add(block.columns, &of_rows, block.offsets.len() - 1)
+    }
+
     pub fn size_bytes(&self) -> usize {
         match self {
             Collected::All { pieces_bytes, groups, .. } => pieces_bytes + groups.capacity() * size_of::<u32>(),

@@ -46,8 +46,7 @@ impl Aggregation {
         let groups = aggregate.group_expr();
         // Keys that are constant count as clustered, but then nobody relies on an order.
         let is_unordered = *aggregate.group_clustering_mode() == GroupClusteringMode::None
-            || ((has_lists(aggregate) || aggregate.aggr_expr().iter().any(|function| Lists::of(function).is_some()))
-                && aggregate.input().properties().output_ordering().is_none());
+            || (has_lists(aggregate) && aggregate.input().properties().output_ordering().is_none());
         let is_plain = !groups.is_empty() && groups.is_single() && aggregate.limit_options().is_none() && is_unordered;
         is_plain.then(|| Aggregation(Arc::new(aggregate.clone())))
     }
