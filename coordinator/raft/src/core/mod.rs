@@ -42,6 +42,9 @@ const UNCOMMITTED_BYTES_MAX: u64 = 64 << 20;
 /// Entries handed out for application by one round.
 const APPLIED_BYTES_MAX: u64 = 16 << 20;
 
+/// After so many appends between two ticks, followers learn of commits from the next append or heartbeat. That halves the messages.
+const BUSY_APPENDS: u32 = 3;
+
 /// The algorithm draws election timeouts from the thread's own chance. Ours come from the seed, one for each term and
 /// for each change between leading and not, and are put over its own after each input.
 struct Timeout {
@@ -68,6 +71,8 @@ pub struct Core {
     candidacy: Candidacy,
     divergence: Divergence,
     checks_quorum: bool,
+    /// Since the last tick.
+    appends_count: u32,
     followers: Followers,
     bugs: InjectedBugs,
 }
@@ -111,6 +116,7 @@ impl Core {
             candidacy: Candidacy::default(),
             divergence: Divergence::default(),
             checks_quorum: true,
+            appends_count: 0,
             followers: Followers::default(),
             bugs,
         };
@@ -230,6 +236,7 @@ impl Core {
             Input::Propose(_) => unreachable!("proposals are taken in together"),
             Input::Configure(change) => self.followers.propose(&mut self.node, change),
             Input::Tick => {
+                self.count_appends(0);
                 self.followers.tick();
                 self.reports.iter_mut().for_each(Reports::tick);
                 self.candidacy.tick(self.node.raft.leader_id != INVALID_ID);
@@ -256,6 +263,11 @@ impl Core {
         self.hold_timeout();
     }
 
+    fn count_appends(&mut self, count: u32) {
+        self.appends_count = count;
+        self.node.skip_bcast_commit(count > BUSY_APPENDS);
+    }
+
     /// All at once, so that they travel in one message.
     fn propose(&mut self, mut proposals: Vec<Proposal>, refused: &mut Vec<(u64, Refusal)>) {
         let too_long = |proposal: &Proposal| proposal.data.len() > PROPOSAL_BYTES_MAX;
@@ -263,6 +275,7 @@ impl Core {
         if proposals.is_empty() {
             return;
         }
+        self.count_appends(self.appends_count.saturating_add(1));
         let raft = &self.node.raft;
         let refusal = match raft.state == StateRole::Leader {
             true => {

@@ -206,3 +206,15 @@ fn a_replaced_leader_loses_what_only_it_had() {
 fn a_member_that_lags_too_far_gets_the_snapshot() {
     play(include_str!("snapshot.txt"), 3);
 }
+
+#[test]
+fn a_busy_leader_spends_no_message_on_a_commit() {
+    let mut stage = Stage::new(3);
+    ["campaign 1", "deliver"].into_iter().for_each(|command| stage.fence(command));
+    ["propose 1 a", "deliver"].repeat(10).into_iter().for_each(|command| stage.fence(command));
+    let applied = |stage: &Stage| stage.members.iter().map(|member| member.applied).collect::<Vec<_>>();
+    let last = applied(&stage)[0];
+    assert_eq!(applied(&stage), [last, last - 1, last - 1]);
+    ["tick 1 2", "deliver"].into_iter().for_each(|command| stage.fence(command));
+    assert_eq!(applied(&stage), [last; 3]);
+}
