@@ -20,18 +20,16 @@ use proto::{
     Changed, ChunkLayout, ChunkStats, ChunkWrite, Clock, ClusterId, CommitMode, CommitSeq, Digest, Error, FetchRequest,
     FragmentRequest, FragmentStream, FrameStream, NodeChunks, NodeControl, NodeIdentity, NodeQueries, NodeReplicas,
     NodeStatus, NodeTransactions, Offer, Publisher, Publishers, ReplicaId, Result, Rng, Round, SqlState, SubTxn, TxnId,
-    TxnOutcome, TxnStep, WriteStream,
+    TxnOutcome, TxnStep, WriteStream, in_place,
 };
 use resources::Spill;
 use std::ops::Range;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use storage::participant::{Resolve, change, stage, staged, step_all};
 use storage::{StorageError, Store, StoreOptions, Vfs};
 use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::task::block_in_place;
 use types::{TimeZone, ZoneFiles};
 
 #[derive(Debug, Clone)]
@@ -69,8 +67,8 @@ pub struct Node {
     imports: Arc<Imports>,
     flight_addr: OnceLock<String>,
     disk: Option<Arc<WatchedDisk>>,
-    /// A commit of one round waits for its fsync on the caller's thread.
-    commits_inline: bool,
+    /// Where a commit of one round waits for its fsync.
+    commits: Way,
     is_stopping: AtomicBool,
 }
 
@@ -109,7 +107,7 @@ impl Node {
             imports: Arc::default(),
             flight_addr: OnceLock::new(),
             disk: None,
-            commits_inline: true,
+            commits: Way::HandedOver,
             is_stopping: AtomicBool::new(false),
         })
     }
@@ -121,7 +119,7 @@ impl Node {
 
     /// Lets a coordinator in this process give up on a commit whose fsync hangs. That costs a change of threads.
     pub fn with_cancellable_commits(self) -> Node {
-        Node { commits_inline: false, ..self }
+        Node { commits: Way::Apart, ..self }
     }
 
     /// As `NodeControl::disk_health`.
@@ -166,10 +164,18 @@ impl Node {
     }
 
     async fn stage_rows(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<CommitSeq> {
-        let (here, resolver) = (!self.store.may_wait(&writes), Arc::clone(&self.resolver));
+        let (way, resolver) = (self.way_of(&writes), Arc::clone(&self.resolver));
         let stage =
             move |store: &Store| stage(store, &*resolver, txn, sub, continues, writes).map(|()| store.predecessor(txn));
-        if here { self.stored_here(stage).await } else { self.stored(stage).await }
+        self.stored_by(way, stage).await
+    }
+
+    fn way_of(&self, writes: &[ChunkWrite]) -> Way {
+        match self.store.are_brief(writes) {
+            true => Way::InPlace,
+            false if self.store.may_wait(writes) => Way::Apart,
+            false => Way::HandedOver,
+        }
     }
 
     /// Runs a call of the store on a thread that may block. A caller that goes away does not stop it.
@@ -181,18 +187,28 @@ impl Node {
         blocking(move || call(&store)).await
     }
 
-    /// As `stored`, but on this thread, which others leave meanwhile: going to another one and back takes longer than a small
-    /// write, and as long as an fsync. For calls whose caller has nothing else to do.
-    async fn stored_here<T: Send + 'static>(
+    async fn stored_by<T: Send + 'static>(
         &self,
+        way: Way,
         call: impl FnOnce(&Store) -> Result<T, StorageError> + Send + 'static,
     ) -> Result<T> {
-        if Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
+        if way == Way::Apart || Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
             return self.stored(call).await;
         }
-        let called = catch_unwind(AssertUnwindSafe(|| block_in_place(|| call(&self.store))));
-        called.map_err(|_| Error::internal("a call of the store stopped in a panic"))?.map_err(Error::from)
+        let called = in_place::run(|| in_place::blocking_if(way == Way::HandedOver, || call(&self.store)));
+        called.ok_or_else(|| Error::internal("a call of the store stopped in a panic"))?.map_err(Error::from)
     }
+}
+
+/// Where a call of the store runs. Going to another thread and back takes longer than a small write, and as long as an fsync.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Way {
+    /// On the caller's thread, which keeps its other tasks unless the call blocks.
+    InPlace,
+    /// On the caller's thread, whose other tasks go to another one.
+    HandedOver,
+    /// On a thread of its own, so that the caller can do something else, or give up.
+    Apart,
 }
 
 async fn blocking<T: Send + 'static>(call: impl FnOnce() -> Result<T, StorageError> + Send + 'static) -> Result<T> {
@@ -271,20 +287,23 @@ impl NodeTransactions for Node {
 
     async fn change(&self, txn: TxnId, sub: SubTxn, continues: bool, write: ChunkWrite) -> Result<Option<Changed>> {
         METRICS.node_calls.add(1);
-        let (is_quick, resolver) = (!self.store.may_wait(std::slice::from_ref(&write)), Arc::clone(&self.resolver));
+        let (writes, resolver) = (std::slice::from_ref(&write), Arc::clone(&self.resolver));
+        let (is_quick, way) = (!self.store.may_wait(writes), self.way_of(writes));
         let change = move |store: &Store| change(store, &*resolver, txn, sub, continues, &write);
-        let changed = if is_quick { self.stored_here(change).await } else { self.stored(change).await };
-        Ok(changed?.map(|changed| Changed { is_quick, ..changed }))
+        Ok(self.stored_by(way, change).await?.map(|changed| Changed { is_quick, ..changed }))
     }
 
     async fn identify(&self, txn: TxnId, claims: Vec<ChunkWrite>) -> Result<Vec<Bytes>> {
         METRICS.node_calls.add(1);
-        self.stored_here(move |store| claims.iter().map(|claim| store.identify(txn, claim)).collect()).await
+        self.stored_by(self.way_of(&claims), move |store| {
+            claims.iter().map(|claim| store.identify(txn, claim)).collect()
+        })
+        .await
     }
 
     async fn check_unremoved(&self, txn: TxnId, rows: Vec<ChunkWrite>) -> Result<()> {
         METRICS.node_calls.add(1);
-        self.stored_here(move |store| store.check_unremoved(txn, &rows)).await
+        self.stored_by(self.way_of(&rows), move |store| store.check_unremoved(txn, &rows)).await
     }
 
     async fn staged(&self, txn: TxnId, replicas: Vec<ReplicaId>) -> Result<WriteStream> {
@@ -318,13 +337,13 @@ impl NodeTransactions for Node {
         let resolver = Arc::clone(&self.resolver);
         let step =
             move |store: &Store| step_all(store, &*resolver, vec![round]).pop().expect("each round has an outcome");
-        if self.commits_inline { self.stored_here(step).await } else { self.stored(step).await }
+        self.stored_by(self.commits, step).await
     }
 
     async fn commit(&self, txn: TxnId, seq: CommitSeq, mode: CommitMode) -> Result<()> {
         let commit = move |store: &Store| store.commit(txn, seq, mode);
         match mode {
-            CommitMode::OnePhase | CommitMode::Asynchronous if self.commits_inline => self.stored_here(commit).await,
+            CommitMode::OnePhase | CommitMode::Asynchronous => self.stored_by(self.commits, commit).await,
             // The caller of a prepared commit tells other participants at the same time.
             _ => self.stored(commit).await,
         }
@@ -332,7 +351,7 @@ impl NodeTransactions for Node {
 
     async fn step_all(&self, rounds: Vec<Round>) -> Vec<Result<bool>> {
         let (count, resolver) = (rounds.len(), Arc::clone(&self.resolver));
-        let outcomes = self.stored_here(move |store| Ok(step_all(store, &*resolver, rounds))).await;
+        let outcomes = self.stored_by(Way::HandedOver, move |store| Ok(step_all(store, &*resolver, rounds))).await;
         match outcomes {
             Ok(outcomes) => outcomes.into_iter().map(|outcome| outcome.map_err(Error::from)).collect(),
             Err(error) => vec![Err(error); count],
@@ -353,10 +372,8 @@ impl NodeQueries for Node {
     async fn execute(&self, fragment: FragmentRequest) -> Result<FragmentStream> {
         METRICS.node_calls.add(1);
         self.store.check_epoch(fragment.snapshot.epoch())?;
-        let chunks = fragment.scans.iter().flat_map(|scan| scan.chunks.iter().copied());
-        let is_brief = fragment.is_brief && self.store.has_in_memory(chunks);
         match fragment.shuffle.publishes {
-            None if is_brief => Ok(self.queries.start_brief(fragment)),
+            None if fragment.is_brief => Ok(self.queries.start_brief(fragment)),
             None => Ok(self.queries.start(fragment)),
             Some(_) => self.queries.publish(fragment).await,
         }

@@ -1,23 +1,73 @@
 //! Decoded plans that may be kept and run again.
 
 use arrow::datatypes::Schema;
+use datafusion::common::Result;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::execution::TaskContext;
 use datafusion::logical_expr::Volatility;
 use datafusion::physical_expr::ScalarFunctionExpr;
+use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use functions::casts::cast::TIME_CASTS;
 use functions::types::{Class, class};
 use semantics::plans::Plan;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+/// After an attempt in place was given up, so many runs go straight to the query threads.
+const SKIPPED_ATTEMPTS: u32 = 16;
+
+/// The plan of a fragment, as a node keeps it.
+pub struct Decoded {
+    plan: Plan,
+    pub(crate) is_lasting: bool,
+    has_subqueries: bool,
+    /// For all runs, if no operator needs the clock, the admission or the memory of its own.
+    pub(crate) context: Option<Arc<TaskContext>>,
+    is_light: bool,
+    skips_left: AtomicU32,
+}
+
+impl Decoded {
+    pub(crate) fn new(plan: Plan, is_light: bool, context: Option<Arc<TaskContext>>) -> Decoded {
+        let has_subqueries = matches!(plan.exists(|node| Ok(node.is::<ScalarSubqueryExec>())), Ok(true));
+        Decoded {
+            is_lasting: is_lasting(&plan, is_light),
+            has_subqueries,
+            plan,
+            context,
+            is_light,
+            skips_left: AtomicU32::new(0),
+        }
+    }
+
+    /// What one run binds.
+    pub(crate) fn plan(&self) -> Result<Plan> {
+        let plan = Arc::clone(&self.plan);
+        if self.is_lasting && self.has_subqueries { parameter::with_own_results(plan) } else { Ok(plan) }
+    }
+
+    /// Asked once for each brief run.
+    pub fn begins_in_place(&self) -> bool {
+        self.is_light
+            && self.skips_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_err()
+    }
+
+    pub fn note_given_up(&self) {
+        self.skips_left.store(SKIPPED_ATTEMPTS, Ordering::Relaxed);
+    }
+}
 
 /// Whether a decoded plan is the same whenever it is decoded, and may be run several times at once.
-pub(crate) fn is_lasting(plan: &Plan) -> bool {
+fn is_lasting(plan: &Plan, is_light: bool) -> bool {
     let mut lasting = true;
     let look = plan.apply(|node| {
-        // Runs of one plan would share the results.
-        lasting &= !node.is::<ScalarSubqueryExec>();
+        // Each run needs its own results, and other operators may not bear a new filter below them.
+        lasting &= is_light || !node.is::<ScalarSubqueryExec>();
         let input = node.children().first().map(|child| child.schema());
         node.apply_expressions(&mut |expr| {
             expr.apply(|part| {
+                lasting &= !part.is::<ScalarSubqueryExpr>() || matches!(node.name(), "FilterExec" | "ProjectionExec");
                 if let Some(call) = part.downcast_ref::<ScalarFunctionExpr>() {
                     lasting &= !may_read_clock(call, input.as_deref());
                 }
@@ -48,14 +98,13 @@ mod tests {
     use datafusion::physical_plan::projection::{ProjectionExec, ProjectionExpr};
     use functions::types::TIMESTAMP;
     use semantics::registry::FUNCTIONS;
-    use std::sync::Arc;
 
     #[test]
-    fn a_plan_with_results_of_subqueries_is_not_kept() {
+    fn a_heavy_plan_with_results_of_subqueries_is_not_kept() {
         let empty: Plan = Arc::new(EmptyExec::new(Arc::new(Schema::empty())));
-        assert!(is_lasting(&empty));
+        assert!(is_lasting(&empty, false));
         let subqueries = ScalarSubqueryExec::new(empty, Vec::new(), ScalarSubqueryResults::new(0));
-        assert!(!is_lasting(&(Arc::new(subqueries) as _)));
+        assert!(!is_lasting(&(Arc::new(subqueries) as _), false));
     }
 
     #[test]
@@ -65,6 +114,6 @@ mod tests {
         let expr = Arc::new(ScalarFunctionExpr::try_new(age, vec![born], &schema, Arc::default()).unwrap());
         let columns = vec![ProjectionExpr { expr, alias: "age".to_owned() }];
         let ages = ProjectionExec::try_new(columns, Arc::new(EmptyExec::new(schema))).unwrap();
-        assert!(!is_lasting(&(Arc::new(ages) as _)));
+        assert!(!is_lasting(&(Arc::new(ages) as _), true));
     }
 }

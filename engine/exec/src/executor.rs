@@ -1,6 +1,6 @@
 //! Runs fragments on a node: decode, bind, execute, stream.
 
-use super::decoded::{Decoded, is_lasting};
+use super::decoded::Decoded;
 use super::metrics::fragment_metrics;
 use crate::bind::bind;
 use crate::fragment::codec;
@@ -188,8 +188,15 @@ impl Executor {
                 (task(config, &runtime, self.scheduling(admission)), reports.boxed())
             }
         };
-        let plan = bind(&decoded.plan, request, &self.store, &self.clock, admission, &self.published)
-            .map_err(from_datafusion)?;
+        let plan = bind(
+            &decoded.plan().map_err(from_datafusion)?,
+            request,
+            &self.store,
+            &self.clock,
+            admission,
+            &self.published,
+        )
+        .map_err(from_datafusion)?;
         let plan = runnable(plan, request.shortcuts).map_err(from_datafusion)?;
         let mut kept = None;
         let batches = match request.shuffle.publishes {
@@ -275,7 +282,7 @@ impl Executor {
         let context =
             (is_light && only_streams(&plan)).then(|| task(config(&settings), &runtime, self.scheduling(None)));
         let decoded = Arc::new(Decoded::new(plan, is_light, context));
-        if let Some(key) = key.filter(|_| is_lasting(&decoded.plan)) {
+        if let Some(key) = key.filter(|_| decoded.is_lasting) {
             self.decoded.put(key, Arc::clone(&decoded));
         }
         Ok(decoded)

@@ -1,26 +1,29 @@
-//! Light plans: those whose time is in proportion to the rows that they read, whatever the values are, and that wait for nothing
-//! but their scans. A scan gives way after a millisecond or two, so such a plan may begin on a thread that serves connections.
+//! Light plans: those that may begin in place (`proto::in_place`), because no step of theirs takes long unannounced. Scans and joins
+//! give way after a millisecond or two, and the time of their functions follows from the size of the arguments.
 //!
-//! Past runs cannot tell this: the next pattern, or the next row of a join, may take seconds.
+//! Past runs cannot tell this: the next pattern, or the next count of `repeat`, may take seconds.
 
-use crate::fragment::scan::ChunkScan;
-use crate::store::ADDRESSES;
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::tree_node::TreeNodeRecursion;
-use datafusion::logical_expr::{Operator, Volatility};
+use datafusion::logical_expr::{JoinType, Operator, Volatility};
 use datafusion::physical_expr::expressions::{
     BinaryExpr, CaseExpr, CastExpr, Column, DynamicFilterPhysicalExpr, InListExpr, IsNotNullExpr, IsNullExpr,
     NegativeExpr, NotExpr,
 };
+use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_plan::aggregates::AggregateExec;
+use datafusion::physical_plan::joins::HashJoinExec;
 use functions::scalar::Function;
 use lowering::lazy;
 use parameter::is_constant;
+use samples::SeriesExec;
 use semantics::plans::Plan;
 use std::sync::Arc;
 
-const OPERATORS: [&str; 11] = [
+/// They hold no more than a batch.
+const STREAMING: [&str; 9] = [
+    "ChunkScan",
     "CoalescePartitionsExec",
     "CooperativeExec",
     "EmptyExec",
@@ -29,35 +32,67 @@ const OPERATORS: [&str; 11] = [
     "LocalLimitExec",
     "PlaceholderRowExec",
     "ProjectionExec",
+];
+const HOLDING: [&str; 9] = [
+    "CollectedExec",
+    "DataSourceExec",
+    "HashJoinExec",
+    "RemoteExec",
+    "RowsScan",
+    "ScalarSubqueryExec",
     "SortExec",
     "SortExec(TopK)",
     "SortPreservingMergeExec",
 ];
 const AGGREGATES: [&str; 5] = ["avg", "count", "max", "min", "sum"];
+/// They are quick for any short arguments. `Function` looks at the lengths.
+const FUNCTIONS: &str = "abs array_length array_subscript canonical_form cast_bool cast_decimal cast_float4 cast_float8 cast_int2 cast_int4
+    cast_int8 cast_numeric cast_text ceil check_length column_type concat concat_ws date_part date_trunc enum_key extract floor
+    greatest_number identity initcap json_get json_get_text jsonb_contains jsonb_exists jsonb_get jsonb_get_path jsonb_get_path_text
+    jsonb_get_text least_number length lower numeric_add numeric_div numeric_mul numeric_neg numeric_sub round sign substr text_concat
+    series_matches time_bucket timezone trim_scale trunc upper without_blanks";
 
 /// For a plan whose scans are not bound yet.
 pub fn is_light(plan: &Plan) -> bool {
-    let is_listed = if let Some(scan) = plan.downcast_ref::<ChunkScan>() {
-        !scan.columns.iter().any(|column| ADDRESSES.contains(&column.id))
-    } else if let Some(aggregate) = plan.downcast_ref::<AggregateExec>() {
-        aggregate.group_expr().is_single()
-            && aggregate.aggr_expr().iter().all(|call| AGGREGATES.contains(&call.fun().name()))
-    } else {
-        OPERATORS.contains(&plan.name())
+    let is_listed = match plan.downcast_ref::<AggregateExec>() {
+        Some(aggregate) => {
+            aggregate.group_expr().is_single()
+                && aggregate.aggr_expr().iter().all(|call| AGGREGATES.contains(&call.fun().name()))
+        }
+        // A listing may look at the whole delta in one step.
+        None if let Some(series) = plan.downcast_ref::<SeriesExec>() => !series.mode.is_newest_only,
+        None => STREAMING.contains(&plan.name()) || HOLDING.contains(&plan.name()),
     };
-    // Further streams would be tasks of their own, which stay on the threads where they begin.
-    if !is_listed || plan.properties().partitioning.partition_count() > 1 {
-        return false;
+    // Further streams would be tasks of their own.
+    is_listed
+        && plan.properties().partitioning.partition_count() == 1
+        && has_light_exprs(plan)
+        && plan.children().into_iter().all(is_light)
+}
+
+/// Whether it needs no memory of its query.
+pub(crate) fn only_streams(plan: &Plan) -> bool {
+    STREAMING.contains(&plan.name()) && plan.children().into_iter().all(only_streams)
+}
+
+fn has_light_exprs(plan: &Plan) -> bool {
+    if let Some(join) = plan.downcast_ref::<HashJoinExec>() {
+        let (left, right) = (join.left().schema(), join.right().schema());
+        // Any other join may look at millions of pairs between two batches.
+        let emits_pairs = matches!(join.join_type(), JoinType::Inner | JoinType::Left | JoinType::Right);
+        return emits_pairs
+            && join.filter().is_none()
+            && join.on().iter().all(|keys| is_light_expr(&keys.0, &left) && is_light_expr(&keys.1, &right));
     }
-    plan.children().into_iter().all(|input| {
+    plan.children().first().is_none_or(|input| {
         let walk = plan.apply_expressions(&mut |expr| {
             Ok(if is_light_expr(expr, &input.schema()) { TreeNodeRecursion::Continue } else { TreeNodeRecursion::Stop })
         });
-        matches!(walk, Ok(TreeNodeRecursion::Continue)) && is_light(input)
+        matches!(walk, Ok(TreeNodeRecursion::Continue))
     })
 }
 
-/// Whether it only compares, chooses, and computes with values of a fixed width. Such an expression does not read the clock.
+/// A light expression does not read the clock.
 pub(crate) fn is_light_expr(expr: &Arc<dyn PhysicalExpr>, input: &Schema) -> bool {
     use Operator::{And, Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq, Or};
     let expr = lazy::original(expr);
@@ -69,7 +104,7 @@ pub(crate) fn is_light_expr(expr: &Arc<dyn PhysicalExpr>, input: &Schema) -> boo
         // A user's routine may loop.
         call.fun().inner().is::<Function>()
             && call.fun().signature().volatility == Volatility::Immutable
-            && has_fixed_widths()
+            && (FUNCTIONS.split_whitespace().any(|name| name == call.name()) || has_fixed_widths())
     } else if let Some(binary) = expr.downcast_ref::<BinaryExpr>() {
         matches!(binary.op(), And | Or | Eq | NotEq | Lt | LtEq | Gt | GtEq | IsDistinctFrom | IsNotDistinctFrom)
             || has_fixed_widths()
@@ -84,6 +119,7 @@ pub(crate) fn is_light_expr(expr: &Arc<dyn PhysicalExpr>, input: &Schema) -> boo
             || expr.is::<IsNullExpr>()
             || expr.is::<NegativeExpr>()
             || expr.is::<NotExpr>()
+            || expr.is::<ScalarSubqueryExpr>()
     };
     is_listed && expr.children().into_iter().all(|part| is_light_expr(part, input))
 }

@@ -8,6 +8,12 @@ use types::{ColumnBuilder, Datum, PgType, TimeContext};
 /// # Errors
 /// What PostgreSQL gives for a text that is no value of the type.
 pub fn parse_scalar(ty: &PgType, text: &str, context: &TimeContext) -> Result<ScalarValue> {
+    // Most keys need no column.
+    match ty {
+        PgType::Int4 if let Ok(value) = text.parse::<i32>() => return Ok(value.into()),
+        PgType::Int8 if let Ok(value) = text.parse::<i64>() => return Ok(value.into()),
+        _ => {}
+    }
     let mut builder = ColumnBuilder::new(ty, *context, 1);
     builder.append_text(text.as_bytes())?;
     only_value(builder)

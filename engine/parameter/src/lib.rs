@@ -12,13 +12,16 @@ use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, new_null_array};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, TimeUnit};
 use bytes::Bytes;
 use datafusion::common::metadata::FieldMetadata;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{DataFusionError, Result, ScalarValue};
 use datafusion::logical_expr::ColumnarValue;
+use datafusion::logical_expr::physical_planning_context::ScalarSubqueryResults;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{InListExpr, Literal};
+use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
 use datafusion::physical_plan::projection::{ProjectionExec, ProjectionExpr};
+use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
 use functions::error::raise;
 use proto::{Error, Scalar, ipc};
@@ -36,6 +39,14 @@ type Leaf<'a> = dyn FnMut(&Plan) -> Result<Option<Plan>> + 'a;
 /// Whether it has one value for all rows, which is known before the first is read.
 pub fn is_constant(expr: &Expr) -> bool {
     expr.is::<Literal>() || expr.is::<Slot>()
+}
+
+/// The value of such an expression in one run.
+pub fn constant(expr: &Expr, values: &dyn Values) -> Option<ScalarValue> {
+    match expr.downcast_ref::<Slot>() {
+        Some(slot) => values.value(slot.number, slot.field.data_type()).ok(),
+        None => Some(expr.downcast_ref::<Literal>()?.value().clone()),
+    }
 }
 
 /// Whether the operator is a projection with slots.
@@ -104,7 +115,33 @@ pub fn instance_by(plan: &Plan, own: &dyn Fn(Plan) -> Result<Plan>, leaf: &mut L
         return Ok(other);
     }
     let children = children.into_iter().map(|child| instance_by(child, own, leaf)).collect::<Result<Vec<_>>>()?;
-    own(replace_children_if_necessary(Arc::clone(plan), children)?.reset_state()?)
+    let copy = replace_children_if_necessary(Arc::clone(plan), children)?;
+    // These have no state but their metrics, which a copy does not share.
+    let is_fresh = !Arc::ptr_eq(&copy, plan) && (copy.is::<FilterExec>() || copy.is::<ProjectionExec>());
+    own(if is_fresh { copy } else { copy.reset_state()? })
+}
+
+/// Gives the scalar sub-queries of a copy their own place for their results: `reset_state` keeps the original's. Only filters and
+/// projections may read them.
+pub fn with_own_results(plan: Plan) -> Result<Plan> {
+    let own = plan.transform_up(|node| {
+        let Some(level) = node.downcast_ref::<ScalarSubqueryExec>() else { return Ok(Transformed::no(node)) };
+        let results = ScalarSubqueryResults::new(level.subqueries().len());
+        let reader = |part: &Arc<dyn PhysicalExpr>| {
+            let old = part.downcast_ref::<ScalarSubqueryExpr>();
+            let Some(old) = old.filter(|old| ScalarSubqueryResults::ptr_eq(old.results(), level.results())) else {
+                return Ok(None);
+            };
+            let field = part.return_field(&node.schema())?;
+            let (ty, metadata) = (field.data_type().clone(), metadata_of(&field));
+            let new =
+                ScalarSubqueryExpr::new_with_metadata(ty, field.is_nullable(), metadata, old.index(), results.clone());
+            Ok(Some(Arc::new(new) as _))
+        };
+        let input = Arc::clone(level.input()).transform_up(|node| replaced_in(node, &reader)).data()?;
+        Ok(Transformed::yes(Arc::new(ScalarSubqueryExec::new(input, level.subqueries().to_vec(), results)) as Plan))
+    });
+    own.data()
 }
 
 /// `expr` with values in its slots.

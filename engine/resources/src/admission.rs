@@ -15,7 +15,7 @@
 
 use parking_lot::Mutex;
 use proto::budget::Pressure;
-use proto::{Clock, Error, Result, SqlState};
+use proto::{Clock, Error, Result, SqlState, in_place};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -124,6 +124,11 @@ impl Admission {
     /// # Errors
     /// `CONFIGURATION_LIMIT_EXCEEDED` when too many wait.
     pub async fn step(&self) -> Result<()> {
+        let has_overstayed = in_place::is_active() && self.state.lock().ran > in_place::TIME_MAX;
+        if has_overstayed {
+            // It goes on on the query threads.
+            tokio::task::yield_now().await;
+        }
         loop {
             let resumed = self.resumed.notified();
             match self.next() {

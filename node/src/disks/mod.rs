@@ -1,11 +1,12 @@
 //! Watches the disks under the directories of a process. Every fsync is timed (`timings`), and a thread writes a byte to the
-//! file `PROBE` twice a second, so that an idle disk is judged too. Reads are not timed.
+//! file `PROBE` twice a second, so that an idle disk is judged too. Reads are not timed. Every access counts as `blocking` for work in place.
 
 mod timings;
 
 use parking_lot::Mutex;
 use proto::Clock;
 use proto::health::DiskHealth;
+use proto::in_place::blocking;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -134,7 +135,7 @@ impl Timer {
     fn time(&self, bytes: u64, sync: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         let Disks { clock, timings } = &self.disks;
         let id = timings.lock().begin(self.disk, bytes, clock.elapsed());
-        let outcome = sync();
+        let outcome = blocking(sync);
         timings.lock().end(id, clock.elapsed());
         outcome
     }
@@ -142,31 +143,31 @@ impl Timer {
 
 impl Vfs for WatchedDisk {
     fn create(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
-        self.vfs.create(path).map(|file| self.timed(file))
+        blocking(|| self.vfs.create(path)).map(|file| self.timed(file))
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
-        self.vfs.open(path).map(|file| self.timed(file))
+        blocking(|| self.vfs.open(path)).map(|file| self.timed(file))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.vfs.rename(from, to)
+        blocking(|| self.vfs.rename(from, to))
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        self.vfs.remove(path)
+        blocking(|| self.vfs.remove(path))
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        self.vfs.list(dir)
+        blocking(|| self.vfs.list(dir))
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
-        self.vfs.exists(path)
+        blocking(|| self.vfs.exists(path))
     }
 
     fn create_dir(&self, dir: &Path) -> io::Result<()> {
-        self.vfs.create_dir(dir)
+        blocking(|| self.vfs.create_dir(dir))
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
@@ -174,11 +175,11 @@ impl Vfs for WatchedDisk {
     }
 
     fn space(&self, dir: &Path) -> io::Result<(u64, u64)> {
-        self.vfs.space(dir)
+        blocking(|| self.vfs.space(dir))
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DirLock>> {
-        self.vfs.lock(path)
+        blocking(|| self.vfs.lock(path))
     }
 }
 
@@ -190,20 +191,20 @@ struct TimedFile {
 
 impl VfsFile for TimedFile {
     fn len(&self) -> io::Result<u64> {
-        self.file.len()
+        blocking(|| self.file.len())
     }
 
     fn append(&self, parts: &[&[u8]]) -> io::Result<()> {
         self.unsynced_bytes.fetch_add(parts.iter().map(|part| part.len() as u64).sum(), Ordering::Relaxed);
-        self.file.append(parts)
+        blocking(|| self.file.append(parts))
     }
 
     fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<()> {
-        self.file.read_at(offset, buf)
+        blocking(|| self.file.read_at(offset, buf))
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {
-        self.file.truncate(len)
+        blocking(|| self.file.truncate(len))
     }
 
     fn sync(&self) -> io::Result<()> {

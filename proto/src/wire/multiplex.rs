@@ -139,13 +139,16 @@ impl Drop for CallStream {
     }
 }
 
-/// The calls that somebody still waits for. Each lets the tasks run that are ready: theirs leave with it.
+/// The calls that somebody still waits for. On a busy stream, each first lets the ready tasks run, so that their calls leave with it.
 fn outgoing(queued: mpsc::Receiver<Call>, callers: Arc<Mutex<Callers>>) -> impl Stream<Item = Call> + Send + 'static {
-    let together = stream::unfold(queued, |mut queued| async move {
+    let together = stream::unfold((queued, Arc::clone(&callers)), |(mut queued, callers)| async move {
         let mut calls = vec![queued.recv().await?];
-        tokio::task::yield_now().await;
+        let is_alone = callers.lock().waiting.len() == 1;
+        if !is_alone {
+            tokio::task::yield_now().await;
+        }
         calls.extend(std::iter::from_fn(|| queued.try_recv().ok()).take(CALLS_MAX));
-        Some((calls, queued))
+        Some((calls, (queued, callers)))
     });
     together.flat_map(move |mut calls| {
         let callers = callers.lock();
@@ -186,8 +189,8 @@ pub(super) fn serve(
     replies.buffer_unordered(CALLS_MAX).map(Ok).boxed()
 }
 
-/// Calls of the store may block their task, so they get one apart. Stages that came together share it: the first has the runtime
-/// move to another thread, which takes longer than a stage.
+/// Calls of the store may block their task, so they get one apart. Stages that came together share it, because a second task
+/// would wake another thread, which takes longer than a stage.
 fn started(node: &Arc<dyn DataNode>, calls: Vec<Call>) -> impl Stream<Item = BoxFuture<'static, CallReply>> + use<> {
     let (mut replies, mut stages) = (Vec::with_capacity(calls.len()), Vec::new());
     let is_alone = calls.len() == 1;

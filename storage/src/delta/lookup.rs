@@ -13,6 +13,9 @@ use std::sync::Arc;
 /// Looking a key up costs as much as a look at so many rows.
 const KEY_ROWS: usize = if cfg!(test) { 2 } else { 16 };
 
+/// Smaller blocks are filtered sooner than the key is hashed.
+const BLOCK_ROWS_MIN: usize = if cfg!(test) { 2 } else { 256 };
+
 pub(crate) struct KeyLookup {
     columns: Vec<ColumnId>,
     values: Vec<KeyList>,
@@ -39,7 +42,9 @@ impl KeyLookup {
 
     /// Whether to use it for these rows. An index of series serves as well, and needs less memory than new hashes.
     pub(super) fn pays(&self, rows: &DeltaRows) -> bool {
-        rows.indexed_column().is_none_or(|id| !self.columns.contains(&id)) || rows.key_hashes(&self.columns).is_some()
+        rows.len() >= BLOCK_ROWS_MIN
+            && (rows.indexed_column().is_none_or(|id| !self.columns.contains(&id))
+                || rows.key_hashes(&self.columns).is_some())
     }
 
     /// Positions of the rows, removed ones included. `None`: only a look at each row can tell.

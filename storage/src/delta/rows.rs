@@ -14,7 +14,7 @@ use arrow::datatypes::{DataType, Int64Type, Schema, SchemaRef, TimestampMicrosec
 use bytes::Bytes;
 use parking_lot::Mutex;
 use proto::data_node::FIELD_ID;
-use proto::{ChunkWrite, ColumnId, ColumnPredicate};
+use proto::{ChunkWrite, ColumnId, ColumnPredicate, in_place};
 use segment::{SEQ, comparable, storable};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -227,7 +227,7 @@ impl DeltaRows {
     pub(crate) fn key_rows(&self, key: &[ColumnId]) -> Result<Option<Arc<KeyRows>>> {
         let columns = key.iter().map(|id| Some(self.column(*id)?.plain())).collect::<Option<Vec<_>>>();
         let Some(columns) = columns else { return Ok(None) };
-        let rows = KeyRows::new(columns)?;
+        let rows = in_place::blocking_if(self.len() > super::SMALL_ROWS as usize, || KeyRows::new(columns))?;
         let mut keys = self.keys.lock();
         keys.retain(|(other, _)| other != key);
         keys.push((key.to_vec(), rows.shared_hashes()));

@@ -11,7 +11,7 @@ use super::{Core, Store};
 use crate::deletes::{Part, Removal};
 use crate::error::{Result, StorageError};
 use parking_lot::MutexGuard;
-use proto::{ChunkWrite, CommitSeq, ReplicaId, SubTxn, TxnId};
+use proto::{ChunkWrite, CommitSeq, ReplicaId, SubTxn, TxnId, in_place};
 use roaring::RoaringBitmap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -113,7 +113,8 @@ impl Core {
             assert_ne!(holder, Some(txn), "no transaction waits for itself");
             let wait_max = if holder.is_some() { self.options.holder_wait_max } else { self.options.lock_wait_max };
             let left = wait_max.saturating_sub(self.clock.elapsed().saturating_sub(since));
-            let timed_out = left == Duration::ZERO || self.changed.wait_for(state, left).timed_out();
+            let timed_out =
+                left == Duration::ZERO || in_place::blocking(|| self.changed.wait_for(state, left)).timed_out();
             self.check()?;
             if timed_out {
                 return match look(state)? {

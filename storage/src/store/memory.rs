@@ -12,6 +12,7 @@ use super::{Core, StoreOptions};
 use crate::error::{Result, StorageError};
 use parking_lot::MutexGuard;
 use proto::TxnId;
+use proto::in_place;
 use std::time::Duration;
 
 /// The parts of the write memory: a transaction's share, the room of small transactions, and the size of a small one.
@@ -97,7 +98,9 @@ impl Core {
     /// Gives sealing some time if it is behind.
     pub(super) fn delay_write(&self) {
         let delay = DELAY_MAX.min(self.options.stage_wait_max);
-        self.changed.wait_while_for(&mut self.state.lock(), |state| state.memory.is_behind, delay);
+        in_place::blocking(|| {
+            self.changed.wait_while_for(&mut self.state.lock(), |state| state.memory.is_behind, delay)
+        });
     }
 
     /// Counts `bytes` more as used, once there is room.
@@ -108,11 +111,11 @@ impl Core {
         let is_far_over = |entry: &Txn| entry.spillable_bytes() > 2 * self.share_bytes();
         let own = |state: &State| state.txns.get(&txn).is_some_and(is_far_over).then_some(txn);
         let mut state = self.state.lock();
-        while own(&state).is_some() && MutexGuard::unlocked(&mut state, || self.spill(own))? {}
+        while own(&state).is_some() && MutexGuard::unlocked(&mut state, || in_place::blocking(|| self.spill(own)))? {}
         let txn_bytes = bytes + state.txns.get(&txn).map_or(0, |entry| entry.bytes);
         if !self.has_room(&state, Some(txn), txn_bytes) {
             state.memory.waiters.push(txn);
-            let waited = self.wait_for_room(&mut state, txn, txn_bytes);
+            let waited = in_place::blocking(|| self.wait_for_room(&mut state, txn, txn_bytes));
             let at = state.memory.waiters.iter().position(|waiter| *waiter == txn).expect("it was added above");
             state.memory.waiters.remove(at);
             self.changed.notify_all();

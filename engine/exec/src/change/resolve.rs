@@ -16,7 +16,7 @@ use proto::footprint::bytes_of;
 use proto::ipc::encode_body;
 use proto::{
     ChunkWrite, ColumnId, ColumnPredicate, OwnChanges, PredicateKind, QueryId, ReplicaId, Resolved, Scalar, Shortcut,
-    Shortcuts, TxnId, WriteKind,
+    Shortcuts, TxnId, WriteKind, in_place,
 };
 use std::cell::LazyCell;
 use std::sync::Arc;
@@ -47,7 +47,7 @@ struct Compiled {
 /// One expression.
 enum Computation {
     Kept(Ready),
-    /// It may read the clock of its statement.
+    /// It may read the clock of its statement, or take long.
     EachRun(Evaluator),
 }
 
@@ -72,7 +72,9 @@ impl Resolver {
             let input = |at: usize| Ok(Arc::clone(if at < width { &row[at] } else { &values[at - width] }));
             let values = computations.iter().map(|computation| match computation {
                 Computation::Kept(ready) => ready.evaluate(input, 1).ok()?.pop(),
-                Computation::EachRun(evaluator) => evaluator.ready(&around).ok()?.evaluate(input, 1).ok()?.pop(),
+                Computation::EachRun(evaluator) => {
+                    in_place::blocking(|| evaluator.ready(&around).ok()?.evaluate(input, 1).ok()?.pop())
+                }
             });
             values.collect::<Option<Vec<_>>>()
         };
@@ -117,7 +119,8 @@ impl Resolver {
         if let Some(compiled) = self.compiled.get(&key) {
             return Some(compiled);
         }
-        let compiled = Arc::new(Compiled::new(serde_json::from_str(request.program).ok()?, settings).ok()?);
+        let compiled =
+            Arc::new(in_place::blocking(|| Compiled::new(serde_json::from_str(request.program).ok()?, settings).ok())?);
         self.compiled.put(key, Arc::clone(&compiled));
         Some(compiled)
     }

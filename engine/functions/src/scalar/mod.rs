@@ -24,7 +24,8 @@ use datafusion::logical_expr::{
     ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
 use order::Order;
-use proto::{Error, SqlState};
+use proto::footprint::array_bytes;
+use proto::{Error, SqlState, in_place};
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use types::{PgType, Styles, TimeZone, Zone};
@@ -109,6 +110,16 @@ impl Call<'_> {
         let combine = |left, right| combine(left, right).ok_or(ArrowError::DivideByZero);
         let results = try_binary::<_, _, _, R>(left.as_primitive::<A>(), right.as_primitive::<B>(), combine);
         Ok(Arc::new(results.map_err(|_| raise(error()))?.with_data_type(self.result.clone())))
+    }
+
+    /// Whether its arguments of varying length are too much for work in place.
+    fn is_large(&self) -> bool {
+        const BYTES_MAX: usize = 16 << 10;
+        let bytes = self.args.iter().filter(|arg| !arg.data_type().is_primitive()).map(|arg| match arg {
+            ColumnarValue::Array(array) => array_bytes(array.as_ref()),
+            ColumnarValue::Scalar(value) => value.size().saturating_sub(size_of_val(value)) * self.rows,
+        });
+        bytes.sum::<usize>() > BYTES_MAX
     }
 
     /// The session's zone.
@@ -367,7 +378,7 @@ impl ScalarUDFImpl for Function {
         let types = if self.typed { types_in(args.args.pop())? } else { Vec::new() };
         let result = args.return_field.data_type();
         let call = Call { args: &args.args, rows, types: &types, result, config: &args.config_options };
-        let array = self.evaluated(&call)?;
+        let array = in_place::blocking_if(in_place::is_active() && call.is_large(), || self.evaluated(&call))?;
         // The operators of floats see to this in the pass that looks for overflows.
         let array = if self.operator.is_some() { array } else { crate::columns::unsigned_nans(array) };
         assert!(array.len() == rows, "{}: one result per row", self.name);

@@ -15,7 +15,7 @@ use arrow::array::{AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Field, Int64Type};
 use parking_lot::Mutex;
 use proto::data_node::KEY_LABEL;
-use proto::{ColumnId, CommitSeq, ScanTally, TxnId, UniqueKey};
+use proto::{ColumnId, CommitSeq, ScanTally, TxnId, UniqueKey, in_place};
 use segment::projection::{Projection, ScanColumn};
 use segment::{READ_ROWS, Segment, SegmentScan, Selection, selected};
 use std::cell::{LazyCell, OnceCell};
@@ -178,7 +178,9 @@ impl Core {
             probe.compared.insert(Arc::as_ptr(&rows), (rows, matches));
         }
         if !segments.is_empty() {
-            let searched = self.search_segments(write, &segments, &deletes, &indexes.unwrap_or_default(), probe);
+            let searched = in_place::blocking_if(write.rows.len() > 1, || {
+                self.search_segments(write, &segments, &deletes, &indexes.unwrap_or_default(), probe)
+            });
             searched.inspect_err(|error| self.note_damage(write.chunk, error))?;
             probe.searched.extend(segments.iter().map(|segment| segment.record.number));
             probe.searched.sort_unstable();
@@ -194,7 +196,7 @@ impl Core {
         indexes: &Mutex<KeyIndexes>,
         probe: &mut Probe,
     ) -> Result<()> {
-        let mut indexes = indexes.lock();
+        let mut indexes = in_place::lock(indexes);
         let index = indexes.entry((write.chunk, probe.key.columns.clone(), probe.rows()?.types())).or_default();
         let candidates = match segments.iter().any(|segment| index.covered.contains(&segment.record.number)) {
             true => index.find(self, probe.rows()?.hashes())?,

@@ -7,7 +7,7 @@ use crate::store::private_segment::PrivateSegment;
 use crate::store::state::State;
 use crate::store::{Core, ScanRequest, Store};
 use parking_lot::MutexGuard;
-use proto::{ColumnId, CommitSeq, ReplicaId, TxnId};
+use proto::{ColumnId, CommitSeq, ReplicaId, TxnId, in_place};
 use segment::Segment;
 use segment::projection::Projection;
 use std::sync::Arc;
@@ -26,11 +26,6 @@ impl Store {
     /// Whether a scan for addresses may have to wait for rows on their way into another segment.
     pub fn moves_rows(&self) -> bool {
         self.core.moves.load(Ordering::SeqCst) > 0
-    }
-
-    /// Whether a scan of these chunks would need neither the disk nor a lock that somebody holds now. It never waits.
-    pub fn has_in_memory(&self, mut chunks: impl Iterator<Item = ReplicaId>) -> bool {
-        self.core.state.try_lock().is_some_and(|state| chunks.all(|chunk| state.all_segments(chunk).next().is_none()))
     }
 
     /// Between which times the rows lie that a scan of the chunk may return, both ends included; when there are none, the
@@ -114,7 +109,7 @@ impl Core {
         while state.chunks.get(&id).is_some_and(|chunk| chunk.moves()) {
             let left = self.options.lock_wait_max.saturating_sub(self.clock.elapsed().saturating_sub(since));
             // Who waited in vain gets addresses that may be outdated when they are used, and is told so then.
-            if left == Duration::ZERO || self.changed.wait_for(state, left).timed_out() {
+            if left == Duration::ZERO || in_place::blocking(|| self.changed.wait_for(state, left)).timed_out() {
                 break;
             }
             self.check()?;

@@ -79,6 +79,8 @@ pub(super) fn options() -> StoreOptions {
         background: false,
         reserve_bytes: 0,
         log_segment_bytes_max: 8 << 10,
+        // A fault strikes the call that a test has set it for.
+        log_buffer_bytes: 0,
         stage_wait_max: Duration::ZERO,
         lock_wait_max: Duration::ZERO,
         ..Default::default()

@@ -6,6 +6,7 @@
 //! - A record is durable once `sync` of its `Lsn` returned; one fsync serves all who wait (group commit).
 //! - After a failed write or fsync the log is poisoned: every call fails, nothing is retried. The one exception is a
 //!   full disk: the part written is cut off again, and only if that fails too is the log poisoned.
+//! - Buffered records reach the file before any later one. They stay buffered while the disk is full.
 //! - One thread at a time is inside fsync: of two, the operating system may tell only one of an error.
 //! - A file is synced before the next one is made; `recover` rests on it. The bytes: see `record`.
 
@@ -18,8 +19,8 @@ use crate::Lsn;
 use crate::error::{Result, SYNC, StorageError};
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex, MutexGuard};
-use proto::failpoint;
 use proto::metrics::METRICS;
+use proto::{failpoint, in_place};
 use record::{FILE_HEADER_BYTES, FileHeader};
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -65,6 +66,8 @@ struct State {
     /// Starts of all files, oldest first.
     files: VecDeque<u64>,
     end: u64,
+    /// The last records before `end`, which are not in the file yet.
+    buffer: Vec<u8>,
     /// Everything before it is durable.
     synced: u64,
     /// `header_crc` of the last record.
@@ -104,25 +107,34 @@ impl Log {
     /// # Errors
     /// A full disk (nothing was added), a record beyond `RECORD_BYTES_MAX`, or a poisoned log.
     pub fn append(&self, parts: &[&[u8]]) -> Result<Lsn, StorageError> {
+        self.append_buffered(parts, 0)
+    }
+
+    /// As `append`, but up to `buffer_bytes` of such records stay in memory until the next write or their `sync`. They are lost with the
+    /// process, and a full disk is reported to that later call.
+    ///
+    /// # Errors
+    /// As `append`.
+    pub fn append_buffered(&self, parts: &[&[u8]], buffer_bytes: usize) -> Result<Lsn, StorageError> {
         let bytes = parts.iter().map(|part| part.len()).sum::<usize>();
         assert!(bytes > 0, "an empty record is a mark");
         if bytes > RECORD_BYTES_MAX {
             return Err(StorageError::RecordTooLong { bytes, max: RECORD_BYTES_MAX });
         }
-        self.write(parts)
+        self.write(parts, buffer_bytes)
     }
 
     /// Adds a record that nobody visits, durable on return: it proves that all before it was durable.
     pub fn mark(&self) -> Result<(), StorageError> {
         self.sync(self.end())?;
-        let lsn = self.write(&[])?;
+        let lsn = self.write(&[], 0)?;
         self.sync(lsn)
     }
 
     /// Blocks until the record at `lsn` and all before it are durable.
     ///
     /// # Errors
-    /// The failed fsync, which poisons the log: whether the record is durable is then unknown.
+    /// The failed fsync, which poisons the log: whether the record is durable is then unknown. A full disk, if it is still buffered.
     pub fn sync(&self, lsn: Lsn) -> Result<(), StorageError> {
         let mut state = self.state.lock();
         let wanted = lsn.0.saturating_add(1).min(state.end);
@@ -135,7 +147,10 @@ impl Log {
                 self.sync_ended.wait(&mut state);
                 continue;
             }
-            let (target, file) = (state.end, Arc::clone(&state.file));
+            if state.written() < wanted {
+                self.flush(&mut state, &[])?;
+            }
+            let (target, file) = (state.written(), Arc::clone(&state.file));
             state.syncing = true;
             let outcome = MutexGuard::unlocked(&mut state, || file.sync());
             state.syncing = false;
@@ -185,8 +200,8 @@ impl Log {
         Ok(())
     }
 
-    fn write(&self, parts: &[&[u8]]) -> Result<Lsn, StorageError> {
-        let mut state = self.state.lock();
+    fn write(&self, parts: &[&[u8]], buffer_bytes: usize) -> Result<Lsn, StorageError> {
+        let mut state = in_place::lock(&self.state);
         let framed = record::framed_len(parts.iter().map(|part| part.len()).sum());
         loop {
             state.check()?;
@@ -195,8 +210,8 @@ impl Log {
                 break;
             }
             match state.syncing {
-                true => self.sync_ended.wait(&mut state),
-                false => self.rotate(&mut state)?,
+                true => in_place::blocking(|| self.sync_ended.wait(&mut state)),
+                false => in_place::blocking(|| self.rotate(&mut state))?,
             }
         }
         let lsn = state.end;
@@ -208,11 +223,12 @@ impl Log {
         if failpoint::is_next("r2") {
             // Half of the record reaches the file, as when the machine stops in the middle.
             let torn = whole.concat();
-            state.file.append(&[&torn[..torn.len() / 2]]).ok();
+            state.file.append(&[&state.buffer[..], &torn[..torn.len() / 2]]).ok();
         }
         failpoint::pass("r2");
-        if let Err(source) = state.file.append(&whole) {
-            return Err(self.undo_write(&mut state, source));
+        match state.buffer.len() + framed as usize <= buffer_bytes {
+            true => whole.iter().for_each(|part| state.buffer.extend_from_slice(part)),
+            false => in_place::blocking(|| self.flush(&mut state, &whole))?,
         }
         METRICS.log_bytes.add(framed);
         state.end += framed;
@@ -221,12 +237,21 @@ impl Log {
         Ok(Lsn(lsn))
     }
 
+    /// Writes the buffer, and `more` after it.
+    fn flush(&self, state: &mut State, more: &[&[u8]]) -> Result<(), StorageError> {
+        let parts = std::iter::once(&state.buffer[..]).chain(more.iter().copied()).collect::<Vec<_>>();
+        let appended = state.file.append(&parts);
+        appended.map_err(|source| self.undo_write(state, source))?;
+        state.buffer.clear();
+        Ok(())
+    }
+
     /// After a failed append: a full disk is survived if the file can be cut to what it was.
     fn undo_write(&self, state: &mut State, source: std::io::Error) -> StorageError {
         let file_start = *state.files.back().expect("a log has a file");
         let path = self.dir.join(file_name(file_start));
         let error = StorageError::Io { action: "write", path, source };
-        if error.is_disk_full() && state.file.truncate(state.end - file_start).is_ok() {
+        if error.is_disk_full() && state.file.truncate(state.written() - file_start).is_ok() {
             return error;
         }
         state.poison = Some(error.to_string());
@@ -235,6 +260,9 @@ impl Log {
 
     /// While no thread is inside fsync.
     fn rotate(&self, state: &mut State) -> Result<(), StorageError> {
+        if !state.buffer.is_empty() {
+            self.flush(state, &[])?;
+        }
         if state.synced < state.end {
             state.file.sync().map_err(|source| self.poison(state, SYNC, source))?;
             state.synced = state.end;
@@ -277,6 +305,11 @@ impl Log {
 }
 
 impl State {
+    /// Where the last file ends.
+    fn written(&self) -> u64 {
+        self.end - self.buffer.len() as u64
+    }
+
     fn check(&self) -> Result<(), StorageError> {
         self.poison.as_ref().map_or(Ok(()), |reason| Err(StorageError::Poisoned(reason.clone())))
     }

@@ -60,7 +60,7 @@ pub(super) fn open(vfs: Arc<dyn Vfs>, dir: &Path, options: LogOptions, visit: Vi
         }
     };
     vfs.sync_dir(dir).map_err(StorageError::io(SYNC, dir))?;
-    let state = State { file, files, end, synced: end, chain, syncing: false, poison: None };
+    let state = State { file, files, end, buffer: Vec::new(), synced: end, chain, syncing: false, poison: None };
     Ok(Log {
         vfs,
         dir: dir.to_owned(),

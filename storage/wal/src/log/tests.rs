@@ -31,6 +31,37 @@ fn last_file(vfs: &SimVfs) -> PathBuf {
 }
 
 #[test]
+fn buffered_records_keep_their_order_through_full_disks_and_new_files() {
+    for seed in 1..20 {
+        let vfs = SimVfs::new(seed);
+        let (log, _) = open(&vfs, 2000).unwrap();
+        vfs.set_fault(Fault::Full(seed));
+        let (mut taken, mut durable_count) = (Vec::new(), 0);
+        for number in 0..80 {
+            if number == 60 {
+                vfs.heal();
+            }
+            match log.append_buffered(&[&payload(number)], if number % 7 == 0 { 0 } else { 700 }) {
+                Ok(lsn) => taken.push((lsn, payload(number))),
+                Err(error) => assert!(error.is_disk_full() && number < 60, "{error}"),
+            }
+            if let Some((lsn, _)) = taken.last().filter(|_| number % 5 == 0) {
+                match log.sync(*lsn) {
+                    Ok(()) => durable_count = taken.len(),
+                    Err(error) => assert!(error.is_disk_full() && number < 60, "{error}"),
+                }
+            }
+            let crashed = vfs.fork();
+            crashed.restart();
+            crashed.heal();
+            let (_, seen) = open(&crashed, 2000).unwrap();
+            assert!(seen.len() >= durable_count, "seed {seed}");
+            assert!(seen.iter().eq(taken[..seen.len()].iter().map(|(_, payload)| payload)), "seed {seed}");
+        }
+    }
+}
+
+#[test]
 fn records_come_back_in_order_over_many_files() {
     let vfs = SimVfs::new(1);
     let (log, seen) = open(&vfs, 1000).unwrap();

@@ -180,7 +180,8 @@ impl Life {
     }
 
     fn open(&mut self) {
-        let options = StoreOptions { merge_segments_min: 2, spill_bytes: self.spill_bytes, ..options() };
+        let (spill_bytes, log_buffer_bytes) = (self.spill_bytes, 2 << 10);
+        let options = StoreOptions { merge_segments_min: 2, spill_bytes, log_buffer_bytes, ..options() };
         let seal_bytes = [2 << 10, 16 << 10, options.seal_bytes][self.dice.below(3) as usize];
         self.store = Some(open_at(&self.vfs, StoreOptions { seal_bytes, ..options }, &self.clock).unwrap());
         self.twin.indexes = None;
