@@ -8,6 +8,9 @@ use service::TcpSettings;
 use std::time::Duration;
 use types::{Styles, TimeContext, TimeZone};
 
+/// A transaction's isolation level, and whether it is read-only and deferrable.
+type Modes = (String, bool, bool);
+
 #[derive(Debug, Clone)]
 pub(super) struct Facts {
     zone: Result<TimeZone>,
@@ -19,6 +22,8 @@ pub(super) struct Facts {
     tcp: TcpSettings,
     commits_asynchronously: bool,
     has_key: bool,
+    default_modes: Modes,
+    shown_modes: Modes,
     held_roles: Vec<(String, u32)>,
 }
 
@@ -30,6 +35,9 @@ impl Facts {
         };
         let positive = |name| variables.raw(name).parse::<u32>().ok().filter(|number| *number > 0);
         let seconds = |name| positive(name).map(|number| Duration::from_secs(u64::from(number)));
+        let modes = |level, read_only, deferrable| {
+            (variables.raw(level).to_owned(), variables.is_on(read_only), variables.is_on(deferrable))
+        };
         let mut settings = Settings::default();
         for definition in all_definitions() {
             if let Effect::Plans(apply) = definition.effect {
@@ -52,6 +60,12 @@ impl Facts {
             },
             commits_asynchronously: variables.raw("synchronous_commit") == "off",
             has_key: !variables.raw(IDEMPOTENCY_KEY).is_empty(),
+            default_modes: modes(
+                "default_transaction_isolation",
+                "default_transaction_read_only",
+                "default_transaction_deferrable",
+            ),
+            shown_modes: modes("transaction_isolation", "transaction_read_only", "transaction_deferrable"),
             held_roles: variables.find_held_roles(),
         }
     }
@@ -70,6 +84,16 @@ impl Variables {
     /// The settings of a statement, as far as the variables decide them.
     pub fn settings(&self) -> &Settings {
         &self.facts().settings
+    }
+
+    /// The values of `default_transaction_*`.
+    pub fn default_modes(&self) -> &Modes {
+        &self.facts().default_modes
+    }
+
+    /// The values of `transaction_*`.
+    pub fn shown_modes(&self) -> &Modes {
+        &self.facts().shown_modes
     }
 
     pub fn shortcuts(&self) -> Shortcuts {

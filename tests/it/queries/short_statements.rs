@@ -52,9 +52,9 @@ async fn a_short_statement_keeps_its_budget_of_allocations() {
     let (_cluster, session, port) = started().await;
     session.run(TABLE).await;
     for (sql, budget) in [
-        ("SELECT $1::integer", 260),
-        ("SELECT n FROM counters WHERE id = $1", 490),
-        ("UPDATE counters SET n = n + 1 WHERE id = $1", 530),
+        ("SELECT $1::integer", 140),
+        ("SELECT n FROM counters WHERE id = $1", 370),
+        ("UPDATE counters SET n = n + 1 WHERE id = $1", 470),
     ] {
         check(&session, sql, || allocations(port), budget * RUNS).await;
     }
@@ -94,7 +94,7 @@ async fn a_write_wakes_no_other_thread_before_its_commit() {
         session.run(sql).await;
     }
     for sql in [
-        "UPDATE counters SET n = n + 1 WHERE id = $1",
+        "UPDATE counters SET n = n + 1 WHERE id = $1 RETURNING n",
         "UPDATE readings SET v = v + 1 WHERE id = $1 AND time = '2024-01-01'",
         "SELECT n FROM counters WHERE id = $1 + 1 FOR UPDATE",
     ] {
@@ -151,6 +151,15 @@ async fn what_a_statement_keeps_from_its_last_run_does_not_change_its_answer() {
         let update = "UPDATE counters SET n = n + 1, seen = now() WHERE id = 7 RETURNING seen = now()";
         assert_eq!(session.value(update).await, "t");
     }
+    let nested = "SELECT n FROM counters WHERE id = (SELECT max(n) + 1 FROM counters WHERE id = $1)";
+    let sessions = (20..24).map(async |first: i32| {
+        let session = cluster.connect().await;
+        let statement = session.client.prepare(nested).await.unwrap();
+        for id in (first..99).step_by(4) {
+            assert_eq!(session.client.query_one(&statement, &[&id]).await.unwrap().get::<_, i32>(0), id + 1);
+        }
+    });
+    futures::future::join_all(sessions).await;
     session.run("INSERT INTO counters SELECT id, id FROM generate_series(101, 30000) id").await;
     let statement = session.client.prepare("SELECT id, 1 / (n - 30000) FROM counters WHERE id <= $1").await.unwrap();
     // Each last run begins in place, and ends on the query threads.

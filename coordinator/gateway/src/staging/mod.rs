@@ -400,6 +400,9 @@ impl Staging {
 
     /// All blocks are on their nodes.
     pub(crate) async fn flush(&mut self) -> Result<()> {
+        if self.is_empty() {
+            return Ok(());
+        }
         let mut errors = Vec::new();
         for (node, lane) in &mut self.lanes {
             errors.extend(lane.send_unsent(self.txn, &self.waiter).await.err().map(|error| (node.clone(), error)));

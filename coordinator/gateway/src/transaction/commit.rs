@@ -132,11 +132,11 @@ async fn run(mut txn: Transaction) -> Ended {
 
 /// Tells all participants to forget the transaction. One that cannot be told now is told by the leader.
 async fn abort(txn: &mut Transaction) {
-    txn.staging.give_up_waiting();
     txn.staging.forget_unsent();
     if txn.staging.is_empty() {
         return end(txn, Vec::new()).await;
     }
+    txn.staging.give_up_waiting();
     Box::pin(Ending::new(txn).carry_out(Rows::ToAbort)).await;
 }
 

@@ -67,11 +67,8 @@ pub struct Characteristics {
 
 impl Characteristics {
     fn of_session(variables: &Variables) -> Characteristics {
-        Characteristics {
-            isolation: Isolation::named(variables.raw("default_transaction_isolation")),
-            read_only: variables.is_on("default_transaction_read_only"),
-            deferrable: variables.is_on("default_transaction_deferrable"),
-        }
+        let (level, read_only, deferrable) = variables.default_modes();
+        Characteristics { isolation: Isolation::named(level), read_only: *read_only, deferrable: *deferrable }
     }
 }
 

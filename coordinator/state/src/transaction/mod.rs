@@ -194,15 +194,12 @@ impl TransactionState {
     pub fn variables_now(&self) -> Variables {
         let mut now = self.variables.clone();
         let Characteristics { isolation, read_only, deferrable } = self.block.characteristics;
-        for (name, value) in [
-            ("transaction_isolation", isolation.name()),
-            ("transaction_read_only", if read_only { "on" } else { "off" }),
-            ("transaction_deferrable", if deferrable { "on" } else { "off" }),
-        ] {
-            // A change copies all settings.
-            if now.raw(name) != value {
-                now.set_base(name, value);
-            }
+        let shown = self.variables.shown_modes();
+        // A change copies all settings.
+        if (&*shown.0, shown.1, shown.2) != (isolation.name(), read_only, deferrable) {
+            now.set_base("transaction_isolation", isolation.name());
+            now.set_base("transaction_read_only", if read_only { "on" } else { "off" });
+            now.set_base("transaction_deferrable", if deferrable { "on" } else { "off" });
         }
         now
     }

@@ -54,6 +54,11 @@ impl Dependencies {
         self.relations.iter().filter_map(|(_, used)| if let Used::Table(def) = used { Some(def.id) } else { None })
     }
 
+    /// Whether no relation is read as of another time.
+    pub fn are_of_present(&self) -> bool {
+        !self.relations.iter().any(|(name, _)| matches!(name, RelationName::AsOf { .. }))
+    }
+
     /// Whether the plan itself locks rows.
     pub fn locks_rows(&self) -> bool {
         self.relations.iter().any(|(name, _)| matches!(name, RelationName::Locked(_)))

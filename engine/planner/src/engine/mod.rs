@@ -33,7 +33,7 @@ use functions::options::QueryMemory;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use lowering::Surroundings;
-use planning::state;
+use planning::{Work, state};
 use proto::{Clock, MemoryQuota, Result, Shortcut};
 use resources::cooperative::Scheduling;
 use resources::queue::{Meter, Queue};
@@ -154,7 +154,7 @@ impl Engine {
         let planned = engine.planned(prepared, params, context).await?;
         let calls_session = waits_for_session(&planned.plan);
         let only_calls_first = calls_session && only_calls_first(&planned.plan);
-        let direct = Direct::of(&planned.plan, &planned.task).filter(|_| !calls_session);
+        let direct = Direct::of(&planned.plan, &planned.scope).filter(|_| !calls_session);
         if let Some(direct) = &direct {
             direct.deliver(texts);
         }
@@ -199,12 +199,13 @@ impl Engine {
         let planned = with_large_stack_async(engine.plan(prepared, params, context)).await?;
         let planned = planned.interruptible()?;
         let plan = Arc::clone(&planned.plan);
-        show_scans(&plan, &planned.task, options.analyze).await?;
+        let Work::Operators(task) = &planned.work else { unreachable!("only a cached plan runs without operators") };
+        show_scans(&plan, task, options.analyze).await?;
         if !options.analyze {
-            attempts::plan_first_guesses(&plan, &planned.task).await.map_err(from_datafusion)?;
+            attempts::plan_first_guesses(&plan, task).await.map_err(from_datafusion)?;
         }
         let planning = self.clock.elapsed() - started;
-        let notes = planned.task.session_config().get_extension::<Scope>().map_or_else(Vec::new, |scope| scope.notes());
+        let notes = planned.scope.notes();
         let mut analyzed = None;
         if options.analyze {
             let started = self.clock.elapsed();

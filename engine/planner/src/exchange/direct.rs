@@ -3,7 +3,6 @@
 
 use super::remote::{Fragment, RemoteExec, request};
 use crate::context::Scope;
-use datafusion::execution::TaskContext;
 use proto::{FragmentRequest, NodeName, Shuffle};
 use semantics::plans::Plan;
 use std::sync::Arc;
@@ -25,12 +24,12 @@ pub struct Direct {
 
 impl Direct {
     /// `None` when the coordinator has to see the rows, or a transaction reads its own.
-    pub(crate) fn of(mut plan: &Plan, task: &TaskContext) -> Option<Direct> {
+    pub(crate) fn of(mut plan: &Plan, scope: &Arc<Scope>) -> Option<Direct> {
         while matches!(plan.name(), "CoalescePartitionsExec" | "CooperativeExec") && plan.fetch().is_none() {
             plan = plan.children().first().copied()?;
         }
         let fragment = Arc::clone(&plan.downcast_ref::<RemoteExec>()?.fragment);
-        let scope = task.session_config().get_extension::<Scope>()?;
+        let scope = Arc::clone(scope);
         (fragment.runtime.is_empty() && scope.context.txn.is_none()).then_some(Direct { fragment, scope })
     }
 

@@ -4,6 +4,7 @@
 
 use exec::fragment::metrics::FragmentMetrics;
 use parking_lot::Mutex;
+use std::sync::Arc;
 
 /// Answers of nodes that read few rows, one after the other, before the next run is expected to be such.
 const ANSWERS_MIN: u32 = 2;
@@ -13,6 +14,20 @@ const FEW_ROWS: u64 = 32_768;
 /// An answer of this size and time could have come whole, with room to spare (`FragmentRequest::is_brief`).
 const BRIEF_BYTES: u64 = 128 << 10;
 const BRIEF_US: u64 = 10_000;
+
+/// What one run expects of a fragment, and where it notes what came.
+#[derive(Debug, Clone)]
+pub(crate) struct Forecast {
+    pub load: Arc<Load>,
+    /// Nodes run it in one stream, whatever the statement's settings are.
+    pub is_small: bool,
+}
+
+impl Forecast {
+    pub fn is_brief(&self) -> bool {
+        self.is_small && self.load.is_brief()
+    }
+}
 
 /// What the last runs of a plan have read.
 #[derive(Debug, Default)]
@@ -48,8 +63,13 @@ impl Load {
 
     /// Whether a run over so many chunks on a node is likely to read few rows.
     pub fn is_small(&self, chunks: usize) -> bool {
+        self.are_small(1, chunks)
+    }
+
+    /// The same for a run with so many answers, of which any may be the large one.
+    pub fn are_small(&self, answers_count: usize, chunks: usize) -> bool {
         let seen = self.0.lock();
-        seen.small >= ANSWERS_MIN && chunks <= seen.chunks
+        seen.small as usize >= ANSWERS_MIN as usize * answers_count.max(1) && chunks <= seen.chunks
     }
 }
 

@@ -19,6 +19,7 @@ pub(super) use template::{Instance, Template};
 
 use crate::context::Scope;
 use datafusion::common::ScalarValue;
+use datafusion::common::config::ConfigOptions;
 use parking_lot::Mutex;
 use std::sync::Arc;
 
@@ -27,6 +28,9 @@ const PLANS_MAX: usize = 4;
 /// After so many misses in a row, a statement's plans seem to be of no use, and only each `RETRY_MISSES`th run makes one.
 const MISSES_MAX: u32 = 8;
 const RETRY_MISSES: u32 = 32;
+
+/// Gives the run's configuration, which most runs of a cached plan never need.
+pub(super) type Options<'a> = &'a (dyn Fn() -> Arc<ConfigOptions> + Sync);
 
 /// The generic plans of one statement.
 #[derive(Default)]

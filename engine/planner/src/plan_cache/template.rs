@@ -20,7 +20,6 @@ use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::ScalarUDF;
-use datafusion::logical_expr::physical_planning_context::ScalarSubqueryResults;
 use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_plan::ExecutionPlan;
@@ -34,6 +33,7 @@ use exec::light::is_light;
 use exec::shuffle::SpoolExec;
 use exec::widening::WideningExec;
 use parameter::placeholder::slot_for;
+use parameter::with_own_results;
 use parking_lot::Mutex;
 use proto::{NodeName, ScanChunks, Shortcut};
 use semantics::host::HostFunction;
@@ -89,7 +89,7 @@ struct Cut {
     load: Arc<Load>,
     /// So many answers in a row include one for each of its fragments.
     answers_count: usize,
-    /// It reads nothing, and computes little.
+    /// It reads no table, and computes little for each row.
     is_light: bool,
 }
 
@@ -115,6 +115,8 @@ struct Inputs<'a> {
     tables: BTreeMap<u32, Located>,
     /// For each `RowsScan`, the operator that has its rows.
     rows: Vec<(&'a Plan, Plan)>,
+    /// Of all these operators.
+    rows_count: usize,
 }
 
 impl Template {
@@ -194,7 +196,7 @@ impl Template {
                 let plan = if self.has_locks { with_own_locks(plan, &options())? } else { plan };
                 fragment(if self.has_subqueries { with_own_results(plan)? } else { plan }, scope, &options())
             });
-            return Ok(Some(self.with_forecast(plan?, scope)));
+            return Ok(Some(self.with_forecast(plan?, &inputs, scope)));
         };
         let encoded = parameter::encode(values)?;
         let chunks = |scan: u32, node: &NodeName| {
@@ -208,7 +210,8 @@ impl Template {
         };
         let chunks_count = inputs.tables.values().map(|table| most_on_a_node(&table.source.chunks)).sum();
         let only_widens = self.leaves.is_empty() && !self.widenings.is_empty();
-        let small = (only_widens || cut.is_light || cut.load.are_small(cut.answers_count, chunks_count))
+        let is_light = cut.is_light && inputs.rows_count <= if self.has_joins { 1 } else { FEW_ROWS };
+        let small = (only_widens || is_light || cut.load.are_small(cut.answers_count, chunks_count))
             && self.widenings.iter().all(WideningExec::is_small);
         let small = scope.shortcuts().takes(Shortcut::SmallQueries, small);
         let run = Run {
@@ -238,12 +241,15 @@ impl Template {
     }
 
     /// Tells the fragments of a plan that was cut for this run what those of the last runs have read.
-    fn with_forecast(&self, plan: Plan, scope: &Scope) -> Instance {
+    fn with_forecast(&self, plan: Plan, inputs: &Inputs, scope: &Scope) -> Instance {
         let remotes = remotes(&plan);
         let parts = || remotes.iter().flat_map(|remote| &remote.fragment.parts);
         let chunks_count = parts().map(|part| part.chunks_count()).max().unwrap_or(0);
         let shuffles = remotes.iter().any(|remote| !remote.fragment.runtime.inputs.is_empty());
-        let is_small = !shuffles && self.equals.is_none() && self.load.are_small(parts().count(), chunks_count);
+        let is_small = !shuffles
+            && inputs.rows_count <= FEW_ROWS
+            && self.equals.is_none()
+            && self.load.are_small(parts().count(), chunks_count);
         let is_small = scope.shortcuts().takes(Shortcut::SmallQueries, is_small);
         let forecast = Forecast { load: Arc::clone(&self.load), is_small };
         remotes.iter().for_each(|remote| remote.set_forecast(&forecast));
@@ -277,6 +283,7 @@ impl Template {
                 let scan = leaf.downcast_ref::<RowsScan>().expect("there are two kinds of leaves");
                 let (rows, rows_count) = scan.read(catalogs.as_ref(), scope)?;
                 inputs.rows.push((leaf, rows));
+                inputs.rows_count += rows_count;
                 [scan.rows_count, rows_count]
             };
             let [then, now] = sizes.map(|rows| rows.max(FEW_ROWS));
@@ -351,28 +358,6 @@ fn with_own_locks(plan: Plan, options: &ConfigOptions) -> Result<Plan> {
                 (Arc::new(call.fun().clone()), call.args().to_vec(), call.return_field(&schema)?);
             Ok(Some(Arc::new(ScalarFunctionExpr::new(call.name(), function, args, field, Arc::new(options.clone())))))
         })
-    });
-    own.data()
-}
-
-/// Gives the scalar sub-queries of a copy their own place for their results: `reset_state` keeps the template's.
-fn with_own_results(plan: Plan) -> Result<Plan> {
-    let own = plan.transform_up(|node| {
-        let Some(level) = node.downcast_ref::<ScalarSubqueryExec>() else { return Ok(Transformed::no(node)) };
-        let results = ScalarSubqueryResults::new(level.subqueries().len());
-        let reader = |part: &Arc<dyn PhysicalExpr>| {
-            let old = part.downcast_ref::<ScalarSubqueryExpr>();
-            let Some(old) = old.filter(|old| ScalarSubqueryResults::ptr_eq(old.results(), level.results())) else {
-                return Ok(None);
-            };
-            let field = part.return_field(&node.schema())?;
-            let (ty, metadata) = (field.data_type().clone(), parameter::metadata_of(&field));
-            let new =
-                ScalarSubqueryExpr::new_with_metadata(ty, field.is_nullable(), metadata, old.index(), results.clone());
-            Ok(Some(Arc::new(new) as _))
-        };
-        let input = Arc::clone(level.input()).transform_up(|node| parameter::replaced_in(node, &reader)).data()?;
-        Ok(Transformed::yes(Arc::new(ScalarSubqueryExec::new(input, level.subqueries().to_vec(), results)) as Plan))
     });
     own.data()
 }

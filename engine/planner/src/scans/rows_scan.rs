@@ -52,10 +52,10 @@ impl CatalogRows {
         leaves: &[Plan],
         values: &[ScalarValue],
         scope: &Scope,
-        options: &ConfigOptions,
+        options: impl FnOnce() -> Arc<ConfigOptions>,
     ) -> Result<Option<CatalogRows>> {
         let narrowed = leaves.iter().find_map(|leaf| leaf.downcast_ref::<RowsScan>()?.narrowed.clone());
-        narrowed.map(|(graph, _)| CatalogRows::read(graph, values, scope, options)).transpose()
+        narrowed.map(|(graph, _)| CatalogRows::read(graph, values, scope, &options())).transpose()
     }
 }
 
