@@ -45,7 +45,7 @@ fn rows_of(plan: &LogicalPlan, estimator: &Estimator<'_>) -> f64 {
     estimate.rows * if estimate.is_guessed() { GUESS_FACTOR } else { 1.0 }
 }
 
-fn work(plan: &LogicalPlan, estimator: &Estimator<'_>) -> f64 {
+pub(crate) fn work(plan: &LogicalPlan, estimator: &Estimator<'_>) -> f64 {
     let rows = |plan: &LogicalPlan| rows_of(plan, estimator);
     let own = match plan {
         LogicalPlan::TableScan(scan) => {

@@ -5,6 +5,8 @@
 //! 2. `merge` makes one plan of them, with all rows and columns that any of them has.
 //! 3. `gain` compares its cost with that of the copies. If it is lower, each copy becomes a scan of a `subplan`.
 //!
+//! A `materialized` query has no copies, and becomes a subplan as it is.
+//!
 //! The planner plans each subplan by itself, and keeps its rows where they are computed.
 //!
 //! Invariants
@@ -13,6 +15,7 @@
 //! - Nothing in a recursive query is shared.
 
 mod gain;
+mod materialized;
 mod merge;
 mod sites;
 mod subplan;
@@ -43,7 +46,7 @@ pub struct Sharing {
 
 /// Whether [`shared`] could find anything. It needs no statistics.
 pub fn has_repeats(plan: &LogicalPlan, is_stored: IsStored) -> bool {
-    !sites::groups(std::slice::from_ref(plan), is_stored).is_empty()
+    !sites::groups(std::slice::from_ref(plan), is_stored).is_empty() || materialized::has_any(plan, is_stored)
 }
 
 /// `None` if nothing is worth sharing. No subplan is expected to have more than `bytes_max`.
@@ -54,7 +57,8 @@ pub fn shared(
     bytes_max: usize,
 ) -> Result<Option<Sharing>> {
     let mut search = Search { merger: Merger::default(), estimator, bytes_max, trials_left: TRIALS_MAX };
-    let (mut plans, mut subplans, mut declined) = (vec![plan], Vec::new(), HashSet::new());
+    let (mut subplans, mut plans) = materialized::taken_out(plan, is_stored, estimator)?;
+    let mut declined = HashSet::new();
     'anew: loop {
         for group in sites::groups(&plans, is_stored) {
             let merged = if declined.contains(&group[0].shape) { None } else { search.best(&group) };

@@ -331,7 +331,7 @@ impl Merged<'_> {
 }
 
 impl<'a> Reader<'a> {
-    fn new(copy: &'a LogicalPlan, columns: Vec<Column>) -> Reader<'a> {
+    pub fn new(copy: &'a LogicalPlan, columns: Vec<Column>) -> Reader<'a> {
         Reader { copy, columns, conditions: Vec::new() }
     }
 

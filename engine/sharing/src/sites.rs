@@ -36,18 +36,7 @@ pub(crate) struct Shape {
 
 /// The sites of each shape that has several, the largest shape first.
 pub(crate) fn groups(plans: &[LogicalPlan], is_stored: IsStored) -> Vec<Vec<Site>> {
-    let (mut walk, mut sources, mut is_repeated) = (Walk::default(), HashSet::new(), false);
-    for plan in plans {
-        any_node(plan, |node| {
-            if let LogicalPlan::TableScan(scan) = node {
-                let source = is_stored(scan).then(|| source_of(scan));
-                is_repeated |= source.is_some_and(|source| !sources.insert(source));
-                let known = walk.sources.entry(scan.table_name.clone()).or_insert(source);
-                *known = source.filter(|_| *known == source);
-            }
-            false
-        });
-    }
+    let (mut walk, is_repeated) = Walk::new(plans, is_stored);
     for plan in plans.iter().filter(|_| is_repeated) {
         walk.visit(plan, 0, None);
     }
@@ -62,6 +51,11 @@ pub(crate) fn groups(plans: &[LogicalPlan], is_stored: IsStored) -> Vec<Vec<Site
     groups
 }
 
+/// Whether it reads only stored tables, calls nothing volatile, and gives its rows in no order.
+pub(crate) fn is_shareable(plan: &LogicalPlan, is_stored: IsStored) -> bool {
+    Walk::new(std::slice::from_ref(plan), is_stored).0.visit(plan, 0, None).is_some()
+}
+
 #[derive(Default)]
 struct Walk {
     /// DataFusion compares scans by name. So a name has no source here if it stands for several, such as a table and its past.
@@ -70,6 +64,23 @@ struct Walk {
 }
 
 impl Walk {
+    /// Also returns whether any table is read twice.
+    fn new(plans: &[LogicalPlan], is_stored: IsStored) -> (Walk, bool) {
+        let (mut walk, mut sources, mut is_repeated) = (Walk::default(), HashSet::new(), false);
+        for plan in plans {
+            any_node(plan, |node| {
+                if let LogicalPlan::TableScan(scan) = node {
+                    let source = is_stored(scan).then(|| source_of(scan));
+                    is_repeated |= source.is_some_and(|source| !sources.insert(source));
+                    let known = walk.sources.entry(scan.table_name.clone()).or_insert(source);
+                    *known = source.filter(|_| *known == source);
+                }
+                false
+            });
+        }
+        (walk, is_repeated)
+    }
+
     /// The number of the site that `plan` is the top of. `None` if it cannot be shared.
     fn visit(&mut self, plan: &LogicalPlan, position: usize, above: Option<&Rc<Place>>) -> Option<usize> {
         if matches!(plan, LogicalPlan::RecursiveQuery(_)) {

@@ -51,8 +51,8 @@ struct Twins {
 }
 
 impl Twins {
-    async fn start(options: &[&str]) -> Twins {
-        let cluster = Cluster::start_with(Shape::Processes, options).await;
+    async fn start() -> Twins {
+        let cluster = Cluster::start(Shape::Processes).await;
         let (session, model) = (cluster.connect().await, cluster.connect().await);
         session.run(TABLES).await;
         model.run("SET seriatim.disable_shortcuts = 'shared_subplans, adaptive_joins'").await;
@@ -80,15 +80,18 @@ fn scans_count(plan: &str) -> usize {
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_subplan_is_computed_once_where_that_is_cheaper() {
-    let mut twins = Twins::start(&[]).await;
+    let mut twins = Twins::start().await;
     let nodes_count = scans_count(&twins.check("SELECT sum(n) FROM readings").await);
     for (query, count) in QUERIES {
         let plan = twins.check(&query.replace('@', DAILY)).await;
         assert_eq!(scans_count(&plan), count * nodes_count, "{query}\n{plan}");
     }
     let by_device = QUERIES[0].0.replace('@', DAILY);
-    let plan = twins.check(&by_device).await;
-    assert!(!plan.contains("Not pushed down") && !plan.contains("Broadcast"), "{plan}");
+    let with_window = by_device.replace("count(*)", "rank() OVER (PARTITION BY device ORDER BY day)");
+    for query in [&by_device, &with_window] {
+        let plan = twins.check(query).await;
+        assert!(!plan.contains("Not pushed down") && !plan.contains("Broadcast"), "{plan}");
+    }
 
     // A cached plan keeps no rows, and shares only while the constants are equal.
     for (a, b) in [(5, 5), (6, 6), (7, 7), (8, 8), (8, 9)] {
@@ -110,7 +113,7 @@ async fn a_subplan_is_computed_once_where_that_is_cheaper() {
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_join_corrects_a_wrong_estimate() {
-    let twins = Twins::start(&[]).await;
+    let twins = Twins::start().await;
     // The planner does not know the length of these texts.
     let wide = "(SELECT n, repeat(note, 400) t FROM readings WHERE day = 3)";
     let plan = twins.check(&format!("SELECT sum(strpos(t, r.note)) FROM {wide} w JOIN readings r USING (n)")).await;

@@ -8,4 +8,4 @@ mod spool;
 pub(crate) use fetch::FetchExec;
 pub use fetch::Sources;
 pub(crate) use publish::{publish, publish_spool};
-pub use spool::{SpoolExec, SpoolScan};
+pub use spool::{SharedTask, SpoolExec, SpoolScan};

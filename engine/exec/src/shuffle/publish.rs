@@ -156,7 +156,7 @@ pub(crate) fn publish(
     })
 }
 
-/// Publishes the rows of `plan` if it is a [`SpoolExec`]. The future computes them, and leaves any error to their readers.
+/// Publishes the rows of `plan` if it is a [`SpoolExec`]. The future ends when they have been computed, and leaves any error to their readers.
 ///
 /// # Errors
 /// When the number is taken.
@@ -167,6 +167,8 @@ pub(crate) fn publish_spool(
     context: &Arc<TaskContext>,
 ) -> Result<Option<(impl Future<Output = ()> + Send + use<>, Open)>> {
     let Some(spool) = plan.downcast_ref::<SpoolExec>() else { return Ok(None) };
+    // Work that a reader began would be abandoned with that reader.
+    let filled = spool.filled(context).result();
     let open = exchanges.insert(key, Streams::Spooled(Arc::clone(plan), Arc::clone(context)))?;
-    Ok(Some((spool.filled(context).map(drop), open)))
+    Ok(Some((filled.map(drop), open)))
 }

@@ -13,15 +13,43 @@ use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSe
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, PlanProperties};
 use functions::error::raise;
-use futures::future::{BoxFuture, Shared, try_join_all};
+use futures::future::try_join_all;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use proto::Error;
 use resources::spool::Spool;
 use semantics::plans::{Plan, unordered};
 use semantics::{display_by_name, operator_methods};
 use std::sync::{Arc, OnceLock};
+use tokio::sync::watch;
+
+/// A task whose result several others wait for. It ends when the last clone is dropped.
+///
+/// A shared future would not do. It runs as part of whoever polls it, and if that one is dropped at the wrong moment, the
+/// others are never woken.
+#[derive(Debug, Clone)]
+pub struct SharedTask<T> {
+    result: watch::Receiver<Option<Result<T, Arc<DataFusionError>>>>,
+    _task: Arc<SpawnedTask<()>>,
+}
+
+impl<T: Clone + Send + Sync + 'static> SharedTask<T> {
+    pub fn spawn(work: impl Future<Output = Result<T>> + Send + 'static) -> SharedTask<T> {
+        let (sender, result) = watch::channel(None);
+        let task =
+            SpawnedTask::spawn(work.map(move |result| drop(sender.send_replace(Some(result.map_err(Arc::new))))));
+        SharedTask { result, _task: Arc::new(task) }
+    }
+
+    pub async fn result(mut self) -> Result<T> {
+        let result = self.result.wait_for(Option::is_some).await.ok().and_then(|result| Option::clone(&result));
+        result
+            .ok_or_else(|| raise(Error::internal("a shared subplan ended without a result")))?
+            .map_err(DataFusionError::Shared)
+    }
+}
 
 /// One spool for each stream of the input.
-type Filling = Shared<BoxFuture<'static, Result<Arc<Vec<Spool>>, Arc<DataFusionError>>>>;
+type Filling = SharedTask<Arc<Vec<Spool>>>;
 
 /// Runs its input once, however often its streams are executed.
 #[derive(Debug)]
@@ -44,7 +72,7 @@ impl SpoolExec {
         self.properties.partitioning.partition_count()
     }
 
-    /// The work begins when this is first polled, and ends when the operator and all its streams are dropped.
+    /// The work begins at the first call, and ends when the operator and all its streams are dropped.
     pub(crate) fn filled(&self, context: &Arc<TaskContext>) -> Filling {
         let start = || {
             let streams = (0..self.input.output_partitioning().partition_count()).map(|stream| {
@@ -61,7 +89,7 @@ impl SpoolExec {
                         .map_err(|error| DataFusionError::ExecutionJoin(Box::new(error)))?
                 }
             });
-            try_join_all(streams).map(|spools| spools.map(Arc::new).map_err(Arc::new)).boxed().shared()
+            SharedTask::spawn(try_join_all(streams).map(|spools| spools.map(Arc::new)))
         };
         self.filling.get_or_init(start).clone()
     }
@@ -93,7 +121,7 @@ impl ExecutionPlan for SpoolExec {
     /// The streams take the batches in memory in turn, and likewise the spools on disk.
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let streams = self.streams();
-        let rows = stream::once(self.filled(&context)).map_err(DataFusionError::Shared).map_ok(move |spools| {
+        let rows = stream::once(self.filled(&context).result()).map_ok(move |spools| {
             let held = spools.iter().filter_map(Spool::in_memory).flatten().skip(partition).step_by(streams);
             let held = stream::iter(held.cloned().collect::<Vec<_>>()).map(Ok);
             let spilled = spools.iter().filter(|spool| spool.in_memory().is_none()).skip(partition).step_by(streams);
@@ -138,7 +166,7 @@ mod tests {
     use datafusion::physical_plan::collect;
     use resources::Spill;
 
-    #[tokio::test(flavor = "multi_thread")]
+    #[tokio::test]
     async fn spilled_rows_are_read_twice_beside_a_reader_that_has_stopped() {
         let dir = tempfile::tempdir().unwrap();
         let runtime =

@@ -144,9 +144,13 @@ pub(crate) async fn resolve_inputs(fragment: &Fragment, context: &Arc<TaskContex
     }
     let scope = context.session_config().get_extension::<Scope>();
     let scope = scope.expect("the engine executes with its scope in the config");
-    let shared =
-        runtime.shared.iter().filter(|_| !stays).map(|shared| shared.started(context, &scope)).collect::<Vec<_>>();
-    let shared = futures::future::try_join_all(shared).await.map_err(DataFusionError::Shared)?;
+    let shared = runtime
+        .shared
+        .iter()
+        .filter(|_| !stays)
+        .map(|shared| shared.started(context, &scope).result())
+        .collect::<Vec<_>>();
+    let shared = futures::future::try_join_all(shared).await?;
     if stays || shared.iter().any(Option::is_none) {
         drop(below);
         let plan = fragment.plan.downcast_ref::<SpoolExec>().map_or(&fragment.plan, |spool| &spool.input);

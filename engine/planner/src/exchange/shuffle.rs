@@ -33,9 +33,9 @@ use datafusion::common::runtime::SpawnedTask;
 use datafusion::common::{DataFusionError, Result};
 use datafusion::execution::TaskContext;
 use exec::fragment::shuffled_rows::ShuffledRows;
-use exec::shuffle::SpoolExec;
+use exec::shuffle::{SharedTask, SpoolExec};
 use functions::error::raise;
-use futures::future::{BoxFuture, Shared, try_join_all};
+use futures::future::{Shared, try_join_all};
 use futures::{FutureExt, StreamExt};
 use proto::{Error, FragmentMessage, FragmentStream, NodeAddress, NodeName, PublishingNode, Shuffle, ShuffledInput};
 use resources::queue::Meter;
@@ -91,7 +91,7 @@ impl ExchangeInput {
     }
 }
 
-type Starting = Shared<BoxFuture<'static, Result<Option<Arc<Started>>, Arc<DataFusionError>>>>;
+type Starting = SharedTask<Option<Arc<Started>>>;
 
 /// A shared subplan whose rows stay on the nodes that compute them. Its fragment publishes them when the first reader leaves, and each
 /// reader takes those of its own node. The nodes keep them until the coordinator drops the last fragment that could read them.
@@ -120,13 +120,13 @@ impl Publication {
             let inputs = self.input.producer().wait_for_inputs(context);
             let (resolving, input, scope) = (inputs.clone(), self.input.clone(), Arc::clone(scope));
             let starting = async move {
-                let dispatch = resolving.await?;
+                let dispatch = resolving.await.map_err(DataFusionError::Shared)?;
                 if matches!(*dispatch, Dispatch::Instead { .. }) {
                     return Ok(None);
                 }
-                start(&input, dispatch, &scope).await.map(|started| Some(Arc::new(started))).map_err(Arc::new)
+                start(&input, dispatch, &scope).await.map(|started| Some(Arc::new(started)))
             };
-            (starting.boxed().shared(), inputs)
+            (SharedTask::spawn(starting.boxed()), inputs)
         };
         self.starting.get_or_init(begin).0.clone()
     }
