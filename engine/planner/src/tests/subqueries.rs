@@ -154,7 +154,8 @@ async fn a_limit_above_ends_the_batches() {
 async fn the_nearest_rows_are_found_without_reading_the_history() {
     let cluster = patient_cluster();
     let read = || cluster.stores.values().map(|store| store.batches_read.load(Ordering::SeqCst)).sum::<usize>();
-    let def = hypertable(5, "history", &["dn1", "dn2"], 1);
+    let mut def = hypertable(5, "history", &["dn1", "dn2"], 1);
+    def.columns[0].nullable = false;
     cluster.load(def.clone(), &rows(&def, 20_000, 100, 5));
     answered(&cluster, "SELECT sum(temp) FROM history", true, true).await;
     let all = read();
