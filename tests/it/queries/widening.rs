@@ -130,7 +130,7 @@ async fn a_time_from_a_subquery_excludes_chunks_before_they_are_listed() {
     let sql = "SELECT value FROM readings
         WHERE time BETWEEN (SELECT max(time) FROM readings WHERE device = {}) - interval '30 min'
             AND (SELECT max(time) FROM readings WHERE value >= 0) AND value < 389 ORDER BY 1 DESC";
-    assert_eq!(counted(&session, &sql.replace("{}", "1"), "Read: chunks", " of ").await, 1);
+    assert_eq!(counted(&session, &sql.replace("{}", "2"), "Read: chunks", " of ").await, 1);
     for (device, first) in [("1", 387), ("2", 388), ("7", 389), ("9", 0), ("0", 386)] {
         let expected = (first..389).rev().map(|value| value.to_string()).collect::<Vec<_>>();
         assert_eq!(session.lines(&sql.replace("{}", device)).await, expected);
