@@ -12,7 +12,6 @@ use super::recursion::{KeptSidesExec, Term};
 use super::row_by_row::row_by_row;
 use crate::context::Scope;
 use crate::exchange::broadcast::SentRows;
-use crate::exchange::estimate::estimate;
 use crate::exchange::remote::{Fragment, NodePart, RemoteExec};
 use crate::exchange::runtime_inputs::{KeyFilter, RuntimeInputs};
 use crate::exchange::shuffle::{ExchangeInput, Publication};
@@ -241,7 +240,7 @@ impl<'a> Cutter<'a> {
         if let Some(exchange) = plan.downcast_ref::<RepartitionExec>() {
             let shipped = match exchange.preserve_order() {
                 true => input,
-                false => reduced(exchange, input, shards.nodes.len())?,
+                false => reduced(exchange, input)?,
             };
             let remote = self.gather(shipped, shards, exchange.preserve_order(), why)?;
             let again = RepartitionExec::try_new(remote, exchange.partitioning().clone())?;
@@ -349,13 +348,13 @@ pub(crate) fn one_stream(plan: Plan, ordered: bool) -> Plan {
 
 /// Below a hash exchange, the groups of a partial aggregate are united inside each node: one state row per group and
 /// node crosses the wire, not one per group and stream.
-fn reduced(exchange: &RepartitionExec, input: Plan, nodes_count: usize) -> Result<Plan> {
+fn reduced(exchange: &RepartitionExec, input: Plan) -> Result<Plan> {
     let Some(partial) = input.downcast_ref::<AggregateExec>() else { return Ok(input) };
     let states_only = *partial.mode() == AggregateMode::Partial;
     let ordered = partial.aggr_expr().iter().any(|aggregate| !aggregate.order_bys().is_empty());
-    // With grouping sets, even one stream has many states of a group.
-    let pays = || !partial.group_expr().is_single() || uniting_pays(&input, nodes_count);
-    if !states_only || ordered || partial.group_expr().is_empty() || !pays() {
+    // Uniting hashes all states once more, so it has to leave fewer than half. With grouping sets, even one stream repeats its groups.
+    let may_pay = input.output_partitioning().partition_count() > 2 || !partial.group_expr().is_single();
+    if !states_only || ordered || partial.group_expr().is_empty() || !may_pay {
         return Ok(input);
     }
     let groups = partial.group_expr().as_final();
@@ -364,15 +363,6 @@ fn reduced(exchange: &RepartitionExec, input: Plan, nodes_count: usize) -> Resul
     let spread = Arc::new(RepartitionExec::try_new(input.clone(), exchange.partitioning().clone())?);
     let mode = AggregateMode::PartialReduce;
     Ok(Arc::new(AggregateExec::try_new(mode, groups, aggregates, filters, spread, schema)?))
-}
-
-/// Uniting hashes all states once more. For many groups, that pays only if it leaves fewer than half of them.
-fn uniting_pays(partial: &Plan, nodes_count: usize) -> bool {
-    const FEW_GROUPS: f64 = 4096.0;
-    let (groups, streams) = (estimate(partial.as_ref()).rows, partial.output_partitioning().partition_count() as f64);
-    let rows = estimate(partial.children()[0].as_ref()).rows / nodes_count as f64;
-    let groups_among = |rows: f64| groups * (1.0 - (-rows / groups).exp());
-    groups <= FEW_GROUPS || streams * groups_among(rows / streams) > 2.0 * groups_among(rows)
 }
 
 /// The operator runs wherever its input is. It is the root of its plan, so nothing relies on its having one stream.

@@ -40,7 +40,10 @@ async fn cut(cluster: &Arc<Cluster>, sql: &str) -> Cut {
 }
 
 async fn cut_with(cluster: &Arc<Cluster>, sql: &str, push_down: bool) -> Cut {
-    let context = cluster.context(push_down);
+    cut_in(cluster, sql, cluster.context(push_down)).await
+}
+
+async fn cut_in(cluster: &Arc<Cluster>, sql: &str, context: crate::QueryContext) -> Cut {
     let prepared = cluster.engine.prepare(&statement(sql), &[], &context).unwrap();
     let plan = physical_plan(&cluster.engine, &prepared, &context).await;
     let mut cut = Cut { coordinator: operators(&plan), fragments: vec![], nodes: vec![], chunks: 0, why: vec![] };
@@ -88,7 +91,10 @@ async fn groups_by_the_space_column_are_finished_on_the_nodes() {
 #[tokio::test]
 async fn other_groups_are_united_per_node_and_finished_above() {
     let cluster = Cluster::new(&["dn1", "dn2"]);
-    let by_host = cut(&cluster, "SELECT host, avg(temp) FROM conditions GROUP BY host").await;
+    let (sql, mut context) = ("SELECT host, avg(temp) FROM conditions GROUP BY host", cluster.context(true));
+    assert_eq!(aggregates_of(&cut(&cluster, sql).await.fragments[0]), ["Partial"], "two streams are not united");
+    context.settings.parallelism = 4;
+    let by_host = cut_in(&cluster, sql, context).await;
     assert_eq!(aggregates_of(&by_host.coordinator), ["FinalPartitioned"]);
     assert_eq!(aggregates_of(&by_host.fragments[0]), ["PartialReduce", "Partial"]);
     assert_eq!(by_host.why, ["keys (host) do not contain the space column"]);

@@ -279,7 +279,8 @@ async fn aggregations_with_keys_are_ours() {
         ("SELECT device, avg(temp) FROM conditions GROUP BY device", true),
         ("SELECT time_bucket('1 hour', time), host, avg(temp) FROM conditions WHERE temp > 1 GROUP BY 1, 2", true),
         ("SELECT DISTINCT host FROM conditions", true),
-        ("SELECT sum(temp) FROM conditions", false),
+        ("SELECT sum(temp) FROM conditions", true),
+        ("SELECT stddev(temp) FROM conditions", false),
         ("SELECT host, device, count(*) FROM conditions GROUP BY ROLLUP (host, device)", true),
         ("SELECT host, array_agg(device) FROM conditions GROUP BY ROLLUP (host)", false),
     ] {
