@@ -162,7 +162,9 @@ impl JoinInputs<'_> {
         }
         for pair in self.keys {
             let (Key { at, values }, common) = (pair[side], common_values(pair));
-            narrow_along(&mut columns, &values, common / values.distinct);
+            // Every seventh day of a year still has all its weeks.
+            let share = overlap_shares(pair).map_or(0.0, |shares| shares[side]).max(common / values.distinct);
+            narrow_along(&mut columns, &values, share);
             if let Some(key) = at.and_then(|at| columns.get_mut(at)) {
                 let (distinct, range) = (common.min(self.sides[1 - side].rows).max(1.0), common_range(pair));
                 *key = ColumnEstimate { distinct, is_even: false, range: range.or(values.range), ..values };
@@ -190,10 +192,16 @@ fn common_range([left, right]: &[Key; 2]) -> Option<(f64, f64)> {
 /// How many values both keys draw from.
 fn common_values(pair: &[Key; 2]) -> f64 {
     let fewer = pair[0].values.distinct.min(pair[1].values.distinct);
+    let Some(shares) = overlap_shares(pair) else { return fewer };
+    let [left, right] = [0, 1].map(|side| 1.0 + (pair[side].values.distinct - 1.0) * shares[side]);
+    left.min(right).max(fewer * OVERLAP_MIN)
+}
+
+/// The share of each key's values that lies in the range of the other, if both are spread evenly.
+fn overlap_shares(pair: &[Key; 2]) -> Option<[f64; 2]> {
     let overlap = common_range(pair).map_or(0.0, |(min, max)| max - min);
-    let within = |Key { values, .. }: &Key| {
-        let (min, max) = values.range.filter(|(min, max)| values.is_even && min < max)?;
-        Some(1.0 + (values.distinct - 1.0) * overlap / (max - min))
+    let share = |Key { values, .. }: &Key| {
+        values.range.filter(|(min, max)| values.is_even && min < max).map(|(min, max)| overlap / (max - min))
     };
-    within(&pair[0]).zip(within(&pair[1])).map_or(fewer, |(left, right)| left.min(right).max(fewer * OVERLAP_MIN))
+    Some([share(&pair[0])?, share(&pair[1])?])
 }
