@@ -39,6 +39,7 @@ pub(super) fn walk(node: &Node, text: &str, at: &mut usize, groups: &mut Groups)
 
 /// As in `(?:www\.)?`. If the word is not at `at`, it must not reach beyond it from an earlier place either.
 fn optional_bytes(word: &[Node], text: &str, at: usize) -> Option<usize> {
+    let word = if let [Node::Sequence(within)] = word { within.as_slice() } else { word };
     (word.len() <= WORD_CHARS_MAX && word.iter().all(|part| matches!(part, Node::Set(_)))).then_some(())?;
     word_bytes(word, &text[at..]).or_else(|| {
         let mut earlier = text[..at].char_indices().rev().take(word.len() - 1);
@@ -56,6 +57,16 @@ fn word_bytes(sets: &[Node], text: &str) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use crate::regexp::{Options, Regex, Steps};
+
+    #[test]
+    fn a_walk_takes_an_address_apart() {
+        let pattern = crate::regexp::pattern::parse(r"^\w+://(?:www\.)?([^/]+).*$", Options::default()).unwrap();
+        for (text, host) in [("ftp://a.b/c", 6..9), ("ftp://www.a.b", 10..13)] {
+            let mut groups = vec![None; 2];
+            super::walk(&pattern.root, text, &mut 0, &mut groups).unwrap();
+            assert_eq!(groups[1], Some(host));
+        }
+    }
 
     /// The walk gives up at a look-ahead, so the twin is the search over sets of positions.
     #[test]
