@@ -122,4 +122,9 @@ async fn a_join_corrects_a_wrong_estimate() {
     let joined = format!("SELECT device, sum(strpos(t, r.note)) s FROM {wide} w JOIN readings r USING (n) GROUP BY 1");
     let plan = twins.check(&format!("WITH v AS ({joined}) SELECT * FROM v WHERE s >= (SELECT avg(s) FROM v)")).await;
     assert!(plan.contains("Shared Subplan") && plan.contains("given up"), "{plan}");
+
+    // Nor does it know what a subquery gives, so it expects millions of rows.
+    let few = "(SELECT x.n + y.n n FROM readings x JOIN readings y USING (device) WHERE x.n < (SELECT 3) OFFSET 0)";
+    let plan = twins.check(&format!("SELECT count(*), sum(b.n) FROM {few} a LEFT JOIN {few} b ON a.n = b.n + 1")).await;
+    assert!(plan.contains("one side had few rows; broadcast"), "{plan}");
 }
