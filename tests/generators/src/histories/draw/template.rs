@@ -69,7 +69,8 @@ impl Draw<'_> {
             let (mut sql, mut repeated) = (pieces.next()?.to_owned(), HashMap::<&str, String>::new());
             for piece in pieces {
                 let (hole, rest) = piece.split_once('}').expect("every hole is closed");
-                let (name, hole) = hole.split_once('=').unwrap_or(("", hole));
+                let is_name = |name: &str| !name.is_empty() && name.chars().all(char::is_alphanumeric);
+                let (name, hole) = hole.split_once('=').filter(|(name, _)| is_name(name)).unwrap_or(("", hole));
                 let text = match repeated.get(hole) {
                     Some(text) => text.clone(),
                     None if hole.contains('|') => self.shape.choose(hole.split('|'))?.to_owned(),
