@@ -78,7 +78,12 @@ impl Check {
         if !self.is_sorted {
             return matches_rows(&self.kind, values);
         }
-        let runs = partition(std::slice::from_ref(values)).ok()?.ranges();
+        let runs = partition(std::slice::from_ref(values)).ok()?;
+        // A unique key is sorted too, but has no runs.
+        if runs.len() * 2 > values.len() {
+            return matches_rows(&self.kind, values);
+        }
+        let runs = runs.ranges();
         let firsts =
             take(values, &UInt32Array::from_iter_values(runs.iter().map(|run| run.start as u32)), None).ok()?;
         let mut spread = BooleanBufferBuilder::new(values.len());
