@@ -63,6 +63,8 @@ struct Scale {
     inequality: Inequality,
     /// Of a type that has no such form: the indexed values, and their positions in order.
     ranked: Option<(RowConverter, Rows, Vec<usize>)>,
+    /// Of such a type, the integer of each indexed row. The sort has found them, so they need no search.
+    ranks: Option<Vec<i64>>,
 }
 
 impl Index {
@@ -179,7 +181,8 @@ impl Points {
         for (at, (scale, operand)) in scales.iter().zip(operands).enumerate() {
             let Inequality { lesser, is_strict, conjunct, .. } = scale.inequality;
             let nulls = operand.logical_nulls();
-            for (row, value) in scale.integers(operand)?.into_iter().enumerate() {
+            let known = scale.ranks.as_ref().filter(|_| !is_searching).cloned();
+            for (row, value) in known.map_or_else(|| scale.integers(operand), Ok)?.into_iter().enumerate() {
                 let is_null = nulls.as_ref().is_some_and(|nulls| nulls.is_null(row));
                 let value = if lesser == indexed { value } else { !value };
                 match value.checked_sub(i64::from(is_strict && is_searching)) {
@@ -224,12 +227,16 @@ impl Keys {
 
 impl Scale {
     fn new(inequality: &Inequality, indexed: &ArrayRef) -> Result<Scale> {
-        let mut scale = Scale { inequality: inequality.clone(), ranked: None };
+        let mut scale = Scale { inequality: inequality.clone(), ranked: None, ranks: None };
         if !is_whole(indexed.data_type()) && !indexed.data_type().is_floating() {
             let converter = converter(std::slice::from_ref(indexed))?;
             let rows = converted(&converter, std::slice::from_ref(indexed))?;
             let mut order = (0..rows.num_rows()).collect::<Vec<_>>();
             order.sort_unstable_by_key(|at| rows.row(*at));
+            let ranks = scale.ranks.insert(vec![0; order.len()]);
+            for (place, equals) in order.chunk_by(|a, b| rows.row(*a) == rows.row(*b)).enumerate() {
+                equals.iter().for_each(|row| ranks[*row] = 2 * place as i64 + 1);
+            }
             order.dedup_by_key(|at| rows.row(*at));
             scale.ranked = Some((converter, rows, order));
         }
