@@ -152,17 +152,21 @@ async fn a_limit_above_ends_the_batches() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_nearest_rows_are_found_without_reading_the_history() {
-    let cluster = patient_cluster();
-    let read = || cluster.stores.values().map(|store| store.batches_read.load(Ordering::SeqCst)).sum::<usize>();
-    let mut def = hypertable(5, "history", &["dn1", "dn2"], 1);
-    def.columns[0].nullable = false;
-    cluster.load(def.clone(), &rows(&def, 20_000, 100, 5));
-    answered(&cluster, "SELECT sum(temp) FROM history", true, true).await;
-    let all = read();
-    for condition in ["true", "time < to_timestamp(1554000000 + n)"] {
-        let (inner, before) = (format!("SELECT temp FROM history WHERE device = n AND {condition}"), read());
-        let sql = format!("SELECT * FROM generate_series(0, 29) n, LATERAL ({inner} ORDER BY time DESC LIMIT 3) l");
-        assert_eq!(answered(&cluster, &sql, true, true).await[1..].len(), 90);
-        assert!(read() - before < all / 2, "{} of {all} batches: {sql}", read() - before);
-    }
+    let batches_with = async |days: u64| {
+        let (cluster, mut counts) = (patient_cluster(), Vec::new());
+        let read = || cluster.stores.values().map(|store| store.batches_read.load(Ordering::SeqCst)).sum::<usize>();
+        let mut def = hypertable(5, "history", &["dn1", "dn2"], 1);
+        def.columns[0].nullable = false;
+        cluster.load(def.clone(), &rows(&def, 200 * days as usize, days, 5));
+        let recent_s = (super::cluster::START_US / 1_000_000) as u64 + (days - 11) * 86_400;
+        for condition in ["true".to_owned(), format!("time < to_timestamp({recent_s} + n)")] {
+            let (inner, before) = (format!("SELECT temp FROM history WHERE device = n AND {condition}"), read());
+            let sql = format!("SELECT * FROM generate_series(0, 29) n, LATERAL ({inner} ORDER BY time DESC LIMIT 3) l");
+            assert_eq!(answered(&cluster, &sql, true, true).await[1..].len(), 90);
+            counts.push(read() - before);
+        }
+        counts
+    };
+    let (short, long) = (batches_with(100).await, batches_with(500).await);
+    assert!(short.iter().zip(&long).all(|(short, long)| *long < 2 * short), "{short:?} and {long:?} batches");
 }

@@ -24,6 +24,22 @@ pub(super) fn common_parts(
     };
     match plan.apply_with_subqueries(|node| node.apply_expressions(|expr| expr.apply(&mut look)))? {
         TreeNodeRecursion::Stop => Ok(Transformed::no(plan)),
+        _ if plan.exists(repeats_subquery)? => Ok(Transformed::no(plan)),
         _ => inner.rewrite(plan, config),
     }
+}
+
+/// Whether a filter uses the value of a subquery twice, such as a column of an outer row. The rule would make a column of that
+/// value, by which a scan can exclude nothing.
+fn repeats_subquery(node: &LogicalPlan) -> Result<bool> {
+    let LogicalPlan::Filter(filter) = node else { return Ok(false) };
+    let mut seen = Vec::new();
+    filter.predicate.exists(|part| match part {
+        Expr::ScalarSubquery(subquery) if subquery.outer_ref_columns.is_empty() => {
+            let is_repeated = seen.contains(subquery);
+            seen.push(subquery.clone());
+            Ok(is_repeated)
+        }
+        _ => Ok(false),
+    })
 }
