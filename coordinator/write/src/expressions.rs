@@ -36,7 +36,6 @@ struct Compiled {
     basis: Option<Basis>,
 }
 
-#[expect(clippy::large_enum_variant, reason = "kept behind one Arc")]
 enum Method {
     Evaluator(Arc<Evaluator>),
     /// It gives the number of each row, and then the values.

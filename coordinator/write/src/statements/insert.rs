@@ -32,7 +32,6 @@ pub struct InsertPlan {
     pub conflict: Option<Conflict>,
 }
 
-#[expect(clippy::large_enum_variant, reason = "kept behind one Arc")]
 enum InsertInput {
     Constants(Constants),
     /// One row. The inputs of its expressions are the parameters, which have this schema.

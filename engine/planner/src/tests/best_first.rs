@@ -63,7 +63,7 @@ async fn scans_under_the_first_buckets_are_told_and_no_others() {
     ] {
         assert_eq!(first_buckets(&cluster, sql).await, [expected], "{sql}");
     }
-    let join = "SELECT a.time FROM conditions a JOIN conditions b USING (device) ORDER BY a.time DESC LIMIT 3";
+    let join = "SELECT time_bucket('1 hour', a.time), max(a.temp + b.temp) FROM conditions a JOIN conditions b USING (device) GROUP BY 1 ORDER BY 1 LIMIT 3";
     assert_eq!(first_buckets(&cluster, join).await, [None, None]);
 }
 
