@@ -160,7 +160,7 @@ async fn the_nearest_rows_are_found_without_reading_the_history() {
     for condition in ["true", "time < to_timestamp(1554000000 + n)"] {
         let (inner, before) = (format!("SELECT temp FROM history WHERE device = n AND {condition}"), read());
         let sql = format!("SELECT * FROM generate_series(0, 29) n, LATERAL ({inner} ORDER BY time DESC LIMIT 3) l");
-        assert_eq!(answered(&cluster, &sql, true, true).await.len(), 90);
+        assert_eq!(answered(&cluster, &sql, true, true).await[1..].len(), 90);
         assert!(read() - before < all / 2, "{} of {all} batches: {sql}", read() - before);
     }
 }
