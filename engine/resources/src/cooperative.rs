@@ -58,7 +58,7 @@ pub fn interruptible(plan: Plan) -> Result<Plan> {
         if let Some(join) = node.downcast_ref::<HashJoinExec>()
             && join.filter().is_some()
         {
-            let children = vec![Arc::clone(join.left()), scheduling(join.right(), Place::Probing)];
+            let children = vec![Arc::clone(node.children()[0]), scheduling(node.children()[1], Place::Probing)];
             return Ok(Transformed::yes(scheduling(&replace_children_if_necessary(node, children)?, Place::Joined)));
         }
         let joins = node.is::<HashJoinExec>() || node.is::<CrossJoinExec>();

@@ -5,6 +5,7 @@
 //! `cooperative` lets joins be stopped in their middle, and `interrupt` and
 //! `abandon` let planning and loops be. `workers` are the threads that queries run on.
 //! A `spool` keeps the rows that a statement needs later, in memory or on disk, and a `memo` those that it can compute again.
+//! An operator reads `blocks` that fit into memory, and its streams await `shared` work.
 //! `quota` limits one role's part of the memory. `huge_pages` are used while queries hold much of it.
 //!
 //! It knows no SQL and no tables.
@@ -15,6 +16,7 @@
 
 pub mod abandon;
 pub mod admission;
+pub mod blocks;
 pub mod cooperative;
 pub mod huge_pages;
 pub mod interrupt;
@@ -22,6 +24,7 @@ pub mod memo;
 pub mod memory;
 pub mod queue;
 pub mod quota;
+pub mod shared;
 pub mod spill;
 pub mod spool;
 pub mod unread;

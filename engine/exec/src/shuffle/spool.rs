@@ -24,8 +24,7 @@ use tokio::sync::watch;
 
 /// A task whose result several others wait for. It ends when the last clone is dropped.
 ///
-/// A shared future would not do. It runs as part of whoever polls it, and if that one is dropped at the wrong moment, the
-/// others are never woken.
+/// Unlike a shared future, it does not belong to the fragment that happens to poll it, which may be abandoned.
 #[derive(Debug, Clone)]
 pub struct SharedTask<T> {
     result: watch::Receiver<Option<Result<T, Arc<DataFusionError>>>>,

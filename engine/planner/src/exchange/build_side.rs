@@ -19,11 +19,12 @@ use datafusion::physical_plan::{
     execute_stream,
 };
 use functions::error::raise;
-use futures::future::{BoxFuture, Shared, WeakShared};
+use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use proto::Error;
 use resources::bytes_of;
+use resources::shared::{Shared, WeakShared};
 use semantics::operator_methods;
 use semantics::plans::Plan;
 use std::fmt;
@@ -44,6 +45,7 @@ pub(crate) enum Seen {
 }
 
 /// The collected rows, shared by all who wait for them.
+#[derive(Default)]
 pub(crate) struct Collected {
     /// Held by those who wait: when all are gone, the work ends.
     work: Mutex<Option<WeakShared<Work>>>,
@@ -104,8 +106,12 @@ pub(crate) struct CollectedExec {
 
 impl CollectedExec {
     pub fn new(input: Plan, rows_max: usize) -> CollectedExec {
-        let collected = Arc::new(Collected { work: Mutex::new(None), seen: watch::Sender::new(None) });
-        CollectedExec::over(input, rows_max, collected)
+        CollectedExec::over(input, rows_max, Arc::default())
+    }
+
+    /// For another run, over a copy of its input.
+    pub fn again(&self, input: Plan, collected: Arc<Collected>) -> Plan {
+        Arc::new(CollectedExec { input, collected, properties: Arc::clone(&self.properties), ..*self })
     }
 
     fn over(input: Plan, rows_max: usize, collected: Arc<Collected>) -> CollectedExec {
@@ -152,8 +158,8 @@ impl CollectedExec {
             collected.seen.send_replace(Some(seen));
             head.map_err(Arc::new)
         };
-        let shared = collecting.boxed().shared();
-        *work = shared.downgrade();
+        let shared = Shared::new(collecting.boxed());
+        *work = Some(shared.downgrade());
         shared
     }
 }

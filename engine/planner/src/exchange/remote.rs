@@ -24,11 +24,12 @@ use datafusion::physical_plan::{
 use definitions::Settings;
 use exec::fragment::metrics::{Answer, FragmentMetrics};
 use functions::error::raise;
-use futures::future::{BoxFuture, Shared, WeakShared};
+use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use parking_lot::Mutex;
 use proto::{CommitSeq, FragmentRequest, NodeName, ScanChunks, Shortcut, Shuffle, Traffic};
+use resources::shared::{Shared, WeakShared};
 use resources::unread::{Unread, bytes_of};
 use resources::workers::{Rows, move_to_workers};
 use semantics::operator_methods;
@@ -131,7 +132,7 @@ impl RemoteExec {
     pub fn wait_for_inputs(&self, context: &Arc<TaskContext>) -> Shared<Work> {
         let mut work = self.state.work.lock();
         if let Some(shuffled) = self.state.shuffled.lock().clone() {
-            return async move { Ok(shuffled) }.boxed().shared();
+            return Shared::new(async move { Ok(shuffled) }.boxed());
         }
         if let Some(under_way) = work.as_ref().and_then(WeakShared::upgrade) {
             return under_way;
@@ -146,20 +147,16 @@ impl RemoteExec {
             }
             Ok(dispatch)
         };
-        let shared = resolving.boxed().shared();
-        *work = shared.downgrade();
+        let shared = Shared::new(resolving.boxed());
+        *work = Some(shared.downgrade());
         shared
     }
 
     /// For another run.
-    pub fn again(&self, run: &Run<'_>) -> RemoteExec {
-        let mut fragment = Fragment { values: run.values.clone(), ..self.fragment.as_ref().clone() };
-        for part in &mut fragment.parts {
-            part.scans.iter_mut().for_each(|scan| *scan = (run.chunks)(scan.scan, &part.node));
-        }
+    pub fn again(&self, fragment: Fragment, forecast: Forecast) -> RemoteExec {
         let answers = Arc::new(Mutex::new(vec![None; fragment.parts.len()]));
         let (properties, metrics) = (Arc::clone(&self.properties), ExecutionPlanMetricsSet::new());
-        let (fragment, forecast) = (Arc::new(fragment), OnceLock::from(run.forecast.clone()));
+        let (fragment, forecast) = (Arc::new(fragment), OnceLock::from(forecast));
         RemoteExec { fragment, answers, state: Arc::default(), forecast, properties, metrics }
     }
 
@@ -229,14 +226,6 @@ impl RemoteExec {
     }
 }
 
-/// What differs from one run of a plan to the next.
-pub(crate) struct Run<'a> {
-    pub values: &'a Bytes,
-    /// What a node reads for a scan.
-    pub chunks: &'a dyn Fn(u32, &NodeName) -> ScanChunks,
-    pub forecast: Forecast,
-}
-
 /// How a fragment with runtime inputs left, for all streams and for EXPLAIN.
 #[derive(Default)]
 struct DispatchState {
@@ -277,6 +266,7 @@ pub(crate) fn request(
         shortcuts,
         parallelism,
         quota,
+        similarity_thresholds,
         user: _,
         database: _,
         search_path: _,
@@ -302,6 +292,7 @@ pub(crate) fn request(
         shuffle,
         is_brief: false,
         takes_dictionaries: false,
+        similarity_thresholds: *similarity_thresholds,
         quota: quota.clone(),
     }
 }

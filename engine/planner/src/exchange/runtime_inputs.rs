@@ -4,6 +4,7 @@
 use super::broadcast::SentRows;
 use super::build_side::{Collected, CollectedExec, Head, Seen, Work};
 use super::remote::{Fragment, NodePart};
+use super::rerun::Bindings;
 use super::runtime_filter::{Traced, keys_worth_listing};
 use super::shuffle::{self, ExchangeInput, Publication, Started};
 use super::subquery_results;
@@ -21,8 +22,9 @@ use exec::fragment::scan::ChunkScan;
 use exec::fragment::shuffled_rows::ShuffledRows;
 use exec::operators::{ColumnBounds, conditions_in_turn, hinted_values, runnable};
 use exec::shuffle::SpoolExec;
-use futures::future::Shared;
+use parameter::rows::with_rows;
 use proto::{ColumnPredicate, PredicateKind, ReplicaId, Shortcut};
+use resources::shared::Shared;
 use semantics::plans::Plan;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -59,6 +61,8 @@ pub(crate) struct RuntimeInputs {
     pub shared: Vec<Arc<Publication>>,
     /// How wide the coordinator runs what it has to do itself after all.
     pub parallelism: usize,
+    /// If the plan is that of a template: what its slots and scans stand for in this run.
+    pub bindings: Option<Bindings>,
 }
 
 /// How a fragment leaves.
@@ -173,6 +177,7 @@ pub(crate) async fn resolve_inputs(fragment: &Fragment, context: &Arc<TaskContex
 
 /// The plan of a fragment that does not leave, with all that it was to be sent or to read from others below it.
 pub(crate) fn whole(plan: Plan, runtime: &RuntimeInputs) -> Result<Plan> {
+    let plan = if let Some(bindings) = &runtime.bindings { bindings.applied(&plan)? } else { plan };
     let plan = SentRows::replaced(plan, |sent| {
         let side = runtime.sides.iter().find(|(number, _)| *number == sent.side);
         Ok(Arc::clone(&side.expect("a fragment has all the sides its plan names").1))
@@ -211,17 +216,13 @@ async fn completed(
     heads: &BTreeMap<u32, Head>,
     scope: &Scope,
 ) -> Result<(Bytes, Bytes, Vec<NodePart>, Vec<Learnt>)> {
-    let runtime = &fragment.runtime;
-    let plan = SentRows::replaced(Arc::clone(&fragment.plan), |sent| match &heads[&sent.side].seen {
-        Seen::All(rows) => sent.filled(vec![rows.clone()]),
-        Seen::TooMany => unreachable!("too many rows are refused"),
-    })?;
+    let Fragment { plan, runtime, .. } = fragment;
     let mut predicates: BTreeMap<u32, Vec<ColumnPredicate>> = BTreeMap::new();
     for filter in &runtime.filters {
         let Seen::All(rows) = filter.rows.seen().await else { continue };
         let kind = match &filter.matching {
             Matching::Keys(key) => hinted_values(key, &[rows])
-                .and_then(|keys| PredicateKind::covering(&keys, keys_worth_listing(&plan, filter.scanned))),
+                .and_then(|keys| PredicateKind::covering(&keys, keys_worth_listing(plan, filter.scanned))),
             Matching::Ranges(bounds) => bounds.matching(&[rows]),
         };
         if let Some(kind) = kind {
@@ -230,18 +231,32 @@ async fn completed(
         }
     }
     if runtime.results.is_some() && scope.shortcuts().allows(Shortcut::RuntimeFilters) {
-        for (scanned, predicate) in subquery_results::predicates(&plan)? {
+        for (scanned, predicate) in subquery_results::predicates(plan)? {
             predicates.entry(scanned.scan).or_default().push(predicate);
         }
     }
     let (mut parts, mut learnt) = (fragment.parts.clone(), Vec::new());
-    narrow(&plan, &mut parts, &mut learnt, &predicates)?;
+    narrow(fragment, &mut parts, &mut learnt, &predicates)?;
     if let Some(results) = runtime.results.as_ref().filter(|_| runtime.sides.is_empty() && fragment.values.is_empty())
         && scope.shortcuts().allows(Shortcut::NodeCache)
         && let Some((bytes, values)) = runtime.with_slots.encoded(&fragment.plan, results)
     {
         return Ok((bytes, values, parts, learnt));
     }
+    let rows = |side: u32| match &heads[&side].seen {
+        Seen::All(rows) => rows,
+        Seen::TooMany => unreachable!("too many rows are refused"),
+    };
+    if runtime.results.is_none() && scope.shortcuts().allows(Shortcut::NodeCache) {
+        let values = match heads.is_empty() {
+            true => Some(fragment.values.clone()),
+            false => with_rows(&fragment.values, heads.keys().map(|side| (*side, rows(*side)))),
+        };
+        if let Some(values) = values {
+            return Ok((fragment.bytes.clone(), values, parts, learnt));
+        }
+    }
+    let plan = SentRows::replaced(Arc::clone(plan), |sent| sent.filled(vec![rows(sent.side).clone()]))?;
     let plan = match &runtime.results {
         Some(results) => subquery_results::with_results(plan, results)?,
         None => plan,
@@ -250,18 +265,19 @@ async fn completed(
     Ok((bytes, fragment.values.clone(), parts, learnt))
 }
 
-/// Tells the scans of `plan` their `predicates`, and leaves in `parts` the chunks that may match.
+/// Tells the scans of the fragment their `predicates`, and leaves in `parts` the chunks that may match.
 fn narrow(
-    plan: &Plan,
+    fragment: &Fragment,
     parts: &mut [NodePart],
     learnt: &mut Vec<Learnt>,
     predicates: &BTreeMap<u32, Vec<ColumnPredicate>>,
 ) -> Result<()> {
     let mut left: BTreeMap<u32, BTreeSet<ReplicaId>> = BTreeMap::new();
-    plan.apply(|node| {
+    fragment.plan.apply(|node| {
         let scan = node.downcast_ref::<ChunkScan>();
         let told = scan.and_then(|scan| Some((scan, predicates.get(&scan.scan)?, scan.source.as_ref()?)));
         if let Some((scan, more, source)) = told {
+            let source = fragment.runtime.bindings.as_ref().map_or(source, |own| &own.tables[&scan.scan].source);
             let surviving = exclusion::surviving(&source.table, &source.chunks.iter().cloned().collect(), more);
             let told = more.iter().map(|predicate| Learnt {
                 predicate: predicate.clone(),
