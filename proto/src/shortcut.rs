@@ -47,7 +47,7 @@ shortcuts! {
     PlanTemplates = "plan_templates",
     /// A cached plan that has read few rows runs in one stream, and its answer comes in one message.
     SmallQueries = "small_queries",
-    /// Data nodes keep decoded fragments and compiled writes by key.
+    /// Data nodes keep decoded fragments and compiled writes by key. A simple fragment over few rows needs no operators.
     NodeCache = "node_cache",
     /// Routines keep their bound expressions and prepared statements.
     RoutineCache = "routine_cache",
@@ -59,6 +59,8 @@ shortcuts! {
     KeyCache = "key_cache",
     /// Remote write keeps the texts of the labels that it has seen.
     LabelCache = "label_cache",
+    /// Scans keep the pages of segments in memory, decoded or in a compact form.
+    PageCache = "page_cache",
 
     // Plans
     /// Data nodes compute as much of a query as they can, instead of sending bare rows.
@@ -77,7 +79,7 @@ shortcuts! {
     CatalogLookups = "catalog_lookups",
     /// A query for the first or last row of each series skips the other rows.
     LastPoints = "last_points",
-    /// A sort with a limit, `min`, `max` and the first time buckets read the best pages first, and stop early.
+    /// A sort with a limit, `min`, `max` and the first groups skip the rows that cannot be wanted.
     TimeLimits = "time_limits",
     /// A query for its first rows tries the newest chunks or the first rows of a table, and more only if these were too few.
     Widening = "widening",
@@ -115,11 +117,13 @@ shortcuts! {
     OwnSorts = "own_sorts",
     /// Seriatim's window functions run instead of DataFusion's.
     OwnWindows = "own_windows",
+    /// Seriatim's hash join runs instead of DataFusion's.
+    OwnJoins = "own_joins",
     /// A join by inequalities searches sorted rows, instead of comparing all pairs.
     RangeJoins = "range_joins",
     /// A recursive query keeps the rows that each of its steps is joined with.
     KeptSides = "kept_sides",
-    /// Filters, select lists and PL/pgSQL use special code for comparisons, functions of time and single numbers.
+    /// Filters, select lists and PL/pgSQL use special code for comparisons, arithmetic, regular expressions and functions of time.
     OwnExpressions = "own_expressions",
     /// `count`, `min`, `max`, `first` and `last` use the metadata of segments.
     MetadataAggregates = "metadata_aggregates",

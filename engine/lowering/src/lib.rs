@@ -16,6 +16,6 @@ pub mod lower;
 pub mod routine;
 mod stored_form;
 
-pub use evaluator::{Evaluator, Ready, Surroundings, lazy};
+pub use evaluator::{Evaluator, Ready, Surroundings, in_turn, lazy};
 pub use key_plan::KeyPlan;
 pub use stored_form::{fitted_array, key_array};

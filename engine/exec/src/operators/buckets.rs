@@ -6,13 +6,13 @@ use arrow::compute::{concat_batches, take_record_batch};
 use arrow::datatypes::SchemaRef;
 use datafusion::common::Result;
 use datafusion::common::hash_utils::{RandomState, create_hashes};
-use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::execution::{SendableRecordBatchStream, SpillFile, TaskContext};
 use datafusion::physical_plan::SpillManager;
 use datafusion::physical_plan::metrics::SpillMetrics;
-use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use futures::stream::BoxStream;
-use futures::{Stream, StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
+pub(super) use resources::blocks::{
+    BATCH_BYTES, Batches, Block, HELD_BYTES_MIN, Input, ROW_BYTES, chained, deferred, keeping, listed, with_columns,
+};
 use resources::bytes_of;
 use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -21,16 +21,8 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 pub(super) const BUCKETS_COUNT: usize = 16;
 /// How often rows are divided at most. That makes four billion buckets.
 pub(super) const DEPTH_MAX: u64 = 8;
-/// An operator holds this much even when it is refused, so that it always advances.
-pub(super) const HELD_BYTES_MIN: usize = 256 << 10;
 /// Small batches are read back together, up to this size.
 const READ_BYTES: usize = 64 << 10;
-/// What a batch costs beside its rows.
-const BATCH_BYTES: usize = 256;
-/// What a row costs in a hash table or a sort, beside its columns.
-pub(super) const ROW_BYTES: usize = 32;
-
-pub(super) type Batches = BoxStream<'static, Result<RecordBatch>>;
 
 /// The memory and the disk of one stream of an operator.
 #[derive(Clone)]
@@ -45,38 +37,6 @@ pub(super) struct Bucket {
     manager: Arc<SpillManager>,
     files: Vec<Arc<dyn SpillFile>>,
     pub rows_count: usize,
-}
-
-/// The first rows of a stream.
-pub(super) struct Block {
-    pub batches: Vec<RecordBatch>,
-    pub memory: MemoryReservation,
-    /// `None` if all rows have fitted.
-    pub rest: Option<Input>,
-}
-
-/// A stream that blocks are read from.
-pub(super) struct Input {
-    /// Batches that were put back. The last one comes first.
-    ahead: Vec<RecordBatch>,
-    rows: SendableRecordBatchStream,
-}
-
-impl Input {
-    pub fn new(rows: SendableRecordBatchStream) -> Input {
-        Input { ahead: Vec::new(), rows }
-    }
-
-    pub fn batches(self) -> Batches {
-        stream::iter(self.ahead.into_iter().rev()).map(Ok).chain(self.rows).boxed()
-    }
-
-    async fn next_batch(&mut self) -> Result<Option<RecordBatch>> {
-        match self.ahead.pop() {
-            Some(batch) => Ok(Some(batch)),
-            None => self.rows.try_next().await,
-        }
-    }
 }
 
 impl Workspace {
@@ -154,52 +114,6 @@ async fn coalesced(mut rows: Batches) -> Result<Option<(RecordBatch, Batches)>> 
     Ok(Some((concat_batches(first.schema_ref(), &batches)?, rows)))
 }
 
-impl Block {
-    /// Reads rows for as long as there is memory for them, and at least one row.
-    ///
-    /// # Errors
-    /// Also the lack of memory, in a process that cannot spill.
-    pub async fn read(rows: Input, context: &TaskContext) -> Result<Block> {
-        Block::read_up_to(rows, usize::MAX, ROW_BYTES, context).await
-    }
-
-    /// The same, but it also ends with the batch that reaches `rows_max`. A row costs `row_bytes` beside its columns.
-    pub async fn read_up_to(
-        mut rows: Input,
-        rows_max: usize,
-        row_bytes: usize,
-        context: &TaskContext,
-    ) -> Result<Block> {
-        let can_spill = context.runtime_env().disk_manager.tmp_files_enabled();
-        let memory = MemoryConsumer::new("HashJoin").with_can_spill(can_spill).register(context.memory_pool());
-        let (mut batches, mut rows_count) = (Vec::new(), 0);
-        while let Some(batch) = rows.next_batch().await? {
-            let bytes = bytes_of(&batch) + BATCH_BYTES + batch.num_rows() * row_bytes;
-            match memory.try_grow(bytes) {
-                Ok(()) => {}
-                Err(refusal) if !can_spill => return Err(refusal),
-                Err(_) if memory.size() + bytes <= HELD_BYTES_MIN => memory.grow(bytes),
-                Err(_) if batches.is_empty() && batch.num_rows() <= 1 => memory.grow(bytes),
-                Err(_) if batches.is_empty() => {
-                    let half = batch.num_rows() / 2;
-                    rows.ahead.extend([batch.slice(half, batch.num_rows() - half), batch.slice(0, half)]);
-                    continue;
-                }
-                Err(_) => {
-                    rows.ahead.push(batch);
-                    return Ok(Block { batches, memory, rest: Some(rows) });
-                }
-            }
-            rows_count += batch.num_rows();
-            batches.push(batch);
-            if rows_count >= rows_max {
-                return Ok(Block { batches, memory, rest: Some(rows) });
-            }
-        }
-        Ok(Block { batches, memory, rest: None })
-    }
-}
-
 /// The bucket of each row. Equal keys get the same one, and each `depth` divides the keys differently.
 pub(super) fn by_hash(keys: &[ArrayRef], rows_count: usize, depth: u64) -> Result<Vec<usize>> {
     let mut hashes = vec![0_u64; rows_count];
@@ -213,33 +127,4 @@ pub(super) fn taken(batch: &RecordBatch, rows: Vec<u32>) -> Result<RecordBatch> 
         0 => Ok(batch.slice(0, rows.len())),
         _ => Ok(take_record_batch(batch, &UInt32Array::from(rows))?),
     }
-}
-
-/// The work begins when the first batch is asked for.
-pub(super) fn deferred(work: impl Future<Output = Result<Batches>> + Send + 'static) -> Batches {
-    stream::once(work).try_flatten().boxed()
-}
-
-pub(super) fn listed(batches: Vec<RecordBatch>) -> Batches {
-    stream::iter(batches).map(Ok).boxed()
-}
-
-/// Each stream is dropped before the next one begins.
-pub(super) fn chained(streams: Vec<Batches>) -> Batches {
-    stream::iter(streams).flatten().boxed()
-}
-
-/// `kept` lives until the rows have ended.
-pub(super) fn keeping(rows: Batches, kept: impl Send + 'static) -> Batches {
-    let rows = rows.inspect(move |_| {
-        let _kept = &kept;
-    });
-    chained(vec![rows.boxed()])
-}
-
-pub(super) fn with_columns(
-    schema: SchemaRef,
-    rows: impl Stream<Item = Result<RecordBatch>> + Send + 'static,
-) -> SendableRecordBatchStream {
-    Box::pin(RecordBatchStreamAdapter::new(schema, rows))
 }

@@ -3,6 +3,7 @@
 
 use super::comparisons::vectorized;
 use super::filter::sieve::SieveExec;
+use super::join::SpillingJoinExec;
 use super::substitute::SubstituteExec;
 use crate::bind::BoundScan;
 use arrow::array::{
@@ -47,7 +48,7 @@ pub(crate) fn coded_type() -> DataType {
     DataType::Dictionary(Box::new(DataType::UInt32), Box::new(DataType::Utf8))
 }
 
-/// `plan`, whose scan gives codes for its texts, and so does the plan itself. `None`: it has none, or they are used in a way
+/// `plan`, whose scan or join gives codes for its texts, and so does the plan itself. `None`: it has none, or they are used in a way
 /// that needs them as they are.
 pub(super) fn coded(plan: &Plan) -> Result<Option<Plan>> {
     if let Some(scan) = plan.downcast_ref::<BoundScan>() {
@@ -59,6 +60,9 @@ pub(super) fn coded(plan: &Plan) -> Result<Option<Plan>> {
             Some(input) => Some(Arc::new(sieve.over_codes(input)?)),
             None => None,
         });
+    }
+    if let Some(join) = SpillingJoinExec::for_codes(plan) {
+        return Ok(join.giving_codes());
     }
     let Some(projection) = plan.downcast_ref::<ProjectionExec>().filter(|_| !SubstituteExec::is(plan)) else {
         return Ok(None);

@@ -32,11 +32,11 @@ pub(crate) use coded_answer::{coded_batches, has_codes};
 pub(crate) use dictionary::coded_type;
 pub use feed::Feed;
 pub use filter::in_turn::conditions_in_turn;
-pub(crate) use filter::in_turn::operands_in_turn;
+pub(crate) use filter::in_turn::{in_turn, operands_in_turn};
 pub(crate) use filter::ranges::filter_ranges;
 pub(crate) use filter::scan_predicates::scan_predicates;
-pub(crate) use filter::sieve::with_schema;
-pub use join::{ColumnBounds, Inequality, JoinDef, hinted_values};
+pub(crate) use filter::sieve::{passed, with_schema};
+pub use join::{ColumnBounds, Inequality, JoinDef, hinted_values, with_kept_side};
 pub(crate) use sort::sequence::{SequenceExec, stretches};
 pub(crate) use sort::top_rows::SortBound;
 pub use substitute::SubstituteExec;
@@ -46,6 +46,7 @@ use aggregate::from_metadata::FromMetadata;
 use aggregate::grouping_sets::GroupingSets;
 use aggregate::hashed::Aggregation;
 use aggregate::ungrouped::Ungrouped;
+use aggregate::uniting::Uniting;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::physical_plan::aggregates::AggregateExec;
@@ -85,7 +86,7 @@ pub(crate) fn with_values(node: Plan, values: &dyn Values) -> Result<Plan> {
     }
     if let Some(series) = node.downcast_ref::<SeriesExec>() {
         let task = parameter::with_values(&series.task, &series.input.schema(), values)?;
-        return Ok(SeriesExec::plan(Arc::clone(&series.input), task, series.mode));
+        return Ok(series.over(Arc::clone(&series.input), task, None));
     }
     let projection = node.downcast_ref::<ProjectionExec>().filter(|_| parameter::has_any(node.as_ref()));
     let Some(projection) = projection else { return Ok(node) };
@@ -107,8 +108,11 @@ pub(crate) fn on_node(plan: Plan, takes_dictionaries: bool, shortcuts: Shortcuts
     // From the top: who takes codes asks for them before a filter below makes texts.
     let by_time = by_time.data()?;
     let answer = if takes_dictionaries { coded_answer::coded_plan(&by_time)? } else { None };
-    let substituted = answer.unwrap_or(by_time).transform_down(|node| {
+    let substituted = join::texts::prepared(answer.unwrap_or(by_time), shortcuts)?.transform_down(|node| {
         let own = match node.downcast_ref::<SieveExec>() {
+            None if let Some(join) = SpillingJoinExec::for_codes(&node) => {
+                coded(node.children()[1])?.map(|probe| join.over_codes(probe))
+            }
             Some(sieve) if sieve.looks_at_texts() => coded(sieve.input())?
                 .map(|input| sieve.in_texts(input))
                 .transpose()?
@@ -152,7 +156,7 @@ pub fn runnable(plan: Plan, shortcuts: Shortcuts) -> Result<Plan> {
             }
             Some(_) => substitute(&node, shortcuts)?,
             None if let Some(own) = recursion::KeyedRecursionExec::in_place_of(&node) => Some(own),
-            None => SpillingJoinExec::in_place_of(&node, shortcuts)?,
+            None => SpillingJoinExec::in_place_of(&node, shortcuts),
         };
         Ok(own.map_or(Transformed::no(node), Transformed::yes))
     });
@@ -191,6 +195,7 @@ fn substitute(node: &Plan, shortcuts: Shortcuts) -> Result<Option<Plan>> {
 
 fn own_aggregate(node: &Plan, aggregate: &AggregateExec, input: Plan) -> Result<Option<Plan>> {
     Ok(Some(match Aggregation::of(aggregate) {
+        Some(_) if let Some(own) = Uniting::of(aggregate) => SubstituteExec::plan(node, input, own),
         Some(own) => SubstituteExec::plan(node, coded(&input)?.unwrap_or(input), own),
         None if let Some(own) = GroupingSets::of(aggregate)? => {
             SubstituteExec::plan(node, coded(&input)?.unwrap_or(input), own)

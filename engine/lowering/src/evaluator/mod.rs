@@ -4,9 +4,10 @@
 //!
 //! Invariants
 //! - Nothing that depends on the statement is folded, so an [`Evaluator`] serves any session at any time.
-//! - AND and OR compute their right side only for the rows that need it (`lazy`).
+//! - AND and OR compute their right side only for the rows that need it (`lazy`, `in_turn`).
 //! - Calls that can see each other's effects are made row by row.
 
+pub mod in_turn;
 pub mod lazy;
 
 use crate::lower;

@@ -24,7 +24,7 @@ use datafusion::physical_plan::{
     ExecutionPlan, ExecutionPlanProperties, PlanProperties, replace_children_if_necessary,
 };
 use exec::fragment::narrow::narrow;
-use exec::operators::{Feed, JoinDef, conditions_in_turn, on_coordinator, runnable};
+use exec::operators::{Feed, JoinDef, conditions_in_turn, on_coordinator, runnable, with_kept_side};
 use futures::{TryStreamExt, stream};
 use parking_lot::Mutex;
 use semantics::plans::{Plan, any_physical_expr};
@@ -102,7 +102,7 @@ impl Term {
             let side = ready(fragment(side, &scope, context.session_config().options())?)?;
             let head = CollectedExec::new(side, SENT_ROWS_MAX).head(Arc::clone(context));
             let Seen::All(rows) = head.await.map_err(DataFusionError::Shared)?.seen else { return Ok(None) };
-            plan = join.keeping(node, 1 - at, rows, plan, context)?;
+            plan = with_kept_side(join, node, 1 - at, rows, plan, context)?;
         }
         ready(without_in_order(plan)?).map(Some)
     }

@@ -2,8 +2,6 @@
 //! A pair is divided again if its left side does not fit into memory. No hash divides the rows of one key: those are joined block by block.
 //! So are all rows of a range join without keys.
 
-use super::definition::{JoinDef, LEFT, RIGHT, values};
-use super::range::RangeJoin;
 use super::{block, unmetered};
 use crate::operators::buckets::{
     BUCKETS_COUNT, Batches, Block, Bucket, DEPTH_MAX, Input, Workspace, by_hash, chained, deferred, keeping, listed,
@@ -20,6 +18,8 @@ use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::joins::{HashJoinExecBuilder, PartitionMode};
 use datafusion::physical_plan::metrics::Time;
 use futures::{StreamExt, TryStreamExt, stream};
+use joins::definition::{JoinDef, LEFT, RIGHT, values};
+use joins::range::RangeJoin;
 use resources::cooperative::interruptible;
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -1,7 +1,5 @@
 //! A join that runs many times while one of its sides stays the same. That side is indexed once, as for a range join.
 
-use super::definition::JoinDef;
-use super::range::{ROW_BYTES, RangeJoin};
 use crate::operators::buckets::with_columns;
 use crate::operators::feed::Feed;
 use crate::operators::filter::in_turn::of_join;
@@ -10,6 +8,8 @@ use arrow::array::RecordBatch;
 use datafusion::common::Result;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
+use joins::definition::JoinDef;
+use joins::range::{ROW_BYTES, RangeJoin};
 use resources::bytes_of;
 use semantics::plans::Plan;
 use std::sync::Arc;
@@ -19,30 +19,23 @@ struct KeptJoin {
     _memory: MemoryReservation,
 }
 
-impl JoinDef {
-    /// Whether each row of the result follows from one row of the side that is not `side`, and can be looked up.
-    pub fn may_keep(&self, side: usize) -> bool {
-        self.is_searchable() && !self.tracks(side)
-    }
-
-    /// An operator in the place of `planned`, which joins the one stream of `input` with the `rows` of `side`.
-    ///
-    /// # Errors
-    /// If there is no memory for the rows, or their keys cannot be computed.
-    pub fn keeping(
-        mut self,
-        planned: &Plan,
-        side: usize,
-        rows: RecordBatch,
-        input: Plan,
-        context: &TaskContext,
-    ) -> Result<Plan> {
-        let memory = MemoryConsumer::new("HashJoin").register(context.memory_pool());
-        memory.try_grow(bytes_of(&rows) + rows.num_rows() * ROW_BYTES)?;
-        self.filter = of_join(self.filter.as_ref())?.or(self.filter);
-        let join = KeptJoin { join: RangeJoin::new(self, side, vec![rows], 1)?, _memory: memory };
-        Ok(SubstituteExec::plan(&Feed::in_one_stream(planned), input, join))
-    }
+/// An operator in the place of `planned`, which joins the one stream of `input` with the `rows` of `side`.
+///
+/// # Errors
+/// If there is no memory for the rows, or their keys cannot be computed.
+pub fn with_kept_side(
+    mut join: JoinDef,
+    planned: &Plan,
+    side: usize,
+    rows: RecordBatch,
+    input: Plan,
+    context: &TaskContext,
+) -> Result<Plan> {
+    let memory = MemoryConsumer::new("HashJoin").register(context.memory_pool());
+    memory.try_grow(bytes_of(&rows) + rows.num_rows() * ROW_BYTES)?;
+    join.filter = of_join(join.filter.as_ref())?.or(join.filter);
+    let join = KeptJoin { join: RangeJoin::new(join, side, vec![rows], 1)?, _memory: memory };
+    Ok(SubstituteExec::plan(&Feed::in_one_stream(planned), input, join))
 }
 
 impl Operator for KeptJoin {

@@ -1,26 +1,30 @@
-//! The join that spills. It reads the build side, which is the left one. If that fits into memory, DataFusion's hash join runs as it was
-//! planned, or a `range` join if the condition has inequalities. Otherwise `grace` divides both sides among files, and `order` restores the
-//! order of the probe side. `kept` joins many inputs with one build side. `probe_keys` narrows the scan of the probe side.
-//! If that side turns out to be far smaller, `swap` builds it instead.
+//! The join that spills. It reads the build side, which is the left one. If that fits into memory, a hash join or a range join of the
+//! crate `joins` runs, or DataFusion's where they do not apply. Otherwise `grace` divides both sides among files, and `order` restores the
+//! order of the probe side. `kept` joins many inputs with one build side. `probe_keys` and `bounds` narrow the scan of the probe side.
+//! If that side turns out to be far smaller, `swap` builds it instead. `texts` stay dictionary-encoded.
 //!
 //! The process that runs the join decides this by itself, so nothing of it travels with a plan. To the rest of the plan
 //! it is DataFusion's hash join or nested loop, whose partitioning and order it keeps.
 
-mod definition;
+mod bounds;
 mod grace;
 mod kept;
 mod order;
 mod probe_keys;
-mod range;
 mod swap;
+pub(super) mod texts;
 
-pub use definition::JoinDef;
-pub use range::{ColumnBounds, Inequality, hinted_values};
+pub use bounds::{ColumnBounds, hinted_values};
+pub use joins::definition::JoinDef;
+pub use joins::range::Inequality;
+pub use kept::with_kept_side;
 
 use super::buckets::{Batches, Block, Input, ROW_BYTES, Workspace, deferred, keeping, listed, with_columns};
 use super::feed::Feed;
 use super::substitute::Run;
 use crate::executor::with_pool;
+use arrow::array::RecordBatch;
+use arrow::datatypes::SchemaRef;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::common::{DataFusionError, JoinType, Result};
 use datafusion::execution::memory_pool::{MemoryReservation, UnboundedMemoryPool};
@@ -30,22 +34,26 @@ use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
 use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec, PartitionMode};
 use datafusion::physical_plan::limit::LimitStream;
-use datafusion::physical_plan::metrics::{ExecutionPlanMetricsSet, MetricsSet};
+use datafusion::physical_plan::metrics::{ExecutionPlanMetricsSet, MetricBuilder, MetricsSet};
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties, PlanProperties};
-use definition::{LEFT, RIGHT};
 use functions::options::shortcuts;
-use futures::future::{BoxFuture, Shared};
+use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
 use grace::{Grace, Side};
+use joins::definition::{LEFT, RIGHT};
+use joins::hash::HashJoin;
+use joins::in_types_of;
+use joins::range::{self, RangeJoin};
 use parking_lot::Mutex;
 use proto::{Shortcut, Shortcuts};
-use range::RangeJoin;
+use resources::shared::Shared;
 use semantics::operator_methods;
 use semantics::plans::Plan;
 use std::any::Any;
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
+use texts::Codes;
 
 type Building = Shared<BoxFuture<'static, Result<Arc<Build>, Arc<DataFusionError>>>>;
 
@@ -59,11 +67,10 @@ pub(super) struct SpillingJoinExec {
 struct Join {
     /// It is never executed.
     planned: Plan,
-    /// The same hash join over `left` and `right`. A nested loop has none.
-    in_memory: Option<HashJoinExec>,
-    is_by_range: bool,
-    left: Arc<Feed>,
-    right: Arc<Feed>,
+    method: Method,
+    codes: Option<Codes>,
+    /// DataFusion's hash join and its inputs, if that is needed.
+    fed: OnceLock<(HashJoinExec, [Arc<Feed>; 2])>,
     /// The streams of the probe side that wait for their build side.
     waiting: Mutex<HashMap<usize, SendableRecordBatchStream>>,
     may_swap: OnceLock<bool>,
@@ -72,9 +79,20 @@ struct Join {
     metrics: ExecutionPlanMetricsSet,
 }
 
+#[derive(Clone, Copy)]
+struct Method {
+    is_by_range: bool,
+    /// Whether our hash join can run it.
+    is_own: bool,
+}
+
 enum Build {
-    /// The rows are in `Join::left`.
-    InMemory {
+    /// DataFusion's join has the rows.
+    Fed {
+        _memory: MemoryReservation,
+    },
+    ByKeys {
+        join: Arc<HashJoin>,
         _memory: MemoryReservation,
     },
     ByRange {
@@ -82,43 +100,39 @@ enum Build {
         _memory: MemoryReservation,
     },
     Spilled(Side),
-    /// The join has all its inputs, and one stream for each of the probe side that meets this build side.
+    /// The join holds the probe side, and the `left` rows come in as many streams as that had.
     Swapped {
-        join: Plan,
+        join: Arc<HashJoin>,
+        left: Plan,
         _memory: Vec<MemoryReservation>,
     },
 }
 
-impl SpillingJoinExec {
+impl Method {
     /// `None` unless `plan` is a join of DataFusion's that has inequalities, or can be divided by its keys.
-    pub fn in_place_of(plan: &Plan, shortcuts: Shortcuts) -> Result<Option<Plan>> {
+    fn of(plan: &Plan, shortcuts: Shortcuts) -> Option<Method> {
         let own = plan.as_ref() as &dyn Any;
-        let has_inequalities = || JoinDef::of(plan.as_ref()).is_some_and(|join| !join.inequalities().is_empty());
-        if (own.is::<HashJoinExec>() || own.is::<NestedLoopJoinExec>())
-            && shortcuts.takes(Shortcut::RangeJoins, has_inequalities())
-        {
-            return SpillingJoinExec::plan(Arc::clone(plan), true).map(Some);
-        }
-        let Some(join) = own.downcast_ref::<HashJoinExec>() else { return Ok(None) };
-        let is_anti = matches!(join.join_type, JoinType::LeftAnti | JoinType::RightAnti);
-        let is_plain = !join.null_aware || (is_anti && join.on.len() == 1 && join.filter.is_none());
+        let by_hash = own.is::<HashJoinExec>();
+        let join = (by_hash || own.is::<NestedLoopJoinExec>()).then(|| JoinDef::of(plan.as_ref()))??;
+        let is_by_range = shortcuts.takes(Shortcut::RangeJoins, !join.inequalities().is_empty());
+        let is_own = shortcuts.takes(Shortcut::OwnJoins, !join.keys[LEFT].is_empty() && join.is_searchable());
+        let is_anti = matches!(join.kind, JoinType::LeftAnti | JoinType::RightAnti);
+        let is_plain = !join.is_not_in || (is_anti && join.keys[LEFT].len() == 1 && join.filter.is_none());
         // The keys of a spilled row are computed more than once.
-        if !is_plain || join.on.iter().any(|(left, right)| is_volatile(left) || is_volatile(right)) {
-            return Ok(None);
-        }
-        SpillingJoinExec::plan(Arc::clone(plan), false).map(Some)
+        let is_divisible = by_hash && is_plain && !join.keys.iter().flatten().any(is_volatile);
+        (is_by_range || is_divisible).then_some(Method { is_by_range, is_own })
+    }
+}
+
+impl SpillingJoinExec {
+    pub fn in_place_of(plan: &Plan, shortcuts: Shortcuts) -> Option<Plan> {
+        Method::of(plan, shortcuts).map(|method| SpillingJoinExec::plan(Arc::clone(plan), method, None))
     }
 
-    fn plan(planned: Plan, is_by_range: bool) -> Result<Plan> {
-        let [left, right] = [LEFT, RIGHT].map(|side| Feed::like(planned.children()[side]));
-        let feeds = vec![Arc::clone(&left) as Plan, Arc::clone(&right) as Plan];
-        let by_hash = planned.downcast_ref::<HashJoinExec>();
-        let in_memory =
-            by_hash.map(|join| join.builder().with_new_children(feeds)?.reset_state().build()).transpose()?;
-        let (probes, metrics) = (Mutex::default(), ExecutionPlanMetricsSet::new());
-        let (waiting, may_swap) = Default::default();
-        let join = Arc::new(Join { planned, in_memory, is_by_range, left, right, waiting, may_swap, probes, metrics });
-        Ok(Arc::new(SpillingJoinExec { join, shared: Mutex::default() }))
+    fn plan(planned: Plan, method: Method, codes: Option<Codes>) -> Plan {
+        let (fed, waiting, may_swap, probes, metrics) = Default::default();
+        let join = Arc::new(Join { planned, method, codes, fed, waiting, may_swap, probes, metrics });
+        Arc::new(SpillingJoinExec { join, shared: Mutex::default() })
     }
 
     fn building(&self, stream: usize, context: &Arc<TaskContext>) -> Result<Building> {
@@ -129,7 +143,7 @@ impl SpillingJoinExec {
                 self.join.waiting.lock().insert(probe, rows);
             }
             let build = Arc::clone(&self.join).build(rows, stream, Arc::clone(context));
-            Ok(build.map(|build| build.map(Arc::new).map_err(Arc::new)).boxed().shared())
+            Ok(Shared::new(build.map(|build| build.map(Arc::new).map_err(Arc::new)).boxed()))
         };
         if !self.join.shares_build() {
             return start(stream);
@@ -147,7 +161,32 @@ impl Join {
     }
 
     fn input(&self, side: usize) -> &Plan {
-        self.planned.children()[side]
+        let coded = self.codes.as_ref().and_then(|codes| codes.probe.as_ref()).filter(|_| side == RIGHT);
+        coded.unwrap_or_else(|| self.planned.children()[side])
+    }
+
+    fn properties(&self) -> &Arc<PlanProperties> {
+        self.codes.as_ref().and_then(|codes| codes.properties.as_ref()).unwrap_or_else(|| self.planned.properties())
+    }
+
+    fn schema(&self) -> SchemaRef {
+        Arc::clone(self.properties().eq_properties.schema())
+    }
+
+    /// The probe side without codes. It may not be executed.
+    fn planned_probe(&self) -> &Plan {
+        self.planned.children()[RIGHT]
+    }
+
+    fn fed(&self) -> Result<&(HashJoinExec, [Arc<Feed>; 2])> {
+        if let Some(fed) = self.fed.get() {
+            return Ok(fed);
+        }
+        let feeds = [LEFT, RIGHT].map(|side| Feed::like(self.input(side)));
+        let join = self.planned.downcast_ref::<HashJoinExec>().expect("only a hash join is fed").builder();
+        let join = join.with_new_children(feeds.iter().map(|feed| Arc::clone(feed) as Plan).collect())?;
+        let join = join.reset_state().build()?;
+        Ok(self.fed.get_or_init(|| (join, feeds)))
     }
 
     fn definition(&self) -> JoinDef {
@@ -169,12 +208,13 @@ impl Join {
         rows.ok_or_else(|| DataFusionError::Internal("the probe side of a join was read twice".to_owned()))
     }
 
-    /// The hash join, if its sides may change places.
-    fn swappable(&self, context: &TaskContext) -> Option<&HashJoinExec> {
-        let is_allowed =
-            !self.is_by_range && shortcuts(context.session_config().options()).allows(Shortcut::AdaptiveJoins);
-        let join = self.planned.downcast_ref().filter(|_| is_allowed)?;
-        self.may_swap.get_or_init(|| matches!(swap::is_possible(join, self.probes_count()), Ok(true))).then_some(join)
+    /// Whether the sides may change places.
+    fn may_swap(&self, context: &TaskContext) -> bool {
+        let is_possible = |join| matches!(swap::is_possible(join, self.probes_count()), Ok(true));
+        self.method.is_own
+            && !self.method.is_by_range
+            && shortcuts(context.session_config().options()).allows(Shortcut::AdaptiveJoins)
+            && *self.may_swap.get_or_init(|| self.planned.downcast_ref().is_some_and(is_possible))
     }
 
     /// The whole probe side, if it is far smaller than a build side with at least `build_rows`.
@@ -185,13 +225,13 @@ impl Join {
         context: &TaskContext,
     ) -> Result<Option<Vec<swap::Head>>> {
         let probes = self.probes_of(stream).map(|probe| self.take_probe(probe)).collect::<Result<_>>()?;
-        let heads = swap::heads(probes, build_rows, context).await?;
-        let is_small = heads.iter().all(|head| head.is_all);
+        let heads = swap::heads(probes, self.planned_probe().schema(), build_rows, context).await?;
+        let is_small = heads.iter().all(|head| head.rest.is_none());
         Shortcut::AdaptiveJoins.note(is_small);
         if is_small {
             return Ok(Some(heads));
         }
-        let probes = heads.into_iter().map(|head| with_columns(self.input(RIGHT).schema(), head.batches()));
+        let probes = heads.into_iter().map(|head| converted(self.input(RIGHT).schema(), head.batches()));
         self.waiting.lock().extend(self.probes_of(stream).zip(probes));
         Ok(None)
     }
@@ -204,68 +244,79 @@ impl Join {
     ) -> Result<Build> {
         let schema = self.input(LEFT).schema();
         let Block { batches, memory, rest } =
-            match swap::deciding_rows(self.input(RIGHT)).filter(|_| self.swappable(&context).is_some()) {
+            match swap::deciding_rows(self.input(RIGHT)).filter(|_| self.may_swap(&context)) {
                 Some(rows_max) => Block::read_up_to(Input::new(rows), rows_max, ROW_BYTES, &context).await?,
-                None => block(Input::new(rows), self.is_by_range, &context).await?,
+                None => block(Input::new(rows), self.method.is_by_range, &context).await?,
             };
         if rest.is_none() && self.probes_count() == self.input(RIGHT).output_partitioning().partition_count() {
-            probe_keys::tell(&self.definition(), self.is_by_range, &batches, self.input(RIGHT));
+            probe_keys::tell(&self.definition(), self.method.is_by_range, &batches, self.input(RIGHT));
         }
         let rows_count = batches.iter().map(|batch| batch.num_rows()).sum();
         if rows_count >= swap::BUILD_ROWS_MIN
-            && let Some(join) = self.swappable(&context)
+            && self.may_swap(&context)
             && let Some(heads) = self.small_probes(stream, rows_count, &context).await?
         {
             let rows = keeping(listed(batches), memory).chain(rest.map_or_else(|| listed(Vec::new()), Input::batches));
-            let (join, _memory) = swap::swapped(join, rows.boxed(), heads, &context)?;
-            return Ok(Build::Swapped { join, _memory });
+            MetricBuilder::new(&self.metrics).counter("swaps", stream).add(1);
+            let left = swap::spread(with_columns(schema, rows), heads.len())?;
+            let (right, _memory): (Vec<_>, _) = heads.into_iter().map(|head| (head.first, head.memory)).unzip();
+            let join = HashJoin::new(self.definition(), RIGHT, right.concat(), right.len(), self.schema())?;
+            return Ok(Build::Swapped { join, left, _memory });
         }
-        let Some(rest) = rest else {
-            if self.is_by_range && !range::keys_suffice(&self.definition(), &batches)? {
-                let join = RangeJoin::new(self.definition(), LEFT, batches, self.probes_count())?;
-                return Ok(Build::ByRange { join, _memory: memory });
-            }
-            self.left.put(stream, with_columns(schema, listed(batches)));
-            return Ok(Build::InMemory { _memory: memory });
-        };
+        let Some(rest) = rest else { return self.in_memory(batches, memory, stream) };
         let rows = with_columns(schema, keeping(listed(batches), memory).chain(rest.batches()));
         let run = Run::new(self.planned.as_ref(), &self.metrics, stream, context);
-        let grace = Grace::new(self.planned.as_ref(), self.is_by_range, Workspace::new(&run));
+        let grace = Grace::new(self.planned.as_ref(), self.method.is_by_range, Workspace::new(&run));
         Ok(Build::Spilled(grace.scatter_left(rows, 0).await?))
+    }
+
+    fn in_memory(&self, rows: Vec<RecordBatch>, _memory: MemoryReservation, stream: usize) -> Result<Build> {
+        let busy = MetricBuilder::new(&self.metrics).elapsed_compute(stream);
+        let (_busy, join, count) = (busy.timer(), self.coded_definition()?, self.probes_count());
+        if self.method.is_by_range && !range::keys_suffice(&join, &rows)? {
+            return Ok(Build::ByRange { join: RangeJoin::new(join, LEFT, rows, count)?, _memory });
+        }
+        if self.method.is_own {
+            return Ok(Build::ByKeys { join: HashJoin::new(join, LEFT, rows, count, self.schema())?, _memory });
+        }
+        self.fed()?.1[LEFT].put(stream, with_columns(self.input(LEFT).schema(), listed(rows)));
+        Ok(Build::Fed { _memory })
     }
 
     async fn probe(self: Arc<Self>, building: Building, stream: usize, context: Arc<TaskContext>) -> Result<Batches> {
         let build = building.await.map_err(DataFusionError::Shared)?;
-        if let (Build::InMemory { .. }, Some(join)) = (&*build, &self.in_memory) {
-            self.right.put(stream, self.take_probe(stream)?);
-            return Ok(keeping(join.execute(stream, unmetered(&context))?.boxed(), build));
-        }
         let run = Run::new(self.planned.as_ref(), &self.metrics, stream, Arc::clone(&context));
-        let joined = match &*build {
-            Build::Spilled(left) => self.spilled(left.clone(), self.take_probe(stream)?, Workspace::new(&run)).await?,
-            Build::ByRange { join, .. } => keeping(
-                Arc::clone(join).joined(self.take_probe(stream)?, context, run.metrics.elapsed_compute().clone()),
-                Arc::clone(&build),
-            ),
-            Build::Swapped { join, .. } => {
-                keeping(join.execute(stream % self.probes_count(), unmetered(&context))?.boxed(), Arc::clone(&build))
-            }
-            Build::InMemory { .. } => unreachable!("only a hash join is fed"),
+        let (busy, fetch) = (run.metrics.elapsed_compute().clone(), self.planned.fetch());
+        let rows = match &*build {
+            Build::Swapped { left, .. } => left.execute(stream % self.probes_count(), Arc::clone(&context))?,
+            _ => self.take_probe(stream)?,
         };
-        Ok(LimitStream::new(with_columns(run.schema, joined), 0, self.planned.fetch(), run.metrics).boxed())
+        let joined = match &*build {
+            Build::Fed { .. } => {
+                let (join, feeds) = self.fed()?;
+                feeds[RIGHT].put(stream, rows);
+                return Ok(keeping(join.execute(stream, unmetered(&context))?.boxed(), build));
+            }
+            Build::ByKeys { join, .. } | Build::Swapped { join, .. } => {
+                keeping(Arc::clone(join).joined(rows, run.batch_rows(), fetch, busy), Arc::clone(&build))
+            }
+            Build::ByRange { join, .. } => keeping(Arc::clone(join).joined(rows, context, busy), Arc::clone(&build)),
+            Build::Spilled(left) => self.spilled(left.clone(), rows, Workspace::new(&run)).await?,
+        };
+        Ok(LimitStream::new(converted(self.schema(), joined), 0, fetch, run.metrics).boxed())
     }
 
     async fn spilled(&self, left: Side, rows: SendableRecordBatchStream, workspace: Workspace) -> Result<Batches> {
-        let rows = with_columns(self.input(RIGHT).schema(), rows);
+        let rows = converted(self.planned_probe().schema(), rows.boxed());
         // Each row of the result follows from one row of the probe side.
         let follows_probe = !self.definition().tracks(LEFT);
         if follows_probe
             && let Some(join) = self.planned.downcast_ref()
-            && may_be_ordered(self.input(RIGHT))?
+            && may_be_ordered(self.planned_probe())?
         {
-            return order::joined(join, self.is_by_range, left, rows, workspace).await;
+            return order::joined(join, self.method.is_by_range, left, rows, workspace).await;
         }
-        let grace = Grace::new(self.planned.as_ref(), self.is_by_range, workspace);
+        let grace = Grace::new(self.planned.as_ref(), self.method.is_by_range, workspace);
         let mut right = grace.scatter_right(rows, 0).await?;
         // Whether a row of the build side has a match depends on all streams.
         if self.shares_build() && !follows_probe {
@@ -278,6 +329,11 @@ impl Join {
         }
         Ok(grace.joined(left, right))
     }
+}
+
+/// With codes or texts, as `schema` says.
+fn converted(schema: SchemaRef, rows: Batches) -> SendableRecordBatchStream {
+    with_columns(Arc::clone(&schema), rows.map(move |batch| in_types_of(&schema, batch?)))
 }
 
 /// As many rows of a build side as there is memory for.
@@ -329,11 +385,11 @@ impl ExecutionPlan for SpillingJoinExec {
     }
 
     fn properties(&self) -> &Arc<PlanProperties> {
-        self.join.planned.properties()
+        self.join.properties()
     }
 
     fn children(&self) -> Vec<&Plan> {
-        self.join.planned.children()
+        vec![self.join.input(LEFT), self.join.input(RIGHT)]
     }
 
     fn fetch(&self) -> Option<usize> {
@@ -347,19 +403,21 @@ impl ExecutionPlan for SpillingJoinExec {
         self.join.planned.apply_expressions(look)
     }
 
-    fn replace_children(self: Arc<Self>, children: Vec<Plan>, options: ReplaceChildrenOptions) -> Result<Plan> {
-        SpillingJoinExec::plan(
-            Arc::clone(&self.join.planned).replace_children(children, options)?,
-            self.join.is_by_range,
-        )
+    fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, options: ReplaceChildrenOptions) -> Result<Plan> {
+        let mut codes = self.join.codes.clone();
+        if let Some(probe) = codes.as_mut().and_then(|codes| codes.probe.as_mut()) {
+            *probe = std::mem::replace(&mut children[RIGHT], Arc::clone(self.join.planned_probe()));
+        }
+        let planned = Arc::clone(&self.join.planned).replace_children(children, options)?;
+        Ok(SpillingJoinExec::plan(planned, self.join.method, codes))
     }
 
     fn reset_state(self: Arc<Self>) -> Result<Plan> {
-        SpillingJoinExec::plan(Arc::clone(&self.join.planned), self.join.is_by_range)
+        Ok(SpillingJoinExec::plan(Arc::clone(&self.join.planned), self.join.method, self.join.codes.clone()))
     }
 
     fn metrics(&self) -> Option<MetricsSet> {
-        let mut all = self.join.in_memory.as_ref().and_then(HashJoinExec::metrics).unwrap_or_default();
+        let mut all = self.join.fed.get().and_then(|(join, _)| join.metrics()).unwrap_or_default();
         self.join.metrics.clone_inner().iter().for_each(|metric| all.push(Arc::clone(metric)));
         Some(all)
     }

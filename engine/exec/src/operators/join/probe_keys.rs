@@ -1,8 +1,7 @@
 //! A join on a node tells the scan of its probe side which keys and ranges the build side has. If both sides are on that node, the coordinator never
 //! sees them. A scan that has already begun goes on without the keys.
 
-use super::definition::{JoinDef, LEFT, RIGHT};
-use super::range::{ColumnBounds, hinted_values};
+use super::bounds::{ColumnBounds, hinted_values};
 use crate::bind::BoundScan;
 use crate::fragment::shards::{copied, outputs};
 use crate::operators::filter::sieve::SieveExec;
@@ -10,6 +9,7 @@ use arrow::array::RecordBatch;
 use datafusion::common::NullEquality;
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::aggregates::AggregateExec;
+use joins::definition::{JoinDef, LEFT, RIGHT};
 use proto::PredicateKind;
 use resources::cooperative;
 use semantics::plans::Plan;

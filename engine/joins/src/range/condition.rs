@@ -1,8 +1,6 @@
 //! Finds the inequalities between the two sides in the condition of a join.
 
-use crate::fragment::shards::column;
-use crate::operators::filter::in_turn::unguarded;
-use crate::operators::join::definition::{Expr, JoinDef, LEFT, RIGHT};
+use crate::definition::{Expr, JoinDef, LEFT, RIGHT};
 use arrow::datatypes::DataType;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{JoinSide, ScalarValue};
@@ -12,6 +10,7 @@ use datafusion::physical_expr::{ScalarFunctionExpr, split_conjunction};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::joins::utils::JoinFilter;
 use functions::internal::first_of_group::NEAREST_MATCHES;
+use lowering::in_turn::unguarded;
 use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 
@@ -39,17 +38,24 @@ pub(super) struct Nearest {
 
 impl JoinDef {
     /// Whether the rows of one side can be looked up by those of the other.
-    pub(in crate::operators::join) fn is_searchable(&self) -> bool {
+    pub fn is_searchable(&self) -> bool {
         let is_plain = |(left, right): (Expr, Expr)| {
             !is_volatile(&left) && !is_volatile(&right) && self.are_comparable(&[left, right])
         };
         let has_effects = self.filter.as_ref().is_some_and(|filter| is_volatile(filter.expression()));
-        !self.is_not_in && !self.keeps_left_order && !has_effects && self.on().into_iter().all(is_plain)
+        !self.is_not_in && !has_effects && self.on().into_iter().all(is_plain)
+    }
+
+    /// Whether each row of the result follows from one row of the side that is not `side`, and can be looked up.
+    pub fn may_keep(&self, side: usize) -> bool {
+        self.is_searchable() && !self.keeps_left_order && !self.tracks(side)
     }
 
     /// A join that has any runs as a range join.
     pub fn inequalities(&self) -> Vec<Inequality> {
-        let Some(filter) = self.filter.as_ref().filter(|_| self.is_searchable()) else { return Vec::new() };
+        let Some(filter) = self.filter.as_ref().filter(|_| self.is_searchable() && !self.keeps_left_order) else {
+            return Vec::new();
+        };
         let parts = split_conjunction(filter.expression()).into_iter().enumerate();
         let all = parts.flat_map(|(at, part)| implied(unguarded(part), Some(at), filter));
         all.filter(|found| self.are_comparable(&found.operands)).collect()
@@ -90,6 +96,10 @@ impl Inequality {
         let operands = if lesser == LEFT { [own, other] } else { [other, own] };
         (lesser != greater).then_some(Inequality { operands, lesser, is_strict: false, conjunct: None })
     }
+}
+
+fn column(expr: &Expr) -> Option<usize> {
+    expr.downcast_ref::<Column>().map(Column::index)
 }
 
 /// The one or two to search by, beginning with `first`. The ends of one interval leave the fewest rows.

@@ -1,5 +1,7 @@
 //! Every kind of join without memory, against DataFusion's join with all the memory it wants.
 
+mod random;
+
 use super::*;
 use crate::executor::{EngineOptions, runtime, task};
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringArray};
@@ -60,7 +62,7 @@ async fn check(join: HashJoinExecBuilder) {
     let (join, dir) = (join.build_exec().unwrap(), tempfile::tempdir().unwrap());
     let runtime = runtime(&EngineOptions { memory_bytes: 1, spill: Some(Spill::open(dir.path(), 1 << 30).unwrap()) });
     let scheduling = Scheduling { clock: Arc::new(SystemClock::new()), admission: None };
-    let own = SpillingJoinExec::in_place_of(&join, Shortcuts::NONE).unwrap().unwrap();
+    let own = SpillingJoinExec::in_place_of(&join, Shortcuts::NONE).unwrap();
     let found = collect(Arc::clone(&own), task(SessionConfig::new(), &runtime, scheduling)).await.unwrap();
     let expected = collect(Arc::clone(&join), Arc::default()).await.unwrap();
     assert_same(&join, found, expected);
@@ -136,11 +138,11 @@ async fn a_far_smaller_probe_side_is_built_unless_its_streams_or_its_order_matte
             let join = HashJoinExecBuilder::new(Arc::clone(&left), right, vec![(column("k", 0), column("k", 0))], kind);
             join.with_partition_mode(PartitionMode::CollectLeft).build_exec().unwrap()
         });
-        let own = SpillingJoinExec::in_place_of(&planned, Shortcuts::default()).unwrap().unwrap();
+        let own = SpillingJoinExec::in_place_of(&planned, Shortcuts::default()).unwrap();
         let scheduling = Scheduling { clock: Arc::new(SystemClock::new()), admission: None };
         let context = task(SessionConfig::new(), &runtime(&EngineOptions::default()), scheduling);
         let found = collect(Arc::clone(&own), context).await.unwrap();
         assert_same(&planned, found, collect(model, Arc::default()).await.unwrap());
-        assert_eq!(own.metrics().unwrap().sum_by_name("build_input_rows").is_none(), is_swapped, "{kind}");
+        assert_eq!(own.metrics().unwrap().sum_by_name("swaps").is_some(), is_swapped, "{kind}");
     }
 }

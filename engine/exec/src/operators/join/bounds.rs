@@ -1,13 +1,13 @@
 //! The values of a column that can satisfy the inequalities of a join, given all rows of its other side.
 
-use super::Inequality;
 use crate::fragment::shards::copied;
-use crate::operators::join::definition::Expr;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use arrow::compute::{SortOptions, cast, concat, sort_limit};
 use arrow::datatypes::{DataType, Int64Type, Schema, TimeUnit};
 use datafusion::common::ScalarValue;
 use functions::keys::canonical::canonical;
+use joins::definition::Expr;
+use joins::range::Inequality;
 use proto::{PredicateKind, Scalar, TimeRange, TimeRanges};
 use std::collections::BTreeMap;
 

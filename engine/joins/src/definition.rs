@@ -9,11 +9,11 @@ use datafusion::physical_plan::joins::utils::JoinFilter;
 use datafusion::physical_plan::joins::{CrossJoinExec, HashJoinExec, NestedLoopJoinExec};
 use std::sync::Arc;
 
-pub(super) type Expr = Arc<dyn PhysicalExpr>;
+pub type Expr = Arc<dyn PhysicalExpr>;
 
 /// Positions in whatever has one element for each side. The other side is `1 - side`.
-pub(super) const LEFT: usize = 0;
-pub(super) const RIGHT: usize = 1;
+pub const LEFT: usize = 0;
+pub const RIGHT: usize = 1;
 
 #[derive(Clone)]
 pub struct JoinDef {
@@ -70,7 +70,7 @@ impl JoinDef {
     }
 
     /// Only for joins that give the columns of one side: the projection stays as it is.
-    pub(super) fn swapped(&self) -> JoinDef {
+    pub fn swapped(&self) -> JoinDef {
         let mut swapped =
             JoinDef { kind: self.kind.swap(), filter: self.filter.as_ref().map(JoinFilter::swap), ..self.clone() };
         swapped.inputs.reverse();
@@ -79,19 +79,19 @@ impl JoinDef {
     }
 
     /// The side that an output column comes from, and its place there. A mark has none.
-    pub(super) fn origin(&self, output: usize) -> Option<(usize, usize)> {
+    pub fn origin(&self, output: usize) -> Option<(usize, usize)> {
         let at = self.projection.as_ref().map_or(Some(output), |columns| columns.get(output).copied())?;
         let shown = [LEFT, RIGHT].into_iter().filter(|side| self.gives_pairs() || self.tracks(*side));
         shown.flat_map(|side| (0..self.inputs[side].fields().len()).map(move |at| (side, at))).nth(at)
     }
 
     /// Whether each match is a row of the result.
-    pub(super) fn gives_pairs(&self) -> bool {
+    pub fn gives_pairs(&self) -> bool {
         matches!(self.kind, JoinType::Inner | JoinType::Left | JoinType::Right | JoinType::Full)
     }
 
     /// Whether a row of `side` is in the result by itself, without a row of the other side.
-    pub(super) fn gives_alone(&self, side: usize, has_match: bool) -> bool {
+    pub fn gives_alone(&self, side: usize, has_match: bool) -> bool {
         match if side == LEFT { self.kind } else { self.kind.swap() } {
             JoinType::Left | JoinType::Full | JoinType::LeftAnti => !has_match,
             JoinType::LeftSemi => has_match,
@@ -101,11 +101,11 @@ impl JoinDef {
     }
 
     /// Whether the join must remember which rows of `side` have a match.
-    pub(super) fn tracks(&self, side: usize) -> bool {
+    pub fn tracks(&self, side: usize) -> bool {
         self.gives_alone(side, true) || self.gives_alone(side, false)
     }
 }
 
-pub(super) fn values(exprs: &[Expr], batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
+pub fn values(exprs: &[Expr], batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
     exprs.iter().map(|expr| expr.evaluate(batch)?.into_array(batch.num_rows())).collect()
 }

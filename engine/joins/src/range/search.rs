@@ -1,6 +1,8 @@
 //! Finds the matches of a batch in an index, a bounded number at a time.
 
-use super::index::{Candidates, Index, NONE, Points};
+use super::index::{Candidates, Index, Points};
+use crate::NONE;
+use crate::held::Pairs;
 use arrow::array::RecordBatch;
 use arrow::buffer::BooleanBuffer;
 use datafusion::common::Result;
@@ -15,9 +17,6 @@ pub(super) enum Wanted {
     Nearest(usize),
 }
 
-/// Positions of left and of right rows.
-pub(super) type Pairs = [Vec<u32>; 2];
-
 pub(super) struct Search {
     pub index: Arc<Index>,
     pub batch: RecordBatch,
@@ -27,6 +26,8 @@ pub(super) struct Search {
     rows: std::vec::IntoIter<u32>,
     /// The last one goes on first.
     unfinished: Vec<Cursor>,
+    /// Where the candidates of the latest row end.
+    last_end: usize,
 }
 
 /// The search of one row.
@@ -40,7 +41,7 @@ struct Cursor {
 
 impl Search {
     pub fn new(index: Arc<Index>, batch: RecordBatch, points: Points, rows: Vec<u32>, wanted: Wanted) -> Search {
-        Search { index, batch, points, wanted, rows: rows.into_iter(), unfinished: Vec::new() }
+        Search { index, batch, points, wanted, rows: rows.into_iter(), unfinished: Vec::new(), last_end: 0 }
     }
 
     pub fn is_done(&self) -> bool {
@@ -62,6 +63,12 @@ impl Search {
         pads: bool,
         check: impl FnOnce(&Search, Pairs) -> Result<Option<BooleanBuffer>>,
     ) -> Result<Pairs> {
+        if self.wanted == Wanted::All && !pads {
+            let tried = self.next_candidates(pairs_max);
+            let passed = if tried[0].is_empty() { None } else { check(self, tried.clone())? };
+            let Some(passed) = passed else { return Ok(tried) };
+            return Ok(tried.map(|rows| passed.set_indices().map(|at| rows[at]).collect()));
+        }
         let (index, own) = (Arc::clone(&self.index), 1 - self.index.side);
         let count = pairs_max.min(self.unfinished.len() + self.rows.len());
         let (mut turns, mut entries, mut tried) =
@@ -106,6 +113,25 @@ impl Search {
         Ok(found)
     }
 
+    /// For a search that need not count the matches of each row.
+    fn next_candidates(&mut self, pairs_max: usize) -> Pairs {
+        let capacity = pairs_max.min(self.rows.len());
+        let (mut indexed, mut searching) = (Vec::with_capacity(capacity), Vec::with_capacity(capacity));
+        'rows: while let Some(mut cursor) = self.unfinished.pop().or_else(|| self.begin()) {
+            while let Some(entry) = self.index.take(&mut cursor.candidates) {
+                if indexed.len() == pairs_max {
+                    cursor.candidates.entries.end = entry + 1;
+                    self.unfinished.push(cursor);
+                    break 'rows;
+                }
+                indexed.push(self.index.row(entry));
+                searching.push(cursor.row);
+            }
+        }
+        if self.index.side == 0 { [indexed, searching] } else { [searching, indexed] }
+    }
+
+    #[inline]
     fn begin(&mut self) -> Option<Cursor> {
         let row = self.rows.next()?;
         let quota = match self.wanted {
@@ -113,6 +139,8 @@ impl Search {
             Wanted::Any => 1,
             Wanted::Nearest(count) => count,
         };
-        Some(Cursor { row, candidates: self.index.candidates(&self.points, row as usize), matches_count: 0, quota })
+        let candidates = self.index.candidates(&self.points, row as usize, self.last_end);
+        self.last_end = candidates.entries.end;
+        Some(Cursor { row, candidates, matches_count: 0, quota })
     }
 }

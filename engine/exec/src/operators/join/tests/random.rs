@@ -1,8 +1,7 @@
-//! Random range joins of every kind, in memory and spilled, against DataFusion's joins; and how many pairs they try.
+//! Random hash and range joins of every kind, in memory and spilled, against DataFusion's joins; and how many pairs they try.
 
 use crate::executor::{EngineOptions, runtime, task};
 use crate::operators::join::SpillingJoinExec;
-use crate::operators::join::definition::Expr;
 use JoinType::*;
 use Operator::{Gt, GtEq, Lt, LtEq};
 use arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch, StringArray};
@@ -15,9 +14,10 @@ use datafusion::physical_expr::expressions::{BinaryExpr, Column, IsNullExpr, lit
 use datafusion::physical_expr::{ScalarFunctionExpr, conjunction};
 use datafusion::physical_plan::collect;
 use datafusion::physical_plan::joins::utils::{JoinFilter, build_join_schema};
-use datafusion::physical_plan::joins::{HashJoinExecBuilder, NestedLoopJoinExec, PartitionMode};
+use datafusion::physical_plan::joins::{HashJoinExec, HashJoinExecBuilder, NestedLoopJoinExec, PartitionMode};
 use datafusion::prelude::SessionConfig;
 use functions::internal::first_of_group::NEAREST_MATCHES;
+use joins::definition::Expr;
 use proptest::prelude::*;
 use proptest::sample::select;
 use proto::{Shortcuts, SystemClock};
@@ -76,7 +76,7 @@ fn join([left, right]: [Plan; 2], kind: JoinType, key: Option<NullEquality>, par
 }
 
 fn ours(join: &Plan) -> Plan {
-    SpillingJoinExec::in_place_of(join, Shortcuts::default()).unwrap().unwrap()
+    SpillingJoinExec::in_place_of(join, Shortcuts::default()).unwrap()
 }
 
 fn rows(plan: Plan, memory_bytes: usize) -> Vec<Vec<Option<i64>>> {
@@ -117,6 +117,29 @@ fn inequality() -> impl Strategy<Value = Expr> {
 }
 
 proptest! {
+    /// The steps between keys lead to an array, a bitmap, a hash table, and ranges whose product is too large.
+    #[test]
+    fn a_hash_join_gives_the_rows_of_a_plain_one(
+        (mut left, mut right) in (side(), side()),
+        kind in select(vec![Inner, Left, Right, Full, LeftSemi, RightSemi, LeftAnti, RightAnti, LeftMark, RightMark]),
+        nulls in select(vec![NullEquality::NullEqualsNothing, NullEquality::NullEqualsNull]),
+        ty in select(vec![DataType::Int32, DataType::Int64, DataType::Date32, DataType::Float64, DataType::Utf8]),
+        step in select(vec![1, 10_007, 100_000_000, 1 << 59]),
+        keys in select(vec![&[0][..], &[1], &[3], &[1, 0], &[0, 1, 2]]),
+        (has_filter, has_extremes) in any::<(bool, bool)>(),
+    ) {
+        left.retain(|row| has_extremes || row.iter().flatten().all(|value| (-5..5).contains(value)));
+        left.iter_mut().chain(&mut right).flatten().flatten().for_each(|value| *value = value.saturating_mul(step));
+        let plan = || {
+            let parts = vec![binary(column(2), Operator::NotEq, column(7))];
+            let plan = join([table(&left, &ty, 0, 1), table(&right, &ty, 0, 2)], kind, Some(nulls), parts);
+            let join = plan.downcast_ref::<HashJoinExec>().unwrap();
+            let on = keys.iter().map(|at| (column(*at), column(*at))).collect();
+            join.builder().with_on(on).with_filter(join.filter.clone().filter(|_| has_filter)).build_exec().unwrap()
+        };
+        prop_assert_eq!(rows(ours(&plan()), 1 << 30), rows(plan(), 1 << 30));
+    }
+
     #[test]
     fn a_range_join_gives_the_rows_of_a_plain_one(
         (left, right) in (side(), side()),

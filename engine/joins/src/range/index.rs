@@ -4,19 +4,19 @@
 //! The tree has the least second value of each subtree, which for intervals stands for the greatest upper end.
 
 use super::condition::{Inequality, is_whole};
-use crate::operators::join::definition::{JoinDef, values};
+use crate::NONE;
+use crate::definition::{JoinDef, values};
+use crate::keys::{Keys, rows_by_key};
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Float64Type, Int64Type};
 use arrow::row::{Row, RowConverter, Rows, SortField};
+use datafusion::common::Result;
 use datafusion::common::float_semantics::normalize_floats;
-use datafusion::common::{NullEquality, Result, resources_err};
-use std::hash::BuildHasher;
+use grouping::sort::in_order;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// In the place of a row, or of a key.
-pub(super) const NONE: u32 = u32::MAX;
 const FAN_OUT: usize = 16;
 
 pub(super) struct Index {
@@ -50,14 +50,6 @@ pub(super) struct Candidates {
     second_max: i64,
 }
 
-/// Numbers the distinct keys. Unlike `Groups`, it can be searched without being changed.
-struct Keys {
-    converter: RowConverter,
-    distinct: Rows,
-    /// A hash table of numbers, which is at most half full.
-    slots: Vec<u32>,
-}
-
 /// Turns the operands of an inequality into integers.
 struct Scale {
     inequality: Inequality,
@@ -69,16 +61,10 @@ struct Scale {
 
 impl Index {
     pub fn new(rows: RecordBatch, side: usize, join: &JoinDef, inequalities: &[Inequality]) -> Result<Index> {
-        if rows.num_rows() >= NONE as usize {
-            return resources_err!("One side of a join has too many rows.");
-        }
         let (mut points, mut keys) = (Points::new(rows.num_rows(), 0, i64::MIN), None);
         if !join.keys[side].is_empty() && rows.num_rows() > 0 {
-            let columns = values(&join.keys[side], &rows)?;
-            if join.null_equality == NullEquality::NullEqualsNothing {
-                columns.iter().flat_map(null_rows).for_each(|row| points.keys[row] = NONE);
-            }
-            keys = Some(Keys::new(&columns, &mut points.keys)?);
+            let (all, firsts) = Keys::new(&values(&join.keys[side], &rows)?, join.null_equality)?;
+            (keys, points.keys) = (Some(all), firsts);
         }
         let mut scales = None;
         if let Some(operands) = operands(inequalities.iter(), side, &rows) {
@@ -86,16 +72,10 @@ impl Index {
             points.place(scales.insert(all.collect::<Result<Vec<_>>>()?), &operands, side, false)?;
         }
 
-        let mut starts = vec![0_u32; keys.as_ref().map_or(1, |keys| keys.distinct.num_rows()) + 1];
-        points.keys.iter().filter(|key| **key != NONE).for_each(|key| starts[*key as usize] += 1);
-        (1..starts.len()).for_each(|key| starts[key] += starts[key - 1]);
-        let mut entries = vec![(0, 0); starts[starts.len() - 1] as usize];
-        for (row, key) in points.keys.iter().enumerate().rev().filter(|(_, key)| **key != NONE) {
-            starts[*key as usize] -= 1;
-            entries[starts[*key as usize] as usize] = (points.values[row][0], row as u32);
-        }
+        let (starts, sorted) = rows_by_key(&points.keys);
+        let mut entries = sorted.into_iter().map(|row| (points.values[row as usize][0], row)).collect::<Vec<_>>();
         let (mut seconds, mut least) = (Vec::with_capacity(entries.len()), Vec::with_capacity(entries.len()));
-        for ends in starts.windows(2) {
+        for ends in starts.windows(2).filter(|ends| ends[0] < ends[1]) {
             let (own, mut so_far) = (&mut entries[ends[0] as usize..ends[1] as usize], i64::MAX);
             // Ties are found in the order in which they came.
             own.sort_unstable_by_key(|(first, row)| (*first, !*row));
@@ -120,8 +100,7 @@ impl Index {
         }
         let (mut points, side) = (Points::new(batch.num_rows(), 0, i64::MAX), 1 - self.side);
         if let Some(keys) = &self.keys {
-            let rows = converted(&keys.converter, &values(&join.keys[side], batch)?)?;
-            points.keys = rows.iter().map(|key| keys.slots[keys.slot(key)]).collect();
+            points.keys = keys.find(&values(&join.keys[side], batch)?)?;
         }
         if let Some(scales) = &self.scales
             && let Some(operands) = operands(scales.iter().map(|scale| &scale.inequality), side, batch)
@@ -131,17 +110,27 @@ impl Index {
         Ok(points)
     }
 
-    pub fn candidates(&self, points: &Points, row: usize) -> Candidates {
+    /// Rows mostly come in order, so their candidates often end at or next to `near`, where those of the row before did.
+    #[inline]
+    pub fn candidates(&self, points: &Points, row: usize, near: usize) -> Candidates {
         let (key, [first_max, second_max]) = (points.keys[row], points.values[row]);
         if key == NONE {
             return Candidates { entries: 0..0, second_max };
         }
         let (start, end) = (self.starts[key as usize] as usize, self.starts[key as usize + 1] as usize);
-        let count = self.entries[start..end].partition_point(|(first, _)| *first <= first_max);
+        let (own, near) = (&self.entries[start..end], near.clamp(start, end) - start);
+        let passes = |(first, _): &(i64, u32)| *first <= first_max;
+        let around = near.saturating_sub(2)..own.len().min(near + 2);
+        let is_near = own[..around.start].last().is_none_or(passes) && !own.get(around.end).is_some_and(passes);
+        let count = match is_near {
+            true => around.start + own[around].iter().filter(|entry| passes(entry)).count(),
+            false => own.partition_point(passes),
+        };
         Candidates { entries: start..start + count, second_max }
     }
 
     /// Takes the last entry that also satisfies the second inequality.
+    #[inline]
     pub fn take(&self, candidates: &mut Candidates) -> Option<usize> {
         let Candidates { entries, second_max } = candidates;
         if entries.start >= entries.end || self.least[entries.end - 1] > *second_max {
@@ -197,47 +186,20 @@ impl Points {
     }
 }
 
-impl Keys {
-    /// Gives each row whose number is not `NONE` that of its key.
-    fn new(columns: &[ArrayRef], numbers: &mut [u32]) -> Result<Keys> {
-        let converter = converter(columns)?;
-        let (rows, slots) = (converted(&converter, columns)?, vec![NONE; (2 * numbers.len()).next_power_of_two()]);
-        let mut keys = Keys { distinct: converter.empty_rows(0, 0), converter, slots };
-        for (key, number) in rows.iter().zip(numbers).filter(|(_, number)| **number != NONE) {
-            let slot = keys.slot(key);
-            if keys.slots[slot] == NONE {
-                keys.slots[slot] = keys.distinct.num_rows() as u32;
-                keys.distinct.push(key);
-            }
-            *number = keys.slots[slot];
-        }
-        Ok(keys)
-    }
-
-    /// Where the key is, or would be.
-    fn slot(&self, key: Row<'_>) -> usize {
-        let mask = self.slots.len() - 1;
-        let mut slot = foldhash::quality::FixedState::default().hash_one(key.data()) as usize & mask;
-        while self.slots[slot] != NONE && self.distinct.row(self.slots[slot] as usize) != key {
-            slot = (slot + 1) & mask;
-        }
-        slot
-    }
-}
-
 impl Scale {
     fn new(inequality: &Inequality, indexed: &ArrayRef) -> Result<Scale> {
         let mut scale = Scale { inequality: inequality.clone(), ranked: None, ranks: None };
         if !is_whole(indexed.data_type()) && !indexed.data_type().is_floating() {
             let converter = converter(std::slice::from_ref(indexed))?;
             let rows = converted(&converter, std::slice::from_ref(indexed))?;
-            let mut order = (0..rows.num_rows()).collect::<Vec<_>>();
-            order.sort_unstable_by_key(|at| rows.row(*at));
-            let ranks = scale.ranks.insert(vec![0; order.len()]);
-            for (place, equals) in order.chunk_by(|a, b| rows.row(*a) == rows.row(*b)).enumerate() {
-                equals.iter().for_each(|row| ranks[*row] = 2 * place as i64 + 1);
+            let (ranks, mut order) = (scale.ranks.insert(vec![0; rows.num_rows()]), Vec::<usize>::new());
+            for entry in in_order(std::slice::from_ref(&rows), std::iter::once(0..rows.num_rows())) {
+                let row = entry.row as usize;
+                if order.last().is_none_or(|last| rows.row(*last) != rows.row(row)) {
+                    order.push(row);
+                }
+                ranks[row] = 2 * order.len() as i64 - 1;
             }
-            order.dedup_by_key(|at| rows.row(*at));
             scale.ranked = Some((converter, rows, order));
         }
         Ok(scale)
@@ -272,8 +234,4 @@ fn converter(columns: &[ArrayRef]) -> Result<RowConverter> {
 
 fn converted(converter: &RowConverter, columns: &[ArrayRef]) -> Result<Rows> {
     Ok(converter.convert_columns(&columns.iter().map(normalize_floats).collect::<Vec<_>>())?)
-}
-
-fn null_rows(column: &ArrayRef) -> Vec<usize> {
-    column.logical_nulls().map_or_else(Vec::new, |nulls| (!nulls.inner()).set_indices().collect())
 }
