@@ -65,28 +65,31 @@ impl Queries {
 
     /// As `start`, for a fragment that is expected to be brief.
     pub(crate) fn start_brief(&self, request: FragmentRequest) -> FragmentStream {
-        if request.plan.len() > IN_PLACE_BYTES_MAX {
+        if request.plan.len() + request.values.len() > IN_PLACE_BYTES_MAX {
             return self.start(request);
         }
-        let (admission, mut known) = (self.admission(), None);
+        let mut known = None;
         let begun = self.workers.attempt(|| {
             known = self.executor.decoded(&request).ok();
             let light = known.clone().filter(|known| known.begins_in_place())?;
-            let mut stream = self.executor.start_in(&request, Some(light), Some(&admission)).ok()?;
-            Some((first_messages(&mut stream), stream))
+            if let Some(answer) = self.executor.answer(&request, &light) {
+                return Some(answer);
+            }
+            let admission = self.admission();
+            let mut rest = self.executor.start_in(&request, Some(light), Some(&admission)).ok()?;
+            let first = first_messages(&mut rest);
+            Some(match first.last().is_some_and(is_last) {
+                true => stream::iter(first).boxed(),
+                false => self.run(admission, move |_, _| Ok(stream::iter(first).chain(rest).boxed())).messages(),
+            })
         });
         if let (None, Some(known)) = (&begun, &known) {
             known.note_given_up();
         }
-        match begun.flatten() {
-            Some((first, _)) if first.last().is_some_and(is_last) => stream::iter(first).boxed(),
-            Some((first, rest)) => {
-                self.run(admission, move |_, _| Ok(stream::iter(first).chain(rest).boxed())).messages()
-            }
-            None => self
-                .run(admission, move |executor, admission| executor.start_in(&request, known, Some(admission)))
-                .messages(),
-        }
+        begun.flatten().unwrap_or_else(|| {
+            self.run(self.admission(), move |executor, admission| executor.start_in(&request, known, Some(admission)))
+                .messages()
+        })
     }
 
     fn admission(&self) -> Arc<Admission> {

@@ -34,7 +34,7 @@ const RECENT_PER_CHUNK: Duration = Duration::from_micros(100);
 const NEWEST_CHUNKS: usize = 128;
 /// The counts of the others last this long for each chunk of the table.
 const FULL_AGE_PER_CHUNK: Duration = Duration::from_millis(100);
-/// How long a statement waits for the first sample of a column, if all nodes have answered so far. A join of large tables that is
+/// How long a statement waits for first samples altogether, if all nodes have answered so far. A join of large tables that is
 /// planned without one may lose more.
 const FIRST_SAMPLE_PATIENCE: Duration = Duration::from_secs(2);
 
@@ -184,13 +184,14 @@ impl StatisticsCache {
         true
     }
 
-    /// Waits for the table's refresh, unless that has been running for too long.
-    pub async fn wait(&self, demand: &Demand) {
+    /// Waits for the table's refresh, unless that has been running for too long. It notes in `since` when the statement first waited.
+    pub async fn wait(&self, demand: &Demand, since: &mut Option<Duration>) {
+        let since = *since.get_or_insert_with(|| self.clock.elapsed());
         let parts = |entry: &Entry| (entry.started, entry.statistics.clone(), Arc::clone(&entry.takes_first_sample));
         let last = self.tables.lock().get(&demand.table.id).map(parts);
         let Some((started, mut statistics, takes_first_sample)) = last else { return };
-        for patience in [demand.freshness.patience(), FIRST_SAMPLE_PATIENCE] {
-            let left = (started + patience).saturating_sub(self.clock.elapsed());
+        for end in [started + demand.freshness.patience(), started.min(since) + FIRST_SAMPLE_PATIENCE] {
+            let left = end.saturating_sub(self.clock.elapsed());
             if !left.is_zero() {
                 tokio::time::timeout(left, async { while statistics.changed().await.is_ok() {} }).await.ok();
             }
@@ -291,6 +292,7 @@ async fn sample(node: Option<Arc<dyn NodeQueries>>, request: SampleRequest) -> O
 mod tests {
     use super::*;
     use definitions::{ChunkIndex, Replica};
+    use futures::FutureExt;
     use futures::future::{BoxFuture, ready};
     use proto::statistics::ChunkExtent;
     use proto::{FragmentRequest, FragmentStream, Offer, Result, SlotSet, TimeRange};
@@ -328,6 +330,29 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_statement_waits_for_first_samples_only_once() {
+        let node = Arc::new(Node::default());
+        let cache = StatisticsCache::new(node.clone());
+        let table = Arc::new(TableDef::new(TableId(1), "postgres", "public", "slow", "postgres"));
+        let (chunks, snapshot) = (TableChunks::indexed(&Arc::new(ChunkIndex::from(Vec::new()))), CommitSeq(1));
+        let mut demand = Demand { table, chunks, columns: BTreeSet::new(), snapshot, freshness: Freshness::Recent };
+        *node.seconds.lock() = 10;
+        // The refresh does not end, because this task never gives way to it.
+        cache.request(&demand, &|_: &NodeName| None);
+        for (second, since, freshness, is_first, waits) in [
+            (11, 10, Freshness::Recent, true, true),
+            (11, 10, Freshness::Recent, false, false),
+            (11, 10, Freshness::Known, true, false),
+            (11, 9, Freshness::Recent, true, false),
+            (12, 12, Freshness::Recent, true, false),
+        ] {
+            (*node.seconds.lock(), demand.freshness) = (second, freshness);
+            cache.tables.lock()[&TableId(1)].takes_first_sample.store(is_first, Ordering::Relaxed);
+            assert_eq!(cache.wait(&demand, &mut Some(Duration::from_secs(since))).now_or_never().is_none(), waits);
+        }
+    }
+
+    #[tokio::test]
     async fn old_chunks_are_counted_only_now_and_then() {
         let table = Arc::new(TableDef::new(TableId(1), "postgres", "public", "long", "postgres"));
         let chunk = |id: u32| ChunkDef {
@@ -353,7 +378,7 @@ mod tests {
             let (chunks, snapshot) = (TableChunks::indexed(&Arc::new(index)), CommitSeq(second));
             let demand = Demand { table: Arc::clone(&table), chunks, columns: BTreeSet::new(), snapshot, freshness };
             assert!(cache.request(&demand, &|_: &NodeName| Some(node.clone() as Arc<dyn NodeQueries>)));
-            cache.wait(&demand).await;
+            cache.wait(&demand, &mut None).await;
             assert_eq!(cache.known(table.id).unwrap().rows as usize, rows);
         }
     }

@@ -7,11 +7,16 @@
 //! The input is grouped by everything of it that the joins and the keys read. All rows of a group then have the same matches, and
 //! the group's states are merged once for each match. The states are those of continuous aggregates.
 //!
+//! The rows are also grouped before the last join if that only adds wide keys, such as the names and addresses of customers. These then
+//! travel once, and not to each node and back. A semi join first drops the rows without a match.
+//!
 //! A semi, anti or mark join asks only whether its right input has a match, so that input may lose its duplicates.
 
+use crate::build_sides::build_weight;
 use crate::formulas::grouped;
 use crate::join_order::with_inputs;
 use crate::logical::{Estimator, columns_of};
+use crate::restrictions::can_be_copied;
 use crate::{ROWS_MIN, has_effects, is_exact, unprojected};
 use arrow::datatypes::DataType;
 use datafusion::common::metadata::FieldMetadata;
@@ -23,6 +28,7 @@ use functions::effects::{Rewrite, may};
 use functions::scalar::cast_to;
 use lowering::lower::numbered_name;
 use semantics::continuous::{States, bucket_of, bucket_of_truncation};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Grouping pays from this many rows for each group. It is cheap where the rows of a group follow each other.
@@ -30,6 +36,12 @@ const CLUSTERED_GROUP_ROWS_MIN: f64 = 8.0;
 const GROUP_ROWS_MIN: f64 = 64.0;
 /// A join that leaves a smaller share of scattered rows is the cheaper way to reduce them.
 const JOINED_SHARE_MIN: f64 = 0.25;
+
+/// Keys of fewer bytes are broadcast sooner than they are joined a second time. Random tests cross the limit with few rows.
+const WIDE_BYTES_MIN: f64 = if cfg!(debug_assertions) { 256.0 } else { 1e6 };
+/// The share of the bytes that may still travel.
+const WIDE_SHARE_MAX: f64 = 0.75;
+const STATE_BYTES: f64 = 16.0;
 
 /// Their states merge exactly, but for the rounding of floats.
 const DECOMPOSABLE: [&str; 7] = ["count", "sum", "avg", "min", "max", "bool_and", "bool_or"];
@@ -59,13 +71,16 @@ fn pays(input: &LogicalPlan, keys: &[Expr], joined_rows: f64, estimator: &Estima
     let (rows, columns) = (estimate.rows, columns_of(keys, input.schema(), &estimate));
     let is_clustered = columns.iter().any(|column| column.is_clustered);
     let group_rows_min = if is_clustered { CLUSTERED_GROUP_ROWS_MIN } else { GROUP_ROWS_MIN };
-    // Without keys, an empty input would have one group.
-    !keys.is_empty()
-        && keys.iter().all(|key| key.get_type(input.schema()).is_ok_and(is_exact))
+    can_group(input, keys)
         && !estimate.is_guessed()
         && rows >= ROWS_MIN
         && (is_clustered || joined_rows >= rows * JOINED_SHARE_MIN)
         && grouped(estimate, columns).rows * group_rows_min <= rows
+}
+
+/// Without keys, an empty input would have one group.
+fn can_group(input: &LogicalPlan, keys: &[Expr]) -> bool {
+    !keys.is_empty() && keys.iter().all(|key| key.get_type(input.schema()).is_ok_and(is_exact))
 }
 
 fn below_joins(groups: &Aggregate, estimator: &Estimator<'_>) -> Result<Option<LogicalPlan>> {
@@ -75,10 +90,46 @@ fn below_joins(groups: &Aggregate, estimator: &Estimator<'_>) -> Result<Option<L
     let exprs = groups.group_expr.iter().chain(&groups.aggr_expr).cloned().collect();
     let Some((joins, mut keys)) = over_joins(&groups.input, exprs)? else { return Ok(None) };
     let calls = keys.split_off(groups.group_expr.len());
-    let path = Path::to_largest(joins, estimator);
-    let Some((lowest, _)) = path.joins.last() else { return Ok(None) };
+    for path in [Path::to_largest(joins, estimator)].into_iter().chain(Path::below_broadcast(joins, estimator)) {
+        if let Some(plan) = grouped_at(path, keys.clone(), calls.clone(), groups, estimator)? {
+            return Ok(Some(plan));
+        }
+    }
+    Ok(None)
+}
+
+/// Whether far fewer bytes travel if `input` is grouped by `lower` before it meets `other`. `keys` are those of the result.
+fn saves_traffic(
+    [input, other]: [&LogicalPlan; 2],
+    lower: &Lower<'_>,
+    keys: &[Expr],
+    result_rows: f64,
+    estimator: &Estimator<'_>,
+) -> bool {
+    let (own, sent) = (estimator.of(input), estimator.of(other));
+    let read = keys.iter().flat_map(Expr::column_refs).filter_map(|key| other.schema().maybe_index_of_column(key));
+    let wide = read.collect::<BTreeSet<_>>().into_iter().map(|at| sent.columns[at].bytes).sum::<f64>();
+    let columns = columns_of(&lower.keys, input.schema(), &own);
+    let groups = grouped(own, columns);
+    let narrow = groups.row_bytes() + STATE_BYTES * lower.states.len() as f64;
+    // A broadcast is gathered and goes to two nodes at least, and each of these has most groups.
+    let before = 3.0 * sent.rows * wide + 2.0 * result_rows * (wide + narrow);
+    let after = sent.rows * (wide + groups.row_bytes()) + groups.rows * (wide + 3.0 * narrow);
+    can_group(input, &lower.keys) && sent.rows * wide >= WIDE_BYTES_MIN && after <= before * WIDE_SHARE_MAX
+}
+
+/// `groups`, whose `keys` and `calls` are given over the joins, with another GROUP BY at the end of the path.
+fn grouped_at(
+    path: Path<'_>,
+    keys: Vec<Expr>,
+    calls: Vec<Expr>,
+    groups: &Aggregate,
+    estimator: &Estimator<'_>,
+) -> Result<Option<LogicalPlan>> {
+    let Some(&(lowest, is_left)) = path.joins.last() else { return Ok(None) };
+    let Path { is_padded, has_matches_only, .. } = path;
     let mut lower =
-        Lower { schema: path.input.schema(), is_padded: path.is_padded, keys: Vec::new(), states: Vec::new() };
+        Lower { schema: path.input.schema(), is_padded, has_matches_only, keys: Vec::new(), states: Vec::new() };
     for (join, _) in &path.joins {
         for condition in join.on.iter().flat_map(|(left, right)| [left, right]).chain(&join.filter) {
             lower.keep_columns(condition)?;
@@ -88,10 +139,23 @@ fn below_joins(groups: &Aggregate, estimator: &Estimator<'_>) -> Result<Option<L
     let Some(calls) = calls.into_iter().map(|call| lower.call(call)).collect::<Option<Vec<_>>>() else {
         return Ok(None);
     };
-    if !pays(path.input, &lower.keys, estimator.of(&LogicalPlan::Join(Join::clone(lowest))).rows, estimator) {
+    let input = if has_matches_only {
+        let (other, rows) = (
+            if is_left { &lowest.right } else { &lowest.left },
+            estimator.of(&LogicalPlan::Aggregate(groups.clone())).rows,
+        );
+        if !saves_traffic([path.input, other.as_ref()], &lower, &keys, rows, estimator) {
+            return Ok(None);
+        }
+        proto::mark!("query: wide keys are joined with the groups");
+        let semi = Join { join_type: if is_left { JoinType::LeftSemi } else { JoinType::RightSemi }, ..lowest.clone() };
+        with_inputs(&semi, Arc::clone(&semi.left), Arc::clone(&semi.right))?
+    } else if pays(path.input, &lower.keys, estimator.of(&LogicalPlan::Join(lowest.clone())).rows, estimator) {
+        path.input.clone()
+    } else {
         return Ok(None);
-    }
-    let mut plan = LogicalPlan::Aggregate(Aggregate::try_new(Arc::new(path.input.clone()), lower.keys, lower.states)?);
+    };
+    let mut plan = LogicalPlan::Aggregate(Aggregate::try_new(Arc::new(input), lower.keys, lower.states)?);
     for (join, is_left) in path.joins.into_iter().rev() {
         plan = match is_left {
             true => with_inputs(join, Arc::new(plan), Arc::clone(&join.right))?,
@@ -132,18 +196,37 @@ fn over_joins(plan: &LogicalPlan, exprs: Vec<Expr>) -> Result<Option<(&LogicalPl
 /// Each projection that reads a column twice may double the size of an expression.
 const INLINED_PARTS_MAX: usize = 1_000;
 
-/// The way from a join down to its largest input.
+/// The way from a join down to the input that is grouped.
 struct Path<'a> {
     /// From the top, each with whether the way goes on to the left.
     joins: Vec<(&'a Join, bool)>,
     input: &'a LogicalPlan,
     /// An outer join adds rows in which the input's columns are NULL.
     is_padded: bool,
+    /// A semi join leaves only the rows that reach the aggregate.
+    has_matches_only: bool,
 }
 
 impl<'a> Path<'a> {
+    /// The input to whose nodes the last join would send its other one.
+    fn below_broadcast(plan: &'a LogicalPlan, estimator: &Estimator<'_>) -> Option<Path<'a>> {
+        let LogicalPlan::Join(join @ Join { join_type: JoinType::Inner, .. }) = plan else { return None };
+        let mut sides = [&join.left, &join.right].map(|side| (side.as_ref(), estimator.of(side)));
+        let is_left = sides[0].1.is_spread;
+        sides.rotate_left(usize::from(!is_left));
+        let [(input, own), (other, sent)] = sides;
+        let is_broadcast = own.is_spread && !sent.is_spread && build_weight(&sent) <= build_weight(&own);
+        let is_known = !own.is_guessed() && !sent.is_guessed();
+        (is_broadcast && is_known && !join.on.is_empty() && !has_effects(plan) && can_be_copied(other)).then(|| Path {
+            joins: vec![(join, is_left)],
+            input,
+            is_padded: false,
+            has_matches_only: true,
+        })
+    }
+
     fn to_largest(input: &'a LogicalPlan, estimator: &Estimator<'_>) -> Path<'a> {
-        let mut path = Path { joins: Vec::new(), input, is_padded: false };
+        let mut path = Path { joins: Vec::new(), input, is_padded: false, has_matches_only: false };
         while let node @ LogicalPlan::Join(join) = unprojected(path.input) {
             let is_left = estimator.of(&join.left).rows >= estimator.of(&join.right).rows;
             match (join.join_type, is_left) {
@@ -164,6 +247,7 @@ impl<'a> Path<'a> {
 struct Lower<'a> {
     schema: &'a DFSchema,
     is_padded: bool,
+    has_matches_only: bool,
     keys: Vec<Expr>,
     states: Vec<Expr>,
 }
@@ -227,10 +311,10 @@ impl Lower<'_> {
             && params.filter.as_deref().is_none_or(|filter| self.can_precede_join(filter))
     }
 
-    /// Whether it reads only the input, and may be computed for rows that the join drops.
+    /// Whether it reads only the input, and may be computed for all rows that are grouped.
     fn can_precede_join(&self, expr: &Expr) -> bool {
         expr.column_refs().into_iter().all(|column| self.is_own(&Expr::Column(column.clone())))
-            && may(Rewrite::Speculate, expr, self.schema)
+            && (self.has_matches_only || may(Rewrite::Speculate, expr, self.schema))
     }
 }
 

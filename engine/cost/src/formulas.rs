@@ -57,11 +57,19 @@ pub(crate) fn computed(
 ) -> ColumnEstimate {
     let span = columns.first().and_then(|time| time.range).map(|(min, max)| max - min);
     let buckets = span.and_then(|span| Some((span / width_of(bucket_width?)?.max(1.0)).floor() + 1.0));
+    let days = span.map(|span| span / US_PER_DAY as f64 + 1.0);
+    let buckets = buckets.or(days.filter(|days| *ty == DataType::Date32 && columns.len() == 1 && *days >= 2.0));
     let new = ColumnEstimate::of_type(ty, combinations(columns.iter()).min(buckets.unwrap_or(ROWS_MAX)));
     match columns {
         [only] => ColumnEstimate { origin: only.origin, is_rising: only.is_rising, ..new },
         _ => new,
     }
+}
+
+/// A `CASE` with these results. Constants differ from each other, and columns are taken to have the same values.
+pub(crate) fn one_of(any_function: ColumnEstimate, results: impl Iterator<Item = ColumnEstimate>) -> ColumnEstimate {
+    let (count, most) = results.fold((0.0, 1.0), |(count, most), result| (count + 1.0, result.distinct.max(most)));
+    ColumnEstimate { distinct: any_function.distinct.min(f64::max(count, most)), ..any_function }
 }
 
 /// How many values the columns draw from together. Those of one table have no more than it has rows, and those that rise with each

@@ -17,7 +17,7 @@ const UNEQUAL: f64 = 0.9;
 const BUILD_COST: f64 = 3.0;
 const SKIP_COST: f64 = 0.25;
 const COPY_COST_PER_BYTE: f64 = 1.0 / 32.0;
-const SEND_COST_PER_BYTE: f64 = 1.0 / 4.0;
+const SEND_COST_PER_BYTE: f64 = 1.0;
 /// About the most that is broadcast. Beyond that, both sides travel.
 const BROADCAST_BYTES: f64 = 8e6;
 

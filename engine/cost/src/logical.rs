@@ -148,7 +148,10 @@ pub(crate) fn column_of(expr: &Expr, schema: &DFSchema, input: &Estimate) -> Col
         }
         _ => None,
     };
-    formulas::computed(&expr.get_type(schema).unwrap_or(DataType::Null), &read, width)
+    let computed = formulas::computed(&expr.get_type(schema).unwrap_or(DataType::Null), &read, width);
+    let Expr::Case(case) = expr else { return computed };
+    let results = case.when_then_expr.iter().map(|(_, result)| result).chain(&case.else_expr);
+    formulas::one_of(computed, results.map(|result| column_of(result, schema, input)))
 }
 
 /// The share of rows that pass a condition, by its form.

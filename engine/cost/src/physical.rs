@@ -5,7 +5,7 @@ use crate::joins::{JoinInputs, Key, passing_share};
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::JoinType;
 use datafusion::logical_expr::Operator;
-use datafusion::physical_expr::expressions::{BinaryExpr, Column, Literal};
+use datafusion::physical_expr::expressions::{BinaryExpr, CaseExpr, Column, Literal};
 use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_expr::utils::{collect_columns, split_conjunction};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
@@ -133,5 +133,9 @@ fn column_of(expr: &Arc<dyn PhysicalExpr>, schema: &Schema, input: &Estimate) ->
     let read = collect_columns(expr).into_iter().filter_map(|column| input.columns.get(column.index()).copied());
     let bucket = expr.downcast_ref::<ScalarFunctionExpr>().filter(|call| formulas::is_bucket(call.name()));
     let width = bucket.and_then(|call| call.args().first()?.downcast_ref::<Literal>()).map(Literal::value);
-    formulas::computed(&expr.data_type(schema).unwrap_or(DataType::Null), &read.collect::<Vec<_>>(), width)
+    let computed =
+        formulas::computed(&expr.data_type(schema).unwrap_or(DataType::Null), &read.collect::<Vec<_>>(), width);
+    let Some(case) = expr.downcast_ref::<CaseExpr>() else { return computed };
+    let results = case.when_then_expr().iter().map(|(_, result)| result).chain(case.else_expr());
+    formulas::one_of(computed, results.map(|result| column_of(result, schema, input)))
 }

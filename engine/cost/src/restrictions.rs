@@ -225,7 +225,7 @@ fn is_table(plan: &LogicalPlan) -> bool {
 }
 
 /// Whether it is small, and a second run is sure to give the same rows.
-fn can_be_copied(plan: &LogicalPlan) -> bool {
+pub(crate) fn can_be_copied(plan: &LogicalPlan) -> bool {
     let mut operators_count = 0;
     all_nodes(plan, |node| {
         operators_count += 1;

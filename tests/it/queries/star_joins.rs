@@ -37,7 +37,7 @@ async fn rows_max(session: &Session, query: &str, title: &str) -> f64 {
 
 async fn assert_same_answer(session: &Session, query: &str) {
     let answer = session.lines(query).await;
-    session.run("SET seriatim.disable_shortcuts = 'join_order, join_restrictions'").await;
+    session.run("SET seriatim.disable_shortcuts = 'join_order, join_restrictions, eager_aggregation, own_joins'").await;
     assert_eq!(answer, session.lines(query).await, "{query}");
     session.run("RESET seriatim.disable_shortcuts").await;
 }
@@ -55,6 +55,7 @@ async fn estimates_know_which_part_of_a_calendar_the_facts_cover() {
         "SELECT day FROM stock JOIN days USING (day) WHERE week BETWEEN 1010 AND 1029",
         "SELECT item FROM items WHERE price BETWEEN 0.20 AND 0.80",
         "SELECT item FROM items WHERE price IS NULL",
+        "SELECT price FROM sales s JOIN items i ON i.item = coalesce(s.item, amount)",
         "SELECT amount FROM sales WHERE day >= 8700 AND ticket >= 3500",
     ] {
         let actual = session.number(&format!("SELECT count(*) FROM ({query}) q")).await as f64;
@@ -112,6 +113,16 @@ async fn restrictions_cross_aggregates_windows_and_semi_joins() {
         let query = format!("SELECT count(*), sum(n) FROM (SELECT item FROM items WHERE kind = 8) i {rest}");
         assert_same_answer(&session, &query).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn wide_keys_are_joined_with_the_groups() {
+    let (_cluster, session) = loaded().await;
+    session.run("CREATE TABLE tickets AS SELECT n AS ticket, repeat(md5(n::text), 20) AS buyer FROM generate_series(1, 3999) n").await;
+    // Only the rows without a match would divide by zero.
+    let query = "SELECT buyer, sum(9000 / s.ticket), avg(amount) FROM sales s JOIN tickets USING (ticket) GROUP BY 1 ORDER BY 1";
+    assert!(rows_max(&session, query, "Hash Join").await < 4_000.0);
+    assert_same_answer(&session, query).await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

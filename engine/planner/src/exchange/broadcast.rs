@@ -1,5 +1,5 @@
 //! The leaf of a fragment that stands for rows which the coordinator sends along. It is put in when the plan is cut, and
-//! gives way to the rows when the fragment leaves; it never travels and cannot be executed.
+//! travels as a slot (`parameter::rows`), or else as the rows themselves. It cannot be executed.
 
 use arrow::array::RecordBatch;
 use datafusion::catalog::memory::MemorySourceConfig;

@@ -4,6 +4,7 @@
 use super::broadcast::SentRows;
 use super::build_side::CollectedExec;
 use super::remote::RemoteExec;
+use super::shuffle::ExchangeInput;
 use crate::join::{Join, Side};
 use datafusion::common::JoinType;
 use datafusion::physical_expr::PhysicalExpr;
@@ -74,6 +75,9 @@ fn trace(plan: &Plan, index: usize, found: &mut Found) {
     }
     if let Some(sent) = plan.downcast_ref::<SentRows>() {
         return trace(&sent.rows, index, found);
+    }
+    if let Some(shuffled) = plan.downcast_ref().and_then(ExchangeInput::of) {
+        return trace(&shuffled.producer, index, found);
     }
     // Other rows would come in the places of those left out.
     if plan.fetch().is_some() {

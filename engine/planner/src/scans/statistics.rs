@@ -56,6 +56,7 @@ impl Needs {
 
     /// Puts the statistics into the statement's scope. All tables are refreshed at the same time.
     pub async fn gather(&self) {
+        let mut since = None;
         // A refresh that was already running may lack something, and a second one then follows it.
         for _ in 0..2 {
             let mut is_served = true;
@@ -63,7 +64,7 @@ impl Needs {
                 is_served &= request(&self.access, demand, &self.scope);
             }
             for demand in &self.demands {
-                self.access.cache.wait(demand).await;
+                self.access.cache.wait(demand, &mut since).await;
                 self.scope.statistics.take(&self.access, demand.table.id);
             }
             if is_served {
@@ -124,6 +125,8 @@ fn request(access: &StatisticsAccess, demand: &Demand, scope: &Scope) -> bool {
 fn note_deciding_columns(node: &LogicalPlan, names: &mut HashSet<String>) {
     let exprs = match node {
         LogicalPlan::Join(_) | LogicalPlan::Filter(_) => node.expressions(),
+        // Widening asks how many rows tie.
+        LogicalPlan::Sort(sort) if sort.fetch.is_some() && sort.expr.len() > 1 => vec![sort.expr[0].expr.clone()],
         LogicalPlan::Aggregate(groups) => groups.group_expr.clone(),
         LogicalPlan::Projection(own) => {
             let wanted = own.expr.iter().zip(own.schema.fields()).filter(|(_, field)| names.contains(field.name()));
