@@ -8,14 +8,17 @@ use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, TableScan, Wind
 use semantics::plans::any_node;
 use std::collections::HashMap;
 
-/// A shared subplan costs one more call to each node, which takes as long as handling so many rows.
-pub(crate) const GAIN_MIN: f64 = 10_000.0;
+/// A shared subplan costs one more call to each node, which takes as long as handling so many rows. Random tests cross the limit
+/// with few rows.
+pub(crate) const GAIN_MIN: f64 = if cfg!(debug_assertions) { 250.0 } else { 10_000.0 };
 /// Estimates are too rough for a smaller share of the cost to count as a gain.
 const GAIN_SHARE_MIN: f64 = 0.15;
 /// What a new group or a sorted row costs.
 const GROUP_COST: f64 = 4.0;
 /// What it costs to write or to read a byte of shared rows.
 const BYTE_COST: f64 = 1.0 / 64.0;
+/// The same for rows that are not groups. Without sharing, their texts would stay dictionary-encoded, and few columns would be copied.
+const JOINED_BYTE_COST: f64 = 1.0 / 32.0;
 /// What a row costs that a scan may no longer skip.
 const UNSKIPPED_COST: f64 = 0.5;
 /// A table without statistics is taken to have so many times the rows of its guess. Sharing loses little if it is small.
@@ -33,7 +36,8 @@ pub(crate) fn gain(alone: f64, merged: &Merged<'_>, estimator: &Estimator<'_>, b
         merged.used_columns().into_iter().filter_map(|column| rows.columns.get(schema.maybe_index_of_column(&column)?));
     let bytes = rows.rows * columns.map(|column| column.bytes).sum::<f64>();
     let unskipped = merged.widened.iter().map(|scan| rows_of(scan, estimator)).sum::<f64>();
-    let kept = bytes * BYTE_COST * (1 + merged.readers.len()) as f64;
+    let byte_cost = if has_groups(&merged.plan) { BYTE_COST } else { JOINED_BYTE_COST };
+    let kept = bytes * byte_cost * (1 + merged.readers.len()) as f64;
     let gain = alone - work(&merged.plan, estimator) - kept - unskipped * UNSKIPPED_COST;
     // Without statistics, only groups can be expected to be few.
     let fits = if rows.is_guessed() { has_groups(&merged.plan) && unskipped == 0.0 } else { bytes <= bytes_max as f64 };

@@ -38,6 +38,7 @@ pub fn history(seed: u64) -> Vec<Step> {
     while history.steps.len() < LENGTHS[seed as usize % LENGTHS.len()] {
         history.episode();
     }
+    history.costly_queries();
     let contents = history.schema.tables.iter().map(|table| format!("SELECT * FROM {}", table.name));
     history.steps.extend(contents.map(|sql| Step::simple(Kind::Contents, sql)));
     history.steps
@@ -276,6 +277,14 @@ impl History<'_> {
         let part = ours(format!("(TABLE `{chunks}`)")) + &theirs(format!("(SELECT * FROM t1 WHERE time < {end})"));
         for _ in 0..4 {
             let sql = self.draw().report_on("twice", &self.schema.tables[1], &part);
+            self.steps.extend(sql.map(|sql| Step::simple(Kind::Query, sql)));
+        }
+    }
+
+    /// Every history has these, because its tables are mostly too small for the shortcuts that they take.
+    fn costly_queries(&mut self) {
+        for section in ["shared", "misjudged", "wide"].repeat(3) {
+            let sql = self.draw().report_on(section, &self.schema.tables[1], "t1");
             self.steps.extend(sql.map(|sql| Step::simple(Kind::Query, sql)));
         }
     }
