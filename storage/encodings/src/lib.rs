@@ -13,5 +13,9 @@ pub mod packed_column;
 pub mod page;
 mod text_column;
 
+pub use text_column::ShortPages;
+
 /// The rows of a full page.
 pub const PAGE_ROWS: usize = 8 << 10;
+/// The rows of a short page. Ids and hashes compress as well in these, and a reader of single rows decompresses less.
+pub const SHORT_PAGE_ROWS: usize = PAGE_ROWS / 8;

@@ -3,7 +3,7 @@
 
 use crate::chunk::{ColumnChunk, Payload};
 use crate::packed_column::ColumnPacker;
-use crate::{PAGE_ROWS, hybrid};
+use crate::{PAGE_ROWS, SHORT_PAGE_ROWS, hybrid};
 use arrow::array::{Array, UInt32Array};
 use bytes::Bytes;
 use parquet::basic::Encoding;
@@ -27,6 +27,14 @@ const BLOOM_FALSE_POSITIVES: f64 = 0.05;
 /// The least and the greatest of some texts.
 type Bounds<'a> = Option<(&'a str, &'a str)>;
 
+/// When texts without a dictionary get pages of `SHORT_PAGE_ROWS`. A scan of all rows has to copy those together.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ShortPages {
+    Never,
+    IfRandom,
+    Always,
+}
+
 impl ColumnPacker {
     /// The rows of one row group: `array` has their positions in `dictionary`. That has no text twice, unless no position repeats.
     pub fn texts(
@@ -35,11 +43,12 @@ impl ColumnPacker {
         dictionary: &[&str],
         array: &UInt32Array,
         with_bloom_filter: bool,
+        short: ShortPages,
     ) -> Result<(Bytes, ColumnCloseResult)> {
         let texts = Texts::of_codes(array, dictionary);
         let (chunk, bounds) = match texts.repeat() {
             true => self.coded_pages(description, array, &texts)?,
-            false => self.plain_pages(description, array, &texts)?,
+            false => self.plain_pages(description, array, &texts, short)?,
         };
         let (min, max) = bounds.map(shortened).unzip();
         let statistics = ValueStatistics::new(
@@ -89,21 +98,28 @@ impl ColumnPacker {
         description: &ColumnDescPtr,
         array: &UInt32Array,
         texts: &Texts<'a>,
+        short: ShortPages,
     ) -> Result<(ColumnChunk, Bounds<'a>)> {
         let mut chunk = ColumnChunk::new(description, Encoding::PLAIN);
         let (mut values, nulls) = (texts.codes.iter().map(|code| texts.entries[*code as usize]), array.nulls());
         let (mut page, mut start, mut bytes, mut all_bounds) = (Vec::new(), 0, 0, Vec::new());
-        let mut is_random = false;
+        let mut first_bytes = 0;
+        let first = values.clone().take(PAGE_ROWS).take_while(|text| {
+            first_bytes += text.len();
+            first_bytes - text.len() < PAGE_BYTES
+        });
+        let first = first.collect::<Vec<_>>();
+        let is_random =
+            first.len() < texts.codes.len() && self.is_random(&first[..first.len().div_ceil(SAMPLED_PART)])?;
+        let is_short = short == ShortPages::Always || (short == ShortPages::IfRandom && is_random);
+        let page_rows = if is_short { SHORT_PAGE_ROWS } else { PAGE_ROWS };
         for end in 1..=array.len() {
             if nulls.is_none_or(|nulls| nulls.is_valid(end - 1)) {
                 let text = values.next().expect("each value has a code");
                 page.push(text);
                 bytes += text.len();
             }
-            if end.is_multiple_of(PAGE_ROWS) || bytes >= PAGE_BYTES || end == array.len() {
-                if start == 0 && end < array.len() {
-                    is_random = self.is_random(&page[..page.len().div_ceil(SAMPLED_PART)])?;
-                }
+            if end.is_multiple_of(page_rows) || bytes >= PAGE_BYTES || end == array.len() {
                 let compressor = if is_random { &mut self.symbols } else { &mut self.words };
                 let payload = Payload::new(plain(&page), Some(compressor))?;
                 let bounds = bounds_of(page.drain(..));

@@ -2,6 +2,7 @@
 //! once for each run of equal values in a sorted column.
 
 use super::matching::{by_code, matches, matches_rows};
+use super::texts::Page;
 use arrow::array::{Array, ArrayRef, BooleanArray, BooleanBufferBuilder, UInt32Array};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::{filter, partition, take};
@@ -34,6 +35,17 @@ impl Check {
 
     pub fn is_test(&self) -> bool {
         matches!(self.kind, PredicateKind::Test(_))
+    }
+
+    /// As `of_codes`. `None` if the texts of all pages of the batch should be tested together.
+    pub fn of_page(&mut self, page: &Page, wanted: Option<&BooleanBuffer>) -> Option<BooleanBuffer> {
+        match page {
+            Page::Codes { codes, texts } => Some(self.of_codes(codes, texts, wanted)),
+            Page::Values(texts) if matches!(self.kind, PredicateKind::OneOf(_)) => {
+                Some(matches(&self.kind, texts)?.values().clone())
+            }
+            _ => None,
+        }
     }
 
     /// The rows that may match. The answer for rows outside of `wanted` is arbitrary.

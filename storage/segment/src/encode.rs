@@ -11,6 +11,7 @@ use arrow::array::{Array, ArrayRef, AsArray, StringArray, UInt32Array};
 use arrow::compute::{concat, take};
 use arrow::datatypes::{DataType, Field, Schema, UInt32Type};
 use bytes::Bytes;
+use encodings::ShortPages;
 use encodings::packed_column::{ColumnPacker, packable};
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_writer::{ArrowColumnChunk, ArrowWriterOptions, compute_leaves};
@@ -80,6 +81,8 @@ pub(super) struct Encoder {
     order: Option<UInt32Array>,
     /// The sorted rows of each row group.
     groups: Vec<Range<usize>>,
+    /// Readers are expected to want single rows.
+    serves_lookups: bool,
 }
 
 /// The pages of one column, for each row group.
@@ -92,12 +95,17 @@ enum Pages {
 }
 
 impl Encoder {
-    pub(super) fn new(sliced: &Sliced) -> io::Result<Encoder> {
+    pub(super) fn new(sliced: &Sliced, serves_lookups: bool) -> io::Result<Encoder> {
         let slices = std::iter::once(&0).chain(&sliced.ends).zip(&sliced.ends);
         let groups = slices.flat_map(|(&start, &end): (&usize, &usize)| {
             (start..end).step_by(ROW_GROUP_ROWS).map(move |first| first..end.min(first + ROW_GROUP_ROWS))
         });
-        Ok(Encoder { packer: ColumnPacker::new()?, order: sliced.order.clone(), groups: groups.collect() })
+        Ok(Encoder {
+            packer: ColumnPacker::new()?,
+            order: sliced.order.clone(),
+            groups: groups.collect(),
+            serves_lookups,
+        })
     }
 
     /// Takes what `Column::stored` returns. Diverse texts get bloom filters, unless the rows are sorted by them.
@@ -109,6 +117,11 @@ impl Encoder {
         let (file, writers) =
             ArrowWriter::try_new_with_options(Vec::<u8>::new(), schema, options)?.into_serialized_writer()?;
         let (description, mut has_filter, mut all) = (file.schema_descr().column(0), None, VecDeque::new());
+        let short = match (self.serves_lookups, is_key) {
+            (false, _) => ShortPages::Never,
+            (true, false) => ShortPages::IfRandom,
+            (true, true) => ShortPages::Always,
+        };
         for (number, rows) in self.groups.iter().enumerate() {
             let values = match &self.order {
                 Some(order) => take(&column.values, &order.slice(rows.start, rows.len()), None)?,
@@ -117,7 +130,7 @@ impl Encoder {
             all.push_back(if let Some(entries) = &column.entries {
                 let codes = values.as_primitive::<UInt32Type>();
                 let has_filter = *has_filter.get_or_insert_with(|| !is_key && is_diverse(entries, codes));
-                Pages::Packed(Box::new(self.packer.texts(&description, entries, codes, has_filter)?))
+                Pages::Packed(Box::new(self.packer.texts(&description, entries, codes, has_filter, short)?))
             } else if packable(field.data_type()) {
                 Pages::Packed(Box::new(self.packer.column(&description, &values)?))
             } else {

@@ -376,6 +376,11 @@ impl OpenFiles {
         OpenFiles { max, bytes_max, queue: Mutex::default(), pages: PageCache::new(page_bytes_max) }
     }
 
+    /// Whether `OpenSegment::preload` pays: for a plain table's segment of several pages, while that displaces no page.
+    pub fn should_preload(&self, record: &SegmentRecord) -> bool {
+        record.time.is_none() && record.rows > PAGE_ROWS as u64 && self.pages.may_preload(record.raw_bytes)
+    }
+
     fn opened(&self, segment: &Arc<Segment>, weight: u64) {
         let mut closing = Vec::new();
         {

@@ -147,7 +147,7 @@ impl TextSet {
 
     fn has(&self, keys: &KeyList, text: &[u8]) -> bool {
         let is_it = |at: &u32| keys.get(*at as usize) == ScalarRef::Bytes(text);
-        self.fingerprints.has(fingerprint(text)) && self.positions.find(self.hasher.hash_one(text), is_it).is_some()
+        self.positions.find(self.hasher.hash_one(text), is_it).is_some()
     }
 }
 
@@ -237,7 +237,9 @@ fn texts(kind: &PredicateKind, values: &ArrayRef) -> Option<BooleanArray> {
         PredicateKind::OneOf(keys) => {
             let set = keys.derived(|| TextSet::of(keys));
             let set = Option::as_ref(&set)?;
-            BooleanBuffer::collect_bool(values.len(), |at| set.has(keys, bytes(at)))
+            BooleanBuffer::collect_bool(values.len(), |at| {
+                set.fingerprints.has(fingerprint(bytes(at))) && set.has(keys, bytes(at))
+            })
         }
     };
     Some(without_nulls(found, values))

@@ -60,6 +60,11 @@ impl PageCache {
         Arc::new(PageCache { bytes_max, state: Mutex::default() })
     }
 
+    /// Whether it could keep so many bytes, and has room for pages that nobody has asked for yet.
+    pub(crate) fn may_preload(&self, bytes: u64) -> bool {
+        bytes <= self.bytes_max as u64 && self.state.lock().bytes < self.bytes_max - self.bytes_max / PAGES_MIN
+    }
+
     pub(crate) fn for_segment(self: &Arc<Self>) -> SegmentPages {
         let mut state = self.state.lock();
         state.segments_count += 1;
@@ -71,6 +76,10 @@ impl SegmentPages {
     /// A part of the same cache, for an index of the segment.
     pub(crate) fn for_another_file(&self) -> SegmentPages {
         self.cache.for_segment()
+    }
+
+    pub(crate) fn has_spare_room(&self) -> bool {
+        self.cache.may_preload(0)
     }
 
     pub(crate) fn get(&self, offset: i64) -> Option<CachedPage> {

@@ -4,6 +4,7 @@
 
 mod compact;
 mod picked;
+mod preload;
 mod range_check;
 mod sorted;
 
@@ -24,6 +25,7 @@ use arrow::datatypes::{ArrowNativeType, DataType, TimeUnit};
 use encodings::hybrid;
 use encodings::packed::{self, SLACK_BYTES};
 use encodings::page::{self, Kind};
+use encodings::{PAGE_ROWS, SHORT_PAGE_ROWS};
 use kernels::Kernels;
 use parquet::basic::{Encoding, Type};
 use parquet::file::metadata::ParquetMetaData;
@@ -167,9 +169,9 @@ impl ColumnPages {
         }
         let mut found = BooleanBufferBuilder::new(rows.iter().map(|range| range.len()).sum());
         for part in self.parts(rows, |_, part| Ok(part))? {
-            let Page::Codes { codes, texts } = part else { return Ok(None) };
-            let wanted = wanted.map(|wanted| wanted.values().slice(found.len(), codes.len()));
-            found.append_buffer(&check.of_codes(&codes, &texts, wanted.as_ref()));
+            let wanted = wanted.map(|wanted| wanted.values().slice(found.len(), part.len()));
+            let Some(passed) = check.of_page(&part, wanted.as_ref()) else { return Ok(None) };
+            found.append_buffer(&passed);
         }
         Ok(Some(BooleanArray::new(found.finish(), None)))
     }
@@ -201,7 +203,11 @@ impl ColumnPages {
             return Ok(at);
         }
         let page = self.load(row)?;
-        self.pages.truncate(self.pages_max - 1);
+        self.pages.truncate(if page.0.len() == SHORT_PAGE_ROWS {
+            PAGE_ROWS / SHORT_PAGE_ROWS
+        } else {
+            self.pages_max - 1
+        });
         self.pages.push_front(page);
         Ok(0)
     }

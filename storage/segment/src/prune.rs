@@ -69,11 +69,11 @@ impl Selection {
 }
 
 /// The values of a column in some range of rows lie in `min..=max`.
-enum Bounds {
+enum Bounds<'a> {
     Unknown,
     /// Every row is NULL.
     Null,
-    Within(Scalar, Scalar),
+    Within(ScalarRef<'a>, ScalarRef<'a>),
 }
 
 /// # Errors
@@ -271,13 +271,26 @@ fn pages(segment: &OpenSegment, group: usize, kind: &PredicateKind, leaf: usize,
     let pages = starts.zip(ends).enumerate().filter_map(|(page, (start, end))| {
         match (kind, of_page(index, page, &segment.columns[root])) {
             (PredicateKind::OneOf(keys), Bounds::Within(low, high)) => {
-                let cut = keys.between(low.borrowed(), high.borrowed());
+                let cut = keys.between(low, high);
                 (!cut.is_empty()).then_some(Candidate { rows: start..end, keys: Some(cut) })
             }
             (_, bounds) => may_match(kind, &bounds).then_some(Candidate { rows: start..end, keys: None }),
         }
     });
-    pages.collect()
+    let mut pages = pages.collect::<Vec<_>>();
+    // Short pages share the filter of an index, which need not be asked for the same keys again.
+    pages.dedup_by(|next, last| {
+        let follows =
+            last.rows.end == next.rows.start && !((next.rows.start - first) as usize).is_multiple_of(PAGE_ROWS);
+        match (&mut last.keys, &next.keys) {
+            (Some(keys), Some(more)) if follows && more.start < keys.end => {
+                (*keys, last.rows.end) = (keys.start.min(more.start)..keys.end.max(more.end), next.rows.end);
+                true
+            }
+            _ => false,
+        }
+    });
+    pages
 }
 
 /// Adds a range that starts no earlier than the last one.
@@ -302,7 +315,7 @@ pub(super) fn intersect<T: Copy + Ord>(a: &[Range<T>], b: &[Range<T>]) -> Vec<Ra
     both
 }
 
-fn of_row_group(statistics: &Statistics, rows: usize, column: &StoredColumn) -> Bounds {
+fn of_row_group<'a>(statistics: &'a Statistics, rows: usize, column: &StoredColumn) -> Bounds<'a> {
     if statistics.null_count_opt() == Some(rows as u64) {
         return Bounds::Null;
     }
@@ -319,7 +332,7 @@ fn of_row_group(statistics: &Statistics, rows: usize, column: &StoredColumn) -> 
     bounds.map_or(Bounds::Unknown, |raw| raw.bounds(column))
 }
 
-fn of_page(index: &ColumnIndexMetaData, page: usize, column: &StoredColumn) -> Bounds {
+fn of_page<'a>(index: &'a ColumnIndexMetaData, page: usize, column: &StoredColumn) -> Bounds<'a> {
     if index.is_null_page(page) {
         return Bounds::Null;
     }
@@ -345,25 +358,25 @@ enum Raw<'a> {
     Bytes((&'a [u8], &'a [u8])),
 }
 
-impl Raw<'_> {
-    fn bounds(&self, column: &StoredColumn) -> Bounds {
+impl<'a> Raw<'a> {
+    fn bounds(&self, column: &StoredColumn) -> Bounds<'a> {
         match (self, column.stored) {
             (Raw::Int((a, b)), Stored::Float64 { scale } | Stored::Float32 { scale }) => {
                 let single = matches!(column.stored, Stored::Float32 { .. });
                 let value =
                     |integer| if single { f64::from(unscale(integer, scale) as f32) } else { unscale(integer, scale) };
-                Bounds::Within(Scalar::Float(value(*a)), Scalar::Float(value(*b)))
+                Bounds::Within(ScalarRef::Float(value(*a)), ScalarRef::Float(value(*b)))
             }
-            (Raw::Int((a, b)), ..) => Bounds::Within(Scalar::Int(*a), Scalar::Int(*b)),
-            (Raw::Float((a, b)), ..) => Bounds::Within(Scalar::Float(*a), Scalar::Float(*b)),
-            (Raw::Bytes((a, b)), ..) => Bounds::Within(Scalar::Bytes(a.to_vec()), Scalar::Bytes(b.to_vec())),
+            (Raw::Int((a, b)), ..) => Bounds::Within(ScalarRef::Int(*a), ScalarRef::Int(*b)),
+            (Raw::Float((a, b)), ..) => Bounds::Within(ScalarRef::Float(*a), ScalarRef::Float(*b)),
+            (Raw::Bytes((a, b)), ..) => Bounds::Within(ScalarRef::Bytes(a), ScalarRef::Bytes(b)),
         }
     }
 }
 
 /// Whether a value within the bounds may satisfy the predicate.
-fn may_match(kind: &PredicateKind, bounds: &Bounds) -> bool {
-    let (low, high) = match bounds {
+fn may_match(kind: &PredicateKind, bounds: &Bounds<'_>) -> bool {
+    let (low, high) = match *bounds {
         Bounds::Unknown => return true,
         Bounds::Null => return false,
         Bounds::Within(low, high) => (low, high),
@@ -374,21 +387,21 @@ fn may_match(kind: &PredicateKind, bounds: &Bounds) -> bool {
         PredicateKind::Range { min, max } => min.as_ref().is_none_or(not_above) && max.as_ref().is_none_or(not_below),
         PredicateKind::Test(_) | PredicateKind::AnyOf(_) => true,
         PredicateKind::Within(ranges) => {
-            !matches!((low, high), (Scalar::Int(low), Scalar::Int(high)) if !ranges.has_any_of(*low, *high))
+            !matches!((low, high), (ScalarRef::Int(low), ScalarRef::Int(high)) if !ranges.has_any_of(low, high))
         }
-        PredicateKind::OneOf(keys) => !keys.between(low.borrowed(), high.borrowed()).is_empty(),
+        PredicateKind::OneOf(keys) => !keys.between(low, high).is_empty(),
     }
 }
 
 /// Whether every value from `min` to `max` satisfies the predicate.
 pub(super) fn holds_between(kind: &PredicateKind, (min, max): (Scalar, Scalar)) -> bool {
-    must_match(kind, &Bounds::Within(min, max))
+    must_match(kind, &Bounds::Within(min.borrowed(), max.borrowed()))
 }
 
 /// Whether every value within the bounds satisfies the predicate.
-fn must_match(kind: &PredicateKind, bounds: &Bounds) -> bool {
-    let Bounds::Within(low, high) = bounds else { return false };
-    let reaches = |value: &Scalar, bound: &Scalar, far: Ordering| {
+fn must_match(kind: &PredicateKind, bounds: &Bounds<'_>) -> bool {
+    let Bounds::Within(low, high) = *bounds else { return false };
+    let reaches = |value: &Scalar, bound: ScalarRef<'_>, far: Ordering| {
         compare(value, bound).is_some_and(|order| order == far || order == Ordering::Equal)
     };
     match kind {
@@ -398,13 +411,13 @@ fn must_match(kind: &PredicateKind, bounds: &Bounds) -> bool {
         }
         PredicateKind::Test(_) | PredicateKind::AnyOf(_) => false,
         PredicateKind::Within(ranges) => {
-            matches!((low, high), (Scalar::Int(low), Scalar::Int(high)) if ranges.has_all_of(*low, *high))
+            matches!((low, high), (ScalarRef::Int(low), ScalarRef::Int(high)) if ranges.has_all_of(low, high))
         }
-        PredicateKind::OneOf(keys) => low == high && keys.compares_with(low.borrowed()) && may_match(kind, bounds),
+        PredicateKind::OneOf(keys) => low == high && keys.compares_with(low) && may_match(kind, bounds),
     }
 }
 
 /// `None` for values of different kinds, and for NaN: nothing is known then.
-fn compare(a: &Scalar, b: &Scalar) -> Option<Ordering> {
-    a.borrowed().partial_cmp(&b.borrowed())
+fn compare(a: &Scalar, b: ScalarRef<'_>) -> Option<Ordering> {
+    a.borrowed().partial_cmp(&b)
 }

@@ -130,7 +130,9 @@ pub fn write(
         _ => 0,
     };
     let path = dir.join(file_name(chunk, number));
-    let Contents { schema, mut columns, directory, order } = contents(&rows, &positions, series_keys, &path)?;
+    let serves_lookups = layout.time.is_none() && !layout.keys.is_empty();
+    let Contents { schema, mut columns, directory, order } =
+        contents(&rows, &positions, series_keys, serves_lookups, &path)?;
     drop(rows);
 
     let properties = properties(&schema, &positions).build();
@@ -179,11 +181,17 @@ pub fn write(
 }
 
 /// Sorts and encodes the rows, with `__seq`. The first `series_keys` of the columns they are sorted by tell series, if any do.
-fn contents(rows: &SegmentRows, sort: &[usize], series_keys: usize, path: &Path) -> Result<Contents> {
+fn contents(
+    rows: &SegmentRows,
+    sort: &[usize],
+    series_keys: usize,
+    serves_lookups: bool,
+    path: &Path,
+) -> Result<Contents> {
     let keys = sort.iter().map(|at| rows.column(*at, true)).collect::<Result<Vec<_>>>()?;
     let (sliced, series) = arrange(&keys, series_keys, rows.count())?;
     let last_rows = series.as_ref().map_or_else(|| Vec::<u32>::new().into(), |series| series.last_rows.clone());
-    let mut encoder = Encoder::new(&sliced).map_err(StorageError::io("compress", path))?;
+    let mut encoder = Encoder::new(&sliced, serves_lookups).map_err(StorageError::io("compress", path))?;
     let (mut fields, mut done) = (rows.fields(), BTreeMap::new());
     fields.push(Field::new(SEQ_COLUMN, DataType::Int64, false));
     // The keys come first, which frees their memory for the others.

@@ -24,7 +24,7 @@ const ENTRIES_PER_ROW_MAX: usize = 4;
 /// Rows wait for more until they fill this part of a batch.
 const GATHERED_PART: usize = 4;
 /// A batch ends, empty or not, once so many rows have been filtered for it. The reader can then be interrupted.
-const FILTERED_ROWS_MAX: usize = 128 << 10;
+pub(super) const FILTERED_ROWS_MAX: usize = 128 << 10;
 /// The parts with which a best-first scan begins a block. Together they are a page.
 const FIRST_PARTS_ROWS: [usize; 2] = [PAGE_ROWS / 8, PAGE_ROWS / 8 * 7];
 
@@ -135,7 +135,8 @@ impl DeltaScan {
         DeltaScan { reader: Arc::clone(&self.reader), views: views.into(), last_point: self.last_point.clone() }
     }
 
-    /// Takes all rows away for a best-first scan. Rows mostly ascend, so a large block begins with small parts at its better end.
+    /// Takes all rows away for a best-first scan. Rows mostly ascend, so the first large block of each rank
+    /// begins with small parts at its better end.
     pub(crate) fn take_ranked(
         &mut self,
         bound: &MovingBound,
@@ -145,12 +146,19 @@ impl DeltaScan {
         // The rows count as skipped until they are in a `portion`.
         self.reader.tally.memory_rows_skipped.add(self.rows_count());
         let mut ranked = Vec::with_capacity(self.views.len());
-        for mut view in std::mem::take(&mut self.views) {
+        let (mut views, mut split_rank) = (Vec::from(std::mem::take(&mut self.views)), None);
+        // Among blocks of one rank, further sort keys mostly grow with the time too.
+        if bound.order.descending && self.last_point.is_none() && self.reader.filter.rows_count > PAGE_ROWS {
+            views.reverse();
+        }
+        for mut view in views {
             let Some(rank) = view.rank(bound, ty, predicates) else { continue };
+            let stays_whole = self.reader.has_keys || split_rank.as_ref() == Some(&rank);
             for count in FIRST_PARTS_ROWS {
-                if view.len() <= count || self.reader.has_keys {
+                if view.len() <= count || stays_whole {
                     break;
                 }
+                split_rank = Some(rank.clone());
                 let (all, rest) = (view.len(), view.len() - count);
                 let (first, rest) = if bound.order.descending { (rest..all, 0..rest) } else { (0..count, count..all) };
                 ranked.push((rank.clone(), DeltaView { positions: view.positions.slice(first), ..view.clone() }));

@@ -10,7 +10,7 @@ use crate::error::{Result, SYNC, StorageError};
 use agenda::{Point, Ranking, Watch};
 use crossbeam::channel::{Receiver, Sender};
 use parking_lot::Mutex;
-use proto::{IndexKey, IndexList, IndexSize, ReplicaId};
+use proto::{IndexKey, IndexList, IndexSize, ReplicaId, ScanTally};
 use segment::{OpenSegment, PageIndex, Segment, build_index, index_file_name};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -205,6 +205,7 @@ impl Core {
             Ok(index) => {
                 segment.indexes.lock().push(Arc::clone(&index));
                 progress.files.entry(id).or_default().push(index);
+                self.preload(id, &segment);
                 true
             }
             Err(error) => {
@@ -217,6 +218,16 @@ impl Core {
                 progress.failed.entry(id).or_default().insert(path, self.clock.elapsed() + RETRY_DELAY);
                 false
             }
+        }
+    }
+
+    /// A segment with indexes is expected to serve lookups. It is loaded once it has them all.
+    fn preload(&self, id: ReplicaId, segment: &Arc<Segment>) {
+        let wanted_count = self.indexing.wanted.lock().keys.get(&id).map(|keys| keys.len());
+        let is_complete = wanted_count == Some(segment.indexes.lock().len());
+        if is_complete && self.files.should_preload(&segment.record) {
+            // The reader that needs a damaged page reports it.
+            segment.open(self.vfs.as_ref(), &self.files, &ScanTally::default()).and_then(|open| open.preload()).ok();
         }
     }
 

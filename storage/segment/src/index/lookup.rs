@@ -31,6 +31,17 @@ pub(crate) struct Candidate {
 }
 
 impl PageIndex {
+    /// Whoever needs a stripe that cannot be read reports that.
+    pub(crate) fn preload(&self, cache: &SegmentPages, tally: &ScanTally) {
+        let cache = self.cached.get_or_init(|| cache.for_another_file());
+        for stripe in self.footer.stripes.iter().take_while(|_| cache.has_spare_room()) {
+            let mut reader = StripeReader::new(self, stripe, Some(cache), tally);
+            if reader.whole.is_none() && reader.read_whole().is_none() {
+                break;
+            }
+        }
+    }
+
     /// The rows of the candidates that may match. `None` if the file cannot be read.
     pub(crate) fn select(
         &self,
@@ -90,13 +101,19 @@ impl<'a> StripeReader<'a> {
     }
 
     fn may_match(&mut self, page: usize, lookup: &Lookup, keys: Option<Range<usize>>) -> Option<bool> {
-        let (hashes, decisive) = match lookup {
-            Lookup::Any(hashes) => (&hashes.0[keys.unwrap_or(0..hashes.0.len())], true),
-            Lookup::All(hashes) => (&hashes[..], false),
-        };
-        if decisive && hashes.len() > PAGE_KEYS_MAX {
-            return Some(true);
+        match lookup {
+            Lookup::Any(hashes) => {
+                let hashes = &hashes.0[keys.unwrap_or(0..hashes.0.len())];
+                Some(hashes.len() > PAGE_KEYS_MAX || self.has(page, hashes, true)?)
+            }
+            Lookup::All(lists) => {
+                lists.iter().try_fold(false, |found, hashes| Some(found || self.has(page, hashes, false)?))
+            }
         }
+    }
+
+    /// Whether the page's filter has any of the hashes, if finding one is `decisive`, or else all of them.
+    fn has(&mut self, page: usize, hashes: &[u64], decisive: bool) -> Option<bool> {
         for hash in hashes {
             let line = self.line(block_of(*hash, self.stripe.lines_count))?;
             if contains(&line.as_chunks().0[page], *hash) == decisive {
@@ -113,18 +130,23 @@ impl<'a> StripeReader<'a> {
                 let line = self.read(number..number + 1)?;
                 self.lines.insert(number, line);
             } else {
-                stripe.lines_read.store(0, Ordering::Relaxed);
-                let whole = UInt8Array::from(self.read(0..stripe.lines_count)?);
-                self.whole = Some(whole.values().clone());
-                if let Some(cache) = self.cache {
-                    cache.offer(stripe.offset as i64, CachedPage::Decoded(Arc::new(whole)));
-                }
+                self.read_whole()?;
             }
         }
         Some(match &self.whole {
             Some(whole) => &whole[number * self.line_bytes..][..self.line_bytes],
             None => &self.lines[&number],
         })
+    }
+
+    fn read_whole(&mut self) -> Option<()> {
+        self.stripe.lines_read.store(0, Ordering::Relaxed);
+        let whole = UInt8Array::from(self.read(0..self.stripe.lines_count)?);
+        self.whole = Some(whole.values().clone());
+        if let Some(cache) = self.cache {
+            cache.offer(self.stripe.offset as i64, CachedPage::Decoded(Arc::new(whole)));
+        }
+        Some(())
     }
 
     fn read(&mut self, lines: Range<usize>) -> Option<Vec<u8>> {

@@ -217,3 +217,19 @@ fn key_lists_of_any_length_find_their_rows_and_absent_keys_cost_no_page() {
         store.stage(txn(3), SubTxn::FIRST, plain_write(key, absent())).unwrap();
     }
 }
+
+#[test]
+fn an_indexed_plain_table_is_cached_and_a_text_key_costs_a_short_page() {
+    let vfs = SimVfs::new(1);
+    let store = open(&vfs);
+    store.stage(txn(1), SubTxn::FIRST, plain_write(HOST, 0..2 * PAGE_ROWS as i64)).unwrap();
+    store.commit(txn(1), CommitSeq(1), CommitMode::OnePhase).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
+    store.set_indexes(list(1, &[HOST, NUMBER]));
+    store.index_due().unwrap();
+    for (column, rows_count) in [(HOST, PAGE_ROWS / 8), (NUMBER, PAGE_ROWS)] {
+        let (rows, totals) = found(&store, vec![keys_of(column, 77..78)]);
+        assert_eq!(rows, [scattered(77)]);
+        assert_eq!((totals.rows_read, totals.bytes_read), (rows_count as u64, 0));
+    }
+}
