@@ -143,7 +143,9 @@ pub(crate) fn visit(mut cursor: Box<Cursor>) -> Result<Visited> {
         Some(queue) => drop(cursor.alone.take_if(|_| queue.is_shared())),
         None => cursor.cells = VISIT_CELLS,
     }
-    cursor.turn_ends = Some(if cells > FEW_CELLS { started } else { cursor.turn_ends.unwrap_or(started + VISIT_TIME) });
+    // In place, the work on the rows is light, and giving way would move it to another thread.
+    let ends_turn = cells > FEW_CELLS && !proto::in_place::is_active();
+    cursor.turn_ends = Some(if ends_turn { started } else { cursor.turn_ends.unwrap_or(started + VISIT_TIME) });
     let took = cursor.clock.elapsed().saturating_sub(started);
     cursor.busy.add_duration(took);
     cursor.slow = took > VISIT_TIME_SLOW || may_wait(cursor.store.as_ref(), &cursor.template.columns);

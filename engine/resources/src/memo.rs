@@ -2,9 +2,10 @@
 //! oldest, and they are run again.
 
 use arrow::array::RecordBatch;
+use datafusion::common::HashMap;
 use datafusion::execution::TaskContext;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 

@@ -11,7 +11,7 @@ const ROWS_MAX: usize = GROWTH.pow(6);
 /// Batches stop growing when they yield this much.
 const RESULT_BYTES: usize = 8 << 20;
 /// Each plan that a batch runs gets the time of this many single runs, whatever its rows are.
-const RUNS_PER_PLAN: usize = 6;
+pub const RUNS_PER_PLAN: usize = 6;
 /// A first batch that takes less has mostly been planned, so the next size is skipped.
 const PLANNING_TIME: Duration = Duration::from_millis(15);
 /// For a busy machine.

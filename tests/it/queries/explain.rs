@@ -150,7 +150,7 @@ pub(super) fn scans(plan: &Value) -> Vec<&Value> {
     all(plan, &|node| node["Node Type"] == "Seq Scan")
 }
 
-fn nodes(plan: &Value) -> Vec<&Value> {
+pub(super) fn nodes(plan: &Value) -> Vec<&Value> {
     all(plan, &|node| node["Custom Plan Provider"] == "DataNodeScan")
 }
 
@@ -214,6 +214,11 @@ async fn options_leave_out_what_they_name(session: &Session) {
     for (options, code) in [("FORMAT XML", "0A000"), ("FORMAT csv", "22023"), ("TIMING", "22023"), ("COST", "42601")] {
         assert_eq!(session.error(&format!("EXPLAIN ({options}) {sql}")).await.code().code(), code, "{options}");
     }
+    let lines = session.lines("EXPLAIN SELECT * FROM generate_series(1, 9) n WHERE n::text = 'o''hara@163.com'").await;
+    assert!(
+        lines.iter().any(|line| line.ends_with("= 'o''hara@163.com'") && line.matches('@').count() == 1),
+        "{lines:#?}"
+    );
     let refused = session.error("EXPLAIN ANALYZE DELETE FROM readings").await;
     assert_eq!(refused.code().code(), "0A000");
     assert_eq!(session.value(sql).await, (DAYS * DEVICES * PER_DAY).to_string());

@@ -180,3 +180,13 @@ async fn no_batch_pairs_its_rows_with_most_of_a_large_table() {
     let sql = "SELECT (SELECT count(*) FROM numbers WHERE id > n) FROM generate_series(1, 9) n";
     assert_eq!(counted(&session, sql, "", "Runs: ").await, 9);
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn no_guess_is_tried_whose_rows_would_all_tie() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    fill(&session, 6000, 1).await;
+    session.run("CREATE TABLE tickets AS SELECT id, id % 2 AS state FROM orders; ANALYZE").await;
+    let sql = "SELECT * FROM tickets JOIN orders USING (id) ORDER BY state, day LIMIT 5";
+    assert_eq!(counted(&session, sql, "", "Runs: ").await, 0);
+}

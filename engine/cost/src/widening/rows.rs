@@ -2,6 +2,7 @@
 
 use super::{Guesser, ROWS_MAX, growing, position, row_wise_input};
 use crate::ROWS_MIN;
+use crate::logical::column_of;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Column, JoinType, Result, ScalarValue};
 use datafusion::logical_expr::{
@@ -59,7 +60,11 @@ impl Guesser<'_> {
         let rows = if own.is_guessed() { f64::INFINITY } else { own.rows };
         let is_useful =
             |guess: &usize| rows >= SIDE_ROWS_MIN && *guess <= ROWS_MAX.min(rows as usize / SORTED_ROW_COST);
-        growing((2.0 * count as f64 * factor) as usize).take(guesses_count).take_while(is_useful).collect()
+        // A guess whose rows all tie yields none.
+        let values = side.keys.iter().map(|key| column_of(&key.expr, side.plan.schema(), &own).distinct);
+        let ties = if side.needs_ties && !own.is_guessed() { own.rows / values.product::<f64>() } else { 0.0 };
+        let guesses = growing((2.0 * count as f64 * factor) as usize).take_while(is_useful);
+        guesses.skip_while(|guess| 2.0 * *guess as f64 <= ties).take(guesses_count).collect()
     }
 
     /// Nothing is known of how many groups pass a `HAVING`, and each guess that fails may have computed them all.

@@ -50,7 +50,10 @@ impl Shards {
             return Some(Shards { nodes, homes, spaces: BTreeSet::new(), keys: Vec::new() });
         };
         let column = table.column_by_id(space.column).map_or("?", |column| &column.name);
+        // Its values are not where the same texts of another table are.
+        let is_folded = table.column_by_id(space.column).is_some_and(|column| column.ty.folding().is_some());
         let homes = match disjoint(&homes, &homes) {
+            true if is_folded => Err(format!("\"{column}\" is not hashed as it is stored")),
             true => Ok(Arc::new(homes)),
             false => Err(format!("rows of one \"{column}\" may lie on several data nodes")),
         };
@@ -134,13 +137,19 @@ pub fn home(chunk: &definitions::ChunkDef) -> &NodeName {
     &chunk.preferred().node
 }
 
-/// `name@3` as users know it.
+/// `name@3` as users know it. Quoted texts stay as they are.
 pub fn plain(expr: &str) -> String {
-    let mut text = String::with_capacity(expr.len());
-    let mut rest = expr;
-    while let Some((before, after)) = rest.split_once('@') {
-        text.push_str(before);
-        rest = after.trim_start_matches(|c: char| c.is_ascii_digit());
+    let (mut text, mut rest) = (String::with_capacity(expr.len()), expr);
+    while let Some(at) = rest.find(['@', '\'', '"']) {
+        let (mark, after) = rest[at..].split_at(1);
+        let digits_count = after.bytes().take_while(u8::is_ascii_digit).count();
+        let (kept, skipped) = match mark {
+            "@" if digits_count > 0 => (at, 1 + digits_count),
+            "@" => (at + 1, 0),
+            quote => (at + 1 + after.find(quote).map_or(0, |end| end + 1), 0),
+        };
+        text.push_str(&rest[..kept]);
+        rest = &rest[kept + skipped..];
     }
     text + rest
 }

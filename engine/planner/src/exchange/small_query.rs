@@ -10,6 +10,8 @@ use std::sync::Arc;
 const ANSWERS_MIN: u32 = 2;
 /// One stream reads them within milliseconds.
 const FEW_ROWS: u64 = 32_768;
+/// A row that a scan rejects costs far less. A lookup by an index looks at a whole page for each row that it finds.
+const FEW_SCANNED_ROWS: u64 = 4 * FEW_ROWS;
 
 /// An answer of this size and time could have come whole, with room to spare (`FragmentRequest::is_brief`).
 const BRIEF_BYTES: u64 = 128 << 10;
@@ -47,7 +49,8 @@ impl Load {
     /// A node has answered, from so many chunks and with so many bytes.
     pub fn answered(&self, metrics: &FragmentMetrics, chunks: usize, bytes: u64) {
         let mut seen = self.0.lock();
-        *seen = match metrics.rows_most() <= FEW_ROWS {
+        let yields_few = metrics.operators.iter().filter_map(|operator| operator.rows).all(|rows| rows <= FEW_ROWS);
+        *seen = match yields_few && metrics.rows_most() <= FEW_SCANNED_ROWS {
             true => Seen {
                 small: seen.small.saturating_add(1),
                 chunks: seen.chunks.max(chunks),

@@ -6,9 +6,9 @@
 
 use super::numbered::{Numbered, Rewriter, columns_of};
 use super::references::{reference, resolved, substituted};
-use super::{Inputs, Query, ROWS_MIN, Stage};
+use super::{Inputs, Query, Stage};
 use crate::answer::{call, grouped};
-use crate::pace::GROWTH;
+use crate::pace::{GROWTH, RUNS_PER_PLAN};
 use crate::runs::Run;
 use crate::tables::{TableOf, is_stored_time};
 use arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch};
@@ -243,7 +243,7 @@ impl Widening {
             let kept = query.numbers(&rows).iter().map(|number| done[*number as usize]).collect::<Vec<_>>();
             found.push(filter_record_batch(&rows, &BooleanArray::from(kept))?);
             lacking = and_not(&lacking, &BooleanArray::from(done))?;
-            if lacking.true_count() < ROWS_MIN {
+            if lacking.true_count() < RUNS_PER_PLAN {
                 break;
             }
             proto::mark!("subqueries: an open range is widened");

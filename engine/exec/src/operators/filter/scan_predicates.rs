@@ -14,7 +14,7 @@ use datafusion::common::ScalarValue;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{
-    BinaryExpr, Column, DynamicFilterPhysicalExpr, InListExpr, IsNotNullExpr, LikeExpr, Literal,
+    BinaryExpr, CastExpr, Column, DynamicFilterPhysicalExpr, InListExpr, IsNotNullExpr, LikeExpr, Literal,
 };
 use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr, split_conjunction};
@@ -25,7 +25,9 @@ use functions::internal::in_set::InSet;
 use functions::text::padding::WITHOUT_BLANKS;
 use lowering::routine::RoutineFunction;
 use parameter::Values;
-use proto::{ColumnId, ColumnPredicate, JsonCondition, PredicateKind, Scalar, SeriesSelector, ValueTest};
+use proto::{
+    ColumnId, ColumnPredicate, JsonCondition, PredicateKind, Scalar, SeriesSelector, TextCondition, ValueTest,
+};
 use samples::Compiled;
 use samples::conditions::KEY_MATCHES;
 use semantics::plans::Plan;
@@ -33,7 +35,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-type Expr = Arc<dyn PhysicalExpr>;
+pub(super) type Expr = Arc<dyn PhysicalExpr>;
 
 /// Rows that pass are tested again by the filter. If more than one in so many does, the store's test pauses.
 const PASSING_ONE_IN: usize = 4;
@@ -100,7 +102,7 @@ fn any_of(part: &Expr, columns: &[ScanColumn]) -> Option<ColumnPredicate> {
 }
 
 /// Those of a chain of one operator, from the left.
-fn operands(expr: &Expr, operator: Operator) -> Vec<&Expr> {
+pub(super) fn operands(expr: &Expr, operator: Operator) -> Vec<&Expr> {
     let (mut open, mut found) = (vec![expr], Vec::new());
     while let Some(expr) = open.pop().map(lowering::lazy::original) {
         match expr.downcast_ref::<BinaryExpr>().filter(|both| *both.op() == operator) {
@@ -112,7 +114,7 @@ fn operands(expr: &Expr, operator: Operator) -> Vec<&Expr> {
 }
 
 /// The value and the items of `value IN (…)` or `value = item`.
-fn equated(part: &Expr) -> Option<(&Expr, &[Expr])> {
+pub(super) fn equated(part: &Expr) -> Option<(&Expr, &[Expr])> {
     Some(match part.downcast_ref::<InListExpr>().filter(|list| !list.negated()) {
         Some(list) => (list.expr(), list.list()),
         None => match part.downcast_ref::<BinaryExpr>().filter(|part| *part.op() == Operator::Eq)? {
@@ -154,8 +156,9 @@ fn is_bound(part: &Expr) -> bool {
     })
 }
 
+/// The result of a subquery arrives as a constant, and may still have to be cast.
 fn is_operand(expr: &Expr) -> bool {
-    expr.is::<Column>() || expr.is::<Literal>()
+    expr.is::<Column>() || expr.downcast_ref::<CastExpr>().map_or(expr, CastExpr::expr).is::<Literal>()
 }
 
 #[derive(Debug)]
@@ -164,6 +167,7 @@ struct Condition {
     expr: Expr,
     schema: SchemaRef,
     json: Option<JsonCondition>,
+    text: Option<TextCondition>,
     /// The matchers, if it applies a selector of PromQL.
     selector: Option<Arc<Compiled>>,
     /// The rest of the filter consists of bounds.
@@ -189,6 +193,7 @@ impl Condition {
             expr: vectorized(&alone.ok()?.data),
             schema,
             json: json(expr),
+            text: super::text_conditions::of(expr),
             selector,
             pause_rows: AtomicUsize::new(0),
         };
@@ -243,17 +248,21 @@ impl ValueTest for Condition {
         self.selector.as_ref()?.class_of(key)
     }
 
+    fn text(&self) -> Option<&TextCondition> {
+        self.text.as_ref()
+    }
+
     fn json(&self) -> Option<&JsonCondition> {
         self.json.as_ref()
     }
 }
 
-fn text(expr: &Expr) -> Option<&str> {
+pub(super) fn text(expr: &Expr) -> Option<&str> {
     expr.downcast_ref::<Literal>()?.value().try_as_str()?
 }
 
 /// The arguments of `function(value, 'text')`.
-fn call_with_text<'a>(expr: &'a Expr, function: &str) -> Option<(&'a Expr, &'a str)> {
+pub(super) fn call_with_text<'a>(expr: &'a Expr, function: &str) -> Option<(&'a Expr, &'a str)> {
     let [value, constant] = expr.downcast_ref::<ScalarFunctionExpr>().filter(|call| call.name() == function)?.args()
     else {
         return None;
