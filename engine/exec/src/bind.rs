@@ -3,7 +3,7 @@
 
 use crate::cursor::{ChunkQueue, Cursor, Reading, addresses, blocking, joined, may_wait, visit};
 use crate::fragment::comparisons::{has_subquery, of_subquery};
-use crate::fragment::estimate::{FEW_KEYS, KEY_ROWS};
+use crate::fragment::estimate::{FEW_KEYS, KEY_ROWS, equal_range};
 use crate::fragment::scan::{ChunkScan, FirstBuckets, leaves_declare_no_hash};
 use crate::fragment::shuffled_rows::ShuffledRows;
 use crate::operators::best_first::{BestFirstQueue, Bound};
@@ -16,6 +16,7 @@ use arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion::common::Result;
 use datafusion::execution::TaskContext;
 use datafusion::physical_expr::{PhysicalExpr, split_conjunction};
+use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
@@ -23,6 +24,8 @@ use datafusion::physical_plan::{
 };
 use functions::error::raise;
 use futures::stream;
+use parameter::Values;
+use parameter::rows::RowsSlot;
 use parking_lot::Mutex;
 use proto::{
     Clock, ColumnPredicate, CommitSeq, Error, FragmentRequest, LastPoint, MetadataSink, MovingBound, OwnChanges,
@@ -30,6 +33,7 @@ use proto::{
     SortKey, SqlState,
 };
 use resources::admission::Admission;
+use samples::{SampleFilter, SeriesExec};
 use semantics::operator_methods;
 use semantics::plans::Plan;
 use std::collections::VecDeque;
@@ -50,6 +54,24 @@ pub fn bind(
     published: &Sources,
 ) -> Result<Plan> {
     let values = parameter::decode(&request.values)?;
+    let bound_scan = |scan: &ChunkScan| -> Result<BoundScan> {
+        let Some(chunks) = request.scans.iter().find(|chunks| chunks.scan == scan.scan) else {
+            let message = format!("fragment without chunks for scan {}", scan.scan);
+            return Err(raise(Error::new(SqlState::PROTOCOL_VIOLATION, message)));
+        };
+        let mut bound = BoundScan::new(scan, chunks, request, Arc::clone(store), Arc::clone(clock))?;
+        bound.tally.chunks_wanted.add(chunks.chunks.len());
+        bound.order_for_last_point();
+        bound.admission = admission.cloned();
+        Ok(bound)
+    };
+    if request.parallelism == 1
+        && let Some(series) = plan.downcast_ref::<SeriesExec>()
+        && let Some(own) =
+            request.shortcuts.attempt(Shortcut::SmallQueries, || small_selector(series, &values, &bound_scan))
+    {
+        return Ok(own);
+    }
     let bound = parameter::instance_by(plan, &|node| operators::with_values(node, &values), &mut |leaf| {
         if let Some(rows) = leaf.downcast_ref::<ShuffledRows>() {
             let input = request.shuffle.inputs.iter().find(|input| input.input == rows.input).ok_or_else(|| {
@@ -59,20 +81,39 @@ pub fn bind(
             let fetched = FetchExec::new(rows, input, request.snapshot, published.clone())?;
             return Ok(Some(Arc::new(fetched) as Plan));
         }
+        if let Some(slot) = leaf.downcast_ref::<RowsSlot>() {
+            return slot.filled(&request.values).map(Some);
+        }
         let Some(scan) = leaf.downcast_ref::<ChunkScan>() else { return Ok(None) };
-        let Some(chunks) = request.scans.iter().find(|chunks| chunks.scan == scan.scan) else {
-            let message = format!("fragment without chunks for scan {}", scan.scan);
-            return Err(raise(Error::new(SqlState::PROTOCOL_VIOLATION, message)));
-        };
-        let mut bound = BoundScan::new(scan, chunks, request, Arc::clone(store), Arc::clone(clock))?;
-        bound.tally.chunks_wanted.add(chunks.chunks.len());
-        bound.order_for_last_point();
-        bound.admission = admission.cloned();
-        Ok(Some(Arc::new(bound) as Plan))
+        Ok(Some(Arc::new(bound_scan(scan)?) as Plan))
     });
     let bound = bound?;
     leaves_declare_no_hash(bound.as_ref())?;
     operators::on_node(bound, request.takes_dictionaries, request.shortcuts)
+}
+
+/// A selector of PromQL without its filter's operator. A plan with literals keeps that, because EXPLAIN may show its metrics.
+fn small_selector(
+    series: &SeriesExec,
+    values: &dyn Values,
+    bound_scan: &dyn Fn(&ChunkScan) -> Result<BoundScan>,
+) -> Option<Plan> {
+    let filter = series.input.downcast_ref::<FilterExec>().filter(|_| series.task_text().is_none())?;
+    let scan = filter.input().downcast_ref::<ChunkScan>().filter(|scan| scan.limit.is_none())?;
+    let filter = Arc::new(SampleFilter::of(filter, &|expr| parameter::constant(expr, values))?);
+    let mut scan = bound_scan(scan).ok().filter(|scan| scan.shortcuts.allows(Shortcut::ScanPredicates))?.coded()?;
+    let kind = PredicateKind::Test(Arc::<SampleFilter>::clone(&filter));
+    scan.predicates.push(ColumnPredicate { column: scan.columns[filter.key_at].id, kind });
+    let task = parameter::with_values(&series.task, &series.input.schema(), values).ok()?;
+    Some(series.over(Arc::new(scan), task, Some(filter)))
+}
+
+pub(crate) fn scan_columns(scan: &ChunkScan) -> Result<Vec<ScanColumn>> {
+    let columns = scan.columns.iter().zip(scan.fields()).map(|(column, field)| {
+        let missing = (!column.missing.is_null()).then(|| column.missing.to_array()).transpose()?;
+        Ok(ScanColumn { id: column.id, field, missing })
+    });
+    columns.collect()
 }
 
 pub(crate) struct BoundScan {
@@ -111,15 +152,10 @@ impl BoundScan {
         store: Arc<dyn ChunkStore>,
         clock: Arc<dyn Clock>,
     ) -> Result<BoundScan> {
-        let mut columns = Vec::with_capacity(scan.columns.len());
-        for (column, field) in scan.columns.iter().zip(scan.fields()) {
-            let missing = (!column.missing.is_null()).then(|| column.missing.to_array()).transpose()?;
-            columns.push(ScanColumn { id: column.id, field, missing });
-        }
         Ok(BoundScan {
             store,
             admission: None,
-            columns,
+            columns: scan_columns(scan)?,
             table_oids: Arc::clone(&scan.table_oids),
             predicates: chunks.predicates.clone(),
             awaited: None,
@@ -135,7 +171,10 @@ impl BoundScan {
             txn: request.txn.filter(|_| chunks.as_of.is_none()),
             chunks: chunks.chunks.clone(),
             queue: Arc::new(ChunkQueue::new(chunks.chunks.iter().copied(), scan.streams())),
-            shared: Arc::default(),
+            shared: Arc::new(SharedScan {
+                bypasses_page_cache: !request.shortcuts.takes_always(Shortcut::PageCache),
+                ..SharedScan::default()
+            }),
             tally: Arc::default(),
             // The same, so that operators above need not find out anew what they know of their rows.
             properties: Arc::clone(scan.properties()),
@@ -240,8 +279,12 @@ impl BoundScan {
 
     /// The same without the rows whose metadata the sink takes. `None` if it does not read all rows.
     pub(crate) fn offering(&self, sink: Arc<dyn MetadataSink>) -> Option<BoundScan> {
-        let shared =
-            Arc::new(SharedScan { sink: Some(sink), ranges: self.shared.ranges.clone(), ..SharedScan::default() });
+        let shared = Arc::new(SharedScan {
+            sink: Some(sink),
+            ranges: self.shared.ranges.clone(),
+            bypasses_page_cache: self.shared.bypasses_page_cache,
+            ..SharedScan::default()
+        });
         self.limit.is_none().then(|| BoundScan { shared, ..self.again() })
     }
 
@@ -306,6 +349,8 @@ impl BoundScan {
         let has_keys = self.predicates.iter().any(|known| known.column == column && known.kind.keys().is_some());
         let reads_all = self.limit.is_none() && self.last_point.is_none() && self.best_first.is_none();
         let kind = self.shortcuts.attempt(Shortcut::RuntimeFilters, || (reads_all && !has_keys).then(kind)?);
+        let is_known = |range| self.predicates.iter().any(|known| known.column == column && known.kind == range);
+        let kind = kind.filter(|kind| !equal_range(kind).is_some_and(is_known));
         self.learnt.lock().extend(kind.map(|kind| ColumnPredicate { column, kind }));
     }
 

@@ -14,6 +14,7 @@ pub struct SharedScan {
     pub memo: OnceLock<Box<dyn Any + Send + Sync>>,
     /// What the filter right above the scan requires. A column has one range at most.
     pub ranges: OnceLock<Vec<FilterRange>>,
+    pub bypasses_page_cache: bool,
 }
 
 /// Exactly the values of a column that pass its comparisons with constants. A store may leave out rows with other values or NULL.

@@ -124,3 +124,20 @@ async fn an_agent_gets_the_list_of_its_database_or_role() {
     assert!(!takes_label_cache("ALTER DATABASE postgres SET seriatim.disable_shortcuts = unnest, 'Label_Cache'").await);
     assert!(takes_label_cache("ALTER ROLE postgres SET seriatim.disable_shortcuts = unnest").await);
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_scan_without_the_page_cache_reads_its_pages_again() {
+    let server = Server::start("");
+    let session = server.connect().await;
+    session.run("CREATE TABLE t (time timestamptz NOT NULL, v float8); SELECT create_hypertable('t', 'time')").await;
+    session.run("INSERT INTO t SELECT to_timestamp(n), sin(n) FROM generate_series(1, 30000) n").await;
+    session.run("ALTER TABLE t SET (timescaledb.compress)").await;
+    session.run("SELECT compress_chunk(c) FROM show_chunks('t') c").await;
+    let scan = async || session.lines("EXPLAIN (ANALYZE, BUFFERS) SELECT sum(v) FROM t").await.concat();
+    for _ in 0..RUNS {
+        scan().await;
+    }
+    assert!(scan().await.contains("read 0 bytes"));
+    session.run("SET seriatim.disable_shortcuts = 'all'").await;
+    assert!(!scan().await.contains("read 0 bytes"));
+}

@@ -2,17 +2,18 @@
 //! planner of operators calls them in place of the plain ones.
 
 use crate::columns::unsigned_nans;
+use crate::options::shortcuts;
 use crate::raise;
 use crate::scalar::{Call, Function, Overload};
 use crate::types::{Class, class, wider_integer};
-use arrow::array::{ArrayRef, AsArray, Datum};
+use arrow::array::{Array, ArrayRef, AsArray, Datum};
 use arrow::compute::kernels::numeric;
 use arrow::datatypes::{DataType, Float32Type, Float64Type, Int32Type, Int64Type};
 use arrow::error::ArrowError;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::ColumnarValue;
 use kernels::Kernels;
-use proto::{Error, SqlState};
+use proto::{Error, Shortcut, SqlState};
 use std::sync::Arc;
 
 pub fn functions() -> Vec<Function> {
@@ -91,7 +92,7 @@ fn integer(call: &Call, checking: Kernel, wrapping: Kernel, bits: fn(u32, u32) -
     };
     let bits_max = if *call.result == DataType::Int64 { 63 } else { 31 };
     let fits = magnitude(&call.args[0]).zip(magnitude(&call.args[1])).is_some_and(|(a, b)| bits(a, b) < bits_max);
-    checked(call, if fits { wrapping } else { checking })
+    checked(call, if shortcuts(call.config).takes(Shortcut::OwnExpressions, fits) { wrapping } else { checking })
 }
 
 pub(super) fn checked(call: &Call, kernel: Kernel) -> Result<ArrayRef> {
@@ -109,26 +110,36 @@ type Kernel = fn(&dyn Datum, &dyn Datum) -> Result<ArrayRef, ArrowError>;
 fn float(call: &Call, kernel: Kernel, verdict: fn(f64, f64, f64) -> Result<(), Error>) -> Result<ArrayRef> {
     let (left, right) = (datum(&call.args[0])?, datum(&call.args[1])?);
     let result = kernel(left.as_ref(), right.as_ref())?;
-    // No branch for each value, so that the loop is vectorized.
-    let is_usual = |value: f64| (value.abs() < f64::INFINITY) & (value != 0.0);
-    let fine = match call.result {
-        DataType::Float32 => {
-            result.as_primitive::<Float32Type>().values().iter().fold(true, |all, v| all & is_usual(f64::from(*v)))
-        }
-        _ => result.as_primitive::<Float64Type>().values().iter().fold(true, |all, v| all & is_usual(*v)),
+    // A zero is no underflow if it is a sum, or if an operand is zero there.
+    let is_explained = |zeros: usize| {
+        zeros == 0
+            || verdict(1.0, -1.0, 0.0).is_ok()
+            || [&left, &right].iter().any(|side| zeros_count(side.get().0) == Some(zeros))
     };
-    if fine {
+    if zeros_count(&result).is_some_and(is_explained) {
         return Ok(result);
     }
     let double = |array: ArrayRef| arrow::compute::cast(&array, &DataType::Float64);
     let arrays = [double(call.array(0)?)?, double(call.array(1)?)?, double(Arc::clone(&result))?];
     let [left, right, results] = arrays.each_ref().map(|array| array.as_primitive::<Float64Type>());
     for (row, value) in results.iter().enumerate() {
-        if let Some(value) = value.filter(|value| !is_usual(*value)) {
+        if let Some(value) = value.filter(|value| !value.is_normal()) {
             verdict(left.value(row), right.value(row), value).map_err(raise)?;
         }
     }
     Ok(unsigned_nans(result))
+}
+
+/// `None` unless all floats are finite. It has no branch for each value, so that the loop is vectorized.
+fn zeros_count(floats: &dyn Array) -> Option<usize> {
+    let count = |(finite, zeros): (usize, usize), value: f64| {
+        (finite + usize::from(value.abs() < f64::INFINITY), zeros + usize::from(value == 0.0))
+    };
+    let (finite, zeros) = match floats.as_primitive_opt::<Float32Type>() {
+        Some(reals) => reals.values().iter().copied().map(f64::from).fold((0, 0), count),
+        None => floats.as_primitive_opt::<Float64Type>()?.values().iter().copied().fold((0, 0), count),
+    };
+    (finite == floats.len()).then_some(zeros)
 }
 
 pub fn float_out_of_range(what: &str) -> Error {

@@ -68,14 +68,14 @@ mod tests {
         }
     }
 
-    /// The walk gives up at a look-ahead, so the twin is the search over sets of positions.
     #[test]
     fn a_walk_finds_the_groups_that_a_search_finds() {
         let parts = ["a", "a?", "(a*)", "(?:aé)?", "(a?(?:aé)?)", "([^a]+)", "(.*)", ".{1,2}", "(é*?)", "$"];
         let texts = ["", "a", "aé", "aaé", "éaéa", "aéaéé", "ééaa"];
         for number in (0..1000).step_by(3) {
             let pattern = [number / 100, number / 10 % 10, number % 10].map(|at| parts[at]).concat();
-            let both = ["", "(?!x)"].map(|look| Regex::new(&format!("{look}{pattern}"), Options::default()).unwrap());
+            let regex = || Regex::new(&pattern, Options::default()).unwrap();
+            let both = [regex(), regex().without_walks()];
             for text in texts {
                 let [walked, searched] = both.each_ref().map(|regex| regex.find(text, 0, &mut Steps::new(0)).unwrap());
                 assert_eq!(walked, searched, "{pattern} in {text}");

@@ -28,6 +28,8 @@ pub struct Regex {
     pattern: Pattern,
     /// Finds where a match begins; `None` for what no automaton of a bounded size can follow.
     automaton: Option<Automaton>,
+    /// Whether a greedy walk is tried before each search.
+    walks: bool,
 }
 
 /// The work that is left to a call.
@@ -61,16 +63,22 @@ impl Regex {
             |error: Error| if error.code == SqlState::PROGRAM_LIMIT_EXCEEDED { invalid(TOO_COMPLEX) } else { error };
         let pattern = parse(pattern, options).map_err(worded)?;
         if pattern.is_irregular {
-            return Ok(Regex { pattern, automaton: None });
+            return Ok(Regex { pattern, automaton: None, walks: false });
         }
         let mut source = String::new();
         translate(&pattern.root, &mut source);
         match Automaton::compile(&source, pattern.ignores_case, AUTOMATON_BYTES_MAX) {
-            Ok(automaton) => Ok(Regex { pattern, automaton: Some(automaton) }),
+            Ok(automaton) => Ok(Regex { pattern, automaton: Some(automaton), walks: true }),
             // An automaton has a copy of a class for each repetition. The tree has one, and the steps bound its search.
-            Err(Refusal::Invalid(_)) => Ok(Regex { pattern, automaton: None }),
+            Err(Refusal::Invalid(_)) => Ok(Regex { pattern, automaton: None, walks: false }),
             Err(Refusal::Memory(error)) => Err(worded(error)),
         }
+    }
+
+    /// The same, but it only searches. This is the plain twin of the greedy walk.
+    #[must_use]
+    pub fn without_walks(self) -> Regex {
+        Regex { walks: false, ..self }
     }
 
     pub fn groups_count(&self) -> usize {
@@ -95,7 +103,7 @@ impl Regex {
         let refers = self.automaton.is_none() && has_references(&self.pattern.root);
         let mut matcher = Matcher { text, limit: text.len(), groups, ignores_case, refers, steps };
         // Many patterns match from the first character on.
-        if from == 0 && self.automaton.is_some() && matcher.walks_from(&self.pattern.root, 0)? {
+        if from == 0 && self.walks && matcher.walks_from(&self.pattern.root, 0)? {
             return Ok(Some(matcher.groups));
         }
         let mut from = from;
@@ -105,7 +113,7 @@ impl Regex {
                     Some(found) => from = found.start(),
                     None => return Ok(None),
                 }
-                if from > 0 && matcher.walks_from(&self.pattern.root, from)? {
+                if from > 0 && self.walks && matcher.walks_from(&self.pattern.root, from)? {
                     return Ok(Some(matcher.groups));
                 }
             }

@@ -306,6 +306,8 @@ impl ChunkScan {
                 let (predicates, tally) = (&self.predicates, Arc::clone(&self.tally));
                 let scan =
                     SegmentScan::of(segment, view, projection, predicates, rows, self.snapshot, batch_rows, tally)?;
+                let is_uncached = self.shared.as_ref().is_some_and(|shared| shared.bypasses_page_cache);
+                let scan = if is_uncached { scan.uncached() } else { scan };
                 let ranges = self.shared.as_ref().and_then(|shared| shared.ranges.get());
                 Ok(scan.within(self.bound.as_ref()).filtered(ranges.map_or(&[], Vec::as_slice)))
             });

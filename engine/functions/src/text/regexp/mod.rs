@@ -6,6 +6,7 @@ use super::letter_case::ascii_lower;
 use super::like_pattern::SHORT_PATTERN_BYTES_MAX;
 use crate::columns::text_at;
 use crate::error::invalid;
+use crate::options::shortcuts;
 use crate::raise;
 use crate::scalar::output::Output;
 use crate::scalar::{Call, Function, Overload};
@@ -15,7 +16,7 @@ use arrow::datatypes::{DataType, Int32Type};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{Expr, Like, lit};
 use patterns::regexp::{Groups, Options, Regex, Steps};
-use proto::Error;
+use proto::{Error, Shortcut};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -58,6 +59,7 @@ struct Rows {
     arrays: Vec<ArrayRef>,
     compiled: Option<(String, String, Regex)>,
     steps: Steps,
+    may_walk: bool,
 }
 
 impl Rows {
@@ -65,7 +67,12 @@ impl Rows {
         let arrays = call.arrays()?;
         let offsets = arrays[0].as_string::<i32>().value_offsets();
         let steps = Steps::new((offsets[offsets.len() - 1] - offsets[0]) as usize);
-        Ok(Rows { arrays, compiled: None, steps })
+        Ok(Rows {
+            arrays,
+            compiled: None,
+            steps,
+            may_walk: shortcuts(call.config).takes_always(Shortcut::OwnExpressions),
+        })
     }
 
     fn has_null(&self, row: usize) -> bool {
@@ -86,6 +93,7 @@ impl Rows {
         let pattern = text_at(&self.arrays[1], row).unwrap_or("");
         if self.compiled.as_ref().is_none_or(|(of, with, _)| of != pattern || with != flags) {
             let regex = options(flags).and_then(|options| Regex::new(pattern, options)).map_err(raise)?;
+            let regex = if self.may_walk { regex } else { regex.without_walks() };
             self.compiled = Some((pattern.to_owned(), flags.to_owned(), regex));
         }
         let (.., regex) = self.compiled.as_ref().expect("it was set above");
