@@ -1,15 +1,23 @@
 //! DataFusion's `array_agg`, except that it asks for no sort of its input. Sorting each group by itself is quicker.
 
+use arrow::array::{ArrayRef, AsArray};
+use arrow::compute::filter;
 use arrow::datatypes::{DataType, FieldRef};
-use datafusion::common::Result;
+use datafusion::common::{Result, ScalarValue};
 use datafusion::functions_aggregate::array_agg::array_agg_udaf;
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::utils::AggregateOrderSensitivity;
-use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, GroupsAccumulator, Signature};
+use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, GroupsAccumulator, Signature, Volatility};
 use std::sync::Arc;
 
-pub(crate) fn aggregate() -> Arc<AggregateUDF> {
-    Arc::new(ArrayAgg(array_agg_udaf()).into())
+/// `(value, condition)`, for a FILTER over a window. Other aggregates skip a row if its value is made NULL.
+pub const FILTERED_ARRAY_AGG: &str = "filtered_array_agg";
+
+pub(crate) fn functions() -> Vec<Arc<AggregateUDF>> {
+    vec![
+        Arc::new(ArrayAgg(array_agg_udaf()).into()),
+        Arc::new(Filtered(Signature::any(2, Volatility::Immutable)).into()),
+    ]
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
@@ -54,5 +62,56 @@ impl AggregateUDFImpl for ArrayAgg {
 
     fn supports_null_handling_clause(&self) -> bool {
         true
+    }
+}
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Filtered(Signature);
+
+impl AggregateUDFImpl for Filtered {
+    fn name(&self) -> &str {
+        FILTERED_ARRAY_AGG
+    }
+
+    fn return_type(&self, types: &[DataType]) -> Result<DataType> {
+        array_agg_udaf().return_type(&types[..1])
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.0
+    }
+
+    fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
+        let (exprs, expr_fields) = (&args.exprs[..1], &args.expr_fields[..1]);
+        Ok(Box::new(FilteredValues(array_agg_udaf().accumulator(AccumulatorArgs { exprs, expr_fields, ..args })?)))
+    }
+
+    fn supports_null_handling_clause(&self) -> bool {
+        true
+    }
+}
+
+#[derive(Debug)]
+struct FilteredValues(Box<dyn Accumulator>);
+
+impl Accumulator for FilteredValues {
+    fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
+        self.0.update_batch(&[filter(&values[0], values[1].as_boolean())?])
+    }
+
+    fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
+        self.0.merge_batch(states)
+    }
+
+    fn state(&mut self) -> Result<Vec<ScalarValue>> {
+        self.0.state()
+    }
+
+    fn evaluate(&mut self) -> Result<ScalarValue> {
+        self.0.evaluate()
+    }
+
+    fn size(&self) -> usize {
+        self.0.size()
     }
 }

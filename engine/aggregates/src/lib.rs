@@ -29,6 +29,7 @@ mod string_agg;
 pub mod sums;
 pub mod windows;
 
+pub use array_agg::FILTERED_ARRAY_AGG;
 pub use fold::passes;
 pub use ordered_set::{BETWEEN, Choice, Pick, discrete};
 
@@ -54,7 +55,8 @@ pub fn all() -> impl Iterator<Item = Arc<AggregateUDF>> {
         });
     let ours = [
         bookend::functions(),
-        vec![array_agg::aggregate(), distinct_values::aggregate()],
+        array_agg::functions(),
+        vec![distinct_values::aggregate()],
         extremes::functions(),
         histogram::functions(),
         ordered_set::functions(),

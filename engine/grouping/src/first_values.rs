@@ -41,16 +41,17 @@ impl GroupsAccumulator for FirstValues {
     fn update_batch(
         &mut self,
         values: &[ArrayRef],
-        groups: &[usize],
+        of_rows: &[usize],
         filter: Option<&BooleanArray>,
         groups_count: usize,
     ) -> Result<()> {
         self.places.resize(groups_count, UNSET);
         // Usually only the new groups lack a value, and the places of the others need no look.
-        let are_last = self.places[self.set_count..].iter().take(groups.len()).filter(|place| **place == UNSET).count()
-            == groups_count - self.set_count;
+        let are_last =
+            self.places[self.set_count..].iter().take(of_rows.len()).filter(|place| **place == UNSET).count()
+                == groups_count - self.set_count;
         let (first_unset, mut rows) = (if are_last { self.set_count } else { 0 }, Vec::new());
-        for (row, group) in groups.iter().enumerate() {
+        for (row, group) in of_rows.iter().enumerate() {
             if *group >= first_unset && self.places[*group] == UNSET && passes(filter, row) {
                 self.places[*group] = (self.pieces.len(), rows.len());
                 rows.push(row as u32);

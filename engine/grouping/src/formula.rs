@@ -12,7 +12,7 @@ use arrow::datatypes::{DataType, Float64Type, Schema};
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
-use datafusion::physical_expr::expressions::{BinaryExpr, CaseExpr, CastExpr, Column, Literal};
+use datafusion::physical_expr::expressions::{BinaryExpr, CaseExpr, CastExpr, Column, Literal, NegativeExpr};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use functions::numbers::digits::{of_numerics, with_scales};
 use functions::numbers::float_digits::{ROUND_FLOAT, significant_digits};
@@ -32,14 +32,15 @@ pub struct Formula {
 }
 
 /// The last step, which alone may give each row a scale of its own.
-enum Root {
+pub(crate) enum Root {
     Term(Term),
     Quotient(Term, Term),
     /// A `CASE` with one condition, and with or without `ELSE`.
     Choice(Arc<dyn PhysicalExpr>, Term, Option<Term>),
 }
 
-enum Term {
+#[derive(Clone, PartialEq)]
+pub(crate) enum Term {
     Column(usize),
     Constant(Word),
     Binary(Operator, Box<[Term; 2]>),
@@ -50,10 +51,10 @@ enum Term {
 }
 
 /// The digits of each row, which are arbitrary for a NULL.
-struct Digits {
-    values: Vec<i64>,
-    scale: u16,
-    nulls: Option<NullBuffer>,
+pub(crate) struct Digits {
+    pub values: Vec<i64>,
+    pub scale: u16,
+    pub nulls: Option<NullBuffer>,
 }
 
 impl Formula {
@@ -77,22 +78,7 @@ impl Formula {
             return None;
         }
         let ty = argument.data_type(input).ok().filter(|ty| *ty == FREE || matches!(ty, DataType::Decimal128(..)))?;
-        let term = |expr: &Arc<dyn PhysicalExpr>| Term::of(expr, input, 0);
-        let root = if let Some(case) = argument.downcast_ref::<CaseExpr>() {
-            let (None, [(condition, then)]) = (case.expr(), case.when_then_expr()) else { return None };
-            let otherwise = match case.else_expr() {
-                Some(otherwise) => Some(term(otherwise)?),
-                None => None,
-            };
-            Root::Choice(prepared(condition)?, term(then)?, otherwise)
-        } else if let Some(call) = argument.downcast_ref::<ScalarFunctionExpr>()
-            && let ("numeric_div", [dividend, divisor]) = (call.name(), call.args())
-        {
-            Root::Quotient(term(dividend)?, term(divisor)?)
-        } else {
-            Root::Term(term(argument)?)
-        };
-        Some(Formula { root, ty })
+        Some(Formula { root: Root::of(argument, input, prepared)?, ty })
     }
 
     /// The argument as decimals or as digits with scales. The accumulators of numerics take both.
@@ -108,13 +94,7 @@ impl Formula {
                         Digits { values: vec![0; rows], scale: then.scale, nulls: Some(NullBuffer::new_null(rows)) }
                     }
                 };
-                let answers = condition.evaluate(batch).ok()?.into_array(rows).ok()?;
-                let holds = answers.as_boolean_opt()?.values();
-                self.chosen(
-                    &answers.nulls().map_or_else(|| holds.clone(), |nulls| nulls.inner() & holds),
-                    &then,
-                    otherwise,
-                )
+                self.chosen(&holds(condition, batch)?, &then, otherwise)
             }
         }
     }
@@ -147,6 +127,38 @@ impl Formula {
     }
 }
 
+/// The rows for which a condition is true.
+pub(crate) fn holds(condition: &Arc<dyn PhysicalExpr>, batch: &RecordBatch) -> Option<BooleanBuffer> {
+    let answers = condition.evaluate(batch).ok()?.into_array(batch.num_rows()).ok()?;
+    let values = answers.as_boolean_opt()?.values();
+    Some(answers.nulls().map_or_else(|| values.clone(), |nulls| nulls.inner() & values))
+}
+
+impl Root {
+    pub fn of(
+        argument: &Arc<dyn PhysicalExpr>,
+        input: &Schema,
+        prepared: impl Fn(&Arc<dyn PhysicalExpr>) -> Option<Arc<dyn PhysicalExpr>>,
+    ) -> Option<Root> {
+        let term = |expr: &Arc<dyn PhysicalExpr>| Term::of(expr, input, 0);
+        let root = if let Some(case) = argument.downcast_ref::<CaseExpr>() {
+            let (None, [(condition, then)]) = (case.expr(), case.when_then_expr()) else { return None };
+            let otherwise = match case.else_expr() {
+                Some(otherwise) => Some(term(otherwise)?),
+                None => None,
+            };
+            Root::Choice(prepared(condition)?, term(then)?, otherwise)
+        } else if let Some(call) = argument.downcast_ref::<ScalarFunctionExpr>()
+            && let ("numeric_div", [dividend, divisor]) = (call.name(), call.args())
+        {
+            Root::Quotient(term(dividend)?, term(divisor)?)
+        } else {
+            Root::Term(term(argument)?)
+        };
+        Some(root)
+    }
+}
+
 impl Term {
     fn of(expr: &Arc<dyn PhysicalExpr>, input: &Schema, depth: usize) -> Option<Term> {
         let ty = expr.data_type(input).ok().filter(|_| depth < DEPTH_MAX)?;
@@ -156,6 +168,11 @@ impl Term {
         }
         if let Some(literal) = expr.downcast_ref::<Literal>().filter(|literal| !literal.value().is_null()) {
             return Numbers::new(&literal.value().to_array().ok()?).ok()?.word(0).map(Term::Constant);
+        }
+        if let Some(cast) = expr.downcast_ref::<CastExpr>()
+            && (cast.expr().data_type(input).ok()?, &ty) == (DataType::Int16, &DataType::Int32)
+        {
+            return Term::of(cast.expr(), input, depth + 1);
         }
         let args = Some(expr.children()).filter(|_| is_numeric)?;
         let term = |at: usize| Term::of(args.get(at)?, input, depth + 1);
@@ -167,6 +184,14 @@ impl Term {
         };
         if let Some(op) = expr.downcast_ref::<BinaryExpr>().map(|native| *native.op()) {
             return binary(op).filter(|_| matches!(op, Operator::Plus | Operator::Minus | Operator::Multiply));
+        }
+        if expr.is::<NegativeExpr>()
+            || expr.downcast_ref::<ScalarFunctionExpr>().is_some_and(|call| call.name() == "numeric_neg")
+        {
+            return Some(Term::Binary(
+                Operator::Minus,
+                Box::new([Term::Constant(Word { digits: 0, scale: 0 }), term(0)?]),
+            ));
         }
         let name =
             if expr.is::<CastExpr>() { "cast_decimal" } else { expr.downcast_ref::<ScalarFunctionExpr>()?.name() };
@@ -184,7 +209,18 @@ impl Term {
         }
     }
 
-    fn evaluate(&self, batch: &RecordBatch) -> Option<Digits> {
+    /// A constant is brought to the scale of the `other` operand before it is repeated for all rows.
+    fn beside(&self, other: &Digits, batch: &RecordBatch) -> Option<Digits> {
+        match self {
+            Term::Constant(word) if word.scale < other.scale => {
+                Term::Constant(Word { digits: word.widened(other.scale)?.try_into().ok()?, scale: other.scale })
+                    .evaluate(batch)
+            }
+            _ => self.evaluate(batch),
+        }
+    }
+
+    pub fn evaluate(&self, batch: &RecordBatch) -> Option<Digits> {
         let digits = match self {
             Term::Column(at) => Digits::of_numbers(batch.column(*at))?,
             Term::RoundedFloats(at, places) => Digits::of_floats(batch.column(*at), *places)?,
@@ -198,7 +234,12 @@ impl Term {
                 fits.then_some(digits)?
             }
             Term::Binary(op, sides) => {
-                let (left, right) = (sides[0].evaluate(batch)?, sides[1].evaluate(batch)?);
+                let right = sides[1].evaluate(batch)?;
+                let left = if *op == Operator::Multiply {
+                    sides[0].evaluate(batch)?
+                } else {
+                    sides[0].beside(&right, batch)?
+                };
                 let (scale, both) = (left.scale.max(right.scale), left.scale + right.scale);
                 match op {
                     Operator::Plus => left.with_scale(scale)?.combined(&right.with_scale(scale)?, i64::checked_add)?,
@@ -221,7 +262,13 @@ impl Digits {
         let mut values = match &numbers {
             Numbers::Free(numerics) => of_numerics(numerics, scale..=scale),
             Numbers::Decimals(decimals, _) => {
-                decimals.values().iter().map(|it| i64::try_from(*it).unwrap_or(UNREAD)).collect()
+                // Without a branch, so that both loops are vectorized.
+                let lost = decimals.values().iter().fold(0, |bits, it| bits | ((it >> 64) as i64 ^ (*it as i64 >> 63)));
+                return (lost == 0).then(|| Digits {
+                    values: decimals.values().iter().map(|it| *it as i64).collect(),
+                    scale,
+                    nulls,
+                });
             }
             _ => return None,
         };
@@ -248,7 +295,12 @@ impl Digits {
 
     fn with_scale(mut self, scale: u16) -> Option<Digits> {
         let from = std::mem::replace(&mut self.scale, scale);
-        if from != scale {
+        if from < scale {
+            let unit = 10_i64.checked_pow((scale - from).into())?;
+            for value in &mut self.values {
+                *value = value.checked_mul(unit)?;
+            }
+        } else if from != scale {
             for value in &mut self.values {
                 *value = Word { digits: *value, scale: from }.rounded(scale, Rounding::HalfAway)?.try_into().ok()?;
             }

@@ -14,6 +14,7 @@ use datafusion::common::float_semantics::normalize_floats;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{WindowFrameBound, WindowFrameUnits};
 use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_expr::expressions::Literal;
 use datafusion::physical_expr::window::{
     PlainAggregateWindowExpr, SlidingAggregateWindowExpr, StandardWindowExpr, WindowExpr,
 };
@@ -25,6 +26,8 @@ type Expr = Arc<dyn PhysicalExpr>;
 
 /// A distance that reaches beyond all rows.
 const UNBOUNDED: i64 = 1 << 62;
+/// For longer frames, `array_agg` spends its time on copying, and its accumulator is as quick.
+const ARRAY_ROWS_MAX: u64 = 256;
 
 /// No call has a FILTER, because lowering moves that into the argument.
 #[derive(Clone)]
@@ -63,6 +66,13 @@ impl FramedCall {
                 (function.name(), extent)
             }
         };
+        let is_short = matches!(extent, Extent::Rows(from, to) if from.abs_diff(to) < ARRAY_ROWS_MAX);
+        if name == "array_agg" && (!is_short || extent.only_grows()) {
+            return None;
+        }
+        if name == "nth_value" {
+            constant_count(call.expressions().get(1)?).filter(|position| *position > 0)?;
+        }
         over_frames(name, &ty).map(|_| FramedCall { name: name.to_owned(), ty, arguments: call.expressions(), extent })
     }
 
@@ -215,7 +225,11 @@ impl FrameCursor {
     }
 }
 
-fn column(expr: &Expr, rows: &RecordBatch) -> Result<ArrayRef> {
+pub(crate) fn constant_count(expr: &Expr) -> Option<i64> {
+    i64::try_from(expr.downcast_ref::<Literal>()?.value().cast_to(&DataType::Int64).ok()?).ok()
+}
+
+pub(crate) fn column(expr: &Expr, rows: &RecordBatch) -> Result<ArrayRef> {
     expr.evaluate(rows)?.into_array(rows.num_rows())
 }
 

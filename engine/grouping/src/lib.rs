@@ -1,18 +1,22 @@
 //! The loops of our aggregation, sorts and windows. They work on columns, and know no stream or memory pool: the operators are in `exec`.
 //!
-//! `groups` numbers the groups of rows, whose texts may have a `dictionary`. `formula` and `quotients` compute arguments as integers.
-//! `lists`, `extremes` and `first_values` are accumulators for all groups at once. `sort` orders rows, and `frames` finds those of windows.
+//! `groups` numbers the groups of rows, whose texts may have a `dictionary`. `formula` and `quotients` compute arguments as integers,
+//! which `batch_sums` adds up. `lists`, `extremes` and `first_values` are accumulators for all groups at once. `sort` orders rows.
+//! Window functions depend on `frames` or on `positions`. `first_keys` drops the rows of groups that a limit cuts off.
 //!
 //! Invariants
 //! - An accumulator has the states of the function's own, so either can merge what the other has made.
 
+pub mod batch_sums;
 pub mod dictionary;
 mod extremes;
+pub mod first_keys;
 mod first_values;
 pub mod formula;
 pub mod frames;
 pub mod groups;
 pub mod lists;
+pub mod positions;
 mod quotients;
 pub mod sort;
 

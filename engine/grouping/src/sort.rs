@@ -1,5 +1,5 @@
-//! The order of rows whose keys are bytes that compare as the rows do (Arrow's row format). Rows are sorted by the first eight bytes as a
-//! number, those that are equal there by the next eight, and so on. Equal rows keep their order.
+//! The order of rows whose keys are bytes that compare as the rows do (Arrow's row format). Rows are sorted by the first eight bytes
+//! that vary, as a number; those that are equal there by the next eight, and so on. Equal rows keep their order.
 
 use arrow::row::Rows;
 use std::ops::Range;
@@ -7,6 +7,8 @@ use std::ops::Range;
 /// So few rows are compared by all that is left of their keys.
 const FEW_ROWS: usize = 8;
 const WORD_BYTES: usize = size_of::<u64>();
+/// The bytes of a word are picked from so many.
+const WINDOW_BYTES: usize = 4 * WORD_BYTES;
 
 /// A row, and the part of its key that is looked at.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,21 +54,22 @@ pub fn in_order(keys: &[Rows], parts: impl Iterator<Item = Range<usize>>) -> Vec
             tied.sort_by_key(|entry| &key(entry)[equal..]);
             continue;
         }
-        let common = |length: usize, entry: &Entry| {
-            let (a, b) = (&key(&tied[0])[equal..], &key(entry)[equal..]);
-            Some(a[..length].iter().zip(b).take_while(|(a, b)| a == b).count()).filter(|length| *length > 0)
-        };
-        let equal = equal + tied.iter().try_fold(key(&tied[0]).len() - equal, common).unwrap_or(0);
-        // No key begins with another whole one: if one ends here, all do.
-        if key(&tied[0]).len() == equal {
-            continue;
+        let places = varying(tied.iter().map(|entry| &key(entry)[equal..]));
+        if places[0] < WINDOW_BYTES {
+            for entry in &mut *tied {
+                let bytes = &key(entry)[equal..];
+                entry.word = places.iter().fold(0, |word, at| word << 8 | u64::from(*bytes.get(*at).unwrap_or(&0)));
+            }
+            tied.sort_unstable_by_key(|entry| {
+                u128::from(entry.word) << 64 | u128::from(entry.batch) << 32 | u128::from(entry.row)
+            });
         }
-        tied.iter_mut().for_each(|entry| entry.word = word(&key(entry)[equal..]));
-        tied.sort_unstable();
+        let next = equal + places[WORD_BYTES - 1].min(WINDOW_BYTES - 1) + 1;
         let mut start = first;
         for same in tied.chunk_by(|a, b| a.word == b.word) {
-            if same.len() > 1 && key(&same[0]).len() > equal + WORD_BYTES {
-                ties.push((start..start + same.len(), equal + WORD_BYTES));
+            // No key begins with another whole one: if one has ended, all have.
+            if same.len() > 1 && key(&same[0]).len() > next {
+                ties.push((start..start + same.len(), next));
             }
             start += same.len();
         }
@@ -74,12 +77,23 @@ pub fn in_order(keys: &[Rows], parts: impl Iterator<Item = Range<usize>>) -> Vec
     entries
 }
 
+/// The first places within the window at which the keys differ. If there are too few, the others lie beyond any key.
+fn varying<'a>(mut keys: impl Iterator<Item = &'a [u8]>) -> [usize; WORD_BYTES] {
+    let window = |key: &[u8]| [0, 1, 2, 3].map(|at| word(key.get(at * WORD_BYTES..).unwrap_or_default()));
+    let (first, mut differing) = (window(keys.next().unwrap_or_default()), [0; 4]);
+    for other in keys.map(window) {
+        differing = std::array::from_fn(|at| differing[at] | (first[at] ^ other[at]));
+    }
+    let mut places = (0..WINDOW_BYTES).filter(|at| differing[at / WORD_BYTES].to_be_bytes()[at % WORD_BYTES] != 0);
+    std::array::from_fn(|_| places.next().unwrap_or(usize::MAX))
+}
+
+#[inline]
 fn word(bytes: &[u8]) -> u64 {
-    u64::from_be_bytes(bytes.first_chunk().copied().unwrap_or_else(|| {
-        let mut padded = [0; WORD_BYTES];
-        padded[..bytes.len()].copy_from_slice(bytes);
-        padded
-    }))
+    match bytes.first_chunk() {
+        Some(whole) => u64::from_be_bytes(*whole),
+        None => bytes.iter().rev().fold(0, |word, byte| word >> 8 | u64::from(*byte) << 56),
+    }
 }
 
 #[cfg(test)]

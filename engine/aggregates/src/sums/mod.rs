@@ -8,6 +8,7 @@ pub mod float_sums;
 pub(crate) mod intervals;
 pub(crate) mod moments;
 mod money;
+pub(crate) mod squares;
 mod sum;
 pub(crate) mod totals;
 mod variance;

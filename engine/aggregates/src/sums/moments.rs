@@ -1,13 +1,14 @@
 //! `sum`, `avg`, variances and deviations of numerics whose scale the plan does not know, and the exact variances of all
 //! integers and numerics. What is added up is `types::numeric::Moments`; states are count, sum and sum of squares, so that
-//! they merge. Sums and averages that need neither DISTINCT nor a moving frame are left to `totals`.
+//! they merge. Sums and averages that need neither DISTINCT nor a moving frame are left to `totals`, and the variances of groups to `squares`.
 
+use super::squares::Spreads;
 use super::totals::{Totals, each_row};
 use crate::state::{list_of, scalars_of, state_field};
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, UInt64Array};
+use arrow::array::{Array, ArrayRef, AsArray, UInt64Array};
 use arrow::datatypes::{DataType, FieldRef, UInt64Type};
 use datafusion::common::{Result, ScalarValue};
-use datafusion::logical_expr::{Accumulator, EmitTo, GroupsAccumulator};
+use datafusion::logical_expr::{Accumulator, GroupsAccumulator};
 use functions::raise;
 use functions::types::NUMERIC;
 use std::collections::HashSet;
@@ -57,7 +58,7 @@ pub fn sliding_accumulator(moment: Moment, is_distinct: bool) -> Box<dyn Accumul
 pub fn groups_accumulator(moment: Moment) -> Box<dyn GroupsAccumulator> {
     match moment {
         Moment::Sum | Moment::Average => Box::new(Totals::new(moment, 0)),
-        Moment::Spread(_) => Box::new(Groups { moment, groups: Vec::new(), pending: Vec::new() }),
+        Moment::Spread(spread) => Box::new(Spreads { spread, groups: Vec::new() }),
     }
 }
 
@@ -73,7 +74,7 @@ fn visit(array: &ArrayRef, mut each: impl FnMut(usize, &Numeric)) -> Result<()> 
 }
 
 /// Calls `merge` with the states that have counted something.
-fn visit_states(states: &[ArrayRef], mut merge: impl FnMut(usize, u64, &Numeric, &Numeric)) -> Result<()> {
+pub(super) fn visit_states(states: &[ArrayRef], mut merge: impl FnMut(usize, u64, &Numeric, &Numeric)) -> Result<()> {
     let counts = states[0].as_primitive::<UInt64Type>();
     let (sums, squares) = (Numbers::new(&states[1]).map_err(raise)?, Numbers::new(&states[2]).map_err(raise)?);
     for row in 0..counts.len() {
@@ -87,14 +88,15 @@ fn visit_states(states: &[ArrayRef], mut merge: impl FnMut(usize, u64, &Numeric,
     Ok(())
 }
 
-fn states_of<'a>(groups: impl ExactSizeIterator<Item = &'a Moments>) -> Vec<ArrayRef> {
+/// From the count, the sum and the sum of the squares of each group.
+pub(super) fn states_of(groups: impl ExactSizeIterator<Item = (u64, Numeric, Numeric)>) -> Vec<ArrayRef> {
     let mut counts = Vec::with_capacity(groups.len());
     let mut sums = NumericBuilder::with_capacity(groups.len());
     let mut squares = NumericBuilder::with_capacity(groups.len());
-    for moments in groups {
-        counts.push(moments.count());
-        sums.append(&moments.sum());
-        squares.append(&moments.squares());
+    for (count, sum, own_squares) in groups {
+        counts.push(count);
+        sums.append(&sum);
+        squares.append(&own_squares);
     }
     vec![Arc::new(UInt64Array::from(counts)), sums.finish(), squares.finish()]
 }
@@ -166,7 +168,7 @@ impl Accumulator for One {
     }
 
     fn state(&mut self) -> Result<Vec<ScalarValue>> {
-        scalars_of(&states_of(std::iter::once(&self.moments)))
+        scalars_of(&states_of(std::iter::once((self.moments.count(), self.moments.sum(), self.moments.squares()))))
     }
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
@@ -216,76 +218,5 @@ impl Accumulator for Distinct {
 
     fn size(&self) -> usize {
         size_of_val(self) + self.values.len() * (2 * size_of::<Numeric>() + size_of::<Vec<u8>>())
-    }
-}
-
-struct Groups {
-    moment: Moment,
-    groups: Vec<Moments>,
-    pending: Vec<Pending>,
-}
-
-impl Groups {
-    fn emit(&mut self, emit_to: EmitTo) -> Vec<Moments> {
-        std::mem::take(&mut self.pending)
-            .into_iter()
-            .zip(&mut self.groups)
-            .for_each(|(pending, moments)| pending.flush(moments));
-        emit_to.take_needed(&mut self.groups)
-    }
-}
-
-impl GroupsAccumulator for Groups {
-    fn update_batch(
-        &mut self,
-        values: &[ArrayRef],
-        group_indices: &[usize],
-        opt_filter: Option<&BooleanArray>,
-        total_num_groups: usize,
-    ) -> Result<()> {
-        self.groups.resize_with(total_num_groups, Moments::default);
-        let wanted = |row: usize| opt_filter.is_none_or(|filter| filter.is_valid(row) && filter.value(row));
-        self.pending.resize_with(total_num_groups, Pending::default);
-        let (numbers, nulls) = (Numbers::new(&values[0]).map_err(raise)?, values[0].logical_nulls());
-        each_row(values[0].len(), nulls.as_ref(), |row| {
-            let group = group_indices[row];
-            if wanted(row) { self.pending[group].add(&numbers, row, &mut self.groups[group]) } else { Ok(()) }
-        })
-    }
-
-    fn merge_batch(&mut self, values: &[ArrayRef], group_indices: &[usize], total_num_groups: usize) -> Result<()> {
-        self.groups.resize_with(total_num_groups, Moments::default);
-        visit_states(values, |row, count, sum, squares| {
-            self.groups[group_indices[row]].merge(count, sum, squares);
-        })
-    }
-
-    fn evaluate(&mut self, emit_to: EmitTo) -> Result<ArrayRef> {
-        let groups = self.emit(emit_to);
-        let mut results = NumericBuilder::with_capacity(groups.len());
-        for moments in &groups {
-            results.append_option(self.moment.of(moments)?.as_ref());
-        }
-        Ok(results.finish())
-    }
-
-    fn state(&mut self, emit_to: EmitTo) -> Result<Vec<ArrayRef>> {
-        Ok(states_of(self.emit(emit_to).iter()))
-    }
-
-    fn convert_to_state(&self, values: &[ArrayRef], opt_filter: Option<&BooleanArray>) -> Result<Vec<ArrayRef>> {
-        let mut rows = vec![Moments::default(); values[0].len()];
-        visit(&values[0], |row, value| {
-            if opt_filter.is_none_or(|filter| filter.is_valid(row) && filter.value(row)) {
-                rows[row].add(value);
-            }
-        })?;
-        Ok(states_of(rows.iter()))
-    }
-
-    fn size(&self) -> usize {
-        size_of_val(self)
-            + self.groups.capacity() * size_of::<Moments>()
-            + self.pending.capacity() * size_of::<Pending>()
     }
 }

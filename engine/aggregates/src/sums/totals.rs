@@ -23,7 +23,7 @@ const DIGITS_MAX: u128 = 1 << 126;
 pub(crate) struct Total {
     digits: i128,
     scale: u16,
-    count: u64,
+    pub(super) count: u64,
     rest: Option<Box<Moments>>,
 }
 
@@ -56,7 +56,7 @@ impl Total {
 
     /// Adds a row that is not NULL.
     #[inline(always)]
-    fn add_row(&mut self, numbers: &Numbers, row: usize) -> Result<()> {
+    pub(super) fn add_row(&mut self, numbers: &Numbers, row: usize) -> Result<()> {
         match numbers.word(row) {
             Some(word) if word.scale == self.scale => self.digits += i128::from(word.digits),
             Some(word) if self.count == 0 => (self.digits, self.scale) = word.scaled(),
@@ -70,7 +70,7 @@ impl Total {
     }
 
     #[inline(always)]
-    fn add_digits(&mut self, digits: i128, scale: u16) {
+    pub(super) fn add_digits(&mut self, digits: i128, scale: u16) {
         // The product stays below 2^120.
         match POWERS[..=12].get(usize::from(self.scale.wrapping_sub(scale))) {
             Some(power) if is_within(digits, 80) && is_within(self.digits, 125) => {
@@ -82,7 +82,7 @@ impl Total {
     }
 
     /// The caller counts the value.
-    fn add(&mut self, value: &Numeric) {
+    pub(super) fn add(&mut self, value: &Numeric) {
         if self.add_small(value).is_none() {
             self.rest.get_or_insert_default().merge(1, value, &Numeric::ZERO);
         }
@@ -105,6 +105,14 @@ impl Total {
             Some(rest) => rest.sum().plus(&small),
             None => Ok(small),
         }
+    }
+
+    /// The sum, even if it has more digits than a result may have.
+    pub(super) fn unchecked_sum(&self) -> Numeric {
+        let small = Numeric::from((self.digits, self.scale));
+        let Some(mut all) = self.rest.clone() else { return small };
+        all.merge(1, &small, &Numeric::ZERO);
+        all.sum()
     }
 }
 

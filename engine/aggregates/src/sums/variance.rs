@@ -1,5 +1,4 @@
-//! Variances and standard deviations: `numeric` for exact arguments, as PostgreSQL has them. They are computed in double
-//! precision all the same, so a `numeric` one has 15 digits.
+//! Variances and standard deviations: `numeric` for exact arguments, as PostgreSQL has them.
 
 use super::float_moments::{self, OfFloats};
 use super::moments::{self, Moment};

@@ -9,16 +9,19 @@ use crate::sums::float_moments::OfFloats;
 use crate::sums::float_sums::{self, Measure};
 use crate::sums::intervals::OfIntervals;
 use crate::sums::moments::Moment;
+use crate::sums::squares::Squares;
 use crate::sums::totals::{Total, typed_results};
 use arrow::array::{
-    Array, ArrayRef, AsArray, Float64Builder, Int64Array, UInt32Array, make_comparator, new_null_array,
+    Array, ArrayRef, AsArray, Float64Builder, Int64Array, ListArray, UInt32Array, make_comparator, new_null_array,
 };
+use arrow::buffer::OffsetBuffer;
 use arrow::compute::{SortOptions, cast, concat, take};
-use arrow::datatypes::{DataType, Float64Type};
+use arrow::datatypes::{DataType, FieldRef, Float64Type, Int64Type};
 use datafusion::common::{Result, ScalarValue};
 use functions::casts::cast::convert;
 use functions::keys::canonical::{canonical, has_intervals};
 use functions::raise;
+use proto::{Error, SqlState};
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
@@ -46,24 +49,30 @@ pub struct Frames<'a> {
 pub type OverFrames = Box<dyn FnMut(&[ArrayRef], &Frames<'_>) -> Result<ArrayRef> + Send>;
 
 /// For a call without DISTINCT and IGNORE NULLS whose result has the type `ty`. `None` if it has no loop here.
+/// The position of `nth_value` must be a positive constant, and the frames of `array_agg` must be short.
 pub fn over_frames(name: &str, ty: &DataType) -> Option<OverFrames> {
     use DataType::{BinaryView, Decimal128, Float32, Float64, Int64, Interval};
     let (measure, moment) =
         if name == "avg" { (Measure::Average, Moment::Average) } else { (Measure::Sum, Moment::Sum) };
+    let spread = Spread { sample: !name.ends_with("pop"), root: name.starts_with("stddev") };
     Some(match (name, ty) {
+        ("array_agg", DataType::List(item)) if item.data_type().is_primitive() => arrays(Arc::clone(item)),
         (_, ty) if ty.is_null() || ty.is_nested() => return None,
         ("count", Int64) => counts(),
         ("sum" | "avg", Float32 | Float64) => float_totals(measure, moment, ty.clone()),
-        ("sum" | "avg", Int64 | Decimal128(_, 0..) | BinaryView) => exact_totals(moment, ty.clone()),
+        ("sum" | "avg", Int64 | Decimal128(_, 0..) | BinaryView) => {
+            let ty = ty.clone();
+            of_exact_numbers(Total::of, move |totals| typed_results(moment, totals, &ty))
+        }
         ("sum" | "avg", Interval(_)) => folded(OfIntervals(measure)),
-        ("stddev" | "stddev_pop" | "variance" | "var_pop", Float64) => folded(OfFloats(Moment::Spread(Spread {
-            sample: !name.ends_with("pop"),
-            root: name.starts_with("stddev"),
-        }))),
-        ("min" | "bool_and", _) => picked(ty, |values, frames| extremes(values, frames, false)),
-        ("max" | "bool_or", _) => picked(ty, |values, frames| extremes(values, frames, true)),
-        ("first_value", _) => picked(ty, |values, frames| Ok(first_rows(values.len() - 1, frames))),
-        ("last_value", _) => picked(ty, |_, frames| {
+        ("stddev" | "stddev_pop" | "variance" | "var_pop", Float64) => folded(OfFloats(Moment::Spread(spread))),
+        ("stddev" | "stddev_pop" | "variance" | "var_pop", BinaryView) => {
+            of_exact_numbers(Squares::of, move |sums| Squares::results(sums, spread))
+        }
+        ("min" | "bool_and", _) => picked(ty, |values, _, frames| extremes(values, frames, false)),
+        ("max" | "bool_or", _) => picked(ty, |values, _, frames| extremes(values, frames, true)),
+        ("first_value" | "nth_value", _) => nth_values(ty),
+        ("last_value", _) => picked(ty, |_, _, frames| {
             Ok(frames.list.iter().map(|frame| frame.rows.clone().next_back().map(|row| row as u32)).collect())
         }),
         _ => folded(Statistic::named(name)?),
@@ -123,6 +132,19 @@ fn counts() -> OverFrames {
     })
 }
 
+fn arrays(item: FieldRef) -> OverFrames {
+    Box::new(move |arguments, frames| {
+        let lengths = frames.list.iter().map(|frame| frame.rows.len());
+        if i32::try_from(lengths.clone().sum::<usize>()).is_err() {
+            return Err(raise(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "a window has collected too many values")));
+        }
+        let rows: Vec<u32> = frames.list.iter().flat_map(|frame| frame.rows.clone()).map(|row| row as u32).collect();
+        let (values, nulls) =
+            (take(&arguments[0], &UInt32Array::from(rows), None)?, lengths.clone().map(|length| length > 0).collect());
+        Ok(Arc::new(ListArray::try_new(Arc::clone(&item), OffsetBuffer::from_lengths(lengths), values, Some(nulls))?))
+    })
+}
+
 fn folded<F: Fold>(fold: F) -> OverFrames {
     let mut grown = None;
     Box::new(move |arguments, frames| {
@@ -152,34 +174,51 @@ fn float_totals(measure: Measure, moment: Moment, ty: DataType) -> OverFrames {
     })
 }
 
-fn exact_totals(moment: Moment, ty: DataType) -> OverFrames {
+fn of_exact_numbers<T: Joinable + Default + Send + 'static>(
+    of_row: impl Fn(&Numbers, usize) -> Result<T> + Send + 'static,
+    results: impl Fn(&[T]) -> Result<ArrayRef> + Send + 'static,
+) -> OverFrames {
     let mut grown = None;
     Box::new(move |arguments, frames| {
         let (numbers, nulls) = (Numbers::new(&arguments[0]).map_err(raise)?, arguments[0].logical_nulls());
         let state_of =
-            |row| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row)).then(|| Total::of(&numbers, row)).transpose();
-        typed_results(moment, &frames.states(&mut grown, state_of)?, &ty)
+            |row| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row)).then(|| of_row(&numbers, row)).transpose();
+        results(&frames.states(&mut grown, state_of)?)
     })
 }
 
 /// A function that gives the value of one row. `pick` gets the values, and after them the last result of the previous call.
-fn picked(ty: &DataType, pick: fn(&ArrayRef, &Frames<'_>) -> Result<UInt32Array>) -> OverFrames {
+/// It also gets the second argument.
+fn picked(
+    ty: &DataType,
+    mut pick: impl FnMut(&ArrayRef, Option<&ArrayRef>, &Frames<'_>) -> Result<UInt32Array> + Send + 'static,
+) -> OverFrames {
     let mut last = new_null_array(ty, 1);
     Box::new(move |arguments, frames| {
         let values = concat(&[arguments[0].as_ref(), last.as_ref()])?;
-        let results = take(&values, &pick(&values, frames)?, None)?;
+        let results = take(&values, &pick(&values, arguments.get(1), frames)?, None)?;
         last = ScalarValue::try_from_array(&results, results.len() - 1)?.to_array()?;
         Ok(results)
     })
 }
 
-fn first_rows(carried: usize, frames: &Frames<'_>) -> UInt32Array {
-    let mut first = frames.grown_to.filter(|end| frames.list[0].rows.start < *end).map(|_| carried);
-    let rows = frames.list.iter().map(|frame| {
-        first = first.filter(|_| !frame.is_first);
-        (!frame.rows.is_empty()).then(|| first.unwrap_or(frame.rows.start) as u32)
-    });
-    rows.collect()
+fn nth_values(ty: &DataType) -> OverFrames {
+    let mut grown_rows = 0;
+    picked(ty, move |values, position, frames| {
+        let position = position.map(|column| cast(&column.slice(0, 1), &DataType::Int64)).transpose()?;
+        let skipped = position.map_or(0, |position| position.as_primitive::<Int64Type>().value(0) as usize - 1);
+        let mut found = Some(values.len() - 1);
+        let rows = frames.with_entering().map(|(frame, entering)| {
+            if frames.grown_to.is_none() || frame.is_first {
+                (found, grown_rows) = (frame.rows.clone().nth(skipped), 0);
+            } else if let Some(left) = skipped.checked_sub(grown_rows) {
+                found = entering.clone().nth(left);
+            }
+            grown_rows += entering.len();
+            found.map(|row| row as u32)
+        });
+        Ok(rows.collect())
+    })
 }
 
 /// Of equal values the later one wins, as in PostgreSQL.

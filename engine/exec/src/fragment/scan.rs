@@ -49,6 +49,8 @@ pub struct FirstBuckets {
     /// The position of the time among the scan's columns.
     pub time: usize,
     pub width_us: i64,
+    /// Otherwise the column has integers, dates or texts. Each value is then a bucket, and all rows are read.
+    pub is_of_time: bool,
     pub count: usize,
     pub descending: bool,
     pub nulls_first: bool,

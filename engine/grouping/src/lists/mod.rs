@@ -1,5 +1,5 @@
 //! Aggregates whose state is a list of values: ordered `array_agg` and `string_agg` (and so the JSON aggregates), `mode`, percentiles,
-//! and `count` and `string_agg` of DISTINCT values.
+//! and aggregates of DISTINCT values.
 //!
 //! The values of all groups go into the same columns, and are arranged by group once, at the end (`rows`). `results` then sorts each
 //! group. The states are those of the functions' own accumulators, which accept lists in any order.
@@ -58,13 +58,19 @@ impl Lists {
         Some(Box::new(OneGroup(Mutex::new(Lists { groups_count: 1, ..lists }))))
     }
 
+    fn keeps_nulls(&self) -> bool {
+        matches!(self.finish, Finish::Array) && !self.function.ignore_nulls()
+    }
+
     /// The rows that count, and their columns as the state has them.
     fn selected(&self, arguments: &[ArrayRef], filter: Option<&BooleanArray>) -> Result<(UInt32Array, Vec<ArrayRef>)> {
-        let keeps_nulls = matches!(self.finish, Finish::Array) && !self.function.ignore_nulls();
-        let nulls = arguments[0].logical_nulls().filter(|_| !keeps_nulls);
+        let nulls = arguments[0].logical_nulls().filter(|_| !self.keeps_nulls());
         let counts = |row: &usize| passes(filter, *row) && nulls.as_ref().is_none_or(|nulls| nulls.is_valid(*row));
         let rows = UInt32Array::from((0..arguments[0].len()).filter(counts).map(|row| row as u32).collect::<Vec<_>>());
         let mut columns = vec![take(&arguments[0], &rows, None)?];
+        if matches!(self.finish, Finish::Measure) {
+            columns[0] = rows::as_type(Arc::clone(&columns[0]), self.items[0].data_type())?;
+        }
         if let Some(DataType::Struct(fields)) = self.items.get(1).map(|keys| keys.data_type()) {
             let keys = arguments[arguments.len() - fields.len()..].iter().zip(fields);
             let keys = keys.map(|(key, field)| rows::as_type(take(key, &rows, None)?, field.data_type()));
@@ -117,7 +123,8 @@ impl GroupsAccumulator for Lists {
         let (mut columns, mut of_elements) = (Vec::new(), Vec::new());
         for lists in states[..self.items.len()].iter().map(|state| state.as_list::<i32>()) {
             // DataFusion's lists of distinct values may have a NULL.
-            let (mut elements, nulls) = (Vec::new(), lists.values().nulls().filter(|_| self.function.is_distinct()));
+            let (mut elements, nulls) =
+                (Vec::new(), lists.values().nulls().filter(|_| self.function.is_distinct() && !self.keeps_nulls()));
             let counts = |at: &u32| nulls.is_none_or(|nulls| nulls.is_valid(*at as usize));
             of_elements.clear();
             for (row, ends) in lists.offsets().windows(2).enumerate().filter(|(row, _)| lists.is_valid(*row)) {

@@ -3,6 +3,7 @@
 use super::Lists;
 use super::rows::Block;
 use crate::sort::{Entry, in_order};
+use aggregates::windows::columns::{Frame, Frames, over_frames};
 use aggregates::{BETWEEN, Choice, Pick, discrete};
 use arrow::array::{
     Array, ArrayRef, AsArray, Float64Array, LargeStringBuilder, ListArray, RecordBatch, RecordBatchOptions, UInt32Array,
@@ -23,9 +24,12 @@ use std::cmp::Reverse;
 use std::fmt::Write;
 use std::sync::Arc;
 use types::PgType;
+use types::numeric::FREE;
 
 pub(super) enum Finish {
     Count,
+    /// A sum, an average or a variance of the distinct values.
+    Measure,
     Array,
     /// With the delimiter.
     Text(String),
@@ -50,8 +54,13 @@ impl Finish {
             );
         let pick = match (function.fun().name(), function.is_distinct()) {
             ("count", true) if is_flat && function.expressions().len() == 1 => return Some(Finish::Count),
+            (name @ ("sum" | "avg" | "stddev" | "stddev_pop" | "variance" | "var_pop"), true) if is_flat => {
+                return over_frames(name, function.field().data_type()).map(|_| Finish::Measure);
+            }
             _ if function.order_bys().is_empty() || value.is_null() => return None,
-            ("array_agg", false) => return Some(Finish::Array),
+            ("array_agg", is_distinct) if !is_distinct || (is_flat && !value.is_floating()) => {
+                return Some(Finish::Array);
+            }
             ("string_agg", _) if *value == DataType::Utf8 => {
                 let delimiter = constant(function.expressions().get(1)?)?;
                 return Some(Finish::Text(delimiter.try_as_str()?.unwrap_or_default().to_owned()));
@@ -131,6 +140,7 @@ impl Lists {
         };
         match &self.finish {
             Finish::Count => unreachable!("counting needs no values"),
+            Finish::Measure => measured(&block, &self.function),
             Finish::Array => {
                 let rows = UInt32Array::from_iter_values(order()?.iter().map(|entry| entry.row));
                 arrays(block.offsets.clone(), take(values, &rows, None)?)
@@ -150,6 +160,25 @@ impl Lists {
             Finish::OrderedSet(set) => set.values(&block),
         }
     }
+}
+
+/// Each group is a frame. Its values differ in their bytes, but `1.0` equals `1.00`. Floats are added in order, as in PostgreSQL.
+fn measured(block: &Block, function: &AggregateFunctionExpr) -> Result<ArrayRef> {
+    let mut values = Arc::clone(&block.columns[0]);
+    let mut list: Vec<Frame> = block.groups().map(|rows| Frame { rows, is_first: true }).collect();
+    if !matches!(values.data_type(), DataType::Int64 | DataType::Decimal128(..)) {
+        let key = if *values.data_type() == FREE { keys(&values, &PgType::Numeric(None))? } else { canonical(&values) };
+        let ((keys, order), mut kept) = (sorted(block, &[key], [SortOptions::default()])?, Vec::new());
+        for Frame { rows, .. } in &mut list {
+            let runs = order[rows.clone()].chunk_by(|a, b| keys.row(a.row as usize) == keys.row(b.row as usize));
+            rows.start = kept.len();
+            kept.extend(runs.map(|run| run[0].row));
+            rows.end = kept.len();
+        }
+        values = take(&values, &UInt32Array::from(kept), None)?;
+    }
+    let mut measure = over_frames(function.fun().name(), function.field().data_type()).expect("it was asked before");
+    measure(&[values], &Frames { list: &list, grown_to: Some(0) })
 }
 
 /// The keys as bytes, and the rows of each group in their order.

@@ -9,6 +9,7 @@ use datafusion::common::Result;
 use functions::raise;
 use proto::{Error, SqlState};
 use std::ops::Range;
+use types::numeric::{FREE, to_free};
 
 /// Groups are finished in blocks of about so many rows, which stay in the cache.
 const BLOCK_ROWS: i32 = 4096;
@@ -135,7 +136,11 @@ impl Block {
 }
 
 pub(super) fn as_type(column: ArrayRef, ty: &DataType) -> Result<ArrayRef> {
-    Ok(if column.data_type() == ty { column } else { cast(&column, ty)? })
+    match column.data_type() {
+        own if own == ty => Ok(column),
+        own if own.is_numeric() && *ty == FREE => to_free(&column).map_err(raise),
+        _ => Ok(cast(&column, ty)?),
+    }
 }
 
 /// The texts of all groups together may have more than 2 GiB.

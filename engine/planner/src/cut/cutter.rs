@@ -35,6 +35,7 @@ use exec::fragment::scan::ChunkScan;
 use exec::fragment::shards::{Shards, home};
 use exec::fragment::shuffled_rows::ShuffledRows;
 use functions::error::from_datafusion;
+use parameter::rows::RowsSlot;
 use proto::{NodeName, ReplicaId, ScanChunks, Shortcut};
 use samples::{KEY, Mode, SeriesExec};
 use semantics::plans::Plan;
@@ -240,7 +241,7 @@ impl<'a> Cutter<'a> {
         if let Some(exchange) = plan.downcast_ref::<RepartitionExec>() {
             let shipped = match exchange.preserve_order() {
                 true => input,
-                false => reduced(exchange, input)?,
+                false => reduced(input)?,
             };
             let remote = self.gather(shipped, shards, exchange.preserve_order(), why)?;
             let again = RepartitionExec::try_new(remote, exchange.partitioning().clone())?;
@@ -308,10 +309,9 @@ impl<'a> Cutter<'a> {
     }
 
     pub fn encoded(plan: &Plan, runtime: &RuntimeInputs) -> Result<Bytes> {
-        // With sides that are empty as yet: whether it can travel must be known now.
         let travelling = match runtime.sides.is_empty() {
             true => plan.clone(),
-            false => SentRows::replaced(plan.clone(), |sent| sent.filled(Vec::new()))?,
+            false => SentRows::replaced(plan.clone(), |sent| Ok(RowsSlot::plan(sent.side, sent.rows.schema())))?,
         };
         codec::encode(&travelling).map_err(functions::error::raise)
     }
@@ -348,7 +348,7 @@ pub(crate) fn one_stream(plan: Plan, ordered: bool) -> Plan {
 
 /// Below a hash exchange, the groups of a partial aggregate are united inside each node: one state row per group and
 /// node crosses the wire, not one per group and stream.
-fn reduced(exchange: &RepartitionExec, input: Plan) -> Result<Plan> {
+fn reduced(input: Plan) -> Result<Plan> {
     let Some(partial) = input.downcast_ref::<AggregateExec>() else { return Ok(input) };
     let states_only = *partial.mode() == AggregateMode::Partial;
     let ordered = partial.aggr_expr().iter().any(|aggregate| !aggregate.order_bys().is_empty());
@@ -360,9 +360,8 @@ fn reduced(exchange: &RepartitionExec, input: Plan) -> Result<Plan> {
     let groups = partial.group_expr().as_final();
     let (aggregates, schema) = (partial.aggr_expr().to_vec(), partial.input_schema());
     let filters = vec![None; aggregates.len()];
-    let spread = Arc::new(RepartitionExec::try_new(input.clone(), exchange.partitioning().clone())?);
     let mode = AggregateMode::PartialReduce;
-    Ok(Arc::new(AggregateExec::try_new(mode, groups, aggregates, filters, spread, schema)?))
+    Ok(Arc::new(AggregateExec::try_new(mode, groups, aggregates, filters, one_stream(input, false), schema)?))
 }
 
 /// The operator runs wherever its input is. It is the root of its plan, so nothing relies on its having one stream.

@@ -293,7 +293,7 @@ impl Walk<'_> {
             };
             node.tell_text("Rows", rows);
         }
-        if scan.first_buckets.is_some() {
+        if scan.first_buckets.is_some_and(|first| first.is_of_time) {
             node.tell_text("Rows", "from one end of time on, until there are enough");
         }
         excluded(scan, node);

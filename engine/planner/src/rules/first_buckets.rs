@@ -3,6 +3,8 @@
 //!
 //! Each node stops when it has all its rows of its own first `n` buckets, which include those among the first `n` of all nodes.
 //! Later buckets may lack rows. So nothing that can fail is computed from a group until the limit has dropped those.
+//!
+//! The same holds for another key, whose later rows are read but not grouped. A limit without an order gets one by such a key.
 
 use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::Result;
@@ -11,10 +13,11 @@ use datafusion::physical_expr::expressions::{Column, Literal};
 use datafusion::physical_expr::{LexOrdering, PhysicalExpr, PhysicalSortExpr, ScalarFunctionExpr};
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateInputMode};
 use datafusion::physical_plan::filter::FilterExec;
+use datafusion::physical_plan::limit::GlobalLimitExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::sorts::sort_preserving_merge::SortPreservingMergeExec;
-use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
+use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, replace_children_if_necessary};
 use exec::fragment::scan::{ChunkScan, FirstBuckets};
 use functions::effects::{Rewrite, may_physical};
 use functions::time::bucket_ranges::Buckets;
@@ -25,14 +28,37 @@ type Expr = Arc<dyn PhysicalExpr>;
 
 /// Each stream remembers so many buckets at most.
 const BUCKETS_MAX: usize = 100_000;
+/// The same for other keys, which may be long.
+const KEYS_MAX: usize = 4096;
 
 /// Tells the scans of such statements. Before the plan is cut.
 pub(crate) fn mark(plan: Plan) -> Result<Plan> {
     plan.transform_up(|node| {
         let marked = node.downcast_ref::<SortExec>().and_then(|sort| sorted(sort, sort.expr(), sort.input()));
-        Ok(marked.map_or(Transformed::no(node), Transformed::yes))
+        Ok(marked.or_else(|| limited(&node)).map_or(Transformed::no(node), Transformed::yes))
     })
     .data()
+}
+
+fn limited(limit: &Plan) -> Option<Plan> {
+    let skipped =
+        limit.downcast_ref().map(GlobalLimitExec::skip).or((limit.name() == "CoalescePartitionsExec").then_some(0))?;
+    let below = in_some_order(limit.children()[0], limit.fetch()?.checked_add(skipped)?)?;
+    replace_children_if_necessary(Arc::clone(limit), vec![below]).ok()
+}
+
+/// Any `count` of the groups that `plan` gives.
+fn in_some_order(plan: &Plan, count: usize) -> Option<Plan> {
+    if plan.is::<ProjectionExec>() {
+        return replace_children_if_necessary(Arc::clone(plan), vec![in_some_order(plan.children()[0], count)?]).ok();
+    }
+    let aggregate = plan.downcast_ref::<AggregateExec>().filter(|_| plan.output_ordering().is_none())?;
+    aggregate.output_group_expr().into_iter().find_map(|key| {
+        let keys = LexOrdering::from([PhysicalSortExpr::new_default(key)]);
+        let sort = SortExec::new(keys.clone(), Arc::clone(plan)).with_preserve_partitioning(true);
+        let first = sorted(&sort.with_fetch(Some(count)), &keys, plan)?;
+        Some(Arc::new(SortPreservingMergeExec::new(keys, first).with_fetch(Some(count))) as Plan)
+    })
 }
 
 /// The rows of `sort`, whose `keys` are over `plan`. Projections move above the limit.
@@ -53,7 +79,8 @@ fn sorted(sort: &SortExec, keys: &LexOrdering, plan: &Plan) -> Option<Plan> {
     keys.iter().all(|key| may_physical(Rewrite::Move, &key.expr, &plan.schema())).then_some(())?;
     let (descending, nulls_first) = (options.descending, options.nulls_first);
     // A time by itself is a bucket of one microsecond.
-    let wanted = FirstBuckets { key: first.index(), time: 0, width_us: 1, count, descending, nulls_first };
+    let wanted =
+        FirstBuckets { key: first.index(), time: 0, width_us: 1, is_of_time: true, count, descending, nulls_first };
     let own =
         SortExec::new(keys.clone(), groups(plan, wanted)?).with_preserve_partitioning(sort.preserve_partitioning());
     let own: Plan = Arc::new(own.with_fetch(Some(count)));
@@ -84,9 +111,16 @@ fn groups(plan: &Plan, wanted: FirstBuckets) -> Option<Plan> {
 fn rows(plan: &Plan, wanted: FirstBuckets) -> Option<Plan> {
     plan.fetch().is_none().then_some(())?;
     if let Some(scan) = plan.downcast_ref::<ChunkScan>() {
-        let is_time =
-            matches!(scan.schema().field(wanted.time).data_type(), DataType::Timestamp(TimeUnit::Microsecond, _));
-        return is_time.then(|| Arc::new(scan.clone().with_first_buckets(Some(wanted))) as Plan);
+        let is_of_time = match scan.schema().field(wanted.time).data_type() {
+            DataType::Timestamp(TimeUnit::Microsecond, _) => true,
+            DataType::Int16 | DataType::Int32 | DataType::Int64 | DataType::Date32 | DataType::Utf8
+                if wanted.width_us == 1 && wanted.count <= KEYS_MAX =>
+            {
+                false
+            }
+            _ => return None,
+        };
+        return Some(Arc::new(scan.clone().with_first_buckets(Some(FirstBuckets { is_of_time, ..wanted }))));
     }
     let wanted = match plan.downcast_ref::<FilterExec>().map(FilterExec::projection) {
         Some(None) => wanted,

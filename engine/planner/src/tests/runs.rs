@@ -121,8 +121,9 @@ const CALLS: &[(&str, &str)] = &[
     ("variance", "variance(temp)"),
 ];
 
-/// One is part of grouping sets, which do not go by runs, one is for windows, and those of JSON are planned as `string_agg`.
-const NOT_CALLED: &[&str] = &["grouping", "nth_value", "json_agg", "jsonb_agg", "json_object_agg", "jsonb_object_agg"];
+/// One is part of grouping sets, which do not go by runs, two are for windows, and those of JSON are planned as `string_agg`.
+const NOT_CALLED: &[&str] =
+    &["grouping", "nth_value", "filtered_array_agg", "json_agg", "jsonb_agg", "json_object_agg", "jsonb_object_agg"];
 
 const GROUPS: &[&[&str]] = &[
     &["device"],

@@ -159,7 +159,11 @@ impl Decimal {
             Ok(up) => self.digits.scaled_up(up),
             Err(_) => self.digits.quotient(&power_of_ten(shift.unsigned_abs())),
         };
-        Decimal::new(Integer::from(square.to_big().sqrt()), scale + 1).with_scale(scale)
+        let root = match square {
+            Integer::Small(small @ 0..) => Integer::Small(small.isqrt()),
+            large => Integer::from(large.to_big().sqrt()),
+        };
+        Decimal::new(root, scale + 1).with_scale(scale)
     }
 }
 

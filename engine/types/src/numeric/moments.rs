@@ -153,23 +153,29 @@ impl Moments {
     /// # Errors
     /// 22003.
     pub fn spread(&self, spread: Spread) -> Result<Option<Numeric>> {
-        if self.count <= u64::from(spread.sample) {
+        spread.of(self.count, &self.sum(), &self.squares())
+    }
+}
+
+impl Spread {
+    /// From the count of some values, their sum and the sum of their squares. `None` for too few values.
+    ///
+    /// # Errors
+    /// 22003.
+    pub fn of(self, count: u64, sum: &Numeric, squares: &Numeric) -> Result<Option<Numeric>> {
+        if count <= u64::from(self.sample) {
             return Ok(None);
         }
-        if self.not_numbers + self.infinities + self.negative_infinities > 0 {
-            return Ok(Some(Numeric::NaN));
-        }
-        let sum = self.finite_sum();
-        let count = i128::from(self.count);
-        let squares = Decimal::new(self.squares.clone(), 2 * self.scale).with_scale(2 * sum.scale);
+        let (Numeric::Finite(sum), Numeric::Finite(squares)) = (sum, squares) else { return Ok(Some(Numeric::NaN)) };
+        let (count, squares) = (i128::from(count), squares.with_scale(2 * sum.scale));
         let numerator = squares.digits.times(&Integer::Small(count)).minus(&sum.digits.times(&sum.digits));
         if numerator.signum() <= 0 {
             return Ok(Some(Numeric::ZERO));
         }
         let numerator = Decimal::new(numerator, 2 * sum.scale);
-        let denominator = Decimal::new(Integer::Small(count * (count - i128::from(spread.sample))), 0);
+        let denominator = Decimal::new(Integer::Small(count * (count - i128::from(self.sample))), 0);
         let scale = quotient_scale(&numerator, &denominator);
         let variance = divided(&numerator, &denominator, scale);
-        if spread.root { variance.root(scale) } else { variance }.checked().map(Some)
+        if self.root { variance.root(scale) } else { variance }.checked().map(Some)
     }
 }

@@ -5,8 +5,8 @@ use super::integer::POWERS as WIDE_POWERS;
 use super::{Decimal, Integer, Numeric, SIGNIFICANT_DIGITS_MIN};
 use proto::numeric::POWERS;
 
-/// `digits * 10^-scale`. The scale is at most 38.
-#[derive(Debug, Clone, Copy)]
+/// `digits * 10^-scale`. The scale is at most 38. Equal words have the same scale too.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Word {
     pub digits: i64,
     pub scale: u16,

@@ -1,8 +1,11 @@
 //! Aggregates that move the bound of a best-first scan: `min` or `max` without groups, and groups of which only the first time
-//! buckets are wanted. A `BoundExec` looks at the rows on their way into the aggregate, after all filters.
+//! buckets are wanted. A `BoundExec` looks at the rows on their way into the aggregate, after all filters. Where the first groups
+//! by another key are wanted, it only drops rows.
 
 use crate::bind::BoundScan;
+use crate::fragment::scan::FirstBuckets;
 use crate::operators::best_first::Bound;
+use crate::operators::buckets::with_columns;
 use crate::operators::filter::sieve::SieveExec;
 use crate::operators::sort::sequence::{over, source};
 use arrow::array::{Array, AsArray, BooleanArray, RecordBatch};
@@ -16,12 +19,12 @@ use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateInputMode};
 use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
 use datafusion::physical_plan::projection::ProjectionExec;
-use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
     ExecutionPlan, PlanProperties, SendableRecordBatchStream, replace_children_if_necessary,
 };
 use functions::time::bucket_ranges::Buckets;
 use futures::StreamExt;
+use grouping::first_keys::FirstKeys;
 use semantics::plans::Plan;
 use semantics::{display_by_name, operator_methods};
 use std::collections::BTreeSet;
@@ -34,7 +37,6 @@ const PAUSE_BATCHES_MAX: usize = 32;
 #[derive(Debug, Clone)]
 pub(crate) struct BoundExec {
     pub input: Plan,
-    bound: Bound,
     /// The position of the column that it looks at.
     column: usize,
     wanted: Wanted,
@@ -42,8 +44,9 @@ pub(crate) struct BoundExec {
 
 #[derive(Debug, Clone)]
 enum Wanted {
-    Extreme(Arc<AggregateFunctionExpr>),
-    Buckets(SeenBuckets),
+    Extreme(Bound, Arc<AggregateFunctionExpr>),
+    Buckets(Bound, SeenBuckets),
+    Keys(FirstBuckets),
 }
 
 impl BoundExec {
@@ -52,8 +55,9 @@ impl BoundExec {
         let is_raw = aggregate.mode().input_mode() != AggregateInputMode::Partial;
         let found = is_raw.then(|| extreme(aggregate).or_else(|| buckets(aggregate))).flatten();
         let Some((scan, column, wanted)) = found else { return Ok(None) };
-        let bound = scan.bound().expect("the scan was given one");
-        Ok(Some(BoundExec { input: over(aggregate.input(), Arc::new(scan))?, bound, column, wanted }))
+        let input =
+            scan.map_or_else(|| Ok(Arc::clone(aggregate.input())), |scan| over(aggregate.input(), Arc::new(scan)))?;
+        Ok(Some(BoundExec { input, column, wanted }))
     }
 
     /// Puts it between the operator that runs the aggregate and that operator's input.
@@ -63,7 +67,7 @@ impl BoundExec {
     }
 }
 
-fn extreme(aggregate: &AggregateExec) -> Option<(BoundScan, usize, Wanted)> {
+fn extreme(aggregate: &AggregateExec) -> Option<(Option<BoundScan>, usize, Wanted)> {
     let ([function], [None]) = (aggregate.aggr_expr(), aggregate.filter_expr()) else { return None };
     let name = function.fun().name();
     if !aggregate.group_expr().is_true_no_grouping() || !matches!(name, "min" | "max") {
@@ -74,10 +78,11 @@ fn extreme(aggregate: &AggregateExec) -> Option<(BoundScan, usize, Wanted)> {
     let (scan, at) = source(aggregate.input(), column)?;
     (function.field().data_type() == scan.schema().field(at).data_type()).then_some(())?;
     let scan = scan.best_first(at, SortOptions { descending: name == "max", nulls_first: false }, false, None)?;
-    Some((scan, column, Wanted::Extreme(Arc::clone(function))))
+    let wanted = Wanted::Extreme(scan.bound()?, Arc::clone(function));
+    Some((Some(scan), column, wanted))
 }
 
-fn buckets(aggregate: &AggregateExec) -> Option<(BoundScan, usize, Wanted)> {
+fn buckets(aggregate: &AggregateExec) -> Option<(Option<BoundScan>, usize, Wanted)> {
     let mut leaf = aggregate.input();
     while leaf.is::<SieveExec>() || leaf.is::<ProjectionExec>() {
         leaf = leaf.children()[0];
@@ -86,10 +91,15 @@ fn buckets(aggregate: &AggregateExec) -> Option<(BoundScan, usize, Wanted)> {
     let first = scan.first_buckets?;
     // It has the time or the start of its bucket, and both lie in the same bucket.
     let column = collect_columns(&aggregate.group_expr().expr().get(first.key)?.0).into_iter().next()?.index();
+    if !first.is_of_time {
+        return Some((None, column, Wanted::Keys(first)));
+    }
     let buckets = Buckets::of_us(first.width_us)?;
     let seen = SeenBuckets { buckets, wanted_count: first.count, ends: BTreeSet::new(), pause: 0, pause_left: 0 };
     let order = SortOptions { descending: first.descending, nulls_first: first.nulls_first };
-    Some((scan.best_first(first.time, order, true, None)?, column, Wanted::Buckets(seen)))
+    let scan = scan.best_first(first.time, order, true, None)?;
+    let wanted = Wanted::Buckets(scan.bound()?, seen);
+    Some((Some(scan), column, wanted))
 }
 
 /// The first buckets among the rows of one stream.
@@ -157,16 +167,29 @@ impl ExecutionPlan for BoundExec {
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        let BoundExec { input, bound, column, mut wanted } = self.clone();
-        let batches = input.execute(partition, context)?.map(move |batch| match &mut wanted {
-            Wanted::Buckets(seen) => seen.look(batch?, column, &bound),
-            Wanted::Extreme(function) => {
-                let (batch, mut extreme) = (batch?, function.create_accumulator()?);
-                extreme.update_batch(std::slice::from_ref(batch.column(column)))?;
-                bound.move_to(&extreme.evaluate()?)?;
-                Ok(batch)
+        let (batches, column, schema) = (self.input.execute(partition, context)?, self.column, self.schema());
+        Ok(match self.wanted.clone() {
+            Wanted::Buckets(bound, mut seen) => {
+                with_columns(schema, batches.map(move |batch| seen.look(batch?, column, &bound)))
             }
-        });
-        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), batches)))
+            Wanted::Extreme(bound, function) => {
+                let look = move |batch: Result<RecordBatch>| {
+                    let (batch, mut extreme) = (batch?, function.create_accumulator()?);
+                    extreme.update_batch(std::slice::from_ref(batch.column(column)))?;
+                    bound.move_to(&extreme.evaluate()?)?;
+                    Ok(batch)
+                };
+                with_columns(schema, batches.map(look))
+            }
+            Wanted::Keys(first) => {
+                let mut keys = FirstKeys::new(schema.field(column).data_type().clone(), first.count, first.descending)?;
+                let look = move |batch: Result<RecordBatch>| {
+                    let batch = batch?;
+                    let Some(wanted) = keys.wanted(batch.column(column))? else { return Ok(batch) };
+                    Ok(filter_record_batch(&batch, &wanted)?)
+                };
+                with_columns(schema, batches.map(look))
+            }
+        })
     }
 }

@@ -2,24 +2,18 @@
 //! runs. Stands for an `AggregateExec`, of which it has groups, accumulators, schema and states.
 
 use super::distinct::{has_lists, with_short_lists};
+use super::function::{Function, over_any_codes};
 use super::keys::{Grouped, Keys};
 use super::overflow::{merged, states_schema};
-use super::states::{Fold, Runs, fold, masked};
 use crate::operators::buckets::{HELD_BYTES_MIN, deferred, with_columns};
-use crate::operators::comparisons::vectorized;
-use crate::operators::dictionary::{is_coded, over_codes, takes_codes};
-use crate::operators::steps::with_steps;
 use crate::operators::substitute::{Operator, Run};
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, UInt32Array, new_null_array};
-use arrow::buffer::BooleanBuffer;
-use arrow::compute::take_arrays;
-use arrow::datatypes::{DataType, Schema, SchemaRef};
+use arrow::array::{BooleanArray, RecordBatch, new_null_array};
+use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::common::{DataFusionError, Result};
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
-use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
-use datafusion::physical_expr::expressions::{CaseExpr, Column, Literal};
+use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_plan::aggregates::order::GroupClusteringMode;
 use datafusion::physical_plan::aggregates::{
     AggregateExec, AggregateInputMode, AggregateOutputMode, aggregate_expressions,
@@ -28,17 +22,18 @@ use datafusion::physical_plan::metrics::BaselineMetrics;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, SendableRecordBatchStream};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
-use grouping::accumulator;
-use grouping::formula::Formula;
+use grouping::batch_sums::{BatchSums, GroupedRows};
 use grouping::groups::Groups;
-use grouping::lists::Lists;
-use lowering::lazy::evaluate_where;
+use std::cell::OnceCell;
 use std::sync::Arc;
 
 /// Groups are numbered in 32 bits. Beyond this many it goes on as if there were no more memory.
 const GROUPS_MAX: usize = 1 << 30;
+/// Runs of so many rows, on average, are added up more quickly than a whole batch.
+const LONG_RUN_ROWS: usize = 32;
 
 /// Its input has the columns of the aggregate's own; texts may be codes.
+#[derive(Clone)]
 pub(crate) struct Aggregation(Arc<AggregateExec>);
 
 impl Aggregation {
@@ -152,7 +147,7 @@ impl Work {
         let Bare::Undecided { rows } = &mut self.bare else { return Ok(()) };
         *rows += batch.num_rows();
         let is_useless = *rows >= self.bare_rows && self.table.len() as f64 / *rows as f64 > self.bare_ratio;
-        if is_useless && self.partial {
+        if is_useless && self.partial && !self.table.merges {
             return self.pass_on();
         }
         match self.reservation.try_resize(self.table.size()) {
@@ -197,75 +192,23 @@ struct Table {
     schema: SchemaRef,
     /// The group of each run, or of each row.
     found: Vec<usize>,
-    /// The group of each row, if they were found by run.
-    of_rows: Vec<usize>,
-}
-
-/// An aggregate function and its accumulator.
-struct Function {
-    arguments: Vec<Arc<dyn PhysicalExpr>>,
-    filter: Option<Arc<dyn PhysicalExpr>>,
-    groups: Box<dyn GroupsAccumulator>,
-    formula: Option<Formula>,
-    /// With the type of the last state.
-    fold: Option<(Fold, DataType)>,
-}
-
-/// What a function gets of a batch.
-struct Input {
-    arguments: Vec<ArrayRef>,
-    filter: Option<BooleanArray>,
-}
-
-impl Input {
-    fn wanted(&self) -> Option<BooleanBuffer> {
-        self.filter.as_ref().map(|filter| match filter.nulls() {
-            None => filter.values().clone(),
-            Some(nulls) => nulls.inner() & filter.values(),
-        })
-    }
 }
 
 impl Table {
     /// `given`: the input's schema as it comes, with codes for texts.
     fn new(aggregate: &AggregateExec, given: &Schema) -> Result<Table> {
-        let input = aggregate.input().schema();
-        let with_codes = given.fields().iter().any(|field| is_coded(field.data_type()));
-        let over_codes = |expr: Arc<dyn PhysicalExpr>, as_codes| match with_codes {
-            true => over_codes(&expr, given, as_codes),
-            false => Ok(expr),
-        };
         let group_by = aggregate.group_expr();
         let arguments = aggregate_expressions(aggregate.aggr_expr(), aggregate.mode(), group_by.num_group_exprs())?;
         let merges = aggregate.mode().input_mode() == AggregateInputMode::Partial;
         let functions = aggregate.aggr_expr().iter().zip(arguments).zip(aggregate.filter_expr());
         let functions = functions.map(|((function, arguments), filter)| {
-            let states = function.state_fields()?;
-            let fold = if merges { None } else { fold(function, &input) };
-            let fold = fold.and_then(|fold| Some((fold, states.last()?.data_type().clone())));
-            let (arguments, filter) = match conditional(function, &input).filter(|_| !merges && filter.is_none()) {
-                Some([condition, value]) => (vec![value], Some(condition)),
-                None => (arguments, filter.clone()),
-            };
-            let is_computed = arguments.iter().any(|argument| !argument.children().is_empty());
-            let as_codes = takes_codes(function) || (function.is_distinct() && Lists::of(function).is_some());
-            let arguments = arguments.into_iter().map(|argument| over_codes(with_steps(&argument, given), as_codes));
-            let filter = filter.filter(|_| !merges).map(|filter| over_codes(filter, false)).transpose()?;
-            let filter = filter.map(|filter| vectorized(&with_steps(&filter, given)));
-            let formula = if merges || !is_computed {
-                None
-            } else {
-                Formula::of(function, &input, |it| Some(vectorized(&over_codes(Arc::clone(it), false).ok()?)))
-            };
-            Ok(Function {
-                formula,
-                arguments: arguments.collect::<Result<_>>()?,
-                filter,
-                groups: accumulator(function)?,
-                fold,
-            })
+            Function::new(function, arguments, filter.as_ref(), aggregate, given)
         });
-        let keys = group_by.input_exprs().into_iter().map(|key| over_codes(key, true)).collect::<Result<Vec<_>>>()?;
+        let keys = group_by
+            .input_exprs()
+            .into_iter()
+            .map(|key| over_any_codes(key, given, true))
+            .collect::<Result<Vec<_>>>()?;
         let types = keys.iter().map(|key| key.data_type(given)).collect::<Result<Vec<_>>>()?;
         Ok(Table {
             keys: Keys::new(keys, given),
@@ -275,7 +218,6 @@ impl Table {
             twins: twins(aggregate),
             schema: aggregate.schema(),
             found: Vec::new(),
-            of_rows: Vec::new(),
         })
     }
 
@@ -288,21 +230,25 @@ impl Table {
         }
         let Grouped { keys, ends } = self.keys.group(batch)?;
         self.groups.find(&keys, &mut self.found)?;
-        self.of_rows.clear();
         let groups_count = self.groups.len();
+        let has_long_runs = ends.as_ref().is_some_and(|ends| ends.len() * LONG_RUN_ROWS <= batch.num_rows());
+        let has_few_groups = BatchSums::pays(batch.num_rows(), groups_count);
+        let (spread_groups, mut grouped) = (OnceCell::new(), None);
+        let of_rows =
+            || ends.as_ref().map_or(&self.found, |ends| spread_groups.get_or_init(|| spread(&self.found, ends)));
         for (function, _) in self.functions.iter_mut().zip(&self.twins).filter(|(_, twin)| twin.is_none()) {
-            let input = function.input(batch)?;
-            if let Some(ends) = &ends {
-                if let Some(states) = function.states(&input, ends)? {
-                    function.groups.merge_batch(&states, &self.found, groups_count)?;
+            let filter = function.passing(batch)?;
+            if has_few_groups && function.takes_sums(has_long_runs) {
+                let grouped = grouped.get_or_insert_with(|| GroupedRows::new(batch, of_rows(), groups_count));
+                if function.add_sums(grouped, filter.as_ref(), groups_count)? {
                     continue;
                 }
-                if self.of_rows.is_empty() {
-                    spread(&self.found, ends, &mut self.of_rows);
-                }
             }
-            let of_rows = if ends.is_some() { &self.of_rows } else { &self.found };
-            function.update(&input, of_rows, groups_count)?;
+            let input = function.input(batch, filter)?;
+            match ends.as_ref().map(|ends| function.states(&input, ends)).transpose()?.flatten() {
+                Some(states) => function.groups.merge_batch(&states, &self.found, groups_count)?,
+                None => function.update(&input, of_rows(), groups_count)?,
+            }
         }
         Ok(())
     }
@@ -310,7 +256,7 @@ impl Table {
     fn merge(&mut self, states: &RecordBatch) -> Result<()> {
         self.groups.find(&self.keys.values(states)?, &mut self.found)?;
         for function in &mut self.functions {
-            let own = function.input(states)?.arguments;
+            let own = function.input(states, None)?.arguments;
             function.groups.merge_batch(&own, &self.found, self.groups.len())?;
         }
         Ok(())
@@ -322,7 +268,7 @@ impl Table {
 
     fn size(&self) -> usize {
         let functions = self.functions.iter().map(|function| function.groups.size()).sum::<usize>();
-        let indices = (self.found.capacity() + self.of_rows.capacity()) * size_of::<usize>();
+        let indices = self.found.capacity() * size_of::<usize>();
         functions + self.groups.size_bytes() + indices
     }
 
@@ -346,7 +292,7 @@ impl Table {
                 false => columns.push(function.groups.evaluate(EmitTo::All)?),
             }
         }
-        (self.found, self.of_rows) = (Vec::new(), Vec::new());
+        self.found = Vec::new();
         Ok(Some(RecordBatch::try_new(Arc::clone(&self.schema), columns)?))
     }
 
@@ -354,7 +300,7 @@ impl Table {
     fn bare(&self, batch: &RecordBatch) -> Result<RecordBatch> {
         let mut columns = self.keys.texts(batch)?;
         for function in &self.functions {
-            let input = function.input(batch)?;
+            let input = function.input(batch, function.passing(batch)?)?;
             columns.extend(match self.merges {
                 true => input.arguments,
                 false => function.groups.convert_to_state(&input.arguments, input.filter.as_ref())?,
@@ -362,20 +308,6 @@ impl Table {
         }
         Ok(RecordBatch::try_new(Arc::clone(&self.schema), columns)?)
     }
-}
-
-/// The condition and the value of a call like `sum(CASE WHEN c THEN column END)`, which equals `sum(column) FILTER (WHERE c)`.
-fn conditional(function: &AggregateFunctionExpr, input: &Schema) -> Option<[Arc<dyn PhysicalExpr>; 2]> {
-    let [argument] = &function.expressions()[..] else { return None };
-    let case = argument.downcast_ref::<CaseExpr>()?;
-    let (None, [(condition, value)], None) = (case.expr(), case.when_then_expr(), case.else_expr()) else {
-        return None;
-    };
-    let skips_nulls =
-        matches!(function.fun().name(), "count" | "sum" | "avg" | "min" | "max") && function.order_bys().is_empty();
-    let is_plain =
-        (value.is::<Column>() || value.is::<Literal>()) && condition.data_type(input).ok()? == DataType::Boolean;
-    (skips_nulls && is_plain).then(|| [Arc::clone(condition), Arc::clone(value)])
 }
 
 /// `sum` and `avg` of the same numerics have the same states, and reading the numerics is most of their work.
@@ -391,51 +323,6 @@ pub(super) fn twins(aggregate: &AggregateExec) -> Vec<Option<usize>> {
     (0..totals.len()).map(|at| totals[..at].iter().position(|other| other.is_some() && *other == totals[at])).collect()
 }
 
-impl Function {
-    fn input(&self, batch: &RecordBatch) -> Result<Input> {
-        let array = |expr: &Arc<dyn PhysicalExpr>| expr.evaluate(batch)?.into_array(batch.num_rows());
-        let filter = self.filter.as_ref().map(array).transpose()?.map(|filter| filter.as_boolean().clone());
-        let argument = |expr: &Arc<dyn PhysicalExpr>| match &filter {
-            Some(wanted) => evaluate_where(expr, batch, wanted),
-            None => array(expr),
-        };
-        Ok(Input {
-            arguments: match self.formula.as_ref().and_then(|formula| formula.evaluate(batch)) {
-                Some(argument) => vec![argument],
-                None => self.arguments.iter().map(argument).collect::<Result<_>>()?,
-            },
-            filter,
-        })
-    }
-
-    /// Accumulators test a filter with a branch for each row. Picking out the rows first is quicker, unless most of them pass.
-    fn update(&mut self, input: &Input, groups: &[usize], groups_count: usize) -> Result<()> {
-        let is_sparse = |wanted: &BooleanBuffer| (1..=wanted.len() / 2).contains(&wanted.count_set_bits());
-        let Some(wanted) = input.wanted().filter(is_sparse) else {
-            return self.groups.update_batch(&input.arguments, groups, input.filter.as_ref(), groups_count);
-        };
-        let rows = UInt32Array::from(wanted.set_indices_u32().collect::<Vec<_>>());
-        let groups: Vec<usize> = rows.values().iter().map(|row| groups[*row as usize]).collect();
-        // Without a filter, DataFusion's accumulators assume that each new group has a row.
-        let all = BooleanArray::from(BooleanBuffer::new_set(rows.len()));
-        self.groups.update_batch(&take_arrays(&input.arguments, &rows, None)?, &groups, Some(&all), groups_count)
-    }
-
-    /// The states of the runs; `None` when there is no loop that makes them.
-    fn states(&self, input: &Input, ends: &[u32]) -> Result<Option<Vec<ArrayRef>>> {
-        let (Some((fold, state)), [argument]) = (&self.fold, &input.arguments[..]) else { return Ok(None) };
-        let there = argument.logical_nulls().filter(|nulls| nulls.null_count() > 0);
-        let there = there.map(|nulls| nulls.into_inner());
-        let mask: Option<BooleanBuffer> = match (there, input.wanted()) {
-            (Some(there), Some(wanted)) => Some(&there & &wanted),
-            (there, wanted) => there.or(wanted),
-        };
-        let Some(mask) = mask else { return Ok(fold(argument, state, &Runs { ends })) };
-        let (kept, ends) = masked(argument, ends, mask)?;
-        Ok(fold(&kept, state, &Runs { ends: &ends }))
-    }
-}
-
 /// Tells a new accumulator of groups that have no rows so far, as a FILTER would. The function's arguments refer to `rows`.
 pub(super) fn add_empty_groups(
     groups: &mut dyn GroupsAccumulator,
@@ -449,8 +336,10 @@ pub(super) fn add_empty_groups(
 }
 
 /// The group of each row from those of the runs.
-fn spread(groups: &[usize], ends: &[u32], of_rows: &mut Vec<usize>) {
+fn spread(groups: &[usize], ends: &[u32]) -> Vec<usize> {
+    let mut of_rows = Vec::with_capacity(ends.last().map_or(0, |end| *end as usize));
     for (group, end) in groups.iter().zip(ends) {
         of_rows.resize(*end as usize, *group);
     }
+    of_rows
 }

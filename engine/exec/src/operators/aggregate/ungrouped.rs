@@ -22,6 +22,7 @@ use datafusion::physical_plan::aggregates::{
 };
 use datafusion::physical_plan::metrics::BaselineMetrics;
 use futures::{StreamExt, TryStreamExt, stream};
+use grouping::batch_sums::{BatchSums, GroupedRows};
 use grouping::formula::Formula;
 use grouping::lists::Lists;
 use semantics::plans::Plan;
@@ -83,6 +84,19 @@ fn formulas(aggregate: &AggregateExec, given: &Schema) -> Vec<Option<Formula>> {
         .collect()
 }
 
+/// For computed arguments. A fold is quicker for a column.
+fn batch_sums(aggregate: &AggregateExec, given: &Schema) -> Vec<Option<BatchSums>> {
+    let takes_rows = aggregate.mode().input_mode() != AggregateInputMode::Partial;
+    let sums = aggregate.aggr_expr().iter().zip(aggregate.filter_expr()).map(|(function, filter)| {
+        let argument =
+            function.expressions().pop().filter(|it| takes_rows && filter.is_none() && !it.children().is_empty())?;
+        BatchSums::of(function, &argument, &aggregate.input().schema(), |it| {
+            Some(vectorized(&over_codes(it, given, false).ok()?))
+        })
+    });
+    sums.collect()
+}
+
 /// The loops that make a state of a whole batch, each with the type of the state's last part.
 fn folds(aggregate: &AggregateExec) -> Vec<Option<(Fold, DataType)>> {
     let (input, merges) = (aggregate.input().schema(), aggregate.mode().input_mode() == AggregateInputMode::Partial);
@@ -111,6 +125,7 @@ impl Operator for Ungrouped {
         let mut work = Work {
             arguments: arguments.collect::<Result<_>>()?,
             formulas: formulas(&aggregate, &given),
+            sums: batch_sums(&aggregate, &given),
             folds: folds(&aggregate),
             twins: twins(&aggregate),
             filters: filters.map(Option::transpose).collect::<Result<_>>()?,
@@ -139,6 +154,7 @@ struct Work {
     aggregate: Arc<AggregateExec>,
     arguments: Vec<Vec<Arc<dyn PhysicalExpr>>>,
     formulas: Vec<Option<Formula>>,
+    sums: Vec<Option<BatchSums>>,
     folds: Vec<Option<(Fold, DataType)>>,
     /// For each function, an earlier one that adds up the same states. Only that one is given the rows.
     twins: Vec<Option<usize>>,
@@ -179,7 +195,15 @@ impl Work {
     fn add(&mut self, batch: &RecordBatch) -> Result<usize> {
         let _busy = self.busy.elapsed_compute().timer();
         let merges = self.aggregate.mode().input_mode() == AggregateInputMode::Partial;
+        let mut grouped = GroupedRows::new(batch, &[], 1);
         for (at, accumulator) in self.accumulators.iter_mut().enumerate().filter(|(at, _)| self.twins[*at].is_none()) {
+            if let Some(sums) = self.sums[at].as_ref().filter(|_| BatchSums::pays(batch.num_rows(), 1)) {
+                if let Some(branches) = sums.states(&mut grouped, None) {
+                    branches.iter().try_for_each(|states| accumulator.merge_batch(states))?;
+                    continue;
+                }
+                self.sums[at] = None;
+            }
             let (arguments, filter, formula) = (&self.arguments[at], &self.filters[at], &self.formulas[at]);
             let rows = match filter {
                 Some(filter) => {

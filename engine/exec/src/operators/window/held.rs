@@ -17,6 +17,7 @@ use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
 use functions::error::raise;
 use futures::{StreamExt, TryStreamExt, stream};
 use grouping::frames::{FramedCall, WindowRows};
+use grouping::positions::PositionCall;
 use parking_lot::Mutex;
 use proto::budget::{Held, Pressure};
 use resources::bytes_of;
@@ -142,6 +143,10 @@ impl WholePartitions {
         partitions.iter().for_each(|own| begins[own.start] = true);
         let are_small = rows.num_rows() < partitions.len() * ACCUMULATOR_ROWS;
         for function in self.0.iter() {
+            if let Some(mut call) = PositionCall::of(function) {
+                columns.push(call.values(&rows, 0..rows.num_rows(), &begins)?);
+                continue;
+            }
             let call = FramedCall::of(function, rows.schema_ref());
             if let Some(call) = call.filter(|call| are_small || !call.is_of_whole_partitions()) {
                 let mut cursor = call.start();

@@ -1,8 +1,9 @@
 //! Calls of aggregates. Each becomes one call of a registered aggregate, and an expression over its column that gives the
 //! SQL value.
 
+use super::user_aggregates::{self, Over};
 use crate::lower::calls::registered::{called, registered, with_types};
-use crate::lower::casts::cast::convert;
+use crate::lower::casts::cast::{convert, range_arguments};
 use crate::lower::casts::common_type::comparable;
 use crate::lower::casts::{objects, rows};
 use crate::lower::context::Context;
@@ -60,7 +61,10 @@ pub(super) struct Accumulation {
 }
 
 pub(super) fn aggregate(call: &tree::Aggregate, ty: &PgType, context: &Context) -> Result<Lowered> {
-    let Accumulation { mut function, args, finish } = accumulation(call, false, ty, context)?;
+    let Accumulation { mut function, args, finish } = match call.function.routine() {
+        Some(routine) => user_aggregates::accumulation(call, routine, Over::Groups, ty, context)?,
+        None => accumulation(call, false, ty, context)?,
+    };
     // DataFusion's interpolates in steps of a millionth.
     if function.name() == "percentile_cont" {
         function = registered_aggregate(BETWEEN)?;
@@ -153,6 +157,11 @@ pub(super) fn accumulation(
                 ("array_agg", after(SORTED_BY_KEY, vec![order], result_of(ty)))
             }
         }
+        // These are functions of the array of their values.
+        name if name.ends_with("_all") => {
+            let constants = ty.ranges().map(range_arguments).transpose()?.unwrap_or_default();
+            ("array_agg", after(name, constants, result_of(ty)))
+        }
         name => (name, result_of(ty)),
     };
     let is_of_arrays = call.function.implementation == "array_agg" && ty.innermost().1 > 1;
@@ -205,7 +214,7 @@ pub(super) fn require_constants(function: &str, args: &[Value]) -> Result<()> {
     }
 }
 
-fn registered_aggregate(name: &str) -> Result<Arc<AggregateUDF>> {
+pub(super) fn registered_aggregate(name: &str) -> Result<Arc<AggregateUDF>> {
     let function = FUNCTIONS.aggregate(name).cloned();
     function.ok_or_else(|| raise(Error::internal(format!("the aggregate {name} is not registered"))))
 }
@@ -245,7 +254,7 @@ fn is_sorted_by(arg: &tree::Expr, key: &SortKey) -> bool {
 }
 
 /// PostgreSQL sorts distinct rows by ORDER BY, and then by the other arguments. `field` finds an argument in a value of `ty`.
-fn distinct_order(call: &tree::Aggregate, ty: &PgType, field: fn(usize) -> Option<usize>) -> Value {
+pub(super) fn distinct_order(call: &tree::Aggregate, ty: &PgType, field: fn(usize) -> Option<usize>) -> Value {
     let written = call.order_by.iter().filter_map(|key| {
         Some((call.args.iter().position(|arg| is_sorted_by(arg, key))?, key.descending, key.nulls_first))
     });

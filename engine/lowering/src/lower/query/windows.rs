@@ -2,13 +2,16 @@
 //! RANGE frame with a distance (`semantics::rules::frames`).
 
 use super::aggregates::{
-    Accumulation, Finish, Lowered, accumulation, null_treatment, require_constants, result_of, sort_key,
+    Accumulation, Finish, Lowered, accumulation, null_treatment, registered_aggregate, require_constants, result_of,
+    sort_key,
 };
+use super::user_aggregates::{self, Over};
 use crate::lower::casts::common_type::alike;
 use crate::lower::context::Context;
 use crate::lower::expression::folding::{RunValue, value_in_this_run};
 use crate::lower::expression::scalar::expression;
 use crate::lower::value::Value;
+use aggregates::FILTERED_ARRAY_AGG;
 use aggregates::windows::{excluded, shift_by_row};
 use datafusion::common::ScalarValue::{self, UInt64};
 use datafusion::common::{DFSchema, Dependency, Result};
@@ -107,12 +110,16 @@ fn window_function(
 }
 
 fn aggregate(call: &tree::Aggregate, exclusion: Option<Exclusion>, ty: &PgType, context: &Context) -> Result<Function> {
-    let Accumulation { function, mut args, finish } = accumulation(call, true, ty, context)?;
+    let Accumulation { mut function, mut args, finish } = match call.function.routine() {
+        Some(routine) => user_aggregates::accumulation(call, routine, Over::Frames(exclusion), ty, context)?,
+        None => accumulation(call, true, ty, context)?,
+    };
     // DataFusion's encoding of a plan leaves out the FILTER of a window, so the condition goes into the argument.
-    if let Some(condition) = &call.filter {
+    if let (Some(condition), None) = (&call.filter, call.function.routine()) {
         // `first` and `last` ignore a row without a key.
         let at = usize::from(matches!(function.name(), "first" | "last"));
-        if at == 0 && !IGNORE_NULL.contains(&function.name()) {
+        let keeps_nulls = function.name() == "array_agg";
+        if at == 0 && !keeps_nulls && !IGNORE_NULL.contains(&function.name()) && !function.name().starts_with("regr_") {
             return Err(raise(
                 Error::unsupported(format_args!("{} with FILTER over a window", call.function.name))
                     .hint("Compute the aggregate in a correlated subquery, with the condition in its WHERE."),
@@ -120,8 +127,18 @@ fn aggregate(call: &tree::Aggregate, exclusion: Option<Exclusion>, ty: &PgType, 
         }
         let value = args.remove(at);
         let own_type = PgType::from_field(&value.field);
-        let filtered = when(expression(condition, context)?.expr, value.expr).end()?;
+        let condition = expression(condition, context)?;
+        // A volatile condition must be computed only once.
+        let filtered = if keeps_nulls && condition.expr.is_volatile() {
+            value.expr
+        } else {
+            when(condition.expr.clone(), value.expr).end()?
+        };
         args.insert(at, own_type.iter().fold(Value::new(filtered, context.schema())?, Value::typed));
+        if keeps_nulls {
+            function = registered_aggregate(FILTERED_ARRAY_AGG)?;
+            args.push(condition);
+        }
     }
     let function = match exclusion {
         Some(_) if call.distinct || function.name() == "nth_value" => {
