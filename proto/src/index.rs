@@ -18,6 +18,10 @@ pub enum IndexTerms {
     Member(Vec<String>),
     /// All scalars of a `jsonb` value, each with the names that lead to it.
     Scalars,
+    /// The text in its [caseless form](crate::letter_case::caseless). Since wire version 24.
+    Caseless,
+    /// Short runs of that form's bytes. Since wire version 24.
+    Trigrams,
 }
 
 /// The indexes that a node is to have.

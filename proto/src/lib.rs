@@ -32,6 +32,7 @@ pub mod index;
 pub mod ipc;
 pub mod json;
 pub mod jsonb;
+pub mod letter_case;
 pub mod metrics;
 pub mod numeric;
 pub mod peer;
@@ -63,7 +64,9 @@ pub use index::{IndexKey, IndexList, IndexSize, IndexTerms};
 pub use peer::{Peer, PeerIdentity};
 pub use scan::bound::{MovingBound, Portion, Rank, RankedParts, SortKey};
 pub use scan::key_list::KeyList;
-pub use scan::predicate::{ColumnPredicate, JsonCondition, LastPoint, PredicateKind, SeriesSelector, ValueTest};
+pub use scan::predicate::{
+    ColumnPredicate, JsonCondition, LastPoint, PredicateKind, SeriesSelector, TextCondition, ValueTest,
+};
 pub use scan::scalar::{Scalar, ScalarRef};
 pub use scan::shared::{ColumnMetadata, FilterRange, MetadataSink, NumberBounds, PartsMetadata, SharedScan};
 pub use scan::tally::{ScanTally, ScanTotals};

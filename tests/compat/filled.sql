@@ -245,3 +245,31 @@ BEGIN;
 INSERT INTO spilled SELECT n, repeat('x', 1000) FROM generate_series(1, 12000) n;
 DELETE FROM spilled WHERE id % 3 = 0;
 COMMIT;
+-- > SELECT name, at, box, note FROM extended WHERE name = 'ANN' AND note ILIKE '%FULL%'
+-- > SELECT indexdef FROM pg_indexes WHERE tablename = 'extended' ORDER BY 1
+CREATE EXTENSION citext;
+CREATE EXTENSION earthdistance CASCADE;
+CREATE EXTENSION pg_trgm;
+CREATE TABLE extended (name citext PRIMARY KEY, at point, box cube, place earth DEFAULT ll_to_earth(0, 0), note text);
+CREATE INDEX ON extended USING gin (note gin_trgm_ops);
+INSERT INTO extended (name, at, box, note) VALUES ('Ann', '(1,2)', '(3),(1)', 'disk full');
+-- > SELECT * FROM factors_daily ORDER BY 1
+-- > SELECT 2 %* 3, true::numeric
+-- > SELECT conname, pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'labelled'::regclass ORDER BY 1
+CREATE FUNCTION times(a int, b int) RETURNS int LANGUAGE sql IMMUTABLE STRICT AS 'SELECT a * b';
+CREATE AGGREGATE product(int) (sfunc = times, stype = int, combinefunc = int4mul);
+CREATE OPERATOR %* (leftarg = int, rightarg = int, function = times);
+CREATE FUNCTION digit_of(bool) RETURNS numeric LANGUAGE sql IMMUTABLE AS 'SELECT $1::int';
+CREATE CAST (bool AS numeric) WITH FUNCTION digit_of(bool);
+CREATE TABLE factors (time timestamptz NOT NULL, n int);
+SELECT create_hypertable('factors', 'time');
+INSERT INTO factors VALUES ('2024-01-01 01:00+00', 2), ('2024-01-01 02:00+00', 3), ('2024-01-02 01:00+00', NULL);
+CREATE MATERIALIZED VIEW factors_daily WITH (timescaledb.continuous) AS SELECT time_bucket('1 day', time), product(n) FROM factors GROUP BY 1;
+CREATE TABLE labelled (labels jsonb, tags text[], place int UNIQUE INITIALLY DEFERRED, PRIMARY KEY (labels, tags));
+INSERT INTO labelled VALUES ('{"a": 1.50}', '{x,NULL}', 1);
+CREATE DOMAIN few AS above_zero DEFAULT 2 CHECK (VALUE < 5);
+CREATE TYPE delivery AS (at timestamptz, boxes few);
+CREATE TABLE deliveries (first delivery, later delivery[], tries few);
+INSERT INTO deliveries VALUES (('2024-01-01 08:00+00', 1), '{"(,3)"}');
+ALTER TYPE delivery ADD ATTRIBUTE note text;
+CREATE VIEW delivered AS SELECT (first).*, (tries + 1)::few AS next_try, first IS NULL AS is_open FROM deliveries;

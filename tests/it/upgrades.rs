@@ -56,6 +56,34 @@ async fn this_release_runs_the_scripts_in_one_cluster_with_the_previous_one() {
     stop_and_run_scripts(&Release::previous(), &Release::this()).await;
 }
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs the previous release: set SERIATIM_PREVIOUS_BINARY"]
+async fn new_types_and_functions_are_stored_only_once_the_upgrade_is_finalized() {
+    let (mut machines, session) = three_servers(&Release::previous()).await;
+    session.run("CREATE VIEW standbys AS SELECT sent_lsn FROM pg_stat_replication").await;
+    for machine in 0..3 {
+        restart(&mut machines, machine, &Release::this()).await;
+    }
+    let session = machines.until(0, "SELECT count(sent_lsn) = 0 FROM standbys").await;
+    let definitions = [
+        "CREATE TABLE flags (bits bit(3)[])",
+        "CREATE TABLE notes (note text CHECK (pg_column_size(note) < 99))",
+        "CREATE VIEW gaps AS SELECT isempty(range_agg(int8range(n, n + 1))) FROM log",
+        "CREATE FUNCTION lag_of(pg_lsn) RETURNS int LANGUAGE sql AS 'SELECT 0'",
+        "CREATE TABLE places (place point)",
+        "CREATE EXTENSION citext",
+        "CREATE TABLE names (name text CHECK (name % 'a'))",
+        "CREATE TABLE entries (entry log)",
+        "CREATE TYPE pair AS (a int, b int)",
+        "CREATE AGGREGATE first_text(text) (SFUNC = btrim, STYPE = text)",
+    ];
+    for sql in definitions {
+        assert_eq!(session.code(sql).await, "55000", "{sql}");
+    }
+    session.run(FINALIZE).await;
+    session.run(&definitions.join("; ")).await;
+}
+
 async fn three_servers(release: &Release) -> (Machines, Session) {
     let mut machines = Machines::on_loopback(&["--node-check-interval", "200ms", "--stop-timeout", "25s"]);
     (0..3).for_each(|machine| release.start(&mut machines, machine));

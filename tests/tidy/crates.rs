@@ -7,6 +7,9 @@ pub struct Crate {
     pub edges: &'static [&'static str],
 }
 
+/// It has no code, and only turns on features. All tests depend on it, and it may name any crate of others.
+pub const FEATURES: &str = "unified-features";
+
 /// From the bottom up. The root package is the only one that sees everything.
 pub const CRATES: &[Crate] = &[
     Crate { name: "proto", folder: "proto", edges: &[] },

@@ -40,7 +40,7 @@ pub fn column_exists(column: &str, table: &str) -> Error {
     Error::new(SqlState::DUPLICATE_COLUMN, text)
 }
 
-pub(crate) fn still_needed(what: &str, detail: String) -> Error {
+pub fn still_needed(what: &str, detail: String) -> Error {
     let text = format!("cannot drop {what} because other objects depend on it");
     Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, text).detail(detail)
 }

@@ -34,7 +34,7 @@ pub fn find_type(
     let of_type = |def: &Arc<TypeDef>| PgType::from(def.ty.clone());
     // `PgType::in_sql` spells a user-defined type with its oid.
     if let Some(spelled) = UserType::parse(name) {
-        return Ok(catalog.type_by_oid(spelled.oid).map(of_type));
+        return Ok(catalog.any_type(spelled.oid).as_ref().map(of_type));
     }
     schema.iter().try_for_each(|schema| catalog.check_usage(role, database, schema))?;
     let found = in_schemas(path, schema, |schema| match catalog.find_domain(database, schema, name) {
@@ -43,9 +43,19 @@ pub fn find_type(
                 .hint(format!("Write its base type {} here, and cast the value to the domain.", domain.ty))))
         }
         Some(domain) => Some(Ok(domain.ty.clone())),
+        None if let Some(ty) = catalog.find_extension_type(database, schema, name) => Some(Ok(ty)),
+        None if let Some(def) = catalog
+            .relation(database, temporary::named(schema, path), name)
+            .filter(|_| catalog.find_user_type(database, schema, name).is_none())
+            .and_then(|relation| catalog.any_type(relation.id().0)) =>
+        {
+            Some(def.ty.check_fields().map(|()| of_type(&def)))
+        }
         None => catalog.find_user_type(database, schema, name).map(of_type).map(Ok),
     });
-    found.transpose()
+    // An enum, a range or a domain may be older than the built-in `point`, and hides it. A row type does not.
+    let found = found.filter(|found| schema.is_some() || name != "point" || !matches!(found, Ok(PgType::Row(_))));
+    Ok(found.transpose()?.or_else(|| catalog.find_extension_type(database, schema.unwrap_or("pg_catalog"), name)))
 }
 
 /// The chunk that a name means, with its hypertable. Any other relation of that name hides it. The chunks of a continuous aggregate

@@ -1,7 +1,7 @@
-//! Databases, schemas and extensions.
+//! Databases and schemas.
 
 use crate::access::role;
-use crate::errors::{duplicate_object, no_privilege, no_schema, not_allowed, undefined_object};
+use crate::errors::{no_privilege, no_schema};
 use crate::lookup::{checked_owner, role_name, skip_or};
 use crate::names::checked_name;
 use crate::removal::dependents;
@@ -11,15 +11,11 @@ use catalog::{
     CatalogChange, CatalogState, Database, Extension, Object, Relation, Right, Rights, Schema, SettingScope, Tag,
 };
 use definitions::SharedMap;
-use pgcatalog::extensions::{AVAILABLE, served_part};
-use pgcatalog::is_system_schema;
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use syntax::ast::{
-    AlterObjectStmt, CreateExtensionStmt, CreateSchemaStmt, DefElem, Ident, ObjectChange, VariableSetStmt,
-};
+use syntax::ast::{AlterObjectStmt, CreateSchemaStmt, DefElem, Ident, ObjectChange, VariableSetStmt};
 
 /// A session ends a moment after its client has disconnected, so DROP DATABASE waits for up to a second.
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -224,71 +220,13 @@ pub async fn drop_schema(session: &mut dyn Context, name: &str, if_exists: bool,
             }
         }
         // Some may have gone with a table.
-        let left = session.catalog().await;
-        for own in left.functions_with(Tag::Schema(&database, name)) {
-            dependents::drop_dependents(session, Object::Routine(own.oid)).await?;
-            session.change(CatalogChange::DropFunction(own.oid)).await?;
+        let next =
+            |left: &catalog::CatalogState| left.functions_with(Tag::Schema(&database, name)).next().map(|own| own.oid);
+        while let Some(oid) = next(&*session.catalog().await) {
+            dependents::drop_dependents(session, Object::Routine(oid)).await?;
+            session.change(CatalogChange::DropFunction(oid)).await?;
         }
-        for own in catalog.types_with(Tag::Schema(&database, name)) {
-            dependents::drop_dependents(session, Object::Type(own.ty.oid)).await?;
-            session.change(CatalogChange::DropEnum(own.ty.oid)).await?;
-        }
-        // Some may have gone with a function or a type.
-        let catalog = session.catalog().await;
-        for own in catalog.domains_with(Tag::Schema(&database, name)) {
-            dependents::drop_dependents(session, Object::Type(own.oid)).await?;
-            session.change(CatalogChange::DropDomain(own.oid)).await?;
-        }
+        dependents::drop_types(session, Tag::Schema(&database, name)).await?;
     }
     session.change(CatalogChange::DropSchema { database, name: name.to_owned() }).await
-}
-
-pub async fn create_extension(session: &mut dyn Context, create: &CreateExtensionStmt) -> Result<&'static str> {
-    session.check_writable("CREATE EXTENSION")?;
-    let name = create.name.folded();
-    let Some((_, version, _)) = AVAILABLE.iter().find(|(available, ..)| *available == name) else {
-        return Err(not_allowed(format!("extension \"{name}\" is not available"))
-            .hint("The view pg_available_extensions lists those that are; others cannot be loaded."));
-    };
-    let catalog = session.catalog().await;
-    let database = session.database().to_owned();
-    if name == "plpgsql" || catalog.has_extension(&database, &name) {
-        let message = format!("extension \"{name}\" already exists");
-        skip_or(session, create.if_not_exists, duplicate_object(message))?;
-        return Ok("CREATE EXTENSION");
-    }
-    let schema = create.schema.as_ref().map_or_else(|| "public".to_owned(), Ident::folded);
-    if !is_system_schema(&schema)
-        && create.schema.is_some()
-        && !catalog.database(&database)?.schemas.contains_key(&schema)
-    {
-        return Err(no_schema(&schema));
-    }
-    if create.version.as_ref().is_some_and(|asked| asked.value != *version) {
-        session.notice(Notice::notice(format!("extension \"{name}\" is installed in its only version, \"{version}\"")));
-    }
-    if let Some(functions) = served_part(&name) {
-        session.notice(Notice::notice(format!("extension \"{name}\" has only the functions {functions}")));
-    }
-    let extension = Extension { oid: session.new_oid(), version: (*version).to_owned(), schema };
-    session.change(CatalogChange::CreateExtension { database, name, extension }).await?;
-    Ok("CREATE EXTENSION")
-}
-
-pub async fn drop_extension(session: &mut dyn Context, name: String, if_exists: bool) -> Result<()> {
-    session.check_writable("DROP EXTENSION")?;
-
-    let catalog = session.catalog().await;
-    let database = session.database().to_owned();
-    if !catalog.has_extension(&database, &name) {
-        let missing = undefined_object(format!("extension \"{name}\" does not exist"));
-        return skip_or(session, if_exists, missing);
-    }
-    let hypertables = catalog.tables_with(Tag::Hypertables(&database));
-    if name == "timescaledb" && hypertables.count() > 0 {
-        return Err(
-            Error::unsupported("DROP EXTENSION while there are hypertables").hint("Drop the hypertables first.")
-        );
-    }
-    session.change(CatalogChange::DropExtension { database, name }).await
 }

@@ -6,10 +6,10 @@ use crate::constraint::index;
 use crate::context::done;
 use crate::errors::wrong_object;
 use crate::removal::drop::{self, Kind};
-use crate::routine::{function, trigger};
+use crate::routine::{aggregate, derived, function, trigger};
 use crate::table::create_table;
 use crate::table::truncate::truncate;
-use crate::user_types::{domain, user_type};
+use crate::user_types::{alter_domain, composite, domain, extension, user_type};
 use crate::view::{continuous, materialized, plain_view};
 use crate::{Context, comment, database, label, ownership, partition, sequence, tablespace};
 use futures::future::{BoxFuture, FutureExt, TryFutureExt};
@@ -52,10 +52,18 @@ fn route<'a>(session: &'a mut dyn Context, statement: &'a DdlStmt) -> BoxFuture<
         DdlStmt::CreateEnum { name, labels } => tagged(user_type::create(session, name, labels, None)),
         DdlStmt::CreateRange { name, options } => tagged(user_type::create(session, name, &[], Some(options))),
         DdlStmt::AlterEnum { name, change } => tagged(user_type::alter(session, name, change)),
+        DdlStmt::CompositeType { name, attributes } => tagged(composite::create(session, name, attributes)),
+        DdlStmt::AlterCompositeType { name, changes } => tagged(composite::alter(session, name, changes)),
+        DdlStmt::AlterDomain { name, change } => tagged(alter_domain::alter(session, name, change)),
         DdlStmt::CreateDomain(create) => tagged(domain::create(session, create)),
         DdlStmt::CreateFunction(create) => tagged(function::create(session, create)),
+        DdlStmt::CreateAggregate { aggregate, or_replace, options } => {
+            tagged(aggregate::create(session, aggregate, *or_replace, options))
+        }
+        DdlStmt::CreateOperator { name, options } => tagged(derived::create_operator(session, name, options)),
+        DdlStmt::CreateCast { cast, method, context } => tagged(derived::create_cast(session, cast, method, *context)),
         DdlStmt::AlterFunction { routine, options } => {
-            tagged(function::alter(session, routine, None, options).map_ok(|()| "ALTER FUNCTION"))
+            tagged(function::alter(session, ObjectType::Routine, routine, None, options).map_ok(|()| "ALTER FUNCTION"))
         }
         DdlStmt::CreateSchema(create) => tagged(database::create_schema(session, create)),
         DdlStmt::Createdb { name, if_not_exists, options } => {
@@ -64,7 +72,7 @@ fn route<'a>(session: &'a mut dyn Context, statement: &'a DdlStmt) -> BoxFuture<
         DdlStmt::AlterDatabaseSet { name, change } => {
             tagged(async { database::change_setting(session, &name.folded(), change).await })
         }
-        DdlStmt::CreateExtension(create) => tagged(database::create_extension(session, create)),
+        DdlStmt::CreateExtension(create) => tagged(extension::create(session, create)),
         DdlStmt::CreateRole(create) => tagged(role::create(session, create)),
         DdlStmt::AlterRole { name, options } => tagged(role::alter(session, name, options)),
         DdlStmt::AlterRoleSet { name, database, change } => {
@@ -150,7 +158,7 @@ async fn drop_objects(session: &mut dyn Context, statement: &DropStmt) -> Result
             (ObjectType::Domain, _) => domain::drop(session, &name, if_exists, cascade).await,
             (ObjectType::Schema, _) => database::drop_schema(session, &name.1, if_exists, cascade).await,
             (ObjectType::Database, _) => database::drop(session, &name.1, if_exists).await,
-            (ObjectType::Extension, _) => database::drop_extension(session, name.1, if_exists).await,
+            (ObjectType::Extension, _) => extension::drop(session, name.1, if_exists, cascade).await,
             (ObjectType::Tablespace, _) => tablespace::drop(session, &name.1, if_exists),
             (ObjectType::Role, _) => role::drop(session, &name.1, if_exists).await,
             _ if kind.is_routine() => function::drop(session, object, statement).await,

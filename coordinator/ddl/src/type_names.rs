@@ -42,6 +42,11 @@ pub fn constraining(session: &dyn Context, catalog: &CatalogState, ty: &TypeName
     Some(DomainRef { oid: domain.oid, dimensions: ty.dimensions })
 }
 
+/// The domain that a routine records for an argument or a result.
+pub fn routine_domain(session: &dyn Context, catalog: &CatalogState, ty: &TypeName) -> Option<DomainRef> {
+    if catalog.names_domains() { declared_domain(session, catalog, ty) } else { constraining(session, catalog, ty) }
+}
+
 /// The name of a type that is one word without quotes, modifiers or brackets.
 pub fn bare_name(ty: &TypeName) -> Option<&str> {
     ty.keyword().filter(|_| ty.dimensions == 0 && ty.modifiers.is_empty())
@@ -88,7 +93,7 @@ fn spelled(text: &str) -> Option<PgType> {
     if let Some(bits) = lower.strip_prefix("float(").and_then(|rest| rest.strip_suffix(')')) {
         return Some(if bits.parse::<u32>().ok()? <= 24 { PgType::Float4 } else { PgType::Float8 });
     }
-    PgType::parse(&lower)
+    PgType::parse(&lower).filter(|ty| ty.extension().is_none())
 }
 
 #[cfg(test)]

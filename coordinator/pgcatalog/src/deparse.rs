@@ -92,16 +92,22 @@ impl PathNames<'_> {
     }
 
     fn type_name(&self, oid: u32) -> Option<String> {
-        let Some(own) = self.catalog.user_types(self.database).find(|own| oid == own.ty.oid || oid == own.ty.array_oid)
-        else {
+        let element = types::element_of_derived(oid).unwrap_or(oid);
+        let own =
+            self.catalog.any_type(element).or_else(|| self.catalog.types_with(catalog::Tag::Oid(oid)).next().cloned());
+        let found = own.as_ref().map(|own| (own.ty.oid, &own.database, &own.schema, &own.ty.name));
+        let found =
+            found.or_else(|| self.catalog.domain(element).map(|own| (own.oid, &own.database, &own.schema, &own.name)));
+        let Some((element, _, schema, name)) = found.filter(|(_, database, ..)| *database == self.database) else {
             return PgType::from_oid(oid).map(|ty| ty.to_string());
         };
-        let (name, brackets) = (&own.ty.name, if oid == own.ty.oid { "" } else { "[]" });
+        let brackets = if oid == element { "" } else { "[]" };
         let has = |schema: &str| {
             self.catalog.find_user_type(self.database, schema, name).is_some()
                 || self.catalog.find_domain(self.database, schema, name).is_some()
+                || self.catalog.relation(self.database, schema, name).is_some()
         };
-        Some(self.qualified(&own.schema, name, has) + brackets)
+        Some(self.qualified(schema, name, has) + brackets)
     }
 
     /// With `with_arguments`, as a `regprocedure`.
@@ -110,7 +116,8 @@ impl PathNames<'_> {
         let has = |schema: &str| {
             self.catalog.functions(self.database).any(|other| other.schema == schema && other.name == function.name)
         };
-        let is_built_in = !tree::signatures::functions(&function.name).is_empty();
+        let is_built_in =
+            !tree::signatures::functions(&function.name).is_empty() && !tree::signatures::yields_name(&function.name);
         let name = self.qualified(&function.schema, &function.name, |schema| !is_built_in && has(schema));
         let types = function.arguments.iter().filter_map(|argument| self.type_name(argument.ty.oid()));
         Some(if with_arguments { format!("{name}({})", types.collect::<Vec<_>>().join(",")) } else { name })
@@ -130,6 +137,22 @@ impl Names for PathNames<'_> {
         })
     }
 
+    fn extension_schema(&self, extension: types::Extension) -> Option<String> {
+        let home = self.catalog.home_of(self.database, extension)?;
+        self.path.iter().all(|schema| schema != home).then(|| quote_ident(home))
+    }
+
+    fn operator(&self, oid: u32) -> Option<String> {
+        let own = self.catalog.function(oid)?;
+        let has = |schema: &&String| {
+            self.catalog.routines_of_class(own.class(), self.database, schema, &own.name).next().is_some()
+        };
+        let types = own.arguments.iter().map(|argument| &argument.ty).collect::<Vec<_>>();
+        let is_hidden =
+            self.path.iter().find(has) != Some(&own.schema) || tree::signatures::is_exact_operator(&own.name, &types);
+        is_hidden.then(|| format!("OPERATOR({}.{})", quote_ident(&own.schema), own.name))
+    }
+
     fn builtin(&self, name: &str) -> Option<String> {
         if let Some(role) = self.rebound_for
             && self
@@ -137,6 +160,9 @@ impl Names for PathNames<'_> {
                 .functions(self.database)
                 .any(|own| own.name == name && !self.catalog.trusts(role, &own.owner))
         {
+            return Some(in_schema("pg_catalog", name, false));
+        }
+        if tree::signatures::yields_name(name) && self.catalog.functions(self.database).any(|own| own.name == name) {
             return Some(in_schema("pg_catalog", name, false));
         }
         tree::signatures::is_of_extension(name).then(|| {

@@ -1,14 +1,19 @@
-//! The extensions that CREATE EXTENSION takes. All they bring is there without them.
+//! The extensions that CREATE EXTENSION takes. All they bring is there without them, apart from the names of types.
 
 use super::relations::{TIMESCALEDB_COMMENT, TIMESCALEDB_VERSION};
 use super::schema::{self, RelationDef};
 use super::system::SystemCatalog;
+use types::{Extension, PgType, quote_ident};
 
 /// Name, version and comment.
 pub const AVAILABLE: &[(&str, &str, &str)] = &[
     ("btree_gin", "1.3", "support for indexing common datatypes in GIN"),
     ("btree_gist", "1.7", "support for indexing common datatypes in GiST"),
+    ("citext", "1.6", "data type for case-insensitive character strings"),
+    ("cube", "1.5", "data type for multidimensional cubes"),
+    ("earthdistance", "1.1", "calculate great-circle distances on the surface of the Earth"),
     ("pg_stat_statements", "1.10", "track planning and execution statistics of all SQL statements executed"),
+    ("pg_trgm", "1.6", "text similarity measurement and index searching based on trigrams"),
     ("pgcrypto", "1.3", "cryptographic functions"),
     ("plpgsql", "1.0", "PL/pgSQL procedural language"),
     ("tablefunc", "1.0", "functions that manipulate whole tables, including crosstab"),
@@ -27,6 +32,26 @@ pub(crate) fn view_in(home: &str, name: &str, catalog: &dyn SystemCatalog) -> Op
     let def = schema::find(None, name)?;
     let mut created = catalog.other_extensions().into_iter();
     created.any(|(extension, _, own, _)| own == home && name.starts_with(&extension)).then_some(def)
+}
+
+/// The types of the created extensions, each with the oid and the schema of its extension.
+pub(crate) fn created_types(catalog: &dyn SystemCatalog) -> impl Iterator<Item = (PgType, u32, String)> {
+    let created = catalog.other_extensions().into_iter();
+    created.filter_map(|(name, oid, schema, _)| Some((Extension::named(&name)?.ty()?, oid, schema)))
+}
+
+pub(crate) fn home_of(extension: Option<Extension>, catalog: &dyn SystemCatalog) -> Option<String> {
+    let wanted = extension?.name();
+    catalog.other_extensions().into_iter().find(|(name, ..)| name == wanted).map(|(_, _, schema, _)| schema)
+}
+
+/// The name of an extension's object, with its schema if the search path lacks that.
+pub(crate) fn qualified(extension: Option<Extension>, name: String, catalog: &dyn SystemCatalog) -> String {
+    match home_of(extension, catalog).filter(|home| home != schema::PG_CATALOG && !catalog.search_path().contains(home))
+    {
+        Some(home) => format!("{}.{name}", quote_ident(&home)),
+        None => name,
+    }
 }
 
 /// Of these only a part is served.

@@ -82,6 +82,9 @@ impl Catalogs {
     }
 
     fn function_name(&self, oid: &Value) -> Option<String> {
+        if let Some(name) = oid.as_int().and_then(oids::support_name) {
+            return Some(quote_ident(name));
+        }
         let name = self.lookup_value("pg_proc", "oid", oid, "proname")?;
         let schema = self.lookup_value("pg_proc", "oid", oid, "pronamespace")?;
         match self.search_path_oids().contains(&schema.as_int()?) {
@@ -133,30 +136,35 @@ impl Catalogs {
             // As `PgType::typmod` counts the dimensions of an array.
             let further = if matches!(ty, PgType::Array(_)) { usize::try_from(-1 - typmod).unwrap_or(0) } else { 0 };
             let further = "[]".repeat(further.min(types::DIMENSIONS_MAX));
-            return Value::text(format!("{}{further}", with_typmod(ty, typmod)));
+            let (extension, name) = (ty.extension(), format!("{}{further}", with_typmod(ty, typmod)));
+            return Value::text(crate::extensions::qualified(extension, name, self.system()));
         }
         let Some(row) = self.lookup("pg_type", "oid", &Value::Int(oid)).into_iter().next() else {
+            if let Some(name) = u32::try_from(oid)
+                .ok()
+                .and_then(types::element_of_derived)
+                .and_then(|table| self.class_name(table.into()))
+            {
+                return Value::text(name + "[]");
+            }
             // The row type of a table has the table's oid.
             return Value::text(self.class_name(oid).as_deref().unwrap_or(UNKNOWN_TYPE));
         };
         let name = row[column_of("pg_type", "typname")].as_str();
         let element = row[column_of("pg_type", "typelem")].as_int().unwrap_or(0);
         if let (Some(_), true) = (name.strip_prefix('_'), element != 0) {
-            return Value::text(format!("{}[]", self.type_name(element, -1).as_str()));
+            let brackets = "[]".repeat(usize::try_from(-typmod).unwrap_or(1).clamp(1, types::DIMENSIONS_MAX));
+            return Value::text(format!("{}{brackets}", self.type_name(element, -1).as_str()));
         }
-        let spelled = match name {
-            "varbit" => "bit varying",
-            name => name,
-        };
         let namespace = row[column_of("pg_type", "typnamespace")].clone();
         let schema = self.lookup_value("pg_namespace", "oid", &namespace, "nspname");
         match schema.as_ref().map(Value::as_str) {
-            Some("information_schema") => Value::text(format!("information_schema.{spelled}")),
+            Some("information_schema") => Value::text(format!("information_schema.{name}")),
             Some(schema) if schema != "pg_catalog" && !self.system().search_path().iter().any(|own| own == schema) => {
-                Value::text(format!("{}.{}", quote_ident(schema), quote_ident(spelled)))
+                Value::text(format!("{}.{}", quote_ident(schema), quote_ident(name)))
             }
-            Some("pg_catalog") | None => Value::text(spelled),
-            Some(_) => Value::text(quote_ident(spelled)),
+            Some("pg_catalog") | None => Value::text(name),
+            Some(_) => Value::text(quote_ident(name)),
         }
     }
 
@@ -210,7 +218,8 @@ impl Catalogs {
 
     fn find_type(&self, text: &str) -> Result<Option<i64>> {
         let text = text.trim();
-        if let Some(ty) = PgType::parse(text.strip_prefix("pg_catalog.").unwrap_or(text)) {
+        if let Some(ty) = PgType::parse(text.strip_prefix("pg_catalog.").unwrap_or(text)).filter(|ty| !ty.yields_name())
+        {
             return Ok(Some(i64::from(ty.oid())).filter(|oid| *oid != 0));
         }
         if let Some(element) = text.strip_suffix("[]") {
@@ -290,6 +299,8 @@ fn with_typmod(ty: PgType, typmod: i64) -> PgType {
     match ty {
         PgType::Varchar(_) if size >= 0 => PgType::Varchar(Some(size as u32)),
         PgType::Bpchar(_) if size >= 0 => PgType::Bpchar(Some(size as u32)),
+        PgType::Bit(_) if typmod > 0 => PgType::Bit(Some(typmod as u32)),
+        PgType::Varbit(_) if typmod > 0 => PgType::Varbit(Some(typmod as u32)),
         // The scale has eleven bits, with its sign.
         PgType::Numeric(_) if size >= 0 => PgType::Numeric(Some(((size >> 16) as u16, (size << 5) as i16 >> 5))),
         PgType::Array(inner) => PgType::Array(Box::new(with_typmod(*inner, typmod))),

@@ -106,6 +106,7 @@ const INTERVAL_STYLES: &[&str] = &["postgres", "postgres_verbose", "sql_standard
 const ISOLATION: &[&str] = &["read committed", "read uncommitted", "repeatable read", "serializable"];
 const LEVELS: &[&str] =
     &["debug5", "debug4", "debug3", "debug2", "debug1", "log", "notice", "warning", "error", "info", "fatal", "panic"];
+const FRACTION: Kind = Kind::Real { min: 0.0, max: 1.0, unit: Unit::None };
 const MILLISECONDS: Kind = Kind::Int { min: 0, max: i32::MAX as i64, unit: Unit::Milliseconds };
 
 /// The settings that have an effect, or another default than PostgreSQL's.
@@ -217,6 +218,27 @@ const DEFINITIONS: &[Definition] = &[
         "\"$user\", public",
         Kind::Text,
         "Sets the schema search order for names.",
+    ),
+    var(
+        "pg_trgm.similarity_threshold",
+        effects::similarity_threshold::<0>(),
+        "0.3",
+        FRACTION,
+        "Sets the threshold used by the % operator.",
+    ),
+    var(
+        "pg_trgm.word_similarity_threshold",
+        effects::similarity_threshold::<1>(),
+        "0.6",
+        FRACTION,
+        "Sets the threshold used by the <% operator.",
+    ),
+    var(
+        "pg_trgm.strict_word_similarity_threshold",
+        effects::similarity_threshold::<2>(),
+        "0.5",
+        FRACTION,
+        "Sets the threshold used by the <<% operator.",
     ),
     var(
         DECIMAL_EXTRACT,

@@ -62,6 +62,10 @@ pub(super) const QUOTA: Effect = Plans(|settings, value, all| {
     settings.quota = (bytes_max > 0).then(|| MemoryQuota { role: all.login_user().to_owned(), bytes_max });
 });
 
+pub(super) const fn similarity_threshold<const AT: usize>() -> Effect {
+    Plans(|settings, value, _| settings.similarity_thresholds[AT] = value.parse().unwrap_or_default())
+}
+
 /// The effect of a setting whose definition is taken from PostgreSQL's list.
 pub(super) fn of_recorded(name: &str) -> Effect {
     match name {

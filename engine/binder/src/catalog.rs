@@ -30,6 +30,11 @@ pub trait Catalog {
         None
     }
 
+    /// `None` if the database has no domains.
+    fn domain_trace(&self) -> Option<Box<dyn crate::DomainTrace + '_>> {
+        None
+    }
+
     /// What a definition stores for a relation, with all its columns in the order of [`Catalog::relation`]. `None` leaves it
     /// stored under the name that was written.
     fn stored_relation(&self, _: &RelationName) -> Option<tree::StoredRelation> {
@@ -46,7 +51,7 @@ pub trait Catalog {
         false
     }
 
-    /// An enum with the name and the labels that it has now.
+    /// A type with the name, the labels and the fields that it has now.
     fn type_by_oid(&self, _oid: u32) -> Option<types::UserType> {
         None
     }
@@ -76,6 +81,24 @@ pub trait Catalog {
         Ok(Vec::new())
     }
 
+    /// Whether the database has created the extension in this schema, or else in one of the search path.
+    fn has_extension(&self, _schema: Option<&str>, _: types::Extension) -> bool {
+        false
+    }
+
+    /// As [`Catalog::routines`], for users' operators.
+    ///
+    /// # Errors
+    /// When the schema may not be used.
+    fn operators(&self, _schema: Option<&str>, _symbol: &str) -> Result<Vec<(usize, Arc<Routine>)>> {
+        Ok(Vec::new())
+    }
+
+    /// All casts that users have defined.
+    fn casts(&self) -> Vec<Arc<Routine>> {
+        Vec::new()
+    }
+
     /// Whether the current role is a superuser, and the routine belongs to a role that it does not trust.
     fn would_escalate(&self, _routine: u32) -> bool {
         false
@@ -101,7 +124,7 @@ pub trait Catalog {
     ///
     /// # Errors
     /// Those of reading the body.
-    fn routine_body(&self, _oid: u32, _environment: &Environment) -> Result<RoutineBody> {
+    fn routine_body(&self, _: &Routine, _environment: &Environment) -> Result<RoutineBody> {
         Ok(RoutineBody::Statements)
     }
 
@@ -125,6 +148,11 @@ pub trait Catalog {
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Domain {
+    pub oid: u32,
+    /// Stored trees may name it. Until an upgrade is finalized, they must have copies of its constraints.
+    pub is_storable: bool,
+    /// The domain of its elements, if it is over an array of one.
+    pub elements: Option<tree::DomainRef>,
     pub name: String,
     pub ty: PgType,
     pub nullable: bool,

@@ -28,7 +28,7 @@ impl Binder<'_> {
         match name.parse() {
             Ok(oid) => Ok(oid),
             Err(_) if name == "-" => Ok(0),
-            Err(_) => match PgType::parse(name).filter(|_| *ty == PgType::Regtype) {
+            Err(_) => match PgType::parse(name).filter(|own| *ty == PgType::Regtype && !own.yields_name()) {
                 Some(built_in) => Ok(built_in.oid()),
                 None => self.environment.catalog.object(ty, name),
             },

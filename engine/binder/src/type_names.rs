@@ -4,6 +4,7 @@ use crate::Binder;
 use crate::domains::array_of;
 use proto::{Error, Result, SqlState};
 use syntax::ast::{QualifiedName, TypeName};
+use types::pg_type::bits;
 use types::{PgType, TimeLimits};
 
 /// The names of built-in types that `pg_type` does not list. Without quotes, no user's type can hide them.
@@ -41,8 +42,10 @@ impl Binder<'_> {
 
 /// The name of a type, or of its elements, if that may be user-defined. The types of `pg_catalog` come before every search path.
 pub fn user_type_name(written: &TypeName) -> Option<&QualifiedName> {
-    let is_listed =
-        |name: &str| PgType::parse(name).is_some_and(|ty| ty.as_user_type().is_none() && ty.internal_name() == name);
+    let is_listed = |name: &str| {
+        PgType::parse(name)
+            .is_some_and(|ty| ty.as_user_type().is_none() && !ty.yields_name() && ty.internal_name() == name)
+    };
     let is_keyword = written.keyword().is_some_and(|word| TYPE_KEYWORDS.contains(&word));
     (!is_keyword && !written.name.unqualified().is_some_and(is_listed)).then_some(&written.name)
 }
@@ -50,7 +53,7 @@ pub fn user_type_name(written: &TypeName) -> Option<&QualifiedName> {
 /// The type that stands in for one of which only the catalogs have values. No table can have a column of it.
 fn catalog_type(schema: Option<&str>, name: &str) -> Option<PgType> {
     Some(match (schema.unwrap_or("pg_catalog"), name) {
-        ("pg_catalog", "aclitem" | "cstring" | "pg_node_tree" | "pg_lsn" | "tid" | "xid8") => PgType::Text,
+        ("pg_catalog", "aclitem" | "cstring" | "pg_node_tree" | "tid" | "xid8") => PgType::Text,
         ("pg_catalog", "cid") => PgType::Xid,
         ("pg_catalog", "regcollation" | "regconfig" | "regdictionary" | "regoper" | "regoperator") => PgType::Oid,
         ("information_schema", "sql_identifier") => PgType::Name,
@@ -83,8 +86,17 @@ pub fn builtin_type(written: &TypeName) -> Result<PgType> {
         Some(("numeric" | "decimal" | "dec", [])) => PgType::Numeric(None),
         Some(("numeric" | "decimal" | "dec", [precision])) => numeric(*precision, 0)?,
         Some(("numeric" | "decimal" | "dec", [precision, scale])) => numeric(*precision, *scale)?,
+        Some(("bit", [])) => PgType::Bit(Some(1)),
         _ => named(written)?,
     };
+    if let PgType::Bit(Some(length)) | PgType::Varbit(Some(length)) = element
+        && !(1..=bits::LENGTH_MAX).contains(&length)
+    {
+        let limit =
+            if length == 0 { "must be at least 1".to_owned() } else { format!("cannot exceed {}", bits::LENGTH_MAX) };
+        let message = format!("length for type {} {limit}", element.internal_name());
+        return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
+    }
     Ok(array_of(&element, written.dimensions))
 }
 
@@ -109,5 +121,7 @@ fn named(written: &TypeName) -> Result<PgType> {
         other => other,
     };
     let unquoted = if plain == "\"char\"" { plain.to_owned() } else { plain.replace('"', "") };
-    PgType::parse(&unquoted).filter(|ty| !ty.is_polymorphic()).ok_or_else(|| crate::no_type(bare))
+    PgType::parse(&unquoted)
+        .filter(|ty| !ty.is_polymorphic() && ty.extension().is_none())
+        .ok_or_else(|| crate::no_type(bare))
 }

@@ -3,23 +3,16 @@
 use proto::{Error, SqlState};
 
 /// Each hint, with the names of the types and functions that it is for.
-const HINTS: [(&str, &str); 8] = [
-    (
-        "Multiranges are not supported. Use an array of ranges, or a row for each range.",
-        "datemultirange int4multirange int8multirange multirange nummultirange tsmultirange tstzmultirange \
-         range_agg",
-    ),
-    ("This aggregate is not supported. Take max(lower(…)) and min(upper(…)) instead.", "range_intersect_agg"),
+const HINTS: &[(&str, &str)] = &[
     (
         "Full-text search is not supported. Use ILIKE or a regular expression.",
         "tsquery tsvector array_to_tsvector json_to_tsvector jsonb_to_tsvector phraseto_tsquery plainto_tsquery \
          setweight to_tsquery to_tsvector ts_headline ts_rank ts_rank_cd websearch_to_tsquery",
     ),
     (
-        "Geometric types are not supported. Store each coordinate in a column.",
-        "box circle line lseg path point polygon",
+        "Of the geometric types, only point is supported. Use points, or the extension cube.",
+        "box circle line lseg path polygon",
     ),
-    ("Bit strings are not supported. Use an integer, bytea or boolean[].", "bit varbit"),
     (
         "XML is not supported. Store documents as text or jsonb.",
         "xml query_to_xml table_to_xml xml_is_well_formed xmlagg xmlcomment xpath xpath_exists",
@@ -37,9 +30,12 @@ const HINTS: [(&str, &str); 8] = [
 
 /// The error for the name of a type that does not exist.
 pub fn no_type(name: &str) -> Error {
-    // `bit varying(8)` is known by its first word.
-    let word = name.trim_start_matches("pg_catalog.").split([' ', '(']).next().unwrap_or(name);
-    with_hint(Error::new(SqlState::UNDEFINED_OBJECT, format!("type \"{name}\" does not exist")), word)
+    let word = name.trim_start_matches("pg_catalog.").split('(').next().unwrap_or(name);
+    let error = Error::new(SqlState::UNDEFINED_OBJECT, format!("type \"{name}\" does not exist"));
+    match types::PgType::named(word).and_then(|ty| ty.extension()) {
+        Some(own) => error.hint(format!("Create the extension {} in a schema of the search path.", own.name())),
+        None => with_hint(error, word),
+    }
 }
 
 pub(crate) fn with_hint(error: Error, name: &str) -> Error {

@@ -71,10 +71,11 @@ impl Columns {
     }
 }
 
-/// A value as a foreign key compares it. The type of the `referenced` column decides whether trailing blanks count.
+/// A value as a foreign key compares it. The type of the `referenced` column decides whether trailing blanks and case count.
 pub fn as_key(value: Expr, referenced: &PgType) -> Expr {
     let ty = match (&value.ty, referenced) {
         (PgType::Text | PgType::Varchar(_), PgType::Bpchar(_)) => PgType::Bpchar(None),
+        (PgType::Text | PgType::Varchar(_) | PgType::Bpchar(_), PgType::Citext) => PgType::Citext,
         (PgType::Bpchar(_), PgType::Text | PgType::Varchar(_)) => PgType::Text,
         _ => return value,
     };

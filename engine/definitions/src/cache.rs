@@ -43,6 +43,7 @@ impl Settings {
             row_security,
             is_replica,
             decimal_extract,
+            similarity_thresholds,
             shortcuts,
             shuffle,
             aggregates,
@@ -51,7 +52,8 @@ impl Settings {
             quota,
         } = self;
         let names = (database, user, search_path);
-        let binding = (time_zone, styles, row_security, is_replica, decimal_extract, shortcuts, quota);
+        let thresholds = similarity_thresholds.map(f64::to_bits);
+        let binding = (time_zone, styles, row_security, is_replica, decimal_extract, thresholds, shortcuts, quota);
         let planning = (shuffle, aggregates, parallelism);
         (names, (stage >= Stage::Binding).then_some(binding), (stage >= Stage::Planning).then_some(planning))
     }

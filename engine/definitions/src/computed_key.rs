@@ -9,7 +9,7 @@ use tree::signatures::{Argument, CallForm, resolve_function};
 use tree::{Case, Coercion, Expr, ExprKind, Function, Stored};
 use types::PgType;
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ComputedKey {
     pub items: Vec<IndexItem>,
     pub condition: Option<Stored>,
@@ -24,9 +24,12 @@ pub struct ComputedKey {
     /// values have `SS` for `ß`, and so must those of new rows, until it is rebuilt.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_simple_case: bool,
-    /// The table's columns that the expressions and the condition read.
+    /// The table's columns that the stored ones are computed from.
     pub reads: Vec<ColumnId>,
-    /// One for each expression, then one for the condition.
+    /// The key's columns whose folded forms are stored.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub folded: Vec<ColumnId>,
+    /// One for each expression, then one for the condition, and then one for each of `folded`.
     pub stored: Vec<(ColumnId, PgType)>,
 }
 
@@ -53,7 +56,7 @@ impl ComputedKey {
         self.stored.iter().map(|(id, ty)| ColumnDef::new(*id, format!("\0key{id}"), ty.clone()))
     }
 
-    /// The value of each of its stored columns, given the values of the table's columns.
+    /// The value of each of its stored columns, given the values of the table's columns. It is not yet folded.
     ///
     /// # Errors
     /// For a key that is not bound.
@@ -65,15 +68,17 @@ impl ComputedKey {
         }
         let condition = values.pop_if(|_| self.condition.is_some());
         values.extend(condition.as_ref().map(|_| Expr::boolean(true)));
+        values.extend(self.folded.iter().map(|id| column(tree::StoredColumn::of(*id))));
         let finished = values.into_iter().zip(&self.stored).map(|(mut value, (_, ty))| {
             // An earlier release may have given the expression another type.
-            if value.ty != *ty {
+            if value.ty != *ty && !(value.ty.has_key_text() && *ty == PgType::Text) {
                 value = Expr::new(ty.clone(), ExprKind::Cast(Box::new(value), Coercion::Assignment));
             }
             // An expression must not fail for a row that the condition leaves out.
             let Some(condition) = &condition else { return value };
+            let ty = value.ty.clone();
             let case = Case { operand: None, branches: vec![(condition.clone(), value)], otherwise: None };
-            Expr::new(ty.clone(), ExprKind::Case(Box::new(case)))
+            Expr::new(ty, ExprKind::Case(Box::new(case)))
         });
         Ok(finished.collect())
     }

@@ -34,14 +34,42 @@ impl<'a> Constraint<'a> {
         (*oid, name)
     }
 
+    /// Of a key, deferrable or not.
+    pub fn key_kind(self) -> Option<KeyKind> {
+        match self {
+            Constraint::Key(key) => Some(key.kind),
+            Constraint::Exclusion(index) => index.deferral?.key,
+            Constraint::Check(_) | Constraint::ForeignKey(_) => None,
+        }
+    }
+
+    /// The same for its columns.
+    pub fn key_columns(self) -> Option<Vec<ColumnId>> {
+        let column = |item: &IndexItem| if let IndexItem::Column { column, .. } = item { Some(*column) } else { None };
+        match self {
+            Constraint::Key(key) => Some(key.columns.clone()),
+            Constraint::Exclusion(index) if self.key_kind().is_some() => index.items.iter().map(column).collect(),
+            _ => None,
+        }
+    }
+
+    /// Whether it is `INITIALLY DEFERRED`. `None` unless it is deferrable.
+    pub fn is_deferred(self) -> Option<bool> {
+        match self {
+            Constraint::ForeignKey(key) => key.is_deferrable().then_some(key.deferred),
+            Constraint::Exclusion(index) => index.deferral.map(|own| own.is_deferred),
+            Constraint::Key(_) | Constraint::Check(_) => None,
+        }
+    }
+
     /// The end of the name that it gets by default.
     pub fn suffix(self) -> &'static str {
         match self {
-            Constraint::Key(key) if key.kind == KeyKind::Primary => "pkey",
+            _ if self.key_kind() == Some(KeyKind::Primary) => "pkey",
             Constraint::Key(_) => "key",
             Constraint::Check(_) => "check",
             Constraint::ForeignKey(_) => "fkey",
-            Constraint::Exclusion(_) => "excl",
+            Constraint::Exclusion(_) => self.key_kind().map_or("excl", |_| "key"),
         }
     }
 
@@ -88,6 +116,11 @@ impl TableDef {
         self.constraints().find(|constraint| constraint.name() == name)
     }
 
+    /// Unlike [`TableDef::primary_key`], it also finds a deferrable one, which does not always identify a row.
+    pub fn primary_columns(&self) -> Option<Vec<ColumnId>> {
+        self.constraints().find(|own| own.key_kind() == Some(KeyKind::Primary))?.key_columns()
+    }
+
     pub fn exclusions(&self) -> impl Iterator<Item = &IndexDef> {
         self.indexes.iter().filter(|index| index.is_exclusion())
     }
@@ -106,17 +139,41 @@ pub struct IndexDef {
     /// An `EXCLUDE` constraint has an operator for each item. There are no two rows for which all of them hold.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exclusion: Vec<ExclusionOperator>,
+    /// The positions of the items that have an operator class of `pg_trgm`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub trigram_items: Vec<usize>,
+    /// Of an exclusion constraint that is `DEFERRABLE`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deferral: Option<Deferral>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Deferral {
+    /// `INITIALLY DEFERRED`.
+    pub is_deferred: bool,
+    /// It was declared as such a key. Nodes could not enforce that, because rows may share it for a while.
+    pub key: Option<KeyKind>,
 }
 
 impl IndexDef {
     /// A B-tree over all rows, which enforces nothing.
     pub fn new(oid: u32, name: String, items: Vec<IndexItem>) -> IndexDef {
-        IndexDef { oid, name, method: "btree".to_owned(), items, condition: None, exclusion: Vec::new() }
+        IndexDef {
+            oid,
+            name,
+            method: "btree".to_owned(),
+            items,
+            condition: None,
+            exclusion: Vec::new(),
+            trigram_items: Vec::new(),
+            deferral: None,
+        }
     }
 
     /// The constraint that it stands for. The pattern has no `..`, so that a new field cannot be overlooked.
     pub fn constraint(&self) -> Option<Constraint<'_>> {
-        let IndexDef { exclusion, oid: _, name: _, method: _, items: _, condition: _ } = self;
+        let IndexDef { exclusion, oid: _, name: _, method: _, items: _, condition: _, trigram_items: _, deferral: _ } =
+            self;
         (!exclusion.is_empty()).then_some(Constraint::Exclusion(self))
     }
 

@@ -16,8 +16,10 @@ impl TableDef {
         let is_wanted = |own: u32| oid.is_none_or(|oid| oid == own);
         let unique = self.keys.iter().filter(|key| is_wanted(key.oid));
         let computed = unique.clone().filter_map(KeyDef::index).collect::<Vec<_>>();
-        let columns = unique.flat_map(|key| &key.columns);
+        let columns = unique.clone().flat_map(|key| &key.columns);
         let mut keys = columns.filter_map(|column| self.value_key(*column)).collect::<BTreeSet<_>>();
+        let folded = unique.flat_map(|key| key.columns.iter().filter_map(|column| key.folded_form(*column)));
+        keys.extend(folded.map(|column| IndexKey { column, terms: IndexTerms::Value }));
         for index in self.indexes.iter().filter(|index| is_wanted(index.oid)).chain(&computed) {
             keys.extend(index.items.iter().filter_map(|item| self.item_key(index, item)));
         }
@@ -40,6 +42,17 @@ impl TableDef {
 
     fn item_key(&self, index: &IndexDef, item: &IndexItem) -> Option<IndexKey> {
         match (index.method.as_str(), item) {
+            _ if index.trigram_items.iter().any(|at| index.items[*at] == *item) => {
+                let column = match item {
+                    IndexItem::Column { column, .. } => *column,
+                    IndexItem::Expression(stored) => column_in_some_case(stored, stored.expr().ok()?)?,
+                };
+                matches!(
+                    self.column_by_id(column)?.ty,
+                    PgType::Text | PgType::Varchar(_) | PgType::Citext | PgType::Json | PgType::Jsonb | PgType::Uuid
+                )
+                .then_some(IndexKey { column, terms: IndexTerms::Trigrams })
+            }
             ("gin", IndexItem::Column { column, .. }) => self.jsonb_key(*column, IndexTerms::Scalars),
             ("btree" | "hash" | "bloom", IndexItem::Column { column, .. }) => self.value_key(*column),
             ("btree" | "hash" | "bloom", IndexItem::Expression(stored)) => {
@@ -51,6 +64,9 @@ impl TableDef {
     }
 
     fn value_key(&self, column: ColumnId) -> Option<IndexKey> {
+        if self.column_by_id(column)?.ty == PgType::Citext {
+            return Some(IndexKey { column, terms: IndexTerms::Caseless });
+        }
         let is_declared = self
             .hypertable
             .as_ref()
@@ -63,6 +79,18 @@ impl TableDef {
 
     fn jsonb_key(&self, column: ColumnId, terms: IndexTerms) -> Option<IndexKey> {
         (self.column_by_id(column)?.ty == PgType::Jsonb).then_some(IndexKey { column, terms })
+    }
+}
+
+/// The column of `lower(column::text)` and the like.
+fn column_in_some_case(stored: &Stored, expr: &Expr) -> Option<ColumnId> {
+    match &expr.kind {
+        ExprKind::Parameter(at) => Some(stored.columns().get(*at)?.id),
+        ExprKind::Cast(value, _) => column_in_some_case(stored, value),
+        ExprKind::Call(call) if matches!(call.function.implementation, "lower" | "upper") => {
+            column_in_some_case(stored, call.args.first()?)
+        }
+        _ => None,
     }
 }
 

@@ -6,6 +6,7 @@
 //! trailing zeros (`1.50` and `1.5` are the same value, `-12`, `0`), so that its scale does not matter. A literal must
 //! be cast to the column's type before it is hashed: `1` as an integer and `1` as a decimal have different bytes.
 //! An interval is hashed as its length in microseconds, with months of 30 days, modulo 2^64.
+//! Callers [fold](types::PgType::folding) the values first.
 //!
 //! Part of the stored format: what is written here may be extended to new types, never changed.
 

@@ -41,6 +41,8 @@ pub struct Settings {
     pub is_replica: bool,
     /// `seriatim.decimal_extract`.
     pub decimal_extract: bool,
+    /// Those of `pg_trgm`, for `%`, `<%` and `<<%`.
+    pub similarity_thresholds: [f64; 3],
     pub shortcuts: Shortcuts,
     /// `seriatim.shuffle`: whether data nodes may send each other rows of a join.
     pub shuffle: Shuffling,
@@ -73,6 +75,7 @@ impl Default for Settings {
             row_security: true,
             is_replica: false,
             decimal_extract: false,
+            similarity_thresholds: proto::data_node::SIMILARITY_THRESHOLDS,
             shortcuts: Shortcuts::default(),
             shuffle: Shuffling::default(),
             aggregates: AggregateUse::default(),

@@ -230,9 +230,9 @@ impl KeyDef {
         self.columns.contains(&column) || self.computed.as_ref().is_some_and(|key| key.reads.contains(&column))
     }
 
-    /// What one that is computed was asked to be.
+    /// What one with an expression or a condition was asked to be.
     pub fn index(&self) -> Option<IndexDef> {
-        let ComputedKey { items, condition, .. } = self.computed.clone()?;
+        let ComputedKey { items, condition, .. } = self.computed.clone().filter(|_| !self.is_over_columns())?;
         Some(IndexDef { condition, ..IndexDef::new(self.oid, self.name.clone(), items) })
     }
 }
@@ -406,7 +406,7 @@ impl TableDef {
             let of_key = self.columns.iter_mut().filter(|column| key.columns.contains(&column.id));
             of_key.for_each(|column| column.nullable = false);
         }
-        self.next_column = key.columns.iter().map(|id| ColumnId(id.0 + 1)).fold(self.next_column, Ord::max);
+        self.next_column = key.compared_columns().map(|id| ColumnId(id.0 + 1)).fold(self.next_column, Ord::max);
         self.keys.push(key);
     }
 
@@ -432,7 +432,7 @@ impl TableDef {
 
     /// How the nodes keep this table's chunks: sorted as its compression says, else by series and time, or by the primary key.
     pub fn layout(&self) -> ChunkLayout {
-        let unique = |key: &KeyDef| UniqueKey { name: key.name.clone(), columns: key.columns.clone() };
+        let unique = |key: &KeyDef| UniqueKey { name: key.name.clone(), columns: key.compared_columns().collect() };
         let keys = self.keys.iter().map(unique).collect();
         let Some(hypertable) = &self.hypertable else {
             let primary = self.keys.iter().filter(|key| key.kind == KeyKind::Primary).flat_map(|key| &key.columns);
@@ -468,9 +468,9 @@ impl TableDef {
     /// first unique key beside the time.
     fn series(&self, hypertable: &Hypertable) -> impl Iterator<Item = ColumnId> {
         let space = hypertable.space.as_ref().map(|space| vec![space.column]);
-        let key = self.keys.iter().find(|key| key.computed.is_none());
+        let key = self.keys.iter().find(|key| key.is_over_columns());
         let columns = space.or_else(|| key.map(|key| key.columns.clone())).unwrap_or_default();
         let time = hypertable.time_column;
-        columns.into_iter().filter(move |column| *column != time)
+        columns.into_iter().filter(move |id| *id != time && !self.keys.iter().any(|key| key.has_text_of(self, *id)))
     }
 }

@@ -9,12 +9,14 @@ mod calendar_bounds;
 use arrow::array::ArrayRef;
 use arrow::datatypes::DataType;
 use datafusion::common::ScalarValue;
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::logical_expr::expr::InList;
 use datafusion::logical_expr::{Between, BinaryExpr, Expr, Operator};
 use definitions::placement::slot_of_value;
 use definitions::{ChunkDef, Hypertable, Slices, TableChunks, TableDef};
 use exec::fragment::comparisons::{compared, is_same_kind, scalar};
 use functions::internal::in_set;
+use functions::keys::comparison::CITEXT_KEY;
 use functions::time::uuid_v7;
 use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar, SlotSet, TimeRange, TimeRanges};
 use semantics::continuous::{bucket_of, compared_times, ranges_of};
@@ -29,6 +31,27 @@ const DAY_US: i64 = 86_400_000_000;
 pub fn predicates(table: &TableDef, zone: &str, filters: &[Expr]) -> Vec<ColumnPredicate> {
     let mut found = Vec::new();
     filters.iter().for_each(|filter| collect(table, zone, filter, &mut found));
+    found
+}
+
+/// The lists that `filters` give for `citext` columns, in any case. They can exclude chunks, whose rows are placed by their folded
+/// values, but a scan must not get them.
+pub fn caseless_lists(table: &TableDef, zone: &str, filters: &[Expr]) -> Vec<ColumnPredicate> {
+    let is_caseless = |column: &definitions::ColumnDef| column.ty == PgType::Citext;
+    if !table.columns.iter().any(is_caseless) {
+        return Vec::new();
+    }
+    let bare = |part: Expr| match part {
+        Expr::ScalarFunction(mut call) if call.name() == CITEXT_KEY && call.args[0].try_as_col().is_some() => {
+            Ok(Transformed::yes(call.args.remove(0)))
+        }
+        part => Ok(Transformed::no(part)),
+    };
+    let filters = filters.iter().filter_map(|filter| Some(filter.clone().transform_up(bare).ok()?.data));
+    let mut found = predicates(table, zone, &filters.collect::<Vec<_>>());
+    found.retain(|it| {
+        matches!(it.kind, PredicateKind::OneOf(_)) && table.column_by_id(it.column).is_some_and(is_caseless)
+    });
     found
 }
 
@@ -227,7 +250,7 @@ pub fn surviving_in(
     }
     let Some(hypertable) = &table.hypertable else { return chunks.all() };
     let times = time_bounds(table, hypertable, predicates);
-    let slots = slot_bounds(hypertable, predicates);
+    let slots = slot_bounds(table, hypertable, predicates);
     chunks.matching_in(slices, &times, |chunk| slots.iter().all(|set| set.overlaps(&chunk.slots)))
 }
 
@@ -258,10 +281,15 @@ fn time_bounds(table: &TableDef, hypertable: &Hypertable, predicates: &[ColumnPr
     predicates.iter().filter(|p| p.column == hypertable.time_column).filter_map(bound).collect()
 }
 
-fn slot_bounds(hypertable: &Hypertable, predicates: &[ColumnPredicate]) -> Vec<SlotSet> {
+fn slot_bounds(table: &TableDef, hypertable: &Hypertable, predicates: &[ColumnPredicate]) -> Vec<SlotSet> {
     let Some(space) = &hypertable.space else { return Vec::new() };
+    let folding = table.column_by_id(space.column).and_then(|column| column.ty.folding());
+    let slot = |value: Scalar| match (&value, folding) {
+        (Scalar::Text(text), Some(fold)) => slot_of_value(&Scalar::Text(fold(text))),
+        _ => slot_of_value(&value),
+    };
     let slots = |predicate: &ColumnPredicate| match &predicate.kind {
-        PredicateKind::OneOf(values) => Some(values.iter().map(|value| slot_of_value(&value)).collect()),
+        PredicateKind::OneOf(values) => Some(values.iter().map(slot).collect()),
         PredicateKind::Range { .. } | PredicateKind::Within(_) | PredicateKind::Test(_) | PredicateKind::AnyOf(_) => {
             None
         }

@@ -8,16 +8,18 @@ use crate::fragment::metrics::FragmentMetrics;
 use crate::fragment::narrow::narrow;
 use crate::light::{is_light, only_streams};
 use crate::operators::{coded_batches, has_codes, runnable};
+use crate::pool::fan_in;
+pub use crate::pool::with_pool;
 use crate::shuffle::{Sources, publish, publish_spool};
 use crate::store::ChunkStore;
 use arrow::array::RecordBatch;
 use bytes::Bytes;
 use datafusion::common::Result;
 use datafusion::config::ConfigNonZeroUsize;
-use datafusion::execution::disk_manager::{DiskManager, DiskManagerBuilder, DiskManagerMode};
-use datafusion::execution::memory_pool::{MemoryLimit, MemoryPool};
+use datafusion::execution::TaskContext;
+use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
+use datafusion::execution::memory_pool::MemoryLimit;
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
-use datafusion::execution::{SpillFile, TaskContext, TempFileFactory};
 use datafusion::physical_plan::execute_stream;
 use datafusion::prelude::SessionConfig;
 use definitions::cache::Cache;
@@ -41,6 +43,7 @@ use resources::unread::{Unread, bytes_of};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 use types::{Styles, TimeZone};
 
 /// Answers are cut into batches of at most about this size: large enough to hide what a message costs, small enough for many
@@ -53,10 +56,6 @@ const MERGE_BYTES_MAX: usize = 1 << 20;
 /// A merge must hold several batches, so with little memory they have fewer rows: one for so many bytes of the limit.
 const BYTES_PER_BATCH_ROW: usize = 8 << 10;
 const BATCH_ROWS_MIN: usize = 1024;
-/// Spilled files that one merge reads at a time. It would take all memory there is for buffers, and leave nothing to what is
-/// above it; so there is one for each part of memory of this size.
-const FAN_IN_MAX: usize = 16;
-const FAN_IN_BYTES: usize = 16 << 20;
 /// What an exchange spills is read file by file. DataFusion (apache/datafusion#24883) waits for more of the oldest file even
 /// when the batch that is wanted was written to another one, for ever if nothing more comes. With a file for each batch
 /// there is nothing to wait for.
@@ -95,34 +94,6 @@ pub fn runtime(options: &EngineOptions) -> Arc<RuntimeEnv> {
         built.inspect_err(|error| tracing::error!(%error, "queries cannot spill")).ok()
     });
     Arc::new(runtime.unwrap_or_else(|| build(disabled).expect("a runtime without files has nothing to fail on")))
-}
-
-/// The same spill files with other memory.
-pub fn with_pool(runtime: &RuntimeEnv, memory_pool: Arc<dyn MemoryPool>) -> Arc<RuntimeEnv> {
-    let disk_manager = match memory_pool.memory_limit() {
-        // The width of a merge must suit the memory, and DataFusion asks the disk manager for it.
-        MemoryLimit::Finite(bytes) if runtime.disk_manager.tmp_files_enabled() => {
-            let files = Arc::new(ProcessFiles(Arc::clone(&runtime.disk_manager)));
-            let disk =
-                DiskManagerBuilder::default().with_temp_file_factory(files).with_max_spill_merge_fan_in(fan_in(bytes));
-            Arc::new(disk.build().expect("it makes no directory"))
-        }
-        _ => Arc::clone(&runtime.disk_manager),
-    };
-    Arc::new(RuntimeEnv { memory_pool, disk_manager, ..RuntimeEnv::clone(runtime) })
-}
-
-fn fan_in(memory_bytes: usize) -> usize {
-    (memory_bytes / FAN_IN_BYTES).clamp(2, FAN_IN_MAX)
-}
-
-/// Spill files that count against the limit of the process.
-struct ProcessFiles(Arc<DiskManager>);
-
-impl TempFileFactory for ProcessFiles {
-    fn create_temp_file(&self, description: &str) -> Result<Arc<dyn SpillFile>> {
-        self.0.create_tmp_file(description)
-    }
 }
 
 /// A node's query engine.
@@ -173,7 +144,7 @@ impl Executor {
     ) -> proto::Result<FragmentStream> {
         let started = self.clock.elapsed();
         // Its coordinator finds out when it next asks, and gives it the rules.
-        if request.time_zones != 0 && request.time_zones != TimeZone::digest() {
+        if has_other_zones(request) {
             let text = "this node has other time zone rules than its coordinator";
             return Err(Error::new(SqlState::CONNECTION_FAILURE, text).reaction(Reaction::Retry));
         }
@@ -228,6 +199,16 @@ impl Executor {
         });
         let end = stream::poll_fn(move |_| if kept.is_some() { Poll::Pending } else { Poll::Ready(None) });
         Ok(with_reports(batches, reports).chain(metrics).chain(end).boxed())
+    }
+
+    /// The whole answer at once, if the fragment is a pipeline over few rows. `known` is what [`Executor::decoded`] gave.
+    pub fn answer(&self, request: &FragmentRequest, known: &Decoded) -> Option<FragmentStream> {
+        (!has_other_zones(request)).then_some(())?;
+        let run = || known.in_pipeline(|pipeline| pipeline.run(request, self.store.as_ref(), self.clock.as_ref()));
+        let (rows, metrics) = request.shortcuts.attempt(Shortcut::NodeCache, run)?;
+        METRICS.fragments.add(Duration::from_micros(metrics.elapsed_us));
+        let end = FragmentMessage::Metrics(metrics.encode(), None);
+        Some(stream::iter(rows.map(FragmentMessage::Batch).into_iter().chain([end]).map(Ok)).boxed())
     }
 
     /// A stream of what a fragment publishes here. The work of that fragment happens where the stream is polled.
@@ -289,6 +270,10 @@ impl Executor {
     }
 }
 
+fn has_other_zones(request: &FragmentRequest) -> bool {
+    request.time_zones != 0 && request.time_zones != TimeZone::digest()
+}
+
 /// A fragment that publishes ends in an exchange, which must stay.
 fn narrows(request: &FragmentRequest) -> bool {
     request.parallelism == 1 && request.shuffle.publishes.is_none()
@@ -310,6 +295,7 @@ fn settings_of(request: &FragmentRequest) -> Settings {
         time_zone: request.time_zone.clone(),
         styles: Styles::from_code(request.styles),
         now_us: request.now_us,
+        similarity_thresholds: request.similarity_thresholds,
         parallelism: (request.parallelism as usize).clamp(1, STREAMS_MAX),
         shortcuts: request.shortcuts,
         quota: request.quota.clone(),

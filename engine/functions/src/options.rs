@@ -7,6 +7,7 @@ use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::prelude::SessionConfig;
 use definitions::Settings;
 use proto::Shortcuts;
+use proto::data_node::SIMILARITY_THRESHOLDS;
 use std::sync::{Arc, LazyLock};
 
 extensions_options! {
@@ -20,6 +21,12 @@ extensions_options! {
         pub disabled_shortcuts: u64, default = 0
         /// `DateStyle` and `IntervalStyle`, as `types::Styles` encodes them.
         pub styles: u64, default = 0
+        /// The threshold of `%` between texts.
+        pub similarity: f64, default = SIMILARITY_THRESHOLDS[0]
+        /// That of `<%`.
+        pub word_similarity: f64, default = SIMILARITY_THRESHOLDS[1]
+        /// That of `<<%`.
+        pub strict_word_similarity: f64, default = SIMILARITY_THRESHOLDS[2]
     }
 }
 
@@ -86,6 +93,7 @@ pub fn config(settings: &Settings) -> SessionConfig {
         ours.now_us = settings.now_us.cast_unsigned();
         ours.time_zone.clone_from(&settings.time_zone);
         ours.disabled_shortcuts = settings.shortcuts.disabled;
+        [ours.similarity, ours.word_similarity, ours.strict_word_similarity] = settings.similarity_thresholds;
         ours.styles = u64::from(settings.styles.code());
     }
     if let Some(schema) = settings.search_path.first() {
@@ -98,6 +106,12 @@ pub fn config(settings: &Settings) -> SessionConfig {
 /// The shortcuts that the statement may take.
 pub fn shortcuts(config: &ConfigOptions) -> Shortcuts {
     Shortcuts { disabled: config.extensions.get::<SqlOptions>().map_or(0, |options| options.disabled_shortcuts) }
+}
+
+/// As [`Settings::similarity_thresholds`].
+pub fn similarity_thresholds(config: &ConfigOptions) -> [f64; 3] {
+    let ours = config.extensions.get::<SqlOptions>();
+    ours.map_or(SIMILARITY_THRESHOLDS, |ours| [ours.similarity, ours.word_similarity, ours.strict_word_similarity])
 }
 
 /// The configuration before any session has changed it.

@@ -2,7 +2,8 @@
 
 use crate::scalar::Function;
 use crate::{
-    arrays, bytea, casts, internal, json, keys, network, numbers, raise, ranges, rows, sequences, text, time, upstream,
+    arrays, bytea, casts, internal, json, keys, lsn, network, numbers, raise, ranges, rows, sequences, text, time,
+    upstream,
 };
 use arrow::array::ArrayRef;
 use arrow::datatypes::{DataType, Field};
@@ -23,6 +24,7 @@ pub static SCALARS: LazyLock<Index<ScalarUDF>> = LazyLock::new(|| {
         internal::functions(),
         json::functions(),
         keys::functions(),
+        lsn::functions(),
         network::functions(),
         numbers::functions(),
         ranges::functions(),
@@ -70,7 +72,7 @@ pub fn call(name: &str, args: Vec<Expr>) -> Expr {
 }
 
 /// Calls a registered function from within a kernel.
-pub(crate) fn invoked(
+pub fn invoked(
     name: &str,
     args: Vec<ColumnarValue>,
     number_rows: usize,

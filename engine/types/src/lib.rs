@@ -57,11 +57,11 @@ pub use json::{check_json, json_quoted, normalize_jsonb};
 pub use pg_type::money::{money_text, parse_money};
 pub use pg_type::network::Network;
 pub use pg_type::{
-    AggregateState, CanonicalText, Category, IntervalFields, PG_TYPE, PgType, Polymorphic, TimeLimits, UserType,
-    limited_column,
+    AggregateState, CanonicalText, Category, DomainRef, Extension, IntervalFields, PG_TYPE, PgType, Polymorphic,
+    TimeLimits, UserType, derived_array_oid, element_of_derived, limited_column,
 };
 pub use plain::{parse_bool, parse_bytea, parse_uuid, utf8, uuid_text, write_bytea};
-pub use record::{record_fields, set_record_fields, write_record_binary};
+pub use record::{record_fields, record_text, set_record_fields, write_record_binary};
 pub use session_zone::{Zone, is_finite};
 pub use text::ColumnText;
 pub use zone::{NamedZone, Period, TimeZone, ZoneFiles};

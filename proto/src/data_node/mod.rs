@@ -152,6 +152,9 @@ pub struct ScanChunks {
     pub as_of: Option<CommitSeq>,
 }
 
+/// The defaults of the settings of `pg_trgm`, for its operators `%`, `<%` and `<<%`.
+pub const SIMILARITY_THRESHOLDS: [f64; 3] = [0.3, 0.6, 0.5];
+
 /// The part of a plan one node runs.
 #[derive(Debug, Clone, PartialEq)]
 pub struct FragmentRequest {
@@ -179,6 +182,8 @@ pub struct FragmentRequest {
     pub is_brief: bool,
     /// Text columns of the answer may be dictionary-encoded, whatever the plan's schema says.
     pub takes_dictionaries: bool,
+    /// As [`SIMILARITY_THRESHOLDS`].
+    pub similarity_thresholds: [f64; 3],
     pub shortcuts: Shortcuts,
     pub quota: Option<MemoryQuota>,
 }
@@ -201,6 +206,7 @@ impl FragmentRequest {
             shuffle: Shuffle::default(),
             is_brief: false,
             takes_dictionaries: false,
+            similarity_thresholds: SIMILARITY_THRESHOLDS,
             shortcuts: Shortcuts::default(),
             quota: None,
         }

@@ -88,6 +88,11 @@ pub trait ValueTest: fmt::Debug + Send + Sync {
         None
     }
 
+    /// What an index can look up of a condition on text.
+    fn text(&self) -> Option<&TextCondition> {
+        None
+    }
+
     /// `None` unless the values are keys of series, and the test is a selector of PromQL.
     fn selector(&self) -> Option<SeriesSelector<'_>> {
         None
@@ -115,6 +120,13 @@ impl PartialEq for dyn ValueTest {
     fn eq(&self, other: &Self) -> bool {
         std::ptr::addr_eq(self, other)
     }
+}
+
+/// Apart from case, every qualifying value is one of the `texts`, or contains all pieces of one of the `patterns`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct TextCondition {
+    pub texts: Vec<String>,
+    pub patterns: Vec<Vec<String>>,
 }
 
 /// A condition that every qualifying `jsonb` value meets.

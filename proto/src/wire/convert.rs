@@ -1,6 +1,7 @@
 //! Between the wire's messages and our types.
 
 use super::v1;
+use crate::data_node::SIMILARITY_THRESHOLDS;
 use crate::peer::{EntryId, LogState};
 use crate::{
     ChunkLayout, ChunkStats, ChunkWrite, ClusterId, ColumnId, CommitMode, CommitSeq, Error, FetchRequest,
@@ -268,6 +269,9 @@ pub(super) fn fragment_to(fragment: FragmentRequest) -> v1::FragmentRequest {
         quota: fragment.quota.map(|quota| v1::MemoryQuota { role: quota.role, bytes_max: quota.bytes_max }),
         takes_dictionaries: fragment.takes_dictionaries,
         disabled_shortcuts: fragment.shortcuts.disabled,
+        similarity_thresholds: Some(fragment.similarity_thresholds)
+            .filter(|own| *own != SIMILARITY_THRESHOLDS)
+            .map_or_else(Vec::new, Vec::from),
         publishes: fragment.shuffle.publishes,
         inputs: fragment.shuffle.inputs.into_iter().map(input_to).collect(),
     }
@@ -341,6 +345,7 @@ pub(super) fn fragment_from(fragment: v1::FragmentRequest) -> Result<FragmentReq
             inputs: fragment.inputs.into_iter().map(input_from).collect::<Result<_>>()?,
         },
         shortcuts: crate::Shortcuts { disabled: fragment.disabled_shortcuts },
+        similarity_thresholds: fragment.similarity_thresholds.try_into().unwrap_or(SIMILARITY_THRESHOLDS),
         is_brief: false,
         takes_dictionaries: fragment.takes_dictionaries,
         quota: fragment.quota.map(|quota| MemoryQuota { role: quota.role, bytes_max: quota.bytes_max }),

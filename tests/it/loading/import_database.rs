@@ -115,7 +115,7 @@ async fn a_database_comes_over_with_its_roles_and_once() {
 #[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
 async fn what_cannot_come_is_named_and_tried_again() {
     let sides = Sides::start().await;
-    let source = "CREATE TABLE shapes (id int, at point); INSERT INTO shapes VALUES (1, '(1,2)');
+    let source = "CREATE TABLE shapes (id int, at circle); INSERT INTO shapes VALUES (1, '<(1,2),3>');
         CREATE TABLE taken (n int); INSERT INTO taken VALUES (1);
         CREATE TABLE big (n int, note text); INSERT INTO big SELECT n, repeat('x', 1000) FROM generate_series(1, 20000) n;
         CREATE TABLE guarded (n int); INSERT INTO guarded VALUES (1); ALTER TABLE guarded ENABLE ROW LEVEL SECURITY;

@@ -57,7 +57,7 @@ async fn create(session: &Session, rows_count: i64) {
     insert(session, 0, rows_count).await;
 }
 
-async fn plan_has(session: &Session, query: &str, words: &str) -> bool {
+pub(super) async fn plan_has(session: &Session, query: &str, words: &str) -> bool {
     session.lines(&format!("EXPLAIN ANALYZE {query}")).await.concat().contains(words)
 }
 

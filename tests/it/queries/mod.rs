@@ -2,6 +2,7 @@
 
 pub mod best_first;
 pub mod explain;
+pub mod extensions;
 pub mod indexes;
 pub mod join_order;
 pub mod key_lists;

@@ -104,8 +104,8 @@ impl CatalogState {
     pub(crate) fn check_key(&self, table: &TableDef, key: &KeyDef) -> Result<()> {
         self.check_index_name(table, &key.name)?;
         let is_stored = |id: &_| key.computed.iter().flat_map(|key| &key.stored).any(|(stored, _)| stored == id);
-        let mut named = key.columns.iter().chain(key.computed.iter().flat_map(|key| &key.reads));
-        if named.any(|column| table.column_by_id(*column).is_some() == is_stored(column)) {
+        let mut named = key.compared_columns().chain(key.computed.iter().flat_map(|key| &key.reads).copied());
+        if named.any(|column| table.column_by_id(column).is_some() == is_stored(&column)) {
             return Err(errors::changed_meanwhile(&format!("table \"{}\"", table.name)));
         }
         table.hypertable.as_ref().map_or(Ok(()), |hypertable| check_partitioned(table, key, hypertable))
@@ -114,7 +114,7 @@ impl CatalogState {
     fn add_key(&mut self, id: TableId, key: &KeyDef) -> Result<()> {
         let table = self.existing_table(id)?;
         self.check_key(table, key)?;
-        if key.kind == KeyKind::Primary && table.primary_key().is_some() {
+        if key.kind == KeyKind::Primary && table.primary_columns().is_some() {
             return Err(errors::several_primary_keys(&table.name));
         }
         self.edit_table(id)?.add_key(key.clone());
@@ -137,6 +137,12 @@ impl CatalogState {
 
 /// Equal keys must meet in one chunk to be found equal.
 pub(crate) fn check_partitioned(table: &TableDef, key: &KeyDef, hypertable: &Hypertable) -> Result<()> {
+    if hypertable.declared().any(|dimension| key.has_text_of(table, dimension.column)) {
+        return Err(Error::unsupported(
+            "a unique key of a hypertable that is partitioned by jsonb, an array or an interval",
+        )
+        .hint("Partition by a number or a text."));
+    }
     let mut dimensions = hypertable.declared().map(|dimension| dimension.column);
     let Some(missing) = dimensions.find(|column| !key.columns.contains(column)) else { return Ok(()) };
     let column = table.column_by_id(missing).map_or("?", |column| &column.name);

@@ -182,7 +182,7 @@ impl CatalogState {
             C::CreateFunction(def) => self.create_function(def),
             C::AlterFunction(def) => self.alter_function(def),
             C::DropFunction(oid) => self.drop_function(*oid),
-            _ => self.apply_to_relations(change),
+            _ => self.apply_with_row_type(change),
         }
     }
 
@@ -256,6 +256,11 @@ impl CatalogState {
         let schema = schemas.remove(name).ok_or_else(|| errors::no_schema(name))?;
         let relations = schema.relations.values().copied().collect::<Vec<_>>();
         schemas.insert(to.to_owned(), schema);
+        for (own, extension) in &mut self.edit_database(database)?.extensions {
+            if extension.schema == name && types::Extension::named(own).is_some() {
+                to.clone_into(&mut extension.schema);
+            }
+        }
         let defaults = &mut self.edit_database(database)?.default_grants;
         for grant in defaults.0.keys_with(Tag::Name(name)) {
             defaults.0.remove(&grant);

@@ -103,16 +103,22 @@ impl<'a> Extraction<'a> {
     }
 
     fn check_unchanged(&self, oid: u32) -> Result<()> {
+        let mut supports = self.backup.function(oid).into_iter().flat_map(|def| def.derived_from().routines);
+        supports.try_for_each(|oid| self.check_unchanged(oid))?;
         let used = self.new.oids.get(&oid).and_then(|new| self.target.function(*new));
         let Some((then, now)) = self.backup.function(oid).zip(used) else { return Ok(()) };
-        let is_same = (&then.body, &then.settings, then.is_definer, then.strict)
-            == (&now.body, &now.settings, now.is_definer, now.strict);
+        let mut derived = then.derived.clone();
+        if let Some(derived) = &mut derived {
+            derived.routines_mut().for_each(|oid| *oid = self.new.oid(*oid));
+            derived.states_mut().into_iter().for_each(|ty| self.new.ty(ty));
+        }
+        let is_same = (&then.body, &then.settings, then.is_definer, then.strict, &derived)
+            == (&now.body, &now.settings, now.is_definer, now.strict, &now.derived);
         if is_same { Ok(()) } else { Err(unfit("function", &then.schema, &then.signature(), "another definition")) }
     }
 
     fn need_for_table(&mut self, table: &TableDef) -> Result<()> {
-        let mut named = Dependencies::default();
-        table.columns.iter().for_each(|column| named.note_type(&column.ty));
+        let mut named = Dependencies::of_types(table.columns.iter().map(|column| (&column.ty, column.domain.get())));
         named.routines.extend(table.triggers.iter().map(|trigger| trigger.function));
         if let Some((schema, name)) = table.hypertable.as_ref().and_then(|own| own.integer_now.as_ref()) {
             let functions = self.backup.functions_named(&table.database, schema, name);
@@ -123,6 +129,12 @@ impl<'a> Extraction<'a> {
     }
 
     fn need(&mut self, named: &Dependencies) -> Result<()> {
+        for name in named.extensions.iter().map(|extension| extension.name()) {
+            let note = format!("extension {name} is used but not restored: create it");
+            if !self.target.has_extension(&self.selection.new_database, name) && !self.notes.contains(&note) {
+                self.notes.push(note);
+            }
+        }
         named.types.iter().try_for_each(|oid| self.need_type(*oid))?;
         named.routines.iter().try_for_each(|oid| self.need_function(*oid))?;
         named.named.iter().try_for_each(|id| self.need_relation(*id, &BTreeSet::new()))?;
@@ -134,13 +146,29 @@ impl<'a> Extraction<'a> {
     }
 
     fn need_type(&mut self, oid: u32) -> Result<()> {
-        let Some(then) = self.backup.type_by_oid(oid).filter(|_| !self.is_decided(oid)) else { return Ok(()) };
+        let Some(then) = self.backup.any_type(oid) else { return self.need_domain(oid) };
+        if self.taken.contains(&oid) || self.new.types.contains_key(&oid) {
+            return Ok(());
+        }
+        self.need(&then.uses())?;
         let (schema, name) = (&then.schema, &then.ty.name);
-        let Some(now) = self.target.find_user_type(&self.selection.new_database, schema, name) else {
+        let now = match then.ty.is_of_relation() {
+            true => {
+                self.need_relation(TableId(oid), &BTreeSet::new())?;
+                self.target.any_type(self.new.oid(oid))
+            }
+            false => self.target.find_user_type(&self.selection.new_database, schema, name).cloned(),
+        };
+        let Some(now) = now else {
             self.taken.extend([oid, then.ty.array_oid]);
             self.notes.push(format!("type {schema}.{name} is restored too"));
             return Ok(());
         };
+        let oldest = |ty: &types::UserType| ty.fields.as_ref().map(|fields| ty.fields_min.unwrap_or(fields.len()));
+        let has_same_names = now.ty.attributes().iter().zip(then.ty.attributes()).all(|(now, then)| now.0 == then.0);
+        if !has_same_names || oldest(&now.ty) > oldest(&then.ty) || !now.ty.extends(&self.new.user_type(&then.ty)) {
+            return Err(unfit("type", schema, name, "other fields"));
+        }
         let mut labels = now.ty.labels.iter();
         if now.ty.range != then.ty.range || !then.ty.labels.iter().all(|label| labels.any(|own| own == label)) {
             return Err(unfit("type", schema, name, "other values"));
@@ -155,6 +183,7 @@ impl<'a> Extraction<'a> {
 
     fn need_domain(&mut self, oid: u32) -> Result<()> {
         let Some(then) = self.backup.domains.get(&oid).filter(|_| !self.is_decided(oid)) else { return Ok(()) };
+        self.need(&then.uses())?;
         let (schema, name) = (&then.schema, &then.name);
         let Some(now) = self.target.find_domain(&self.selection.new_database, schema, name) else {
             self.taken.extend(then.checks.iter().map(|check| check.oid).chain([oid]));
@@ -167,14 +196,28 @@ impl<'a> Extraction<'a> {
         if !self.new_type(&then.ty).same_as(&now.ty) {
             return Err(unfit("domain", schema, name, "another base type"));
         }
+        // The restored rows are not checked.
         self.new.oids.insert(oid, now.oid);
+        then.checks.iter().try_for_each(|check| self.need(check.condition.dependencies()))?;
+        let mut held = then.checks.clone();
+        held.iter_mut().try_for_each(|check| self.new.stored(&mut check.condition))?;
+        let was_held = |check: &definitions::CheckDef| {
+            held.iter().any(|own| own.condition == check.condition && (check.is_unvalidated || !own.is_unvalidated))
+        };
+        let base = then.base.map(|base| self.new.oid(base.oid));
+        if (then.nullable && !now.nullable)
+            || now.base.is_some_and(|own| Some(own.oid) != base)
+            || !now.checks.iter().all(was_held)
+        {
+            return Err(unfit("domain", schema, name, "other constraints"));
+        }
         Ok(())
     }
 
     fn need_function(&mut self, oid: u32) -> Result<()> {
         let Some(then) = self.backup.function(oid).filter(|_| !self.is_decided(oid)) else { return Ok(()) };
         let (schema, signature) = (&then.schema, then.signature());
-        let mut named = Dependencies::default();
+        let mut named = then.derived_from();
         then.arguments.iter().for_each(|argument| named.note_type(&argument.ty));
         named.note_type(&then.result());
         self.need(&named)?;
@@ -190,7 +233,7 @@ impl<'a> Extraction<'a> {
         if now.owner != then.owner {
             return Err(unfit("function", schema, &signature, "another owner"));
         }
-        let shape = |def: &FunctionDef| (def.is_trigger, def.is_procedure, def.returns_set);
+        let shape = |def: &FunctionDef| (def.is_trigger, def.kind(), def.returns_set);
         if shape(now) != shape(then) || !self.new_type(&then.result()).same_as(&now.result()) {
             return Err(unfit("function", schema, &signature, "another result"));
         }
@@ -203,7 +246,8 @@ impl<'a> Extraction<'a> {
 
     fn namesake(&self, then: &'a FunctionDef) -> Option<&'a Arc<FunctionDef>> {
         let types = then.arguments.iter().map(|argument| self.new_type(&argument.ty)).collect::<Vec<_>>();
-        let mut named = self.target.functions_named(&self.selection.new_database, &then.schema, &then.name);
+        let mut named =
+            self.target.routines_of_class(then.class(), &self.selection.new_database, &then.schema, &then.name);
         named.find(|now| now.has_types(types.iter()))
     }
 

@@ -1,6 +1,7 @@
 //! The tags of each kind of object.
 
 use crate::indexed::{Tag, Tagged};
+use crate::schema::extensions::tag_of;
 use crate::{
     Action, DefaultGrant, DomainDef, FunctionDef, Grantee, Grants, Job, JobRuns, Role, Schema, SequenceDef, TypeDef,
     ViewDef, expressions,
@@ -37,10 +38,13 @@ impl Tagged for TableDef {
             own.integer_now.iter().for_each(|(schema, name)| add(Tag::Calls(&self.database, schema, name)));
         }
         self.security.policies.iter().flat_map(|policy| &policy.roles).for_each(|role| add(Tag::Role(role)));
+        if self.indexes.iter().any(|index| !index.trigram_items.is_empty()) {
+            add(tag_of(types::Extension::Trigrams));
+        }
         self.triggers.iter().for_each(|trigger| add(Tag::Uses(trigger.function)));
         self.query.iter().for_each(|own| used(own.query.dependencies(), add));
         expressions(self).iter().for_each(|(_, stored)| used(stored.dependencies(), add));
-        typed(self.columns.iter().map(|column| &column.ty), add);
+        used(&Dependencies::of_types(self.columns.iter().map(|column| (&column.ty, column.domain.get()))), add);
     }
 }
 
@@ -62,6 +66,7 @@ impl Tagged for TypeDef {
     fn tags(&self, _: Option<&Self>, add: Add<'_>) {
         placed(&self.database, &self.schema, &self.ty.name, &self.owner, add);
         add(Tag::Oid(self.ty.array_oid));
+        used(&self.uses(), add);
     }
 }
 
@@ -70,7 +75,7 @@ impl Tagged for DomainDef {
         placed(&self.database, &self.schema, &self.name, &self.owner, add);
         self.checks.iter().flat_map(|check| [Tag::Oid(check.oid), Tag::PartName(&check.name)]).for_each(&mut *add);
         self.expressions().for_each(|stored| used(stored.dependencies(), add));
-        typed([&self.ty], add);
+        used(&self.uses(), add);
     }
 }
 
@@ -78,6 +83,7 @@ impl Tagged for FunctionDef {
     fn tags(&self, other: Option<&Self>, add: Add<'_>) {
         placed(&self.database, &self.schema, &self.name, &self.owner, add);
         self.grants.tags(other.map(|other| &other.grants), add);
+        used(&self.derived_from(), add);
         words(&self.body).for_each(|word| add(Tag::Word(word)));
         self.row_types().for_each(|id| add(Tag::Uses(id.0)));
         self.domains().flatten().for_each(|domain| add(Tag::Uses(domain.oid)));
@@ -179,8 +185,10 @@ fn placed(database: &str, schema: &str, name: &str, owner: &str, add: Add<'_>) {
 }
 
 fn used(dependencies: &Dependencies, add: Add<'_>) {
-    let Dependencies { relations, named, primary_keys, types, routines } = dependencies;
+    let Dependencies { relations, named, primary_keys, types, routines, extensions } = dependencies;
     relations.keys().chain(named).chain(primary_keys).for_each(|id| add(Tag::Uses(id.0)));
+    extensions.iter().for_each(|own| add(tag_of(*own)));
+    dependencies.row_types().for_each(|_| add(crate::schema::ROW_TYPE_USERS));
     types.iter().chain(routines).for_each(|oid| add(Tag::Uses(*oid)));
 }
 

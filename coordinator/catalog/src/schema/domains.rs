@@ -1,12 +1,25 @@
-//! Domains: types with constraints. A column that is declared with one has copies of its type, default and
-//! constraints, which stay when the domain is dropped.
+//! Domains: types with constraints. Values have the base type, and whatever is declared with a domain refers to it by its oid.
 
 use super::dependents::Object;
 use crate::{CatalogState, DomainDef, Tag, errors};
 use proto::{Result, SqlState};
 use std::sync::Arc;
 
+/// From this cluster version on, columns and stored trees name their domains instead of copying the constraints.
+pub const NAMED_DOMAINS_VERSION: u32 = 24;
+
 impl CatalogState {
+    pub fn names_domains(&self) -> bool {
+        self.cluster_version() >= NAMED_DOMAINS_VERSION
+    }
+
+    /// The domain, and then those that it is based on, as far as they are not those of an array's elements.
+    pub fn domain_chain(&self, oid: u32) -> impl Iterator<Item = &Arc<DomainDef>> {
+        std::iter::successors(self.domain(oid), move |def| {
+            self.domain(def.base.filter(|base| base.dimensions == 0)?.oid)
+        })
+    }
+
     pub fn domains<'a>(&'a self, database: &'a str) -> impl Iterator<Item = &'a Arc<DomainDef>> {
         self.domains_with(Tag::Database(database))
     }
@@ -26,7 +39,8 @@ impl CatalogState {
             return Err(errors::missing(SqlState::INVALID_SCHEMA_NAME, "schema", &def.schema));
         }
         let namesake = self.find_domain(&def.database, &def.schema, &def.name);
-        let is_taken = namesake.is_some_and(|other| other.oid != def.oid);
+        let is_taken = namesake.is_some_and(|other| other.oid != def.oid)
+            || self.find_extension_type(&def.database, &def.schema, &def.name).is_some();
         if is_taken || self.find_user_type(&def.database, &def.schema, &def.name).is_some() {
             return Err(errors::exists(SqlState::DUPLICATE_OBJECT, "type", &def.name));
         }
@@ -38,8 +52,7 @@ impl CatalogState {
     pub(crate) fn drop_domain(&mut self, oid: u32) -> Result<()> {
         if let Some(domain) = self.domains.get(&oid) {
             let functions = self.declared_with(oid).into_iter().map(|function| function.described).collect();
-            let unused = self.check_unused(Object::Type(oid), &format!("type {}", domain.name), functions);
-            unused.map_err(|error| error.hint("Drop these functions first."))?;
+            self.check_unused(Object::Type(oid), &format!("type {}", domain.name), functions)?;
         }
         let found = self.domains.remove(&oid);
         found.map(drop).ok_or_else(|| errors::changed_meanwhile("the domain"))

@@ -62,6 +62,7 @@ fn renumber_table(table: &mut TableDef, like: &TableDef, new: &dyn Fn(ColumnId) 
         ids.extend(&mut key.columns);
         if let Some(computed) = &mut key.computed {
             ids.extend(computed.reads.iter_mut().chain(computed.stored.iter_mut().map(|(id, _)| id)));
+            ids.extend(&mut computed.folded);
             items.extend(&mut computed.items);
         }
     }

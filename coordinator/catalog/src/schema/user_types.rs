@@ -1,4 +1,4 @@
-//! Enums and user-defined range types. Columns and stored expressions have a copy of their type, which changes with it.
+//! Enums, range types and composite types. Columns and stored expressions have a copy of their type, which changes with it.
 
 use super::dependents::Object;
 use super::expressions::{expressions, expressions_mut};
@@ -23,24 +23,36 @@ impl CatalogState {
         self.types_with(Tag::Place(database, schema, name)).next()
     }
 
-    /// Tables with columns of the type, or of arrays of it.
+    /// The tables and columns whose values are of the type, or have parts that are.
     pub fn tables_with_type(&self, oid: u32) -> Vec<(String, String)> {
         let columns =
             self.tables_with(Tag::Uses(oid)).flat_map(|table| table.columns.iter().map(move |column| (table, column)));
-        let columns = columns.filter(|(_, column)| oid_of(&column.ty) == Some(oid));
+        let columns = columns.filter(|(_, column)| contains(&column.ty, oid));
         columns.map(|(table, column)| (table.name.clone(), column.name.clone())).collect()
     }
 
-    pub(crate) fn create_type(&mut self, def: &TypeDef) -> Result<()> {
+    fn check_place(&self, def: &TypeDef) -> Result<()> {
         self.role(&def.owner)?;
         let schemas = &self.database(&def.database)?.schemas;
         if !schemas.contains_key(&def.schema) {
             return Err(errors::missing(SqlState::INVALID_SCHEMA_NAME, "schema", &def.schema));
         }
         let is_domain = self.find_domain(&def.database, &def.schema, &def.ty.name).is_some();
-        if is_domain || self.find_user_type(&def.database, &def.schema, &def.ty.name).is_some() {
+        let is_relation = def.ty.fields.is_some() && self.relation(&def.database, &def.schema, &def.ty.name).is_some();
+        let is_of_extension = self.find_extension_type(&def.database, &def.schema, &def.ty.name).is_some();
+        if is_domain
+            || is_relation
+            || is_of_extension
+            || self.find_user_type(&def.database, &def.schema, &def.ty.name).is_some()
+        {
             return Err(errors::exists(SqlState::DUPLICATE_OBJECT, "type", &def.ty.name));
         }
+        Ok(())
+    }
+
+    pub(crate) fn create_type(&mut self, def: &TypeDef) -> Result<()> {
+        self.check_place(def)?;
+        def.ty.check_fields()?;
         self.enums.insert(def.ty.oid, Arc::new(def.clone()));
         self.oid_taken(def.ty.oid.max(def.ty.array_oid));
         Ok(())
@@ -49,18 +61,36 @@ impl CatalogState {
     pub(crate) fn alter_type(&mut self, def: &TypeDef) -> Result<()> {
         let before = self.enums.get(&def.ty.oid).cloned().ok_or_else(|| errors::changed_meanwhile("the type"))?;
         let is_renamed = before.ty.name != def.ty.name;
+        if before.schema != def.schema || (is_renamed && def.ty.fields.is_some()) {
+            self.check_place(def)?;
+        }
         if is_renamed && self.find_user_type(&def.database, &def.schema, &def.ty.name).is_some() {
             return Err(errors::exists(SqlState::DUPLICATE_OBJECT, "type", &def.ty.name));
         }
-        self.enums.insert(def.ty.oid, Arc::new(def.clone()));
+        let mut next = self.clone();
+        next.enums.insert(def.ty.oid, Arc::new(def.clone()));
+        next.follow_type(&before, def)?;
+        *self = next;
+        Ok(())
+    }
+
+    /// Updates the copies of a type. Functions get theirs in [`CatalogState::current_function`].
+    pub(super) fn follow_type(&mut self, before: &TypeDef, def: &TypeDef) -> Result<()> {
+        if def.ty.fields.is_some() {
+            self.follow_fields(&before.ty, &def.ty)?;
+        }
         let oid = def.ty.oid;
+        let replace = |ty: &mut PgType| {
+            replace_type(ty, &def.ty);
+            ty.innermost().0.as_user_type().map_or(Ok(()), types::UserType::check_fields)
+        };
         // No label is ever dropped, so one that is gone was renamed.
         let mut pairs = before.ty.labels.iter().zip(&def.ty.labels);
         let renamed = pairs.find(|(old, new)| old != new).filter(|(old, _)| !def.ty.labels.contains(old));
         let renamed = renamed.map(|(from, to)| RenamedLabel { oid, from, to });
         let uses_it = |stored: &Stored| stored.dependencies().types.contains(&oid);
         let has_it = |table: &definitions::TableDef| {
-            table.columns.iter().any(|column| oid_of(&column.ty) == Some(oid))
+            table.columns.iter().any(|column| contains(&column.ty, oid))
                 || expressions(table).iter().any(|(_, stored)| uses_it(stored))
         };
         let follow = |stored: &mut Stored| match uses_it(stored) {
@@ -70,13 +100,17 @@ impl CatalogState {
         let users = Tag::Uses(oid);
         self.tables.try_edit_with(users, |table| {
             if has_it(table) {
-                table.columns.iter_mut().for_each(|column| replace_type(&mut column.ty, &def.ty));
+                table.columns.iter_mut().try_for_each(|column| replace(&mut column.ty))?;
             }
             expressions_mut(table).into_iter().try_for_each(|(_, stored)| follow(stored))
         })?;
         self.domains.try_edit_with(users, |domain| {
-            replace_type(&mut domain.ty, &def.ty);
+            replace(&mut domain.ty)?;
             domain.expressions_mut().try_for_each(follow)
+        })?;
+        self.enums.try_edit_with(users, |outer| {
+            outer.ty.fields.iter_mut().flatten().try_for_each(|(_, ty)| replace(ty))?;
+            outer.ty.check_fields()
         })?;
         let Some(renamed) = renamed else { return Ok(()) };
         self.functions.try_edit_with(users, |function| {
@@ -94,18 +128,12 @@ impl CatalogState {
 
     pub(crate) fn drop_type(&mut self, oid: u32) -> Result<()> {
         let Some(def) = self.enums.get(&oid) else { return Err(errors::changed_meanwhile("the type")) };
-        let columns = self.tables_with_type(oid).into_iter();
-        let columns = columns.map(|(table, column)| format!("column {column} of table {table}"));
-        self.check_unused(Object::Type(oid), &format!("type {}", def.ty.name), columns.collect())?;
+        self.check_unused(Object::Type(oid), &format!("type {}", def.ty.name), Vec::new())?;
         self.enums.remove(&oid);
         Ok(())
     }
 }
 
-fn oid_of(ty: &PgType) -> Option<u32> {
-    match ty {
-        PgType::Enum(own) | PgType::UserRange(own) => Some(own.oid),
-        PgType::Array(element) => oid_of(element),
-        _ => None,
-    }
+fn contains(ty: &PgType, oid: u32) -> bool {
+    tree::Dependencies::of_types([(ty, None)]).types.contains(&oid)
 }

@@ -3,9 +3,8 @@
 use super::identity;
 use super::type_change::{TypeChange, change_types};
 use crate::column::column_domain;
-use crate::column::declaration::{bind_default, bind_values, column, numbered};
+use crate::column::declaration::{bind_values, column, numbered, own_default};
 use crate::constraint::{checks, foreign_keys, keys};
-use crate::definition::of_table;
 use crate::errors::{invalid_table, no_column, syntax_error, undefined_column, wrong_state};
 use crate::lookup::{column_of, skip_or};
 use crate::names::checked_name;
@@ -71,11 +70,12 @@ pub async fn add_column(
             session.change(CatalogChange::AlterColumn { table: table.id, column: id, alteration }).await?;
         }
     }
+    column_domain::validate(session, &with_column, id, with_column.columns[place].domain).await?;
     for wanted in keys::among(&ast.constraints)? {
         let key = keys::resolved(session, &catalog, &with_column, wanted)?;
-        keys::check_rows(session, &with_column, &key).await?;
-        session.change(CatalogChange::AddKey { table: table.id, key }).await?;
+        keys::add(session, &with_column, key).await?;
     }
+    crate::constraint::any_kind::add_deferrable_keys(session, table.id, &ast.constraints).await?;
     for wanted in foreign_keys::among(&ast.constraints) {
         let key = foreign_keys::resolved(session, &with_column, wanted).await?;
         foreign_keys::check_rows(session, &with_column, &key).await?;
@@ -131,6 +131,9 @@ pub async fn rename_column(session: &mut dyn Context, table: &TableDef, old: &st
     // RENAME alone does not name the relation in this error.
     let missing = || undefined_column(format!("column \"{old}\" does not exist"));
     let column = table.column(old).ok_or_else(missing)?.id;
+    if table.default_indexes().iter().any(|(_, columns)| columns.contains(&column)) {
+        crate::constraint::index::store_defaults(session, table.id).await?;
+    }
     session.change(CatalogChange::RenameColumn { table: table.id, column, name: checked_name(new)? }).await
 }
 
@@ -145,7 +148,7 @@ pub async fn change_column(
     let alteration = match operation {
         ColumnChange::SetDefault(value) => {
             check_default(table, column)?;
-            let default = bind_default(session, of_table(table), name, &column.ty, value).await?;
+            let default = own_default(session, table, column, value).await?;
             ColumnAlteration { default: Some(default), ..ColumnAlteration::default() }
         }
         ColumnChange::DropDefault => {
@@ -160,7 +163,7 @@ pub async fn change_column(
                 let text = format!("column \"{name}\" of relation \"{}\" is an identity column", table.name);
                 return Err(syntax_error(text));
             }
-            if table.primary_key().is_some_and(|key| key.columns.contains(&column.id)) {
+            if table.primary_columns().is_some_and(|key| key.contains(&column.id)) {
                 return Err(invalid_table(format!("column \"{name}\" is in a primary key")));
             }
             let partitioning = table.hypertable.as_ref().and_then(|hypertable| hypertable.dimension_kind_of(column.id));

@@ -46,6 +46,13 @@ impl<'a> TypeChange<'a> {
             let definition = Definition::Transform { column: &column.name, ty: &change.ty };
             let using = bind(session, of_table(table), using, definition).await?;
             change.using = (using != change.old_value()? || !assigns(&column.ty, &change.ty)).then_some(using);
+        } else {
+            let value = Expr::new(column.ty.clone(), ExprKind::Parameter(0));
+            let cast =
+                crate::definition::binding(session, |around| binder::with_user_cast(value, &change.ty, around)).await?;
+            if cast.ty != column.ty {
+                change.using = Some(Stored::new(assigned(cast, &change.ty), &[StoredColumn::of(column.id)])?);
+            }
         }
         Ok(change)
     }
@@ -68,10 +75,13 @@ fn assigned(value: Expr, ty: &PgType) -> Expr {
 /// Changes the types of different columns at once: every USING reads the row as it was.
 pub async fn change_types(session: &mut dyn Context, table: &TableDef, changes: Vec<TypeChange<'_>>) -> Result<()> {
     let (catalog, mut domains) = (session.catalog().await, Vec::new());
-    for TypeChange { column, domain, .. } in &changes {
+    for TypeChange { column, domain, using, .. } in &changes {
         catalog.check_column_in_tree(table.id, column.id, "alter")?;
-        if *domain != column_domain::of(&catalog, table, column) {
-            column_domain::remove(session, table, column).await?;
+        // A USING gives new values, which must be checked.
+        if *domain != column_domain::of(&catalog, table, column)
+            || (catalog.names_domains() && (column.domain.is_unrecorded() || using.is_some()))
+        {
+            column_domain::remove(session, table, column, *domain).await?;
             domains.extend(domain.map(|domain| (column.id, domain)));
         }
     }
@@ -128,10 +138,12 @@ async fn change_base_types(
     Ok(())
 }
 
-/// The computed keys that read a column which changes.
+/// The keys that read a column which changes, and are computed before or after that.
 fn computed_keys<'a>(table: &'a TableDef, changes: &[TypeChange<'_>]) -> Vec<&'a KeyDef> {
-    let computed = table.keys.iter().filter(|key| key.computed.is_some());
-    computed.filter(|key| changes.iter().any(|change| key.reads(change.column.id))).collect()
+    let is_affected = |key: &KeyDef, change: &TypeChange<'_>| {
+        key.reads(change.column.id) && (key.computed.is_some() || change.ty.key_column().is_some())
+    };
+    table.keys.iter().filter(|key| changes.iter().any(|change| is_affected(key, change))).collect()
 }
 
 /// Adapts the rest of a definition to the new types. `table` is as it was before them.
@@ -140,7 +152,10 @@ async fn follow_types(session: &mut dyn Context, table: &TableDef, changes: &[Ty
     let changed = catalog.table_by_id(table.id).ok_or_else(|| Error::internal("the table was there"))?;
     convert_expressions(session, changed, changes).await?;
     for key in computed_keys(table, changes) {
-        let Some(mut index) = key.index() else { continue };
+        let Some(mut index) = key.index() else {
+            keys::add(session, changed, KeyDef { computed: None, ..key.clone() }).await?;
+            continue;
+        };
         for stored in
             index.items.iter_mut().filter_map(|it| it.expression_mut()).chain(&mut index.condition).collect::<Vec<_>>()
         {
@@ -224,7 +239,23 @@ async fn rebound(
     let (catalog, path) = (session.catalog().await, session.search_path());
     let text = text_to_rebind(&catalog, &path, stored, table, matches!(definition, Definition::TriggerCondition));
     let bound = bind(session, of_table(table), &syntax::stored_expression(&text)?, definition).await;
-    bound.map_err(|error| Error { location: None, ..error })
+    let bound = bound.map_err(|error| Error { location: None, ..error })?;
+    // Unlike a built-in function, a built-in operator is never printed with its schema.
+    let mut new = bound
+        .dependencies()
+        .routines
+        .difference(&stored.dependencies().routines)
+        .filter_map(|oid| catalog.function(*oid));
+    if let Some(own) = new.find(|own| !own.is_callable() && !catalog.trusts(&table.owner, &own.owner)) {
+        let text = format!(
+            "an expression of table \"{}\" would use the {} of role {}",
+            table.name,
+            own.described(),
+            own.owner
+        );
+        return Err(crate::errors::no_privilege(text).hint("Take the operator's schema out of the search path."));
+    }
+    Ok(bound)
 }
 
 /// # Errors

@@ -43,14 +43,42 @@ pub async fn add_constraint(
         }
         return exclusion::add(session, table.id, constraint, written).await;
     }
-    let wanted = keys::of_constraint(constraint)?.ok_or_else(|| Error::internal("a column's constraint on a table"))?;
-    if wanted.kind == KeyKind::Primary && table.primary_key().is_some() {
+    if let ConstrType::Key { is_primary: true, .. } | ConstrType::KeyUsingIndex { is_primary: true, .. } =
+        constraint.kind
+        && table.primary_columns().is_some()
+    {
         return Err(errors::several_primary_keys(&table.name));
     }
+    if let ConstrType::KeyUsingIndex { is_primary, index } = &constraint.kind {
+        let kind = if *is_primary { KeyKind::Primary } else { KeyKind::Unique };
+        let key = keys::take_index(session, table, constraint, &index.folded(), kind).await?;
+        return match constraint.attributes.may_be_deferred() {
+            true => exclusion::add_key(session, table, key, constraint).await,
+            false => session.change(CatalogChange::AddKey { table: table.id, key }).await,
+        };
+    }
+    let wanted = keys::of_constraint(constraint)?.ok_or_else(|| Error::internal("a column's constraint on a table"))?;
     let catalog = session.catalog().await;
     let key = keys::resolved(session, &catalog, table, wanted)?;
-    keys::check_rows(session, table, &key).await?;
-    session.change(CatalogChange::AddKey { table: table.id, key }).await
+    if keys::is_deferrable(constraint) {
+        return exclusion::add_key(session, table, key, constraint).await;
+    }
+    keys::add(session, table, key).await
+}
+
+/// The keys that [`keys::among`] leaves out.
+pub async fn add_deferrable_keys(
+    session: &mut dyn Context,
+    table: proto::TableId,
+    all: &[ast::Constraint],
+) -> Result<()> {
+    for constraint in all {
+        if keys::is_deferrable(constraint) {
+            let table = crate::lookup::current(session, table).await?;
+            Box::pin(add_constraint(session, &table, constraint, false)).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Checks the rows that the table has.

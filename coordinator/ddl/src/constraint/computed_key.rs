@@ -58,32 +58,26 @@ async fn key_of(session: &mut dyn Context, table: &TableDef, index: IndexDef) ->
     if items.len() > COLUMNS_MAX {
         return Err(keys::too_many_columns());
     }
-    let mut key = ComputedKey {
-        items,
-        condition,
-        inlined: Vec::new(),
-        former_reading: None,
-        has_simple_case: false,
-        reads: Vec::new(),
-        stored: Vec::new(),
-    };
+    let mut key = ComputedKey { items, condition, ..ComputedKey::default() };
     let expressions = key.expressions().map(|stored| (stored, "index expression"));
     let parts = expressions.chain(key.condition.iter().map(|stored| (stored, "index predicate"))).collect::<Vec<_>>();
     let types = parts.iter().map(|(stored, place)| checked_type(stored, place)).collect::<Result<Vec<_>>>()?;
     let mut bodies = Vec::new();
-    if parts.iter().any(|(stored, _)| !stored.dependencies().routines.is_empty()) {
+    if parts.iter().any(|(stored, _)| stored.expr().is_ok_and(Expr::needs_inlining)) {
         let inline =
             |environment: &Environment| parts.iter().map(|(stored, _)| inlined(table, stored, environment)).collect();
         bodies = binding(session, inline).await?;
     }
     let ids = table.columns.iter().map(|column| column.id);
     key.reads = ids.filter(|id| parts.iter().any(|(stored, _)| stored.reads(*id))).collect();
+    let catalog = session.catalog().await;
+    types.iter().try_for_each(|ty| keys::check_key_type(&catalog, ty))?;
+    let types = types.into_iter().map(|ty| ty.key_column().unwrap_or(ty));
     key.stored = (table.next_column.0..).map(ColumnId).zip(types).collect();
     key.inlined = bodies;
     key.has_simple_case = key.has_former_case() && session.catalog().await.cluster_version() >= SIMPLE_CASE_VERSION;
     KeyPlan::new(table, &key)?;
     for (_, ty) in &key.stored {
-        keys::check_type(ty)?;
         // Its values would be stored otherwise once it has further labels.
         if matches!(ty, PgType::Enum(_)) {
             return Err(Error::unsupported("a unique key over an expression of an enum")
@@ -95,14 +89,14 @@ async fn key_of(session: &mut dyn Context, table: &TableDef, index: IndexDef) ->
         match item {
             IndexItem::Column { column, .. } if columns.contains(column) => {}
             IndexItem::Column { column, .. } => {
-                table.column_by_id(*column).map_or(Ok(()), |column| keys::check_type(&column.ty))?;
+                table.column_by_id(*column).map_or(Ok(()), |column| keys::check_key_type(&catalog, &column.ty))?;
                 columns.push(*column);
             }
             IndexItem::Expression(_) => columns.extend(stored.next()),
         }
     }
     columns.extend(stored);
-    Ok(KeyDef { oid, name, kind: KeyKind::Index, columns, computed: Some(key) })
+    Ok(KeyDef { oid, name, kind: KeyKind::Index, columns, computed: Some(key) }.with_folding(table))
 }
 
 /// `LIKE … INCLUDING INDEXES`. `copy_of` gives the new table's column for one of the source.

@@ -9,6 +9,7 @@ use crate::definition::{bind, of_table};
 use crate::errors::{no_relation, undefined_object};
 use crate::lookup::{owned, skip_or, table_with};
 use crate::names::{checked_name, default_name, is_taken, name_of};
+use crate::user_types::extension::EXTENSIONS_VERSION;
 use binder::Definition;
 use catalog::CatalogChange;
 use definitions::{IndexDef, IndexItem, KeyKind, TableDef};
@@ -17,6 +18,7 @@ use service::Notice;
 use std::sync::Arc;
 use syntax::ast::{Expr, IndexStmt, Location, SortBy, SortByDir};
 use tree::{ExprKind, Stored};
+use types::PgType;
 
 pub async fn create(session: &mut dyn Context, create: &IndexStmt) -> Result<&'static str> {
     session.check_writable("CREATE INDEX")?;
@@ -52,12 +54,16 @@ pub async fn create(session: &mut dyn Context, create: &IndexStmt) -> Result<&'s
         return Ok("CREATE INDEX");
     }
     let method = create.method.as_ref().map_or_else(|| "btree".to_owned(), |using| using.value.to_lowercase());
-    let index = IndexDef { method, condition, ..IndexDef::new(session.new_oid(), checked_name(name)?, items) };
+    let mut trigram_items = trigram_items(create, &method, &table, &items)?;
+    // The previous release ignores operator classes.
+    trigram_items.retain(|_| catalog.cluster_version() >= EXTENSIONS_VERSION);
+    let index =
+        IndexDef { method, condition, trigram_items, ..IndexDef::new(session.new_oid(), checked_name(name)?, items) };
     if !create.unique {
         let notice = (!table.serves(&index)).then(|| format!("queries will not use index \"{}\"", index.name));
         session.change(CatalogChange::AddIndex { table: table.id, index }).await?;
         if let Some(notice) = notice {
-            let detail = "Indexes serve columns of integers, floats, times, uuid and text, (column ->> 'name') of jsonb, and GIN over jsonb.";
+            let detail = "Indexes serve columns of integers, floats, times, uuid and text, (column ->> 'name') of jsonb, GIN over jsonb, and trigrams of a text column.";
             session.notice(Notice::notice(notice).detail(detail));
         }
     } else if computed_key::is_needed_for(&index) {
@@ -67,10 +73,34 @@ pub async fn create(session: &mut dyn Context, create: &IndexStmt) -> Result<&'s
         let wanted =
             keys::Wanted { name: Some(index.name), kind: KeyKind::Index, columns, location: Location::default() };
         let key = keys::resolved(session, &catalog, &table, wanted)?;
-        keys::check_rows(session, &table, &key).await?;
-        session.change(CatalogChange::AddKey { table: table.id, key }).await?;
+        keys::add(session, &table, key).await?;
     }
     Ok("CREATE INDEX")
+}
+
+/// The positions of the items with an operator class of `pg_trgm`. Other classes change nothing.
+fn trigram_items(create: &IndexStmt, method: &str, table: &TableDef, items: &[IndexItem]) -> Result<Vec<usize>> {
+    let mut found = Vec::new();
+    for (at, class) in create.classes.iter().enumerate() {
+        let Some(class) = class.as_ref().map(|it| it.last().folded()).filter(|it| it.ends_with("_trgm_ops")) else {
+            continue;
+        };
+        if !matches!((method, class.as_str()), ("gin", "gin_trgm_ops") | ("gist", "gist_trgm_ops")) {
+            return Err(undefined_object(format!(
+                "operator class \"{class}\" does not exist for access method \"{method}\""
+            )));
+        }
+        let ty = match &items[at] {
+            IndexItem::Column { column, .. } => table.column_by_id(*column).map(|column| &column.ty),
+            IndexItem::Expression(stored) => stored.expr().ok().map(|expr| &expr.ty),
+        };
+        if let Some(ty) = ty.filter(|ty| !matches!(ty, PgType::Text | PgType::Varchar(_) | PgType::Citext)) {
+            let message = format!("operator class \"{class}\" does not accept data type {}", ty.without_modifiers());
+            return Err(Error::new(SqlState::DATATYPE_MISMATCH, message));
+        }
+        found.push(at);
+    }
+    Ok(found)
 }
 
 fn check_unique(create: &IndexStmt) -> Result<()> {
@@ -131,9 +161,27 @@ pub fn item(value: Stored, given: &SortBy) -> IndexItem {
 /// Before a statement changes an index of a hypertable, the indexes that it implies become ordinary ones.
 pub async fn store_defaults_beside(session: &mut dyn Context, name: &Name) -> Result<()> {
     let catalog = session.catalog().await;
-    let implies = |table: &&Arc<TableDef>| table.hypertable.as_ref().is_some_and(|own| own.default_indexes);
-    let Some(table) = table_with(session, &catalog, name).filter(implies) else { return Ok(()) };
+    let Some(table) = table_with(session, &catalog, name) else { return Ok(()) };
     session.check_owner_of("index", &name.1, &table.owner).await?;
+    store_defaults(session, table.id).await
+}
+
+/// Gives the indexes that a new hypertable implies other names if theirs are taken, as by those of a table that was renamed.
+///
+/// # Errors
+/// Those of changing the catalog.
+pub async fn name_default_indexes(session: &mut dyn Context, table: proto::TableId) -> Result<()> {
+    let catalog = session.catalog().await;
+    let clashes =
+        |table: &Arc<TableDef>| table.default_indexes().iter().any(|(name, _)| is_taken(&catalog, table, name));
+    if catalog.table_by_id(table).is_some_and(clashes) { store_defaults(session, table).await } else { Ok(()) }
+}
+
+/// The names of implied indexes follow those of the table and its columns, so this also comes before these are renamed.
+pub async fn store_defaults(session: &mut dyn Context, table: proto::TableId) -> Result<()> {
+    let catalog = session.catalog().await;
+    let implies = |table: &&Arc<TableDef>| table.hypertable.as_ref().is_some_and(|own| own.default_indexes);
+    let Some(table) = catalog.table_by_id(table).filter(implies) else { return Ok(()) };
     for (name, ids) in table.default_indexes() {
         let items = ids.iter().map(|id| {
             let descending = Some(id) == ids.last();

@@ -1,11 +1,11 @@
 //! PRIMARY KEY, UNIQUE and unique indexes out of `CREATE TABLE`, `ALTER TABLE` and `CREATE UNIQUE INDEX`: which columns,
 //! and the name PostgreSQL would give where the statement gives none. Keys are checked where rows are staged.
 
-use crate::errors::{not_allowed, undefined_column, undefined_object};
+use crate::errors::{constraint_exists, not_allowed, undefined_column, undefined_object, wrong_object, wrong_state};
 use crate::names::{checked_name, free_name};
 use crate::{Context, validation};
 use binder::Violation;
-use catalog::{CatalogChange, CatalogState, errors};
+use catalog::{CatalogChange, CatalogState, ColumnAlteration, errors};
 use cluster::locks::Mode;
 use definitions::{KeyDef, KeyKind, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
@@ -17,6 +17,9 @@ use types::range::RangeType;
 /// PostgreSQL's limit on the columns of an index.
 pub const COLUMNS_MAX: usize = 32;
 
+/// The first cluster version that has deferrable keys, and keys that store texts in the place of their values.
+pub const KEYS_VERSION: u32 = 24;
+
 /// A key as a statement asks for it.
 pub struct Wanted {
     pub name: Option<String>,
@@ -25,10 +28,21 @@ pub struct Wanted {
     pub location: Location,
 }
 
+/// Whether it is a key that the session enforces, as it does an exclusion constraint.
+pub fn is_deferrable(constraint: &Constraint) -> bool {
+    matches!(constraint.kind, ConstrType::Key { .. }) && constraint.attributes.may_be_deferred()
+}
+
+/// Those that are not deferrable.
+///
 /// # Errors
 /// As [`of_constraint`].
 pub fn among(constraints: &[Constraint]) -> Result<Vec<Wanted>> {
-    constraints.iter().filter_map(|constraint| of_constraint(constraint).transpose()).collect()
+    constraints
+        .iter()
+        .filter(|own| !is_deferrable(own))
+        .filter_map(|constraint| of_constraint(constraint).transpose())
+        .collect()
 }
 
 /// Those of another table that are over columns, without their names.
@@ -40,22 +54,18 @@ pub fn of_other(table: &TableDef) -> Vec<Wanted> {
         columns: key.columns.iter().filter_map(name).collect(),
         location: Location::default(),
     };
-    table.keys.iter().filter(|key| key.computed.is_none()).map(wanted).collect()
+    table.keys.iter().filter(|key| key.is_over_columns()).map(wanted).collect()
 }
 
 /// `None`: another kind of constraint.
 ///
 /// # Errors
-/// `0A000` for DEFERRABLE and NULLS NOT DISTINCT.
+/// `0A000` for NULLS NOT DISTINCT.
 pub fn of_constraint(constraint: &Constraint) -> Result<Option<Wanted>> {
     let ConstrType::Key { is_primary, columns, nulls_distinct } = &constraint.kind else { return Ok(None) };
     if !nulls_distinct {
         return Err(Error::unsupported("UNIQUE NULLS NOT DISTINCT")
             .hint("Create a unique index on coalesce(column, value), with a value that does not occur."));
-    }
-    if constraint.attributes.may_be_deferred() {
-        return Err(Error::unsupported("a DEFERRABLE key")
-            .hint("Leave the clause out. An UPDATE checks its keys after it has removed all old rows."));
     }
     Ok(Some(Wanted {
         name: constraint.name.as_ref().map(Ident::folded),
@@ -89,7 +99,7 @@ pub fn of_table(
         }
     }
     for key in distinct {
-        let key = resolved(session, catalog, table, key)?;
+        let key = resolved(session, catalog, table, key)?.with_folding(table);
         table.add_key(key);
     }
     Ok(())
@@ -98,7 +108,7 @@ pub fn of_table(
 /// # Errors
 /// A column that is not there or named twice, a type without an order, a name that is taken.
 pub fn resolved(session: &dyn Context, catalog: &CatalogState, table: &TableDef, wanted: Wanted) -> Result<KeyDef> {
-    let columns = columns(table, &wanted)?;
+    let columns = columns(catalog, table, &wanted)?;
     let taken = |name: &str| {
         name == table.name
             || table.key(name).is_some()
@@ -116,6 +126,80 @@ pub fn resolved(session: &dyn Context, catalog: &CatalogState, table: &TableDef,
         }
     };
     Ok(KeyDef { oid: session.new_oid(), name, kind: wanted.kind, columns, computed: None })
+}
+
+/// Adds a key over columns to a table that may have rows.
+///
+/// # Errors
+/// As [`check_rows`].
+pub async fn add(session: &mut dyn Context, table: &TableDef, key: KeyDef) -> Result<()> {
+    check_rows(session, table, &key).await?;
+    let table = crate::lookup::current(session, table.id).await?;
+    let catalog = session.catalog().await;
+    key.columns
+        .iter()
+        .filter_map(|id| table.column_by_id(*id))
+        .try_for_each(|own| check_key_type(&catalog, &own.ty))?;
+    match key.with_folding(&table) {
+        key if key.computed.is_some() => super::computed_key::store(session, &table, key).await,
+        key => session.change(CatalogChange::AddKey { table: table.id, key }).await,
+    }
+}
+
+/// `USING INDEX`: removes a unique index, and returns it as the key of the constraint.
+pub async fn take_index(
+    session: &mut dyn Context,
+    table: &TableDef,
+    constraint: &Constraint,
+    index: &str,
+    kind: KeyKind,
+) -> Result<KeyDef> {
+    if table.is_partitioned() {
+        return Err(not_allowed("ALTER TABLE / ADD CONSTRAINT USING INDEX is not supported on partitioned tables")
+            .hint("Drop the index, and list the columns in the constraint."));
+    }
+    let key = match table.key(index) {
+        _ if table.constraint(index).is_some_and(definitions::Constraint::has_index) => {
+            return Err(wrong_state(format!("index \"{index}\" is already associated with a constraint")));
+        }
+        Some(key) if key.is_over_columns() => key,
+        Some(_) => return Err(wrong_object(format!("index \"{index}\" is partial or contains expressions"))),
+        None if table.indexes.iter().any(|own| own.name == index) => {
+            return Err(wrong_object(format!("\"{index}\" is not a unique index")));
+        }
+        None if session.catalog().await.has_key(&table.database, &table.schema, index) => {
+            return Err(wrong_state(format!("index \"{index}\" does not belong to table \"{}\"", table.name)));
+        }
+        None => return Err(undefined_object(format!("index \"{index}\" does not exist"))),
+    };
+    let name = checked_name(constraint.name.as_ref().map_or_else(|| index.to_owned(), Ident::folded))?;
+    if table.constraint(&name).is_some_and(|other| !other.has_index()) {
+        return Err(constraint_exists(&name, &table.name));
+    }
+    if name != index {
+        let text = format!("ALTER TABLE / ADD CONSTRAINT USING INDEX will rename index \"{index}\" to \"{name}\"");
+        session.notice(service::Notice::notice(text));
+    }
+    session.exclude_writers(table, Mode::ShareRowExclusive).await?;
+    if constraint.attributes.may_be_deferred() {
+        super::foreign_keys::dropping_key(session, table, key, &format!("index {index}"), false).await?;
+    }
+    let key = KeyDef { name, kind, ..key.clone() };
+    require_values(session, table, &key).await?;
+    session.change(CatalogChange::DropKey { table: table.id, key: index.to_owned() }).await?;
+    Ok(key)
+}
+
+/// Makes the columns of a primary key NOT NULL. Writers are locked out.
+pub async fn require_values(session: &mut dyn Context, table: &TableDef, key: &KeyDef) -> Result<()> {
+    for column in &table.columns {
+        if key.kind == KeyKind::Primary && column.nullable && key.columns.contains(&column.id) {
+            validation::not_null(session, table, column).await?;
+            let alteration = ColumnAlteration { nullable: Some(false), ..ColumnAlteration::default() };
+            session.change(CatalogChange::AlterColumn { table: table.id, column: column.id, alteration }).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Whether the rows that are there keep a new key. Writers are kept out from now on.
@@ -178,7 +262,7 @@ pub fn check_uncompressed(table: &TableDef) -> Result<()> {
     Ok(())
 }
 
-fn columns(table: &TableDef, wanted: &Wanted) -> Result<Vec<ColumnId>> {
+fn columns(catalog: &CatalogState, table: &TableDef, wanted: &Wanted) -> Result<Vec<ColumnId>> {
     let mut columns: Vec<ColumnId> = Vec::with_capacity(wanted.columns.len());
     for name in &wanted.columns {
         let column = table.column(name).ok_or_else(|| {
@@ -188,7 +272,7 @@ fn columns(table: &TableDef, wanted: &Wanted) -> Result<Vec<ColumnId>> {
             };
             wanted.location.mark(undefined_column(text))
         })?;
-        check_type(&column.ty)?;
+        check_key_type(catalog, &column.ty)?;
         if columns.contains(&column.id) && wanted.kind != KeyKind::Index {
             let of = if wanted.kind == KeyKind::Primary { "primary key" } else { "unique" };
             let text = format!("column \"{name}\" appears twice in {of} constraint");
@@ -209,17 +293,32 @@ pub fn too_many_columns() -> Error {
 }
 
 /// # Errors
+/// For a type that no unique key can have.
+pub fn check_key_type(catalog: &CatalogState, ty: &PgType) -> Result<()> {
+    if !ty.has_key_text() {
+        return check_type(ty);
+    }
+    catalog.check_version(KEYS_VERSION, &format!("a key over type {ty}"))?;
+    match ty.innermost().0 {
+        element if element.has_key_text() => Ok(()),
+        // The stored texts would not follow a change of the type.
+        element if element.as_user_type().is_some() && element.as_range().is_none() => check_type(ty),
+        element => check_type(element),
+    }
+}
+
+/// # Errors
 /// For a type whose values the nodes cannot compare.
 pub fn check_type(ty: &PgType) -> Result<()> {
     match ty.unlimited() {
-        PgType::Json => Err(undefined_object(format!(
+        PgType::Json | PgType::Point => Err(undefined_object(format!(
             "data type {ty} has no default operator class for access method \"btree\""
         ))
         .hint(
             "You must specify an operator class for the index or define a default operator class for the data type.",
         )),
-        _ if matches!(ty, PgType::Jsonb | PgType::Array(_) | PgType::Interval)
-            || ty.as_range() == Some(RangeType::Numeric) =>
+        _ if matches!(ty, PgType::Jsonb | PgType::Array(_) | PgType::Interval | PgType::Row(_))
+            || ty.ranges() == Some(RangeType::Numeric) =>
         {
             Err(Error::unsupported(format!("a key over type {ty}"))
                 .hint("Create a unique index on an expression that gives a text or a number."))

@@ -6,10 +6,9 @@ use super::piece::Piece;
 use super::spread::{inherit, spread};
 use crate::caller::Name;
 use crate::column::column_domain::copied_checks;
-use crate::column::declaration::bind_default;
+use crate::column::declaration::own_default;
 use crate::constraint::any_kind::{add_constraint, renamed_part};
 use crate::constraint::{checks, foreign_keys, keys};
-use crate::definition::of_table;
 use crate::errors::{no_relation, undefined_column, wrong_object, wrong_state};
 use crate::lookup::{current, locked, owned};
 use crate::{Context, validation};
@@ -80,7 +79,7 @@ async fn set_options(
         match &constraint.kind {
             ConstrType::NotNull => table.columns[at].nullable = false,
             ConstrType::Default(value) if table.columns[at].source == ColumnSource::Given => {
-                let default = bind_default(session, of_table(table), name, &table.columns[at].ty, value).await?;
+                let default = own_default(session, table, &table.columns[at], value).await?;
                 table.columns[at].default = default;
             }
             ConstrType::Null | ConstrType::Check(_) | ConstrType::Key { .. } | ConstrType::Foreign(_) => {}
@@ -99,9 +98,10 @@ async fn set_options(
 async fn add_keys(session: &mut dyn Context, table: TableId, written: &[Constraint]) -> Result<()> {
     for wanted in keys::among(written)? {
         let (def, catalog) = (current(session, table).await?, session.catalog().await);
-        let key = keys::resolved(session, &catalog, &def, wanted)?;
+        let key = keys::resolved(session, &catalog, &def, wanted)?.with_folding(&def);
         session.change(CatalogChange::AddKey { table, key }).await?;
     }
+    crate::constraint::any_kind::add_deferrable_keys(session, table, written).await?;
     for wanted in foreign_keys::among(written) {
         let def = current(session, table).await?;
         let key = foreign_keys::resolved(session, &def, wanted).await?;
@@ -196,9 +196,9 @@ fn check_columns(parent: &TableDef, table: &TableDef) -> Result<()> {
             parent.name
         ));
     }
-    parent.columns.iter().try_for_each(|ColumnDef { name, ty, nullable, .. }| match table.column(name) {
+    parent.columns.iter().try_for_each(|ColumnDef { name, ty, nullable, domain, .. }| match table.column(name) {
         None => mismatch(format!("child table is missing column \"{name}\"")),
-        Some(own) if own.ty != *ty => {
+        Some(own) if own.ty != *ty || own.domain.get() != domain.get() => {
             mismatch(format!("child table \"{child}\" has different type for column \"{name}\""))
         }
         Some(own) if own.nullable && !nullable => {

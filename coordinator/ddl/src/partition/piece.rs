@@ -100,7 +100,7 @@ impl Piece {
     /// Whether a partition's `own` piece says the same, and can become its copy.
     pub fn matches(&self, own: &Piece) -> bool {
         match (self, own) {
-            (Piece::Key(key), Piece::Key(own)) => match (&key.computed, &own.computed) {
+            (Piece::Key(key), Piece::Key(own)) => match (key.index(), own.index()) {
                 (Some(key), Some(own)) => key.items == own.items && key.condition == own.condition,
                 _ => key.columns == own.columns && (key.kind == KeyKind::Index || key.kind == own.kind),
             },
@@ -122,7 +122,7 @@ impl Piece {
             })
         };
         let name = match self {
-            Piece::Key(KeyDef { computed: Some(key), .. }) => default_name(catalog, table, &key.items),
+            Piece::Key(key) if let Some(index) = key.index() => default_name(catalog, table, &index.items),
             Piece::Key(key) if key.kind == KeyKind::Primary => free(&[], "pkey"),
             Piece::Key(key) => free(&key.columns, if key.kind == KeyKind::Unique { "key" } else { "idx" }),
             Piece::Index(own) => default_name(catalog, table, &own.items),

@@ -1,4 +1,7 @@
-//! The types that users define: enums, ranges and domains.
+//! The types that users define: enums, ranges, composite types and domains.
 
+pub mod alter_domain;
+pub mod composite;
 pub mod domain;
+pub mod extension;
 pub mod user_type;

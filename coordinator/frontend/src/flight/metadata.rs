@@ -64,6 +64,11 @@ pub(super) async fn tables(
     tables.into_iter().map(entry).collect()
 }
 
+/// The base type of each domain, under the domain's oid and under that of its array type.
+const BASE_TYPES: &str = "SELECT pg_catalog.unnest(ARRAY[d.oid, d.typarray])::text, b.oid::text, \
+    pg_catalog.format_type(b.oid, d.typtypmod), b.typname::text \
+    FROM pg_catalog.pg_type d JOIN pg_catalog.pg_type b ON b.oid = d.typbasetype";
+
 /// The columns of those tables, by the table's oid. The catalog shows them to roles that may not read the table.
 async fn columns(session: &Session, gone: &CancellationToken) -> Result<HashMap<String, Vec<Field>>> {
     let sql = format!(
@@ -73,8 +78,17 @@ async fn columns(session: &Session, gone: &CancellationToken) -> Result<HashMap<
          WHERE {OF_USERS} AND a.attnum > 0 AND NOT a.attisdropped ORDER BY c.oid, a.attnum"
     );
     let mut fields = HashMap::<String, Vec<Field>>::new();
+    let mut bases = HashMap::new();
+    for row in texts(session, BASE_TYPES, gone).await? {
+        let [domain, oid, declared, name] = cells(row)?;
+        bases.insert(domain, (oid, declared, name));
+    }
     for row in texts(session, &sql, gone).await? {
-        let [table, name, type_oid, declared, type_name] = cells(row)?;
+        let [table, name, mut type_oid, mut declared, mut type_name] = cells(row)?;
+        while let Some((oid, base, base_name)) = bases.get(&type_oid) {
+            let brackets = &declared[declared.trim_end_matches("[]").len()..];
+            (type_oid, declared, type_name) = (oid.clone(), format!("{base}{brackets}"), base_name.clone());
+        }
         let ty = column_type(number(&type_oid)?, &declared, &type_name)?;
         fields.entry(table).or_default().push(client_field(&name, &ty, session.forms()));
     }
@@ -85,6 +99,8 @@ async fn columns(session: &Session, gone: &CancellationToken) -> Result<HashMap<
 /// user-defined type, so an enum stands for any.
 fn column_type(oid: u32, declared: &str, type_name: &str) -> Result<PgType> {
     if PgType::from_oid(oid).is_some() {
+        // The type of an extension may have a schema.
+        let declared = declared.rsplit('.').next().unwrap_or(declared);
         return PgType::parse(declared).ok_or_else(|| Error::internal(format!("unknown type {declared} in a catalog")));
     }
     let dimensions = (declared.len() - declared.trim_end_matches("[]").len()) / 2;

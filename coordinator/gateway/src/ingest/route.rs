@@ -86,7 +86,10 @@ fn dimensions(
     };
     let times = definitions::continuous::times_of(column_of(hypertable.time_column))?;
     let slots = match &hypertable.space {
-        Some(space) => Some(definitions::placement::slots_of(column_of(space.column))?),
+        Some(space) => {
+            let ty = &table.column_by_id(space.column).expect("a dimension is a column of its table").ty;
+            Some(definitions::placement::slots_of(&ty.folded(column_of(space.column)))?)
+        }
         None => None,
     };
     Ok((times, slots))

@@ -51,6 +51,10 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
         let Some(own) = own(catalogs, &args[0]) else {
             return Ok(Value::Null);
         };
+        if own.derived.is_some() {
+            let message = format!("\"{}\" is an aggregate function", own.name);
+            return Err(proto::Error::new(proto::SqlState::WRONG_OBJECT_TYPE, message));
+        }
         let (schema, name) = (quote_ident(&own.schema), quote_ident(&own.name));
         let arguments = function_arguments(catalogs, &args[0], true)?;
         let volatility =
@@ -187,7 +191,11 @@ fn type_text(catalogs: &Catalogs, ty: &PgType, oid: u32, domain: Option<tree::Do
     if let Some(domain) = domain {
         return format!("{}{}", catalogs.type_name(domain.oid.into(), -1).as_str(), "[]".repeat(domain.dimensions));
     }
-    if PgType::from_oid(oid).is_some() { ty.to_string() } else { catalogs.object_name(&PgType::Regtype, oid.into()) }
+    if PgType::from_oid(oid).is_some_and(|ty| ty.extension().is_none()) {
+        ty.to_string()
+    } else {
+        catalogs.object_name(&PgType::Regtype, oid.into())
+    }
 }
 
 fn declaration(catalogs: &Catalogs, parameter: &Parameter) -> String {

@@ -33,14 +33,22 @@ pub(super) fn yes_or_no(yes: bool) -> Value {
 pub(super) fn data_type(ty: &PgType) -> String {
     match ty {
         PgType::Array(_) => "ARRAY".to_owned(),
-        PgType::Enum(_) | PgType::UserRange(_) => "USER-DEFINED".to_owned(),
+        PgType::Enum(_) | PgType::UserRange(_) | PgType::Row(_) => "USER-DEFINED".to_owned(),
+        ty if ty.extension().is_some() => "USER-DEFINED".to_owned(),
         ty => ty.without_modifiers().to_string(),
     }
 }
 
 /// The schema of a type, which for an array is that of its elements.
 pub(super) fn type_schema(catalog: &dyn SystemCatalog, ty: &PgType) -> Value {
-    let Some(own) = ty.innermost().0.as_user_type() else { return Value::text("pg_catalog") };
+    let Some(own) = ty.innermost().0.as_user_type() else {
+        return Value::text(crate::extensions::home_of(ty.extension(), catalog).as_deref().unwrap_or("pg_catalog"));
+    };
     let types = lookups::by_oid(catalog, own.oid).user_types(catalog);
     Value::opt_text(types.iter().find(|def| def.ty.oid == own.oid).map(|def| &def.schema))
+}
+
+/// A domain has the modifiers of its base type itself. As in [`PgType::typmod`], further dimensions count downwards.
+pub(super) fn oid_and_modifier(ty: &PgType, domain: Option<types::DomainRef>) -> (u32, i32) {
+    domain.map_or((ty.oid(), ty.typmod()), |domain| (domain.type_oid(), -(domain.dimensions.max(1) as i32)))
 }

@@ -2,26 +2,29 @@
 //! what makes a table a hypertable.
 
 use super::cells::{default_oid, int, relation_oid, rule_oid};
-use super::model::{TIMESCALEDB_SCHEMAS, What, chunk_schemas, classes};
+use super::constraints::{constraint_oid, key_over};
+use super::model::{TIMESCALEDB_SCHEMAS, What, chunk_schemas, classes, indexes};
 use super::timescale::hypertables_of;
 use super::{Maker, functions, oids, sequences};
 use crate::schema::{self, Filler};
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
 use crate::{AggregateLabel, HypertableLabel};
+use definitions::Constraint;
 use proto::TableId;
 
 pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {
         "pg_depend" => |fill, catalog| {
-            let kinds: [Maker; 8] = [
+            let kinds: [Maker; 9] = [
                 super::partitions::dependencies,
                 sequences::dependencies,
                 of_defaults,
+                of_parts,
                 of_views,
                 of_policies,
                 of_routines,
-                of_domains,
+                of_types,
                 members,
             ];
             kinds.iter().flat_map(|rows| rows(fill, catalog)).collect()
@@ -42,6 +45,18 @@ fn needs(fill: &Filler, (class, object): (&str, Value), relation: TableId, kind:
     ])
 }
 
+/// `(class, object)` needs the functions, aggregates and operators among `named`.
+fn calls(fill: &Filler, catalog: &dyn SystemCatalog, object: (&str, Value), named: &tree::Dependencies) -> Vec<Row> {
+    let rows = named.routines.iter().map(|oid| {
+        let found = crate::lookups::by_oid(catalog, *oid).all_routines(catalog);
+        let class = found.iter().find(|own| own.oid == *oid).map_or("pg_proc", |own| own.class());
+        let mut row = needs(fill, object.clone(), TableId(*oid), "n");
+        fill.set(&mut row, "refclassid", relation_oid(class));
+        row
+    });
+    rows.collect()
+}
+
 /// Sequences come before the defaults that take numbers from them.
 fn of_defaults(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
@@ -60,11 +75,12 @@ fn of_defaults(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 /// A function needs its domains and the tables whose rows it takes or returns, and a default or a check needs the functions that it calls.
 fn of_routines(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for own in fill.selection.routines(catalog) {
+    for own in fill.selection.all_routines(catalog) {
+        rows.extend(calls(fill, catalog, (own.class(), int(own.oid)), &own.derived_from()));
         let relations = own.arguments.iter().filter_map(|argument| argument.row_of).chain(own.row_of);
-        rows.extend(relations.map(|relation| needs(fill, ("pg_proc", int(own.oid)), relation, "n")));
+        rows.extend(relations.map(|relation| needs(fill, (own.class(), int(own.oid)), relation, "n")));
         rows.extend(own.domains().flatten().map(|domain| {
-            let mut row = needs(fill, ("pg_proc", int(own.oid)), TableId(domain.oid), "n");
+            let mut row = needs(fill, (own.class(), int(own.oid)), TableId(domain.oid), "n");
             fill.set(&mut row, "refclassid", relation_oid("pg_type"));
             row
         }));
@@ -75,29 +91,83 @@ fn of_routines(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         });
         let checks = table.checks.iter().map(|check| (("pg_constraint", int(check.oid)), &check.condition));
         for (object, expression) in defaults.chain(checks) {
-            rows.extend(expression.dependencies().routines.iter().map(|routine| {
-                let mut row = needs(fill, object.clone(), TableId(*routine), "n");
-                fill.set(&mut row, "refclassid", relation_oid("pg_proc"));
-                row
-            }));
+            rows.extend(calls(fill, catalog, object, expression.dependencies()));
         }
     }
     rows
 }
 
-/// A domain needs the enum or range type that it is based on.
-fn of_domains(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+/// Whatever is declared with a type needs it, or for a row type its relation. A domain also needs what its expressions name.
+fn of_types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for domain in fill.selection.domains(catalog) {
-        let mut named = tree::Dependencies::default();
-        named.note_type(&domain.ty);
-        for base in &named.types {
-            let mut row = needs(fill, ("pg_type", int(domain.oid)), TableId(*base), "n");
-            fill.set(&mut row, "refclassid", relation_oid("pg_type"));
+    let mut add = |class: &str, oid: u32, used: &tree::Dependencies| {
+        let types = used.types.iter().filter(|other| **other != oid && !used.named.contains(&TableId(**other)));
+        let others =
+            types.map(|other| ("pg_type", *other)).chain(used.routines.iter().map(|other| ("pg_proc", *other)));
+        for (other_class, other) in others.chain(used.named.iter().map(|other| ("pg_class", other.0))) {
+            let mut row = needs(fill, (class, int(oid)), TableId(other), "n");
+            fill.set(&mut row, "refclassid", relation_oid(other_class));
             rows.push(row);
         }
+    };
+    for def in fill.selection.user_types(catalog).iter().filter(|def| !def.ty.is_of_relation()) {
+        add("pg_type", def.ty.oid, &def.uses());
+    }
+    for def in fill.selection.domains(catalog) {
+        add("pg_type", def.oid, &def.uses());
+        def.default.iter().for_each(|default| add("pg_type", def.oid, default.dependencies()));
+        def.checks.iter().for_each(|check| add("pg_constraint", check.oid, check.condition.dependencies()));
+    }
+    for table in fill.selection.tables(catalog) {
+        add(
+            "pg_class",
+            table.id.0,
+            &tree::Dependencies::of_types(table.columns.iter().map(|column| (&column.ty, column.domain.get()))),
+        );
+    }
+    for def in fill.selection.routines(catalog) {
+        let types = def.arguments.iter().map(|own| &own.ty).chain(def.columns.iter().map(|(_, ty)| ty));
+        add("pg_proc", def.oid, &tree::Dependencies::of_types(types.map(|ty| (ty, None))));
     }
     rows
+}
+
+/// Indexes, keys, foreign keys and triggers need their table. From these rows, a parallel restore learns to add them after the
+/// table's rows, in which order, and which of them lock the same tables.
+fn of_parts(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for table in fill.selection.tables(catalog) {
+        for index in indexes(&table) {
+            let own = ("pg_class", int(index.oid));
+            rows.push(match table.constraints().find(|constraint| constraint.oid() == index.oid) {
+                Some(constraint) => needs_constraint(fill, own, constraint, "i"),
+                None => needs(fill, own, table.id, "a"),
+            });
+        }
+        for constraint in
+            table.constraints().filter(|own| !matches!(own, Constraint::Check(check) if !check.is_unvalidated))
+        {
+            let own = || ("pg_constraint", int(constraint_oid(constraint)));
+            rows.push(needs(fill, own(), table.id, "a"));
+            if let Constraint::ForeignKey(key) = constraint {
+                let index = catalog.table(key.references).and_then(|other| key_over(&other, &key.referenced));
+                rows.extend(
+                    index.map(TableId).into_iter().chain([key.references]).map(|id| needs(fill, own(), id, "n")),
+                );
+            }
+        }
+        rows.extend(table.triggers.iter().map(|own| needs(fill, ("pg_trigger", int(own.oid)), table.id, "a")));
+        // `pg_dump` orders the refreshes only of materialized views that have a row of their own.
+        let reads = table.query.iter().flat_map(|own| own.query.reads());
+        rows.extend(reads.map(|read| needs(fill, ("pg_class", int(table.id.0)), read, "n")));
+    }
+    rows
+}
+
+fn needs_constraint(fill: &Filler, object: (&str, Value), constraint: Constraint<'_>, kind: &str) -> Row {
+    let mut row = needs(fill, object, TableId(constraint_oid(constraint)), kind);
+    fill.set(&mut row, "refclassid", relation_oid("pg_constraint"));
+    row
 }
 
 fn of_policies(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
@@ -113,15 +183,20 @@ fn of_policies(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 /// A view's query is a rule of it, and that needs what it reads.
 fn of_views(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let views = fill.selection.views(catalog).into_iter().map(|view| (TableId(view.oid), view.reads));
+    let views =
+        fill.selection.views(catalog).into_iter().map(|view| (TableId(view.oid), view.reads, view.dependencies));
     let stored = fill.selection.tables(catalog).into_iter().filter_map(|table| {
         let query = table.query.as_ref()?;
-        Some((table.id, query.query.reads().into_iter().collect()))
+        Some((table.id, query.query.reads().into_iter().collect(), query.query.dependencies().clone()))
     });
     let mut rows = Vec::new();
-    for (view, reads) in views.chain(stored) {
+    for (view, reads, named) in views.chain(stored) {
         let rule = || ("pg_rewrite", rule_oid(view.0));
         rows.push(needs(fill, rule(), view, "i"));
+        rows.extend(calls(fill, catalog, rule(), &named));
+        for table in named.primary_keys.iter().filter_map(|id| catalog.table(*id)) {
+            rows.extend(table.primary_key().map(|key| needs_constraint(fill, rule(), Constraint::Key(key), "n")));
+        }
         rows.extend(reads.into_iter().map(|read| needs(fill, rule(), read, "n")));
     }
     rows
@@ -144,15 +219,17 @@ fn members(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("deptype", Value::text("e")),
         ])
     };
+    let types = crate::extensions::created_types(catalog)
+        .flat_map(|(ty, extension, _)| [ty.oid(), ty.array_oid()].map(|oid| member(extension, ("pg_type", int(oid)))));
     if !catalog.timescaledb() {
-        return made.map(|object| member(oids::PLPGSQL_EXTENSION, object)).collect();
+        return made.map(|object| member(oids::PLPGSQL_EXTENSION, object)).chain(types).collect();
     }
     let own = schema::relations().iter().filter(|def| schema::comes_with_timescaledb(&def.schema)).map(|def| def.oid);
     let members = TIMESCALEDB_SCHEMAS.into_iter().map(|(oid, _)| ("pg_namespace", oid));
     let members = members.chain(own.map(|oid| ("pg_class", oid)));
     let members = members.map(|(of, oid)| (of, int(oid))).chain(made);
     let members = members.chain(functions::of_timescaledb(catalog).map(|oid| ("pg_proc", int(oid))));
-    members.map(|object| member(oids::TIMESCALEDB_EXTENSION, object)).collect()
+    members.map(|object| member(oids::TIMESCALEDB_EXTENSION, object)).chain(types).collect()
 }
 
 fn labels(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {

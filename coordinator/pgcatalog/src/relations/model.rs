@@ -1,16 +1,15 @@
-//! What exists, as `pg_class` would say it: one `Class` for each table, view, chunk and index.
+//! What exists, as `pg_class` would say it: one `Class` for each table, view, chunk, index and composite type.
 
 use super::oids;
 use crate::selection::Selection;
 use crate::system::{Schema, SystemCatalog};
 use crate::{quote_ident, schema};
-use definitions::{ChunkDef, ColumnDef, IndexDef, IndexItem, KeyKind, TableDef};
+use definitions::{ChunkDef, ColumnDef, ColumnDomain, IndexDef, IndexItem, KeyKind, TableDef};
 use proto::ColumnId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tree::signatures::Kind;
 use tree::{Expr, ExprKind};
-use types::PgType;
 
 pub(super) struct Class {
     pub oid: u32,
@@ -24,7 +23,8 @@ pub(super) struct Class {
 
 pub(super) enum What {
     Table(Arc<TableDef>),
-    View(Vec<(String, PgType)>),
+    /// Or a composite type.
+    View(Vec<ColumnDef>),
     Chunk(Arc<TableDef>, Arc<ChunkDef>),
     Index(Arc<TableDef>, Index),
     Sequence,
@@ -73,14 +73,23 @@ impl Index {
         Some(quote_ident(&table.columns.get(position.checked_sub(1)?)?.name) + order)
     }
 
+    /// The operator class of an item, after a blank.
+    fn class(&self, catalog: &dyn SystemCatalog, at: usize) -> Option<String> {
+        let name =
+            format!("{}_trgm_ops", self.named.as_ref().filter(|index| index.trigram_items.contains(&at))?.method);
+        Some(format!(" {}", crate::extensions::qualified(Some(types::Extension::Trigrams), name, catalog)))
+    }
+
     pub fn is_exclusion(&self) -> bool {
-        self.named.as_ref().is_some_and(IndexDef::is_exclusion)
+        self.key.is_none() && self.named.as_ref().is_some_and(IndexDef::is_exclusion)
     }
 
     /// `CREATE INDEX …`, on `relation`.
     pub fn definition(&self, catalog: &dyn SystemCatalog, table: &TableDef, relation: &str, pretty: bool) -> String {
         let items = (0..self.columns.len())
-            .filter_map(|at| self.item(catalog, table, at, true, pretty))
+            .filter_map(|at| {
+                Some(self.item(catalog, table, at, true, pretty)? + &self.class(catalog, at).unwrap_or_default())
+            })
             .collect::<Vec<_>>()
             .join(", ");
         let (name, unique) = (quote_ident(&self.name), if self.key.is_some() { "UNIQUE " } else { "" });
@@ -126,7 +135,7 @@ pub(crate) fn indexes(table: &TableDef) -> Vec<Index> {
         let columns = key.columns.iter().filter_map(|id| position(table, *id)).map(|at| (at + 1, false));
         Index { oid: key.oid, name: key.name.clone(), columns: columns.collect(), key: Some(key.kind), named: None }
     });
-    let others = table.indexes.iter().map(|index| named(index.clone(), None));
+    let others = table.indexes.iter().map(|index| named(index.clone(), index.deferral.and_then(|own| own.key)));
     default_indexes(table).into_iter().chain(keys).chain(others).collect()
 }
 
@@ -195,6 +204,17 @@ pub(super) fn classes(selection: &Selection, catalog: &dyn SystemCatalog) -> Vec
             kind: 'v',
             what: What::View(view.columns),
         });
+    }
+    for def in selection.user_types(catalog).iter().filter(|def| def.ty.fields.is_some() && !def.ty.is_of_relation()) {
+        let columns = def.ty.attributes().iter().enumerate().map(|(at, (name, ty))| ColumnDef {
+            domain: def
+                .ty
+                .domain_of(at)
+                .map_or(ColumnDomain::None, |domain| ColumnDomain::Of { domain, revision: None }),
+            ..ColumnDef::new(ColumnId(at as u32 + 1), name, ty.clone())
+        });
+        let (schema, name, owner) = (def.schema.clone(), def.ty.name.clone(), def.owner.clone());
+        classes.push(Class { oid: def.ty.oid, schema, name, owner, kind: 'c', what: What::View(columns.collect()) });
     }
     classes
 }

@@ -27,6 +27,9 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         "pg_rewrite" => attached::rewrites,
         "pg_type" => types,
         "pg_proc" => super::functions::procedures,
+        "pg_aggregate" => super::functions::aggregates,
+        "pg_operator" => super::functions::operators,
+        "pg_cast" => super::functions::casts,
         "pg_range" => user_types::ranges,
         "pg_enum" => user_types::labels,
         _ => return None,
@@ -35,6 +38,7 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
 
 fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = user_types::types(fill, catalog);
+    rows.extend(user_types::of_extensions(fill, catalog));
     rows.extend(domains::types(fill, catalog, &rows));
     rows
 }
@@ -124,6 +128,7 @@ fn class_row(fill: &Filler, oid: u32, name: &str, kind: char, columns: usize) ->
         ("oid", int(oid)),
         ("relname", Value::text(name)),
         ("relam", int(access)),
+        ("reltype", int(if kind == 'c' { oid } else { 0 })),
         ("relfilenode", int(if access == 0 { 0 } else { oid })),
         ("relpersistence", char('p')),
         ("relkind", char(kind)),
@@ -140,6 +145,7 @@ fn class_row(fill: &Filler, oid: u32, name: &str, kind: char, columns: usize) ->
 struct Attribute<'a> {
     name: &'a str,
     ty: &'a PgType,
+    domain: Option<types::DomainRef>,
     not_null: bool,
     has_default: bool,
     inherited: bool,
@@ -160,6 +166,7 @@ pub(super) fn system_attributes(fill: &Filler, timescaledb: bool) -> Vec<Row> {
                 ty: &column.ty,
                 not_null: column.not_null,
                 has_default: false,
+                domain: None,
                 inherited: false,
                 identity: "",
                 computed: false,
@@ -178,6 +185,7 @@ fn attributes(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ty,
             not_null,
             has_default: false,
+            domain: None,
             inherited: false,
             identity: "",
             computed: false,
@@ -188,7 +196,7 @@ fn attributes(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 table.columns.iter().map(|column| stored(column, table.partition.of.is_some())).collect::<Vec<_>>()
             }
             What::Chunk(table, _) => table.columns.iter().map(|column| stored(column, true)).collect(),
-            What::View(columns) => columns.iter().map(|(name, ty)| plain(name, ty, false)).collect(),
+            What::View(columns) => columns.iter().map(|column| stored(column, false)).collect(),
             What::Sequence => SEQUENCE_COLUMNS.iter().map(|(name, ty)| plain(name, ty, true)).collect(),
             What::Index(table, index) => {
                 let column = |(position, _): &(usize, bool)| match position.checked_sub(1) {
@@ -213,8 +221,9 @@ fn of_column(column: &ColumnDef, inherited: bool) -> Attribute<'_> {
     Attribute {
         name: &column.name,
         ty: &column.ty,
+        domain: column.domain.get(),
         not_null: !column.nullable,
-        has_default: column.default.is_some() && identity.is_empty() || computed,
+        has_default: column.default.is_some() && identity.is_empty() && !column.inherits_default() || computed,
         inherited,
         identity,
         computed,
@@ -223,6 +232,7 @@ fn of_column(column: &ColumnDef, inherited: bool) -> Attribute<'_> {
 
 fn attribute_row(fill: &Filler, relation: u32, at: usize, attribute: &Attribute) -> Row {
     let ty = attribute.ty;
+    let (type_oid, modifier) = super::cells::oid_and_modifier(ty, attribute.domain);
     let by_value = matches!(ty.len(), 1 | 2 | 4 | 8);
     let alignment = match ty.len() {
         1 => 'c',
@@ -237,9 +247,11 @@ fn attribute_row(fill: &Filler, relation: u32, at: usize, attribute: &Attribute)
         _ => 'p',
     };
     let collation = match ty {
-        PgType::Text | PgType::Varchar(_) | PgType::Bpchar(_) => oids::DEFAULT_COLLATION,
+        PgType::Text | PgType::Varchar(_) | PgType::Bpchar(_) | PgType::Citext => oids::DEFAULT_COLLATION,
         PgType::Name => oids::C_COLLATION,
-        PgType::Array(inner) if matches!(**inner, PgType::Text | PgType::Varchar(_) | PgType::Bpchar(_)) => {
+        PgType::Array(inner)
+            if matches!(**inner, PgType::Text | PgType::Citext | PgType::Varchar(_) | PgType::Bpchar(_)) =>
+        {
             oids::DEFAULT_COLLATION
         }
         _ => 0,
@@ -247,13 +259,13 @@ fn attribute_row(fill: &Filler, relation: u32, at: usize, attribute: &Attribute)
     fill.row([
         ("attrelid", int(relation)),
         ("attname", Value::text(attribute.name)),
-        ("atttypid", int(ty.oid())),
+        ("atttypid", int(type_oid)),
         ("attstattarget", int(-1)),
         ("attlen", int(ty.len())),
         ("attnum", Value::Int(at as i64 + 1)),
         ("attndims", int(matches!(ty, PgType::Array(_)) as i32)),
         ("attcacheoff", int(-1)),
-        ("atttypmod", int(ty.typmod())),
+        ("atttypmod", int(modifier)),
         ("attbyval", Value::Bool(by_value)),
         ("attalign", char(alignment)),
         ("attstorage", char(storage)),
@@ -280,7 +292,7 @@ fn with_columns(fill: &Filler, catalog: &dyn SystemCatalog) -> impl Iterator<Ite
 
 /// A column's default, or what generates it. That of an identity column is not shown.
 pub(super) fn shown_expression(catalog: &dyn SystemCatalog, table: &TableDef, column: &ColumnDef) -> Option<String> {
-    let expression = column.expression().filter(|_| identity(column).is_empty())?;
+    let expression = column.expression().filter(|_| identity(column).is_empty() && !column.inherits_default())?;
     Some(catalog.expression_text(expression, Some(table), false))
 }
 

@@ -10,7 +10,9 @@ use types::PgType;
 /// PostgreSQL's oids of `…_in`, `…_out`, `…_recv` and `…_send`.
 const ENUM_FUNCTIONS: [u32; 4] = [3506, 3507, 3532, 3533];
 const RANGE_FUNCTIONS: [u32; 4] = [3834, 3835, 3836, 3837];
+const RECORD_FUNCTIONS: [u32; 4] = [2290, 2291, 2402, 2403];
 const ARRAY_FUNCTIONS: [u32; 4] = [750, 751, 2400, 2401];
+const TEXT_FUNCTIONS: [u32; 4] = [46, 47, 2414, 2415];
 const BTREE: &str = "403";
 const DEFAULT_COLLATION: u32 = 100;
 
@@ -32,6 +34,7 @@ pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         };
         let (length, kind, category, storage, own_functions) = match own.ty.range {
             Some(_) => (-1, "r", "R", "x", RANGE_FUNCTIONS),
+            None if own.ty.fields.is_some() => (-1, "c", "C", "x", RECORD_FUNCTIONS),
             None => (4, "e", "E", "p", ENUM_FUNCTIONS),
         };
         let scalar = [
@@ -40,6 +43,7 @@ pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("typtype", Value::text(kind)),
             ("typcategory", Value::text(category)),
             ("typarray", int(own.ty.array_oid)),
+            ("typrelid", int(if own.ty.fields.is_some() { own.ty.oid } else { 0 })),
             ("typstorage", Value::text(storage)),
         ];
         let array = [
@@ -56,6 +60,39 @@ pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             (scalar.into_iter().chain(functions(own_functions)), array.into_iter().chain(functions(ARRAY_FUNCTIONS)));
         rows.push(fill.row(common(own.ty.oid, &own.ty.name).into_iter().chain(scalar)));
         rows.push(fill.row(common(own.ty.array_oid, &format!("_{}", own.ty.name)).into_iter().chain(array)));
+    }
+    rows
+}
+
+/// The types of the created extensions, each with its array type.
+pub(super) fn of_extensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for (element, _, schema) in crate::extensions::created_types(catalog) {
+        let (array, is_text) = (PgType::Array(Box::new(element.clone())), element == PgType::Citext);
+        let (category, functions) = if is_text { ("S", TEXT_FUNCTIONS) } else { ("U", [0; 4]) };
+        for (ty, category, functions, link) in [
+            (&element, category, functions, ("typarray", int(array.oid()))),
+            (&array, "A", ARRAY_FUNCTIONS, ("typelem", int(element.oid()))),
+        ] {
+            let values = [
+                ("oid", int(ty.oid())),
+                ("typname", Value::text(ty.internal_name())),
+                ("typnamespace", Value::Int(schema_oid(catalog, &schema))),
+                ("typowner", int(10)),
+                ("typlen", Value::Int(-1)),
+                ("typtype", Value::text("b")),
+                ("typcategory", Value::text(category)),
+                ("typisdefined", Value::Bool(true)),
+                ("typdelim", Value::text(",")),
+                ("typalign", Value::text("i")),
+                ("typstorage", Value::text("x")),
+                ("typtypmod", Value::Int(-1)),
+                ("typcollation", int(if is_text { DEFAULT_COLLATION } else { 0 })),
+                link,
+            ];
+            let functions = ["typinput", "typoutput", "typreceive", "typsend"].into_iter().zip(functions.map(int));
+            rows.push(fill.row(values.into_iter().chain(functions)));
+        }
     }
     rows
 }

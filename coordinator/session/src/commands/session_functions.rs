@@ -25,6 +25,11 @@ pub async fn call(
 ) -> Result<Option<Vec<Row>>> {
     let row = match args.function.implementation {
         "set_config" => set_config(txn, client, nesting, args).await?,
+        "set_limit" => {
+            let limit = args.given[0].value.as_float().map(|limit| (limit as f32).to_string());
+            setting_statements::assign(txn, nesting, "pg_trgm.similarity_threshold", limit, false).await?;
+            vec![args.given[0].value.clone()]
+        }
         "pg_reload_conf" => reload(server, txn, client).await?,
         "pg_stat_statements_reset" => reset_statistics(server, txn, args).await?,
         "pg_sleep" | "pg_sleep_for" => {

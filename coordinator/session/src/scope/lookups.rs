@@ -36,14 +36,29 @@ impl binder::Catalog for StatementRelations {
 
     fn domain_by_oid(&self, oid: u32) -> Option<binder::Domain> {
         let domain = self.catalog.domain(oid).filter(|domain| domain.database == self.database)?;
-        let mut checks =
-            domain.checks.iter().map(|check| (check.name.clone(), check.condition.clone())).collect::<Vec<_>>();
-        checks.sort_by(|(left, _), (right, _)| left.cmp(right));
-        Some(binder::Domain { name: domain.name.clone(), ty: domain.ty.clone(), nullable: domain.nullable, checks })
+        let (chain, mut checks) = (self.catalog.domain_chain(oid).collect::<Vec<_>>(), Vec::new());
+        for def in chain.iter().rev() {
+            let first = checks.len();
+            checks.extend(def.checks.iter().map(|check| (check.name.clone(), check.condition.clone())));
+            checks[first..].sort_by(|(left, _), (right, _)| String::cmp(left, right));
+        }
+        Some(binder::Domain {
+            oid,
+            is_storable: self.catalog.names_domains(),
+            elements: chain.last()?.base,
+            name: domain.name.clone(),
+            ty: domain.ty.clone(),
+            nullable: chain.iter().all(|def| def.nullable),
+            checks,
+        })
+    }
+
+    fn domain_trace(&self) -> Option<Box<dyn binder::DomainTrace + '_>> {
+        ddl::domain_trace(&self.catalog, &self.database, &self.search_path)
     }
 
     fn type_by_oid(&self, oid: u32) -> Option<UserType> {
-        self.catalog.type_by_oid(oid).filter(|own| own.database == self.database).map(|own| own.ty.clone())
+        self.catalog.any_type(oid).filter(|own| own.database == self.database).map(|own| own.ty.clone())
     }
 
     fn routines(&self, schema: Option<&str>, name: &str) -> Result<Vec<(usize, Arc<binder::Routine>)>> {
@@ -55,6 +70,29 @@ impl binder::Catalog for StatementRelations {
             schema,
             name,
         )
+    }
+
+    fn has_extension(&self, schema: Option<&str>, extension: types::Extension) -> bool {
+        let Some(home) = self.catalog.home_of(&self.database, extension) else { return false };
+        home == schema.unwrap_or("pg_catalog") || (schema.is_none() && self.search_path.iter().any(|own| own == home))
+    }
+
+    fn operators(&self, schema: Option<&str>, symbol: &str) -> Result<Vec<(usize, Arc<binder::Routine>)>> {
+        let path = catalog::temporary::functions_path(&self.search_path, schema);
+        routines::of_class(
+            &self.catalog,
+            "pg_operator",
+            &self.database,
+            &path,
+            &self.host.system.current_user(),
+            symbol,
+        )
+    }
+
+    fn casts(&self) -> Vec<Arc<binder::Routine>> {
+        let (schema, name) = catalog::FunctionDef::CASTS;
+        let all = self.catalog.routines_of_class("pg_cast", &self.database, schema, name);
+        all.map(|def| Arc::new(routines::declared(&self.catalog.current_function(def)))).collect()
     }
 
     fn would_escalate(&self, routine: u32) -> bool {
@@ -72,8 +110,12 @@ impl binder::Catalog for StatementRelations {
         Ok(Arc::new(routines::declared(&def)))
     }
 
-    fn routine_body(&self, oid: u32, environment: &binder::Environment) -> Result<binder::RoutineBody> {
-        routine_body(&self.catalog, oid, environment)
+    fn routine_body(
+        &self,
+        routine: &binder::Routine,
+        environment: &binder::Environment,
+    ) -> Result<binder::RoutineBody> {
+        routine_body(&self.catalog, routine, environment)
     }
 
     fn has_own_rows(&self, name: &RelationName) -> bool {

@@ -18,7 +18,7 @@ impl Binder<'_> {
                 Form::ArrayExpr(inner) if !item.is_parenthesized => {
                     self.array(inner, element).and_then(|inner| self.typed(inner))?
                 }
-                _ => self.expression(item)?,
+                _ => self.expression_for(item, element.unwrap_or(&PgType::Unknown))?,
             };
             elements.push(match (element, &value.ty) {
                 (None, _) => value,
@@ -46,7 +46,7 @@ impl Binder<'_> {
         for steps in path.chunk_by(|a, b| matches!((a, b), (Selector::Indices(_), Selector::Indices(_)))) {
             value = match steps {
                 [Selector::Field(name)] => self.field(value, &name.value)?,
-                [Selector::Star] if matches!(value.ty, PgType::Composite(_)) => value,
+                [Selector::Star] if value.ty.row_fields().is_some() => value,
                 [Selector::Star] => return Err(super::rows::not_composite("*", &value.ty)),
                 _ => {
                     let subscripts = steps.iter().filter_map(|step| match step {
@@ -70,6 +70,10 @@ impl Binder<'_> {
             (PgType::Array(_), Some(indexes)) => self.element(value, &indexes),
             (PgType::Array(_), None) => self.slice(value, subscripts),
             (PgType::Name, Some(indexes)) if indexes.len() == 1 => self.character(value, indexes[0]),
+            (PgType::Point, Some(indexes)) if indexes.len() == 1 => {
+                let index = self.subscript(indexes[0])?;
+                self.call_by_name("point_element", vec![value, index])
+            }
             (PgType::Jsonb, Some(indexes)) => self.member(value, &indexes),
             (PgType::Jsonb, None) => Err(errors::mismatch("jsonb subscript does not support slices")),
             (ty, _) => Err(errors::mismatch(format!(
@@ -114,11 +118,7 @@ impl Binder<'_> {
         }
         let first = self.builtin_call("first_value", call.args.clone())?;
         self.aggregate_column(
-            tree::Aggregate {
-                function: first.call.function.builtin().expect("aggregates are built in"),
-                args: first.call.args,
-                ..call
-            },
+            tree::Aggregate { function: first.call.function, args: first.call.args, ..call },
             first.ty,
         )
         .map(Some)

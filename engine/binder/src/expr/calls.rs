@@ -6,7 +6,7 @@ use crate::scope::{Clause, Role};
 use crate::unsupported::with_hint;
 use proto::{Error, Result};
 use syntax::ast::{self, Const, Expr as Written, ExprKind as Form, FuncArg};
-use tree::signatures::{Argument, CallForm, Kind, Passed, Resolved, Unresolved, functions, resolve_function};
+use tree::signatures::{Argument, CallForm, Kind, Passed, Resolved, Unresolved, resolve_function};
 use tree::{Call, Column, Expr, ExprKind, SetCall, Volatility};
 use types::PgType;
 
@@ -59,7 +59,7 @@ impl Given {
 fn spread_elements(argument: &FuncArg) -> Option<&[Written]> {
     fn is_whole(value: &Written) -> bool {
         match &value.kind {
-            Form::PrefixOp { op, arg } if op == "+" => is_whole(arg),
+            Form::PrefixOp { schema: None, op, arg } if op == "+" => is_whole(arg),
             _ => super::whole_number(value).is_some(),
         }
     }
@@ -104,12 +104,6 @@ impl Binder<'_> {
         let name = self.function_name(&function.name)?;
         let arguments = self.arguments(&function.args)?;
         if function.has_clauses() {
-            let may_be_routine =
-                (function.within_group.is_empty() && function.over.is_none()) || functions(&name).is_empty();
-            if may_be_routine && self.chosen_routine(&function.name, &arguments)?.is_some() {
-                let message = format!("{name} is neither a window function nor an aggregate function");
-                return Err(errors::wrong_object(message));
-            }
             return self.aggregate_or_window(&name, arguments, function);
         }
         let called = self.written_call(&function.name, &name, arguments)?;
@@ -119,7 +113,11 @@ impl Binder<'_> {
     /// A name in a schema without built-in functions stays whole, so that no signature has it.
     pub(crate) fn function_name(&self, name: &ast::QualifiedName) -> Result<String> {
         Ok(match self.qualified(name.parts())? {
-            (Some(schema), name) if !FUNCTION_SCHEMAS.contains(&schema.as_str()) => format!("{schema}.{name}"),
+            (Some(schema), name)
+                if !FUNCTION_SCHEMAS.contains(&schema.as_str()) && !self.is_installed(Some(&schema), &name) =>
+            {
+                format!("{schema}.{name}")
+            }
             // In other schemas these names mean PostgreSQL's function, or a user's.
             (Some(schema), name) if schema.starts_with("_timescaledb_") => match name.as_str() {
                 "to_timestamp" => "from_unix_microseconds".to_owned(),
@@ -128,6 +126,12 @@ impl Binder<'_> {
             },
             (_, name) => name,
         })
+    }
+
+    /// Whether an extension in this schema, or else in the search path, has a function of this name.
+    pub(crate) fn is_installed(&self, schema: Option<&str>, function: &str) -> bool {
+        let extension = tree::signatures::functions(function).iter().find_map(|own| own.extension);
+        extension.is_some_and(|own| self.environment.catalog.has_extension(schema, own))
     }
 
     pub(crate) fn arguments(&mut self, written: &[FuncArg]) -> Result<Vec<Given>> {
@@ -168,13 +172,13 @@ impl Binder<'_> {
         self.resolve(name, arguments.into_iter().map(Given::unnamed).collect(), CallForm::default())
     }
 
-    pub(super) fn resolve(&mut self, name: &str, given: Vec<Given>, form: CallForm) -> Result<BoundCall> {
+    pub(crate) fn resolve(&mut self, name: &str, given: Vec<Given>, form: CallForm) -> Result<BoundCall> {
         let mut given = self.third_argument(name, given)?;
         let variadic = given.last().is_some_and(|last| last.is_variadic);
         if variadic && given.last().is_some_and(|last| !matches!(last.value.ty, PgType::Array(_) | PgType::Unknown)) {
             return Err(errors::mismatch("VARIADIC argument must be an array"));
         }
-        let mut resolved = choose(name, &given, CallForm { variadic, ..form });
+        let mut resolved = choose(name, &given, CallForm { variadic, casts: self.implicit_casts(), ..form });
         // As an extension, the NULL of `sum(NULL)` is a number.
         if let (Err(Unresolved::Ambiguous), [only]) = (&resolved, &mut given[..])
             && only.value == Expr::null(PgType::Unknown)

@@ -16,6 +16,10 @@ impl Binder<'_> {
         if let Some(op) = comparison_of(symbol) {
             return self.comparison(left, op, right);
         }
+        if symbol == "<=>" {
+            let operands = vec![self.operand(left)?, self.operand(right)?];
+            return self.operator(symbol, operands);
+        }
         let left = self.expression(left)?;
         match (symbol, &left.ty, &right.kind) {
             ("->", PgType::State(_) | PgType::Bytea, Form::FuncCall(accessor)) => self.accessor(left, accessor),
@@ -34,7 +38,40 @@ impl Binder<'_> {
         self.operator(symbol, vec![operand])
     }
 
+    /// `OPERATOR(schema.symbol)`. The built-in operators are in every schema, because extensions may be installed anywhere.
+    pub(super) fn operator_of(&mut self, schema: &ast::Ident, symbol: &str, written: &[&Written]) -> Result<Expr> {
+        let operands = written.iter().map(|operand| match comparison_of(symbol) {
+            Some(_) => self.operand(operand),
+            None => self.expression(operand),
+        });
+        let operands = operands.collect::<Result<_>>()?;
+        self.operator_in(Some(&schema.folded()), symbol, operands)
+    }
+
     pub(crate) fn operator(&mut self, symbol: &str, operands: Vec<Expr>) -> Result<Expr> {
+        self.operator_in(None, symbol, operands)
+    }
+
+    fn operator_in(&mut self, schema: Option<&str>, symbol: &str, operands: Vec<Expr>) -> Result<Expr> {
+        match self.user_operator(schema, symbol, &operands.iter().map(|operand| &operand.ty).collect::<Vec<_>>())? {
+            Some(chosen) => self.apply_user_operator(chosen, symbol, operands),
+            None => self.builtin_operator(symbol, operands),
+        }
+    }
+
+    pub(crate) fn builtin_operator(&mut self, symbol: &str, mut operands: Vec<Expr>) -> Result<Expr> {
+        let has = |ty: PgType| operands.iter().any(|operand| operand.ty == ty);
+        // As an extension, it is MySQL's comparison. Between cubes it is a distance.
+        if symbol == "<=>" && operands.len() == 2 && !has(PgType::Cube) && !has(PgType::Earth) {
+            let (left, right) = self.text_as_number(operands.remove(0), operands.remove(0))?;
+            return self.compare(left, tree::Comparison::NotDistinct, right);
+        }
+        // Points have no order, and their `<>` allows for a small error.
+        if let (Some(op), 2) = (comparison_of(symbol), operands.len())
+            && (symbol == "=" || !has(PgType::Point))
+        {
+            return self.builtin_compare(operands.remove(0), op, operands.remove(0));
+        }
         let types = operands.iter().map(|operand| &operand.ty).collect::<Vec<_>>();
         let resolved = resolve_operator(symbol, &types).map_err(|why| no_operator(symbol, &types, why))?;
         let bound = self.apply(resolved, operands, false)?;

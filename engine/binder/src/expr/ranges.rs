@@ -5,7 +5,7 @@ use crate::Binder;
 use proto::Result;
 use syntax::ast::{QualifiedName, TypeName};
 use tree::Expr;
-use tree::signatures::{Coercion, cast_context};
+use tree::signatures::{Coercion, cast_context, functions, yields_name};
 use types::PgType;
 
 impl Binder<'_> {
@@ -18,7 +18,7 @@ impl Binder<'_> {
     ) -> Result<Called> {
         // The name of a domain is a cast to it.
         if let [Given { name: None, value, is_variadic: false }] = &given[..]
-            && tree::signatures::functions(name).is_empty()
+            && is_free(name)
             && !is_special(name, &given)
             && let Ok(Some(domain)) = self.domain(&TypeName::named(written.clone()))
         {
@@ -39,7 +39,7 @@ impl Binder<'_> {
         name: &str,
         given: &[Given],
     ) -> Result<Option<(PgType, [&'static PgType; 3])>> {
-        if !matches!(given.len(), 2 | 3) || !tree::signatures::functions(name).is_empty() || is_special(name, given) {
+        if !matches!(given.len(), 2 | 3) || !is_free(name) || is_special(name, given) {
             return Ok(None);
         }
         let (schema, name) = self.qualified(written.parts())?;
@@ -51,6 +51,11 @@ impl Binder<'_> {
             given.iter().zip(parameters).all(|(given, wanted)| fits(given, wanted)).then_some((ty, parameters))
         }))
     }
+}
+
+/// Whether no built-in function hides a type of this name.
+fn is_free(name: &str) -> bool {
+    functions(name).is_empty() || yields_name(name)
 }
 
 fn fits(given: &Given, wanted: &PgType) -> bool {

@@ -29,7 +29,7 @@ pub(crate) fn is_special(name: &str, arguments: &[Given]) -> bool {
 
 /// `float8(x)` is a cast.
 pub(crate) fn type_called(name: &str) -> Option<PgType> {
-    PgType::parse(name).filter(|ty| ty.internal_name() == name && !ty.is_polymorphic())
+    PgType::parse(name).filter(|ty| ty.internal_name() == name && !ty.is_polymorphic() && !ty.yields_name())
 }
 
 impl Binder<'_> {
@@ -47,7 +47,9 @@ impl Binder<'_> {
             "grouping" => self.grouping_mask(arguments),
             "struct" | "named_struct" => self.structure(arguments, name == "named_struct"),
             "pg_typeof" => {
-                let oid = arguments[0].ty.oid();
+                let declared = self.domain_of(&arguments[0]).map(tree::DomainRef::type_oid);
+                let oid =
+                    declared.or(self.table_of_row(&arguments[0]).map(|table| table.0)).unwrap_or(arguments[0].ty.oid());
                 self.typed(arguments.remove(0))?;
                 Ok(Expr::constant(PgType::Regtype, oid.to_string()))
             }
@@ -73,6 +75,7 @@ impl Binder<'_> {
 
     /// The two are compared as by `=`, and the result has the type of the first.
     pub(super) fn nullif(&mut self, first: Expr, second: Expr) -> Result<Expr> {
+        self.refuse_user_operator(&first.ty, "=", &second.ty, "NULLIF")?;
         let (first, second) = self.text_as_number(first, second)?;
         let ty = compared_type(&first.ty, "=", &second.ty)?;
         let keeps_type =

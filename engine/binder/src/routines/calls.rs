@@ -11,14 +11,23 @@ use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 use syntax::ast;
 use tree::signatures::{
-    CallForm, Chosen, Overload, Passed, Unresolved, functions, is_administrative, is_of_extension, resolve_call,
-    resolve_function,
+    CallForm, Chosen, Kind, Passed, Unresolved, functions, is_administrative, is_of_extension, resolve_call,
+    resolve_function, yields_name,
 };
-use tree::{Body, Call, Expr, ExprKind, Function, Query, Select, Volatility};
+use tree::{Body, Call, Expr, ExprKind, Function, Query, RoutineForm, Select, Volatility};
 use types::PgType;
 
+/// Any other built-in aggregate gives way to a user's aggregate of its name, which is the one that PostgreSQL would call.
+#[rustfmt::skip]
+const AGGREGATES_OF_POSTGRES: &[&str] = &[
+    "array_agg", "avg", "bit_and", "bit_or", "bit_xor", "bool_and", "bool_or", "corr", "count", "covar_pop", "covar_samp", "every",
+    "json_agg", "json_object_agg", "jsonb_agg", "jsonb_object_agg", "max", "min", "range_agg", "range_intersect_agg", "regr_avgx",
+    "regr_avgy", "regr_count", "regr_intercept", "regr_r2", "regr_slope", "regr_sxx", "regr_sxy", "regr_syy", "stddev",
+    "stddev_pop", "stddev_samp", "string_agg", "sum", "var_pop", "var_samp", "variance",
+];
+
 /// A routine, and what is passed for its parameters.
-type Choice = (Arc<Routine>, Vec<(Passed, PgType)>);
+pub(super) type Choice = (Arc<Routine>, Vec<(Passed, PgType)>);
 
 /// The procedure that a CALL means, by its oid, and the query of one row that has its arguments. For a built-in one there is
 /// no oid, and the query makes the call.
@@ -78,7 +87,9 @@ pub fn bind_call_with(
     let missing =
         || Error::new(SqlState::UNDEFINED_FUNCTION, format!("function or procedure {schema}.{name} not found"));
     let chosen = binder.chosen_routine(&written, &given)?;
-    let (routine, passed) = chosen.filter(|(routine, _)| routine.kind != RoutineKind::Trigger).ok_or_else(missing)?;
+    let (routine, passed) = chosen
+        .filter(|(routine, _)| matches!(routine.kind, RoutineKind::Function | RoutineKind::Procedure))
+        .ok_or_else(missing)?;
     let query = binder.in_level(Level::default(), |binder| binder.selected_values(&routine, &passed, given))?;
     Ok((routine.oid, binder.finish(query, types.len())?))
 }
@@ -109,7 +120,7 @@ impl Binder<'_> {
             return self.builtin_or_constructor(written, name, given);
         };
         match routine.kind {
-            RoutineKind::Function => {}
+            RoutineKind::Function | RoutineKind::Aggregate => {}
             RoutineKind::Procedure => {
                 let error = errors::wrong_object(format!("{} is a procedure", described(name, &given)));
                 return Err(error.hint("To call a procedure, use CALL."));
@@ -119,11 +130,15 @@ impl Binder<'_> {
                     .hint("Move the code into an ordinary function, and call that from the trigger function too."));
             }
         }
+        self.routine_call((routine, passed), given).map(Called::Function)
+    }
+
+    pub(crate) fn routine_call(&mut self, (routine, passed): Choice, given: Vec<Given>) -> Result<BoundCall> {
         let args = self.passed_values(&routine, &passed, given)?;
         let routine = routine.called_with(&args)?;
         self.unrepeatable_count += usize::from(routine.volatility == Volatility::Volatile);
         let call = Call { function: named(&routine, None), args, variadic: routine.is_variadic };
-        Ok(Called::Function(BoundCall { call, ty: routine.result.clone(), columns: routine.columns.clone() }))
+        Ok(BoundCall { call, ty: routine.result.clone(), columns: routine.columns.clone() })
     }
 
     /// `None` if a built-in function fits better, or nothing fits.
@@ -135,11 +150,14 @@ impl Binder<'_> {
             Err(error) if has_builtins && error.code == SqlState::INVALID_SCHEMA_NAME => return Ok(None),
             found => found?,
         };
-        let form = CallForm { variadic: is_variadic(given), ..CallForm::default() };
+        let form = CallForm { variadic: is_variadic(given), casts: self.implicit_casts(), ..CallForm::default() };
         // Superusers call `create_hypertable` and its relatives with untyped literals, which any overload with `text` fits better.
+        // Nor may a stranger hide a function of `point` or of a created extension from them.
         if !found.is_empty()
             && (schema.is_none() || has_builtins)
-            && is_administrative(&name)
+            && (is_administrative(&name)
+                || name == "point"
+                || (yields_name(&name) && self.is_installed(schema.as_deref(), &name)))
             && !matches!(resolve_function(&name, &signature_arguments(given), form), Err(Unresolved::NoMatch))
         {
             found.retain(|(_, routine)| !self.environment.catalog.would_escalate(routine.oid));
@@ -147,19 +165,25 @@ impl Binder<'_> {
         if found.is_empty() {
             return Ok(None);
         }
-        let overload = |(rank, own): &(usize, Arc<Routine>)| {
-            let parameters = own.parameters.iter().map(|it| (it.name.as_str(), &it.ty, it.default.is_some()));
-            Overload::new(parameters, own.is_variadic, *rank)
-        };
-        let builtins = if schema.is_none() { functions(&name) } else { &[] };
-        let overloads = found.iter().map(overload).collect::<Vec<_>>();
+        // A function of an extension that has not been created is called only if no routine fits.
+        let competes = if yields_name(&name) { self.is_installed(schema.as_deref(), &name) } else { schema.is_none() };
+        let builtins = if competes { functions(&name) } else { &[] };
+        let overloads = found.iter().map(|(rank, own)| own.overload(*rank)).collect::<Vec<_>>();
         let mut chosen = resolve_call(builtins, &overloads, &signature_arguments(given), form);
         // A user's function hides that of an extension with the same parameters.
         if let Ok(Chosen::Builtin(builtin)) = &chosen
-            && is_of_extension(&name)
+            && (is_of_extension(&name) || yields_name(&name))
             && let Ok(Chosen::Routine(position, passed)) =
                 resolve_call(&[], &overloads, &signature_arguments(given), form)
             && passed.iter().zip(&builtin.arguments).all(|((_, own), (_, other))| own.same_as(other))
+        {
+            chosen = Ok(Chosen::Routine(position, passed));
+        }
+        if builtins.iter().any(|builtin| builtin.kind == Kind::Aggregate)
+            && !AGGREGATES_OF_POSTGRES.contains(&name.as_str())
+            && let Ok(Chosen::Routine(position, passed)) =
+                resolve_call(&[], &overloads, &signature_arguments(given), form)
+            && found[position].1.kind == RoutineKind::Aggregate
         {
             chosen = Ok(Chosen::Routine(position, passed));
         }
@@ -209,7 +233,8 @@ impl Binder<'_> {
         for (position, (source, ty)) in passed.iter().enumerate() {
             values.push(match source {
                 Passed::Given(at) => {
-                    let value = self.convert(given[*at].take().expect("an argument is passed once"), ty)?;
+                    let value = self.read_as_row(given[*at].take().expect("an argument is passed once"), ty)?;
+                    let value = self.convert(value, ty)?;
                     self.passed_as(value, &ty.without_modifiers())
                 }
                 Passed::Default(_) => self.default_argument(&routine.parameters[position])?,
@@ -244,5 +269,7 @@ pub(super) fn named(routine: &Routine, program: Option<Arc<tree::Program>>) -> F
         strict,
         returns_set,
         program,
+        form: (routine.kind == RoutineKind::Aggregate)
+            .then_some(RoutineForm::Aggregate { is_variadic: routine.is_variadic, fold: None }),
     }))
 }

@@ -1,4 +1,4 @@
-//! The SET list of UPDATE, of ON CONFLICT DO UPDATE and of MERGE: whole columns, rows of columns, single elements and slices.
+//! The SET list of UPDATE, of ON CONFLICT DO UPDATE and of MERGE: whole columns, rows of columns, fields, elements and slices.
 
 use super::assign::is_default;
 use super::target::{Generation, TableColumn, Target};
@@ -7,7 +7,9 @@ use crate::scope::Clause;
 use crate::{Binder, expr};
 use proto::{Error, Result, SqlState};
 use syntax::ast::{self, ExprKind as Form, Indices, SetClause, SubLinkKind};
-use tree::{Assignments, Body, Distinct, Expr, ExprKind, Query, Right, SortKey, Subquery, SubqueryKind, Volatility};
+use tree::{
+    Assignments, Body, Distinct, Expr, ExprKind, Query, Right, SortKey, Subquery, SubqueryKind, Volatility, program,
+};
 use types::PgType;
 
 /// The new value of the column at `position` of the table.
@@ -60,16 +62,12 @@ impl Binder<'_> {
         let names = name.parts();
         let position = target.position(names.first().map_or("", String::as_str), Right::Update)?;
         let column = &target.table.columns[position];
-        if let [name, field, ..] = &names[..] {
-            let ty = type_name(&column.ty);
-            return Err(errors::mismatch(format!(
-                "cannot assign to field \"{field}\" of column \"{name}\" because its type {ty} is not a composite type"
-            )));
-        }
+        let part = Part { fields: &name.0[1..], subscripts };
+        let receiver = part.of(column)?;
         if !matches!(given, Given::Written(written) if is_default(written)) {
             check_settable(column)?;
         }
-        let is_partial = !subscripts.is_empty();
+        let is_partial = !part.is_whole();
         let before = match items.iter().position(|item| item.position == position) {
             None => target.bound.columns[position].read(),
             Some(at) if is_partial && items[at].is_partial => items.remove(at).value,
@@ -78,8 +76,12 @@ impl Binder<'_> {
         let value = match (is_partial, given) {
             (true, Given::Written(value)) if is_default(value) => return Err(default_element()),
             (true, Given::Written(value)) => {
-                let value = self.assigned(value, &part_of(column, subscripts)?)?;
-                self.with_element(column, before, subscripts, value)?
+                let value = self.assigned(value, &receiver)?;
+                self.with_part(column, before, part, value)?
+            }
+            (true, Given::Bound(value)) => {
+                let value = self.assign_to(value, &receiver)?;
+                self.with_part(column, before, part, value)?
             }
             (false, Given::Written(written))
                 if is_default(written) && !target.bound.views.is_empty() && check_settable(column).is_ok() =>
@@ -87,15 +89,23 @@ impl Binder<'_> {
                 self.default_of(&TableColumn { default: column.type_default.clone(), ..column.clone() })?
             }
             (false, Given::Written(written)) => self.assigned(written, column)?,
-            (_, Given::Bound(value)) => self.assign_to(value, column)?,
+            (false, Given::Bound(value)) => self.assign_to(value, column)?,
         };
         items.push(Item { position, value, is_partial });
         Ok(())
     }
 
-    /// `before`, which is a value of `column`, with `value` in the place that the subscripts name. [`part_of`] has
-    /// accepted them, and has given `value` its type.
-    pub(super) fn with_element(
+    /// `before`, which is a value of `column`, with `value` in that part. [`Part::of`] has given `value` its type.
+    pub(super) fn with_part(&mut self, column: &TableColumn, before: Expr, part: Part, value: Expr) -> Result<Expr> {
+        let Some((name, fields)) = part.fields.split_first() else {
+            return if part.is_whole() { Ok(value) } else { self.with_element(column, before, part.subscripts, value) };
+        };
+        let (position, inner) = field_of(column, name)?;
+        let old = program::field(&before, position).expect("the value has the column's type");
+        Ok(program::with_field(&before, position, self.with_part(&inner, old, Part { fields, ..part }, value)?))
+    }
+
+    fn with_element(
         &mut self,
         column: &TableColumn,
         before: Expr,
@@ -123,7 +133,7 @@ impl Binder<'_> {
             }
             Indices::Index(index) => {
                 arguments.insert(1, self.assigned_subscript(index)?);
-                "array_put"
+                if column.ty == PgType::Point { "point_put" } else { "array_put" }
             }
         };
         let whole = self.call_by_name(function, arguments)?;
@@ -139,7 +149,9 @@ impl Binder<'_> {
     fn row_to_set<'a>(&mut self, written: &'a ast::Expr, width: usize) -> Result<Vec<Given<'a>>> {
         let values: Vec<_> = match &written.kind {
             // `ROW(other.*)`
-            Form::RowExpr { fields, has_keyword: true } if fields.iter().any(|it| matches!(it.kind, Form::Star(_))) => {
+            Form::RowExpr { fields, has_keyword: true }
+                if fields.iter().any(|it| matches!(it.kind, Form::Star(_)) || expr::is_expanded(it)) =>
+            {
                 expr::fields_of(self.expression(written)?).into_iter().map(Given::Bound).collect()
             }
             Form::RowExpr { fields, .. } => fields.iter().map(Given::Written).collect(),
@@ -175,8 +187,41 @@ impl Binder<'_> {
     }
 }
 
+/// What follows the name of a column that is assigned to: `.field.field[subscript]`.
+#[derive(Clone, Copy)]
+pub(super) struct Part<'a> {
+    pub fields: &'a [ast::Ident],
+    pub subscripts: &'a [Indices],
+}
+
+impl Part<'_> {
+    pub fn is_whole(self) -> bool {
+        self.fields.is_empty() && self.subscripts.is_empty()
+    }
+
+    /// The column with the type of this part.
+    pub fn of(self, column: &TableColumn) -> Result<TableColumn> {
+        match self.fields.split_first() {
+            Some((name, fields)) => Part { fields, ..self }.of(&field_of(column, name)?.1),
+            None => part_of(column, self.subscripts),
+        }
+    }
+}
+
+fn field_of(column: &TableColumn, name: &ast::Ident) -> Result<(usize, TableColumn)> {
+    let (name, ty) = (name.folded(), type_name(&column.ty));
+    let refused = format!("cannot assign to field \"{name}\" of column \"{}\" because", column.name);
+    let fields = column
+        .ty
+        .row_fields()
+        .ok_or_else(|| errors::mismatch(format!("{refused} its type {ty} is not a composite type")))?;
+    let missing = || errors::undefined_column(format!("{refused} there is no such column in data type {ty}"));
+    let position = fields.iter().position(|(own, _)| *own == name).ok_or_else(missing)?;
+    Ok((position, TableColumn { name, ty: fields[position].1.clone(), ..column.clone() }))
+}
+
 /// The column with the type of the part that the subscripts name.
-pub(super) fn part_of(column: &TableColumn, subscripts: &[Indices]) -> Result<TableColumn> {
+fn part_of(column: &TableColumn, subscripts: &[Indices]) -> Result<TableColumn> {
     let is_slice = subscripts.iter().any(|subscript| matches!(subscript, Indices::Slice(..)));
     let refused = |what: &str| Err(Error::unsupported(what).hint("Assign the whole array."));
     match (&column.ty, subscripts, is_slice) {
@@ -185,6 +230,7 @@ pub(super) fn part_of(column: &TableColumn, subscripts: &[Indices]) -> Result<Ta
         }
         (_, [], _) | (PgType::Array(_), [_], true) | (PgType::Jsonb, _, false) => Ok(column.clone()),
         (PgType::Array(element), [_], false) => Ok(TableColumn { ty: (**element).clone(), ..column.clone() }),
+        (PgType::Point, [_], false) => Ok(TableColumn { ty: PgType::Float8, ..column.clone() }),
         (PgType::Array(_), ..) => refused("an assignment with several subscripts"),
         (PgType::Jsonb, ..) => Err(errors::mismatch("jsonb subscript does not support slices")),
         (ty, ..) => {

@@ -103,11 +103,13 @@ impl Allowed {
         let value = |scalar: &Scalar| match (scalar, ty) {
             (_, PgType::Bpchar(_) | PgType::Numeric(_)) | (Scalar::Float(_), _) => None,
             (Scalar::Int(value), _) => Some(Value::Int(*value)),
-            (Scalar::Text(text), _) => Some(Value::Text(text.clone())),
+            (Scalar::Text(text), _) => Some(Value::Text(ty.folding().unwrap_or(str::to_owned)(text))),
             (Scalar::Bytes(bytes), _) => Some(Value::Bytes(bytes.clone())),
         };
         for predicate in predicates.iter().filter(|predicate| *item == KeyItem::Column(predicate.column)) {
             let (min, max) = match &predicate.kind {
+                // A range of stored texts is no range of their folded forms.
+                PredicateKind::Range { .. } if ty.folding().is_some() => continue,
                 PredicateKind::Range { min, max } => (min.as_ref().and_then(value), max.as_ref().and_then(value)),
                 PredicateKind::Within(ranges) => (
                     ranges.iter().next().map(|first| Value::Int(first.start())),

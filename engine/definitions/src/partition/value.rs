@@ -48,6 +48,7 @@ fn form(ty: &PgType) -> Option<Form> {
         PgType::Text | PgType::Varchar(_) | PgType::Bpchar(_) | PgType::Name | PgType::Uuid | PgType::Enum(_) => {
             Form::Text
         }
+        PgType::Citext => Form::Text,
         PgType::Bytea => Form::Bytes,
         _ => return None,
     })
@@ -78,7 +79,7 @@ impl Value {
             Form::Int => all(as_type(DataType::Int64)?.as_primitive::<Int64Type>().iter(), Value::Int),
             Form::Float => all(as_type(DataType::Float64)?.as_primitive::<Float64Type>().iter(), of_float),
             Form::Bytes => all(as_type(DataType::Binary)?.as_binary::<i32>().iter(), |it| Value::Bytes(it.to_vec())),
-            Form::Text => all(as_type(DataType::Utf8)?.as_string::<i32>().iter(), |text| {
+            Form::Text => all(ty.folded(&as_type(DataType::Utf8)?).as_string::<i32>().iter(), |text| {
                 Value::Text(if matches!(ty, PgType::Bpchar(_)) { text.trim_end_matches(' ') } else { text }.to_owned())
             }),
             Form::Numeric => {

@@ -157,9 +157,11 @@ fn is_cheap(expr: &Expr, inputs: &[Column]) -> bool {
             && !matches!(ty, PgType::Regnamespace | PgType::Regrole);
         is_cheap &= match &part.kind {
             ExprKind::Column(id) => inputs.iter().any(|input| input.id == *id),
+            ExprKind::Checked(..) => false,
             ExprKind::Call(tree::Call { function, .. }) => {
                 function.routine().is_none()
                     && function.place == Place::Anywhere
+                    && function.extension.is_none()
                     && function.volatility != Volatility::Volatile
                     && (function.implementation == "now" || CHEAP.split(' ').any(|name| name == function.name))
             }

@@ -18,6 +18,7 @@ use types::PgType;
 use types::range::RangeType;
 
 pub const NUMERIC_KEY: &str = "trim_scale";
+pub const CITEXT_KEY: &str = "lower";
 const INTERVAL_KEY: &str = "interval_key";
 
 #[derive(Debug, Clone, Copy)]
@@ -36,10 +37,13 @@ impl Key {
         match ty {
             Numeric(_) if ty.arrow() == NUMERIC => always(NUMERIC_KEY),
             Interval => always(INTERVAL_KEY),
+            Citext => always(CITEXT_KEY),
+            Cube | Earth => always(types::pg_type::cube::CUBE_KEY),
             Jsonb => always("jsonb_key"),
             Bpchar(None) => always(WITHOUT_BLANKS),
             Enum(_) => for_order(ENUM_KEY),
-            Range(_) | UserRange(_) => match ty.as_range()? {
+            Row(_) => always(NESTED_KEY),
+            Range(_) | UserRange(_) | Multirange(_) => match ty.ranges()? {
                 range @ RangeType::Numeric => always(key_name(range)),
                 range => for_order(key_name(range)),
             },

@@ -7,7 +7,19 @@ mod enumeration;
 pub mod nested_keys;
 
 use crate::scalar::Function;
+use crate::scalar::output::Output;
+use crate::types::{BYTEA, TEXT};
+use arrow::array::AsArray;
+use types::pg_type::cube::{CUBE_KEY, Cube};
 
 pub(crate) fn functions() -> Vec<Function> {
-    [vec![canonical::function()], enumeration::functions(), nested_keys::functions()].concat()
+    [vec![canonical::function(), cube_key()], enumeration::functions(), nested_keys::functions()].concat()
+}
+
+fn cube_key() -> Function {
+    Function::fixed(CUBE_KEY, [TEXT], BYTEA, |call| {
+        let texts = call.array(0)?;
+        let keys = texts.as_string::<i32>().iter().map(|text| Some(Cube::parse(text?).map(|cube| cube.key())));
+        Output::try_of(call, keys)?.binaries()
+    })
 }

@@ -6,7 +6,7 @@
 //! gets the binder's, in a constant argument.
 
 pub(crate) mod order;
-pub(crate) mod output;
+pub mod output;
 
 use crate::options::SqlOptions;
 use crate::raise;

@@ -12,6 +12,7 @@ use datafusion::common::Result;
 use datafusion::functions::{string, unicode};
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 use patterns::regexp::is_alphanumeric;
+use proto::letter_case::{capital, small};
 use std::sync::Arc;
 
 pub fn functions() -> Vec<Function> {
@@ -47,21 +48,6 @@ pub(crate) fn lower(texts: &ArrayRef) -> ArrayRef {
 
 fn initcap(texts: &ArrayRef) -> ArrayRef {
     by_characters(texts, |previous, c| if is_alphanumeric(previous) { small(c) } else { capital(c) })
-}
-
-fn capital(c: char) -> char {
-    let single = match c {
-        _ if c.is_ascii() => Some(c.to_ascii_uppercase()),
-        // Of the letters that the full rules turn into several, only Greek vowels with an iota below also have a single capital.
-        'ᾀ'..='ᾇ' | 'ᾐ'..='ᾗ' | 'ᾠ'..='ᾧ' => char::from_u32(u32::from(c) + 8),
-        'ᾳ' | 'ῃ' | 'ῳ' => char::from_u32(u32::from(c) + 9),
-        _ => Some(c.to_uppercase()).filter(|full| full.len() == 1).and_then(|mut full| full.next()),
-    };
-    single.unwrap_or(c)
-}
-
-fn small(c: char) -> char {
-    if c.is_ascii() { c.to_ascii_lowercase() } else { c.to_lowercase().next().unwrap_or(c) }
 }
 
 /// Converts all texts at once. They must keep their lengths.

@@ -75,6 +75,10 @@ impl Catalog for Planner<'_> {
         self.asked(format!("domain {oid}"), move |catalog| catalog.domain_by_oid(oid))
     }
 
+    fn domain_trace(&self) -> Option<Box<dyn binder::DomainTrace + '_>> {
+        self.session().domain_trace()
+    }
+
     fn object(&self, ty: &PgType, name: &str) -> Result<u32> {
         let (ty, name) = (ty.clone(), name.to_owned());
         self.asked(format!("object {ty} {name}"), move |catalog| catalog.object(&ty, &name))
@@ -87,6 +91,22 @@ impl Catalog for Planner<'_> {
     fn routines(&self, schema: Option<&str>, name: &str) -> Result<Vec<(usize, Arc<binder::Routine>)>> {
         let (schema, name) = (schema.map(str::to_owned), name.to_owned());
         self.asked(format!("routines {schema:?} {name}"), move |catalog| catalog.routines(schema.as_deref(), &name))
+    }
+
+    fn has_extension(&self, schema: Option<&str>, extension: types::Extension) -> bool {
+        let schema = schema.map(str::to_owned);
+        self.asked(format!("{extension:?} in {schema:?}"), move |it| it.has_extension(schema.as_deref(), extension))
+    }
+
+    fn operators(&self, schema: Option<&str>, symbol: &str) -> Result<Vec<(usize, Arc<binder::Routine>)>> {
+        let (schema, symbol) = (schema.map(str::to_owned), symbol.to_owned());
+        self.asked(format!("operators {schema:?} {symbol}"), move |catalog| {
+            catalog.operators(schema.as_deref(), &symbol)
+        })
+    }
+
+    fn casts(&self) -> Vec<Arc<binder::Routine>> {
+        self.asked("casts".to_owned(), |catalog| catalog.casts())
     }
 
     fn would_escalate(&self, routine: u32) -> bool {
@@ -102,8 +122,12 @@ impl Catalog for Planner<'_> {
         self.asked(format!("routine {oid}"), move |catalog| catalog.routine(oid))
     }
 
-    fn routine_body(&self, oid: u32, environment: &binder::Environment) -> Result<binder::RoutineBody> {
-        self.session().routine_body(oid, environment)
+    fn routine_body(
+        &self,
+        routine: &binder::Routine,
+        environment: &binder::Environment,
+    ) -> Result<binder::RoutineBody> {
+        self.session().routine_body(routine, environment)
     }
 
     fn has_own_rows(&self, name: &RelationName) -> bool {

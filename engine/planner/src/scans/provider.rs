@@ -196,6 +196,7 @@ impl HypertableProvider {
 }
 
 /// What a scan of a table reads in one run.
+#[derive(Debug)]
 pub(crate) struct Located {
     pub source: ScanSource,
     pub predicates: Vec<ColumnPredicate>,
@@ -225,11 +226,14 @@ impl Located {
         conditions.extend(narrowing.clone());
         let zone = &scope.context.settings.time_zone;
         let mut predicates = exclusion::predicates(&table, zone, &conditions);
+        let scanned_count = predicates.len();
+        predicates.extend(exclusion::caseless_lists(&table, zone, &conditions));
         let excludes = scope.shortcuts().takes(Shortcut::ChunkExclusion, !predicates.is_empty());
         let excluding = if excludes { &predicates[..] } else { &[] };
         let is_shown = scope.statistics.access.get().is_none_or(|access| access.is_for_explain);
         let count = if is_shown { chunks.count() } else { chunks.rough_count() };
         let chunks = exclusion::surviving_in(slices, &table, &chunks, excluding);
+        predicates.truncate(scanned_count);
         let chunks_total = count.max(chunks.len());
         let (relation, filters) = (name.clone(), filters.to_vec());
         let aggregate = scope.context.relations.aggregates().and_then(|aggregates| {

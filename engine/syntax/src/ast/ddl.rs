@@ -24,8 +24,14 @@ pub enum DdlStmt {
     CreateEnum { name: QualifiedName, labels: Vec<String> },
     CreateRange { name: QualifiedName, options: Vec<DefElem<TypeName>> },
     AlterEnum { name: QualifiedName, change: EnumChange },
+    CompositeType { name: QualifiedName, attributes: Vec<(Ident, TypeName)> },
+    AlterCompositeType { name: QualifiedName, changes: Vec<AttributeChange> },
     CreateDomain(CreateDomainStmt),
+    AlterDomain { name: QualifiedName, change: DomainChange },
     CreateFunction(CreateFunctionStmt),
+    CreateAggregate { aggregate: ObjectWithArgs, or_replace: bool, options: Vec<DefElem<DefArg>> },
+    CreateOperator { name: QualifiedName, options: Vec<DefElem<DefArg>> },
+    CreateCast { cast: ObjectWithArgs, method: CastMethod, context: Option<CastContext> },
     AlterFunction { routine: ObjectWithArgs, options: Vec<FunctionOption> },
     CreateSchema(CreateSchemaStmt),
     Createdb { name: Ident, if_not_exists: bool, options: Vec<DefElem> },
@@ -62,6 +68,9 @@ keywords!(ObjectType {
     Function = "FUNCTION",
     Procedure = "PROCEDURE",
     Routine = "ROUTINE",
+    Aggregate = "AGGREGATE",
+    Operator = "OPERATOR",
+    Cast = "CAST",
     Schema = "SCHEMA",
     Database = "DATABASE",
     Extension = "EXTENSION",
@@ -70,12 +79,14 @@ keywords!(ObjectType {
 });
 
 impl ObjectType {
+    /// Whether the types of its parameters are part of its name.
     pub fn is_routine(self) -> bool {
-        matches!(self, ObjectType::Function | ObjectType::Procedure | ObjectType::Routine)
+        use ObjectType::{Aggregate, Cast, Function, Operator, Procedure, Routine};
+        matches!(self, Function | Procedure | Routine | Aggregate | Operator | Cast)
     }
 }
 
-/// The name of an object. That of a routine may have its parameters.
+/// The name of an object. That of a routine may have its parameters. Those of a cast are its source and its target.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ObjectWithArgs {
     pub name: QualifiedName,
@@ -162,6 +173,24 @@ pub enum EnumChange {
 }
 
 #[derive(Debug, Clone, PartialEq)]
+pub enum AttributeChange {
+    Add(Ident, TypeName),
+    Drop { name: Ident, if_exists: bool },
+    SetType(Ident, TypeName),
+    Rename { old: Ident, new: Ident },
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum DomainChange {
+    Default(Option<Box<Expr>>),
+    NotNull(bool),
+    AddConstraint(Box<Constraint>),
+    DropConstraint { name: Ident, if_exists: bool },
+    ValidateConstraint(Ident),
+    RenameConstraint { old: Ident, new: Ident },
+}
+
+#[derive(Debug, Clone, PartialEq)]
 pub struct CreateDomainStmt {
     pub name: QualifiedName,
     pub type_name: TypeName,
@@ -191,6 +220,32 @@ pub struct FunctionParameter {
     pub type_name: TypeName,
     pub default: Option<Expr>,
 }
+
+impl FunctionParameter {
+    pub fn unnamed(type_name: TypeName) -> FunctionParameter {
+        FunctionParameter { name: None, mode: ArgClass::In, type_name, default: None }
+    }
+}
+
+/// The value of an option of an aggregate or an operator.
+#[derive(Debug, Clone, PartialEq)]
+pub enum DefArg {
+    None,
+    /// A type, a function or a keyword.
+    Name(TypeName),
+    Operator(QualifiedName),
+    /// A string or a number.
+    Text(String),
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum CastMethod {
+    Function(ObjectWithArgs),
+    Binary,
+    InOut,
+}
+
+keywords!(CastContext { Implicit = "AS IMPLICIT", Assignment = "AS ASSIGNMENT" });
 
 keywords!(ArgClass { In = "IN", Out = "OUT", InOut = "INOUT", Variadic = "VARIADIC" });
 
@@ -226,4 +281,5 @@ pub struct CreateExtensionStmt {
     pub if_not_exists: bool,
     pub schema: Option<Ident>,
     pub version: Option<Ident>,
+    pub cascade: bool,
 }

@@ -108,6 +108,7 @@ pub enum ConstrType {
     Generated(Expr),
     Check(Expr),
     Key { is_primary: bool, columns: Vec<Ident>, nulls_distinct: bool },
+    KeyUsingIndex { is_primary: bool, index: Ident },
     Foreign(ForeignKey),
     Exclusion(Exclusion),
 }
@@ -321,6 +322,8 @@ pub struct IndexStmt {
     pub if_not_exists: bool,
     pub method: Option<Ident>,
     pub elements: Vec<SortBy>,
+    /// The operator class of each element.
+    pub classes: Vec<Option<QualifiedName>>,
     pub include: Vec<Ident>,
     pub nulls_distinct: bool,
     pub predicate: Option<Expr>,

@@ -65,9 +65,6 @@ const PREDICATES: &[&str] = &[
     "@?", "@@",
 ];
 
-/// These belong to types that we lack. An index that is not unique may still use them.
-const MISSING_PREFIX_OPERATORS: &[&str] = &["!!", "#", "@@", "@-@", "?-", "?|"];
-
 impl Parser<'_> {
     pub fn expr(&mut self) -> Result<Expr> {
         self.whole_expr(false)
@@ -123,24 +120,32 @@ impl Parser<'_> {
     }
 
     fn prefixed(&mut self) -> Result<Expr> {
-        let (location, op) = (self.location(), self.peek().text);
+        let location = self.location();
         if self.sees("NOT") && self.may_begin_operand(1) {
             self.advance();
             return Ok(Expr::new(ExprKind::Not(self.boxed_above(Precedence::Not)?), location));
         }
-        if self.peek().kind != Kind::Operator
-            || !(self.eat_any(PREFIX_OPERATORS) || self.eat_any(MISSING_PREFIX_OPERATORS))
-        {
+        if !self.sees_prefix_operator() {
             return self.operand();
         }
-        let arg = self.expr_above(Precedence::of_prefix(op))?;
+        let (schema, op) = self.qualified_operator()?;
+        let arg = self.expr_above(if schema.is_some() { Precedence::Other } else { Precedence::of_prefix(&op) })?;
         let kind = match &arg.kind {
-            ExprKind::Const(Const::Number(digits)) if op == "-" && !digits.starts_with('-') => {
-                ExprKind::Const(Const::Number([op, digits].concat()))
+            ExprKind::Const(Const::Number(digits)) if op == "-" && schema.is_none() && !digits.starts_with('-') => {
+                ExprKind::Const(Const::Number(op + digits))
             }
-            _ => ExprKind::PrefixOp { op: op.to_owned(), arg: Box::new(arg) },
+            _ => ExprKind::PrefixOp { schema, op, arg: Box::new(arg) },
         };
         Ok(Expr::new(kind, location))
+    }
+
+    fn sees_prefix_operator(&self) -> bool {
+        match self.peek().kind {
+            Kind::Operator if self.sees_any(PREFIX_OPERATORS) => true,
+            Kind::Operator => Precedence::of_infix(self.peek().text) == Precedence::Other && self.may_begin_operand(1),
+            Kind::Word => self.sees("OPERATOR (") && self.sees_at(3, ".") && self.peek_at(4).kind == Kind::Operator,
+            _ => false,
+        }
     }
 
     /// `None` if no operator comes next.
@@ -183,7 +188,7 @@ impl Parser<'_> {
         } else if self.eat("AT TIME ZONE") {
             builtin_call("timezone", vec![self.expr_above(precedence)?, *arg], location)
         } else if self.eat("XOR") {
-            ExprKind::Op { left: arg, op: "#".to_owned(), right: self.boxed_above(precedence)? }
+            ExprKind::Op { schema: None, left: arg, op: "#".to_owned(), right: self.boxed_above(precedence)? }
         } else if self.eat("OVERLAPS") {
             ExprKind::Overlaps { left: arg, right: self.boxed_above(precedence)? }
         } else if precedence == Precedence::Is {
@@ -194,7 +199,7 @@ impl Parser<'_> {
     }
 
     fn symbolic(&mut self, left: Expr, precedence: Precedence) -> Result<ExprKind> {
-        let op = self.operator()?;
+        let (schema, op) = self.qualified_operator()?;
         if self.sees_quantifier() {
             return self.quantified(left, op, false);
         }
@@ -202,11 +207,7 @@ impl Parser<'_> {
         let is_peer = |parser: &Self| precedence == Precedence::Like && parser.sees("OPERATOR");
         let right = self.expr_while(|parser, next| next > precedence && !is_peer(parser))?;
         let (left, right) = (Box::new(left), Box::new(right));
-        Ok(if op == "<=>" {
-            ExprKind::Distinct { left, right, negated: true }
-        } else {
-            ExprKind::Op { left, op, right }
-        })
+        Ok(ExprKind::Op { schema, left, op, right })
     }
 
     /// IS, and its short forms.

@@ -45,6 +45,31 @@ fn create(or_replace: bool, temporary: bool) -> String {
     sql!("CREATE", word(or_replace, "OR REPLACE"), word(temporary, "TEMP"))
 }
 
+fn symbol(name: &QualifiedName) -> String {
+    sql!(around("", name.0.iter().rev().nth(1), "."), name.last().value)
+}
+
+fn named(kind: ObjectType, object: &ObjectWithArgs) -> String {
+    match (kind, object.args.as_deref()) {
+        (ObjectType::Aggregate, Some([])) => sql!(object.name, "(*)"),
+        (ObjectType::Cast, Some([from, to])) => sql!("(", from.type_name, "AS", to.type_name, ")"),
+        (ObjectType::Operator, Some(args)) => {
+            let types = list(args.iter().map(|arg| &arg.type_name));
+            sql!(symbol(&object.name), "(", word(args.len() == 1, "NONE,"), types, ")")
+        }
+        _ => sql!(object),
+    }
+}
+
+fn defined(options: &[DefElem<DefArg>]) -> String {
+    enclosed(options.iter().map(|option| match &option.value {
+        DefArg::None => sql!(quoted(&option.name)),
+        DefArg::Name(name) => sql!(quoted(&option.name), "=", name),
+        DefArg::Operator(name) => sql!(quoted(&option.name), "= OPERATOR(", symbol(name), ")"),
+        DefArg::Text(text) => sql!(quoted(&option.name), "=", literal(text)),
+    }))
+}
+
 text!(DdlStmt, |it| match it {
     DdlStmt::CreateTable(it) => sql!(it),
     DdlStmt::AlterTable(it) =>
@@ -62,7 +87,11 @@ text!(DdlStmt, |it| match it {
     DdlStmt::Index(it) => sql!(
         sql!("CREATE", word(it.unique, "UNIQUE"), "INDEX", word(it.concurrently, "CONCURRENTLY")),
         sql!(unless_there(it.if_not_exists), list(&it.name), "ON", word(it.only, "ONLY"), it.table),
-        sql!(clause("USING ", &it.method), enclosed(&it.elements), around("INCLUDE (", &it.include, ")")),
+        clause("USING ", &it.method),
+        enclosed(it.elements.iter().zip(&it.classes).map(|(element, class)| {
+            element.to_string().replacen(&element.expr.to_string(), &sql!(element.expr, list(class)), 1)
+        })),
+        around("INCLUDE (", &it.include, ")"),
         sql!(word(!it.nulls_distinct, "NULLS NOT DISTINCT"), clause("WHERE ", &it.predicate))
     ),
     DdlStmt::CreateTrig(it) => sql!(
@@ -94,12 +123,48 @@ text!(DdlStmt, |it| match it {
     ),
     DdlStmt::AlterEnum { name, change: EnumChange::Rename { old, new } } =>
         sql!("ALTER TYPE", name, "RENAME VALUE", literal(old), "TO", literal(new)),
+    DdlStmt::CompositeType { name, attributes } =>
+        sql!("CREATE TYPE", name, "AS", enclosed(attributes.iter().map(|(name, ty)| sql!(name, ty)))),
+    DdlStmt::AlterCompositeType { name, changes } => sql!(
+        "ALTER TYPE",
+        name,
+        list(changes.iter().map(|it| match it {
+            AttributeChange::Add(name, ty) => sql!("ADD ATTRIBUTE", name, ty),
+            AttributeChange::Drop { name, if_exists } => sql!("DROP ATTRIBUTE", optional(*if_exists), name),
+            AttributeChange::SetType(name, ty) => sql!("ALTER ATTRIBUTE", name, "TYPE", ty),
+            AttributeChange::Rename { old, new } => sql!("RENAME ATTRIBUTE", old, "TO", new),
+        }))
+    ),
+    DdlStmt::AlterDomain { name, change } => sql!(
+        "ALTER DOMAIN",
+        name,
+        match change {
+            DomainChange::Default(Some(value)) => sql!("SET DEFAULT", value),
+            DomainChange::Default(None) => sql!("DROP DEFAULT"),
+            DomainChange::NotNull(is_set) => sql!(either(*is_set, "SET", "DROP"), "NOT NULL"),
+            DomainChange::AddConstraint(it) => sql!("ADD", constraint(it, true)),
+            DomainChange::DropConstraint { name, if_exists } => sql!("DROP CONSTRAINT", optional(*if_exists), name),
+            DomainChange::ValidateConstraint(name) => sql!("VALIDATE CONSTRAINT", name),
+            DomainChange::RenameConstraint { old, new } => sql!("RENAME CONSTRAINT", old, "TO", new),
+        }
+    ),
     DdlStmt::CreateDomain(it) => sql!("CREATE DOMAIN", it.name, it.type_name, of_column(&it.constraints)),
     DdlStmt::CreateFunction(it) => sql!(
         sql!(create(it.or_replace, false), either(it.is_procedure, "PROCEDURE", "FUNCTION"), it.name),
         sql!(enclosed(&it.parameters), clause("RETURNS ", &it.returns), clause("LANGUAGE ", &it.language)),
         sql!(clause("AS ", it.body.as_deref().map(literal)), separated(&it.options, " "))
     ),
+    DdlStmt::CreateAggregate { aggregate, or_replace, options } =>
+        sql!(create(*or_replace, false), "AGGREGATE", named(ObjectType::Aggregate, aggregate), defined(options)),
+    DdlStmt::CreateOperator { name, options } => sql!("CREATE OPERATOR", symbol(name), defined(options)),
+    DdlStmt::CreateCast { cast, method, context } => {
+        let method = match method {
+            CastMethod::Function(function) => sql!("WITH FUNCTION", function),
+            CastMethod::Binary => sql!("WITHOUT FUNCTION"),
+            CastMethod::InOut => sql!("WITH INOUT"),
+        };
+        sql!("CREATE CAST", named(ObjectType::Cast, cast), method, list(context))
+    }
     DdlStmt::AlterFunction { routine, options } => sql!("ALTER ROUTINE", routine, separated(options, " ")),
     DdlStmt::CreateSchema(it) => sql!(
         sql!("CREATE SCHEMA", unless_there(it.if_not_exists), it.name, clause("AUTHORIZATION ", &it.owner)),
@@ -112,7 +177,7 @@ text!(DdlStmt, |it| match it {
     DdlStmt::AlterDatabaseSet { name, change } => sql!("ALTER DATABASE", name, change),
     DdlStmt::CreateExtension(it) => sql!(
         sql!("CREATE EXTENSION", unless_there(it.if_not_exists), it.name),
-        sql!(clause("SCHEMA ", &it.schema), clause("VERSION ", &it.version))
+        sql!(clause("SCHEMA ", &it.schema), clause("VERSION ", &it.version), word(it.cascade, "CASCADE"))
     ),
     DdlStmt::CreateRole(it) => sql!(
         sql!("CREATE ROLE", list(&it.names), it.options, clause("IN ROLE ", &it.member_of)),
@@ -139,18 +204,19 @@ text!(DdlStmt, |it| match it {
         sql!("CREATE POLICY", it.name, "ON", it.table, word(!permissive, "AS RESTRICTIVE"), "FOR", command, it),
     DdlStmt::AlterPolicy { policy: it, new_name } =>
         sql!("ALTER POLICY", it.name, "ON", it.table, clause("RENAME TO ", new_name), it),
-    DdlStmt::AlterObject(it) => sql!("ALTER", it.kind, optional(it.if_exists), it.object, it.change),
+    DdlStmt::AlterObject(it) => sql!("ALTER", it.kind, optional(it.if_exists), named(it.kind, &it.object), it.change),
     DdlStmt::Comment(it) => {
         let object = match it.kind {
             ObjectType::Column => sql!(around("", &it.table, "."), it.object),
-            _ => sql!(it.object, clause("ON ", &it.table)),
+            _ => sql!(named(it.kind, &it.object), clause("ON ", &it.table)),
         };
         sql!("COMMENT ON", it.kind, object, "IS", it.text.as_deref().map_or(sql!("NULL"), literal))
     }
     DdlStmt::SecLabel { provider, relation, label } =>
         sql!("SECURITY LABEL", clause("FOR ", provider.iter().map(quoted)), "ON TABLE", relation, "IS", literal(label)),
     DdlStmt::Drop(it) => sql!(
-        sql!("DROP", it.kind, word(it.concurrently, "CONCURRENTLY"), optional(it.if_exists), list(&it.objects)),
+        sql!("DROP", it.kind, word(it.concurrently, "CONCURRENTLY"), optional(it.if_exists)),
+        list(it.objects.iter().map(|object| named(it.kind, object))),
         sql!(clause("ON ", &it.table), cascading(it.cascade))
     ),
 });
@@ -193,6 +259,9 @@ fn constraint(it: &Constraint, is_of_table: bool) -> String {
         ConstrType::Identity { always, options } => identity(*always, options),
         ConstrType::Generated(value) => format!("GENERATED ALWAYS AS ({value}) STORED"),
         ConstrType::Check(condition) => format!("CHECK ({condition})"),
+        ConstrType::KeyUsingIndex { is_primary, index } => {
+            sql!(either(*is_primary, "PRIMARY KEY", "UNIQUE"), "USING INDEX", index)
+        }
         ConstrType::Key { is_primary: true, columns, .. } => sql!("PRIMARY KEY", listed(columns)),
         ConstrType::Key { columns, nulls_distinct, .. } => {
             sql!("UNIQUE", word(!nulls_distinct, "NULLS NOT DISTINCT"), listed(columns))

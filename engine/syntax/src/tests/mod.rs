@@ -137,7 +137,7 @@ fn operators_bind_as_in_postgres() {
 fn extensions_mean_what_they_meant_in_earlier_releases() {
     for (extension, standard) in [
         ("a%-1, 2^-1, a=~b, 1L, a == b, a XOR b", "a % -1, 2 ^ -1, a = ~b, 1, a = b, a # b"),
-        ("a NOT NULL, a <=> b, [1], f(a)[1]", "a IS NOT NULL, a IS NOT DISTINCT FROM b, ARRAY[1], (f(a))[1]"),
+        ("a NOT NULL, [1], f(a)[1]", "a IS NOT NULL, ARRAY[1], (f(a))[1]"),
         ("{d '1'}, {fn f(a: 1)}, interval '2' weeks", "date '1', f(a => 1), interval '2 weeks'"),
         ("a::ARRAY<ARRAY<int>>, a LIKE ANY b, count((*))", "a::int[][], a LIKE ANY (b), count(*)"),
         ("offset, case, 1 'x', 2 on FROM 't'", "\"offset\", \"case\", 1 AS x, 2 AS on FROM t"),

@@ -4,8 +4,8 @@ use super::expr::{as_written, of_mixed_widths};
 use super::{Precedence, Printer, Text, quote_ident};
 use crate::signatures::{Argument, CallForm, Kind, resolve_function};
 use crate::{
-    Aggregate, Builtin, Call, Constant, Exclusion, Expr, ExprKind, Frame, FrameBound, FrameUnits, Function, SortKey,
-    WindowCall,
+    Aggregate, Builtin, Call, Constant, Exclusion, Expr, ExprKind, Frame, FrameBound, FrameUnits, Function, Routine,
+    RoutineForm, SortKey, WindowCall,
 };
 use types::PgType;
 
@@ -13,14 +13,17 @@ impl Printer<'_> {
     pub(super) fn call(&mut self, call: &Call) -> Text {
         let function = match &call.function {
             Function::Builtin(function) => *function,
+            Function::Routine(routine) if let Some(RoutineForm::Operator { oid, symbol }) = &routine.form => {
+                let symbol = self.names.operator(*oid).unwrap_or_else(|| symbol.clone());
+                return self.operator(&symbol, &call.args);
+            }
             Function::Routine(routine) => {
-                let name =
-                    self.names.object(&PgType::Regproc, routine.oid).unwrap_or_else(|| quote_ident(&routine.name));
+                let name = self.routine_name(routine);
                 return Text::value(format!("{name}({})", self.arguments(&call.args, call.variadic)));
             }
         };
         if function.kind == Kind::Operator {
-            return self.operator(function.name, &call.args);
+            return self.operator(&self.symbol(function.extension, function.name), &call.args);
         }
         match (function.name, &call.args[..]) {
             ("current_user" | "current_role" | "session_user" | "user" | "current_schema", []) => {
@@ -38,16 +41,26 @@ impl Printer<'_> {
                 let name = self.ty(ty);
                 Text::value(format!("{name}({})", self.list(args)))
             }
+            ("point_element", [point, at]) => {
+                Text::value(format!("{}[{}]", self.operand(point, Precedence::Name), self.whole(at)))
+            }
             ("timezone", [zone, time]) => {
                 let (time, zone) = (self.operand(time, Precedence::Value), self.operand(zone, Precedence::Value));
                 Text::new(Precedence::Lowest, format!("{time} AT TIME ZONE {zone}"))
             }
             (name, args) => {
                 let args = if call.variadic { args } else { without_defaults(function, args, CallForm::default()) };
-                let name = self.names.builtin(name).unwrap_or_else(|| quote_ident(name));
+                let name = self
+                    .names
+                    .builtin(name)
+                    .unwrap_or_else(|| self.of_extension(function.extension, &quote_ident(name)));
                 Text::value(format!("{name}({})", self.arguments(args, call.variadic)))
             }
         }
+    }
+
+    fn routine_name(&self, routine: &Routine) -> String {
+        self.names.object(&PgType::Regproc, routine.oid).unwrap_or_else(|| quote_ident(&routine.name))
     }
 
     fn arguments(&mut self, args: &[Expr], is_variadic: bool) -> String {
@@ -80,14 +93,22 @@ impl Printer<'_> {
 
     pub(super) fn aggregate(&mut self, call: &Aggregate, is_windowed: bool) -> String {
         let Aggregate { function, args, distinct, order_by, filter, ignore_nulls } = call;
-        let mut sql = format!("{}(", quote_ident(function.name));
+        let (name, form) = match function.routine() {
+            Some(own) => (self.routine_name(own), own.form.as_ref()),
+            None => (self.of_extension(function.extension, &quote_ident(function.name)), None),
+        };
+        let mut sql = format!("{name}(");
         let keys = self.sort_keys(order_by);
         if function.kind == Kind::OrderedSet {
             sql += &format!("{}) WITHIN GROUP (ORDER BY {keys}", self.list(args));
         } else {
-            let args = without_defaults(*function, args, CallForm { over: is_windowed, ..CallForm::default() });
+            let over = CallForm { over: is_windowed, ..CallForm::default() };
+            let args = function.builtin().map_or(&args[..], |function| without_defaults(function, args, over));
             sql += &match args {
                 [] if function.kind == Kind::Aggregate => "*".to_owned(),
+                _ if matches!(form, Some(RoutineForm::Aggregate { is_variadic: true, .. })) => {
+                    format!("{}{}", if *distinct { "DISTINCT " } else { "" }, self.arguments(args, true))
+                }
                 // The keys of ORDER BY must be among the arguments as these are written.
                 _ if *distinct => format!("DISTINCT {}", self.list(args.iter().map(as_written))),
                 _ => self.list(args),
@@ -165,7 +186,7 @@ pub(super) fn clock_keyword(value: &Expr, ty: &PgType) -> Option<&'static str> {
 }
 
 /// Leaves out the last arguments that are their parameters' defaults, as far as the others still choose the same function.
-fn without_defaults(function: Builtin, args: &[Expr], form: CallForm) -> &[Expr] {
+fn without_defaults<'a>(function: Builtin, args: &'a [Expr], form: CallForm) -> &'a [Expr] {
     let is_default = |at: &usize| {
         let default = function.parameters().get(*at).and_then(|parameter| parameter.default);
         match (default, args[*at].as_constant()) {

@@ -47,7 +47,7 @@ impl Printer<'_> {
             }
             ExprKind::Is { value, test, negated } => {
                 let test = match test {
-                    Test::Null => "NULL",
+                    Test::Null | Test::NullFields => "NULL",
                     Test::True => "TRUE",
                     Test::False => "FALSE",
                 };
@@ -56,8 +56,9 @@ impl Printer<'_> {
             }
             ExprKind::Compare { left, op, right } => self.comparison(left, *op, right),
             ExprKind::InList { value, items, negated } => {
-                let (value, test) = (self.operand(value, Precedence::Sum), if *negated { "<> ALL" } else { "= ANY" });
-                Text::new(Precedence::Test, format!("{value} {test} (ARRAY[{}])", self.list(items)))
+                let (op, test) = if *negated { (Comparison::NotEq, "ALL") } else { (Comparison::Eq, "ANY") };
+                let (symbol, value) = (self.comparing(&value.ty, op), self.operand(value, Precedence::Sum));
+                Text::new(Precedence::Test, format!("{value} {symbol} {test} (ARRAY[{}])", self.list(items)))
             }
             ExprKind::Quantified { value, op, all, array } => self.quantified(value, op, *all, array),
             ExprKind::Case(case) => Text::value(self.case(case)),
@@ -81,6 +82,13 @@ impl Printer<'_> {
             }
             ExprKind::Field(row, at) => self.field(row, *at),
             ExprKind::Subquery(subquery) => self.subquery(subquery),
+            ExprKind::Checked(value, None) => self.text(value),
+            ExprKind::Checked(value, Some(domain)) => {
+                let name = self.names.object(&PgType::Regtype, domain.type_oid()).unwrap_or_else(|| self.ty(&expr.ty));
+                let value =
+                    if self.pretty { self.operand(value, Value) } else { format!("({})", self.text(value).sql) };
+                Text::value(format!("{value}::{name}"))
+            }
         }
     }
 
@@ -111,6 +119,16 @@ impl Printer<'_> {
         // The limits of a type about time would change how the literal is read.
         let is_limit = value.ty == ty.without_modifiers() && ty.unlimited() == ty;
         let value = match &value.kind {
+            // The type may have gained fields.
+            ExprKind::Row { fields, presence: None } if let PgType::Row(own) = ty => {
+                let gained = own
+                    .attributes()
+                    .iter()
+                    .skip(fields.len())
+                    .map(|(_, ty)| Expr::null(ty.clone()))
+                    .collect::<Vec<_>>();
+                format!("ROW({})", self.list(fields.iter().chain(&gained)))
+            }
             ExprKind::Constant(Constant::Text(text)) if is_limit => super::words::quote_literal(text),
             _ if self.pretty => self.operand(value, Precedence::Value),
             _ => format!("({})", self.text(value).sql),
@@ -120,9 +138,9 @@ impl Printer<'_> {
 
     fn comparison(&mut self, left: &Expr, op: Comparison, right: &Expr) -> Text {
         let (symbol, least) = match op {
-            Comparison::Distinct => ("IS DISTINCT FROM", Precedence::Value),
-            Comparison::NotDistinct => ("IS NOT DISTINCT FROM", Precedence::Value),
-            other => (other.symbol(), Precedence::Sum),
+            Comparison::Distinct => ("IS DISTINCT FROM".to_owned(), Precedence::Value),
+            Comparison::NotDistinct => ("IS NOT DISTINCT FROM".to_owned(), Precedence::Value),
+            other => (self.comparing(&left.ty, other), Precedence::Sum),
         };
         let (left, right) = of_mixed_widths(left, right);
         Text::new(Precedence::Test, format!("{} {symbol} {}", self.operand(left, least), self.operand(right, least)))
@@ -130,8 +148,8 @@ impl Printer<'_> {
 
     fn quantified(&mut self, value: &Expr, op: &ArrayTest, all: bool, array: &Expr) -> Text {
         let symbol = match op {
-            ArrayTest::Compare(op) => op.symbol(),
-            ArrayTest::Operator(operator) => operator.name,
+            ArrayTest::Compare(op) => self.comparing(&value.ty, *op),
+            ArrayTest::Operator(operator) => self.symbol(operator.extension, operator.name),
         };
         let mut elements = self.whole(array);
         // Without a cast, the rows of the sub-query would be taken for the elements.
@@ -157,7 +175,7 @@ impl Printer<'_> {
         if let Some(columns) = row.as_column().and_then(|row| self.fields.get(&row)) {
             return Text::name(columns[at].clone());
         }
-        let name = if let PgType::Composite(fields) = &row.ty { fields[at].0.as_str() } else { "?column?" };
+        let name = row.ty.row_fields().map_or("?column?", |fields| fields[at].0.as_str());
         Text::value(format!("({}).{}", self.text(row).sql, quote_ident(name)))
     }
 
@@ -169,14 +187,15 @@ impl Printer<'_> {
             SubqueryKind::Array => return Text::value(format!("ARRAY{rows}")),
             SubqueryKind::Quantified { values, op, all } => (values, *op, *all),
         };
+        let symbol = self.comparing(if let [only] = &values[..] { &only.ty } else { &PgType::Record }, op);
         let values = match &values[..] {
             [only] => self.operand(only, Precedence::Sum),
             several => format!("({})", self.list(several)),
         };
-        let test = match (op, all) {
-            (Comparison::Eq, false) => "IN".to_owned(),
-            (Comparison::NotEq, true) => "NOT IN".to_owned(),
-            (op, all) => format!("{} {}", op.symbol(), if all { "ALL" } else { "ANY" }),
+        let test = match (symbol.as_str(), all) {
+            ("=", false) => "IN".to_owned(),
+            ("<>", true) => "NOT IN".to_owned(),
+            _ => format!("{symbol} {}", if all { "ALL" } else { "ANY" }),
         };
         Text::new(Precedence::Lowest, format!("{values} {test} {rows}"))
     }

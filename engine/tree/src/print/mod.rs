@@ -36,6 +36,16 @@ pub trait Names {
         None
     }
 
+    /// The quoted schema of an extension that the search path does not reach.
+    fn extension_schema(&self, _: types::Extension) -> Option<String> {
+        None
+    }
+
+    /// A user's operator that needs a schema.
+    fn operator(&self, _oid: u32) -> Option<String> {
+        None
+    }
+
     /// A built-in function that needs a schema.
     fn builtin(&self, _name: &str) -> Option<String> {
         None

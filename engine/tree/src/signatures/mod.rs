@@ -23,7 +23,8 @@
 //! unless it says `stable` or `volatile`, and returns NULL for a NULL argument unless it says `called_on_null`. A
 //! `fallback` is a form that PostgreSQL lacks: it is tried only if the other signatures give no match, or several. A parameter
 //! may have further names, as in `relation/hypertable regclass`. `coordinator` and `session` give the function's [`Place`].
-//! The implementation of a `swapped` operator takes the right operand first.
+//! The implementation of a `swapped` operator takes the right operand first. A `new` function is one that the previous release
+//! lacks; one that takes or returns a new type needs no such mark. `of` names the extension that brings it.
 //!
 //! The number of an array's dimensions is part of its type. An array parameter takes any number of them, and the argument
 //! keeps its own. `anyelement` is the innermost type of an `anyarray`. An `anyarray` result has the dimensions of the deepest
@@ -37,15 +38,17 @@
 //! convert to which. Users' functions (`routine`) are further candidates under the same rules.
 
 mod casts;
+mod formulas;
 mod pattern;
 mod resolve;
 mod routine;
 mod table;
 
-pub use casts::{cast_context, cast_function, common_type};
-pub use resolve::{resolve_call, resolve_function, resolve_operator};
-pub use routine::{Function, Overload, Routine, instantiate};
-pub use table::{all, functions, is_administrative, is_of_extension, lock_wait_of, row_locking};
+pub use casts::{cast_context, cast_function, common_type, is_listed_cast};
+pub use formulas::{Formula, formulas};
+pub use resolve::{is_exact_operator, resolve_call, resolve_function, resolve_operator, resolve_user_operator};
+pub use routine::{Function, Overload, Routine, RoutineForm, instantiate};
+pub use table::{all, functions, is_administrative, is_of_extension, lock_wait_of, row_locking, yields_name};
 
 use pattern::Pattern;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -73,7 +76,9 @@ pub struct Signature {
     /// These two say how `pg_proc` shows a management function.
     pub is_procedure: bool,
     pub is_unlisted: bool,
+    pub extension: Option<types::Extension>,
     is_fallback: bool,
+    is_new: bool,
     parameters: Vec<Parameter>,
     /// If the last parameter is variadic: what it takes after the keyword `VARIADIC`.
     variadic: Option<Pattern>,
@@ -144,7 +149,9 @@ pub struct Argument<'a> {
 }
 
 #[derive(Debug, Clone, Copy, Default)]
-pub struct CallForm {
+pub struct CallForm<'a> {
+    /// The sources and targets of users' implicit casts.
+    pub casts: &'a [(PgType, PgType)],
     /// The call has an `OVER` clause.
     pub over: bool,
     /// How many of the last arguments are those of `WITHIN GROUP`.
@@ -264,6 +271,11 @@ impl<'de> Deserialize<'de> for Builtin {
         let mut named = functions(name).iter().chain(table::operators(name)).map(Builtin);
         named
             .find(|builtin| builtin.to_string() == text)
+            .inspect(|builtin| {
+                if builtin.is_new {
+                    proto::version::note_addition(format_args!("function {name}"));
+                }
+            })
             .ok_or_else(|| serde::de::Error::custom(format!("function {text} does not exist")))
     }
 }

@@ -4,6 +4,7 @@ use super::casts::{Leniency, array_of};
 use super::pattern::{Bindings, Family, Pattern, Shape};
 use super::{Builtin, Kind, Parameter, Place, Returns, Signature, Volatility};
 use crate::Program;
+use crate::derived::Fold;
 use serde::{Deserialize, Serialize};
 use std::ops::Deref;
 use std::sync::{Arc, LazyLock};
@@ -29,6 +30,23 @@ pub struct Routine {
     /// Its body, if any node can compute that. Without one the session runs it. A stored tree has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program: Option<Arc<Program>>,
+    /// `None` for a function that is called by its name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub form: Option<RoutineForm>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum RoutineForm {
+    /// A stored tree has no `fold`.
+    Aggregate { is_variadic: bool, fold: Option<Arc<Fold>> },
+    /// The function is called through this operator.
+    Operator { oid: u32, symbol: String },
+}
+
+impl Routine {
+    pub fn fold(&self) -> Option<&Arc<Fold>> {
+        if let Some(RoutineForm::Aggregate { fold, .. }) = &self.form { fold.as_ref() } else { None }
+    }
 }
 
 /// The parameters of a routine, for [`resolve_call`](super::resolve_call).
@@ -45,13 +63,13 @@ const VOLATILITIES: [Volatility; 3] = [Volatility::Immutable, Volatility::Stable
 /// One for each combination of what a routine's signature tells.
 static SIGNATURES: LazyLock<Vec<Signature>> = LazyLock::new(|| {
     let signature = |number: usize| Signature {
-        kind: if number & 1 == 0 { Kind::Scalar } else { Kind::Rows },
-        strict: number & 2 != 0,
-        place: if number & 4 == 0 { Place::Session } else { Place::Anywhere },
-        volatility: VOLATILITIES[number >> 3],
+        kind: [Kind::Scalar, Kind::Rows, Kind::Aggregate, Kind::Aggregate][number & 3],
+        strict: number & 4 != 0,
+        place: if number & 8 == 0 { Place::Session } else { Place::Anywhere },
+        volatility: VOLATILITIES[number >> 4],
         ..nameless()
     };
-    (0..VOLATILITIES.len() << 3).map(signature).collect()
+    (0..VOLATILITIES.len() << 4).map(signature).collect()
 });
 
 fn nameless() -> Signature {
@@ -65,7 +83,9 @@ fn nameless() -> Signature {
         is_swapped: false,
         is_procedure: false,
         is_unlisted: false,
+        extension: None,
         is_fallback: false,
+        is_new: false,
         parameters: Vec::new(),
         variadic: None,
         ordered_count: 0,
@@ -101,8 +121,11 @@ impl Deref for Function {
         match self {
             Function::Builtin(function) => function,
             Function::Routine(own) => {
-                let flags = usize::from(own.returns_set) | usize::from(own.strict) << 1;
-                &SIGNATURES[flags | usize::from(own.program.is_some()) << 2 | (own.volatility as usize) << 3]
+                let is_aggregate = matches!(own.form, Some(RoutineForm::Aggregate { .. }));
+                let is_compiled = own.program.is_some()
+                    || own.fold().is_some_and(|fold| !fold.steps_need_session && !fold.finish_needs_session);
+                let flags = [is_compiled, own.strict, is_aggregate, own.returns_set].map(usize::from);
+                &SIGNATURES[flags.into_iter().fold(own.volatility as usize, |number, flag| number << 1 | flag)]
             }
         }
     }

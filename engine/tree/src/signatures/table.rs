@@ -9,6 +9,7 @@ use std::sync::LazyLock;
 type Index = HashMap<&'static str, Vec<Signature>>;
 
 const EXTENSION_FILE: &str = include_str!("data/extensions.txt");
+const CONTRIB_FILE: &str = include_str!("data/contrib.txt");
 const ADMIN_FILE: &str = include_str!("data/admin.txt");
 
 pub(super) const FILES: &[&str] = &[
@@ -32,6 +33,7 @@ pub(super) const FILES: &[&str] = &[
     include_str!("data/catalog.txt"),
     EXTENSION_FILE,
     include_str!("data/types.txt"),
+    CONTRIB_FILE,
 ];
 
 /// The word before the name. A scalar function has none.
@@ -55,6 +57,12 @@ pub fn functions(name: &str) -> &'static [Signature] {
 pub fn is_of_extension(name: &str) -> bool {
     static EXTENSIONS: LazyLock<Index> = LazyLock::new(|| index(lines(&[EXTENSION_FILE])));
     EXTENSIONS.contains_key(name)
+}
+
+/// Whether all functions of this name belong to `point` or to a [`types::Extension`]. Databases may have had their own before.
+pub fn yields_name(name: &str) -> bool {
+    static CONTRIB: LazyLock<Index> = LazyLock::new(|| index(lines(&[CONTRIB_FILE])));
+    CONTRIB.get(name).is_some_and(|own| own.len() == functions(name).len())
 }
 
 /// The function by which a plan locks a row, given its address and whether the lock is shared. It returns whether the row is to
@@ -125,7 +133,9 @@ pub(super) fn signature(line: &'static str) -> Option<Signature> {
         is_swapped: false,
         is_procedure: false,
         is_unlisted: false,
+        extension: None,
         is_fallback: false,
+        is_new: false,
         parameters: Vec::new(),
         variadic: None,
         ordered_count: items(ordered).len(),
@@ -151,9 +161,11 @@ pub(super) fn signature(line: &'static str) -> Option<Signature> {
             "volatile" => signature.volatility = Volatility::Volatile,
             "coordinator" => signature.place = Place::Coordinator,
             "session" => signature.place = Place::Session,
+            "of" => signature.extension = Some(types::Extension::named(options.next()?)?),
             "swapped" => signature.is_swapped = true,
             "procedure" => signature.is_procedure = true,
             "unlisted" => signature.is_unlisted = true,
+            "new" => signature.is_new = true,
             "fallback" => signature.is_fallback = true,
             "called_on_null" => signature.strict = false,
             _ => return None,

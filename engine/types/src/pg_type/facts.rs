@@ -23,9 +23,12 @@ pub(super) struct Facts {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Category {
     Array,
+    BitString,
     Boolean,
+    Composite,
     DateTime,
     Enum,
+    Geometric,
     Internal,
     Network,
     Number,
@@ -46,7 +49,8 @@ pub(super) enum Precision {
 }
 
 /// The forms of a type whose columns hold the text that PostgreSQL prints. Equal values must have equal texts in all sessions.
-/// Storage, output, hashing and tests for equality then need to know nothing of the type.
+/// Storage, output, hashing and tests for equality then need to know nothing of the type. The exceptions have a
+/// [folding](super::PgType::folding).
 pub struct CanonicalText {
     /// Turns any input into the canonical text, as `typinput` and `typoutput` do together.
     pub(crate) from_text: fn(&str, &TimeContext, TimeLimits) -> Result<String>,

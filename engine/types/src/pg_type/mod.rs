@@ -1,34 +1,43 @@
 //! The Postgres types that Seriatim knows. Each built-in type is a variant of [`PgType`] and a row of the table below it.
 //!
 //! `facts` says what a row declares. `properties` answers questions about a type, `spelling` reads and writes its name, and
-//! `fields` maps it to Arrow. `limits`, `range_type` and `user_type` are parts of variants. Each of the other modules has the
-//! [`CanonicalText`] of a type.
+//! `fields` maps it to Arrow. `stored` has its form in the catalog.
+//! `limits`, `range_type` and `user_type` are parts of variants, and `extension` has the extensions.
+//! Each of the other modules has the [`CanonicalText`] of a type.
 
+mod extension;
 mod facts;
 mod fields;
 mod limits;
 mod properties;
 mod range_type;
 mod spelling;
+mod stored;
 mod user_type;
 
+pub mod bits;
+pub mod cube;
+pub mod lsn;
 mod macaddr;
 pub mod money;
 pub mod network;
+pub mod point;
 pub mod time_with_zone;
 mod uuid;
 
+pub use extension::Extension;
 pub use facts::{CanonicalText, Category};
 pub use fields::PG_TYPE;
 pub use limits::{IntervalFields, TimeLimits, limited_column};
 pub use range_type::RangeType;
-pub use user_type::UserType;
+pub use user_type::{DomainRef, UserType, derived_array_oid, element_of_derived};
 
 use facts::{Facts, Precision, facts};
 use serde::{Deserialize, Serialize};
 
 /// Variants are stored, so a new one goes last.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub enum PgType {
     Bool,
     Int2,
@@ -88,6 +97,20 @@ pub enum PgType {
     /// One of the six built-in range types.
     Range(RangeType),
     UserRange(Box<UserType>),
+    Bit(Option<u32>),
+    /// `bit varying(n)`.
+    Varbit(Option<u32>),
+    /// The multirange type of a built-in range type.
+    Multirange(RangeType),
+    /// `pg_lsn`.
+    Lsn,
+    Point,
+    Citext,
+    Cube,
+    /// A `cube` that is a point on the surface of the earth. PostgreSQL has a domain for it.
+    Earth,
+    /// A composite type, or the row type of a table. Unlike a `Composite`, it has a name and is held as text.
+    Row(Box<UserType>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -144,6 +167,7 @@ builtin_types! {
     Xid => facts("xid", 28, 1011, 4, User),
     OidVector => facts("oidvector", 30, 1013, -1, Array),
     Json => facts("json", 114, 199, -1, User),
+    Point => facts("point", 600, 1017, 16, Geometric).stored_as(&point::TEXT),
     Cidr => facts("cidr", 650, 651, -1, Network).stored_as(&network::CIDR),
     Float4 => facts("float4", 700, 1021, 4, Number).shown_as("real"),
     Float8 => facts("float8", 701, 1022, 8, Number).shown_as("double precision").preferred(),
@@ -167,6 +191,8 @@ builtin_types! {
         .shown_as("time with time zone")
         .precision(Precision::BelowMax)
         .stored_as(&time_with_zone::TEXT),
+    Bit(None) => facts("bit", 1560, 1561, -1, BitString).stored_as(&bits::TEXT),
+    Varbit(None) => facts("varbit", 1562, 1563, -1, BitString).shown_as("bit varying").preferred().stored_as(&bits::TEXT),
     Numeric(None) => facts("numeric", 1700, 1231, -1, Number),
     Refcursor => facts("refcursor", 1790, 2201, -1, User),
     Regprocedure => facts("regprocedure", 2202, 2207, 4, Number),
@@ -175,6 +201,7 @@ builtin_types! {
     Record => facts("record", 2249, 2287, -1, Pseudo),
     Void => facts("void", 2278, 0, 4, Pseudo),
     Uuid => facts("uuid", 2950, 2951, 16, User).bloom_filtered().stored_as(&uuid::TEXT),
+    Lsn => facts("pg_lsn", 3220, 3221, 8, User).stored_as(&lsn::TEXT),
     Jsonb => facts("jsonb", 3802, 3807, -1, User),
     Range(RangeType::Int4) => facts("int4range", 3904, 3905, -1, Range),
     Range(RangeType::Numeric) => facts("numrange", 3906, 3907, -1, Range),
@@ -184,6 +211,15 @@ builtin_types! {
     Range(RangeType::Int8) => facts("int8range", 3926, 3927, -1, Range),
     Regnamespace => facts("regnamespace", 4089, 4090, 4, Number),
     Regrole => facts("regrole", 4096, 4097, 4, Number),
+    Multirange(RangeType::Int4) => facts("int4multirange", 4451, 6150, -1, Range),
+    Multirange(RangeType::Numeric) => facts("nummultirange", 4532, 6151, -1, Range),
+    Multirange(RangeType::Timestamp) => facts("tsmultirange", 4533, 6152, -1, Range),
+    Multirange(RangeType::Timestamptz) => facts("tstzmultirange", 4534, 6153, -1, Range),
+    Multirange(RangeType::Date) => facts("datemultirange", 4535, 6155, -1, Range),
+    Multirange(RangeType::Int8) => facts("int8multirange", 4536, 6157, -1, Range),
+    Citext => facts("citext", 15_150, 15_151, -1, String),
+    Cube => facts("cube", 15_152, 15_153, -1, User).stored_as(&cube::CUBE),
+    Earth => facts("earth", 15_154, 15_155, -1, User).stored_as(&cube::EARTH),
     Polymorphic(Polymorphic::Array) => facts("anyarray", 2277, 0, -1, Pseudo),
     Polymorphic(Polymorphic::Element) => facts("anyelement", 2283, 0, 4, Pseudo),
     Polymorphic(Polymorphic::NonArray) => facts("anynonarray", 2776, 0, 4, Pseudo),

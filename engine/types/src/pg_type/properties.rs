@@ -21,6 +21,8 @@ impl PgType {
             PgType::Numeric(_) => &PgType::Numeric(None),
             PgType::Varchar(_) => &PgType::Varchar(None),
             PgType::Bpchar(_) => &PgType::Bpchar(None),
+            PgType::Bit(_) => &PgType::Bit(None),
+            PgType::Varbit(_) => &PgType::Varbit(None),
             PgType::Composite(_) => &PgType::Record,
             PgType::State(_) => &PgType::Bytea,
             other => other.unlimited(),
@@ -36,6 +38,7 @@ impl PgType {
         match self {
             PgType::Array(_) => Category::Array,
             PgType::Enum(_) => Category::Enum,
+            PgType::Row(_) => Category::Composite,
             PgType::Range(_) | PgType::UserRange(_) => Category::Range,
             scalar => scalar.row().category,
         }
@@ -56,15 +59,15 @@ impl PgType {
         self.facts().is_some_and(|facts| facts.precision != Precision::None)
     }
 
-    /// Its forms, if it is stored as canonical text. For a type with limits, ask [`PgType::unlimited`].
+    /// Its forms, if it is stored as canonical text.
     pub fn canonical_text(&self) -> Option<&'static CanonicalText> {
-        listed_facts(self)?.canonical_text
+        self.facts()?.canonical_text
     }
 
     pub fn oid(&self) -> u32 {
         match self {
             PgType::Array(element) => element.array_oid(),
-            PgType::Enum(ty) | PgType::UserRange(ty) => ty.oid,
+            PgType::Enum(ty) | PgType::UserRange(ty) | PgType::Row(ty) => ty.oid,
             scalar => scalar.row().oid,
         }
     }
@@ -82,7 +85,7 @@ impl PgType {
         match self {
             // However many dimensions it has.
             PgType::Array(element) => element.array_oid(),
-            PgType::Enum(ty) | PgType::UserRange(ty) => ty.array_oid,
+            PgType::Enum(ty) | PgType::UserRange(ty) | PgType::Row(ty) => ty.array_oid,
             scalar => scalar.row().array_oid,
         }
     }
@@ -115,26 +118,37 @@ impl PgType {
         if let PgType::Range(range) = self { Some(*range) } else { self.as_user_type()?.range }
     }
 
+    /// The type of its ranges, if it is a range or a multirange.
+    pub fn ranges(&self) -> Option<RangeType> {
+        if let PgType::Multirange(range) = self { Some(*range) } else { self.as_range() }
+    }
+
+    /// Whether it has a length, to which an explicit cast cuts a value, and which any other cast checks.
+    pub fn has_length(&self) -> bool {
+        use PgType::{Bit, Bpchar, Varbit, Varchar};
+        matches!(self, Varchar(Some(_)) | Bpchar(Some(_)) | Bit(Some(_)) | Varbit(Some(_)))
+    }
+
     pub fn as_user_type(&self) -> Option<&UserType> {
-        if let PgType::Enum(own) | PgType::UserRange(own) = self { Some(own) } else { None }
+        if let PgType::Enum(own) | PgType::UserRange(own) | PgType::Row(own) = self { Some(own) } else { None }
     }
 
     /// Whether it is a range of dates or timestamps, or an array of them. A session may show other texts than the column holds.
     pub fn has_time_ranges(&self) -> bool {
-        self.innermost().0.as_range().is_some_and(RangeType::has_times)
+        self.innermost().0.ranges().is_some_and(RangeType::has_times)
     }
 
     /// Types that are text in Arrow only: each has texts of its own, and checks what it is given.
     pub fn has_own_text(&self) -> bool {
-        matches!(self, PgType::Enum(_) | PgType::Json | PgType::Jsonb)
+        matches!(self, PgType::Enum(_) | PgType::Row(_) | PgType::Json | PgType::Jsonb | PgType::Citext)
             || self.unlimited().canonical_text().is_some()
-            || self.as_range().is_some()
+            || self.ranges().is_some()
     }
 
     /// The name that `parse` reads whoever asks: of a user's own type, all there is to it.
     pub fn spelled(&self) -> String {
         match self {
-            PgType::Enum(ty) | PgType::UserRange(ty) => ty.spelled(),
+            PgType::Enum(ty) | PgType::UserRange(ty) | PgType::Row(ty) => ty.spelled(),
             PgType::Array(element) => format!("{}[]", element.spelled()),
             other => other.to_string(),
         }
@@ -143,7 +157,10 @@ impl PgType {
     /// The same for SQL that we write ourselves.
     pub fn in_sql(&self) -> String {
         match self {
-            PgType::Enum(ty) | PgType::UserRange(ty) => format!("\"{}\"", ty.spelled().replace('"', "\"\"")),
+            PgType::Enum(ty) | PgType::UserRange(ty) | PgType::Row(ty) => {
+                format!("\"{}\"", ty.spelled().replace('"', "\"\""))
+            }
+            PgType::Bit(None) => super::bits::ANY_LENGTH.to_owned(),
             PgType::Array(element) => format!("{}[]", element.in_sql()),
             other => other.to_string(),
         }
@@ -178,6 +195,8 @@ impl PgType {
         match self.unlimited() {
             PgType::Varchar(_) => PgType::Varchar(None),
             PgType::Bpchar(_) => PgType::Bpchar(None),
+            PgType::Bit(_) => PgType::Bit(None),
+            PgType::Varbit(_) => PgType::Varbit(None),
             PgType::Numeric(_) => PgType::Numeric(None),
             PgType::Array(element) => PgType::Array(Box::new(element.without_modifiers())),
             other => other.clone(),
@@ -199,12 +218,40 @@ impl PgType {
         matches!(self.innermost().0, PgType::Composite(_))
     }
 
+    /// The fields of a row, whether its type has a name or not.
+    pub fn row_fields(&self) -> Option<&[(String, PgType)]> {
+        match self {
+            PgType::Composite(fields) => Some(fields),
+            PgType::Row(own) => Some(own.attributes()),
+            _ => None,
+        }
+    }
+
+    /// With a [`PgType::Composite`] in the place of a [`PgType::Row`], also within an array. The fields stay as they are.
+    pub fn unpacked(&self) -> PgType {
+        match self {
+            PgType::Row(own) => PgType::Composite(own.attributes().to_vec()),
+            PgType::Array(element) => PgType::Array(Box::new(element.unpacked())),
+            other => other.clone(),
+        }
+    }
+
+    /// Whether some field at any depth is declared with a domain.
+    pub fn has_domains(&self) -> bool {
+        let PgType::Row(own) = self.innermost().0 else { return false };
+        own.domains.iter().any(Option::is_some) || own.attributes().iter().any(|(_, ty)| ty.has_domains())
+    }
+
     /// Whether the types are equal apart from modifiers, the names of fields and an enum's labels. A state is a `bytea` here.
     pub fn same_as(&self, other: &PgType) -> bool {
         match (self.unlimited(), other.unlimited()) {
             (PgType::Array(left), PgType::Array(right)) => left.same_as(right),
-            (PgType::Enum(a), PgType::Enum(b)) | (PgType::UserRange(a), PgType::UserRange(b)) => a.oid == b.oid,
-            (PgType::Range(left), PgType::Range(right)) => left == right,
+            (PgType::Enum(a), PgType::Enum(b))
+            | (PgType::UserRange(a), PgType::UserRange(b))
+            | (PgType::Row(a), PgType::Row(b)) => a.oid == b.oid,
+            (PgType::Range(left), PgType::Range(right)) | (PgType::Multirange(left), PgType::Multirange(right)) => {
+                left == right
+            }
             (PgType::Composite(left), PgType::Composite(right)) => {
                 left.len() == right.len() && left.iter().zip(right).all(|((_, left), (_, right))| left.same_as(right))
             }
@@ -242,6 +289,7 @@ impl PgType {
     pub fn typmod(&self) -> i32 {
         match self {
             PgType::Varchar(Some(n)) | PgType::Bpchar(Some(n)) => *n as i32 + 4,
+            PgType::Bit(Some(n)) | PgType::Varbit(Some(n)) => *n as i32,
             PgType::Numeric(Some((precision, scale))) => ((*precision as i32) << 16 | (*scale as i32 & 0x7ff)) + 4,
             // PostgreSQL has no such modifier. With it `format_type` shows all dimensions, and a dump keeps them.
             PgType::Array(element) if matches!(**element, PgType::Array(_)) && element.typmod() < 0 => {
@@ -260,7 +308,7 @@ impl PgType {
     #[expect(clippy::len_without_is_empty, reason = "the width of a type, not of a collection")]
     pub fn len(&self) -> i16 {
         match self {
-            PgType::Array(_) | PgType::UserRange(_) => -1,
+            PgType::Array(_) | PgType::UserRange(_) | PgType::Row(_) => -1,
             PgType::Enum(_) => 4,
             scalar => scalar.row().len,
         }
@@ -271,7 +319,7 @@ impl PgType {
         match self {
             PgType::Array(element) if matches!(**element, PgType::Array(_)) => element.internal_name(),
             PgType::Array(element) => format!("_{}", element.internal_name()),
-            PgType::Enum(ty) | PgType::UserRange(ty) => ty.name.clone(),
+            PgType::Enum(ty) | PgType::UserRange(ty) | PgType::Row(ty) => ty.name.clone(),
             scalar => scalar.row().internal_name.to_owned(),
         }
     }

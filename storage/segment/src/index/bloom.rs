@@ -55,7 +55,7 @@ impl ValueFilter {
         let has = |hash: u64| contains(&self.blocks[block_of(hash, self.blocks.len())], hash);
         match Lookup::of(&IndexTerms::Value, &self.data_type, kind) {
             Some(Lookup::Any(hashes)) => hashes.0.iter().copied().any(has),
-            Some(Lookup::All(hashes)) => hashes.into_iter().all(has),
+            Some(Lookup::All(lists)) => lists.into_iter().any(|hashes| hashes.into_iter().all(has)),
             None => true,
         }
     }

@@ -10,7 +10,7 @@
 use crate::error::{Result, StorageError};
 use crate::page_cache::SegmentPages;
 use crate::{PAGE_ROWS, SegmentRecord};
-use proto::{IndexKey, ReplicaId};
+use proto::{IndexKey, IndexTerms, ReplicaId};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -58,7 +58,15 @@ pub struct PageIndex {
 
 /// The name depends on the segment's checksum, because a crash can give the segment's number to other rows.
 pub fn index_file_name(chunk: ReplicaId, record: &SegmentRecord, key: &IndexKey) -> String {
-    let version = if is_sorted_key(record, key) { SORTED_KEY_VERSION } else { VERSION };
+    let version = match key.terms {
+        // A later Unicode may give a letter another case.
+        IndexTerms::Caseless | IndexTerms::Trigrams => {
+            let (major, minor, _) = char::UNICODE_VERSION;
+            u32::from_be_bytes([major, minor, 0, 0]) + VERSION
+        }
+        _ if is_sorted_key(record, key) => SORTED_KEY_VERSION,
+        _ => VERSION,
+    };
     let identity = serde_json::to_vec(&(version, PAGE_ROWS, record.tail_crc, record.bytes, key));
     format!("{chunk}-{}-{:016x}.index", record.number, xxh3_64(&identity.expect("numbers and strings always encode")))
 }

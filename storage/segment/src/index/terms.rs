@@ -3,20 +3,24 @@
 //! A scalar of JSON is hashed as `->>` gives it, seeded with the names that lead to it. Arrays add nothing to that path. So an index
 //! of one member and an index of all scalars both serve `->>` and `@>`.
 
+use super::grams;
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type};
-use proto::{IndexTerms, JsonCondition, PredicateKind, jsonb};
+use proto::letter_case::caseless;
+use proto::{IndexTerms, JsonCondition, PredicateKind, TextCondition, jsonb};
 use std::sync::Arc;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// Scalars inside more objects and arrays are neither kept nor looked up.
 const DEPTH_MAX: usize = 8;
+/// A trigram index is not asked for more texts or patterns than this.
+const ALTERNATIVES_MAX: usize = 64;
 
-/// A page can only have a matching row if its filter has any, or all, of the hashes.
+/// A page can only have a matching row if its filter has any of the hashes, or all of one of the lists.
 pub(crate) enum Lookup {
     Any(Arc<Hashes>),
-    All(Vec<u64>),
+    All(Vec<Vec<u64>>),
 }
 
 /// Those of a key list are in its order.
@@ -37,15 +41,33 @@ impl Lookup {
             (IndexTerms::Value, PredicateKind::Range { min: Some(min), max: Some(max) }) if min == max => {
                 Lookup::of(terms, data_type, &PredicateKind::one_of([min.clone()]))
             }
+            (IndexTerms::Caseless | IndexTerms::Trigrams, PredicateKind::Test(test)) => {
+                Lookup::of_text(terms, test.text()?)
+            }
+            (IndexTerms::Trigrams, PredicateKind::OneOf(keys)) => {
+                let texts = keys.as_texts()?.iter().flatten().take(ALTERNATIVES_MAX + 1).map(str::to_owned).collect();
+                Lookup::of_text(terms, &TextCondition { texts, patterns: Vec::new() })
+            }
             (_, PredicateKind::Test(test)) => Lookup::of_json(terms, test.json()?),
             _ => None,
         }
     }
 
+    fn of_text(terms: &IndexTerms, TextCondition { texts, patterns }: &TextCondition) -> Option<Lookup> {
+        if *terms == IndexTerms::Caseless {
+            return patterns
+                .is_empty()
+                .then(|| Lookup::Any(Arc::new(Hashes(texts.iter().map(|text| of_caseless(text)).collect()))));
+        }
+        (texts.len() + patterns.len() <= ALTERNATIVES_MAX).then_some(())?;
+        let alternatives = texts.chunks(1).chain(patterns.iter().map(Vec::as_slice));
+        alternatives.map(grams::of_pieces).collect::<Option<_>>().map(Lookup::All)
+    }
+
     fn of_json(terms: &IndexTerms, condition: &JsonCondition) -> Option<Lookup> {
         let is_scalar = |text: &str| !text.starts_with(['{', '[']);
         match (terms, condition) {
-            (IndexTerms::Value, _) => None,
+            (IndexTerms::Value | IndexTerms::Caseless | IndexTerms::Trigrams, _) => None,
             (_, JsonCondition::Member { path, texts }) => {
                 let is_kept = match terms {
                     IndexTerms::Member(own) => own == path,
@@ -56,12 +78,12 @@ impl Lookup {
             }
             (IndexTerms::Member(path), JsonCondition::Contains(document)) => {
                 let text = jsonb::text(member(document, path).filter(|value| is_scalar(value))?)?;
-                Some(Lookup::All(vec![of_json_text(seed_of(path), &text)]))
+                Some(Lookup::All(vec![vec![of_json_text(seed_of(path), &text)]]))
             }
             (IndexTerms::Scalars, JsonCondition::Contains(document)) => {
                 let mut hashes = Vec::new();
                 of_scalars(document, 0, 0, &mut |hash| hashes.push(hash));
-                Some(Lookup::All(hashes))
+                Some(Lookup::All(vec![hashes]))
             }
         }
     }
@@ -83,9 +105,17 @@ pub(super) fn of_values(terms: &IndexTerms, values: &ArrayRef, add: &mut impl Fn
                 .filter_map(|document| jsonb::text(member(document, path)?))
                 .for_each(|text| add(of_json_text(seed, &text)));
         }
+        IndexTerms::Caseless => texts.map(of_caseless).for_each(add),
+        IndexTerms::Trigrams => {
+            texts.collect::<foldhash::HashSet<_>>().into_iter().for_each(|text| grams::of_text(text, add))
+        }
         IndexTerms::Scalars => texts.for_each(|document| of_scalars(document, 0, 0, add)),
     }
     Some(())
+}
+
+fn of_caseless(text: &str) -> u64 {
+    xxh3_64(caseless(text).as_bytes())
 }
 
 fn of_integer(value: i64) -> u64 {

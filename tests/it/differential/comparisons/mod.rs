@@ -5,6 +5,8 @@ use crate::cluster::{Cluster, RawClient, Shape, postgres, scratch_database};
 use tokio_postgres::config::Host;
 
 const SETUP: &str = "SET TIME ZONE 'UTC';
+    CREATE EXTENSION citext;
+    CREATE EXTENSION cube;
     CREATE TYPE level AS ENUM ('low', 'mid', 'high');
     CREATE TYPE floatrange AS RANGE (subtype = float8)";
 

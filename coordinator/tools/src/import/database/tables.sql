@@ -24,7 +24,8 @@ FROM pg_auth_members m JOIN roles r ON r.oid = m.member GROUP BY m.roleid, r.rol
 SELECT format('schema %I', nspname), NULL, ARRAY[format('CREATE SCHEMA %I', nspname)], NULL FROM schemas ORDER BY 1;
 
 -- step: extensions
-SELECT format('extension %I', extname), NULL, ARRAY[format('CREATE EXTENSION IF NOT EXISTS %I', extname)], NULL
+SELECT format('extension %I', extname), NULL, ARRAY[format('CREATE EXTENSION IF NOT EXISTS %I%s', extname,
+    CASE WHEN extname IN ('citext', 'cube', 'earthdistance', 'pg_trgm') THEN ' SCHEMA ' || extnamespace::regnamespace END)], NULL
 FROM pg_extension WHERE extname NOT IN ('plpgsql', 'pg_stat_statements') ORDER BY 1;
 
 -- step: types

@@ -41,7 +41,7 @@ impl Nearby {
 
     pub fn of(exclusion: &Exclusion, entries: &Entries) -> Nearby {
         let items = exclusion.items.iter().enumerate().filter(|(at, _)| !exclusion.is_period(*at));
-        let keys = items.filter_map(|(at, item)| {
+        let keys = items.filter(|(_, item)| item.ty.folding().is_none()).filter_map(|(at, item)| {
             let column = exclusion.row.iter().find(|column| item.as_column() == Some(column.id))?;
             Narrowing::to(&column.name, &entries.values[at], VALUES_FEW)
         });

@@ -35,7 +35,7 @@ impl<'a> Sides<'a> {
     /// `SELECT values FROM incoming JOIN stored ON <the keys are equal>`.
     pub fn join(&mut self, key: &KeyDef, values: Vec<Expr>) -> Result<binder::BoundQuery> {
         let target = &self.bound.write.target;
-        let places = key.columns.iter().filter_map(|id| self.keyed.position(*id));
+        let places = key.compared_columns().filter_map(|id| self.keyed.position(id));
         let equalities = places.map(|at| equal(self.incoming[at].read(), self.stored[at].read()));
         let condition = Some(Expr::all(equalities.collect::<Result<_>>()?));
         let incoming = self.incoming.iter().chain([&self.number]).cloned().collect();

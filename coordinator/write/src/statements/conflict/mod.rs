@@ -211,7 +211,7 @@ impl Conflict {
 
     /// The positions of the key's columns in the incoming rows.
     fn places(&self, key: &KeyDef) -> Vec<usize> {
-        key.columns.iter().filter_map(|id| self.keyed.position(*id)).collect()
+        key.compared_columns().filter_map(|id| self.keyed.position(id)).collect()
     }
 }
 

@@ -6,3 +6,4 @@ pub(super) mod in_turn;
 pub(super) mod ranges;
 pub(super) mod scan_predicates;
 pub(super) mod sieve;
+mod text_conditions;

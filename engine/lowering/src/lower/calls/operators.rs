@@ -37,8 +37,9 @@ pub(crate) fn operator(call: &tree::Call, args: Vec<Value>, ty: &PgType, context
         "array_concat" => array_calls::concatenated(vec![left.value, right.value], ty, context)?,
         "array_contains" | "array_overlaps" => Value::call(function, vec![elements(left)?, elements(right)?])?,
         "like" if *left.ty != PgType::Bytea => {
+            let ignores_case = symbol.ends_with('*') || *left.ty == PgType::Citext;
             let folded = |text: Value| {
-                if symbol.ends_with('*') { registered("lower", vec![text], &PgType::Text, context) } else { Ok(text) }
+                if ignores_case { registered("lower", vec![text], &PgType::Text, context) } else { Ok(text) }
             };
             let (text, pattern) = (folded(padded(left))?.untagged(), folded(like_pattern(right.value)?)?.expr);
             let like = Like::new(symbol.starts_with('!'), Box::new(text), Box::new(pattern), None, false);

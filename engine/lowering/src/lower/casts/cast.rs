@@ -55,6 +55,9 @@ pub(crate) fn cast(value: Value, from: &PgType, to: &PgType, coercion: Coercion,
         return computed("limited_time", vec![value, name_of(to)], context);
     }
     let value = match (from.innermost().0, to.innermost().0) {
+        (PgType::Row(_), PgType::Row(_)) if from.same_as(to) => convert(value, &to.arrow(), context)?,
+        (PgType::Row(_), _) => return cast(rows::unpacked(value, from)?, &from.unpacked(), to, coercion, context),
+        (_, PgType::Row(_)) => return rows::packed(value, from, to, coercion, context),
         (PgType::Composite(_), PgType::Composite(_)) => return rows::cast(value, from, to, coercion, context),
         (PgType::Composite(_), PgType::Record) => return Ok(rows::as_record(value)),
         // A record variable has no fields while it is NULL.
@@ -76,7 +79,7 @@ pub(crate) fn cast(value: Value, from: &PgType, to: &PgType, coercion: Coercion,
 /// Whether a cast to the type, or from it, goes by the text of a value.
 fn is_text_form(ty: &PgType) -> bool {
     let ty = ty.innermost().0;
-    is_plain_text(ty) || matches!(ty, PgType::Bpchar(_) | PgType::Record)
+    is_plain_text(ty) || matches!(ty, PgType::Bpchar(_) | PgType::Record | PgType::Citext)
 }
 
 fn to_scalar(value: Value, from: &PgType, to: &PgType, coercion: Coercion, context: &Context) -> Result<Value> {
@@ -99,7 +102,15 @@ fn to_scalar(value: Value, from: &PgType, to: &PgType, coercion: Coercion, conte
                 _ => through_text(text),
             }
         }
+        (PgType::Int4 | PgType::Int8, PgType::Bit(length)) => {
+            let length = Value::literal(i64::from(length.unwrap_or(1)));
+            computed("bits_of_integer", vec![convert(value, &DataType::Int64, context)?, length], context)
+        }
         _ if let Some(function) = tree::signatures::cast_function(from, to) => Value::call(function, vec![value]),
+        (PgType::Multirange(range), _) if range.has_times() => {
+            through_text(range_call("multirange_out", vec![value], *range)?)
+        }
+        (_, PgType::Multirange(range)) if range.has_times() => range_call("multirange_in", vec![value], *range),
         _ if let Some(range) = from.as_range().filter(|range| range.has_times()) => {
             through_text(range_call("range_out", vec![value], range)?)
         }
@@ -139,6 +150,8 @@ fn to_text(value: Value, from: &PgType, to: &PgType, coercion: Coercion, context
 fn keeps_text(from: &PgType, to: &PgType) -> bool {
     match (from, to) {
         (_, PgType::Text | PgType::Varchar(None) | PgType::Unknown) | (PgType::Bpchar(_), PgType::Bpchar(None)) => true,
+        (PgType::Bit(_) | PgType::Varbit(_), _) => matches!(to, PgType::Bit(None) | PgType::Varbit(None)),
+        (_, PgType::Citext) | (PgType::Earth, PgType::Cube) => true,
         (PgType::Varchar(Some(short)), PgType::Varchar(Some(long))) => short <= long,
         (PgType::Enum(from), PgType::Enum(to)) => from.oid == to.oid,
         _ => false,
@@ -148,7 +161,7 @@ fn keeps_text(from: &PgType, to: &PgType) -> bool {
 /// Only an explicit cast cuts a text that is too long for `to`. The others fail with 22001.
 fn length_checked(texts: Value, to: &PgType, coercion: Coercion, context: &Context) -> Result<Value> {
     match to.innermost().0 {
-        limited @ (PgType::Varchar(Some(_)) | PgType::Bpchar(Some(_))) if coercion != Coercion::Explicit => {
+        limited if limited.has_length() && coercion != Coercion::Explicit => {
             computed(CHECK_LENGTH, vec![texts, name_of(limited)], context)
         }
         _ => Ok(texts),
@@ -175,7 +188,7 @@ fn to_array(value: Value, from: &PgType, to: &PgType, coercion: Coercion, contex
         return convert(value, &to.arrow(), context);
     }
     let value = match leaf {
-        PgType::Varchar(Some(_)) | PgType::Bpchar(Some(_)) if coercion != Coercion::Explicit => {
+        _ if leaf.has_length() && coercion != Coercion::Explicit => {
             let texts = (0..to.innermost().1).fold(PgType::Text, |ty, _| PgType::Array(Box::new(ty)));
             length_checked(convert(value, &texts.arrow(), context)?, to, coercion, context)?
         }
@@ -280,6 +293,11 @@ fn computed(name: &str, args: Vec<Value>, context: &Context) -> Result<Value> {
 
 /// Calls one of `functions::ranges`.
 pub(crate) fn range_call(name: &str, mut args: Vec<Value>, range: RangeType) -> Result<Value> {
-    args.extend([Value::literal(range.code()), Value::null(range.subtype())?]);
+    args.extend(range_arguments(range)?);
     Value::call(name, args)
+}
+
+/// The last arguments of such a call.
+pub(crate) fn range_arguments(range: RangeType) -> Result<Vec<Value>> {
+    Ok(vec![Value::literal(range.code()), Value::null(range.subtype())?])
 }

@@ -64,6 +64,12 @@ pub(super) fn quantified(
 ) -> Result<Value> {
     let symbol = match op {
         ArrayTest::Compare(op) => Ok(op.symbol()),
+        ArrayTest::Operator(op)
+            if value.ty == PgType::Citext
+                && let Some(caseless) = PATTERN_OPERATORS.iter().find(|own| own.strip_suffix('*') == Some(op.name)) =>
+        {
+            Ok(*caseless)
+        }
         ArrayTest::Operator(op) if PATTERN_OPERATORS.contains(&op.name) && value.ty != PgType::Bytea => Ok(op.name),
         ArrayTest::Operator(op) if op.implementation == "jsonb_contains" => Ok(op.name),
         ArrayTest::Operator(op) => Err(op.name),

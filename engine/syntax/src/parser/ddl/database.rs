@@ -46,15 +46,21 @@ impl Parser<'_> {
 
     pub(super) fn create_extension(&mut self) -> Result<DdlStmt> {
         let (if_not_exists, name) = (self.eat("IF NOT EXISTS"), self.ident()?);
-        let (mut schema, mut version, mut cascades) = (None, None, false);
+        let (mut schema, mut version, mut cascade) = (None, None, false);
         self.eat("WITH");
         loop {
             match () {
                 () if schema.is_none() && self.eat("SCHEMA") => schema = Some(self.ident()?),
                 () if version.is_none() && self.eat("VERSION") => version = Some(self.ident()?),
-                () if !cascades && self.eat("CASCADE") => cascades = true,
+                () if !cascade && self.eat("CASCADE") => cascade = true,
                 () => {
-                    return Ok(DdlStmt::CreateExtension(CreateExtensionStmt { name, if_not_exists, schema, version }));
+                    return Ok(DdlStmt::CreateExtension(CreateExtensionStmt {
+                        name,
+                        if_not_exists,
+                        schema,
+                        version,
+                        cascade,
+                    }));
                 }
             }
         }
@@ -65,6 +71,12 @@ impl Parser<'_> {
         self.eat("TRUSTED");
         self.eat("PROCEDURAL");
         let name = self.expect("LANGUAGE", Self::ident)?;
-        Ok(DdlStmt::CreateExtension(CreateExtensionStmt { name, if_not_exists, schema: None, version: None }))
+        Ok(DdlStmt::CreateExtension(CreateExtensionStmt {
+            name,
+            if_not_exists,
+            schema: None,
+            version: None,
+            cascade: false,
+        }))
     }
 }

@@ -155,8 +155,8 @@ impl Parser<'_> {
         let method = self.after("USING", Self::ident)?;
         let table = self.expect("ON", Self::table_with_descendants)?;
         let method = self.after("USING", Self::ident)?.or(method);
-        let (elements, include, nulls_distinct) =
-            (self.enclosed(Self::index_element)?, self.include()?, self.nulls_distinct());
+        let (elements, classes) = self.enclosed(Self::element_with_class)?.into_iter().unzip();
+        let (include, nulls_distinct) = (self.include()?, self.nulls_distinct());
         if self.sees("WITH (") {
             self.expect("WITH", Self::skip_parentheses)?;
         }
@@ -172,6 +172,7 @@ impl Parser<'_> {
             if_not_exists,
             method,
             elements,
+            classes,
             include,
             nulls_distinct,
             predicate,
@@ -180,12 +181,20 @@ impl Parser<'_> {
 
     /// Its operator class is skipped.
     pub(super) fn index_element(&mut self) -> Result<SortBy> {
+        Ok(self.element_with_class()?.0)
+    }
+
+    /// The options of the class are skipped.
+    fn element_with_class(&mut self) -> Result<(SortBy, Option<crate::ast::QualifiedName>)> {
         let expr = self.expr()?;
-        if self.peek().is_name() && !self.sees_any(&["ASC", "DESC", "NULLS", "WITH"]) {
-            self.qualified_name()?;
+        let has_class = self.peek().is_name() && !self.sees_any(&["ASC", "DESC", "NULLS", "WITH"]);
+        let class = has_class.then(|| self.qualified_name()).transpose()?;
+        if has_class && self.sees("(") {
+            self.skip_parentheses()?;
         }
         let direction = self.choose([("ASC", SortByDir::Asc), ("DESC", SortByDir::Desc)]);
-        Ok(SortBy { expr, direction, nulls_first: self.choose([("NULLS FIRST", true), ("NULLS LAST", false)]) })
+        let nulls_first = self.choose([("NULLS FIRST", true), ("NULLS LAST", false)]);
+        Ok((SortBy { expr, direction, nulls_first }, class))
     }
 
     pub(super) fn truncate(&mut self) -> Result<TruncateStmt> {

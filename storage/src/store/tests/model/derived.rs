@@ -64,8 +64,9 @@ impl Life {
 
     /// Sends a list of indexes, after which the disk must have exactly their files.
     pub(super) fn index(&mut self) {
-        let columns = [NUMBER, HOST].into_iter().filter(|_| self.dice.below(2) == 0);
-        let keys = columns.map(|column| IndexKey { column, terms: IndexTerms::Value }).collect::<Vec<_>>();
+        let all = [(NUMBER, IndexTerms::Value), (HOST, IndexTerms::Value), (HOST, IndexTerms::Trigrams)];
+        let columns = all.into_iter().filter(|_| self.dice.below(2) == 0);
+        let keys = columns.map(|(column, terms)| IndexKey { column, terms }).collect::<Vec<_>>();
         let chunks = (0..CHUNKS as u32).filter(|_| self.dice.below(2) == 0).map(ReplicaId).collect::<Vec<_>>();
         let is_partial = self.twin.indexes.is_some() && self.dice.below(3) > 0;
         let mut wanted = self.twin.indexes.take().filter(|_| is_partial).unwrap_or_default();

@@ -12,15 +12,25 @@ use crate::histories::step::ROLE;
 const FREE_COLUMN: usize = FIXED_COLUMNS.len();
 
 /// What tables and templates use.
-pub const PRELUDE: [&str; 9] = [
+pub const PRELUDE: [&str; 18] = [
+    "CREATE EXTENSION citext",
+    "CREATE EXTENSION cube",
+    "CREATE EXTENSION pg_trgm",
     "CREATE TYPE level AS ENUM ('low', 'mid', 'high')",
     "CREATE DOMAIN small AS int DEFAULT 4 CHECK (VALUE NOT IN (6, 11, -2))",
     "CREATE DOMAIN word AS text NOT NULL DEFAULT 'w' CHECK (VALUE <> 'h2')",
+    "CREATE TYPE entry AS (n numeric, level level, note text, at timestamptz)",
     "CREATE SEQUENCE counter",
     "CREATE TABLE log (event text, id int8, k int8)",
     "GRANT ALL ON counter, log TO PUBLIC",
     "CREATE FUNCTION twice(x int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT x % 1000 * 2'",
     "CREATE FUNCTION clamped(x int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN IF x > 3 THEN RETURN 3; END IF; RETURN x; END'",
+    "CREATE FUNCTION plus(a int, b int) RETURNS int IMMUTABLE STRICT LANGUAGE sql AS 'SELECT (a % 997 + b % 997 + 1994) % 997'",
+    "CREATE AGGREGATE checksum(int) (sfunc = plus, stype = int, combinefunc = plus, initcond = 0)",
+    "CREATE OPERATOR +% (leftarg = int, rightarg = int, function = plus)",
+    "CREATE FUNCTION older(a anyelement, b anyelement) RETURNS anyelement IMMUTABLE STRICT LANGUAGE plpgsql AS 'BEGIN RETURN a; END'",
+    "CREATE AGGREGATE earliest(anyelement) (sfunc = older, stype = anyelement)",
+    "CREATE CAST (level AS bytea) WITH INOUT",
     "CREATE FUNCTION tag_of(x int) RETURNS text STABLE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT tag FROM t0 WHERE id = x); END'",
 ];
 
@@ -169,6 +179,7 @@ impl Draw<'_> {
                     (key, _) => index("UNIQUE ", format!("({key}) WHERE NOT ({spared})")),
                 }
             }
+            (3, _) if self.shape.percent(40) => index("", "USING gin (tag gin_trgm_ops)".to_owned()),
             (3, key) => index("", format!("({})", key.map_or("id", |at| &table.columns[at].name))),
             (4..7, _) if on != "t0" && !table.has(Feature::ForeignKey) => {
                 table.features.push(Feature::ForeignKey);

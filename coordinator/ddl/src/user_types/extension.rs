@@ -1,0 +1,141 @@
+//! CREATE EXTENSION and DROP EXTENSION. All code of an extension is built in, so the catalog records only its name and its schema.
+
+use crate::Context;
+use crate::errors::{duplicate_object, no_privilege, no_schema, not_allowed, undefined_object};
+use crate::lookup::skip_or;
+use catalog::{CatalogChange, CatalogState, Right, Tag, errors, temporary};
+use pgcatalog::extensions::{AVAILABLE, served_part};
+use pgcatalog::is_system_schema;
+use proto::{Error, Result};
+use service::Notice;
+use syntax::ast::{CreateExtensionStmt, Ident};
+use types::Extension;
+
+/// The first cluster version that has each [`Extension`].
+pub const EXTENSIONS_VERSION: u32 = 24;
+
+pub async fn create(session: &mut dyn Context, create: &CreateExtensionStmt) -> Result<&'static str> {
+    session.check_writable("CREATE EXTENSION")?;
+    let (name, catalog, database) = (create.name.folded(), session.catalog().await, session.database().to_owned());
+    let version = version_of(&name)?;
+    if name == "plpgsql" || catalog.has_extension(&database, &name) {
+        let message = format!("extension \"{name}\" already exists");
+        skip_or(session, create.if_not_exists, duplicate_object(message))?;
+        return Ok("CREATE EXTENSION");
+    }
+    let schema = home(session, &catalog, create)?;
+    if let Some(required) = Extension::named(&name).and_then(Extension::required).map(Extension::name)
+        && !catalog.has_extension(&database, required)
+    {
+        if !create.cascade {
+            return Err(undefined_object(format!("required extension \"{required}\" is not installed"))
+                .hint("Use CREATE EXTENSION ... CASCADE to install required extensions too."));
+        }
+        session.notice(Notice::notice(format!("installing required extension \"{required}\"")));
+        install(session, required, &schema).await?;
+    }
+    if create.version.as_ref().is_some_and(|asked| asked.value != version) {
+        session.notice(Notice::notice(format!("extension \"{name}\" is installed in its only version, \"{version}\"")));
+    }
+    if let Some(functions) = served_part(&name) {
+        session.notice(Notice::notice(format!("extension \"{name}\" has only the functions {functions}")));
+    }
+    install(session, &name, &schema).await.map(|()| "CREATE EXTENSION")
+}
+
+fn version_of(name: &str) -> Result<&'static str> {
+    AVAILABLE.iter().find(|(available, ..)| *available == name).map(|(_, version, _)| *version).ok_or_else(|| {
+        not_allowed(format!("extension \"{name}\" is not available"))
+            .hint("The view pg_available_extensions lists those that are; others cannot be loaded.")
+    })
+}
+
+/// Only an [`Extension`] follows the search path. The functions of the others are always in `public`.
+fn home(session: &dyn Context, catalog: &CatalogState, create: &CreateExtensionStmt) -> Result<String> {
+    let schemas = &catalog.database(session.database())?.schemas;
+    let Some(named) = create.schema.as_ref().map(Ident::folded) else {
+        let mut path = session.caller().usable_path(catalog).into_iter();
+        let first = path.find(|schema| schemas.contains_key(schema) && !temporary::is_temporary(schema));
+        return Ok(Extension::named(&create.name.folded()).and(first).unwrap_or_else(|| "public".to_owned()));
+    };
+    if is_system_schema(&named) || schemas.contains_key(&named) { Ok(named) } else { Err(no_schema(&named)) }
+}
+
+async fn install(session: &mut dyn Context, name: &str, schema: &str) -> Result<()> {
+    let (catalog, database) = (session.catalog().await, session.database().to_owned());
+    if let Some(extension) = Extension::named(name) {
+        catalog.check_version(EXTENSIONS_VERSION, &format!("creating extension \"{name}\""))?;
+        check_right(session, &catalog, "create", name)?;
+        if let Some(ty) = extension.ty().map(|ty| ty.internal_name())
+            && (catalog.find_user_type(&database, schema, &ty).is_some()
+                || catalog.find_domain(&database, schema, &ty).is_some())
+        {
+            return Err(duplicate_object(format!("type \"{ty}\" already exists")));
+        }
+    }
+    let extension =
+        catalog::Extension { oid: session.new_oid(), version: version_of(name)?.to_owned(), schema: schema.to_owned() };
+    session.change(CatalogChange::CreateExtension { database, name: name.to_owned(), extension }).await
+}
+
+/// An [`Extension`] changes what names mean to all users of the database.
+fn check_right(session: &dyn Context, catalog: &CatalogState, verb: &str, name: &str) -> Result<()> {
+    if catalog.may_in_database(session.current_user(), session.database(), Right::Create) {
+        return Ok(());
+    }
+    Err(no_privilege(format!("permission denied to {verb} extension \"{name}\""))
+        .hint(format!("Must have CREATE privilege on current database to {verb} this extension.")))
+}
+
+pub async fn drop(session: &mut dyn Context, name: String, if_exists: bool, cascade: bool) -> Result<()> {
+    session.check_writable("DROP EXTENSION")?;
+    let (catalog, database) = (session.catalog().await, session.database().to_owned());
+    if !catalog.has_extension(&database, &name) {
+        let missing = undefined_object(format!("extension \"{name}\" does not exist"));
+        return skip_or(session, if_exists, missing);
+    }
+    if name == "timescaledb" && catalog.tables_with(Tag::Hypertables(&database)).count() > 0 {
+        return Err(
+            Error::unsupported("DROP EXTENSION while there are hypertables").hint("Drop the hypertables first.")
+        );
+    }
+    if let Some(extension) = Extension::named(&name) {
+        check_right(session, &catalog, "drop", &name)?;
+        return remove(session, extension, cascade).await;
+    }
+    session.change(CatalogChange::DropExtension { database, name }).await
+}
+
+/// Before a schema is dropped, and after its other objects have been.
+pub async fn drop_within(session: &mut dyn Context, schema: &str, cascade: bool) -> Result<()> {
+    let (catalog, database) = (session.catalog().await, session.database().to_owned());
+    for extension in Extension::ALL.into_iter().rev().filter(|own| catalog.home_of(&database, *own) == Some(schema)) {
+        if !cascade {
+            let what = format!("schema {schema}");
+            return Err(errors::still_needed(&what, format!("extension {} depends on {what}", extension.name())));
+        }
+        remove(session, extension, true).await?;
+    }
+    Ok(())
+}
+
+/// CASCADE drops only the extensions that require it. An extension has no owner who could be trusted with other users' columns.
+async fn remove(session: &mut dyn Context, extension: Extension, cascade: bool) -> Result<()> {
+    let (catalog, database, name) = (session.catalog().await, session.database().to_owned(), extension.name());
+    let mut users = catalog.users_of(&database, extension);
+    for other in Extension::ALL.into_iter().filter(|other| other.required() == Some(extension)) {
+        match catalog.has_extension(&database, other.name()) {
+            true if cascade => Box::pin(remove(session, other, true)).await?,
+            true => users.push(format!("extension {}", other.name())),
+            false => {}
+        }
+    }
+    let detail = users.iter().map(|user| format!("{user} depends on extension {name}")).collect::<Vec<_>>().join("\n");
+    match (users.is_empty(), cascade) {
+        (true, _) => session.change(CatalogChange::DropExtension { database, name: name.to_owned() }).await,
+        (false, false) => Err(errors::still_needed(&format!("extension {name}"), detail)),
+        (false, true) => Err(Error::unsupported("CASCADE to the objects that use an extension")
+            .hint("Drop or change those objects first.")
+            .detail(detail)),
+    }
+}
