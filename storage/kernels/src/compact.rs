@@ -177,7 +177,15 @@ fn runs_of(values: &[i64], runs_max: usize) -> Option<Vec<Run>> {
             return None;
         }
         let step = later.first().map_or(0, |second| second - first);
-        let end = start + 1 + rest.iter().zip(later).take_while(|(value, next)| *next - *value == step).count();
+        // The compiler makes a vector loop of a block, which has no branch.
+        let blocks = rest.as_chunks::<RUN_ROWS_MIN>().0.iter().zip(later.as_chunks::<RUN_ROWS_MIN>().0);
+        let even = blocks.take_while(|(values, next)| {
+            next[1] - values[1] == step
+                && values.iter().zip(*next).fold(0, |odd, (value, next)| odd | ((next - value) ^ step)) == 0
+        });
+        let done = even.count() * RUN_ROWS_MIN;
+        let more = rest[done..].iter().zip(&later[done..]).take_while(|(value, next)| *next - *value == step).count();
+        let end = start + 1 + done + more;
         runs.push(Run { rows: start..end, first: *first, step });
         start = end;
     }

@@ -6,6 +6,8 @@ use fearless_simd::{f64x4, i64x4, u8x16, u8x32, u32x8, u64x4};
 
 /// A value of up to this many bits lies within four bytes, at whichever bit it begins.
 const LANE_WIDTH_MAX: usize = 25;
+/// The same for eight bytes.
+const WORD_WIDTH_MAX: usize = 57;
 /// Every integer up to this is a float.
 const EXACT_MAX: f64 = (1u64 << 53) as f64;
 
@@ -34,7 +36,10 @@ impl Kernels {
 
     /// As `unpack`, for up to 64 bits, but each value and `step` are added to the result before it, beginning with `last`. Sums wrap.
     pub fn unpack_sums(self, bytes: &[u8], width: usize, step: i64, last: i64, out: &mut [i64]) {
-        let done = vectors!(self, simd => unpack_sums(simd, bytes, width, step, last, out));
+        let done = vectors!(self, simd => match width {
+            0..=LANE_WIDTH_MAX => unpack_sums(simd, bytes, width, step, last, out),
+            _ => wide_sums(bytes, width, step, last, out),
+        });
         let mut sum = out[..done].last().copied().unwrap_or(last);
         for (out, at) in out[done..].iter_mut().zip(done..) {
             sum = sum.wrapping_add(step.wrapping_add(packed_value(bytes, width, at) as i64));
@@ -107,6 +112,25 @@ fn unpack_sums<S: Simd>(simd: S, bytes: &[u8], width: usize, step: i64, last: i6
         results[0].store_slice(&mut out[..4]);
         results[1].store_slice(&mut out[4..]);
         last += u64x4::splat(simd, high[3]);
+        done += 8;
+    }
+    done
+}
+
+/// For values that are too wide for a lane, and mostly need only one word each.
+#[inline(always)]
+fn wide_sums(bytes: &[u8], width: usize, step: i64, mut sum: i64, out: &mut [i64]) -> usize {
+    if width > WORD_WIDTH_MAX && width != 64 {
+        return 0;
+    }
+    let (mask, mut done) = (u64::MAX >> (64 - width), 0);
+    for out in out.as_chunks_mut::<8>().0 {
+        let Some(bytes) = bytes.get(done / 8 * width..).and_then(<[u8]>::first_chunk::<72>) else { break };
+        for (at, out) in out.iter_mut().enumerate() {
+            let word = u64::from_le_bytes(*bytes[at * width / 8 % 64..].first_chunk().expect("eight bytes are left"));
+            sum = sum.wrapping_add(step.wrapping_add(((word >> (at * width % 8)) & mask) as i64));
+            *out = sum;
+        }
         done += 8;
     }
     done

@@ -9,7 +9,7 @@
 
 use super::SegmentRecord;
 use crate::error::{Result, StorageError};
-use bytes::{Buf, Bytes};
+use bytes::{Buf, Bytes, BytesMut};
 use crc32c::{crc32c, crc32c_append};
 use parking_lot::Mutex;
 use parquet::errors::{ParquetError, Result as ParquetResult};
@@ -190,20 +190,24 @@ impl VerifiedFile {
 
     /// Reads and verifies the blocks around `range` of the body.
     pub(super) fn read(&self, range: Range<u64>) -> Result<Bytes> {
+        self.read_behind(range, BytesMut::new(), 0)
+    }
+
+    /// As `read`, into a buffer whose first `known` bytes are the first of these blocks, verified.
+    fn read_behind(&self, range: Range<u64>, mut bytes: BytesMut, known: usize) -> Result<Bytes> {
         if range.start > range.end || range.end > self.tail_offset {
             return Err(StorageError::damaged(&self.path, range.start, "a reference points outside of the file"));
         }
-        let first = range.start / BLOCK_BYTES;
         let whole = self.blocks(&range);
-        let mut bytes = vec![0; (whole.end.saturating_sub(whole.start)) as usize];
-        self.file.read_at(whole.start, &mut bytes).map_err(StorageError::io("read", &self.path))?;
-        for (block, index) in bytes.chunks(BLOCK_BYTES as usize).zip(first..) {
+        let start = whole.start + known as u64;
+        bytes.resize(whole.end.saturating_sub(whole.start) as usize, 0);
+        self.file.read_at(start, &mut bytes[known..]).map_err(StorageError::io("read", &self.path))?;
+        for (block, index) in bytes[known..].chunks(BLOCK_BYTES as usize).zip(start / BLOCK_BYTES..) {
             if crc32c(block) != self.block_crcs[index as usize] {
                 return Err(StorageError::damaged(&self.path, index * BLOCK_BYTES, "the block's checksum is wrong"));
             }
         }
-        let bytes = Bytes::from(bytes);
-        Ok(bytes.slice((range.start - whole.start) as usize..(range.end - whole.start) as usize))
+        Ok(bytes.freeze().slice((range.start - whole.start) as usize..(range.end - whole.start) as usize))
     }
 
     /// What to read when `start` is asked for: the column chunk around it.
@@ -256,15 +260,30 @@ impl BlockReader {
         };
         let end = range.end.max(ahead).next_multiple_of(BLOCK_BYTES).min(file.tail_offset).max(range.end);
         let whole = range.start / BLOCK_BYTES * BLOCK_BYTES..end;
-        let bytes = file.read(whole.clone()).map_err(|error| {
+        // A column that is read in order keeps its buffer, and the blocks in which the last read ended.
+        let (mut buffer, mut known) = (BytesMut::new(), 0);
+        if let Some((last, bytes)) = before.and_then(|at| cached.remove(at))
+            && let Ok(mut bytes) = bytes.try_into_mut()
+        {
+            let (first, length) =
+                ((whole.start - last.start) as usize, (whole.end.min(file.tail_offset) - whole.start) as usize);
+            known = bytes.len() - first;
+            if length <= bytes.capacity() {
+                bytes.copy_within(first.., 0);
+                buffer = bytes;
+            } else {
+                // Growing the old one could double its size.
+                buffer = BytesMut::with_capacity(length);
+                buffer.extend_from_slice(&bytes[first..]);
+            }
+        }
+        let bytes = file.read_behind(whole.clone(), buffer, known).map_err(|error| {
             let text = error.to_string();
             self.failure.lock().get_or_insert(error);
             ParquetError::General(text)
         })?;
-        self.tally.bytes_read.add(bytes.len());
-        if let Some(before) = before {
-            cached.remove(before);
-        } else if cached.len() == CACHED_RANGES_MAX {
+        self.tally.bytes_read.add(bytes.len() - known);
+        if cached.len() == CACHED_RANGES_MAX {
             cached.pop_front();
         }
         let part = cut(&whole, &bytes);

@@ -12,6 +12,8 @@ use std::sync::Arc;
 
 /// Texts that follow themselves at least this often on average are copied run by run.
 const RUN_ROWS_MIN: usize = 8;
+/// A copy of this fixed length needs no call, so a shorter text is copied with what follows it.
+const SHORT_BYTES: usize = 32;
 
 type Decoded<T> = std::result::Result<T, String>;
 
@@ -138,9 +140,24 @@ pub(super) fn texts_of(
 /// The values in the places of their rows, with zeros for NULLs.
 pub(super) fn spread<T: Copy + Default>(values: Vec<T>, nulls: Option<&NullBuffer>) -> Vec<T> {
     let Some(nulls) = nulls else { return values };
-    let mut spread = vec![T::default(); nulls.len()];
-    nulls.valid_indices().zip(values).for_each(|(row, value)| spread[row] = value);
-    spread
+    in_rows(&values, nulls, T::default())
+}
+
+/// As `spread`, with `filler` for NULLs.
+pub(super) fn in_rows<T: Copy>(mut values: &[T], nulls: &NullBuffer, filler: T) -> Vec<T> {
+    let mut all = vec![filler; nulls.len()];
+    for (rows, mut valid) in all.chunks_mut(64).zip(nulls.inner().bit_chunks().iter_padded()) {
+        let own = values.split_off(..valid.count_ones() as usize).expect("each row that is not NULL has a value");
+        if own.len() == rows.len() {
+            rows.copy_from_slice(own);
+            continue;
+        }
+        for value in own {
+            rows[valid.trailing_zeros() as usize] = *value;
+            valid &= valid - 1;
+        }
+    }
+    all
 }
 
 /// The places of a page's texts in their dictionary.
@@ -155,14 +172,22 @@ fn codes_of(bytes: &[u8], entries: usize, count: usize) -> Decoded<Vec<u32>> {
 }
 
 pub(super) fn plain_texts(bytes: &[u8], count: usize) -> Decoded<StringArray> {
-    let (mut rest, mut texts) = (bytes, Vec::with_capacity(bytes.len()));
+    let (mut rest, mut texts) =
+        (bytes, Vec::<u8>::with_capacity(bytes.len().saturating_sub(count.saturating_mul(4)) + SHORT_BYTES));
     let mut offsets = Vec::with_capacity(count.min(bytes.len()) + 1);
     offsets.push(0);
     for _ in 0..count {
         let split = rest.split_first_chunk::<4>();
         let split = split.and_then(|(length, after)| after.split_at_checked(u32::from_le_bytes(*length) as usize));
         let (text, after) = split.ok_or("a text is cut off")?;
-        texts.extend_from_slice(text);
+        match rest[4..].first_chunk::<SHORT_BYTES>() {
+            Some(more) if text.len() <= SHORT_BYTES => {
+                let end = texts.len() + text.len();
+                texts.extend_from_slice(more);
+                texts.truncate(end);
+            }
+            _ => texts.extend_from_slice(text),
+        }
         // A page is no longer than that counts.
         offsets.push(texts.len() as i32);
         rest = after;

@@ -3,6 +3,7 @@
 use super::{ColumnPages, DECODED_FACTOR_MAX, Form, primitive};
 use crate::columns::{POWERS, Stored, restored_type};
 use crate::error::Result;
+use crate::texts::in_rows;
 use arrow::array::{Array, ArrayRef, Float64Array, Int32Array, make_array};
 use arrow::buffer::{Buffer, NullBuffer};
 use arrow::datatypes::DataType;
@@ -37,15 +38,13 @@ impl ColumnPages {
         let ((stored, data_type), rows) = (self.stored(), nulls.map_or(values.len(), NullBuffer::len));
         let decoded_bytes = rows * restored_type(stored, data_type).primitive_width()?;
         let bytes_max = (decoded_bytes / 2).min(rows.max(DECODED_FACTOR_MAX * packed_bytes));
-        if self.form == (Form::Packed { narrow: true }) {
+        // The sums of narrow values seldom wrap, and it is quicker to look than to cut them.
+        let is_wide = |(min, max): (i64, i64)| i32::try_from(min).is_err() || i32::try_from(max).is_err();
+        if self.form == (Form::Packed { narrow: true }) && Kernels::best().bounds_i64(values).is_some_and(is_wide) {
             values.iter_mut().for_each(|value| *value = i64::from(*value as i32));
         }
         let first = *values.first()?;
-        let filled = nulls.map(|nulls| {
-            let mut filled = vec![first; rows];
-            nulls.valid_indices().zip(&*values).for_each(|(row, value)| filled[row] = *value);
-            filled
-        });
+        let filled = nulls.map(|nulls| in_rows(values, nulls, first));
         let values = Kernels::best().compact(filled.as_deref().unwrap_or(values), bytes_max)?;
         Some(CompactPage { values, nulls: nulls.cloned() })
     }
