@@ -1,5 +1,6 @@
 //! Decoded plans that may be kept and run again.
 
+use crate::pipeline::Pipeline;
 use arrow::datatypes::Schema;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
@@ -10,12 +11,17 @@ use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use functions::casts::cast::TIME_CASTS;
 use functions::types::{Class, class};
+use proto::in_place;
 use semantics::plans::Plan;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// After an attempt in place was given up, so many runs go straight to the query threads.
-const SKIPPED_ATTEMPTS: u32 = 16;
+/// In the long run, at most one in so many attempts in place or in a pipeline is given up.
+const RUNS_PER_FAILURE: u32 = 16;
+/// The same for a pipeline that may have read far more than the operators do.
+const RUNS_PER_COSTLY_FAILURE: u32 = 256;
+/// So many more may be given up in a row: a run that meets cold pages says little about the next.
+const FAILURES_TOLERATED: u32 = 4;
 
 /// The plan of a fragment, as a node keeps it.
 pub struct Decoded {
@@ -25,19 +31,37 @@ pub struct Decoded {
     /// For all runs, if no operator needs the clock, the admission or the memory of its own.
     pub(crate) context: Option<Arc<TaskContext>>,
     is_light: bool,
-    skips_left: AtomicU32,
+    in_place: Backoff,
+    pipeline: Option<(Pipeline, Backoff)>,
+}
+
+/// How many runs it takes to make up for the attempts that were given up.
+#[derive(Default)]
+struct Backoff(AtomicU32);
+
+impl Backoff {
+    fn allows(&self) -> bool {
+        let left = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
+        left.unwrap_or(0) <= FAILURES_TOLERATED * RUNS_PER_FAILURE
+    }
+
+    fn start(&self, runs: u32) {
+        self.0.fetch_add(runs, Ordering::Relaxed);
+    }
 }
 
 impl Decoded {
     pub(crate) fn new(plan: Plan, is_light: bool, context: Option<Arc<TaskContext>>) -> Decoded {
         let has_subqueries = matches!(plan.exists(|node| Ok(node.is::<ScalarSubqueryExec>())), Ok(true));
+        let pipeline = is_light.then(|| Pipeline::of(&plan)).flatten();
         Decoded {
             is_lasting: is_lasting(&plan, is_light),
             has_subqueries,
             plan,
             context,
             is_light,
-            skips_left: AtomicU32::new(0),
+            in_place: Backoff::default(),
+            pipeline: pipeline.map(|pipeline| (pipeline, Backoff::default())),
         }
     }
 
@@ -49,12 +73,21 @@ impl Decoded {
 
     /// Asked once for each brief run.
     pub fn begins_in_place(&self) -> bool {
-        self.is_light
-            && self.skips_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_err()
+        self.is_light && self.in_place.allows()
     }
 
     pub fn note_given_up(&self) {
-        self.skips_left.store(SKIPPED_ATTEMPTS, Ordering::Relaxed);
+        self.in_place.start(RUNS_PER_FAILURE);
+    }
+
+    pub(crate) fn in_pipeline<T>(&self, run: impl FnOnce(&Pipeline) -> Option<T>) -> Option<T> {
+        let (pipeline, backoff) = self.pipeline.as_ref().filter(|(_, backoff)| backoff.allows())?;
+        // The operators may not need the page for which it would wait.
+        let answer = in_place::attempt(|| run(pipeline)).flatten();
+        if answer.is_none() {
+            backoff.start(if pipeline.holds_rows() { RUNS_PER_COSTLY_FAILURE } else { RUNS_PER_FAILURE });
+        }
+        answer
     }
 }
 
@@ -98,6 +131,22 @@ mod tests {
     use datafusion::physical_plan::projection::{ProjectionExec, ProjectionExpr};
     use functions::types::TIMESTAMP;
     use semantics::registry::FUNCTIONS;
+
+    #[test]
+    fn only_frequent_failures_stop_the_attempts() {
+        let attempts = |fails: fn(u32) -> bool| {
+            let (backoff, mut count) = (Backoff::default(), 0);
+            for run in (0..1600).filter(|_| backoff.allows()) {
+                count += 1;
+                if fails(run) {
+                    backoff.start(RUNS_PER_FAILURE);
+                }
+            }
+            count
+        };
+        assert_eq!(attempts(|run| run % 40 < 2), 1600);
+        assert!((100..=105).contains(&attempts(|_| true)));
+    }
 
     #[test]
     fn a_heavy_plan_with_results_of_subqueries_is_not_kept() {

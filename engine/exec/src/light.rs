@@ -17,7 +17,6 @@ use datafusion::physical_plan::joins::HashJoinExec;
 use functions::scalar::Function;
 use lowering::lazy;
 use parameter::is_constant;
-use samples::SeriesExec;
 use semantics::plans::Plan;
 use std::sync::Arc;
 
@@ -33,13 +32,15 @@ const STREAMING: [&str; 9] = [
     "PlaceholderRowExec",
     "ProjectionExec",
 ];
-const HOLDING: [&str; 9] = [
+const HOLDING: [&str; 11] = [
     "CollectedExec",
     "DataSourceExec",
     "HashJoinExec",
     "RemoteExec",
     "RowsScan",
+    "RowsSlot",
     "ScalarSubqueryExec",
+    "SeriesExec",
     "SortExec",
     "SortExec(TopK)",
     "SortPreservingMergeExec",
@@ -59,8 +60,6 @@ pub fn is_light(plan: &Plan) -> bool {
             aggregate.group_expr().is_single()
                 && aggregate.aggr_expr().iter().all(|call| AGGREGATES.contains(&call.fun().name()))
         }
-        // A listing may look at the whole delta in one step.
-        None if let Some(series) = plan.downcast_ref::<SeriesExec>() => !series.mode.is_newest_only,
         None => STREAMING.contains(&plan.name()) || HOLDING.contains(&plan.name()),
     };
     // Further streams would be tasks of their own.

@@ -47,8 +47,12 @@ pub fn function(name: &str) -> Option<Arc<ScalarUDF>> {
 
 fn key_matches(call: &Call) -> Result<ArrayRef> {
     let (keys, selection) = (call.array(0)?, selection(call)?);
+    Ok(matching_keys(keys.as_string(), &selection))
+}
+
+pub(crate) fn matching_keys(keys: &StringArray, selection: &Compiled) -> ArrayRef {
     let mut accepted = None;
-    Ok(judged(keys.as_string(), true, |key| selection.judge_key(key, &mut accepted)))
+    judged(keys, true, |key| selection.judge_key(key, &mut accepted))
 }
 
 /// Rows without a metric came by line protocol, for a measurement with the table's name.

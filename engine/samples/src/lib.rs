@@ -1,9 +1,9 @@
 //! Prometheus' samples as rows of a table: what runs between a scan of that table and the evaluator of PromQL.
 //!
 //! 1. A [`Selection`] has the matchers of one selector. The functions of `conditions` hold them against a column in an ordinary
-//!    filter, so a store tests each series once.
+//!    filter, so a store tests each series once. In a small run, a [`SampleFilter`] takes the filter's place.
 //! 2. [`SeriesExec`] puts the remaining rows together as series (`collector`), and computes a [`Task`] of them.
-//! 3. Its results are [`Part`]s, which the planner merges and evaluates. The HTTP API gets its answers in the same form.
+//! 3. Its results are [`Part`]s, which the [`Reading`] of a `call` merges and evaluates. The HTTP API gets its answers in the same form.
 //!
 //! A series is identified by its `key`, the column `_series`, or by the columns `metric` and `labels` ([`Identity`]). Rows are sorted
 //! and placed by the key, so that is much faster. It is used only in a table whose `constraint` keeps the key right.
@@ -15,21 +15,26 @@
 //! - The conditions never fail because of a row's value, so they may be tested before a row-level policy.
 
 mod account;
+mod call;
 mod collector;
 pub mod conditions;
 pub mod constraint;
+mod filter;
 mod key;
 mod operator;
 mod parts;
+mod reading;
 mod rows;
 mod selection;
 mod task;
 
 pub use account::Account;
 pub use collector::Collector;
+pub use filter::SampleFilter;
 pub use operator::{Mode, SeriesExec};
 pub use parts::{Part, PartWriter, answer_of, parts_schema, read_parts, write_answer};
-pub use rows::{PointRows, points_schema};
+pub use reading::{Reading, SampleTable};
+pub use rows::points_schema;
 pub use selection::{Compiled, Selection, Share};
 pub use task::{Goal, Identity, Listing, Request, Task};
 

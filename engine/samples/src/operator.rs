@@ -4,6 +4,7 @@
 
 use crate::account::Account;
 use crate::collector::Collector;
+use crate::filter::{SampleFilter, TestedKeys};
 use crate::parts::{Part, PartWriter, parts_schema};
 use crate::selection::Compiled;
 use crate::task::{Goal, Identity, Task};
@@ -55,6 +56,8 @@ pub struct SeriesExec {
     /// An encoded [`Task`]: a literal, or a parameter until the plan runs.
     pub task: Arc<dyn PhysicalExpr>,
     pub mode: Mode,
+    /// It is applied to the input. Only a node sets it, for one run.
+    filter: Option<Arc<SampleFilter>>,
     properties: Arc<PlanProperties>,
     metrics: ExecutionPlanMetricsSet,
 }
@@ -63,7 +66,13 @@ impl SeriesExec {
     pub fn plan(input: Plan, task: Arc<dyn PhysicalExpr>, mode: Mode) -> Plan {
         let (columns, one) = (EquivalenceProperties::new(parts_schema()), Partitioning::UnknownPartitioning(1));
         let properties = Arc::new(PlanProperties::new(columns, one, EmissionType::Final, Boundedness::Bounded));
-        Arc::new(SeriesExec { input, task, mode, properties, metrics: ExecutionPlanMetricsSet::new() })
+        Arc::new(SeriesExec { input, task, mode, filter: None, properties, metrics: ExecutionPlanMetricsSet::new() })
+    }
+
+    /// The same for one run. With a `filter`, the input has dictionary-encoded keys.
+    pub fn over(&self, input: Plan, task: Arc<dyn PhysicalExpr>, filter: Option<Arc<SampleFilter>>) -> Plan {
+        let (properties, metrics) = (Arc::clone(&self.properties), ExecutionPlanMetricsSet::new());
+        Arc::new(SeriesExec { input, task, mode: self.mode, filter, properties, metrics })
     }
 
     /// `None` while the task is a parameter.
@@ -98,7 +107,7 @@ impl ExecutionPlan for SeriesExec {
     }
 
     fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
-        Ok(SeriesExec::plan(children.swap_remove(0), Arc::clone(&self.task), self.mode))
+        Ok(self.over(children.swap_remove(0), Arc::clone(&self.task), self.filter.clone()))
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
@@ -106,7 +115,8 @@ impl ExecutionPlan for SeriesExec {
         let streams = 0..self.input.output_partitioning().partition_count();
         let inputs = streams.map(|own| self.input.execute(own, Arc::clone(&context))).collect::<Result<Vec<_>>>()?;
         let metrics = BaselineMetrics::new(&self.metrics, partition);
-        let run = Arc::new(Run { task, mode: self.mode, context, busy: metrics.elapsed_compute().clone() });
+        let (filter, busy) = (self.filter.clone(), metrics.elapsed_compute().clone());
+        let run = Arc::new(Run { task, mode: self.mode, filter, context, busy });
         let outputs = match run.task.goal {
             Goal::Samples => run.piece_by_piece(inputs),
             Goal::Leaf(_) | Goal::List(_) => run.output(inputs).into_stream().boxed(),
@@ -126,6 +136,7 @@ impl ExecutionPlan for SeriesExec {
 struct Run {
     task: Task,
     mode: Mode,
+    filter: Option<Arc<SampleFilter>>,
     context: Arc<TaskContext>,
     busy: Time,
 }
@@ -136,6 +147,7 @@ impl Run {
         self: Arc<Self>,
         inputs: Vec<SendableRecordBatchStream>,
     ) -> BoxStream<'static, proto::Result<Output>> {
+        assert!(self.filter.is_none(), "a filter needs keys");
         let compiled = Compiled::of(&self.task.selection.encode());
         let pieces = stream::select_all(inputs).try_chunks(READ_BATCHES).map(move |batches| -> proto::Result<Output> {
             let (_held, _busy, mut collector) = (&compiled, self.busy.timer(), Collector::default());
@@ -149,7 +161,12 @@ impl Run {
 
     async fn output(self: Arc<Self>, inputs: Vec<SendableRecordBatchStream>) -> proto::Result<Output> {
         // The filter below finds the matchers compiled for as long as they are held here.
-        let _compiled = Compiled::of(&self.task.selection.encode())?;
+        let _compiled = self.filter.is_none().then(|| Compiled::of(&self.task.selection.encode())).transpose()?;
+        // Without the index of series, a search for last rows may look at the whole delta in one step.
+        let is_indexed = self.filter.is_some() && matches!(self.task.goal, Goal::List(_));
+        if in_place::is_active() && self.mode.is_newest_only && !is_indexed {
+            tokio::task::yield_now().await;
+        }
         let (threads_count, mut jobs) = (inputs.len(), Vec::new());
         for input in inputs {
             jobs.push(Arc::clone(&self).collected(input).boxed());
@@ -178,10 +195,14 @@ impl Run {
 
     async fn collected(self: Arc<Self>, mut input: SendableRecordBatchStream) -> proto::Result<(Collector, Account)> {
         let (mut collector, account) = (Collector::default(), Account::new(&self.context));
+        let mut tested = TestedKeys::default();
         while !collector.has_opaque_key
-            && let Some(rows) = input.try_next().await.map_err(from_datafusion)?
+            && let Some(mut rows) = input.try_next().await.map_err(from_datafusion)?
         {
             let _busy = self.busy.timer();
+            if let Some(filter) = &self.filter {
+                rows = filter.apply(rows, &mut tested).map_err(from_datafusion)?;
+            }
             match &self.task.goal {
                 Goal::List(listing) => collector.list_rows(&rows, self.mode.identity, listing)?,
                 Goal::Samples | Goal::Leaf(_) => collector.add_rows(&rows, self.mode.identity)?,

@@ -5,7 +5,7 @@ use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use promql::{Answer, Labels, Samples, Value};
 use proto::{Error, Result};
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 const BATCH_BYTES: usize = 256 << 10;
 
@@ -36,7 +36,9 @@ pub enum Kind {
 }
 
 pub fn parts_schema() -> SchemaRef {
-    Arc::new(Schema::new(vec![Field::new("part", DataType::Binary, true)]))
+    static SCHEMA: LazyLock<SchemaRef> =
+        LazyLock::new(|| Arc::new(Schema::new(vec![Field::new("part", DataType::Binary, true)])));
+    Arc::clone(&SCHEMA)
 }
 
 /// Encodes parts as batches of a moderate size, as these are asked for.

@@ -4,11 +4,12 @@ use super::budget::Budget;
 use super::column::{Column, Positions};
 use super::dictionary::Dictionary;
 use super::filter::Filter;
+use super::scan::FILTERED_ROWS_MAX;
 use super::view::DeltaView;
 use crate::series_index::{Listed, Matches, Selector};
 use arrow::array::{ArrayRef, AsArray, DictionaryArray, StringArray, UInt32Array};
 use arrow::datatypes::UInt32Type;
-use proto::{ColumnId, PredicateKind};
+use proto::{ColumnId, PredicateKind, in_place};
 use std::sync::Arc;
 
 /// A dictionary with a limit of its own.
@@ -66,7 +67,7 @@ impl SelectedKeys {
     /// Leaves one row of each class. Blocks with plain keys stay as they are.
     pub(super) fn list(&self, selector: &Selector, views: &mut Vec<DeltaView>, filter: &Filter, listed: &mut Listed) {
         for (_, matches) in &self.matches {
-            let mut unlisted = matches.unlisted(listed);
+            let (mut unlisted, mut rows_count) = (matches.unlisted(listed), 0);
             for view in views.iter_mut().rev() {
                 let keys = view.block.rows.column(self.column);
                 let Some(keys) = keys.filter(|keys| keys.dictionary().is_some_and(|own| matches.is_of(own))) else {
@@ -74,6 +75,8 @@ impl SelectedKeys {
                 };
                 let mut kept = Vec::new();
                 if !unlisted.is_empty() {
+                    rows_count += view.len();
+                    in_place::blocking_if(rows_count > FILTERED_ROWS_MAX, || ());
                     let witnesses = view
                         .is_whole()
                         .then(|| selector.block_witnesses(&view.block.rows, keys.array.as_primitive(), matches));

@@ -44,8 +44,12 @@ impl Selector {
     pub(crate) fn matches(&self, dictionary: &Arc<Dictionary>) -> Arc<Matches> {
         let subject = Subject::Address(Arc::as_ptr(dictionary).addr());
         let known = self.cache.get::<Matches>(&self.name, subject);
-        // The caller's next step is in proportion to the matches, too.
-        in_place::blocking_if(known.as_ref().is_some_and(|known| known.codes.len() > PAGE_ROWS), || {
+        // The caller's next step is in proportion to the matches or their classes, too. A listing reads each new key.
+        let is_long = known.as_ref().map_or(self.is_listing, |known| {
+            let count = if self.has_one_metric { known.codes.len() } else { known.classes.hashes.len() };
+            count > PAGE_ROWS || (self.is_listing && !known.covers(dictionary))
+        });
+        in_place::blocking_if(is_long, || {
             if let Some(known) = known.as_ref().filter(|known| known.covers(dictionary)) {
                 return Arc::clone(known);
             }

@@ -8,7 +8,7 @@ use crate::delta::integers;
 use crate::error::Result;
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::{Int64Type, UInt32Type};
-use proto::{ColumnPredicate, CommitSeq, PredicateKind, Scalar, ScanTally};
+use proto::{ColumnPredicate, CommitSeq, PredicateKind, Scalar, ScanTally, in_place};
 use segment::projection::Projection;
 use segment::{OpenSegment, READ_ROWS, SegmentScan, selected_pages};
 use std::sync::Arc;
@@ -34,7 +34,7 @@ impl Selector {
         let known = match self.cache.get::<Option<Witnesses>>(&self.name, subject) {
             Some(known) => known,
             None => {
-                let read = self.read_witnesses(segment, tally)?;
+                let read = in_place::blocking(|| self.read_witnesses(segment, tally))?;
                 let bytes = read.as_ref().map_or(0, |all| all.len() * CLASS_BYTES);
                 let read = Arc::new(read);
                 self.cache.put(&self.name, subject, &read, bytes);
@@ -88,8 +88,11 @@ impl Selector {
             end += run.len();
             let key = texts.value(run[0] as usize);
             let Some(class) = self.test.class_of(key).filter(|_| self.is_in_ranges(key)) else { continue };
-            let rows = (end - run.len()..end).map(|row| (times.value(row), positions.value(row) as u32));
-            let (first, last) = (rows.clone().min()?, rows.max()?);
+            let (rows, row) = (end - run.len()..end, |row: usize| (times.value(row), positions.value(row) as u32));
+            let (first, last) = match times.values()[rows.clone()].is_sorted() {
+                true => (row(rows.start), row(end - 1)),
+                false => (rows.clone().map(row).min()?, rows.map(row).max()?),
+            };
             let known = all.entry(class).or_insert([first, last]);
             *known = [known[0].min(first), known[1].max(last)];
         }

@@ -11,6 +11,8 @@ use std::net::TcpStream;
 /// It takes hours, and little memory.
 const SLOW: &str = "query=max_over_time(stddev_over_time(vector(1)[5d:1s])[5d:1s])";
 
+const JOBS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
+
 /// HTTP/1.0 spares the test from decoding chunks.
 fn get_from(port: Port, host: &str, path: &str) -> Answer {
     let mut socket = TcpStream::connect(port.0).unwrap();
@@ -124,6 +126,63 @@ async fn only_a_request_that_may_take_long_wakes_the_query_threads() {
     }
     session.run("ALTER ROLE postgres SET seriatim.disable_shortcuts = 'small_queries'").await;
     assert!((0..5).all(|_| wakes("2")));
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_small_request_keeps_its_budget_of_allocations_and_its_thread() {
+    let (cluster, _session, port) = started().await;
+    send(port, "/api/v1/write", "", &JOBS.map(|job| series(job, &[1.0, 2.0])).concat()).is(204, "");
+    let allocations =
+        || String::from_utf8_lossy(&get_from(port, "localhost", "/allocations").body).trim().parse::<u64>().unwrap();
+    for (path, budget) in [("query?time=1&query=up%7Bjob='c'%7D", 100), ("label/job/values", 100)] {
+        let mut least = u64::MAX;
+        // A busy machine disturbs many rounds.
+        let is_met = (0..300).any(|_| {
+            let before = (allocations(), cluster.wake_ups("query"));
+            get_from(port, "localhost", &format!("/api/v1/{path}")).is(200, r#""c""#);
+            least = least.min(allocations() - before.0);
+            least <= budget && cluster.wake_ups("query") == before.1
+        });
+        assert!(is_met, "{path}: {least} allocations");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_repeated_request_follows_writes_policies_and_privileges_as_a_plain_one_does() {
+    let (_cluster, session, port) = started().await;
+    send(port, "/api/v1/write", "", &JOBS.map(|job| series(job, &[1.0, 2.0, 4.0, 8.0, 16.0])).concat()).is(204, "");
+    let roles =
+        "CREATE ROLE quick LOGIN; CREATE ROLE plain LOGIN; ALTER ROLE plain SET seriatim.disable_shortcuts = 'all'";
+    session.run(roles).await;
+    let get = |path: &str, role: &str, status| {
+        let path = path.replace('{', "%7B").replace('}', "%7D").replace('|', "%7C");
+        let answer = get_from(port, "localhost", &format!("/db/postgres/api/v1/{path}&u={role}"));
+        String::from_utf8_lossy(&answer.is(status, "").body).into_owned()
+    };
+    let paths = [
+        "query?time=0.004&query=up{job='c'}[3ms]",
+        "query_range?start=0&end=0.006&step=0.002&query=sum(sum_over_time(up{job!~'a|e'}[3ms]))",
+        "query?time=0.003&query=sum({job=~'b|c|f'})",
+        "label/job/values?start=0.002&end=0.003",
+        "series?match[]=up{job!='d'}&start=0.005",
+    ];
+    for change in [
+        "GRANT SELECT ON prometheus TO quick, plain",
+        "ALTER TABLE prometheus SET (timescaledb.compress); SELECT compress_chunk(c) FROM show_chunks('prometheus') c",
+        "DELETE FROM prometheus WHERE labels ->> 'job' = 'b' AND value > 1; UPDATE prometheus SET value = 32 WHERE value = 4",
+        "ALTER TABLE prometheus ENABLE ROW LEVEL SECURITY; CREATE POLICY seen ON prometheus USING (value <> 32)",
+        r#"ALTER POLICY seen ON prometheus USING (_series >= 'up{"job":"c"}' AND time <= '1970-01-01 00:00:00.003+00')"#,
+    ] {
+        session.run(change).await;
+        for path in paths {
+            let expected = get(path, "plain", 200);
+            for run in 0..6 {
+                assert_eq!(get(path, "quick", 200), expected, "run {run} of {path} after {change}");
+            }
+        }
+    }
+    session.run("REVOKE SELECT ON prometheus FROM quick").await;
+    assert!(paths.iter().all(|path| get(path, "quick", 403).contains("permission denied")));
 }
 
 async fn until_queries_run(session: &Session, count: i64) {

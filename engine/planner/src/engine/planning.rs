@@ -10,7 +10,7 @@ use crate::parameters::TemplateValues;
 use crate::physical_planner::without_guesses;
 use crate::plan_cache::{Evaluator, GenericPlan, Instance, Template};
 use crate::prepare::{OutputColumn, Planner};
-use crate::prometheus::{Scan, ScanRunner, computes_series};
+use crate::prometheus::{BareRequest, Scan, ScanRunner, computes_series};
 use crate::rules::{first_buckets, last_point, newest_samples, ranked_rows};
 use crate::state::{session_state, with_session};
 use arrow::array::RecordBatch;
@@ -54,6 +54,7 @@ pub(super) enum Work {
     Relay(RemoteExec),
     /// The plan lists these constants.
     Row(RecordBatch),
+    Request(BareRequest),
 }
 
 impl Planned {
@@ -72,7 +73,13 @@ impl Planned {
                     async move { Ok(execute_stream(plan, task).map_err(from_datafusion)?.map_err(from_datafusion)) };
                 futures::stream::once(begun).try_flatten().boxed()
             }
-            Work::Relay(remote) => remote.node_rows(0, None, scope),
+            Work::Relay(remote) if remote.fragment.parts.len() == 1 => remote.node_rows(0, None, scope),
+            Work::Relay(remote) => {
+                let answers =
+                    (0..remote.fragment.parts.len()).map(|part| remote.node_rows(part, None, Arc::clone(&scope)));
+                futures::stream::select_all(answers).boxed()
+            }
+            Work::Request(request) => request.rows(plan.schema()),
             Work::Row(row) => futures::stream::iter([Ok(row)]).boxed(),
         }
     }
@@ -118,6 +125,13 @@ impl Engine {
                             work: Work::Row(row),
                             small: true,
                         });
+                    }
+                    let task = || self.task(self.config(&scope));
+                    if let Some(request) =
+                        shortcuts.attempt(Shortcut::SmallQueries, || BareRequest::of(&template.plan, &values, task))
+                    {
+                        let (plan, work) = (Arc::clone(&template.plan), Work::Request(request));
+                        return Ok(Planned { plan, scope, work, small: false });
                     }
                     if let Some(instance) = template.instance(&values, &scope, &options).map_err(from_datafusion)? {
                         return Ok(
@@ -247,8 +261,11 @@ impl Engine {
         if let Some(meter) = &self.meter {
             scope.meter.get_or_init(|| Arc::clone(meter));
         }
+        // The reader of a selector takes the answers of all nodes at once, so none needs a task that reads ahead.
+        let is_relayed =
+            |remote: &RemoteExec| remote.is_brief() || (small && remote.fragment.plan.is::<samples::SeriesExec>());
         let work = match plan.downcast_ref::<RemoteExec>() {
-            Some(remote) if remote.is_brief() && remote.fragment.runtime.is_empty() => Work::Relay(remote.clone()),
+            Some(remote) if is_relayed(remote) && remote.fragment.runtime.is_empty() => Work::Relay(remote.clone()),
             _ => Work::Operators(self.task(config())),
         };
         Planned { plan, scope: Arc::clone(scope), work, small }

@@ -4,12 +4,11 @@ use super::planning::{Planned, Work};
 use super::{Engine, Prepared};
 use crate::context::QueryContext;
 use crate::exchange::direct::{Direct, TextForm};
-use crate::prometheus::is_bare_request;
 use datafusion::common::ScalarValue;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::Expr;
 use futures::{StreamExt, stream};
-use proto::{Error, Result, Shortcut};
+use proto::{Error, Result};
 use resources::queue::{Profile, Query};
 use resources::workers::Rows;
 use semantics::host;
@@ -48,9 +47,11 @@ impl Engine {
 
     /// The rows as they are computed on the workers. A small plan moves there only if it takes long.
     fn carried(&self, planned: Planned, calls_session: bool) -> Result<Rows> {
-        let Work::Operators(_) = planned.work else { return Ok(planned.rows()) };
-        let is_small = planned.small
-            || (is_bare_request(&planned.plan) && planned.scope.shortcuts().allows(Shortcut::SmallQueries));
+        let is_small = match planned.work {
+            Work::Operators(_) => planned.small,
+            Work::Request(_) => true,
+            Work::Relay(_) | Work::Row(_) => return Ok(planned.rows()),
+        };
         let (rows, memory) = (planned.rows(), Arc::clone(&self.runtime.memory_pool));
         Ok(match self.workers.clone() {
             _ if calls_session => host::workers()?.carry(rows, &memory),

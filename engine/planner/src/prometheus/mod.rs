@@ -2,8 +2,8 @@
 //!
 //! 1. While the statement is planned, `prepare::promql` looks up the table of samples. That checks the role's privileges, and makes the plan
 //!    depend on the table. The call becomes a `node` above the row of its arguments.
-//! 2. When that row comes, the `operator` parses the query. Its text is therefore a value like any other, and no part of a plan.
-//! 3. `reading` runs a `scan` for each selector, at the statement's snapshot. A scan is a prepared statement whose parameters are
+//! 2. When that row comes, the `operator` has the query parsed. Its text is therefore a value like any other, and no part of a plan.
+//! 3. `samples::Reading` runs a `scan` for each selector, at the statement's snapshot. A scan is a prepared statement whose parameters are
 //!    the times, the matchers and the work for each series, so a few cached plans serve all queries.
 //! 4. The nodes compute the series that they have in full. Their results are merged, and the rest of the query is evaluated here.
 //!
@@ -11,9 +11,8 @@
 
 mod node;
 mod operator;
-mod reading;
 mod scan;
 
 pub(crate) use node::{Node, Operation, calls_session, is_own, physical};
-pub(crate) use operator::{PromqlExec, is_bare_request, show_scans};
+pub(crate) use operator::{BareRequest, PromqlExec, show_scans};
 pub(crate) use scan::{Scan, ScanRunner, Table, computes_series};

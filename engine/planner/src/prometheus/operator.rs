@@ -1,8 +1,9 @@
 //! The operator of a call. It answers each row of arguments that its input gives, which is one at most.
 
-use super::reading::{Reading, Shown, holding};
-use super::scan::Table;
+use super::scan::{Scan, ScanRunner, Table};
+use crate::context::Scope;
 use arrow::array::RecordBatch;
+use arrow::datatypes::SchemaRef;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::execution::TaskContext;
@@ -18,19 +19,19 @@ use datafusion::physical_plan::{
 use functions::error::{from_datafusion, raise};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
-use promql::{Budget, Filter, Grid, Query, When, is_quickly_read};
-use proto::{Error, SqlState};
-use resources::workers::{Rows, move_to_workers};
-use samples::{Account, PartWriter, PointRows, Request, parts_schema, points_schema, write_answer};
+use parking_lot::Mutex;
+use resources::workers::Rows;
+use samples::{Compiled, Identity, Reading, SampleTable, Task, parts_schema, points_schema};
 use semantics::plans::Plan;
 use semantics::{display_by_name, operator_methods};
+use std::future::ready;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-const DAY_MS: i64 = 86_400_000;
-/// What a request takes for each byte of its text, once it is decoded and has become the parameters of scans.
-const REQUEST_BYTES_PER_BYTE: usize = 16;
-/// A longer request is decoded on the query threads.
-const QUICK_REQUEST_BYTES_MAX: usize = 1024;
+const SHOWN_MAX: usize = 32;
+
+/// The plans of the scans so far. `None` unless EXPLAIN wants them.
+type Shown = Arc<Mutex<Option<Vec<Plan>>>>;
 
 #[derive(Debug)]
 pub(crate) struct PromqlExec {
@@ -67,17 +68,35 @@ impl PromqlExec {
     }
 
     fn reading(&self, context: &Arc<TaskContext>) -> Reading {
-        Reading { table: self.table.clone(), context: Arc::clone(context), shown: Arc::clone(&self.shown) }
+        let scans = |table| Scans { table, context: Arc::clone(context), shown: Arc::clone(&self.shown) };
+        Reading { table: self.table.clone().map(|table| Box::new(scans(table)) as _), context: Arc::clone(context) }
     }
 }
 
-/// Whether the plan does nothing but answer a request of the HTTP API. It then knows when to move to the query threads.
-pub(crate) fn is_bare_request(plan: &Plan) -> bool {
-    match plan.downcast_ref::<ProjectionExec>() {
-        Some(names) => names.expr().iter().all(|column| column.expr.is::<Column>()) && is_bare_request(names.input()),
-        None => plan
-            .downcast_ref::<PromqlExec>()
-            .is_some_and(|call| call.is_request && exec::light::is_light(&call.arguments)),
+/// A run of a template that only answers a request of the HTTP API. It needs no operators, and knows when to move to the query threads.
+pub(crate) struct BareRequest {
+    reading: Arc<Reading>,
+    argument: ScalarValue,
+}
+
+impl BareRequest {
+    pub fn of(plan: &Plan, values: &[ScalarValue], context: impl FnOnce() -> Arc<TaskContext>) -> Option<BareRequest> {
+        if let Some(names) = plan.downcast_ref::<ProjectionExec>() {
+            matches!(names.expr(), [only] if only.expr.is::<Column>()).then_some(())?;
+            return BareRequest::of(names.input(), values, context);
+        }
+        let call = plan.downcast_ref::<PromqlExec>().filter(|call| call.is_request && !call.calls_session())?;
+        let row =
+            call.arguments.downcast_ref::<ProjectionExec>().filter(|it| it.input().name() == "PlaceholderRowExec")?;
+        let argument = parameter::constant(&row.expr().first()?.expr, &values)?;
+        Some(BareRequest { reading: Arc::new(call.reading(&context())), argument })
+    }
+
+    pub fn rows(self, schema: SchemaRef) -> Rows {
+        let renamed = move |parts: RecordBatch| {
+            RecordBatch::try_new(Arc::clone(&schema), parts.into_parts().1).expect("only the column's name differs")
+        };
+        stream::once(self.reading.answer(vec![self.argument])).try_flatten().map_ok(renamed).boxed()
     }
 }
 
@@ -98,91 +117,53 @@ pub(crate) fn show_scans(
     Box::pin(async move {
         walk.map_err(from_datafusion)?;
         for (reading, arguments) in calls {
-            if let Some(query) = query_of(&arguments)? {
-                reading.plan(&query).await?;
-            }
+            reading.explain(arguments).await?;
         }
         Ok(())
     })
 }
 
-fn answer(reading: Arc<Reading>, row: RecordBatch) -> BoxFuture<'static, proto::Result<Rows>> {
+fn arguments_of(row: &RecordBatch) -> Result<Vec<ScalarValue>> {
     assert_eq!(row.num_rows(), 1, "a call has one row of arguments");
-    let arguments =
-        row.columns().iter().map(|column| ScalarValue::try_from_array(column, 0)).collect::<Result<Vec<_>>>();
-    Box::pin(async move {
-        let arguments = arguments.map_err(from_datafusion)?;
-        if let [request] = &arguments[..]
-            && let Some(request) = request.try_as_str().flatten()
-        {
-            let account = Account::new(&reading.context);
-            account.resize(request.len() * REQUEST_BYTES_PER_BYTE)?;
-            if request.len() > QUICK_REQUEST_BYTES_MAX {
-                move_to_workers().await;
-            }
-            return serve(&reading, Request::decode(request)?).await;
-        }
-        let Some(query) = query_of(&arguments)? else { return Ok(stream::empty().boxed()) };
-        let (answer, account) = reading.evaluate(&query).await?;
-        Ok(holding(stream::iter(PointRows::new(answer.value)?).boxed(), account))
-    })
+    row.columns().iter().map(|column| ScalarValue::try_from_array(column, 0)).collect()
 }
 
-async fn serve(reading: &Reading, request: Request) -> proto::Result<Rows> {
-    let is_quick = match &request {
-        Request::Evaluate { query, .. } => is_quickly_read(query),
-        Request::List { selectors, .. } => selectors.iter().flatten().all(|matcher| is_quickly_read(&matcher.value)),
-        Request::Read { .. } => false,
-    };
-    if !is_quick {
-        move_to_workers().await;
-    }
-    match request {
-        Request::Evaluate { query, mut when, lookback_ms } => {
-            if let When::Range(Grid { start_ms, step_ms, count, rest_ms }) = when {
-                let length_ms =
-                    step_ms.saturating_mul(i64::try_from(count).unwrap_or(i64::MAX) - 1).saturating_add(rest_ms);
-                when = When::Range(Grid::between(start_ms, start_ms.saturating_add(length_ms), step_ms)?);
-            }
-            let (mut answer, account) = reading.evaluate(&Query::with_lookback(&query, when, lookback_ms)?).await?;
-            if reading.table.as_ref().is_some_and(|table| table.lacks_constraint) {
-                let constraint = samples::constraint::definition();
-                answer
-                    .infos
-                    .push(format!("PromQL info: queries are much faster if the table of samples has {constraint}"));
-            }
-            Ok(holding(stream::iter(write_answer(answer).map(Ok)).boxed(), account))
-        }
-        Request::List { listing, selectors, times_ms } => {
-            // An invalid pattern is an error even if there is no table to read.
-            selectors.iter().try_for_each(|matchers| Filter::new(matchers).map(drop))?;
-            let (items, account) = reading.list(listing, selectors, times_ms).await?;
-            Ok(holding(stream::iter(PartWriter(items.into_parts()).map(Ok)).boxed(), account))
-        }
-        Request::Read { matchers, times_ms } => {
-            Filter::new(&matchers)?;
-            reading.read(matchers, times_ms).await
-        }
-    }
+/// The scans of one call.
+struct Scans {
+    table: Table,
+    context: Arc<TaskContext>,
+    shown: Shown,
 }
 
-/// The query that the arguments of `promql` describe. `None` if one of them is NULL.
-fn query_of(arguments: &[ScalarValue]) -> proto::Result<Option<Query>> {
-    use ScalarValue::{IntervalMonthDayNano as Interval, TimestampMicrosecond as Time};
-    let when = match arguments {
-        [_, Time(Some(time_us), _)] => When::Instant(time_us.div_euclid(1000)),
-        [_, Time(Some(start_us), _), Time(Some(end_us), _), Interval(Some(step))] => {
-            if step.months != 0 {
-                let error =
-                    Error::new(SqlState::INVALID_PARAMETER_VALUE, "the step of promql cannot have months or years");
-                return Err(error.hint("Give the step in days."));
+impl SampleTable for Scans {
+    fn identity(&self) -> Identity {
+        self.table.identity
+    }
+
+    fn lacks_constraint(&self) -> bool {
+        self.table.lacks_constraint
+    }
+
+    fn scan(
+        &self,
+        task: &Task,
+        compiled: &Compiled,
+        identity: Identity,
+        times_ms: &RangeInclusive<i64>,
+    ) -> BoxFuture<'_, proto::Result<Rows>> {
+        let config = self.context.session_config();
+        let scope = config.get_extension::<Scope>().expect("the engine executes with its scope in the config");
+        let engine = config.get_extension::<Box<dyn ScanRunner>>().expect("the engine puts itself into the config");
+        let (scan, params) = Scan::new(&self.table.name, identity, task, compiled, times_ms);
+        let is_shown = self.shown.lock().as_ref().is_some_and(|shown| shown.len() < SHOWN_MAX);
+        Box::pin(async move {
+            let (plan, parts) = engine.scan(scan, &params, &scope.context, is_shown).await?;
+            if is_shown {
+                self.shown.lock().get_or_insert_default().push(plan);
             }
-            let step_ms = i64::from(step.days) * DAY_MS + step.nanoseconds / 1_000_000;
-            When::Range(Grid::between(start_us.div_euclid(1000), end_us.div_euclid(1000), step_ms)?)
-        }
-        _ => return Ok(None),
-    };
-    arguments[0].try_as_str().flatten().map(|text| Query::parse(text, when)).transpose()
+            Ok(parts)
+        })
+    }
 }
 
 display_by_name!(PromqlExec);
@@ -201,9 +182,10 @@ impl ExecutionPlan for PromqlExec {
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let (reading, metrics) = (Arc::new(self.reading(&context)), BaselineMetrics::new(&self.metrics, partition));
         let batches = execute_stream(Arc::clone(&self.arguments), context)?
+            .try_filter(|row| ready(row.num_rows() > 0))
+            .and_then(|row| ready(arguments_of(&row)))
             .map_err(from_datafusion)
-            .try_filter(|row| std::future::ready(row.num_rows() > 0))
-            .and_then(move |row| answer(Arc::clone(&reading), row))
+            .and_then(move |arguments| Arc::clone(&reading).answer(arguments))
             .try_flatten()
             .inspect_ok(move |batch| metrics.record_output(batch.num_rows()))
             .map_err(raise);

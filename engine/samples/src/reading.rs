@@ -3,18 +3,18 @@
 //! A scan starts again in two cases. If it meets a key that remote write did not make, series are identified by their metric and
 //! labels instead. If its samples do not fit into memory, the series are read in shares, one after another.
 
-use super::scan::{Scan, ScanRunner, Table};
-use crate::context::Scope;
+use crate::account::Account;
+use crate::collector::Collector;
+use crate::parts::{Part, read_parts};
+use crate::selection::{Compiled, Selection, Share};
+use crate::task::{Goal, Identity, Listing, Task};
 use datafusion::execution::TaskContext;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
-use parking_lot::Mutex;
 use promql::{Answer, Budget, Labels, Leaf, Matcher, NAME, Partial, Query};
 use proto::{Error, Result, SqlState};
 use resources::interrupt;
 use resources::workers::{Rows, move_to_workers};
-use samples::{Account, Collector, Compiled, Goal, Identity, Listing, Part, Selection, Share, Task, read_parts};
-use semantics::plans::Plan;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -27,15 +27,29 @@ const SHARES_MAX: u64 = 256;
 const QUICK_BYTES_MAX: usize = 4 << 20;
 /// A selector with larger results is merged on the query threads.
 const IN_PLACE_BYTES_MAX: usize = 128 << 10;
-const SHOWN_MAX: usize = 32;
 
-/// The plans of the scans so far. `None` unless EXPLAIN wants them.
-pub(super) type Shown = Arc<Mutex<Option<Vec<Plan>>>>;
+/// The table of samples, as one statement may read it.
+pub trait SampleTable: Send + Sync {
+    /// The fastest that the table and the role's privileges allow.
+    fn identity(&self) -> Identity;
 
-pub(super) struct Reading {
-    pub table: Option<Table>,
+    /// Whether it has the columns for the constraint on its key, but not the constraint.
+    fn lacks_constraint(&self) -> bool;
+
+    /// Plans a scan. It starts when its first batch is asked for. `compiled` is the task's selection.
+    fn scan(
+        &self,
+        task: &Task,
+        compiled: &Compiled,
+        identity: Identity,
+        times_ms: &RangeInclusive<i64>,
+    ) -> BoxFuture<'_, Result<Rows>>;
+}
+
+pub struct Reading {
+    /// `None` until the first samples are written.
+    pub table: Option<Box<dyn SampleTable>>,
     pub context: Arc<TaskContext>,
-    pub shown: Shown,
 }
 
 /// The merged results of a selector.
@@ -56,7 +70,7 @@ enum Stop {
 
 impl Reading {
     /// The account holds the memory of the answer.
-    pub async fn evaluate(&self, query: &Query) -> Result<(Answer, Account)> {
+    pub(crate) async fn evaluate(&self, query: &Query) -> Result<(Answer, Account)> {
         let mut scans: Vec<BoxFuture<'_, Result<Merged>>> = Vec::new();
         for leaf in query.leaves() {
             scans.push(self.merged(task_of(leaf), leaf.times_ms()).boxed());
@@ -73,14 +87,14 @@ impl Reading {
     }
 
     /// Plans the scans of a query without running them.
-    pub async fn plan(&self, query: &Query) -> Result<()> {
+    pub(crate) async fn plan(&self, query: &Query) -> Result<()> {
         for leaf in query.leaves() {
             drop(self.scan(&task_of(leaf), self.identity(&leaf.matchers), &leaf.times_ms()).await?);
         }
         Ok(())
     }
 
-    pub async fn list(
+    pub(crate) async fn list(
         &self,
         listing: Listing,
         selectors: Vec<Vec<Matcher>>,
@@ -97,7 +111,7 @@ impl Reading {
     }
 
     /// Remote read never relies on keys: it returns every row whose metric and labels match, whoever wrote it.
-    pub async fn read(&self, matchers: Vec<Matcher>, times_ms: RangeInclusive<i64>) -> Result<Rows> {
+    pub(crate) async fn read(&self, matchers: Vec<Matcher>, times_ms: RangeInclusive<i64>) -> Result<Rows> {
         let task = Task { selection: Selection::of(matchers), goal: Goal::Samples };
         self.scan(&task, Identity::MetricAndLabels, &times_ms).await
     }
@@ -105,7 +119,7 @@ impl Reading {
     fn identity(&self, matchers: &[Matcher]) -> Identity {
         // In a key, the name ends at the first brace.
         let has_brace = matchers.iter().any(|matcher| matcher.name == NAME && matcher.value.contains('{'));
-        self.table.as_ref().filter(|_| !has_brace).map_or(Identity::MetricAndLabels, |table| table.identity)
+        self.table.as_ref().filter(|_| !has_brace).map_or(Identity::MetricAndLabels, |table| table.identity())
     }
 
     async fn merged(&self, mut task: Task, times_ms: RangeInclusive<i64>) -> Result<Merged> {
@@ -130,19 +144,10 @@ impl Reading {
         }
     }
 
-    /// Plans a scan. It starts when its first batch is asked for.
     async fn scan(&self, task: &Task, identity: Identity, times_ms: &RangeInclusive<i64>) -> Result<Rows> {
         let Some(table) = &self.table else { return Ok(stream::empty().boxed()) };
-        let config = self.context.session_config();
-        let scope = config.get_extension::<Scope>().expect("the engine executes with its scope in the config");
-        let engine = config.get_extension::<Box<dyn ScanRunner>>().expect("the engine puts itself into the config");
         let compiled = Compiled::of(&task.selection.encode())?;
-        let (scan, params) = Scan::new(&table.name, identity, task, &compiled, times_ms);
-        let is_shown = self.shown.lock().as_ref().is_some_and(|shown| shown.len() < SHOWN_MAX);
-        let (plan, parts) = engine.scan(scan, &params, &scope.context, is_shown).await?;
-        if is_shown {
-            self.shown.lock().get_or_insert_default().push(plan);
-        }
+        let parts = table.scan(task, &compiled, identity, times_ms).await?;
         Ok(holding(parts, compiled))
     }
 }
@@ -193,7 +198,7 @@ fn in_turn<'a>(scans: Vec<BoxFuture<'a, Result<Merged>>>) -> BoxFuture<'a, Resul
 }
 
 /// Keeps `held` until the rows are dropped.
-pub(super) fn holding(rows: Rows, held: impl Send + 'static) -> Rows {
+pub(crate) fn holding(rows: Rows, held: impl Send + 'static) -> Rows {
     let rows = rows.inspect(move |_| {
         let _kept = &held;
     });
