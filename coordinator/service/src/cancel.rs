@@ -6,8 +6,10 @@ use parking_lot::Mutex;
 use proto::{Error, Result, Rng, SqlState};
 use resources::interrupt;
 use std::collections::HashMap;
-use std::pin::Pin;
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 use subtle::ConstantTimeEq;
 use tokio::time::Sleep;
@@ -177,17 +179,29 @@ impl Cancellation {
                 None => std::future::pending().await,
             }
         };
-        tokio::select! {
-            biased;
-            () = self.requested.cancelled() => Err(canceled("user request")),
-            () = expired => Err(canceled("statement timeout")),
-            done = interrupt::scope(reason, work) => Ok(done),
-        }
+        let timed = pin!(async {
+            tokio::select! {
+                biased;
+                () = expired => Err(canceled("statement timeout")),
+                done = interrupt::scope(reason, work) => Ok(done),
+            }
+        });
+        unless_cancelled(&self.requested, timed).await.unwrap_or_else(|| Err(canceled("user request")))
     }
 }
 
 pub fn canceled(reason: &str) -> Error {
     Error::new(SqlState::QUERY_CANCELED, format!("canceling statement due to {reason}"))
+}
+
+/// `work` is not polled once the token is cancelled. Work that is ready at once never joins the token's waiters.
+pub async fn unless_cancelled<F: Future>(token: &CancellationToken, mut work: Pin<&mut F>) -> Option<F::Output> {
+    let mut cancelled = pin!(token.cancelled());
+    poll_fn(|context| match (!token.is_cancelled()).then(|| work.as_mut().poll(context)) {
+        Some(Poll::Ready(done)) => Poll::Ready(Some(done)),
+        _ => cancelled.as_mut().poll(context).map(|()| None),
+    })
+    .await
 }
 
 #[cfg(test)]

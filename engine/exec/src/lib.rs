@@ -3,7 +3,8 @@
 //! `fragment` has what the planner and a node both know of one. [`Executor::start`] decodes it, and `bind` puts the store's chunks
 //! under its scans, which `cursor` reads. `operators` know how rows are stored and take the place of DataFusion's. `shuffle` holds
 //! rows for other nodes and fetches theirs. Batches stream back, and `metrics` at the end. `client` converts them for Arrow clients.
-//! `change` finds and changes one row by its key, without a fragment. `light` tells which plans need no thread of their own. `widening` runs on the coordinator, and repeats a plan.
+//! `change` finds and changes one row by its key, without a fragment. `light` tells which plans need no thread of their own, and a `pipeline` needs
+//! no operators either. `widening` runs on the coordinator, and repeats a plan.
 //!
 //! It knows no catalog and opens no socket. Chunks are read through [`ChunkStore`].
 //!
@@ -20,6 +21,8 @@ pub mod fragment;
 pub mod light;
 pub mod metrics;
 pub mod operators;
+mod pipeline;
+mod pool;
 pub mod shuffle;
 mod store;
 pub mod widening;

@@ -1,12 +1,13 @@
 //! Parameters of a physical plan that is used again. A [`Slot`] stands for a value that each run brings, in the coordinator's
 //! templates, on the wire and in the plans that a node keeps. The values travel beside the plan, so its bytes are the same for all.
 //!
-//! In a logical plan, a parameter is a [`placeholder`].
+//! In a logical plan, a parameter is a [`placeholder`]. A run may also bring [`rows`].
 //!
 //! Invariants
 //! - Only filters, projections and `SeriesExec` have slots; `planner::plan_cache::template` sees to that.
 
 pub mod placeholder;
+pub mod rows;
 
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, new_null_array};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, TimeUnit};
@@ -33,7 +34,7 @@ use std::sync::Arc;
 type Expr = Arc<dyn PhysicalExpr>;
 /// What replaces a part of an expression; `None`: it stays.
 type Replace<'a> = dyn Fn(&Expr) -> Result<Option<Expr>> + 'a;
-/// What replaces a leaf of a plan; `None`: it stays.
+/// What replaces an operator and all below it; `None`: it stays.
 type Leaf<'a> = dyn FnMut(&Plan) -> Result<Option<Plan>> + 'a;
 
 /// Whether it has one value for all rows, which is known before the first is read.
@@ -108,13 +109,11 @@ pub fn instance(plan: &Plan, values: &dyn Values, leaf: &mut Leaf<'_>) -> Result
 
 /// The same, where `own` gives each operator its values.
 pub fn instance_by(plan: &Plan, own: &dyn Fn(Plan) -> Result<Plan>, leaf: &mut Leaf<'_>) -> Result<Plan> {
-    let children = plan.children();
-    if children.is_empty()
-        && let Some(other) = leaf(plan)?
-    {
+    if let Some(other) = leaf(plan)? {
         return Ok(other);
     }
-    let children = children.into_iter().map(|child| instance_by(child, own, leaf)).collect::<Result<Vec<_>>>()?;
+    let children =
+        plan.children().into_iter().map(|child| instance_by(child, own, leaf)).collect::<Result<Vec<_>>>()?;
     let copy = replace_children_if_necessary(Arc::clone(plan), children)?;
     // These have no state but their metrics, which a copy does not share.
     let is_fresh = !Arc::ptr_eq(&copy, plan) && (copy.is::<FilterExec>() || copy.is::<ProjectionExec>());
@@ -199,9 +198,9 @@ pub fn encode(values: &[ScalarValue]) -> Result<Bytes> {
 /// # Errors
 /// For bytes that another build wrote.
 pub fn decode(bytes: &Bytes) -> Result<Vec<Scalar>> {
-    match bytes.is_empty() {
-        true => Ok(Vec::new()),
-        false => serde_json::from_slice(bytes).map_err(broken),
+    match rows::split(bytes).0 {
+        [] => Ok(Vec::new()),
+        json => serde_json::from_slice(json).map_err(broken),
     }
 }
 

@@ -9,7 +9,7 @@ use super::process::NodeClient;
 use super::v1::{Call, CallReply, call, call_reply};
 use super::{convert, error, server, v1};
 use crate::data_node::{Changed, DataNode, FragmentMessage, FragmentRequest};
-use crate::{Error, Reaction, SubTxn, ipc};
+use crate::{Clock, Error, Reaction, SubTxn, SystemClock, in_place, ipc};
 use futures::future::{BoxFuture, join_all};
 use futures::{FutureExt, Stream, StreamExt, stream};
 use parking_lot::Mutex;
@@ -193,14 +193,14 @@ pub(super) fn serve(
 /// would wake another thread, which takes longer than a stage.
 fn started(node: &Arc<dyn DataNode>, calls: Vec<Call>) -> impl Stream<Item = BoxFuture<'static, CallReply>> + use<> {
     let (mut replies, mut stages) = (Vec::with_capacity(calls.len()), Vec::new());
-    let is_alone = calls.len() == 1;
+    let arrival = (calls.len() > 1).then(|| Arc::new(SystemClock::new()));
     for Call { id, request } in calls {
         let (is_query, is_stage) = (
             matches!(request, Some(call::Request::Execute(_))),
             matches!(request, Some(call::Request::Stage(_) | call::Request::Change(_))),
         );
         let mut answer =
-            answer(Arc::clone(node), request, is_alone).map(|answer| answer.unwrap_or_else(failure)).boxed();
+            answer(Arc::clone(node), request, arrival.clone()).map(|answer| answer.unwrap_or_else(failure)).boxed();
         if !is_query {
             let (done, outcome) = oneshot::channel();
             let work = answer.map(|answer| drop(done.send(answer)));
@@ -228,10 +228,11 @@ fn cut_short() -> Error {
     Error::new(crate::SqlState::CONNECTION_FAILURE, "a call was cut short on its data node").reaction(Reaction::Resolve)
 }
 
+/// `arrival` counts from when the call came, if it came with others.
 async fn answer(
     node: Arc<dyn DataNode>,
     request: Option<call::Request>,
-    is_alone: bool,
+    arrival: Option<Arc<SystemClock>>,
 ) -> crate::Result<Option<call_reply::Answer>> {
     match request.ok_or_else(|| Error::internal("a call without a request"))? {
         call::Request::Stage(request) => {
@@ -260,8 +261,10 @@ async fn answer(
             Ok(Some(call_reply::Answer::Stepped(server::step_all(node.as_ref(), request).await?)))
         }
         call::Request::Execute(request) => {
-            // A node may compute a brief fragment in this task. Those that came together are better computed side by side.
-            let request = FragmentRequest { is_brief: is_alone, ..convert::fragment_from(request)? };
+            // A node may compute a brief fragment in this task. Once those that came with it have taken long, it is better
+            // computed beside them.
+            let is_brief = arrival.is_none_or(|arrival| arrival.elapsed() < in_place::TIME_MAX / 2);
+            let request = FragmentRequest { is_brief, ..convert::fragment_from(request)? };
             let whole = tokio::time::timeout(FRAGMENT_TIME_MAX, whole_answer(node.as_ref(), request)).await;
             Ok(whole.unwrap_or(Ok(None))?.map(call_reply::Answer::Rows))
         }

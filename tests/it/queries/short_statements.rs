@@ -12,6 +12,11 @@ const READINGS: &str = "CREATE TABLE readings (time timestamptz NOT NULL, id int
     SELECT create_hypertable('readings', 'time');
     ALTER TABLE readings SET (timescaledb.compress);
     INSERT INTO readings SELECT '2024-01-01', id, -id FROM generate_series(1, 100) id";
+/// It is spread over both nodes.
+const EVENTS: &str = "CREATE TABLE events (time timestamptz NOT NULL, id integer, v integer);
+    SELECT create_hypertable('events', 'time', 'id');
+    INSERT INTO events SELECT '2024-01-01', id, -id FROM generate_series(1, 2000) id";
+const BROADCAST: &str = "SELECT v FROM counters c JOIN events e ON e.id = c.n WHERE c.id = $1";
 const SEAL: &str = "SELECT compress_chunk(chunk) FROM show_chunks('readings') chunk";
 /// Until a statement has its cached plan, and is known to read little.
 const FIRST_RUNS: u64 = 8;
@@ -51,9 +56,13 @@ fn allocations(port: Port) -> u64 {
 async fn a_short_statement_keeps_its_budget_of_allocations() {
     let (_cluster, session, port) = started().await;
     session.run(TABLE).await;
+    session.run(EVENTS).await;
     for (sql, budget) in [
         ("SELECT $1::integer", 140),
         ("SELECT n FROM counters WHERE id = $1", 370),
+        ("SELECT count(*), sum(n) FROM counters WHERE id < $1", 1),
+        ("SELECT id FROM counters WHERE id > $1 ORDER BY n DESC, id LIMIT 1", 2),
+        (BROADCAST, 3),
         ("UPDATE counters SET n = n + 1 WHERE id = $1", 470),
     ] {
         check(&session, sql, || allocations(port), budget * RUNS).await;
@@ -189,4 +198,71 @@ async fn a_moving_range_is_not_planned_for_each_run() {
         assert_eq!(session.number(&format!("SELECT count(*) FROM ({sets}) sets WHERE late")).await, 1);
     }
     assert!(2 * costs[10..].iter().min().unwrap() < *costs[..4].iter().min().unwrap(), "{costs:?}");
+}
+
+/// Runs it with each value, and compares its only column with the model's.
+async fn compare(session: &Session, sql: &str, values: impl Iterator<Item = i32>, model: fn(i32) -> Vec<i32>) {
+    let statement = session.client.prepare(sql).await.unwrap();
+    for value in values {
+        let rows = session.client.query(&statement, &[&value]).await.unwrap();
+        assert_eq!(rows.iter().map(|row| row.get(0)).collect::<Vec<i32>>(), model(value), "{sql} with {value}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_kept_broadcast_has_the_rows_and_values_of_each_run() {
+    let cluster = Cluster::start(Shape::Processes).await;
+    let session = cluster.connect().await;
+    for sql in [TABLE, EVENTS, "INSERT INTO counters SELECT id, id FROM generate_series(101, 1100) id"] {
+        session.run(sql).await;
+    }
+    let sessions = (1..4)
+        .map(async |first| compare(&cluster.connect().await, BROADCAST, (first..60).step_by(3), |id| vec![-id]).await);
+    futures::future::join_all(sessions).await;
+    // A join without keys broadcasts 1,000 rows at most.
+    let sql = "SELECT sum(v)::integer FROM counters c JOIN events e ON e.id + c.n = 1101
+        WHERE c.n % 2000 <= $1 AND e.v % 2000 <> $1 - 1101";
+    compare(&session, sql, (2..12).chain([1050, 3, 4]), |last| vec![(1..last).map(|n| n - 1101).sum()]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_pipeline_answers_for_no_rows_for_few_and_for_too_many() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run(TABLE).await;
+    session.run("INSERT INTO counters SELECT id, id FROM generate_series(101, 700) id").await;
+    let check = async |sql, model| compare(&session, sql, (0..12).rev().chain([150, 700, 5]), model).await;
+    check("SELECT coalesce(sum(n), -1)::integer FROM counters WHERE id <= $1", |last| {
+        vec![(1..=last).reduce(|a, b| a + b).unwrap_or(-1)]
+    })
+    .await;
+    check("SELECT n + $1 FROM counters WHERE id <= $1 ORDER BY n DESC LIMIT 3 OFFSET 2", |last| {
+        (1..=last).rev().skip(2).take(3).map(|n| n + last).collect()
+    })
+    .await;
+    check("SELECT $1::integer FROM counters WHERE id <= $1 LIMIT 4 OFFSET 1", |last| {
+        (1..last).take(4).map(|_| last).collect()
+    })
+    .await;
+    check("SELECT n FROM counters WHERE id <= $1 AND n <> 3 AND 2 / (n - 3) > 0 ORDER BY n", |last| {
+        (4..=last.min(5)).collect()
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn fragments_that_arrive_together_wake_no_query_thread() {
+    let cluster = Cluster::start(Shape::Processes).await;
+    let session = cluster.connect().await;
+    session.run(TABLE).await;
+    let sql = "SELECT n FROM counters WHERE id = $1";
+    let sessions = futures::future::join_all((0..4).map(|_| cluster.connect())).await;
+    for _ in 0..ROUNDS_MAX / 4 {
+        let before = cluster.wake_ups("query");
+        futures::future::join_all(sessions.iter().map(|session| compare(session, sql, 1..9, |id| vec![id]))).await;
+        if cluster.wake_ups("query") == before {
+            return;
+        }
+    }
+    panic!("each round woke a query thread");
 }

@@ -25,6 +25,7 @@ use proto::{
 };
 use std::collections::BTreeSet;
 use std::future::Future;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -255,7 +256,9 @@ impl Link {
         make: impl FnOnce(Arc<dyn DataNode>) -> F,
     ) -> Result<T> {
         let (node, generation, down) = self.up()?;
-        match answered(limit, on_silence, self.unless_down(&down, on_silence, make(node))).await {
+        // Each layer would hold a copy of an unpinned call.
+        let answer = answered(limit, on_silence, self.unless_down(&down, on_silence, pin!(make(node)))).await;
+        match answer {
             Ok(answer) => Ok(answer),
             Err(error) if is_loss(&error) => Err(self.lost(generation, error)),
             Err(error) => Err(self.refusal(generation, error)),
@@ -321,8 +324,9 @@ impl Link {
         make: impl FnOnce(Arc<dyn DataNode>) -> F,
     ) -> Result<BoxStream<'static, Result<T>>> {
         let (node, generation, down) = self.up()?;
-        let begun = self.unless_down(&down, Reaction::Retry, make(node));
-        let items = match answered(self.shared.timeouts.call, Reaction::Retry, begun).await {
+        let limit = self.shared.timeouts.call;
+        let begun = answered(limit, Reaction::Retry, self.unless_down(&down, Reaction::Retry, pin!(make(node)))).await;
+        let items = match begun {
             Ok(items) => items,
             Err(error) => return Err(self.stream_error(generation, error).await),
         };

@@ -23,7 +23,7 @@ use datafusion::scalar::ScalarValue;
 use pgwire::messages::response::{CommandComplete, EmptyQueryResponse, NotificationResponse};
 use pgwire::messages::startup::ParameterStatus;
 use proto::{Error, SqlState};
-use service::cancel::Running;
+use service::cancel::{Running, unless_cancelled};
 use service::{Inbox, Notice, Notification, Outcome, Prepared, SqlSession, Statement, TcpSettings, TransactionStatus};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
@@ -421,10 +421,7 @@ impl Connection {
     }
 
     async fn flush(&mut self) -> Result<(), End> {
-        tokio::select! {
-            biased;
-            () = self.shutdown.cancelled() => Err(End::shutdown()),
-            flushed = self.outlet.flush() => flushed,
-        }
+        let flushed = std::pin::pin!(self.outlet.flush());
+        unless_cancelled(&self.shutdown, flushed).await.ok_or_else(End::shutdown)?
     }
 }

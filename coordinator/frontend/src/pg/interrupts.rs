@@ -3,7 +3,8 @@
 
 use super::failure::{End, Failure};
 use super::wire::Inlet;
-use service::cancel::Cancellation;
+use service::cancel::{Cancellation, unless_cancelled};
+use std::pin::pin;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
@@ -21,11 +22,8 @@ impl Interrupts {
 
     /// Work that reads the client's messages itself.
     pub(super) async fn guard<T>(&mut self, work: impl Future<Output = T>) -> Result<T, Failure> {
-        tokio::select! {
-            biased;
-            () = self.shutdown.cancelled() => Err(End::shutdown().into()),
-            done = self.cancellation.guard(work) => Ok(done?),
-        }
+        let guarded = pin!(self.cancellation.guard(work));
+        Ok(unless_cancelled(&self.shutdown, guarded).await.ok_or_else(End::shutdown)??)
     }
 
     /// Work during which the client has nothing to say; what it sends is kept for later.
@@ -37,6 +35,6 @@ impl Interrupts {
                 done = work => Ok(done),
             }
         };
-        self.guard(watched).await?
+        self.guard(pin!(watched)).await?
     }
 }

@@ -5,8 +5,10 @@ use cluster::admin::Notifications;
 use proto::Result;
 use proto::failpoint::has_bug;
 use registry::failover::{explained, lease_lost, unless_ended};
+use service::statistics::Counter;
 use settings::IDEMPOTENCY_KEY;
 use state::{BlockState, Ending, Freshness, Opener, temporary};
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -29,7 +31,7 @@ impl Session {
         self.txn.failover.is_repeatable = false;
         let cluster = Arc::clone(&self.txn.cluster);
         let checked = match ending {
-            Ending::Commit => unless_ended(&cluster, self.before_commit()).await,
+            Ending::Commit => unless_ended(&cluster, pin!(self.before_commit())).await,
             Ending::Rollback => Ok(None),
         };
         self.writes.pending_keys.lock().clear();
@@ -52,6 +54,10 @@ impl Session {
                 self.client.update_pin(&self.txn);
             }
             _ => self.client.subscription.forget(),
+        }
+        if let Ok(database) = cluster.catalog().database(&self.txn.database) {
+            let counter = if matches!(ended, Ok(Ending::Commit)) { Counter::Commits } else { Counter::Rollbacks };
+            self.server.statistics.databases.add(database.oid, counter, 1);
         }
         let has_failed = self.txn.block.state == BlockState::Failed;
         // An attempt may give up before its first write, or find that its work is done.
@@ -78,8 +84,11 @@ impl Session {
             return Err(lease_lost());
         }
         temporary::run_on_commit(&mut self.txn).await?;
-        Box::pin(write::run_deferred_checks(self, true)).await?;
+        write::run_deferred_checks(self, true).await?;
         self.check_staged().await?;
+        if self.txn.open.is_some() {
+            write::check_deferred(self, true).await?;
+        }
         let notifications = match &self.txn.block.effects.channels {
             changes if changes.is_empty() => None,
             changes => Box::pin(self.client.subscription.prepare(changes, &self.txn.cluster)).await?,

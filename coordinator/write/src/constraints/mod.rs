@@ -10,6 +10,7 @@ pub(crate) use key_lookups::equal;
 
 use crate::context::Session;
 use crate::triggers;
+use arrow::array::RecordBatch;
 use definitions::{Constraint, TableDef};
 use exclusions::Exclusion;
 use proto::{Error, Result};
@@ -20,7 +21,9 @@ use proto::{Error, Result};
 /// `23503`; of the triggers.
 pub async fn run_deferred_checks(session: &mut Session, at_commit: bool) -> Result<()> {
     loop {
-        foreign_keys::check_pending(session, at_commit).await?;
+        if !session.state().pending_keys.lock().is_empty() {
+            Box::pin(foreign_keys::check_pending(session, at_commit)).await?;
+        }
         if !triggers::run_fired(session).await? {
             return Ok(());
         }
@@ -40,20 +43,57 @@ pub async fn check_staged(session: &mut Session, first: usize) -> Result<()> {
     let catalog = session.catalog().await;
     for (id, writes) in unchecked {
         let Some(table) = catalog.table_by_id(id) else { continue };
-        // ALTER TABLE may have changed the columns since it wrote the rows.
-        let batches: Option<Vec<_>> =
-            writes.into_iter().map(|rows| rows.filter(|rows| rows.schema() == table.schema())).collect();
+        let (batches, mut defers) = (current_rows(table, writes), false);
         for constraint in table.constraints().collect::<Vec<_>>() {
             match constraint {
+                Constraint::Exclusion(_) if is_deferred(session, constraint) => defers = true,
                 Constraint::Exclusion(index) => {
                     Box::pin(exclusions::check(session, &Exclusion::new(table, index)?, batches.as_deref())).await?;
                 }
                 Constraint::Key(_) | Constraint::Check(_) | Constraint::ForeignKey(_) => {}
             }
         }
+        if defers {
+            transaction.lock().await.defer(id, first);
+        }
     }
     transaction.lock().await.set_checked(first);
     Ok(())
+}
+
+/// Checks the writes for which [`check_staged`] has left a constraint out, against the deferrable constraints that are due.
+///
+/// # Errors
+/// As [`check_staged`], and `23505`.
+pub async fn check_deferred(session: &mut Session, at_commit: bool) -> Result<()> {
+    let transaction = session.transaction();
+    let deferred = transaction.lock().await.deferred_rows();
+    if deferred.is_empty() {
+        return Ok(());
+    }
+    let catalog = session.catalog().await;
+    for (id, writes) in deferred {
+        let Some(table) = catalog.table_by_id(id) else { continue };
+        let batches = current_rows(table, writes);
+        for index in &table.indexes {
+            if index.deferral.is_some() && (at_commit || !is_deferred(session, Constraint::Exclusion(index))) {
+                Box::pin(exclusions::check(session, &Exclusion::new(table, index)?, batches.as_deref())).await?;
+            }
+        }
+    }
+    if at_commit {
+        transaction.lock().await.set_deferred_checked();
+    }
+    Ok(())
+}
+
+fn is_deferred(session: &mut Session, constraint: Constraint<'_>) -> bool {
+    session.state().pending_keys.lock().timing.defers_any(constraint)
+}
+
+/// `None` if some rows were not kept, or ALTER TABLE has changed the columns since.
+fn current_rows(table: &TableDef, writes: Vec<Option<RecordBatch>>) -> Option<Vec<RecordBatch>> {
+    writes.into_iter().map(|rows| rows.filter(|rows| rows.schema() == table.schema())).collect()
 }
 
 /// As [`ddl::Context::validate`].

@@ -57,7 +57,12 @@ pub(crate) struct Timing {
 
 impl Timing {
     pub fn defers(&self, key: &ForeignKeyDef) -> bool {
-        key.is_deferrable() && self.named.get(&key.oid).copied().or(self.all).unwrap_or(key.deferred)
+        self.defers_any(definitions::Constraint::ForeignKey(key))
+    }
+
+    pub fn defers_any(&self, constraint: definitions::Constraint<'_>) -> bool {
+        let said = || self.named.get(&constraint.oid()).copied().or(self.all);
+        constraint.is_deferred().is_some_and(|initially| said().unwrap_or(initially))
     }
 }
 
@@ -86,6 +91,10 @@ struct Seen {
 }
 
 impl PendingKeys {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.keys.is_empty()
+    }
+
     /// # Errors
     /// Of spooling the keys, in a spool like `empty`.
     pub(crate) fn note(

@@ -11,7 +11,7 @@
 //!
 //! A leaf on the wire: `u32` length (little-endian) of a JSON header, the header, then an Arrow IPC body with one
 //! row, whose fields are the leaf's (made nullable) and whose values are the columns' `missing` values for `ChunkScan`, NULL
-//! for `ShuffledRows`.
+//! for `ShuffledRows` and `RowsSlot`.
 //! An operator with one input on the wire: a `Unary` as JSON; `AsOfMergeExec`: its `Matching`.
 
 use crate::fragment::function_codec;
@@ -20,7 +20,7 @@ use crate::fragment::scan::{ChunkScan, FirstBuckets, ScannedColumn};
 use crate::fragment::shuffled_rows::ShuffledRows;
 use crate::shuffle::SpoolExec;
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
-use arrow::datatypes::{DataType, Field, Schema};
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use bytes::Bytes;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Result, ScalarValue};
@@ -40,6 +40,7 @@ use datafusion_proto::physical_plan::{
 use datafusion_proto::protobuf::{PhysicalExprNode, PhysicalPlanNode};
 use functions::error::{from_datafusion, raise};
 use parameter::Slot;
+use parameter::rows::RowsSlot;
 use proto::{ColumnId, Error, LastPoint, SqlState, ipc, version};
 use samples::{Mode, SeriesExec};
 use semantics::as_of::AsOfMergeExec;
@@ -180,6 +181,7 @@ enum Text {
 enum Leaf {
     Scan(Header),
     Shuffled { input: u32, streams: usize, nullable: Vec<bool> },
+    Slot { number: u32, nullable: Vec<bool> },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -215,6 +217,23 @@ fn write_leaf(leaf: &Leaf, fields: Vec<Field>, values: Vec<ArrayRef>, buffer: &m
     Ok(())
 }
 
+/// Writes a leaf that has only a schema. `leaf` is told which columns are nullable.
+fn write_schema(schema: &Schema, leaf: impl FnOnce(Vec<bool>) -> Leaf, buffer: &mut Vec<u8>) -> Result<()> {
+    let nullable = schema.fields().iter().map(|field| field.is_nullable()).collect();
+    let fields = schema.fields().iter().map(|field| field.as_ref().clone().with_nullable(true));
+    let nulls = schema.fields().iter().map(|field| new_null_array(field.data_type(), 1)).collect();
+    write_leaf(&leaf(nullable), fields.collect(), nulls, buffer)
+}
+
+fn read_schema(row: &RecordBatch, nullable: Vec<bool>) -> Result<SchemaRef> {
+    if row.num_columns() != nullable.len() {
+        return Err(damaged("columns do not match"));
+    }
+    let fields = row.schema_ref().fields().iter().zip(nullable);
+    let fields = fields.map(|(field, nullable)| field.as_ref().clone().with_nullable(nullable));
+    Ok(Arc::new(Schema::new(fields.collect::<Vec<_>>())))
+}
+
 impl PhysicalExtensionCodec for ScanCodec {
     fn try_encode(&self, plan: Plan, buffer: &mut Vec<u8>, _: &dyn PhysicalProtoConverterExtension) -> Result<()> {
         if let Some(gaps) = plan.downcast_ref::<GapFillExec>() {
@@ -238,12 +257,11 @@ impl PhysicalExtensionCodec for ScanCodec {
             return serde_json::to_writer(buffer, &join.matching).map_err(damaged);
         }
         if let Some(rows) = plan.downcast_ref::<ShuffledRows>() {
-            let schema = rows.schema();
-            let nullable = schema.fields().iter().map(|field| field.is_nullable()).collect();
-            let fields = schema.fields().iter().map(|field| field.as_ref().clone().with_nullable(true));
-            let nulls = schema.fields().iter().map(|field| new_null_array(field.data_type(), 1)).collect();
-            let leaf = Leaf::Shuffled { input: rows.input, streams: rows.streams(), nullable };
-            return write_leaf(&leaf, fields.collect(), nulls, buffer);
+            let leaf = |nullable| Leaf::Shuffled { input: rows.input, streams: rows.streams(), nullable };
+            return write_schema(&rows.schema(), leaf, buffer);
+        }
+        if let Some(slot) = plan.downcast_ref::<RowsSlot>() {
+            return write_schema(&slot.schema(), |nullable| Leaf::Slot { number: slot.number, nullable }, buffer);
         }
         let Some(scan) = plan.downcast_ref::<ChunkScan>() else {
             return Err(raise(Error::unsupported(format!("sending {} to a data node", plan.name())).hint(
@@ -294,15 +312,11 @@ impl PhysicalExtensionCodec for ScanCodec {
         let row = ipc::decode_body(Bytes::copy_from_slice(body)).map_err(raise)?;
         let header: Header = match leaf {
             Leaf::Scan(header) => header,
+            Leaf::Shuffled { streams: 0, .. } => return Err(damaged("it has no streams")),
             Leaf::Shuffled { input, streams, nullable } => {
-                if row.num_columns() != nullable.len() || streams == 0 {
-                    return Err(damaged("columns do not match"));
-                }
-                let fields = row.schema_ref().fields().iter().zip(nullable);
-                let fields = fields.map(|(field, nullable)| field.as_ref().clone().with_nullable(nullable));
-                let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
-                return Ok(Arc::new(ShuffledRows::new(input, schema, streams, None)));
+                return Ok(Arc::new(ShuffledRows::new(input, read_schema(&row, nullable)?, streams, None)));
             }
+            Leaf::Slot { number, nullable } => return Ok(RowsSlot::plan(number, read_schema(&row, nullable)?)),
         };
         if row.num_columns() != header.columns.len() || row.num_rows() != 1 || header.streams == 0 {
             return Err(damaged("columns do not match"));

@@ -1,11 +1,11 @@
 //! What a fragment learns while its statement runs, just before it leaves: rows of a join's other side that go along, results
 //! of subqueries, and which values can match in its scans.
 
+use super::bindings::Bindings;
 use super::broadcast::SentRows;
 use super::build_side::{Collected, CollectedExec, Head, Seen, Work};
 use super::remote::{Fragment, NodePart};
-use super::rerun::Bindings;
-use super::runtime_filter::{Traced, keys_worth_listing};
+use super::runtime_filter::{Traced, covering};
 use super::shuffle::{self, ExchangeInput, Publication, Started};
 use super::subquery_results;
 use crate::context::Scope;
@@ -23,7 +23,7 @@ use exec::fragment::shuffled_rows::ShuffledRows;
 use exec::operators::{ColumnBounds, conditions_in_turn, hinted_values, runnable};
 use exec::shuffle::SpoolExec;
 use parameter::rows::with_rows;
-use proto::{ColumnPredicate, PredicateKind, ReplicaId, Shortcut};
+use proto::{ColumnPredicate, ReplicaId, Shortcut};
 use resources::shared::Shared;
 use semantics::plans::Plan;
 use std::collections::{BTreeMap, BTreeSet};
@@ -221,8 +221,7 @@ async fn completed(
     for filter in &runtime.filters {
         let Seen::All(rows) = filter.rows.seen().await else { continue };
         let kind = match &filter.matching {
-            Matching::Keys(key) => hinted_values(key, &[rows])
-                .and_then(|keys| PredicateKind::covering(&keys, keys_worth_listing(plan, filter.scanned))),
+            Matching::Keys(key) => hinted_values(key, &[rows]).and_then(|keys| covering(&keys, plan, filter.scanned)),
             Matching::Ranges(bounds) => bounds.matching(&[rows]),
         };
         if let Some(kind) = kind {

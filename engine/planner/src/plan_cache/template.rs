@@ -1,19 +1,21 @@
 //! A template: the physical plan of a generic plan, with slots for its parameters. It is never executed. Each run excludes chunks
 //! with its own values, and gets a copy with these values and with fresh state in each operator.
 //!
-//! The cut and its encoded fragments are kept while the same chunks are left, unless the fragments wait for rows or results of their
-//! run. Then each run is cut anew, and so decides again between sending a join's side along and shuffling.
+//! The cut and its encoded fragments are kept while the same chunks are left, unless the fragments wait for shuffles or for results of
+//! subqueries. A cut with a broadcast serves only small runs. A large one is cut anew, and so decides again between broadcast and shuffle.
 
 use super::Options;
 use crate::context::Scope;
 use crate::cut::placement::can_travel;
-use crate::cut::{fragment, ids_on, makes_call};
+use crate::cut::{fragment, makes_call};
+use crate::exchange::bindings::{Tables, located};
 use crate::exchange::build_side::CollectedExec;
-use crate::exchange::remote::{RemoteExec, Run};
+use crate::exchange::remote::RemoteExec;
+use crate::exchange::rerun::Rerun;
 use crate::exchange::small_query::{Forecast, Load};
 use crate::join::Join;
 use crate::parameters::first_equals;
-use crate::scans::provider::{Located, narrowed};
+use crate::scans::provider::Located;
 use crate::scans::rows_scan::{CatalogRows, RowsScan};
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use datafusion::common::config::ConfigOptions;
@@ -35,7 +37,7 @@ use exec::widening::WideningExec;
 use parameter::placeholder::slot_for;
 use parameter::with_own_results;
 use parking_lot::Mutex;
-use proto::{NodeName, ScanChunks, Shortcut};
+use proto::{NodeName, Shortcut};
 use semantics::host::HostFunction;
 use semantics::plans::Plan;
 use std::collections::BTreeMap;
@@ -89,6 +91,10 @@ struct Cut {
     load: Arc<Load>,
     /// So many answers in a row include one for each of its fragments.
     answers_count: usize,
+    /// The numbers of the scans of each fragment.
+    scans: Vec<Vec<u32>>,
+    /// It collects the side of a join.
+    collects: bool,
     /// It reads no table, and computes little for each row.
     is_light: bool,
 }
@@ -111,8 +117,7 @@ pub(crate) struct Instance {
 /// What the leaves of a template read in one run.
 #[derive(Default)]
 struct Inputs<'a> {
-    /// By the number of the scan.
-    tables: BTreeMap<u32, Located>,
+    tables: Tables,
     /// For each `RowsScan`, the operator that has its rows.
     rows: Vec<(&'a Plan, Plan)>,
     /// Of all these operators.
@@ -182,54 +187,51 @@ impl Template {
             proto::mark!("query: the copies of a shared subplan differ in this run");
             return Ok(None);
         }
-        let Some(inputs) = self.inputs(values, scope, options)? else { return Ok(None) };
+        let Some(mut inputs) = self.inputs(values, scope, options)? else { return Ok(None) };
         if !self.widenings.is_empty() {
             scope.values.get_or_init(|| values.to_vec());
         }
         let is_narrowed = inputs.tables.values().any(|table| table.narrowing.is_some());
-        let shares_cut = !is_narrowed && !self.has_locks && self.equals.is_none();
+        let shares_cut = !is_narrowed && self.equals.is_none();
         let cut = shares_cut.then(|| self.cut(&inputs, scope, options)).transpose()?;
+        let small = cut
+            .as_ref()
+            .is_some_and(|cut| scope.shortcuts().takes(Shortcut::SmallQueries, self.is_small(cut, &inputs)));
+        let cut = cut.filter(|cut| !cut.collects || (small && inputs.rows_count <= FEW_ROWS));
         let Some((Some(wide), cut)) = cut.as_ref().map(|cut| (&cut.plan, cut)) else {
             let plan = with_large_stack(|| {
-                let leaf = &mut |leaf: &Plan| Ok(inputs.scan(leaf)?.or_else(|| inputs.rows(leaf)));
+                let leaf = &mut |leaf: &Plan| Ok(located(leaf, &inputs.tables)?.or_else(|| inputs.rows(leaf)));
                 let plan = parameter::instance(&self.plan, &values, leaf)?;
                 let plan = if self.has_locks { with_own_locks(plan, &options())? } else { plan };
                 fragment(if self.has_subqueries { with_own_results(plan)? } else { plan }, scope, &options())
             });
             return Ok(Some(self.with_forecast(plan?, &inputs, scope)));
         };
-        let encoded = parameter::encode(values)?;
-        let chunks = |scan: u32, node: &NodeName| {
-            let Located { source, predicates, .. } = &inputs.tables[&scan];
-            ScanChunks {
-                scan,
-                as_of: source.as_of,
-                chunks: ids_on(&source.chunks, node),
-                predicates: predicates.clone(),
-            }
-        };
-        let chunks_count = inputs.tables.values().map(|table| most_on_a_node(&table.source.chunks)).sum();
-        let only_widens = self.leaves.is_empty() && !self.widenings.is_empty();
-        let is_light = cut.is_light && inputs.rows_count <= if self.has_joins { 1 } else { FEW_ROWS };
-        let small = (only_widens || is_light || cut.load.are_small(cut.answers_count, chunks_count))
-            && self.widenings.iter().all(WideningExec::is_small);
-        let small = scope.shortcuts().takes(Shortcut::SmallQueries, small);
-        let run = Run {
-            values: &encoded,
-            chunks: &chunks,
-            forecast: Forecast { load: Arc::clone(&cut.load), is_small: small },
-        };
-        let leaf = &mut |leaf: &Plan| {
-            let remote = leaf.downcast_ref::<RemoteExec>();
-            Ok(remote.map(|remote| Arc::new(remote.again(&run)) as Plan).or_else(|| inputs.rows(leaf)))
-        };
         if small && cut.narrow.get().is_none() {
             // Whoever comes second made the same.
             cut.narrow.set(narrow(Arc::clone(wide))?).ok();
         }
         let plan = cut.narrow.get().filter(|_| small).unwrap_or(wide);
-        let plan = parameter::instance(plan, &values, leaf)?;
+        let mut rerun = Rerun {
+            values,
+            encoded: parameter::encode(values)?,
+            tables: Arc::new(std::mem::take(&mut inputs.tables)),
+            rows: &|leaf| inputs.rows(leaf),
+            forecast: Forecast { load: Arc::clone(&cut.load), is_small: small },
+            collected: Vec::new(),
+        };
+        let plan = rerun.copy(plan)?;
+        let plan = if self.has_locks { with_own_locks(plan, &options())? } else { plan };
         Ok(Some(Instance { plan: if self.has_subqueries { with_own_results(plan)? } else { plan }, small }))
+    }
+
+    fn is_small(&self, cut: &Cut, inputs: &Inputs) -> bool {
+        let of_scan = |scan: &u32| most_on_a_node(&inputs.tables[scan].source.chunks);
+        let chunks_count = cut.scans.iter().map(|scans| scans.iter().map(of_scan).sum::<usize>()).max().unwrap_or(0);
+        let only_widens = self.leaves.is_empty() && !self.widenings.is_empty();
+        let is_light = cut.is_light && inputs.rows_count <= if self.has_joins { 1 } else { FEW_ROWS };
+        (only_widens || is_light || cut.load.are_small(cut.answers_count, chunks_count))
+            && self.widenings.iter().all(WideningExec::is_small)
     }
 
     /// The whole answer, if the plan only lists constants.
@@ -302,22 +304,25 @@ impl Template {
             return Ok(Arc::clone(&cuts[0]));
         }
         drop(cuts);
-        let placed = |node: Plan| Ok(inputs.scan(&node)?.map_or(Transformed::no(node), Transformed::yes));
+        let placed = |node: Plan| Ok(located(&node, &inputs.tables)?.map_or(Transformed::no(node), Transformed::yes));
         let plan =
             with_large_stack(|| fragment(Arc::clone(&self.plan).transform_up(placed).data()?, scope, &options()))?;
-        let waits = plan.exists(|node| {
-            let remote = node.downcast_ref::<RemoteExec>();
-            Ok(node.is::<CollectedExec>() || remote.is_some_and(|remote| !remote.fragment.runtime.is_empty()))
-        })?;
+        let (remotes, collects) = (remotes(&plan), plan.exists(|node| Ok(node.is::<CollectedExec>()))?);
         let is_light =
             is_light(&plan) && !plan.exists(|node| Ok(matches!(node.name(), "RemoteExec" | "DataSourceExec")))?;
-        let answers_count = match &remotes(&plan)[..] {
+        let answers_count = match &remotes[..] {
             [_] => 1,
             several => several.iter().map(|remote| remote.fragment.parts.len()).sum(),
         };
-        let plan = (!waits).then_some(plan);
+        let parts = remotes.iter().filter_map(|remote| remote.fragment.parts.first());
+        let scans = parts.map(|part| part.scans.iter().map(|chunks| chunks.scan).collect()).collect();
+        // A fragment whose broadcast fails runs here, where it would share the results of its subqueries with other runs.
+        let is_kept = remotes.into_iter().all(Rerun::can_copy) && !(collects && self.has_subqueries);
+        let plan = is_kept.then_some(plan);
+        // Its first runs are cut anew.
+        let load = if collects { Arc::clone(&self.load) } else { Arc::default() };
         let cut =
-            Arc::new(Cut { places, plan, narrow: OnceLock::new(), load: Arc::default(), answers_count, is_light });
+            Arc::new(Cut { places, plan, narrow: OnceLock::new(), load, answers_count, scans, collects, is_light });
         let mut cuts = self.cuts.lock();
         cuts.insert(0, Arc::clone(&cut));
         cuts.truncate(CUTS_MAX);
@@ -326,13 +331,6 @@ impl Template {
 }
 
 impl Inputs<'_> {
-    /// What replaces `leaf` if it is a scan of a table.
-    fn scan(&self, leaf: &Plan) -> Result<Option<Plan>> {
-        let Some(scan) = leaf.downcast_ref::<ChunkScan>() else { return Ok(None) };
-        let Located { source, predicates, narrowing } = &self.tables[&scan.scan];
-        narrowed(scan.clone().with_source(source.clone(), predicates.clone()), narrowing.as_ref()).map(Some)
-    }
-
     /// What replaces `leaf` if it is a scan of rows in memory.
     fn rows(&self, leaf: &Plan) -> Option<Plan> {
         self.rows.iter().find(|(scan, _)| Arc::ptr_eq(scan, leaf)).map(|(_, rows)| Arc::clone(rows))

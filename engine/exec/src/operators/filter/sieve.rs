@@ -169,7 +169,11 @@ pub(crate) fn with_schema(properties: &PlanProperties, schema: SchemaRef) -> Arc
 }
 
 /// The rows of `batch` for which `predicate` is true, in the columns of `projection`.
-fn passed(batch: RecordBatch, predicate: &Arc<dyn PhysicalExpr>, projection: Option<&[usize]>) -> Result<RecordBatch> {
+pub(crate) fn passed(
+    batch: RecordBatch,
+    predicate: &Arc<dyn PhysicalExpr>,
+    projection: Option<&[usize]>,
+) -> Result<RecordBatch> {
     let answer = predicate.evaluate(&batch)?.into_array(batch.num_rows())?;
     let answer = answer.as_boolean();
     let batch = projection.map_or(Ok(batch.clone()), |columns| batch.project(columns))?;

@@ -22,7 +22,7 @@ pub use kept::with_kept_side;
 use super::buckets::{Batches, Block, Input, ROW_BYTES, Workspace, deferred, keeping, listed, with_columns};
 use super::feed::Feed;
 use super::substitute::Run;
-use crate::executor::with_pool;
+use crate::pool::with_pool;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};

@@ -1,0 +1,74 @@
+//! One run's copy of a plan that has been cut. The copy shares the plans of the fragments and their bytes. It has its own values,
+//! chunks and collected rows.
+
+use super::bindings::{Bindings, Tables};
+use super::build_side::{Collected, CollectedExec};
+use super::remote::RemoteExec;
+use super::small_query::Forecast;
+use crate::cut::ids_on;
+use crate::scans::provider::Located;
+use bytes::Bytes;
+use datafusion::common::{Result, ScalarValue};
+use proto::ScanChunks;
+use semantics::plans::Plan;
+use std::sync::Arc;
+
+pub(crate) struct Rerun<'a> {
+    pub values: &'a [ScalarValue],
+    pub encoded: Bytes,
+    pub tables: Arc<Tables>,
+    /// What replaces a scan of rows in memory.
+    pub rows: &'a dyn Fn(&Plan) -> Option<Plan>,
+    pub forecast: Forecast,
+    /// Those of the original, each with that of the copy.
+    pub collected: Vec<(Arc<Collected>, Arc<Collected>)>,
+}
+
+impl Rerun<'_> {
+    /// Whether the fragment waits for nothing but collected rows.
+    pub fn can_copy(remote: &RemoteExec) -> bool {
+        let runtime = &remote.fragment.runtime;
+        runtime.results.is_none() && runtime.inputs.is_empty() && runtime.shared.is_empty()
+    }
+
+    pub fn copy(&mut self, plan: &Plan) -> Result<Plan> {
+        let values = self.values;
+        parameter::instance(plan, &values, &mut |node| {
+            if let Some(side) = node.downcast_ref::<CollectedExec>() {
+                return Ok(Some(side.again(self.copy(node.children()[0])?, self.own(&side.collected))));
+            }
+            match node.downcast_ref::<RemoteExec>() {
+                Some(remote) => self.remote(remote).map(Some),
+                None => Ok((self.rows)(node)),
+            }
+        })
+    }
+
+    fn remote(&mut self, remote: &RemoteExec) -> Result<Plan> {
+        let mut fragment = remote.fragment.as_ref().clone();
+        fragment.values = self.encoded.clone();
+        for part in &mut fragment.parts {
+            for scan in &mut part.scans {
+                let Located { source, predicates, .. } = &self.tables[&scan.scan];
+                let (chunks, predicates) = (ids_on(&source.chunks, &part.node), predicates.clone());
+                *scan = ScanChunks { scan: scan.scan, as_of: source.as_of, chunks, predicates };
+            }
+        }
+        for (_, side) in &mut fragment.runtime.sides {
+            *side = self.copy(side)?;
+        }
+        for filter in &mut fragment.runtime.filters {
+            filter.rows = self.own(&filter.rows);
+        }
+        fragment.runtime.bindings = Some(Bindings { values: self.values.into(), tables: Arc::clone(&self.tables) });
+        Ok(Arc::new(remote.again(fragment, self.forecast.clone())))
+    }
+
+    fn own(&mut self, original: &Arc<Collected>) -> Arc<Collected> {
+        let at = self.collected.iter().position(|(known, _)| Arc::ptr_eq(known, original)).unwrap_or_else(|| {
+            self.collected.push((Arc::clone(original), Arc::default()));
+            self.collected.len() - 1
+        });
+        Arc::clone(&self.collected[at].1)
+    }
+}
