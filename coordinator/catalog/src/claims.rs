@@ -158,6 +158,9 @@ impl Claims {
             C::AlterColumn { table, alteration, .. } => {
                 self.claim(Relation(*table), Redefine, &[Definition]);
                 self.expressions(alteration.default.iter().flatten());
+                if let Some(domain) = alteration.domain.and_then(definitions::ColumnDomain::get) {
+                    self.claim(Type(domain.oid), Use, &[Definition]);
+                }
                 if let Some(ty) = &alteration.ty {
                     self.assume(Relation(*table), &[Dependents]);
                     self.ty(ty);
@@ -264,9 +267,9 @@ impl Claims {
                 self.user_type(def);
             }
             C::PutDomain(def) => {
-                self.claim(Type(def.oid), Redefine, &[Definition]);
+                self.claim(Type(def.oid), Redefine, &[Definition, Dependents]);
                 self.place(&def.database, &def.schema, &def.owner);
-                self.ty(&def.ty);
+                self.dependencies(&def.uses());
                 self.expressions(def.expressions());
             }
             C::DropEnum(oid) | C::DropDomain(oid) => self.claim(Type(*oid), Redefine, &[Dependents, Naming]),
@@ -364,7 +367,11 @@ impl Claims {
         used.relations.keys().for_each(|id| self.claim(Subject::Relation(*id), Access::Use, &[Aspect::Columns]));
         used.named.iter().for_each(|id| self.claim(Subject::Relation(*id), Access::Use, &[]));
         used.primary_keys.iter().for_each(|id| self.assume(Subject::Relation(*id), &[Aspect::Keys]));
-        used.types.iter().for_each(|oid| self.claim(Subject::Type(*oid), Access::Use, &[Aspect::Definition]));
+        used.row_types().for_each(|id| self.assume(Subject::Relation(id), &[Aspect::Columns]));
+        used.types
+            .iter()
+            .filter(|oid| !used.named.contains(&TableId(**oid)))
+            .for_each(|oid| self.claim(Subject::Type(*oid), Access::Use, &[Aspect::Definition]));
         used.routines.iter().for_each(|oid| self.claim(Subject::Routine(*oid), Access::Use, &[]));
     }
 
@@ -379,7 +386,7 @@ impl Claims {
     }
 
     fn columns(&mut self, columns: &[ColumnDef]) {
-        columns.iter().for_each(|column| self.ty(&column.ty));
+        self.dependencies(&Dependencies::of_types(columns.iter().map(|column| (&column.ty, column.domain.get()))));
     }
 
     fn sequence(&mut self, sequence: &SequenceDef) {
@@ -390,11 +397,13 @@ impl Claims {
     }
 
     fn user_type(&mut self, def: &TypeDef) {
+        self.dependencies(&def.uses());
         self.place(&def.database, &def.schema, &def.owner);
     }
 
     fn function(&mut self, def: &FunctionDef) {
         self.place(&def.database, &def.schema, &def.owner);
+        self.dependencies(&def.derived_from());
         def.arguments.iter().for_each(|argument| self.ty(&argument.ty));
         def.columns.iter().for_each(|(_, ty)| self.ty(ty));
         self.expressions(def.arguments.iter().filter_map(|argument| argument.default.as_ref()));

@@ -23,9 +23,10 @@ pub async fn comment(session: &mut dyn Context, statement: &CommentStmt) -> Resu
     let target = match kind {
         _ if kind.is_routine() => {
             let (catalog, wanted) = (session.catalog().await, &statement.object);
-            let found = function::found(session, &catalog, wanted)?.ok_or_else(|| function::missing(wanted))?;
-            session.check_owner_of("function", &found.name, &found.owner).await?;
-            object("pg_proc", found.oid, 0)
+            let found = function::found_as(session, &catalog, kind, wanted)?
+                .ok_or_else(|| function::missing_as(kind, wanted))?;
+            function::check_owner(session, &found).await?;
+            object(found.class(), found.oid, 0)
         }
         ObjectType::Trigger | ObjectType::Constraint if let Some(table) = &statement.table => {
             let Some(table) = owned(session, &table.schema_and_name(), if_exists).await? else { return Ok("COMMENT") };
@@ -37,6 +38,14 @@ pub async fn comment(session: &mut dyn Context, statement: &CommentStmt) -> Resu
         },
         ObjectType::Column if let Some(table) = &statement.table => {
             let catalog = session.catalog().await;
+            if session.find(&catalog, &table.schema_and_name()).is_none()
+                && let Some(def) = session.caller().find_user_type(&catalog, &table.schema_and_name())
+            {
+                session.check_owner_of("type", &def.ty.name, &def.owner).await?;
+                let place = crate::user_types::composite::position(&def.ty, name.last())?;
+                let target = object("pg_class", def.ty.oid, place as u32 + 1);
+                return session.change(CatalogChange::SetComment { target, text }).await.map(|()| "COMMENT");
+            }
             if let Some(Relation::View(view)) = session.find(&catalog, &table.schema_and_name()) {
                 session.check_owner_of("view", &view.name, &view.owner).await?;
                 let wanted = name.last().folded();

@@ -228,5 +228,6 @@ pub async fn drop_schema(session: &mut dyn Context, name: &str, if_exists: bool,
         }
         dependents::drop_types(session, Tag::Schema(&database, name)).await?;
     }
+    crate::user_types::extension::drop_within(session, name, cascade).await?;
     session.change(CatalogChange::DropSchema { database, name: name.to_owned() }).await
 }

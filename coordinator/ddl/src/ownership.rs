@@ -87,10 +87,13 @@ fn changes_of_owner(catalog: &CatalogState, database: &str, role: &str, to: &str
 async fn drop_owned(session: &mut dyn Context, role: &str, cascade: bool) -> Result<()> {
     let database = session.database().to_owned();
     let before = session.catalog().await;
-    for own in before
-        .functions_with(Tag::Role(role))
-        .filter(|own| own.database == database && own.owner == role && own.row_types().next().is_some())
-    {
+    let is_own = |own: &&std::sync::Arc<FunctionDef>| own.database == database && own.owner == role;
+    let of_rows = before.functions_with(Tag::Role(role)).filter(is_own).filter(|own| own.row_types().next().is_some());
+    let in_order = of_rows.flat_map(|own| before.derived_from(own.oid).filter(is_own).chain([own])).collect::<Vec<_>>();
+    for own in in_order {
+        if session.catalog().await.function(own.oid).is_none() {
+            continue;
+        }
         if cascade {
             dependents::drop_dependents(session, Object::Routine(own.oid)).await?;
         }
@@ -108,10 +111,11 @@ async fn drop_owned(session: &mut dyn Context, role: &str, cascade: bool) -> Res
         .functions_with(Tag::Role(role))
         .filter(|own| own.database == database && own.owner == role)
         .map(|own| Object::Routine(own.oid));
-    let enums =
-        catalog.types_with(Tag::Role(role)).filter(|own| own.database == database).map(|own| Object::Type(own.ty.oid));
-    for object in functions.chain(enums).filter(|_| cascade).collect::<Vec<_>>() {
+    for object in functions.filter(|_| cascade).collect::<Vec<_>>() {
         dependents::drop_dependents(session, object).await?;
+    }
+    if cascade {
+        dependents::drop_types(session, Tag::Role(role)).await?;
     }
     let (schemas, changes) = left_behind(&*session.catalog().await, &database, role)?;
     for change in changes {
@@ -143,15 +147,15 @@ fn first_owned(catalog: &CatalogState, database: &str, role: &str) -> Option<Fou
 /// Schemas, and how all else goes.
 fn left_behind(catalog: &CatalogState, database: &str, role: &str) -> Result<(Vec<String>, Vec<CatalogChange>)> {
     let (found, own) = (catalog.database(database)?, Grantee::Role(role.to_owned()));
-    // A function may be declared with a domain, and the check of a domain may call a function.
     let functions = catalog.functions_with(Tag::Role(role)).filter(|own| own.database == database && own.owner == role);
-    let (over_domains, functions): (Vec<_>, Vec<_>) = functions.partition(|own| own.domains().any(|it| it.is_some()));
-    let enums = catalog.types_with(Tag::Role(role)).filter(|own| own.database == database);
+    let types = catalog.types_with(Tag::Role(role)).filter(|own| own.database == database);
     let domains = catalog.domains_with(Tag::Role(role)).filter(|own| own.database == database);
-    let mut changes = over_domains.iter().map(|function| CatalogChange::DropFunction(function.oid)).collect::<Vec<_>>();
-    changes.extend(domains.map(|own| CatalogChange::DropDomain(own.oid)));
-    changes.extend(functions.iter().map(|function| CatalogChange::DropFunction(function.oid)));
-    changes.extend(enums.map(|own| CatalogChange::DropEnum(own.ty.oid)));
+    let by_oid = (functions.map(|own| (own.oid, CatalogChange::DropFunction(own.oid))))
+        .chain(types.map(|own| (own.ty.oid, CatalogChange::DropEnum(own.ty.oid))))
+        .chain(domains.map(|own| (own.oid, CatalogChange::DropDomain(own.oid))))
+        .collect::<std::collections::BTreeMap<_, _>>();
+    // Each may use those that are older.
+    let mut changes = by_oid.into_values().rev().collect::<Vec<_>>();
     for object in catalog.granted(database, role).filter(|object| catalog.owner_of(*object) != Some(role)) {
         let granted = catalog.grants(object).to(Some(role));
         let whole = granted.map(|grant| Grant { is_grantable: false, ..grant.clone() });

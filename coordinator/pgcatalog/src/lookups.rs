@@ -219,7 +219,7 @@ impl<'a> Search<'a> {
         self.found.oids.insert(number);
         match meaning {
             Meaning::Object | Meaning::Specific | Meaning::Other => {
-                self.objects.insert(number);
+                self.objects.insert(types::element_of_derived(number).unwrap_or(number));
                 self.types_and_routines(Tag::Oid(number));
             }
             Meaning::Within | Meaning::Home => {
@@ -293,12 +293,16 @@ impl<'a> Search<'a> {
                     self.relations(Meaning::Chunks, Tag::ChunkSchema(&database.name, name));
                 }
             }
-            Meaning::Owner => self.relations(Meaning::Chunks, Tag::Role(name)),
+            Meaning::Owner => {
+                self.relations(Meaning::Chunks, Tag::Role(name));
+                self.objects.extend(state.types_with(Tag::Role(name)).map(|own| own.ty.oid));
+            }
             _ => {
                 self.chunks(number_before("_chunk", 0).and_then(|id| state.chunk_by_id(ChunkId(id))));
                 self.objects.extend(number_before("_not_null", 1));
                 self.objects.extend(state.domains_with(Tag::PartName(name)).map(|domain| domain.oid));
                 self.relations(meaning, Tag::Name(name));
+                self.objects.extend(state.types_with(Tag::Name(name)).map(|own| own.ty.oid));
                 state.tables_with(Tag::PartName(name)).for_each(|table| self.relation(meaning, table.id));
             }
         }
@@ -353,6 +357,8 @@ impl<'a> Search<'a> {
                     self.objects.extend(table.flat_map(|table| table.referenced_by.iter()).map(|other| other.0));
                 }
                 Meaning::Used => {
+                    self.objects
+                        .extend(table.clone().flat_map(|table| table.referenced_by.iter()).map(|other| other.0));
                     self.objects.extend(table.flat_map(|table| table.partition.children()).map(|child| child.0));
                     self.relations(Meaning::Own, Tag::Uses(id.0));
                     self.types_and_routines(Tag::Uses(id.0));
@@ -401,6 +407,7 @@ impl<'a> Search<'a> {
                 Relation::Sequence(sequence) => found.sequences.push(Arc::clone(sequence)),
             }
         }
+        found.user_types.extend(state.used_row_types(&database.name));
         found.roles = roles.into_values().map(|role| listed_role(state, role)).collect();
         found.roles.sort_by_key(|role| catalog::predefined().any(|other| other.oid == role.oid));
         found

@@ -1,6 +1,10 @@
 //! OIDs. Tables, views, schemas, roles, databases and data nodes bring their own, all below 2^29.
 
 use proto::{ChunkId, TableId};
+use std::collections::BTreeSet;
+use std::sync::LazyLock;
+use tree::derived::Support;
+use tree::signatures;
 
 pub(crate) const PG_CATALOG: u32 = 11;
 pub(crate) const PG_TOAST: u32 = 99;
@@ -35,6 +39,25 @@ pub(crate) fn function(position: usize) -> u32 {
 
 pub(crate) fn function_position(oid: i64) -> Option<usize> {
     usize::try_from(oid.checked_sub(i64::from(FUNCTIONS))?).ok()
+}
+
+/// The built-in functions of users' aggregates and operators, in the order of their names. `pg_proc` does not list them so.
+const SUPPORTS: u32 = 0x6200_0000;
+
+static SUPPORT_NAMES: LazyLock<Vec<&str>> = LazyLock::new(|| {
+    let formulas = signatures::formulas().keys().map(String::as_str);
+    signatures::all().map(|function| function.name).chain(formulas).collect::<BTreeSet<_>>().into_iter().collect()
+});
+
+pub(crate) fn support(function: &Support) -> u32 {
+    match function {
+        Support::Routine(oid) => *oid,
+        Support::Builtin(name) => SUPPORT_NAMES.binary_search(&name.as_str()).map_or(0, |at| SUPPORTS + at as u32),
+    }
+}
+
+pub(crate) fn support_name(oid: i64) -> Option<&'static str> {
+    usize::try_from(oid - i64::from(SUPPORTS)).ok().and_then(|at| SUPPORT_NAMES.get(at).copied())
 }
 
 pub fn chunk(id: ChunkId) -> u32 {

@@ -49,6 +49,11 @@ impl Selection {
     }
 
     pub fn routines(&self, catalog: &dyn SystemCatalog) -> Vec<Arc<FunctionDef>> {
+        self.all_routines(catalog).into_iter().filter(|own| own.is_callable()).collect()
+    }
+
+    /// With the operators and the casts.
+    pub fn all_routines(&self, catalog: &dyn SystemCatalog) -> Vec<Arc<FunctionDef>> {
         self.0.as_ref().map_or_else(|| catalog.routines(), |found| found.routines.clone())
     }
 

@@ -34,9 +34,10 @@ pub struct View {
     pub schema: String,
     pub name: String,
     pub owner: String,
-    pub columns: Vec<(String, PgType)>,
+    pub columns: Vec<definitions::ColumnDef>,
     /// The relations it needs.
     pub reads: Vec<TableId>,
+    pub dependencies: tree::Dependencies,
     /// Of a continuous aggregate, with the table of its partials.
     pub continuous: Option<(Arc<definitions::continuous::ContinuousDef>, Arc<TableDef>)>,
 }
@@ -47,13 +48,14 @@ impl View {
         View {
             oid: view.id.0,
             continuous: aggregate.map(|own| (Arc::clone(own), Arc::clone(catalog.partials_of(own)))),
+            dependencies: view.query.dependencies().clone(),
             reads: view.query.reads().into_iter().collect(),
             options: view.options.clone(),
             check_option: view.check_option.map(|it| if it == tree::CheckOption::Local { "local" } else { "cascaded" }),
             schema: view.schema.clone(),
             name: view.name.clone(),
             owner: view.owner.clone(),
-            columns: view.columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect(),
+            columns: view.columns.clone(),
         }
     }
 }

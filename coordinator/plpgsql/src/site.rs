@@ -5,7 +5,7 @@ use binder::{BoundQuery, DeclaredType, Environment, Variables, bind_expression, 
 use proto::{Error, Result, SqlState};
 use syntax::ast;
 use syntax::plpgsql::{Expression, VariableType};
-use tree::program::{assigned, field, output_text};
+use tree::program::{assigned, field, output_text, with_field};
 use tree::{Expr, ExprKind, RelationName};
 use types::PgType;
 
@@ -72,16 +72,35 @@ impl Site {
     /// Of its syntax, names and types.
     pub fn bind(&self, body: &Body, types: &[PgType], environment: &Environment) -> Result<Meaning> {
         let mut meaning = self.bind_value(body, types, environment)?;
-        let Some(declared) = &self.declared else { return Ok(meaning) };
-        let value = match &mut meaning {
-            Meaning::Expression(value, _) => value,
-            Meaning::Query(bound, _) => match &mut bound.query.body {
-                tree::Body::Select(select) => &mut select.outputs[0].value,
-                _ => return Err(Error::internal("an expression was not bound as a SELECT")),
-            },
-        };
-        *value = constrain(value.clone(), declared, environment)?;
+        match &mut meaning {
+            Meaning::Expression(value, _) => self.complete(value, types, environment)?,
+            Meaning::Query(bound, _) => {
+                let tree::Body::Select(select) = &mut bound.query.body else {
+                    return Err(Error::internal("an expression was not bound as a SELECT"));
+                };
+                let output = &mut select.outputs[0];
+                self.complete(&mut output.value, types, environment)?;
+                (output.column.ty, bound.query.columns[0].ty) = (output.value.ty.clone(), output.value.ty.clone());
+            }
+        }
         Ok(meaning)
+    }
+
+    /// Adds the constraints of the target. For a field of a named composite type, the value becomes the whole new row.
+    fn complete(&self, value: &mut Expr, types: &[PgType], environment: &Environment) -> Result<()> {
+        if let Wanted::Target(slot, Some(name)) = &self.wanted
+            && let PgType::Row(own) = &types[*slot]
+            && let Some(at) = own.attributes().iter().position(|(field, _)| field == name)
+        {
+            let row = Expr::new(types[*slot].clone(), ExprKind::Parameter(*slot));
+            *value = with_field(&row, at, value.clone().checked(own.domain_of(at)));
+        } else if let Wanted::Target(_, Some(_)) = self.wanted {
+            return Ok(());
+        }
+        if let Some(declared) = &self.declared {
+            *value = constrain(value.clone(), declared, environment)?;
+        }
+        Ok(())
     }
 
     fn bind_value(&self, body: &Body, types: &[PgType], environment: &Environment) -> Result<Meaning> {
@@ -102,7 +121,7 @@ impl Site {
             Operand::Constant(value) => value.clone(),
             Operand::Null => null(),
             Operand::Slot(own) => slot(*own),
-            Operand::Row(row) if matches!(wanted, None | Some(PgType::Composite(_))) => slot(*row),
+            Operand::Row(row) if matches!(wanted, None | Some(PgType::Composite(_) | PgType::Row(_))) => slot(*row),
             Operand::Row(row) => field(&slot(*row), 0).unwrap_or_else(null),
             Operand::Column { row, position } => field(&slot(*row), *position).unwrap_or_else(null),
         };
@@ -112,6 +131,7 @@ impl Site {
         {
             return Err(types::other_dimensions(given, declared));
         }
+        let value = wanted.iter().try_fold(value, |value, ty| binder::with_user_cast(value, ty, environment))?;
         Ok(Meaning::Expression(wanted.iter().fold(value, assigned), false))
     }
 
@@ -156,9 +176,15 @@ impl Site {
         match written {
             VariableType::Named(Err(error)) => Err(error.clone()),
             VariableType::Named(Ok(ty)) => match (bind_type(ty, environment).map_err(Error::without_location), &**ty) {
-                (Err(error), ast::TypeName { name, dimensions: 0, .. }) if error.code == SqlState::UNDEFINED_OBJECT => {
+                (Err(error), ast::TypeName { name, dimensions: 0, .. }) => {
                     let (schema, name) = name.schema_and_name();
                     row_type(schema.as_deref(), &name, environment).or(Err(error))
+                }
+                // The fields of a table's row are kept apart, as those of its triggers' and functions' rows are.
+                (Ok(PgType::Row(own)), ast::TypeName { name, .. })
+                    if own.is_of_relation() && name.last().value == own.name =>
+                {
+                    Ok(PgType::Row(own).unpacked())
                 }
                 (found, _) => found,
             },
@@ -177,14 +203,16 @@ impl Site {
 
 fn row_type(schema: Option<&str>, name: &str, environment: &Environment) -> Result<PgType> {
     let missing = || Error::new(SqlState::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"));
-    let relation = environment.catalog.relation(&RelationName::written(schema, name))?.ok_or_else(missing)?;
+    let Some(relation) = environment.catalog.relation(&RelationName::written(schema, name))? else {
+        return environment.catalog.user_type(schema, name)?.filter(|ty| ty.row_fields().is_some()).ok_or_else(missing);
+    };
     let shown = relation.columns.into_iter().filter(|column| !column.hidden);
     Ok(PgType::Composite(shown.map(|column| (column.name, column.ty)).collect()))
 }
 
 fn field_type(record: &str, ty: &PgType, name: &str) -> Result<PgType> {
     match ty {
-        PgType::Composite(fields) => {
+        _ if let Some(fields) = ty.row_fields() => {
             let missing =
                 || Error::new(SqlState::UNDEFINED_COLUMN, format!("record \"{record}\" has no field \"{name}\""));
             fields.iter().find(|(own, _)| own == name).map(|(_, ty)| ty.clone()).ok_or_else(missing)

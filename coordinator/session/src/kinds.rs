@@ -43,6 +43,12 @@ fn definition_reads(ddl: &DdlStmt) -> bool {
         | DdlStmt::CreateEnum { .. }
         | DdlStmt::CreateRange { .. }
         | DdlStmt::AlterEnum { .. }
+        | DdlStmt::CompositeType { .. }
+        | DdlStmt::AlterCompositeType { .. }
+        | DdlStmt::AlterDomain { .. }
+        | DdlStmt::CreateAggregate { .. }
+        | DdlStmt::CreateOperator { .. }
+        | DdlStmt::CreateCast { .. }
         | DdlStmt::AlterFunction { .. }
         | DdlStmt::CreateSchema(_)
         | DdlStmt::CreateExtension(_)

@@ -37,7 +37,7 @@ mod writer;
 pub use assign::{RowCoercion, fitted, target_columns};
 pub use basis::{Basis, bound};
 pub use constraints::{
-    check_staged, foreign_keys::check_pending, run_deferred_checks, timing::set_constraints, validate,
+    check_deferred, check_staged, foreign_keys::check_pending, run_deferred_checks, timing::set_constraints, validate,
 };
 pub use context::{Circumstances, Context, DirectRead, LocalRelations, QueryPlan, Reply, Scope, State, Undo, View};
 pub use event::{Changes, Progress};

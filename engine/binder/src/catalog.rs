@@ -3,7 +3,7 @@
 use crate::{Environment, Routine, RoutineBody};
 use proto::{Error, Result};
 use std::sync::Arc;
-use tree::RelationName;
+use tree::{Column, DomainRef, Expr, FromEntry, Query, RelationName};
 use types::PgType;
 
 /// One snapshot of the catalog, as one session sees it.
@@ -31,7 +31,7 @@ pub trait Catalog {
     }
 
     /// `None` if the database has no domains.
-    fn domain_trace(&self) -> Option<Box<dyn crate::DomainTrace + '_>> {
+    fn domain_trace(&self) -> Option<Box<dyn DomainTrace + '_>> {
         None
     }
 
@@ -152,7 +152,7 @@ pub struct Domain {
     /// Stored trees may name it. Until an upgrade is finalized, they must have copies of its constraints.
     pub is_storable: bool,
     /// The domain of its elements, if it is over an array of one.
-    pub elements: Option<tree::DomainRef>,
+    pub elements: Option<DomainRef>,
     pub name: String,
     pub ty: PgType,
     pub nullable: bool,
@@ -178,4 +178,14 @@ pub struct RelationColumn {
     pub ty: PgType,
     /// It can be named, but is not part of `*` or of the whole row.
     pub hidden: bool,
+}
+
+/// Follows values back to the columns, casts and functions that are declared with domains.
+pub trait DomainTrace {
+    fn note_query(&mut self, query: &Query);
+
+    /// `read` are the columns of its query, if it has one.
+    fn note_source(&mut self, source: &FromEntry, read: &[Column]);
+
+    fn domain(&self, value: &Expr) -> Option<DomainRef>;
 }

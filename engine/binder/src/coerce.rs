@@ -16,6 +16,7 @@ impl Binder<'_> {
         if value.ty == PgType::Unknown {
             return self.give_type(value, &ty.without_modifiers());
         }
+        let value = self.by_user_cast(value, ty, Coercion::Assignment)?;
         match (value, ty) {
             (Expr { kind: ExprKind::Row { fields, presence }, .. }, PgType::Composite(wanted))
                 if fields.len() == wanted.len() =>
@@ -26,6 +27,7 @@ impl Binder<'_> {
                 Ok(Expr::new(PgType::Composite(own.collect()), ExprKind::Row { fields, presence }))
             }
             (value, ty) if value.ty.same_as(ty) && !has_more_labels(ty, &value.ty) => Ok(value),
+            (value, PgType::Row(_)) if value.ty.has_fields() => self.packed(value, ty, Coercion::Implicit),
             (value, ty) => Ok(self.cast_node(value, ty.without_modifiers(), Coercion::Implicit)),
         }
     }
@@ -43,6 +45,7 @@ impl Binder<'_> {
     /// `CAST(value AS ty)`.
     pub(crate) fn cast(&mut self, value: Expr, ty: &PgType) -> Result<Expr> {
         let value = self.typed_for(value, ty)?;
+        let value = self.by_user_cast(value, ty, Coercion::Explicit)?;
         let ty = &with_dimensions(ty, value.ty.innermost().1);
         // A computed numeric may have a scale that the plan knows, which this cast takes away.
         if value.ty == *ty && *ty != PgType::Numeric(None) {
@@ -52,6 +55,9 @@ impl Binder<'_> {
             let message = format!("cannot cast type {} to {}", type_name(&value.ty), type_name(ty));
             return Err(Error::new(SqlState::new("42846"), message));
         }
+        if value.ty.has_fields() && matches!(ty, PgType::Row(_)) {
+            return self.packed(value, ty, Coercion::Explicit);
+        }
         Ok(self.cast_node(value, ty.clone(), Coercion::Explicit))
     }
 
@@ -59,11 +65,15 @@ impl Binder<'_> {
     /// that does not fit.
     pub(crate) fn assign(&mut self, value: Expr, ty: &PgType, refused: impl FnOnce(&PgType) -> Error) -> Result<Expr> {
         let value = self.typed_for(value, ty)?;
+        let value = self.by_user_cast(value, ty, Coercion::Assignment)?;
         if value.ty == *ty {
             return Ok(value);
         }
         match value.ty.same_as(ty) || cast_context(&value.ty, ty).is_some_and(|context| context <= Coercion::Assignment)
         {
+            _ if matches!((&value.ty, ty), (PgType::Composite(_), PgType::Row(_))) => {
+                self.packed(value, ty, Coercion::Assignment)
+            }
             true => Ok(self.cast_node(value, ty.clone(), Coercion::Assignment)),
             false => Err(refused(&value.ty)),
         }
@@ -71,7 +81,17 @@ impl Binder<'_> {
 
     /// As PL/pgSQL assigns: where there is no cast, the value's text is read as the type.
     pub(crate) fn assign_through_text(&mut self, value: Expr, ty: &PgType) -> Result<Expr> {
+        let value = self.read_as_row(value, ty)?;
         let value = self.typed_for(value, ty)?;
+        let value = self.by_user_cast(value, ty, Coercion::Assignment)?;
+        let is_named = |ty: &PgType| matches!(ty, PgType::Row(_));
+        if let (Some(given), Some(wanted)) = (value.ty.row_fields(), ty.row_fields())
+            && (is_named(ty) || is_named(&value.ty))
+            && given.len() != wanted.len()
+            && value.volatility() != tree::Volatility::Volatile
+        {
+            return Ok(tree::program::assigned(value, ty));
+        }
         let fits =
             value.ty.same_as(ty) || cast_context(&value.ty, ty).is_some_and(|context| context <= Coercion::Assignment);
         if let ((_, given @ 1..), (_, declared @ 1..)) = (value.ty.innermost(), ty.innermost())
@@ -81,6 +101,21 @@ impl Binder<'_> {
         }
         let value = if fits { value } else { tree::program::output_text(value) };
         Ok(if value.ty == *ty { value } else { self.cast_node(value, ty.clone(), Coercion::Assignment) })
+    }
+
+    /// Reads a literal for a variable or an argument that is the row of a table, whose type has no name there.
+    pub(crate) fn read_as_row(&mut self, value: Expr, ty: &PgType) -> Result<Expr> {
+        let (PgType::Unknown, Some(Constant::Text(text)), PgType::Composite(types)) =
+            (&value.ty, value.as_constant(), ty)
+        else {
+            return Ok(value);
+        };
+        let texts = types::UserType { fields: Some(types.clone()), ..types::UserType::default() }.field_texts(text)?;
+        let fields = texts.iter().zip(types).map(|(text, (_, ty))| match text {
+            Some(text) => self.read(text, ty),
+            None => Ok(Expr::null(ty.clone())),
+        });
+        Ok(tree::program::row_of(ty, fields.collect::<Result<_>>()?, None))
     }
 
     /// An untyped value as a `ty`, still without its length or scale.
@@ -95,6 +130,7 @@ impl Binder<'_> {
     /// `value` as the `ty` that a clause such as WHERE or LIMIT takes.
     pub(crate) fn argument_of(&mut self, clause: &str, value: Expr, ty: &PgType) -> Result<Expr> {
         let value = self.typed_as(value, ty)?;
+        let value = self.by_user_cast(value, ty, Coercion::Assignment)?;
         // As an extension, these two take an integer other than 0 for true.
         if matches!(clause, "CASE/WHEN" | "FILTER") && value.ty.is_integer() {
             return self.cast(value, ty);
@@ -138,11 +174,47 @@ impl Binder<'_> {
         Ok((values, ty))
     }
 
+    /// A row as a value of the named composite type `ty`.
+    fn packed(&mut self, row: Expr, ty: &PgType, context: Coercion) -> Result<Expr> {
+        let refused = |detail: String| {
+            Error::new(SqlState::new("42846"), format!("cannot cast type record to {ty}")).detail(detail)
+        };
+        let (given, wanted) = (row.ty.row_fields().unwrap_or_default(), ty.row_fields().unwrap_or_default());
+        if given.len() != wanted.len() {
+            return Err(refused(format!(
+                "Input has too {} columns.",
+                if given.len() < wanted.len() { "few" } else { "many" }
+            )));
+        }
+        let ExprKind::Row { fields, presence } = row.kind else {
+            cast_context(&row.ty, ty).ok_or_else(|| refused("The types of the columns differ.".to_owned()))?;
+            return Ok(self.cast_node(row, ty.clone(), context));
+        };
+        let mut converted = Vec::with_capacity(fields.len());
+        for ((mut field, (_, to)), number) in fields.into_iter().zip(wanted).zip(1..) {
+            // A literal or a parameter in a row has become text before its place was known.
+            match field.kind {
+                ExprKind::Constant(_) if field.ty == PgType::Text => field.ty = PgType::Unknown,
+                ExprKind::Parameter(_) if field.ty == PgType::Text => {
+                    field = self.cast(field, &to.without_modifiers())?
+                }
+                _ => {}
+            }
+            converted.push(match context {
+                Coercion::Explicit => self.cast(field, to)?,
+                _ => self.assign(field, to, |from| {
+                    refused(format!("Cannot cast type {from} to {to} in column {number}."))
+                })?,
+            });
+        }
+        Ok(tree::program::row_of(ty, converted, presence).checked(None))
+    }
+
     fn cast_node(&mut self, value: Expr, ty: PgType, context: Coercion) -> Expr {
         if let Some(Constant::Text(text)) = value.as_constant() {
             self.note_constant(text, &ty);
         }
-        Expr::new(ty, ExprKind::Cast(Box::new(value), context))
+        Expr::new(ty, ExprKind::Cast(Box::new(value), context)).checked(None)
     }
 
     fn give_type(&mut self, value: Expr, ty: &PgType) -> Result<Expr> {
@@ -156,9 +228,10 @@ impl Binder<'_> {
                 }
                 self.convert(Expr::new(own, ExprKind::Parameter(at)), ty)
             }
-            ExprKind::Constant(Constant::Text(text)) => {
-                self.read(&text, ty).inspect_err(|_| self.unreadable_literal = Some(text))
-            }
+            ExprKind::Constant(Constant::Text(text)) => self
+                .read(&text, ty)
+                .map(|value| value.checked(None))
+                .inspect_err(|_| self.unreadable_literal = Some(text)),
             // `ARRAY[]`.
             ExprKind::Array(_) => self.read("{}", ty),
             _ => Ok(Expr::null(ty.clone())),
@@ -187,7 +260,9 @@ impl Binder<'_> {
     }
 
     fn note_constant(&mut self, text: &str, ty: &PgType) {
-        if matches!(ty.innermost().0.category(), Category::DateTime | Category::Timespan) || ty.has_time_ranges() {
+        if matches!(ty.innermost().0.category(), Category::DateTime | Category::Timespan | Category::Composite)
+            || ty.has_time_ranges()
+        {
             let text = text.to_ascii_lowercase();
             self.reads_zone = true;
             self.reads_clock |= CLOCK_WORDS.iter().any(|word| text.contains(word));

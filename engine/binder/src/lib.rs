@@ -49,15 +49,15 @@ use syntax::ast;
 use tree::{ColumnRef, Expr, Query, RelationName};
 use types::{PgType, TimeContext};
 
-pub use catalog::{Catalog, Domain, Relation, RelationColumn};
+pub use catalog::{Catalog, Domain, DomainTrace, Relation, RelationColumn};
 pub use definition::{DefinedTable, Definition, bind_definition};
-pub use domains::{DeclaredType, bind_element_check, bind_with_casts, constrain, unconstrained};
+pub use domains::{DeclaredType, bind_domain_check, constrain, unconstrained};
 pub use locking::{SKIPPED_ROWS_MAX, with_addresses, with_lock_calls};
 pub use policies::bind_policies;
-pub use query::add_grouped_column;
+pub use query::{add_grouped_column, are_fields};
 pub use routines::{
-    Routine, RoutineBody, RoutineKind, RoutineParameter, bind_body, bind_call_with, bind_default, bind_procedure_call,
-    inline, inline_expression,
+    FoundSupport, Routine, RoutineBody, RoutineKind, RoutineParameter, bind_body, bind_call_with, bind_default,
+    bind_procedure_call, check_initial, find_support, inline, inline_expression, with_user_cast,
 };
 pub use stored::{bind_stored, store_query};
 pub use type_names::{builtin_type, user_type_name};
@@ -166,7 +166,7 @@ struct Binder<'a> {
     /// The queries of WITH that are visible, the innermost last.
     ctes: Vec<query::NamedQuery>,
     ctes_count: u32,
-    output_casts: domains::OutputCasts,
+    trace: Option<Box<dyn DomainTrace + 'a>>,
     /// By [`ColumnRef`].
     columns: Vec<ColumnFacts>,
     /// The presence columns that some whole row reads.
@@ -179,6 +179,7 @@ struct Binder<'a> {
     unrepeatable_count: usize,
     /// The literal that could not be read, so that the error can point to it.
     unreadable_literal: Option<String>,
+    user_casts: std::cell::OnceCell<routines::UserCasts>,
     warnings: Vec<Error>,
     reads_clock: bool,
     reads_zone: bool,
@@ -194,7 +195,7 @@ impl<'a> Binder<'a> {
             levels: Vec::new(),
             ctes: Vec::new(),
             ctes_count: 0,
-            output_casts: Vec::new(),
+            trace: environment.catalog.domain_trace(),
             columns: Vec::new(),
             presences: HashSet::new(),
             ctids: HashMap::new(),
@@ -204,6 +205,7 @@ impl<'a> Binder<'a> {
             mentioned_parameters: HashSet::new(),
             unrepeatable_count: 0,
             unreadable_literal: None,
+            user_casts: std::cell::OnceCell::new(),
             warnings: Vec::new(),
             reads_clock: false,
             reads_zone: false,

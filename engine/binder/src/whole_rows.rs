@@ -28,7 +28,9 @@ pub(crate) fn renew(expr: &mut Expr, current: &CurrentColumns) {
     expr.visit_queries_mut(&mut |query| {
         let Body::Select(select) = &mut query.body else { return };
         let aggregates = select.grouping.iter_mut().flat_map(|grouping| &mut grouping.aggregates);
-        for aggregate in aggregates.filter(|it| is_flat(&it.column.ty) && !it.value.distinct) {
+        for aggregate in aggregates
+            .filter(|it| is_flat(&it.column.ty) && !it.value.distinct && it.value.function.routine().is_none())
+        {
             aggregate.value.args.iter_mut().for_each(|value| renew_row(value, current));
         }
     });

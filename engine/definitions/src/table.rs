@@ -43,6 +43,16 @@ pub enum ColumnSource {
 }
 
 impl ColumnDef {
+    /// Whether its default is a copy of its domain's.
+    pub fn inherits_default(&self) -> bool {
+        self.domain.get().and(self.default.as_ref()).is_some_and(crate::column_domain::is_inherited)
+    }
+
+    /// Whether a domain may forbid a value, or a field of it.
+    pub fn has_domain_checks(&self) -> bool {
+        matches!(self.domain, ColumnDomain::Of { revision: Some(_), .. }) || self.ty.has_domains()
+    }
+
     /// A nullable column without a default.
     pub fn new(id: ColumnId, name: impl Into<String>, ty: PgType) -> ColumnDef {
         ColumnDef {

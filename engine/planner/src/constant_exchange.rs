@@ -212,7 +212,7 @@ impl Exchange<'_> {
 
     fn assigned(&mut self, value: &Expr, is_joined: bool) {
         match &value.kind {
-            ExprKind::Op { left, op, right } if matches!(op.as_str(), "+" | "-" | "*") && is_column(left) => {
+            ExprKind::Op { left, op, right, .. } if matches!(op.as_str(), "+" | "-" | "*") && is_column(left) => {
                 self.constant(right, Purpose::Computed(column_name(left).filter(|_| !is_joined).cloned()));
             }
             _ => self.constant(value, Purpose::Assigned),
@@ -222,7 +222,7 @@ impl Exchange<'_> {
     fn condition(&mut self, expr: &Expr) {
         match &expr.kind {
             ExprKind::BoolExpr { args, .. } => args.iter().for_each(|arg| self.condition(arg)),
-            ExprKind::Op { left, op, right } if matches!(op.as_str(), "=" | "<>" | "<" | "<=" | ">" | ">=") => {
+            ExprKind::Op { left, op, right, .. } if matches!(op.as_str(), "=" | "<>" | "<" | "<=" | ">" | ">=") => {
                 if is_column(left) {
                     self.constant(right, Purpose::Compared);
                 } else if is_column(right) {

@@ -2,7 +2,8 @@
 
 use crate::signatures::Volatility;
 use crate::{
-    Body, Column, ColumnRef, CteRef, Distinct, Expr, ExprKind, FromEntry, FromItem, Query, Rows, SetCall, Subquery,
+    Aggregate, Body, Column, ColumnRef, CteRef, Distinct, Expr, ExprKind, FromEntry, FromItem, Query, Rows, SetCall,
+    Subquery,
 };
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -10,7 +11,7 @@ use std::convert::Infallible;
 /// Writes each walk once, for shared and for mutable references.
 macro_rules! walks {
     (
-        $visit:ident, $parts:ident, $sources:ident, $calls:ident, $introduced:ident,
+        $visit:ident, $parts:ident, $sources:ident, $calls:ident, $aggregates:ident, $introduced:ident,
         $children:ident, $expressions:ident, $iter:ident $(, $mut:tt)?
     ) => {
         impl Expr {
@@ -66,6 +67,14 @@ macro_rules! walks {
                 all
             }
 
+            /// Its own calls of aggregates and of window functions.
+            pub fn $aggregates(&$($mut)? self) -> Vec<&$($mut)? Aggregate> {
+                let Body::Select(select) = &$($mut)? self.body else { return Vec::new() };
+                let grouped = select.grouping.$iter().flat_map(|grouping| grouping.aggregates.$iter());
+                let windows = select.windows.$iter().map(|window| &$($mut)? window.value.call);
+                grouped.map(|aggregate| &$($mut)? aggregate.value).chain(windows).collect()
+            }
+
             /// The columns of its own clauses, without those of presence. A column may come more than once.
             pub fn $introduced(&$($mut)? self) -> Vec<&$($mut)? Column> {
                 let mut all = self.columns.$iter().collect::<Vec<_>>();
@@ -104,12 +113,13 @@ macro_rules! walks {
     };
 }
 
-walks!(visit_queries, visit_parts, sources, set_calls, introduced, children, expressions, iter);
+walks!(visit_queries, visit_parts, sources, set_calls, aggregates, introduced, children, expressions, iter);
 walks!(
     visit_queries_mut,
     visit_parts_mut,
     sources_mut,
     set_calls_mut,
+    aggregates_mut,
     introduced_mut,
     children_mut,
     expressions_mut,

@@ -1,6 +1,6 @@
 //! Queries. The fields of a [`Select`] are in the order of evaluation, and each step may read the columns of earlier ones.
 
-use crate::{Builtin, Call, ColumnRef, CteSpelling, Expr, JoinSpelling, RelationName, RowLock, StoredRelation};
+use crate::{Call, ColumnRef, CteSpelling, Expr, Function, JoinSpelling, RelationName, RowLock, StoredRelation};
 use serde::{Deserialize, Serialize};
 use types::PgType;
 
@@ -134,7 +134,7 @@ pub struct Grouping {
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Aggregate {
-    pub function: Builtin,
+    pub function: Function,
     /// None for `count(*)`. For an ordered-set aggregate, the direct arguments.
     pub args: Vec<Expr>,
     pub distinct: bool,
@@ -274,5 +274,18 @@ impl Query {
     /// A query without WITH, ORDER BY and LIMIT.
     pub fn new(body: Body, columns: Vec<Column>) -> Query {
         Query { with: Vec::new(), body, columns, order_by: Vec::new(), offset: None, limit: None, with_ties: false }
+    }
+}
+
+impl SetCall {
+    /// Whether FROM shows the fields of its rows as columns. A row among the several results of a routine stays one column, and so
+    /// does one in a column definition list.
+    pub fn shows_fields(&self) -> bool {
+        let function = &self.call.function;
+        self.columns.iter().any(|column| column.ty.row_fields().is_some())
+            && match function.routine() {
+                Some(_) => self.columns.len() == 1,
+                None => function.result_columns() != [(None, &PgType::Record)],
+            }
     }
 }

@@ -31,6 +31,10 @@ CREATE FUNCTION checked() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.price
 CREATE TRIGGER checks BEFORE INSERT OR UPDATE ON devices FOR EACH ROW EXECUTE FUNCTION checked();
 CREATE PROCEDURE rename(device int, new text) LANGUAGE plpgsql AS $$ BEGIN UPDATE devices SET name = new WHERE id = device; END $$;
 CALL rename(1, 'A2');
+CREATE TYPE usage AS (state state, load percent); CREATE TYPE shift AS (start timestamptz, parts usage[]);
+CREATE TABLE shifts (s shift, peak usage DEFAULT ROW('on', 7), floor percent DEFAULT NULL);
+INSERT INTO shifts VALUES (ROW('2024-01-01 08:00+00', ARRAY['(on,1)'::usage]));
+CREATE VIEW loads AS SELECT (u.load + 1)::percent AS next, (peak).state FROM shifts, unnest((s).parts) u;
 CREATE MATERIALIZED VIEW highest AS SELECT device, max(v) AS v FROM \"Plant\".readings GROUP BY device;
 CREATE POLICY cheap ON devices FOR SELECT TO pg_monitor USING (price < current_setting('app.price')::numeric);
 CREATE POLICY known ON \"Plant\".readings AS RESTRICTIVE USING (device IN (SELECT id FROM devices)) WITH CHECK (v >= 0);
@@ -39,7 +43,8 @@ GRANT SELECT (id, name), UPDATE (ip) ON devices TO pg_monitor WITH GRANT OPTION;
 REVOKE ALL ON FUNCTION name_of(int) FROM PUBLIC; GRANT EXECUTE ON FUNCTION name_of(int) TO pg_monitor;
 ";
 
-pub const QUESTIONS: [&str; 12] = [
+pub const QUESTIONS: [&str; 13] = [
+    "SELECT *, pg_typeof(floor), pg_typeof(next) FROM shifts, loads",
     "SELECT tablename, policyname, permissive, roles, cmd, with_check IS NULL, rowsecurity FROM pg_policies JOIN pg_tables USING (tablename) ORDER BY 2",
     "SELECT attname, attacl FROM pg_attribute WHERE attrelid = 'devices'::regclass AND attacl IS NOT NULL ORDER BY attnum",
     "SELECT proacl FROM pg_proc WHERE proname = 'name_of'",
@@ -158,6 +163,28 @@ async fn parts_of_a_database_without_the_extension_are_dumped() {
     let counts = "SELECT count(*) FROM t; SELECT count(*) FROM timescaledb_information.hypertables";
     assert_eq!(connect(&cluster.config("after")).await.unwrap().lines(counts).await, ["1", "2"]);
     assert!(program(&cluster, "pg_dumpall", &[]).await.contains("ALTER DATABASE plain OWNER TO app"));
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: psql and pg_dump"]
+async fn several_jobs_restore_a_dump() {
+    let (cluster, folder) = (Cluster::start(Shape::Embedded).await, tempfile::tempdir().unwrap());
+    let file = folder.path().join("dump").display().to_string();
+    for database in ["original", "copy"] {
+        program(&cluster, "createdb", &[database]).await;
+    }
+    program(&cluster, "psql", &["-c", include_str!("entangled.sql"), "original"]).await;
+    program(&cluster, "pg_dump", &["-Fc", "-f", &file, "original"]).await;
+    program(&cluster, "pg_restore", &["--jobs", "6", "-d", "copy", &file]).await;
+    let mut dumps = Vec::new();
+    for database in ["original", "copy"] {
+        let dump = program(&cluster, "pg_dump", &[database]).await;
+        // The commands of psql have a random key.
+        dumps.push(dump.lines().filter(|line| !line.starts_with('\\')).map(str::to_owned).collect::<BTreeSet<_>>());
+    }
+    assert_eq!(dumps[0], dumps[1]);
+    let question = "SELECT *, 'on'::varchar::mode FROM a_count, a_product";
+    assert_eq!(program(&cluster, "psql", &["-Atc", question, "copy"]).await, "30|t|6|3|on\n");
 }
 
 /// Needs no program of PostgreSQL: these are the statements of `createdb` and of `pg_dump --create`.

@@ -36,7 +36,7 @@ SELECT set_integer_now_func('ticks', 'newest');
 INSERT INTO ticks SELECT n, n % 7 FROM generate_series(-250, 499) n UNION ALL VALUES (90000, 1);
 CREATE MATERIALIZED VIEW hundreds WITH (timescaledb.continuous) AS SELECT time_bucket(100, n) AS n, avg(price) FROM ticks GROUP BY 1;
 CREATE MATERIALIZED VIEW unnamed WITH (timescaledb.continuous) AS SELECT avg(price) FROM ticks GROUP BY time_bucket(100, n);
-CREATE AGGREGATE product(integer) (sfunc = int4mul, stype = integer);
+CREATE AGGREGATE product(integer) (sfunc = int4_accum, stype = internal, finalfunc = numeric_poly_sum);
 CREATE MATERIALIZED VIEW products WITH (timescaledb.continuous) AS SELECT time_bucket(5, n), product(price) FROM ticks GROUP BY 1;
 DELETE FROM ticks WHERE n < 130 OR n = 90000;
 INSERT INTO ticks VALUES (350, 9);

@@ -13,7 +13,6 @@ use definitions::{ColumnDef, ColumnDomain, TableDef};
 use proto::{CommitSeq, Result, TableId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use types::UserType;
 
 impl Extraction<'_> {
     pub(super) fn changes(mut self) -> Result<Vec<CatalogChange>> {
@@ -26,7 +25,14 @@ impl Extraction<'_> {
             } else if let Some(def) = backup.function(*oid) {
                 before.push(CatalogChange::CreateFunction(self.function(def)?));
             } else if let Some(def) = backup.domains.get(oid) {
-                after.push(CatalogChange::PutDomain(self.domain(def)?));
+                // Its expressions may name relations and later domains.
+                let domain = self.domain(def)?;
+                before.push(CatalogChange::PutDomain(DomainDef {
+                    default: None,
+                    checks: Vec::new(),
+                    ..domain.clone()
+                }));
+                after.push(CatalogChange::PutDomain(domain));
             }
         }
         let mut restored = self.relations()?;
@@ -62,8 +68,8 @@ impl Extraction<'_> {
             self.new.oids.insert(schema.oid, now.map_or_else(|| numbers.oid(), |now| now.oid));
         }
         for def in self.taken.iter().filter_map(|oid| backup.type_by_oid(*oid)) {
-            let (oid, array_oid) = (self.new.oid(def.ty.oid), self.new.oid(def.ty.array_oid));
-            self.new.types.insert(def.ty.oid, UserType { oid, array_oid, ..def.ty.clone() });
+            let ty = self.new.user_type(&def.ty);
+            self.new.types.insert(def.ty.oid, ty);
         }
         Ok(())
     }
@@ -159,7 +165,7 @@ impl Extraction<'_> {
         Ok(())
     }
 
-    /// A domain is not restored for the sake of a column, which has copies of its constraints.
+    /// A temporary domain is not restored.
     fn column(&self, column: &mut ColumnDef) {
         self.new.ty(&mut column.ty);
         let ColumnDomain::Of { domain, .. } = &mut column.domain else { return };
@@ -254,19 +260,27 @@ impl Extraction<'_> {
         let (new, database) = (&self.new, self.selection.new_database.clone());
         let mut domain = DomainDef { oid: new.oid(former.oid), database, ..former.clone() };
         new.ty(&mut domain.ty);
+        domain.base.iter_mut().for_each(|base| base.oid = new.oid(base.oid));
         domain.checks.iter_mut().for_each(|check| check.oid = new.oid(check.oid));
         domain.expressions_mut().try_for_each(|stored| new.stored(stored))?;
         Ok(domain)
     }
 
     fn function(&mut self, former: &FunctionDef) -> Result<FunctionDef> {
-        self.schemas.insert(former.schema.clone());
-        let grants = self.grants(Securable::Function(former.oid), &former.schema, &former.schema);
+        self.schemas.extend((!former.is_cast()).then(|| former.schema.clone()));
+        let grants = match former.is_callable() {
+            true => self.grants(Securable::Function(former.oid), &former.schema, &former.schema),
+            false => former.grants.clone(),
+        };
         let (new, database) = (&self.new, self.selection.new_database.clone());
         let row_of = former.row_of.map(|id| new.relation(id));
         let mut def = FunctionDef { oid: new.oid(former.oid), database, grants, row_of, ..former.clone() };
         def.columns.iter_mut().for_each(|(_, ty)| new.ty(ty));
         def.column_domains.iter_mut().flatten().for_each(|domain| domain.oid = new.oid(domain.oid));
+        if let Some(derived) = &mut def.derived {
+            derived.routines_mut().for_each(|oid| *oid = new.oid(*oid));
+            derived.states_mut().into_iter().for_each(|ty| new.ty(ty));
+        }
         for argument in &mut def.arguments {
             argument.domain.iter_mut().for_each(|domain| domain.oid = new.oid(domain.oid));
             new.ty(&mut argument.ty);

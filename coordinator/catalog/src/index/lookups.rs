@@ -62,7 +62,10 @@ impl CatalogState {
         let word = words(&function.name).next().filter(|_| function.name.len() < NAME_BYTES_MAX);
         let found = self.functions_with(word.map_or(Tag::Database(&function.database), Tag::Word));
         let name = function.name.to_lowercase();
-        found.filter(|other| other.database == function.database && other.body.to_lowercase().contains(&name)).collect()
+        found
+            .filter(|other| other.database == function.database && other.body.to_lowercase().contains(&name))
+            .chain(self.derived_from(function.oid))
+            .collect()
     }
 
     pub fn role_by_oid(&self, oid: u32) -> Option<&Arc<Role>> {

@@ -1,8 +1,9 @@
-//! Functions and procedures that users have made.
+//! The routines that users have made: functions and procedures, and the aggregates, operators and casts that are derived from them.
 
 use super::privileges::Grants;
 use proto::TableId;
 use serde::{Deserialize, Serialize};
+use tree::derived::Derived;
 use tree::{DomainRef, Stored};
 use types::PgType;
 
@@ -54,9 +55,50 @@ pub struct FunctionDef {
     pub body: String,
     #[serde(default = "Grants::of_new_function")]
     pub grants: Grants,
+    /// An operator has its symbol as its name. A cast takes its source and returns its target, and is at [`FunctionDef::CASTS`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub derived: Option<Derived>,
 }
 
 impl FunctionDef {
+    /// The schema and the name of all casts.
+    pub const CASTS: (&'static str, &'static str) = ("pg_catalog", "cast");
+
+    /// The system catalog that lists it. Each has its own names.
+    pub fn class(&self) -> &'static str {
+        match self.derived {
+            None | Some(Derived::Aggregate(_)) => "pg_proc",
+            Some(Derived::Operator { .. }) => "pg_operator",
+            Some(Derived::Cast { .. }) => "pg_cast",
+        }
+    }
+
+    /// Whether it is called by its name.
+    pub fn is_callable(&self) -> bool {
+        self.class() == "pg_proc"
+    }
+
+    pub fn is_cast(&self) -> bool {
+        matches!(self.derived, Some(Derived::Cast { .. }))
+    }
+
+    /// The functions that it is derived from, and the types of its states.
+    pub fn derived_from(&self) -> tree::Dependencies {
+        let mut all = tree::Dependencies::default();
+        all.routines.extend(self.derived.iter().flat_map(Derived::routines));
+        self.derived.iter().flat_map(Derived::states).for_each(|ty| all.note_type(&ty));
+        all
+    }
+
+    /// As PostgreSQL's messages about dependencies name it.
+    pub fn described(&self) -> String {
+        match self.derived {
+            Some(Derived::Cast { .. }) => format!("cast from {} to {}", self.arguments[0].ty, self.result()),
+            Some(Derived::Operator { .. }) => format!("operator {}", self.signature()),
+            _ => format!("function {}", self.signature()),
+        }
+    }
+
     /// Whether a value that it returns is a row of its columns.
     pub fn returns_row(&self) -> bool {
         self.row_of.is_some() || self.columns.len() > 1 || self.has_columns_of_call
@@ -108,7 +150,13 @@ impl FunctionDef {
     }
 
     pub fn kind(&self) -> &'static str {
-        if self.is_procedure { "procedure" } else { "function" }
+        match self.derived {
+            Some(Derived::Aggregate(_)) => "aggregate",
+            Some(Derived::Operator { .. }) => "operator",
+            Some(Derived::Cast { .. }) => "cast",
+            None if self.is_procedure => "procedure",
+            None => "function",
+        }
     }
 
     /// How many arguments a call may have.

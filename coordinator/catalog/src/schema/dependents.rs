@@ -15,7 +15,7 @@ pub enum Object {
     Relation(TableId),
     Column(TableId, ColumnId),
     PrimaryKey(TableId),
-    /// An enum.
+    /// A type or a domain.
     Type(u32),
     Routine(u32),
 }
@@ -81,7 +81,13 @@ impl CatalogState {
         let tables = self.tables_using(object).filter(|table| object != Object::Relation(table.id));
         let parts = tables.flat_map(|table| object.dependents_in(table));
         let domains = self.domains_with(object.tag()).filter_map(|domain| of_domain(domain, object));
-        parts.chain(domains).chain(self.functions_of_rows(object)).collect()
+        let derived = self.functions_with(object.tag()).filter(|def| object.is_among(&def.derived_from()));
+        parts
+            .chain(domains)
+            .chain(self.functions_of_rows(object))
+            .chain(self.typed_parts(object))
+            .chain(derived.map(|def| of_function(def)))
+            .collect()
     }
 
     /// The functions that take or return rows of a relation. None of them keeps a temporary one beyond its session.
@@ -107,11 +113,14 @@ impl CatalogState {
                 || def.domains().flatten().any(|domain| domain.oid == oid)
                 || (def.row_of.is_none() && def.columns.iter().any(|(_, ty)| is_it(ty)))
         });
-        let domains = self.domains_with(Tag::Uses(oid)).filter(|domain| is_it(&domain.ty)).map(|domain| Dependent {
-            described: format!("type {}", domain.name),
-            is_automatic: false,
-            removal: CatalogChange::DropDomain(domain.oid),
-        });
+        let domains = self
+            .domains_with(Tag::Uses(oid))
+            .filter(|domain| is_it(&domain.ty) || domain.base.is_some_and(|base| base.oid == oid))
+            .map(|domain| Dependent {
+                described: format!("type {}", domain.name),
+                is_automatic: false,
+                removal: CatalogChange::DropDomain(domain.oid),
+            });
         functions.map(|def| of_function(def)).chain(domains).collect()
     }
 
@@ -142,7 +151,7 @@ impl CatalogState {
 }
 
 fn of_function(def: &FunctionDef) -> Dependent {
-    let described = format!("{} {}", def.kind(), def.signature());
+    let described = if def.is_procedure { format!("procedure {}", def.signature()) } else { def.described() };
     Dependent { described, is_automatic: false, removal: CatalogChange::DropFunction(def.oid) }
 }
 

@@ -46,7 +46,7 @@ impl CatalogState {
                 argument.ty = PgType::Composite(fields);
             }
         }
-        for own in named.types.into_iter().filter_map(|oid| self.type_by_oid(oid)) {
+        for own in named.types.into_iter().filter_map(|oid| self.any_type(oid)) {
             current.arguments.iter_mut().for_each(|argument| replace_type(&mut argument.ty, &own.ty));
             current.columns.iter_mut().for_each(|(_, ty)| replace_type(ty, &own.ty));
         }
@@ -59,17 +59,41 @@ impl CatalogState {
         schema: &'a str,
         name: &'a str,
     ) -> impl Iterator<Item = &'a Arc<FunctionDef>> {
-        self.functions_with(Tag::Place(database, schema, name))
+        self.routines_of_class("pg_proc", database, schema, name)
+    }
+
+    /// Those of this name whose [`FunctionDef::class`] is `class`.
+    pub fn routines_of_class<'a>(
+        &'a self,
+        class: &'static str,
+        database: &str,
+        schema: &str,
+        name: &str,
+    ) -> impl Iterator<Item = &'a Arc<FunctionDef>> + use<'a> {
+        self.functions_with(Tag::Place(database, schema, name)).filter(move |def| def.class() == class)
+    }
+
+    /// The aggregates, operators and casts that are derived from a function.
+    pub fn derived_from(&self, oid: u32) -> impl Iterator<Item = &Arc<FunctionDef>> {
+        self.functions_with(Tag::Uses(oid)).filter(move |def| def.derived_from().routines.contains(&oid))
     }
 
     pub(crate) fn create_function(&mut self, def: &FunctionDef) -> Result<()> {
         self.role(&def.owner)?;
-        if !self.database(&def.database)?.schemas.contains_key(&def.schema) {
+        if !self.database(&def.database)?.schemas.contains_key(&def.schema) && !def.is_cast() {
             return Err(errors::no_schema(&def.schema));
         }
         let types = || def.arguments.iter().map(|argument| &argument.ty);
-        let is_same = |other: &Arc<FunctionDef>| other.oid != def.oid && other.has_types(types());
-        if self.functions_named(&def.database, &def.schema, &def.name).any(is_same) {
+        let is_same = |other: &Arc<FunctionDef>| {
+            other.oid != def.oid
+                && other.has_types(types())
+                && (!def.is_cast() || other.result().same_as(&def.result()))
+        };
+        if self.routines_of_class(def.class(), &def.database, &def.schema, &def.name).any(is_same) {
+            if !def.is_callable() {
+                let code = if def.is_cast() { SqlState::DUPLICATE_OBJECT } else { SqlState::new("42723") };
+                return Err(proto::Error::new(code, format!("{} already exists", def.described())));
+            }
             let text = format!("function \"{}\" already exists with same argument types", def.name);
             return Err(proto::Error::new(SqlState::new("42723"), text));
         }
@@ -85,7 +109,7 @@ impl CatalogState {
 
     pub(crate) fn drop_function(&mut self, oid: u32) -> Result<()> {
         if let Some(def) = self.functions.get(&oid) {
-            self.check_unused(Object::Routine(oid), &format!("function {}", def.signature()), Vec::new())?;
+            self.check_unused(Object::Routine(oid), &def.described(), Vec::new())?;
         }
         let gone = self.functions.remove(&oid);
         gone.map(drop).ok_or_else(|| errors::changed_meanwhile("the function"))

@@ -252,7 +252,7 @@ async fn securables(session: &mut dyn Context, objects: &PrivTarget) -> Result<V
                     found.extend(meant.map(|one| Securable::Relation(one.id())));
                 } else {
                     let meant = catalog.functions_with(Tag::Schema(session.database(), name));
-                    let meant = meant.filter(|own| is_of(kind, own.is_procedure));
+                    let meant = meant.filter(|own| own.is_callable() && is_of(kind, own.is_procedure));
                     found.extend(meant.map(|own| Securable::Function(own.oid)));
                 }
             }

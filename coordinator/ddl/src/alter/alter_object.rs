@@ -13,11 +13,15 @@ use syntax::ast::{AlterObjectStmt, ObjectChange, ObjectType};
 
 pub async fn alter(session: &mut dyn Context, alter: &AlterObjectStmt) -> Result<String> {
     let (name, if_exists, wanted) = (&alter.object.name.schema_and_name(), alter.if_exists, &alter.change);
-    let kind = if alter.kind.is_routine() { ObjectType::Function } else { alter.kind };
+    let kind = if matches!(alter.kind, ObjectType::Procedure | ObjectType::Routine) {
+        ObjectType::Function
+    } else {
+        alter.kind
+    };
     let tag = format!("ALTER {kind}");
     session.check_writable(&tag)?;
     match (kind, wanted) {
-        (ObjectType::Function, _) => function::alter(session, &alter.object, Some(wanted), &[]).await?,
+        _ if kind.is_routine() => function::alter(session, kind, &alter.object, Some(wanted), &[]).await?,
         (ObjectType::Database, ObjectChange::SetOwner(owner)) => database::set_owner(session, &name.1, owner).await?,
         (ObjectType::Schema, _) => database::alter_schema(session, alter).await?,
         (ObjectType::Type, _) => user_type::move_to(session, name, wanted).await?,

@@ -114,7 +114,10 @@ async fn alter_other(session: &mut dyn Context, name: &Name, command: &AlterTabl
 /// Gives a relation of any kind another name, schema or owner.
 pub async fn change_object(session: &mut dyn Context, relation: TableId, wanted: &ObjectChange) -> Result<()> {
     let change = match wanted {
-        ObjectChange::Rename(name) => CatalogChange::RenameRelation { relation, name: checked_name(name.folded())? },
+        ObjectChange::Rename(name) => {
+            crate::constraint::index::store_defaults(session, relation).await?;
+            CatalogChange::RenameRelation { relation, name: checked_name(name.folded())? }
+        }
         ObjectChange::SetSchema(schema) => CatalogChange::SetSchema { relation, schema: schema.folded() },
         ObjectChange::SetOwner(owner) => CatalogChange::SetOwner { relation, owner: role_name(session, owner) },
     };

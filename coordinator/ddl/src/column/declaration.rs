@@ -25,19 +25,22 @@ pub fn column(session: &dyn Context, catalog: &CatalogState, ast: &ast::ColumnDe
     let name = checked_name(ast.name.folded())?;
     let ty = ty.map_or_else(|| base_type(session, catalog, &ast.type_name), Ok);
     let mut column = ColumnDef::new(id, &name, ty.map_err(|error| ast.type_name.name.location().mark(error))?);
-    column.default = domain.and_then(|domain| domain.default.clone());
+    column.domain = column_domain::recorded(catalog, declared_domain(session, catalog, &ast.type_name), true);
+    column.default = domain.and_then(|domain| column_domain::copied_default(domain, column.domain));
     for constraint in &ast.constraints {
         match &constraint.kind {
             ConstrType::Null => column.nullable = true,
             ConstrType::NotNull => column.nullable = false,
             ConstrType::Default(_) | ConstrType::Generated(_) | ConstrType::Identity { .. } => column.default = None,
             // `keys`, `checks` and `foreign_keys` read these.
-            ConstrType::Key { .. } | ConstrType::Check(_) | ConstrType::Foreign(_) | ConstrType::Exclusion(_) => {}
+            ConstrType::Key { .. }
+            | ConstrType::KeyUsingIndex { .. }
+            | ConstrType::Check(_)
+            | ConstrType::Foreign(_)
+            | ConstrType::Exclusion(_) => {}
         }
     }
-    column.domain =
-        column_domain::recorded(catalog, declared_domain(session, catalog, &ast.type_name), !column.nullable);
-    column.nullable &= domain.is_none_or(|domain| domain.nullable);
+    column.nullable &= catalog.names_domains() || domain.is_none_or(|domain| domain.nullable);
     Ok(column)
 }
 
@@ -53,7 +56,7 @@ pub async fn bind_values(session: &mut dyn Context, table: &mut TableDef, writte
             let ColumnDef { name, ty, .. } = &table.columns[place];
             match &constraint.kind {
                 ConstrType::Default(value) => {
-                    table.columns[place].default = bind_default(session, of_table(table), name, ty, value).await?;
+                    table.columns[place].default = own_default(session, table, &table.columns[place], value).await?;
                 }
                 ConstrType::Generated(value) => {
                     let value =
@@ -66,6 +69,19 @@ pub async fn bind_values(session: &mut dyn Context, table: &mut TableDef, writte
     }
     let mut declared = written.iter().filter_map(|ast| table.column(&ast.name.folded()));
     declared.try_for_each(|column| check_generated(table, column))
+}
+
+/// As [`bind_default`], but a column of a domain keeps `DEFAULT NULL`, which overrides the domain's default.
+pub async fn own_default(
+    session: &mut dyn Context,
+    table: &TableDef,
+    column: &ColumnDef,
+    written: &Expr,
+) -> Result<Option<Stored>> {
+    match bind_default(session, of_table(table), &column.name, &column.ty, written).await? {
+        None if column.domain.get().is_some() => Stored::new(tree::Expr::null(column.ty.clone()), &[]).map(Some),
+        default => Ok(default),
+    }
 }
 
 /// `None` for `DEFAULT NULL`, which is what a column without a default has.

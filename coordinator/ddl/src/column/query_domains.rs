@@ -1,18 +1,18 @@
-//! The domains of a query's columns, for the table or view that is made from it. A typed tree has only base types, so each column
+//! The domains of a query's columns, for `pg_typeof` and for new tables and views. A typed tree has only base types, so each column
 //! is followed back to stored columns, casts and functions. As in PostgreSQL, a choice among values keeps a domain that all have.
 
 use super::column_domain;
 use crate::Context;
 use crate::definition::binding;
-use crate::type_names::declared_domain;
+use binder::DomainTrace;
 use catalog::{CatalogState, Relation};
 use definitions::ColumnDomain;
 use proto::{ColumnId, Result};
 use std::collections::{HashMap, HashSet};
 use syntax::ast;
 use tree::{
-    Body, Column, ColumnRef, DomainRef, Expr, ExprKind, FromEntry, Function, Query, RelationName, Rows, StoredRelation,
-    SubqueryKind,
+    Body, Column, ColumnRef, CteRef, DomainRef, Expr, ExprKind, FromEntry, Function, Query, RelationName, Rows,
+    StoredRelation, SubqueryKind,
 };
 
 /// Views over views that have no record of their domains.
@@ -29,18 +29,24 @@ pub async fn of_query(session: &mut dyn Context, query: &ast::SelectStmt) -> Res
     if catalog.domains(session.database()).next().is_none() {
         return Ok(Vec::new());
     }
-    let (query, casts) = binding(session, |environment| binder::bind_with_casts(query, environment)).await?;
-    let casts = casts.iter().map(|(id, ty)| (*id, Origin::Known(declared_domain(session, &catalog, ty)))).collect();
-    Ok(Trace { session, catalog: &catalog, depth: 0, origins: casts }.domains(&query))
+    let query = binding(session, |environment| binder::bind_query(query, &[], environment)).await?.query;
+    let path = session.caller().usable_path(&catalog);
+    Ok(Trace::new(&catalog, session.database(), &path).domains(&query))
 }
 
 /// One for each column of a table or a view.
-pub fn of_relation(
-    session: &dyn Context,
-    catalog: &CatalogState,
-    relation: Relation<'_>,
-) -> Vec<(ColumnId, Option<DomainRef>)> {
-    Trace { session, catalog, depth: 0, origins: HashMap::new() }.relation(relation)
+pub fn of_relation(catalog: &CatalogState, relation: Relation<'_>) -> Vec<(ColumnId, Option<DomainRef>)> {
+    Trace::new(catalog, relation.place().0, &[]).relation(relation)
+}
+
+/// As [`binder::Catalog::domain_trace`].
+pub fn trace<'a>(
+    catalog: &'a CatalogState,
+    database: &'a str,
+    path: &'a [String],
+) -> Option<Box<dyn DomainTrace + 'a>> {
+    catalog.domains(database).next()?;
+    Some(Box::new(Trace::new(catalog, database, path)))
 }
 
 /// What decides the domain of a value.
@@ -52,34 +58,35 @@ enum Origin {
 }
 
 struct Trace<'a> {
-    session: &'a dyn Context,
     catalog: &'a CatalogState,
+    database: &'a str,
+    path: &'a [String],
     depth: usize,
     origins: HashMap<ColumnRef, Origin>,
+    ctes: HashMap<CteRef, Vec<Origin>>,
 }
 
-impl Trace<'_> {
-    fn domains(mut self, query: &Query) -> Domains {
-        let mut ctes = HashMap::new();
+impl DomainTrace for Trace<'_> {
+    fn note_query(&mut self, query: &Query) {
         query.visit_queries(&mut |query| {
-            ctes.extend(query.with.iter().map(|cte| (cte.id, read(&cte.query.columns))));
-            for source in query.sources() {
-                let own = match &source.rows {
-                    Rows::Cte(id) => ctes.get(id).cloned(),
-                    _ => self.source(source),
-                };
-                self.origins.extend(source.columns.iter().map(|column| column.id).zip(own.unwrap_or_default()));
-            }
-            for (id, origin) in self.computed(query) {
-                self.origins.entry(id).or_insert(origin);
-            }
+            self.ctes.extend(query.with.iter().map(|cte| (cte.id, read(&cte.query.columns))));
+            query.sources().into_iter().for_each(|source| self.note_source(source, &[]));
+            let computed = self.computed(query);
+            self.origins.extend(computed);
         });
-        query.columns.iter().map(|column| self.domain(column)).collect()
     }
 
-    /// Arrays are made and taken apart on the way, so the column's type tells the dimensions.
-    fn domain(&self, column: &Column) -> Option<DomainRef> {
-        let (mut open, mut seen, mut found) = (vec![self.origins.get(&column.id)?], HashSet::new(), HashSet::new());
+    fn note_source(&mut self, source: &FromEntry, columns: &[Column]) {
+        if source.columns.first().is_some_and(|first| !self.origins.contains_key(&first.id)) {
+            let own = self.source(source).unwrap_or_else(|| read(columns));
+            self.origins.extend(source.columns.iter().map(|column| column.id).zip(own));
+        }
+    }
+
+    /// Arrays are made and taken apart on the way, so the value's type tells the dimensions.
+    fn domain(&self, value: &Expr) -> Option<DomainRef> {
+        let origin = self.value(value);
+        let (mut open, mut seen, mut found) = (vec![&origin], HashSet::new(), HashSet::new());
         while let Some(origin) = open.pop() {
             match origin {
                 Origin::Known(domain) => _ = found.insert(domain.as_ref()?.oid),
@@ -89,8 +96,19 @@ impl Trace<'_> {
             }
         }
         let def = self.catalog.domain(*found.iter().next().filter(|_| found.len() == 1)?)?;
-        let domain = DomainRef { oid: def.oid, dimensions: column.ty.innermost().1.checked_sub(def.ty.innermost().1)? };
-        domain.over(&def.ty).same_as(&column.ty).then_some(domain)
+        let domain = DomainRef { oid: def.oid, dimensions: value.ty.innermost().1.checked_sub(def.ty.innermost().1)? };
+        domain.over(&def.ty).same_as(&value.ty).then_some(domain)
+    }
+}
+
+impl<'a> Trace<'a> {
+    fn new(catalog: &'a CatalogState, database: &'a str, path: &'a [String]) -> Trace<'a> {
+        Trace { catalog, database, path, depth: 0, origins: HashMap::new(), ctes: HashMap::new() }
+    }
+
+    fn domains(mut self, query: &Query) -> Domains {
+        self.note_query(query);
+        query.columns.iter().map(|column| self.domain(&column.read())).collect()
     }
 
     fn relation(&self, relation: Relation<'_>) -> Vec<(ColumnId, Option<DomainRef>)> {
@@ -103,7 +121,7 @@ impl Trace<'_> {
             Relation::Sequence(_) => return Vec::new(),
         };
         let is_traced = self.depth < DEPTH_MAX && columns.iter().any(|column| column.domain.is_unrecorded());
-        let inner = Trace { depth: self.depth + 1, origins: HashMap::new(), ..*self };
+        let inner = Trace { depth: self.depth + 1, ..Trace::new(self.catalog, self.database, self.path) };
         let traced = query.bound().ok().filter(|_| is_traced).map(|it| inner.domains(&it.query)).unwrap_or_default();
         let domains = columns.iter().enumerate().map(|(at, column)| match column.domain {
             ColumnDomain::Of { domain, .. } => (column.id, Some(domain)),
@@ -127,13 +145,17 @@ impl Trace<'_> {
                 let columns = calls.iter().flat_map(|set| (0..set.columns.len()).map(move |at| (&set.call, at)));
                 columns.map(|(call, at)| self.call(&call.function, &call.args, at)).collect()
             }
-            Rows::Stored { .. } | Rows::Cte(_) => return None,
+            Rows::Cte(id) => self.ctes.get(id)?.clone(),
+            Rows::Stored { .. } => return None,
         })
     }
 
     fn find(&self, name: &RelationName) -> Option<Relation<'_>> {
         match name {
-            RelationName::Written { schema, name } => self.session.find(self.catalog, &(schema.clone(), name.clone())),
+            RelationName::Written { schema, name } => {
+                catalog::search_path::find(self.catalog, self.database, self.path, schema.as_deref(), name)
+            }
+            RelationName::Id { id, .. } | RelationName::Target(id) => self.catalog.relation_by_id(*id),
             RelationName::WithCtid(table) | RelationName::Locked(table) | RelationName::AsOf { table, .. } => {
                 self.find(table)
             }
@@ -160,7 +182,7 @@ impl Trace<'_> {
         let aggregates =
             select.grouping.iter().flat_map(|grouping| &grouping.aggregates).map(|it| (&it.column, &it.value));
         for (column, call) in aggregates.chain(select.windows.iter().map(|it| (&it.column, &it.value.call))) {
-            all.push((column.id, self.call(&Function::Builtin(call.function), &call.args, 0)));
+            all.push((column.id, self.call(&call.function, &call.args, 0)));
         }
         for set in select.sets.iter().flatten() {
             let columns = set.columns.iter().enumerate();
@@ -172,7 +194,9 @@ impl Trace<'_> {
     fn value(&self, expr: &Expr) -> Origin {
         match &expr.kind {
             ExprKind::Column(id) => Origin::Column(*id),
-            ExprKind::Call(call) => match column_domain::of_cast(self.catalog, self.session.database(), expr) {
+            ExprKind::Checked(_, domain) => Origin::Known(*domain),
+            ExprKind::Field(row, at) => Origin::Known(row.ty.as_user_type().and_then(|own| own.domain_of(*at))),
+            ExprKind::Call(call) => match column_domain::of_cast(self.catalog, self.database, expr) {
                 None => self.call(&call.function, &call.args, 0),
                 domain => Origin::Known(domain),
             },

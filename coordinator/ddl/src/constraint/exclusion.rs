@@ -1,5 +1,5 @@
 //! `EXCLUDE` constraints in CREATE TABLE and ALTER TABLE. Each is stored as an index with an operator for each item, and the session
-//! enforces it.
+//! enforces it. So is a deferrable unique key, with `=` for each column.
 
 use super::computed_key::checked_type;
 use super::index::item;
@@ -12,7 +12,7 @@ use crate::names::{checked_name, name_with};
 use binder::Definition;
 use catalog::CatalogChange;
 use cluster::locks::Mode;
-use definitions::{Constraint, ExclusionOperator, IndexDef, IndexItem, TableDef};
+use definitions::{Constraint, Deferral, ExclusionOperator, IndexDef, IndexItem, KeyDef, KeyKind, TableDef};
 use proto::{Error, Result, SqlState, TableId};
 use syntax::ast::{self, Exclusion, ExprKind, Ident};
 use tree::Stored;
@@ -30,7 +30,8 @@ pub async fn add(
     written: &Exclusion,
 ) -> Result<()> {
     let method = written.method.as_ref().map_or_else(|| "btree".to_owned(), Ident::folded);
-    check_clauses(written, &method, constraint.attributes.may_be_deferred())?;
+    check_clauses(written, &method)?;
+    let deferral = deferral(session, constraint, None).await?;
     let before = current(session, table).await?;
     session.exclude_writers(&before, Mode::ShareRowExclusive).await?;
     let table = current(session, table).await?;
@@ -61,9 +62,49 @@ pub async fn add(
     if table.checks.iter().any(|check| check.name == name) || table.foreign_keys.iter().any(|key| key.name == name) {
         return Err(constraint_exists(&name, &table.name));
     }
-    let index = IndexDef { method, condition, exclusion, ..IndexDef::new(session.new_oid(), name, items) };
+    let index = IndexDef { method, condition, exclusion, deferral, ..IndexDef::new(session.new_oid(), name, items) };
     validate(session, &table, &index).await?;
     session.change(CatalogChange::AddIndex { table: table.id, index }).await
+}
+
+/// Adds a deferrable key.
+pub async fn add_key(
+    session: &mut dyn Context,
+    table: &TableDef,
+    key: KeyDef,
+    constraint: &ast::Constraint,
+) -> Result<()> {
+    if table.is_partitioned() {
+        return Err(
+            Error::unsupported("a DEFERRABLE key of a partitioned table").hint("Add the key to each partition.")
+        );
+    }
+    if table.constraint(&key.name).is_some_and(|other| !other.has_index()) {
+        return Err(constraint_exists(&key.name, &table.name));
+    }
+    let deferral = deferral(session, constraint, Some(key.kind)).await?;
+    session.exclude_writers(table, Mode::ShareRowExclusive).await?;
+    let table = current(session, table.id).await?;
+    keys::require_values(session, &table, &key).await?;
+    let items =
+        key.columns.iter().map(|id| IndexItem::Column { column: *id, descending: false, nulls_first: false }).collect();
+    let exclusion = vec![ExclusionOperator::Equals; key.columns.len()];
+    let index = IndexDef { exclusion, deferral, ..IndexDef::new(key.oid, key.name, items) };
+    let table = current(session, table.id).await?;
+    validate(session, &table, &index).await?;
+    session.change(CatalogChange::AddIndex { table: table.id, index }).await
+}
+
+async fn deferral(
+    session: &mut dyn Context,
+    constraint: &ast::Constraint,
+    key: Option<KeyKind>,
+) -> Result<Option<Deferral>> {
+    if !constraint.attributes.may_be_deferred() {
+        return Ok(None);
+    }
+    session.catalog().await.check_version(keys::KEYS_VERSION, "a DEFERRABLE key or exclusion constraint")?;
+    Ok(Some(Deferral { is_deferred: constraint.attributes.initially_deferred, key }))
 }
 
 /// Checks the types of a constraint, and the rows of its table, whose writers are locked out.
@@ -93,10 +134,8 @@ pub async fn validate(session: &mut dyn Context, table: &TableDef, index: &Index
     session.validate(table, Constraint::Exclusion(index)).await
 }
 
-fn check_clauses(written: &Exclusion, method: &str, is_deferrable: bool) -> Result<()> {
+fn check_clauses(written: &Exclusion, method: &str) -> Result<()> {
     match method {
-        _ if is_deferrable => Err(Error::unsupported("a DEFERRABLE exclusion constraint")
-            .hint("Leave DEFERRABLE out, and change the rows in one statement. The constraint is checked at its end.")),
         _ if !written.include.is_empty() => Err(Error::unsupported("INCLUDE in an exclusion constraint")
             .hint("Leave INCLUDE out. No index is built, so it would not speed up queries.")),
         _ if written.elements.len() > keys::COLUMNS_MAX => Err(keys::too_many_columns()),

@@ -108,6 +108,10 @@ pub async fn resolved(
     let pairs =
         columns.iter().zip(&referred).map(|(own, other)| (table.column_by_id(*own), referenced.column_by_id(*other)));
     let pairs = pairs.filter_map(|(own, other)| Some((own?.clone(), other?.clone()))).collect::<Vec<_>>();
+    if let Some((_, other)) = pairs.iter().find(|(_, other)| other.ty.has_key_text()) {
+        return Err(Error::unsupported(format!("a foreign key over type {}", other.ty))
+            .hint("Refer to a key of numbers or texts."));
+    }
     let taken = |name: &str| {
         table.foreign_keys.iter().any(|key| key.name == name)
             || table.key(name).is_some()

@@ -1,7 +1,7 @@
 //! CREATE, ALTER and DROP of functions and procedures.
 
 use super::function_signature::{Parameters, Returned, invalid, parameters, result_types, returned, type_of};
-use super::routines;
+use super::{derived, routines};
 use crate::errors::{no_privilege, wrong_object};
 use crate::lookup::{checked_owner, skip_or};
 use crate::names::checked_name;
@@ -56,7 +56,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunctionStmt) -> R
     };
     // Nothing follows the table of such a column when that is changed.
     if !is_temporary && columns.iter().any(|(_, ty)| matches!(ty, PgType::Composite(_))) {
-        return Err(Error::unsupported("rows of tables as OUT arguments but in pg_temp")
+        return Err(Error::unsupported("the row of a table as an INOUT argument, or as a result of a procedure")
             .hint("Return the row as the function's result, or declare an OUT argument for each column."));
     }
     let body = create.body.clone().ok_or_else(|| invalid("no function body specified".to_owned()))?;
@@ -81,7 +81,10 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunctionStmt) -> R
         owner,
         arguments,
         columns,
-        column_domains: result_types(create).into_iter().map(|ty| constraining(session, &catalog, ty)).collect(),
+        column_domains: result_types(create)
+            .into_iter()
+            .map(|ty| crate::type_names::routine_domain(session, &catalog, ty))
+            .collect(),
         returns_set,
         names_columns,
         has_out,
@@ -96,6 +99,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunctionStmt) -> R
         is_definer: false,
         settings: Vec::new(),
         body,
+        derived: None,
     };
     set_options(session, &mut def, &create.options).await?;
     check_determined(&def)?;
@@ -107,7 +111,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunctionStmt) -> R
 }
 
 /// A polymorphic result needs an argument of its family.
-fn check_determined(def: &FunctionDef) -> Result<()> {
+pub(super) fn check_determined(def: &FunctionDef) -> Result<()> {
     use Polymorphic::{Compatible, CompatibleArray, CompatibleNonArray};
     let family = |ty: &PgType| {
         ty.is_polymorphic()
@@ -127,11 +131,11 @@ fn check_determined(def: &FunctionDef) -> Result<()> {
 }
 
 /// Stored definitions and prepared calls rely on what the function has declared so far.
-fn check_replaceable(catalog: &CatalogState, old: &FunctionDef, new: &FunctionDef) -> Result<()> {
+pub(super) fn check_replaceable(catalog: &CatalogState, old: &FunctionDef, new: &FunctionDef) -> Result<()> {
     let refuse = |text: &str| {
         Err(invalid(text.to_owned()).hint(format!("Use DROP {} {} first.", old.kind().to_uppercase(), old.signature())))
     };
-    if old.is_procedure != new.is_procedure {
+    if old.kind() != new.kind() {
         return Err(wrong_object("cannot change routine kind"));
     }
     let has_names = |def: &FunctionDef| def.columns.len() > 1 || def.names_columns;
@@ -142,7 +146,13 @@ fn check_replaceable(catalog: &CatalogState, old: &FunctionDef, new: &FunctionDe
     if shape(old) != shape(new) || !old.columns.iter().zip(&new.columns).all(is_same) {
         return refuse("cannot change return type of existing function");
     }
-    if !old.domains().eq(new.domains()) {
+    // An earlier release has recorded only the domains that have constraints.
+    let is_constrained = |domain: tree::DomainRef| catalog.domain(domain.oid).is_some_and(|def| def.is_constrained());
+    if old
+        .domains()
+        .zip(new.domains())
+        .any(|(old, new)| old != new && (old.is_some() || new.is_some_and(is_constrained)))
+    {
         return refuse("cannot change the domains that an existing function takes or returns");
     }
     check_not_aggregated(catalog, old, new)
@@ -151,7 +161,8 @@ fn check_replaceable(catalog: &CatalogState, old: &FunctionDef, new: &FunctionDe
 /// The stored rows of a continuous aggregate answer queries, so they must not be of another function than those call.
 fn check_not_aggregated(catalog: &CatalogState, def: &FunctionDef, new: &FunctionDef) -> Result<()> {
     let behavior = |own: &FunctionDef| (own.strict, own.volatility, own.is_definer);
-    if (behavior(def), &def.body, &def.settings) == (behavior(new), &new.body, &new.settings)
+    if (behavior(def), &def.body, &def.settings, &def.derived)
+        == (behavior(new), &new.body, &new.settings, &new.derived)
         || catalog.aggregates().is_empty()
     {
         return Ok(());
@@ -237,29 +248,54 @@ fn language(create: &CreateFunctionStmt) -> Result<String> {
 
 pub async fn alter(
     session: &mut dyn Context,
+    kind: ObjectType,
     routine: &ObjectWithArgs,
     change: Option<&ObjectChange>,
     options: &[FunctionOption],
 ) -> Result<()> {
     session.check_writable("ALTER FUNCTION")?;
     let catalog = session.catalog().await;
-    let def = found(session, &catalog, routine)?.ok_or_else(|| missing(routine))?;
-    session.check_owner_of("function", &def.name, &def.owner).await?;
+    let def = found_as(session, &catalog, kind, routine)?.ok_or_else(|| missing_as(kind, routine))?;
+    check_owner(session, &def).await?;
     let (old, mut def) = (Arc::clone(&def), FunctionDef::clone(&def));
     match change {
         Some(ObjectChange::Rename(name)) => def.name = checked_name(name.folded())?,
         Some(ObjectChange::SetOwner(owner)) => def.owner = checked_owner(session, owner).await?,
         Some(ObjectChange::SetSchema(schema)) => def.schema = session.target_schema(Some(&schema.folded())).await?,
+        None if def.derived.is_some() => return Err(is_aggregate(&def)),
         None => set_options(session, &mut def, options).await?,
     }
     check_not_aggregated(&catalog, &old, &def)?;
     session.change(CatalogChange::AlterFunction(def)).await
 }
 
+fn is_aggregate(def: &FunctionDef) -> Error {
+    wrong_object(format!("\"{}\" is an aggregate function", def.name))
+}
+
+pub async fn check_owner(session: &mut dyn Context, def: &FunctionDef) -> Result<()> {
+    match def.is_cast() {
+        true => derived::check_cast_owner(session, def).await,
+        false => {
+            session.check_owner_of(if def.is_callable() { "function" } else { "operator" }, &def.name, &def.owner).await
+        }
+    }
+}
+
 pub fn missing(wanted: &ObjectWithArgs) -> Error {
+    missing_as(ObjectType::Function, wanted)
+}
+
+pub fn missing_as(kind: ObjectType, wanted: &ObjectWithArgs) -> Error {
     let types = wanted.args.iter().flatten().map(|arg| arg.type_name.to_string()).collect::<Vec<_>>();
     let list = if wanted.args.is_some() { format!("({})", types.join(", ")) } else { String::new() };
-    Error::new(SqlState::UNDEFINED_FUNCTION, format!("function {}{list} does not exist", wanted.name))
+    let (code, what) = match kind {
+        ObjectType::Cast => (SqlState::UNDEFINED_OBJECT, format!("cast from type {}", types.join(" to type "))),
+        ObjectType::Operator => (SqlState::UNDEFINED_FUNCTION, format!("operator {}{list}", wanted.name.last().value)),
+        ObjectType::Aggregate => (SqlState::UNDEFINED_FUNCTION, format!("aggregate {}{list}", wanted.name)),
+        _ => (SqlState::UNDEFINED_FUNCTION, format!("function {}{list}", wanted.name)),
+    };
+    Error::new(code, format!("{what} does not exist"))
 }
 
 /// Drops one of the statement's routines.
@@ -269,10 +305,17 @@ pub async fn drop(session: &mut dyn Context, wanted: &ObjectWithArgs, statement:
     let catalog = session.catalog().await;
     let is_meant =
         |def: &Arc<FunctionDef>| kind == ObjectType::Routine || def.is_procedure == (kind == ObjectType::Procedure);
-    let Some(def) = found(session, &catalog, wanted)?.filter(is_meant) else {
-        return skip_or(session, if_exists, missing(wanted));
+    let found = match found_as(session, &catalog, kind, wanted) {
+        Err(error) if error.code == SqlState::UNDEFINED_OBJECT => return skip_or(session, if_exists, error),
+        found => found?,
     };
-    session.check_owner_of("function", &def.name, &def.owner).await?;
+    let Some(def) = found.filter(is_meant) else {
+        return skip_or(session, if_exists, missing_as(kind, wanted));
+    };
+    if kind == ObjectType::Function && def.derived.is_some() {
+        return Err(is_aggregate(&def).hint("Use DROP AGGREGATE to drop aggregate functions."));
+    }
+    check_owner(session, &def).await?;
     if cascade {
         dependents::drop_dependents(session, catalog::Object::Routine(def.oid)).await?;
     }
@@ -284,9 +327,24 @@ pub fn found(
     catalog: &CatalogState,
     wanted: &ObjectWithArgs,
 ) -> Result<Option<Arc<FunctionDef>>> {
+    found_as(session, catalog, ObjectType::Routine, wanted)
+}
+
+pub fn found_as(
+    session: &dyn Context,
+    catalog: &CatalogState,
+    kind: ObjectType,
+    wanted: &ObjectWithArgs,
+) -> Result<Option<Arc<FunctionDef>>> {
     let (schema, name) = wanted.name.schema_and_name();
     let written = wanted.args.as_deref().unwrap_or_default();
     let all = written.iter().map(|arg| type_of(session, catalog, &arg.type_name)).collect::<Result<Vec<_>>>()?;
+    if let (ObjectType::Cast, [source, target]) = (kind, &all[..]) {
+        let mut casts =
+            catalog.routines_of_class("pg_cast", session.database(), FunctionDef::CASTS.0, FunctionDef::CASTS.1);
+        return Ok(casts.find(|def| def.arguments[0].ty.same_as(source) && def.result().same_as(target)).cloned());
+    }
+    let class = if kind == ObjectType::Operator { "pg_operator" } else { "pg_proc" };
     let inputs =
         all.iter().zip(written).filter(|(_, arg)| arg.mode != ArgClass::Out).map(|(ty, _)| ty).collect::<Vec<_>>();
     let domains = written.iter().filter_map(|arg| constraining(session, catalog, &arg.type_name)).collect::<Vec<_>>();
@@ -299,10 +357,13 @@ pub fn found(
     };
     let path = session.search_path();
     for schema in temporary::functions_path(&path, schema.as_deref()) {
-        let named = catalog.functions_named(session.database(), schema, &name);
+        let named = catalog.routines_of_class(class, session.database(), schema, &name);
         let mut fitting = named.filter(|def| wanted.args.is_none() || fits(&catalog.current_function(def)));
         if let Some(found) = fitting.next() {
             return match fitting.next() {
+                None if kind == ObjectType::Aggregate && found.derived.is_none() => {
+                    Err(wrong_object(format!("{} is not an aggregate", found.described())))
+                }
                 None => Ok(Some(Arc::clone(found))),
                 Some(_) => {
                     let error = Error::new(SqlState::new("42725"), format!("function name \"{name}\" is not unique"));

@@ -9,6 +9,7 @@ use syntax::ast::{SelectStmt, Statement};
 use syntax::plpgsql::parse_block;
 use syntax::{Parsed, parse};
 use tree::Volatility;
+use tree::signatures::instantiate;
 use types::{PgType, Polymorphic};
 
 /// As [`binder::Catalog::routines`].
@@ -28,9 +29,24 @@ pub fn named(
     {
         return Err(no_schema(schema));
     }
+    of_class(catalog, "pg_proc", database, &path, role, name)
+}
+
+/// The routines of a name and a [`FunctionDef::class`], each with the position of its schema in the path.
+///
+/// # Errors
+/// `42501` if the role may not use the schema of one.
+pub fn of_class(
+    catalog: &CatalogState,
+    class: &'static str,
+    database: &str,
+    path: &[&str],
+    role: &str,
+    name: &str,
+) -> Result<Vec<(usize, Arc<Routine>)>> {
     let mut found = Vec::new();
-    for (rank, own) in path.into_iter().enumerate() {
-        for def in catalog.functions_named(database, own, name) {
+    for (rank, own) in path.iter().enumerate() {
+        for def in catalog.routines_of_class(class, database, own, name) {
             catalog.check_usage(role, database, own)?;
             found.push((rank, Arc::new(declared(&catalog.current_function(def)))));
         }
@@ -66,6 +82,7 @@ pub fn declared(def: &FunctionDef) -> Routine {
         oid: def.oid,
         name: def.name.clone(),
         kind: match (def.is_procedure, def.is_trigger) {
+            _ if def.derived.is_some() && def.is_callable() => RoutineKind::Aggregate,
             (true, _) => RoutineKind::Procedure,
             (_, true) => RoutineKind::Trigger,
             _ => RoutineKind::Function,
@@ -84,7 +101,23 @@ pub fn declared(def: &FunctionDef) -> Routine {
         strict: def.strict,
         is_instance: false,
         source: (!def.has_environment()).then(|| def.body.clone()),
+        derived: def.derived.clone(),
     }
+}
+
+/// The routine with the types of one call in the place of polymorphic ones.
+///
+/// # Errors
+/// `42804` if they do not determine its result.
+pub fn called_with(mut def: Arc<FunctionDef>, given: &[PgType]) -> Result<Arc<FunctionDef>> {
+    if def.is_polymorphic() {
+        let dimensions = result_dimensions(&def);
+        let FunctionDef { arguments, columns, .. } = Arc::make_mut(&mut def);
+        let parameters = arguments.iter_mut().map(|own| &mut own.ty).collect();
+        instantiate(parameters, columns.iter_mut().map(|(_, ty)| ty).zip(dimensions).collect(), given)
+            .ok_or_else(|| Error::new(SqlState::DATATYPE_MISMATCH, "could not determine polymorphic type"))?;
+    }
+    Ok(def)
 }
 
 /// As [`Routine::dimensions`]. An output that `FOREACH … SLICE n` assigns has `n` dimensions.

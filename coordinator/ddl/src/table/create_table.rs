@@ -80,7 +80,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateStmt) -> Result<Ou
                 let like = Like::new(session, &catalog, like, columns.len())?;
                 columns.extend(like.columns(&catalog, &mut numbers)?);
                 wanted.extend(like.keys());
-                domains.extend(like.domains_of_view(session, &catalog));
+                domains.extend(like.domains_of_view(&catalog));
                 likes.push(like);
             }
             let TableElement::Column(ast) = element else { continue };
@@ -94,12 +94,15 @@ pub async fn create(session: &mut dyn Context, create: &CreateStmt) -> Result<Ou
         }
     }
     check_columns(&columns)?;
-    let mut others = Vec::new();
+    let of_columns = declared.iter().flat_map(|column| &column.constraints);
+    let mut others = of_columns.filter(|own| keys::is_deferrable(own)).collect::<Vec<_>>();
     for constraint in &create.constraints {
         match (checks::of_constraint(constraint), foreign_keys::of_constraint(constraint)) {
             (Some(check), _) => conditions.push(check),
             (_, Some(key)) => references.push(key),
-            _ if let Some(key) = keys::of_constraint(constraint)? => wanted.push(key),
+            _ if let Some(key) = keys::of_constraint(constraint)?.filter(|_| !keys::is_deferrable(constraint)) => {
+                wanted.push(key)
+            }
             (None, None) => others.push(constraint),
         }
     }

@@ -320,7 +320,9 @@ fn source_of(catalog: &CatalogState, view: TableId) -> Result<(Relation<'_>, &Vi
 
 /// Partials would not equal the aggregate of their rows if a function could give another result later.
 fn check_functions(catalog: &CatalogState, view: &ViewDef) -> Result<()> {
-    let mut called = view.query.dependencies().routines.iter().filter_map(|oid| catalog.function(*oid));
+    let named = view.query.dependencies().routines.iter().filter_map(|oid| catalog.function(*oid));
+    let called = named.flat_map(|own| own.derived_from().routines.into_iter().chain([own.oid]));
+    let mut called = called.filter_map(|oid| catalog.function(oid));
     let Some(function) = called.find(|function| function.volatility != 'i') else { return Ok(()) };
     Err(not_allowed("only immutable functions supported in continuous aggregate view")
         .hint("Declare the function IMMUTABLE if it is, or call it in a view on top of the aggregate.")

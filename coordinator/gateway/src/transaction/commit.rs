@@ -44,7 +44,7 @@ impl Transaction {
     /// # Errors
     /// Nothing happened; except under 08007, where it is not known.
     pub async fn commit(mut self) -> Result<CommitSeq> {
-        if !self.unchecked.is_empty() {
+        if !self.unchecked.is_empty() || !self.deferred.is_empty() {
             return Err(Error::internal("rows were not checked against an exclusion constraint"));
         }
         self.note_new_sequences()?;

@@ -52,6 +52,7 @@ impl Transaction {
         };
         self.staging.discard(savepoint.sub).await?;
         self.unchecked.retain(|write| write.sub < savepoint.sub);
+        self.deferred.retain(|write| write.sub < savepoint.sub);
         self.turns.clear();
         self.watches.rollback_to(savepoint.sub);
         self.view = view;

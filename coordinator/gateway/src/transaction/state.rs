@@ -66,6 +66,8 @@ pub struct Transaction {
     pub(crate) watches: Watches,
     /// Its writes to tables with exclusion constraints.
     pub(crate) unchecked: Vec<UncheckedWrite>,
+    /// These have passed all constraints but the deferred ones.
+    pub(crate) deferred: Vec<UncheckedWrite>,
     pub(crate) notifications: Option<Notifications>,
     /// It need not be durable when `commit` returns.
     pub(crate) asynchronous: bool,
@@ -123,6 +125,7 @@ impl Transaction {
             key: None,
             ended: false,
             unchecked: Vec::new(),
+            deferred: Vec::new(),
             notifications: None,
             dropped: false,
             cluster,
@@ -298,6 +301,7 @@ impl Transaction {
     /// # Errors
     /// The change is refused and not recorded; the transaction may go on.
     pub fn change(&mut self, change: CatalogChange) -> Result<()> {
+        self.view.check_readable(&change)?;
         Arc::make_mut(&mut self.view).apply(&change)?;
         self.changes.push(change);
         Ok(())

@@ -34,11 +34,31 @@ impl Transaction {
 
     /// The rows of those writes from the position `first` on, by table. `None` stands for rows that were not kept.
     pub fn unchecked_rows(&self, first: usize) -> BTreeMap<TableId, Vec<Option<RecordBatch>>> {
-        let mut tables = BTreeMap::<_, Vec<_>>::new();
-        for write in self.unchecked.iter().skip(first) {
-            tables.entry(write.table).or_default().push(write.rows.clone());
+        by_table(self.unchecked.iter().skip(first))
+    }
+
+    /// Keeps the table's writes from the position `first` on until the commit.
+    pub fn defer(&mut self, table: TableId, first: usize) {
+        for write in self.unchecked.iter().skip(first).filter(|write| write.table == table) {
+            let covers = |other: &UncheckedWrite| other.table == table && other.sub <= write.sub;
+            if self.deferred.iter().rev().take_while(|other| other.rows.is_none()).any(covers) {
+                continue;
+            }
+            let before = self.deferred.last().map_or(0, |last| last.total_bytes);
+            let total_bytes = before + write.rows.as_ref().map_or(0, RecordBatch::get_array_memory_size);
+            let rows = write.rows.clone().filter(|_| total_bytes <= kept_bytes_max());
+            self.deferred.push(UncheckedWrite { sub: write.sub, table, rows, total_bytes });
         }
-        tables
+    }
+
+    /// As [`Transaction::unchecked_rows`].
+    pub fn deferred_rows(&self) -> BTreeMap<TableId, Vec<Option<RecordBatch>>> {
+        by_table(self.deferred.iter())
+    }
+
+    /// Only the commit may call this: a return to a savepoint could undo what has let the rows pass.
+    pub fn set_deferred_checked(&mut self) {
+        self.deferred.clear();
     }
 
     /// The writes from the position `first` on have passed their check.
@@ -60,4 +80,10 @@ impl Transaction {
         let (txn, sub) = (self.id.number, self.staging.sub());
         self.cluster.leader.call(Request::LockKeys { txn, sub, constraint, ranges, limit }).await.map(drop)
     }
+}
+
+fn by_table<'a>(writes: impl Iterator<Item = &'a UncheckedWrite>) -> BTreeMap<TableId, Vec<Option<RecordBatch>>> {
+    let mut tables = BTreeMap::<_, Vec<_>>::new();
+    writes.for_each(|write| tables.entry(write.table).or_default().push(write.rows.clone()));
+    tables
 }

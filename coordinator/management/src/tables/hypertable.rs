@@ -89,6 +89,7 @@ pub fn create(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
         }
         false => changes.into_iter().try_for_each(|change| host.change(change))?,
     }
+    wait(ddl::name_default_indexes(&mut *host.session, table.id))?;
     Ok(vec![created(&table, id, true)])
 }
 

@@ -25,6 +25,8 @@ pub(super) fn pg_constraint(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<R
                 ("conname", Value::text(constraint.name())),
                 ("connamespace", Value::Int(schema_oid(catalog, &table.schema))),
                 ("convalidated", Value::Bool(constraint.is_validated())),
+                ("condeferrable", Value::Bool(constraint.is_deferred().is_some())),
+                ("condeferred", Value::Bool(constraint.is_deferred() == Some(true))),
                 ("conrelid", int(table.id.0)),
                 ("connoinherit", Value::Bool(!matches!(constraint, Constraint::Check(_)))),
             ];
@@ -33,8 +35,10 @@ pub(super) fn pg_constraint(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<R
                 values.extend([("conindid", int(index.oid)), ("conkey", Value::array(positions))]);
             }
             let (kind, parent): (_, fn(u32) -> u32) = match constraint {
-                Constraint::Key(key) => (if key.kind == KeyKind::Primary { 'p' } else { 'u' }, oids::constraint),
-                Constraint::Exclusion(_) => ('x', oids::constraint),
+                Constraint::Key(_) | Constraint::Exclusion(_) => {
+                    let letter = |kind| if kind == KeyKind::Primary { 'p' } else { 'u' };
+                    (constraint.key_kind().map_or('x', letter), oids::constraint)
+                }
                 Constraint::Check(check) => {
                     values.push(("conbin", Value::text(catalog.expression_text(&check.condition, Some(table), false))));
                     ('c', |_| 0)
@@ -56,13 +60,11 @@ fn index_of(table: &TableDef, constraint: Constraint<'_>) -> Option<Index> {
     indexes(table).into_iter().find(|index| index.oid == constraint.oid())
 }
 
-fn foreign_key_values(table: &TableDef, key: &ForeignKeyDef, other: Option<&TableDef>) -> [(&'static str, Value); 9] {
+fn foreign_key_values(table: &TableDef, key: &ForeignKeyDef, other: Option<&TableDef>) -> [(&'static str, Value); 7] {
     let positions = |of: Option<&TableDef>, ids: &[ColumnId]| {
         Value::array(ids.iter().filter_map(|id| of?.position(*id)).map(|at| Value::Int(at as i64 + 1)))
     };
     [
-        ("condeferrable", Value::Bool(key.is_deferrable())),
-        ("condeferred", Value::Bool(key.deferred)),
         ("confrelid", int(key.references.0)),
         ("conindid", int(other.and_then(|other| key_over(other, &key.referenced)).unwrap_or(0))),
         ("confupdtype", char(action_code(key.on_update))),
@@ -74,7 +76,7 @@ fn foreign_key_values(table: &TableDef, key: &ForeignKeyDef, other: Option<&Tabl
 }
 
 /// The unique key over these columns, in whatever order.
-fn key_over(table: &TableDef, columns: &[ColumnId]) -> Option<u32> {
+pub(super) fn key_over(table: &TableDef, columns: &[ColumnId]) -> Option<u32> {
     let is_over =
         |key: &&KeyDef| key.columns.len() == columns.len() && key.columns.iter().all(|id| columns.contains(id));
     table.keys.iter().find(is_over).map(|key| key.oid)
@@ -101,26 +103,36 @@ pub(crate) fn constraint_definition(catalogs: &Catalogs, oid: i64, pretty: bool)
     let found =
         tables.iter().find_map(|table| Some((table, table.constraints().find(|it| constraint_oid(*it) == oid)?)));
     let Some((table, constraint)) = found else {
-        return domains.iter().flat_map(|domain| &domain.checks).find(|it| it.oid == oid).map(|it| of_check(it, None));
+        return domains
+            .iter()
+            .flat_map(|domain| &domain.checks)
+            .find(|it| it.oid == oid)
+            .map(|it| of_check(it, None) + if it.is_unvalidated { " NOT VALID" } else { "" });
     };
     let index = index_of(table, constraint);
     let item = |at: usize, with_order: bool| index.as_ref()?.item(system, table, at, with_order, pretty);
     let validity = if constraint.is_validated() { "" } else { " NOT VALID" };
+    let timing =
+        constraint.is_deferred().map_or("", |is| if is { " DEFERRABLE INITIALLY DEFERRED" } else { " DEFERRABLE" });
     Some(match constraint {
         Constraint::Check(check) => of_check(check, Some(table)) + validity,
         Constraint::ForeignKey(key) => {
             foreign_key_definition(catalogs, table, key, &*system.table(key.references)?) + validity
         }
-        Constraint::Key(key) => {
-            let kind = if key.kind == KeyKind::Primary { "PRIMARY KEY" } else { "UNIQUE" };
-            format!("{kind} ({})", (0..).map_while(|at| item(at, false)).collect::<Vec<_>>().join(", "))
-        }
-        Constraint::Exclusion(index) => {
+        Constraint::Exclusion(index) if constraint.key_kind().is_none() => {
             let operators = index.exclusion.iter().enumerate();
             let items = operators.map(|(at, operator)| Some(format!("{} WITH {}", item(at, true)?, operator.symbol())));
             let condition = index.condition.as_ref().map(|it| system.expression_text(it, Some(table), pretty));
             let condition = condition.map_or(String::new(), |condition| format!(" WHERE ({condition})"));
-            format!("EXCLUDE USING {} ({}){condition}", index.method, items.collect::<Option<Vec<_>>>()?.join(", "))
+            format!(
+                "EXCLUDE USING {} ({}){condition}{timing}",
+                index.method,
+                items.collect::<Option<Vec<_>>>()?.join(", ")
+            )
+        }
+        Constraint::Key(_) | Constraint::Exclusion(_) => {
+            let kind = if constraint.key_kind() == Some(KeyKind::Primary) { "PRIMARY KEY" } else { "UNIQUE" };
+            format!("{kind} ({}){timing}", (0..).map_while(|at| item(at, false)).collect::<Vec<_>>().join(", "))
         }
     })
 }
@@ -207,11 +219,10 @@ fn table_named(table: &TableDef, catalog: &dyn SystemCatalog) -> [(&'static str,
 }
 
 /// PRIMARY KEY and UNIQUE: name, kind and columns.
-fn unique_keys(table: &TableDef) -> impl Iterator<Item = (&str, &'static str, &[ColumnId])> {
-    let keys = table.keys.iter().filter(|key| key.kind != KeyKind::Index);
-    keys.map(|key| {
-        let kind = if key.kind == KeyKind::Primary { "PRIMARY KEY" } else { "UNIQUE" };
-        (&*key.name, kind, &*key.columns)
+fn unique_keys(table: &TableDef) -> impl Iterator<Item = (&str, &'static str, Vec<ColumnId>)> {
+    table.constraints().filter_map(|key| {
+        let kind = if key.key_kind()? == KeyKind::Primary { "PRIMARY KEY" } else { "UNIQUE" };
+        Some((key.name(), kind, key.key_columns()?))
     })
 }
 
@@ -226,7 +237,10 @@ fn table_constraints(table: &TableDef, from: &ViewInputs<'_>) -> Vec<Row> {
     let ViewInputs { fill, catalog, .. } = *from;
     let not_null = not_null(table, catalog).collect::<Vec<_>>();
     let not_null = not_null.iter().map(|(name, _)| (&**name, "CHECK", (false, false)));
-    let keys = unique_keys(table).map(|(name, kind, _)| (name, kind, (false, false)));
+    let keys = unique_keys(table).map(|(name, kind, _)| {
+        let deferred = table.constraint(name).and_then(Constraint::is_deferred);
+        (name, kind, (deferred.is_some(), deferred == Some(true)))
+    });
     let checks = table.checks.iter().map(|check| (&*check.name, "CHECK", (false, false)));
     let foreign = table.foreign_keys.iter().map(|key| (&*key.name, "FOREIGN KEY", (key.is_deferrable(), key.deferred)));
     let rows = keys.chain(checks).chain(foreign).chain(not_null).map(|(name, kind, (deferrable, deferred))| {
@@ -256,7 +270,7 @@ fn check_constraints(table: &TableDef, from: &ViewInputs<'_>) -> Vec<Row> {
 }
 
 /// The unique key of the other table that a foreign key refers to.
-fn unique_key<'a>(key: &ForeignKeyDef, table: &'a TableDef) -> Option<(&'a str, &'a [ColumnId])> {
+fn unique_key<'a>(key: &ForeignKeyDef, table: &'a TableDef) -> Option<(&'a str, Vec<ColumnId>)> {
     let same = |columns: &[ColumnId]| {
         columns.len() == key.referenced.len() && columns.iter().all(|column| key.referenced.contains(column))
     };
@@ -283,7 +297,7 @@ fn key_column_usage(table: &TableDef, from: &ViewInputs<'_>) -> Vec<Row> {
     for key in &table.foreign_keys {
         let other = catalog.table(key.references);
         let unique = other.as_ref().and_then(|other| unique_key(key, other));
-        let place_there = |place: usize| unique?.1.iter().position(|column| *column == key.referenced[place]);
+        let place_there = |place: usize| unique.as_ref()?.1.iter().position(|column| *column == key.referenced[place]);
         let columns = key.columns.iter().enumerate();
         rows.extend(columns.filter_map(|(place, column)| row(&key.name, place, column, place_there(place))));
     }

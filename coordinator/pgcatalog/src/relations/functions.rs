@@ -1,4 +1,5 @@
 //! `pg_proc`: the input and output functions of types, PostgreSQL's functions as far as they exist here, TimescaleDB's.
+//! `pg_aggregate`, `pg_operator` and `pg_cast` list only what users have defined.
 
 use super::cells::{char, int};
 use super::model::{role_oid, schema_oid};
@@ -7,7 +8,9 @@ use crate::schema::{self, Filler};
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
 use catalog::FunctionDef;
+use tree::Coercion;
 use tree::DomainRef;
+use tree::derived::{Derived, Support};
 use types::PgType;
 
 /// Languages.
@@ -57,9 +60,8 @@ pub(crate) fn parameters(own: &FunctionDef) -> Vec<Parameter<'_>> {
     given.chain(columns.filter(|column| (own.has_out || own.names_columns) && !is_given(column.name))).collect()
 }
 
-/// An array of a domain has no oid of its own.
 fn type_oid(ty: &PgType, domain: Option<DomainRef>) -> u32 {
-    domain.filter(|domain| domain.dimensions == 0).map_or_else(|| ty.oid(), |domain| domain.oid)
+    domain.map_or_else(|| ty.oid(), DomainRef::type_oid)
 }
 
 fn number(text: &str) -> Value {
@@ -134,7 +136,14 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
         procedure_row(fill, oid, name, schema_oid(catalog, schema), language)
     };
     for own in fill.selection.routines(catalog) {
-        let language = if own.language == "sql" { SQL } else { PLPGSQL };
+        let (kind, language, source) = match own.derived {
+            Some(_) => ('a', INTERNAL, "aggregate_dummy"),
+            None => (
+                if own.is_procedure { 'p' } else { 'f' },
+                if own.language == "sql" { SQL } else { PLPGSQL },
+                &*own.body,
+            ),
+        };
         let mut row = procedure(int(own.oid), &own.name, &own.schema, language);
         let all = parameters(&own);
         let (named, has_modes) = (all.iter().any(|it| !it.name.is_empty()), all.iter().any(|it| it.mode != 'i'));
@@ -156,9 +165,9 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
         let settings = own.settings.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>();
         let set = [
             ("proowner", Value::Int(role_oid(catalog, &own.owner))),
-            ("prosrc", Value::text(&own.body)),
+            ("prosrc", Value::text(source)),
             ("proacl", catalog.acl(own.oid, None).map_or(Value::Null, Value::texts)),
-            ("prokind", char(if own.is_procedure { 'p' } else { 'f' })),
+            ("prokind", char(kind)),
             ("proparallel", char('u')),
             ("procost", Value::Float(100.0)),
             ("prorows", Value::Float(if own.returns_set { 1000.0 } else { 0.0 })),
@@ -203,4 +212,90 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
         }
     }
     rows
+}
+
+fn support(function: Option<&Support>) -> Value {
+    int(function.map_or(0, oids::support))
+}
+
+pub(super) fn aggregates(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let rows = fill.selection.routines(catalog).into_iter().filter_map(|own| {
+        let Some(Derived::Aggregate(def)) = &own.derived else { return None };
+        let (plain, moving) = (&def.plain, def.moving.as_ref().map(|(moving, _)| moving));
+        Some(fill.row([
+            ("aggfnoid", int(own.oid)),
+            ("aggkind", char('n')),
+            ("aggtransfn", support(Some(&plain.step))),
+            ("aggfinalfn", support(plain.finish.as_ref())),
+            ("aggcombinefn", support(def.combine.as_ref())),
+            ("aggfinalextra", Value::Bool(plain.finish_takes_arguments)),
+            ("aggfinalmodify", char('r')),
+            ("aggtranstype", int(plain.state.oid())),
+            ("agginitval", Value::opt_text(plain.initial.clone())),
+            ("aggmtransfn", support(moving.map(|moving| &moving.step))),
+            ("aggminvtransfn", support(def.moving.as_ref().map(|(_, inverse)| inverse))),
+            ("aggmfinalfn", support(moving.and_then(|moving| moving.finish.as_ref()))),
+            ("aggmfinalextra", Value::Bool(moving.is_some_and(|moving| moving.finish_takes_arguments))),
+            ("aggmfinalmodify", char('r')),
+            ("aggmtranstype", int(moving.map_or(0, |moving| moving.state.oid()))),
+            ("aggminitval", Value::opt_text(moving.and_then(|moving| moving.initial.clone()))),
+        ]))
+    });
+    rows.collect()
+}
+
+pub(super) fn operators(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let all = catalog.routines().into_iter().filter(|own| own.class() == "pg_operator").collect::<Vec<_>>();
+    let rows = all.iter().filter_map(|own| {
+        let Some(Derived::Operator { function, .. }) = &own.derived else { return None };
+        let types = parameters(own).iter().map(|operand| operand.type_oid).collect::<Vec<_>>();
+        let partner =
+            |is_negator| int(all.iter().find(|other| are_partners(own, other, is_negator)).map_or(0, |it| it.oid));
+        Some(fill.row([
+            ("oid", int(own.oid)),
+            ("oprname", Value::text(&own.name)),
+            ("oprnamespace", Value::Int(schema_oid(catalog, &own.schema))),
+            ("oprowner", Value::Int(role_oid(catalog, &own.owner))),
+            ("oprkind", char(if types.len() == 2 { 'b' } else { 'l' })),
+            ("oprleft", int(if types.len() == 2 { types[0] } else { 0 })),
+            ("oprright", int(*types.last()?)),
+            ("oprresult", int(own.result().oid())),
+            ("oprcom", partner(false)),
+            ("oprnegate", partner(true)),
+            ("oprcode", support(Some(function))),
+        ]))
+    });
+    rows.collect()
+}
+
+/// Whether one of two operators names the other as its negator, or else as its commutator.
+fn are_partners(own: &FunctionDef, other: &FunctionDef, is_negator: bool) -> bool {
+    let names = |from: &FunctionDef, to: &FunctionDef| {
+        let Some(Derived::Operator { commutator, negator, .. }) = &from.derived else { return false };
+        (if is_negator { negator } else { commutator }).as_ref() == Some(&to.name)
+    };
+    let types = own.arguments.iter().map(|argument| &argument.ty);
+    (names(own, other) || names(other, own))
+        && own.schema == other.schema
+        && if is_negator { other.has_types(types) } else { other.has_types(types.rev()) }
+}
+
+pub(super) fn casts(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let rows = catalog.routines().into_iter().filter_map(|own| {
+        let Some(Derived::Cast { function, is_binary, context }) = &own.derived else { return None };
+        let context = match context {
+            Coercion::Implicit => 'i',
+            Coercion::Assignment => 'a',
+            Coercion::Explicit => 'e',
+        };
+        Some(fill.row([
+            ("oid", int(own.oid)),
+            ("castsource", int(parameters(&own).first()?.type_oid)),
+            ("casttarget", int(own.result().oid())),
+            ("castfunc", support(function.as_ref())),
+            ("castcontext", char(context)),
+            ("castmethod", char(function.as_ref().map_or(if *is_binary { 'b' } else { 'i' }, |_| 'f'))),
+        ]))
+    });
+    rows.collect()
 }

@@ -31,7 +31,7 @@ pub(super) fn rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 ("indisunique", Value::Bool(index.key.is_some())),
                 ("indisprimary", Value::Bool(index.key == Some(KeyKind::Primary))),
                 ("indisexclusion", Value::Bool(index.is_exclusion())),
-                ("indimmediate", Value::Bool(true)),
+                ("indimmediate", Value::Bool(index.named.as_ref().is_none_or(|own| own.deferral.is_none()))),
                 ("indisvalid", Value::Bool(!table.partition.invalid.contains(&index.oid))),
                 ("indisready", Value::Bool(true)),
                 ("indislive", Value::Bool(true)),

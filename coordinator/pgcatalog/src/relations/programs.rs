@@ -38,7 +38,7 @@ pub(super) fn routines(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 ("routine_catalog", database()),
                 ("routine_schema", Value::text(&own.schema)),
                 ("routine_name", Value::text(&own.name)),
-                ("routine_type", Value::text(if own.is_procedure { "PROCEDURE" } else { "FUNCTION" })),
+                ("routine_type", Value::opt_text(own.derived.is_none().then(|| own.kind().to_uppercase()))),
                 ("data_type", Value::opt_text(result(&own))),
                 ("routine_body", Value::text(if own.language == "sql" { "SQL" } else { "EXTERNAL" })),
                 ("routine_definition", if is_own { Value::text(&own.body) } else { Value::Null }),

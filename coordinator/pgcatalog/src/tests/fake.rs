@@ -110,12 +110,16 @@ impl SystemCatalog for Tutorial {
             options: Vec::new(),
             check_option: None,
             continuous: None,
+            dependencies: tree::Dependencies::default(),
             reads: Vec::new(),
             oid: WARM,
             schema: "public".to_owned(),
             name: "warm".to_owned(),
             owner: "testuser".to_owned(),
-            columns: vec![("time".to_owned(), PgType::Timestamptz), ("device".to_owned(), PgType::Int4)],
+            columns: vec![
+                ColumnDef::new(ColumnId(1), "time", PgType::Timestamptz),
+                ColumnDef::new(ColumnId(2), "device", PgType::Int4),
+            ],
         }]
     }
 

@@ -107,6 +107,10 @@ impl Context for Session {
 
     fn check_query(&mut self, query: Arc<dyn Bindable>, physical: bool) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
+            // A restore has no search path, and may create a view before the tables that its functions read.
+            if !physical && !self.caller().variables.is_on("check_function_bodies") {
+                return query::check_without_bodies(self, query).await;
+            }
             let plan = query::prepare_bindable(self, query, &Vec::new()).await?;
             if physical {
                 query::explain(self, &plan, &[], &Vec::new(), &ExplainOptions::new(false, false)).await?;
@@ -125,8 +129,15 @@ impl Context for Session {
         with_data: bool,
     ) -> BoxFuture<'a, Result<(Arc<[OutputColumn]>, Option<RowStream>)>> {
         Box::pin(async move {
-            let passed = self.nesting.passed.take();
-            let writes = binder::writes_in_with(query);
+            let (mut passed, writes) = (self.nesting.passed.take(), binder::writes_in_with(query));
+            // A query for a client gives the names of objects, and a table stores their oids.
+            if passed.is_none()
+                && !writes
+                && let Ok(plan) = query::prepare(self, query, &[]).await
+                && plan.columns().iter().any(|column| column.ty.innermost().0.is_object())
+            {
+                passed = Some(Default::default());
+            }
             if let (Some((variables, values)), Statement::Select(query), false) = (passed, query, writes) {
                 let query = Arc::new(InRoutine { query: (**query).clone(), variables });
                 let plan = query::prepare_bindable(self, query, &Vec::new()).await?;

@@ -50,6 +50,16 @@ pub async fn prepare_bindable(
     prepared(session, own, |engine, context| engine.prepare_bindable(query, context)).await
 }
 
+/// Checks a query without looking into the bodies of its functions.
+pub async fn check_without_bodies(session: &mut Session, query: Arc<dyn Bindable>) -> Result<()> {
+    let prepare = |engine: &Engine, context: &QueryContext| {
+        let mut context = context.clone();
+        context.settings.shortcuts = context.settings.shortcuts.without(proto::Shortcut::FunctionInlining);
+        engine.prepare_bindable(query, &context)
+    };
+    prepared(session, &Vec::new(), prepare).await.map(drop)
+}
+
 async fn prepared(
     session: &mut Session,
     own: &LocalRelations,

@@ -15,7 +15,6 @@ use lowering::routine::held_as;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 use syntax::parse;
-use tree::signatures::instantiate;
 use types::PgType;
 
 /// The arguments fit the routine's parameters, and have the types `given`. Returns an array for each of `wanted`, which is the type of the
@@ -84,14 +83,7 @@ fn instance(mut def: Arc<FunctionDef>, given: &[PgType], wanted: &[PgType]) -> R
         own.columns = wanted.iter().zip(1..).map(|(ty, number)| (format!("f{number}"), ty.clone())).collect();
         own.has_columns_of_call = true;
     }
-    if def.is_polymorphic() {
-        let dimensions = ddl::routines::result_dimensions(&def);
-        let FunctionDef { arguments, columns, .. } = Arc::make_mut(&mut def);
-        let parameters = arguments.iter_mut().map(|own| &mut own.ty).collect();
-        instantiate(parameters, columns.iter_mut().map(|(_, ty)| ty).zip(dimensions).collect(), given)
-            .ok_or_else(|| Error::new(SqlState::DATATYPE_MISMATCH, "could not determine polymorphic type"))?;
-    }
-    Ok(def)
+    ddl::routines::called_with(def, given)
 }
 
 fn element_type<'a>(ty: &&'a DataType) -> Option<&'a DataType> {
@@ -132,8 +124,16 @@ async fn statements(
 
 /// One column that is a row may stand for all the columns of the result.
 fn converted(def: &FunctionDef, answer: &Answer, surroundings: &Surroundings) -> Result<Vec<ArrayRef>> {
+    if let ty @ PgType::Row(own) = &def.result()
+        && binder::are_fields(answer.columns.iter().map(|column| &column.ty), ty)
+    {
+        if answer.columns.len() != own.attributes().len() {
+            return Err(mismatch(def, "Final statement returns another number of columns."));
+        }
+        return Ok(vec![answer.packed(own, surroundings)?]);
+    }
     if let [only] = &answer.columns[..]
-        && matches!(&only.ty, PgType::Composite(fields) if def.returns_row() && fields.len() == def.columns.len())
+        && matches!(only.ty.row_fields(), Some(fields) if def.returns_row() && fields.len() == def.columns.len())
     {
         return Ok(answer.column(0, &def.result(), surroundings)?.as_struct().flatten().1);
     }

@@ -16,14 +16,25 @@ use tree::{Column, Expr, ExprKind, Program, Query, Subquery, SubqueryKind};
 use types::PgType;
 
 /// As [`binder::Catalog::routine_body`].
-pub fn routine_body(catalog: &CatalogState, oid: u32, environment: &Environment) -> Result<RoutineBody> {
-    let def = routines::existing(catalog, oid)?;
+pub fn routine_body(
+    catalog: &CatalogState,
+    routine: &binder::Routine,
+    environment: &Environment,
+) -> Result<RoutineBody> {
+    let def = routines::existing(catalog, routine.oid)?;
+    let is_checked = |domain: &tree::DomainRef| {
+        let found = environment.catalog.domain_by_oid(domain.oid);
+        found.is_none_or(|it| !it.nullable || !it.checks.is_empty() || it.elements.is_some())
+    };
     let body = match def.language.as_str() {
         _ if def.has_environment() => None,
-        "sql" if def.column_domains.iter().any(Option::is_some) => None,
+        "sql" if def.column_domains.iter().flatten().any(is_checked) => None,
         "sql" => routines::query_of(&def)?.map(RoutineBody::Query),
-        _ if def.is_polymorphic() || def.returns_record() => None,
-        _ => program(&def, environment).map(RoutineBody::Program),
+        _ if def.returns_record() => None,
+        _ => {
+            let types = routine.parameters.iter().map(|own| own.ty.clone()).collect::<Vec<_>>();
+            program(&*routines::called_with(Arc::clone(&def), &types)?, environment).map(RoutineBody::Program)
+        }
     };
     Ok(body.unwrap_or(RoutineBody::Statements))
 }

@@ -1,10 +1,9 @@
-//! `SET CONSTRAINTS`: whether foreign keys that are `DEFERRABLE` are looked after behind each statement or at the commit.
+//! `SET CONSTRAINTS`: whether constraints that are `DEFERRABLE` are looked after behind each statement or at the commit.
 
 use crate::constraints::foreign_keys::check_pending;
 use crate::context::Session;
 use crate::rules::pending_keys::Timing;
 use catalog::Tag;
-use definitions::Constraint;
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use std::collections::HashMap;
@@ -27,8 +26,8 @@ pub async fn set_constraints(
             let tables = catalog.tables_with(Tag::Part(session.caller().database, schema, name));
             // `None` for one that is not deferrable.
             let found = tables.filter_map(|table| match table.constraint(name) {
-                Some(Constraint::ForeignKey(key)) => Some(key.is_deferrable().then_some(key.oid)),
-                other => (other.is_some() || table.key(name).is_some()).then_some(None),
+                Some(constraint) => Some(constraint.is_deferred().map(|_| constraint.oid())),
+                None => table.key(name).map(|_| None),
             });
             Some(found.collect::<Vec<_>>()).filter(|found| !found.is_empty())
         };
@@ -50,5 +49,6 @@ pub async fn set_constraints(
             pending.hasten();
         }
     }
-    check_pending(session, false).await
+    check_pending(session, false).await?;
+    if deferred { Ok(()) } else { super::check_deferred(session, false).await }
 }

@@ -14,7 +14,7 @@ use types::PgType;
 const GROUPING_ARGUMENTS_MAX: usize = 31;
 
 pub(super) fn plain(call: Call) -> Aggregate {
-    let (function, args) = (call.function.builtin().expect("aggregates are built in"), call.args);
+    let Call { function, args, .. } = call;
     Aggregate { function, args, distinct: false, order_by: Vec::new(), filter: None, ignore_nulls: false }
 }
 
@@ -33,6 +33,18 @@ impl Binder<'_> {
         given: Vec<Given>,
         function: &ast::FuncCall,
     ) -> Result<Expr> {
+        let is_plain = function.within_group.is_empty() && function.over.is_none();
+        let own = match self.chosen_routine(&function.name, &given) {
+            Ok(Some(own)) if own.0.is_aggregate() && function.within_group.is_empty() => Some(own),
+            chosen if is_plain || functions(name).is_empty() => match chosen? {
+                Some(_) => {
+                    let message = format!("{name} is neither a window function nor an aggregate function");
+                    return Err(errors::wrong_object(message));
+                }
+                None => None,
+            },
+            _ => None,
+        };
         check_within_group(function)?;
         let filter = function.filter.as_ref().map(|filter| self.condition("FILTER", filter)).transpose()?;
         if self.roles_read(&filter, self.depth()).contains(&Role::Aggregate) && function.over.is_none() {
@@ -44,7 +56,10 @@ impl Binder<'_> {
         if super::special::is_special(name, &given) {
             return Err(errors::syntax(format!("{name} takes no DISTINCT, ORDER BY, FILTER or OVER")));
         }
-        let bound = self.resolve(name, given, CallForm { over: function.over.is_some(), ..CallForm::default() })?;
+        let bound = match own {
+            Some(own) => self.routine_call(own, given)?,
+            None => self.resolve(name, given, CallForm { over: function.over.is_some(), ..CallForm::default() })?,
+        };
         let kind = bound.call.function.kind;
         let order_by = self.sort_keys(&function.order_by)?;
         let (distinct, ignore_nulls) = (function.distinct, function.null_treatment == Some(NullTreatment::Ignore));
@@ -113,7 +128,7 @@ impl Binder<'_> {
         if let Some(known) = self.levels[level].aggregates.iter().find(|known| is_stable && known.value == call) {
             return Ok(known.column.read());
         }
-        let column = self.new_column(call.function.name, ty, Role::Aggregate);
+        let column = self.new_column(call.function.label(), ty, Role::Aggregate);
         self.facts_mut(column.id).level = level;
         let value = column.read();
         self.levels[level].aggregates.push(Computed { column, value: call });

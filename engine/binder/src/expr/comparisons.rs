@@ -7,17 +7,22 @@ use crate::errors::{self, no_operator, type_name};
 use proto::Result;
 use syntax::ast::{Expr as Written, ExprKind as Form, Quantified, SelectStmt, SubLinkKind};
 use tree::signatures::{common_type, resolve_operator};
-use tree::{ArrayTest, Case, Comparison, Constant, Expr, ExprKind, Subquery, SubqueryKind, Volatility};
+use tree::{ArrayTest, Case, Comparison, Constant, Expr, ExprKind, Subquery, SubqueryKind, Test, Volatility};
 use types::{PgType, split_array};
 
-pub(super) fn comparison_of(symbol: &str) -> Option<Comparison> {
+pub(crate) fn comparison_of(symbol: &str) -> Option<Comparison> {
     use Comparison::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
     [Eq, NotEq, Lt, LtEq, Gt, GtEq].into_iter().find(|op| op.symbol() == symbol)
 }
 
 /// The type in which values of these types are compared. `symbol` names the operator in an error.
 pub(crate) fn compared_type(left: &PgType, symbol: &str, right: &PgType) -> Result<PgType> {
-    if let (PgType::Composite(own), PgType::Composite(other)) = (left, right) {
+    if let (named @ PgType::Row(_), other) | (other, named @ PgType::Row(_)) = (left, right)
+        && (*other == PgType::Unknown || other.same_as(named))
+    {
+        return Ok(named.clone());
+    }
+    if let (Some(own), Some(other)) = (left.row_fields(), right.row_fields()) {
         if own.len() != other.len() {
             return Err(errors::mismatch("cannot compare record types with different numbers of columns"));
         }
@@ -58,12 +63,27 @@ impl Binder<'_> {
         };
         let (left, right) = match op {
             Comparison::Distinct | Comparison::NotDistinct => self.text_as_number(left, right)?,
-            _ => (left, right),
+            _ => return self.operator(op.symbol(), vec![left, right]),
         };
         self.compare(left, op, right)
     }
 
     pub(crate) fn compare(&mut self, left: Expr, op: Comparison, right: Expr) -> Result<Expr> {
+        let Some(chosen) = self.user_operator(None, op.symbol(), &[&left.ty, &right.ty])? else {
+            return self.builtin_compare(left, op, right);
+        };
+        let result = self.apply_user_operator(chosen, op.symbol(), vec![left.clone(), right.clone()])?;
+        let result = self.argument_of("a comparison", result, &PgType::Bool)?;
+        if !matches!(op, Comparison::Distinct | Comparison::NotDistinct) {
+            return Ok(result);
+        }
+        let nulls = vec![self.typed(left)?.is(Test::Null, false), self.typed(right)?.is(Test::Null, false)];
+        let branches = vec![(Expr::any(nulls.clone()), Expr::all(nulls))];
+        let same = Expr::condition(ExprKind::Case(Box::new(Case { operand: None, branches, otherwise: Some(result) })));
+        Ok(if op == Comparison::Distinct { same.negated() } else { same })
+    }
+
+    pub(super) fn builtin_compare(&mut self, left: Expr, op: Comparison, right: Expr) -> Result<Expr> {
         if is_constructor(&left) && is_constructor(&right) {
             return self.compare_fields(fields_of(left), op, fields_of(right));
         }
@@ -161,7 +181,7 @@ impl Binder<'_> {
         let common = common_type(&[&value].into_iter().chain(&fixed).map(|it| &it.ty).collect::<Vec<_>>());
         let mut tests = Vec::new();
         match common {
-            Ok(ty) if fixed.len() > 1 && !matches!(ty, PgType::Composite(_) | PgType::Array(_)) => {
+            Ok(ty) if fixed.len() > 1 && !matches!(ty, PgType::Composite(_) | PgType::Row(_) | PgType::Array(_)) => {
                 let items = fixed.into_iter().map(|item| self.convert(item, &ty)).collect::<Result<_>>()?;
                 tests.push(self.among(value.clone(), items, &ty, negated)?);
             }
@@ -178,7 +198,11 @@ impl Binder<'_> {
 
     /// `value IN (items)`, where the items are of `item_type`.
     fn among(&mut self, value: Expr, items: Vec<Expr>, item_type: &PgType, negated: bool) -> Result<Expr> {
-        let ty = compared_type(&value.ty, if negated { "<>" } else { "=" }, item_type)?;
+        let symbol = if negated { "<>" } else { "=" };
+        if self.has_user_operator(&value.ty, symbol, item_type)? {
+            return self.against_each(value, symbol, items, item_type, negated);
+        }
+        let ty = compared_type(&value.ty, symbol, item_type)?;
         let items = items.into_iter().map(|item| self.convert(item, &ty)).collect::<Result<_>>()?;
         Ok(Expr::condition(ExprKind::InList { value: Box::new(self.convert(value, &ty)?), items, negated }))
     }
@@ -208,6 +232,12 @@ impl Binder<'_> {
             PgType::Array(_) | PgType::Unknown => array.ty.innermost().0,
             _ => return Err(errors::wrong_object("op ANY/ALL (array) requires array on right side")),
         };
+        if self.has_user_operator(&value.ty, symbol, element)?
+            && let Some(items) = elements_of(&array)?
+        {
+            return self.against_each(value, symbol, items, element, all);
+        }
+        self.refuse_user_operator(&value.ty, symbol, element, "ANY or ALL of a computed array")?;
         let (test, value_type, element) = element_test(&value.ty, symbol, element)?;
         if let PgType::Array(_) = element {
             let message = format!("could not find array type for data type {}", type_name(&element));
@@ -217,7 +247,7 @@ impl Binder<'_> {
         if let (ArrayTest::Compare(op @ Comparison::Eq), false, ExprKind::Subquery(rows)) = (&test, all, &array.kind)
             && matches!(rows.kind, SubqueryKind::Array)
             && array.ty.innermost().1 == 1
-            && !element.has_fields()
+            && !element.unpacked().has_fields()
         {
             let kind = SubqueryKind::Quantified { values: vec![self.convert(value, &value_type)?], op: *op, all };
             let query = self.with_types(rows.query.clone(), &[element])?;
@@ -242,11 +272,19 @@ impl Binder<'_> {
     fn against_each(&mut self, value: Expr, symbol: &str, items: Vec<Expr>, ty: &PgType, all: bool) -> Result<Expr> {
         // Each test would compute the value again.
         if value.volatility() == Volatility::Volatile {
+            self.refuse_user_operator(&value.ty, symbol, ty, "a list of tests of a volatile value")?;
             let (op, value_type, element) = element_test(&value.ty, symbol, ty)?;
             let items = items.into_iter().map(|item| self.convert(item, &element)).collect::<Result<_>>()?;
             let array = Box::new(Expr::new(PgType::Array(Box::new(element)), ExprKind::Array(items)));
             let value = Box::new(self.convert(value, &value_type)?);
             return Ok(Expr::condition(ExprKind::Quantified { value, op, all, array }));
+        }
+        if self.has_user_operator(&value.ty, symbol, ty)? {
+            let tests = items.into_iter().map(|item| {
+                let test = self.operator(symbol, vec![value.clone(), item])?;
+                self.argument_of("ANY or ALL", test, &PgType::Bool)
+            });
+            return tests.collect::<Result<_>>().map(if all { Expr::all } else { Expr::any });
         }
         if items.is_empty() {
             self.convert(value, ty)?;

@@ -17,7 +17,11 @@ impl Binder<'_> {
             Const::Number(digits) => self.number(digits),
             Const::String(text) => Ok(Expr::constant(PgType::Unknown, text)),
             Const::National(text) => self.read(text, &PgType::Bpchar(None)),
-            Const::BitString(_) => Err(Error::unsupported("a bit string").hint("Use an integer or bytea.")),
+            // A constant may go on after a line break, in further quotes.
+            Const::BitString(text) => {
+                let digits: String = text.split('\'').skip(1).step_by(2).collect();
+                self.read(&[&text[..1], &digits].concat(), &PgType::Bit(None))
+            }
         }
     }
 
@@ -49,7 +53,7 @@ impl Binder<'_> {
 pub(crate) fn signed_number(written: &Written) -> Option<String> {
     match &written.kind {
         Form::Const(Const::Number(digits)) => Some(digits.clone()),
-        Form::PrefixOp { op, arg } if op == "-" => {
+        Form::PrefixOp { schema: None, op, arg } if op == "-" => {
             let digits = signed_number(arg)?;
             Some(digits.strip_prefix('-').map_or_else(|| format!("-{digits}"), str::to_owned))
         }

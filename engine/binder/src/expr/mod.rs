@@ -20,7 +20,7 @@ use tree::{Case, Comparison, Expr, ExprKind, SortKey, Test};
 use types::PgType;
 
 pub(crate) use calls::{BoundCall, Called, FUNCTION_SCHEMAS, Given, described, signature_arguments};
-pub(crate) use comparisons::compared_type;
+pub(crate) use comparisons::{compared_type, comparison_of};
 pub(crate) use literals::{signed_number, whole_number};
 pub(crate) use rows::{constructed, fields_of, is_expanded};
 pub(crate) use special::{is_special, type_called};
@@ -58,8 +58,10 @@ impl Binder<'_> {
             Form::ColumnRef(name) => self.column_ref(name),
             Form::Star(Some(relation)) => self.row_of(relation),
             Form::Indirection { arg, path } => self.indirection(arg, path),
-            Form::Op { left, op, right } => self.binary(left, op, right),
-            Form::PrefixOp { op, arg } => self.unary(op, arg, written),
+            Form::Op { schema: Some(schema), left, op, right } => self.operator_of(schema, op, &[left, right]),
+            Form::PrefixOp { schema: Some(schema), op, arg } => self.operator_of(schema, op, &[arg]),
+            Form::Op { left, op, right, .. } => self.binary(left, op, right),
+            Form::PrefixOp { op, arg, .. } => self.unary(op, arg, written),
             Form::OpQuantified { test, array } => self.against_array(test, array),
             Form::BoolExpr { op, .. } => self.chain(*op, written),
             Form::Not(arg) => Ok(self.condition("NOT", arg)?.negated()),
@@ -98,13 +100,17 @@ impl Binder<'_> {
         let ty = domain.as_ref().map_or_else(|| self.data_type(ty), |domain| Ok(domain.base_type()))?;
         let value = match (&value.kind, &ty) {
             (Form::ArrayExpr(array), PgType::Array(_)) => self.array(array, Some(ty.innermost().0))?,
-            _ => self.expression(value)?,
+            _ => self.expression_for(value, &ty)?,
         };
         // The literal of an array of a domain is read by the domain's input function, which cuts no text.
         let is_input = domain.is_some()
             && value.ty == PgType::Unknown
             && matches!(ty.innermost(), (PgType::Varchar(Some(_)) | PgType::Bpchar(Some(_)), 1..));
         let value = if is_input { self.assign_through_text(value, &ty)? } else { self.cast(value, &ty)? };
+        // A cast from a domain to its base type must leave a trace.
+        if domain.is_none() && self.domain_of(&value).is_some() {
+            return Ok(Expr::new(value.ty.clone(), ExprKind::Cast(Box::new(value), tree::Coercion::Explicit)));
+        }
         self.constrained(value, domain.as_ref())
     }
 
@@ -160,6 +166,10 @@ impl Binder<'_> {
 
     /// The operand and the values of a simple CASE in one type; or conditions, if they are not all compared in the same.
     fn case_operand(&mut self, operand: Expr, values: Vec<Expr>) -> Result<(Option<Expr>, Vec<Expr>)> {
+        if values.iter().any(|value| self.has_user_operator(&operand.ty, "=", &value.ty).unwrap_or(true)) {
+            let equal = values.into_iter().map(|value| self.compare(operand.clone(), Comparison::Eq, value));
+            return Ok((None, equal.collect::<Result<_>>()?));
+        }
         let mut values = self.texts_as_numbers([operand].into_iter().chain(values).collect())?;
         let operand = values.remove(0);
         let types = values.iter().map(|value| comparisons::compared_type(&operand.ty, "=", &value.ty));

@@ -63,7 +63,7 @@ impl Binder<'_> {
         all: bool,
     ) -> Result<Expr> {
         let (left, query) = (self.operand(left)?, self.subquery(written)?);
-        let is_one_row = matches!(&query.columns[..], [only] if matches!(only.ty, PgType::Composite(_)));
+        let is_one_row = matches!(&query.columns[..], [only] if only.ty.row_fields().is_some());
         let values = if is_constructor(&left) && !is_one_row { fields_of(left) } else { vec![left] };
         check_width(&query, values.len())?;
         let op = match (comparison_of(symbol), all, values.len()) {
@@ -73,6 +73,9 @@ impl Binder<'_> {
                     .hint("Write the comparison in the WHERE of an EXISTS or NOT EXISTS subquery."));
             }
         };
+        for (value, column) in values.iter().zip(&query.columns) {
+            self.refuse_user_operator(&value.ty, symbol, &column.ty, "IN, ANY or ALL of a subquery")?;
+        }
         let types =
             values.iter().zip(&query.columns).map(|(value, column)| compared_type(&value.ty, symbol, &column.ty));
         let types = types.collect::<Result<Vec<_>>>()?;

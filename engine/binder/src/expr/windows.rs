@@ -80,7 +80,7 @@ impl Binder<'_> {
         if let Some(known) = self.level().windows.iter().find(|known| is_stable && known.value == window) {
             return Ok(known.column.read());
         }
-        let column = self.new_column(window.call.function.name, ty, Role::Window);
+        let column = self.new_column(window.call.function.label(), ty, Role::Window);
         let value = column.read();
         self.level().windows.push(Computed { column, value: window });
         Ok(value)

@@ -278,7 +278,11 @@ impl Binder<'_> {
         };
         relation.schema = relation.schema.or(schema);
         let origins = (0..relation.columns.len()).map(|at| Some((name.clone(), at))).collect();
-        self.source(own_name, Rows::Relation(name), relation, origins, alias)
+        let item = self.source(own_name, Rows::Relation(name), relation, origins, alias)?;
+        if let (Some(trace), FromItem::Source(source)) = (&mut self.trace, &item.from) {
+            trace.note_source(source, &[]);
+        }
+        Ok(item)
     }
 
     pub(super) fn source_of_query(
@@ -301,7 +305,11 @@ impl Binder<'_> {
             primary_key: Vec::new(),
             has_ctid: false,
         };
-        self.source(name, rows, relation, origins, alias)
+        let item = self.source(name, rows, relation, origins, alias)?;
+        if let (Some(trace), FromItem::Source(source)) = (&mut self.trace, &item.from) {
+            trace.note_source(source, columns);
+        }
+        Ok(item)
     }
 
     /// Gives the columns of `rows` their ids, and their names under the alias.
@@ -354,7 +362,7 @@ impl Binder<'_> {
     /// `TABLESAMPLE BERNOULLI (10)` takes each row with a chance of a tenth. So does SYSTEM, which may choose as it likes.
     fn sampled(&mut self, mut item: Item, written: &ast::Expr) -> Result<Item> {
         let percentage = match &written.kind {
-            ast::ExprKind::PrefixOp { op, arg } if op == "+" => signed_number(arg),
+            ast::ExprKind::PrefixOp { schema: None, op, arg } if op == "+" => signed_number(arg),
             _ => signed_number(written),
         };
         let percentage = percentage.and_then(|digits| digits.parse::<f64>().ok()).ok_or_else(|| {

@@ -3,20 +3,33 @@
 use super::selection;
 use crate::coerce::loses_length;
 use crate::errors::type_name;
-use crate::expr::fields_of;
+use crate::expr::{constructed, fields_of};
 use crate::scope::Level;
 use crate::{Binder, Routine};
 use proto::{Error, Result, SqlState};
 use syntax::ast;
 use tree::signatures::cast_context;
-use tree::{Coercion, FromItem, Query, Select};
+use tree::{Coercion, Column, FromItem, Query, Select};
 use types::PgType;
 
 impl Binder<'_> {
     /// Its columns are converted as by an assignment. One column that is a row may stand for all of them.
     pub(crate) fn returned(&mut self, written: &ast::SelectStmt, routine: &Routine) -> Result<Query> {
-        let (mut query, types) = (self.open_query(written)?, routine.column_types());
-        let is_row = |ty: &PgType| matches!(ty, PgType::Composite(_));
+        let query = self.open_query(written)?;
+        match &routine.result {
+            ty @ PgType::Row(own) if are_fields(query.columns.iter().map(|column| &column.ty), ty) => {
+                let query =
+                    self.converted_result(query, &Routine { columns: own.attributes().to_vec(), ..routine.clone() })?;
+                self.over(query, |binder, columns| {
+                    Ok(vec![binder.convert(constructed(columns.iter().map(Column::read).collect()), ty)?])
+                })
+            }
+            _ => self.converted_result(query, routine),
+        }
+    }
+
+    fn converted_result(&mut self, mut query: Query, routine: &Routine) -> Result<Query> {
+        let (types, is_row) = (routine.column_types(), |ty: &PgType| ty.row_fields().is_some());
         if matches!(&query.columns[..], [only] if is_row(&only.ty))
             && is_row(&routine.result)
             && !matches!(&types[..], [only] if is_row(only))
@@ -38,7 +51,8 @@ impl Binder<'_> {
         }
         let mut first_types = types.clone();
         for (column, ty) in query.columns.iter().zip(&mut first_types) {
-            let is_assignable = cast_context(&column.ty, ty).is_some_and(|context| context <= Coercion::Assignment);
+            let is_assignable = cast_context(&column.ty, ty).is_some_and(|context| context <= Coercion::Assignment)
+                || self.user_cast(&column.ty, ty, Coercion::Assignment).is_some();
             if column.ty != PgType::Unknown && !column.ty.same_as(ty) && !is_assignable {
                 return Err(mismatch(format!("Actual return type is {}.", type_name(&column.ty))));
             }
@@ -60,5 +74,13 @@ impl Binder<'_> {
         self.over(query, |binder, columns| {
             Ok(columns.iter().zip(&types).map(|(own, ty)| binder.passed_as(own.read(), ty)).collect())
         })
+    }
+}
+
+/// Whether the columns of a function's query are the fields of its composite `result`, and not one whole row.
+pub fn are_fields<'a>(mut columns: impl Iterator<Item = &'a PgType>, result: &PgType) -> bool {
+    match (columns.next(), columns.next()) {
+        (Some(only), None) => only.row_fields().is_none() || cast_context(only, result).is_none(),
+        _ => true,
     }
 }

@@ -11,6 +11,7 @@
 
 use super::calls::named;
 use super::flatten::flattened;
+use super::fold;
 use super::substitute::{Facts, Ids, first_value, guarded_rows, guarded_value, substitute, uses};
 use super::{Routine, RoutineBody, bind_body};
 use crate::coerce::with_dimensions;
@@ -75,6 +76,9 @@ struct Inliner<'a> {
     /// The routines whose bodies are being inlined, the innermost last.
     open: Vec<u32>,
     known: Vec<Rc<Template>>,
+    /// How many casts to domains are being expanded, and how many the outermost one has led to.
+    domains_depth: usize,
+    nested_domains_count: usize,
     reads_clock: bool,
 }
 
@@ -101,6 +105,8 @@ impl<'a> Inliner<'a> {
             written: None,
             open: Vec::new(),
             known: Vec::new(),
+            domains_depth: 0,
+            nested_domains_count: 0,
             reads_clock: false,
         }
     }
@@ -115,6 +121,7 @@ impl<'a> Inliner<'a> {
         expr.children_mut().into_iter().try_for_each(|child| self.expression(child))?;
         match &mut expr.kind {
             ExprKind::Subquery(subquery) => self.query(&mut subquery.query)?,
+            ExprKind::Checked(value, domain) => *expr = self.checked(Expr::clone(value), *domain)?,
             ExprKind::Call(call) => {
                 if let Some(value) = self.value(call)? {
                     *expr = value;
@@ -125,7 +132,25 @@ impl<'a> Inliner<'a> {
         Ok(())
     }
 
-    /// The calls in FROM, and those of a select list that return rows.
+    /// The check of a domain may cast to further domains, or to its own.
+    fn checked(&mut self, value: Expr, domain: Option<tree::DomainRef>) -> Result<Expr> {
+        self.environment.catalog.check_interrupt()?;
+        self.nested_domains_count = if self.domains_depth == 0 { 0 } else { self.nested_domains_count + 1 };
+        if self.domains_depth > DEPTH_MAX || self.nested_domains_count > BODY_PARTS_MAX {
+            return Err(Error::new(
+                proto::SqlState::STATEMENT_TOO_COMPLEX,
+                "the constraints of a domain cast to too many domains",
+            ));
+        }
+        let mut checked = crate::domains::expand(value, domain, self.environment)?;
+
+        self.domains_depth += 1;
+        self.expression(&mut checked)?;
+        self.domains_depth -= 1;
+        Ok(checked)
+    }
+
+    /// The calls in FROM, and those of a select list that return rows or aggregate them.
     fn set_calls(&mut self, query: &mut Query) -> Result<()> {
         query.with.iter_mut().try_for_each(|cte| self.set_calls(&mut cte.query))?;
         if let Body::SetOperation(operation) = &mut query.body {
@@ -134,6 +159,15 @@ impl<'a> Inliner<'a> {
         }
         for set in query.set_calls_mut() {
             self.template(&mut set.call)?;
+        }
+        for call in query.aggregates_mut() {
+            let Some(oid) = call.function.routine().map(|routine| routine.oid) else { continue };
+            let mut inner = Inliner::new(self.environment, Ids::default(), Queries::None);
+            (inner.open, inner.keeps_calls, inner.written) = (self.open.clone(), self.keeps_calls, self.written);
+            let (function, reads_clock) =
+                fold::compiled(oid, &call.args, self.environment, &mut |expr| inner.expression(expr))?;
+            call.function = function;
+            self.reads_clock |= reads_clock || inner.reads_clock;
         }
         query.sources_mut().into_iter().try_for_each(|source| self.source(source))
     }
@@ -197,7 +231,8 @@ impl<'a> Inliner<'a> {
             return Ok(Some(value));
         }
         if !facts.has_query && !facts.calls_host {
-            call.function = named(routine, Some(Arc::new(returning(routine, value))));
+            let slots = routine.parameters.iter().map(|parameter| parameter.ty.clone()).collect();
+            call.function = named(routine, Some(Arc::new(returning(&routine.name, routine.strict, slots, value))));
         }
         Ok(None)
     }
@@ -267,7 +302,7 @@ impl<'a> Inliner<'a> {
     }
 
     fn body(&mut self, routine: &Routine) -> Result<(Form, usize)> {
-        match self.environment.catalog.routine_body(routine.oid, self.environment)? {
+        match self.environment.catalog.routine_body(routine, self.environment)? {
             RoutineBody::Query(written) => {
                 let context = format!("SQL function \"{}\" during inlining", routine.name);
                 let bound = bind_body(routine, &written, self.environment);
@@ -372,15 +407,14 @@ fn has_dimensions(routine: &Routine, args: &[Expr]) -> bool {
 }
 
 /// The program of a function whose body is this value.
-fn returning(routine: &Routine, value: Expr) -> Program {
-    let mut slots = routine.parameters.iter().map(|parameter| parameter.ty.clone()).collect::<Vec<_>>();
+pub(super) fn returning(name: &str, strict: bool, mut slots: Vec<types::PgType>, value: Expr) -> Program {
     let result = slots.len();
     slots.push(value.ty.clone());
     let steps = vec![Step::Assign { target: Target::slot(result), value: 0 }, Step::End];
     Program {
-        name: routine.name.clone(),
+        name: name.to_owned(),
         signature: None,
-        strict: routine.strict,
+        strict,
         slots,
         result,
         steps,

@@ -1,22 +1,32 @@
 //! Users' functions and procedures. A call is bound by what the routine declares (`calls`), and that is what a definition
 //! stores. Before a statement is lowered, `inline` looks at the routines as they are then, and at their bodies.
+//!
+//! Users' `operators` and `casts` become calls of their `support` functions. An aggregate is compiled into a `fold` when it is inlined.
 
 mod calls;
+mod casts;
 mod flatten;
+mod fold;
 mod inline;
+mod operators;
 mod substitute;
+mod support;
 
 use crate::{Binder, BoundQuery, Environment, Variable, Variables};
 use proto::Result;
 use std::sync::Arc;
 use syntax::ast;
-use tree::signatures::instantiate;
+use tree::derived::Derived;
+use tree::signatures::{Overload, instantiate};
 use tree::{Expr, Program, Stored, Volatility};
 use types::PgType;
 
 pub use calls::{bind_call_with, bind_default, bind_procedure_call};
+pub(crate) use casts::UserCasts;
+pub use casts::with_user_cast;
 pub use inline::{inline, inline_expression};
 pub(crate) use substitute::Ids;
+pub use support::{FoundSupport, check_initial, find_support};
 
 /// Everything about a routine that a plan may depend on.
 #[derive(Debug, Clone, PartialEq)]
@@ -40,6 +50,7 @@ pub struct Routine {
     pub is_instance: bool,
     /// The text of its body; `None` if it has a role or settings of its own, so that only the session can run it.
     pub source: Option<String>,
+    pub derived: Option<Derived>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -47,6 +58,7 @@ pub enum RoutineKind {
     Function,
     Procedure,
     Trigger,
+    Aggregate,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -77,6 +89,16 @@ impl Routine {
             ty: own.ty.clone(),
         };
         Variables { all: self.parameters.iter().map(variable).collect(), ..Variables::default() }
+    }
+
+    /// `rank` is the position of its schema in the search path.
+    fn overload(&self, rank: usize) -> Overload {
+        let parameters = self.parameters.iter().map(|it| (it.name.as_str(), &it.ty, it.default.is_some()));
+        Overload::new(parameters, self.is_variadic, rank)
+    }
+
+    pub(crate) fn is_aggregate(&self) -> bool {
+        self.kind == RoutineKind::Aggregate
     }
 
     pub(crate) fn is_polymorphic(&self) -> bool {

@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use std::convert::Infallible;
 use tree::signatures::Place;
 use tree::{
-    Body, Call, Case, Column, ColumnRef, Comparison, Computed, Constant, Expr, ExprKind, FromEntry, FromItem, Query,
-    Rows, Select, Subquery, SubqueryKind, Test, Volatility,
+    Body, Case, Column, ColumnRef, Comparison, Computed, Constant, Expr, ExprKind, FromEntry, FromItem, Function,
+    Query, Rows, Select, Subquery, SubqueryKind, Test, Volatility,
 };
 use types::PgType;
 
@@ -16,6 +16,7 @@ pub(super) struct Facts {
     pub parts_count: usize,
     pub has_query: bool,
     pub is_volatile: bool,
+    /// Or it has a cast to a domain.
     pub calls_routine: bool,
     /// A node cannot compute it.
     pub calls_host: bool,
@@ -41,8 +42,9 @@ impl Facts {
 
     fn note(&mut self, part: &Expr) {
         self.parts_count += 1;
+        self.calls_routine |= matches!(part.kind, ExprKind::Checked(..));
         if let ExprKind::Call(call) = &part.kind {
-            self.note_call(call);
+            self.note_call(&call.function);
         }
     }
 
@@ -51,13 +53,14 @@ impl Facts {
         if !query.locks().is_empty() {
             (self.is_volatile, self.calls_host, self.calls_session, self.has_effects) = (true, true, true, true);
         }
-        query.set_calls().into_iter().for_each(|set| self.note_call(&set.call));
+        query.set_calls().into_iter().for_each(|set| self.note_call(&set.call.function));
+        query.aggregates().into_iter().for_each(|call| self.note_call(&call.function));
     }
 
-    fn note_call(&mut self, call: &Call) {
-        let (is_volatile, place) = (call.function.volatility == Volatility::Volatile, call.function.place);
+    fn note_call(&mut self, function: &Function) {
+        let (is_volatile, place) = (function.volatility == Volatility::Volatile, function.place);
         self.is_volatile |= is_volatile;
-        self.calls_routine |= call.function.routine().is_some();
+        self.calls_routine |= function.routine().is_some();
         self.calls_host |= place != Place::Anywhere;
         self.calls_session |= place == Place::Session;
         self.has_effects |= is_volatile && place == Place::Session;

@@ -23,6 +23,11 @@ impl Binder<'_> {
             Some(InferClause::Constraint(name)) => vec![constraint(target, name)?],
             Some(InferClause::Index { items, condition }) => self.inferred_keys(items, condition.as_ref(), target)?,
         };
+        if keys.iter().any(|key| key.is_deferrable) {
+            let message =
+                "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
+            return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+        }
         if written.infer.is_some() {
             target.bound.needs.push((Right::Select, keys.iter().flat_map(|key| key.reads.clone()).collect()));
         }

@@ -55,6 +55,8 @@ pub struct TableKey {
     pub is_constraint: bool,
     /// ON CONFLICT never infers an exclusion constraint, so its columns, expressions and condition are left out.
     pub is_exclusion: bool,
+    /// ON CONFLICT refuses it.
+    pub is_deferrable: bool,
     pub columns: Vec<ColumnId>,
     pub expressions: Vec<Stored>,
     /// Of a partial index.

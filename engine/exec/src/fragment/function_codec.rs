@@ -8,7 +8,7 @@ use datafusion::common::Result;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF, WindowFunctionDefinition, WindowUDF};
 use functions::error::raise;
 use functions::internal::in_set::{self, InSet};
-use lowering::routine::{self, RoutineFunction};
+use lowering::routine::{self, FoldResult, RoutineFunction, UserAggregate};
 use proto::Error;
 use semantics::continuous::{PartialsScalar, StateAggregate};
 use semantics::registry::FUNCTIONS;
@@ -22,6 +22,8 @@ enum ScalarDefinition<P> {
     Partials(P),
     /// A `tree::Program`.
     Routine(serde_json::Value),
+    /// A `tree::derived::Fold`.
+    Fold(serde_json::Value),
     /// One of `samples::conditions`, which its name identifies.
     Samples,
 }
@@ -30,12 +32,13 @@ enum ScalarDefinition<P> {
 enum AggregateDefinition {
     State(Box<StateAggregate>),
     Windowed,
+    User { definition: serde_json::Value, is_windowed: bool },
 }
 
 #[derive(Serialize, Deserialize)]
 enum WindowDefinition {
     Windowed { ignore_nulls: bool },
-    Ranged { is_aggregate: bool, options: Box<RangedOptions> },
+    Ranged { is_aggregate: bool, user: Option<serde_json::Value>, options: Box<RangedOptions> },
 }
 
 /// # Errors
@@ -45,6 +48,9 @@ pub(super) fn encode_scalar(function: &ScalarUDF, buffer: &mut Vec<u8>) -> Resul
         Some(partials) => ScalarDefinition::Partials(partials),
         None if let Some(program) = RoutineFunction::program_of(function) => {
             ScalarDefinition::Routine(json::encode(program).map_err(raise)?)
+        }
+        None if let Some(fold) = FoldResult::fold_of(function) => {
+            ScalarDefinition::Fold(json::encode(fold).map_err(raise)?)
         }
         None if let Some(set) = InSet::of(function) => {
             return set.encode().map(|values| buffer.extend_from_slice(&values));
@@ -65,6 +71,7 @@ pub(super) fn decode_scalar(name: &str, buffer: &[u8]) -> Result<Arc<ScalarUDF>>
         Ok(ScalarDefinition::Routine(program)) => {
             routine::function(&Arc::new(json::decode(&program).map_err(damaged)?))
         }
+        Ok(ScalarDefinition::Fold(fold)) => FoldResult::function(&Arc::new(json::decode(&fold).map_err(damaged)?)),
         Ok(ScalarDefinition::Samples) => return samples::conditions::function(name).ok_or_else(|| damaged(name)),
         Err(_) if name.starts_with(in_set::NAME) => InSet::decode(buffer)?.into(),
         Err(error) => return Err(damaged(error)),
@@ -74,10 +81,14 @@ pub(super) fn decode_scalar(name: &str, buffer: &[u8]) -> Result<Arc<ScalarUDF>>
 /// # Errors
 /// 0A000 for a function that a data node would not find.
 pub(super) fn encode_aggregate(function: &AggregateUDF, buffer: &mut Vec<u8>) -> Result<()> {
+    let windowed = function.inner().downcast_ref::<WindowedAggregate>().map(|windowed| &*windowed.0);
     let definition = match StateAggregate::of(function) {
         Some(state) => AggregateDefinition::State(Box::new(state.clone())),
+        None if let Some(definition) = user_definition(windowed.unwrap_or(function))? => {
+            AggregateDefinition::User { definition, is_windowed: windowed.is_some() }
+        }
         None if FUNCTIONS.aggregate(function.name()).is_none() => return Err(cannot_travel(function.name())),
-        None if function.inner().is::<WindowedAggregate>() => AggregateDefinition::Windowed,
+        None if windowed.is_some() => AggregateDefinition::Windowed,
         None => return Ok(()),
     };
     serde_json::to_writer(buffer, &definition).map_err(damaged)
@@ -89,6 +100,8 @@ pub(super) fn decode_aggregate(name: &str, buffer: &[u8]) -> Result<Arc<Aggregat
     }
     Ok(Arc::new(match serde_json::from_slice::<AggregateDefinition>(buffer).map_err(damaged)? {
         AggregateDefinition::State(state) => AggregateUDF::new_from_impl(*state),
+        AggregateDefinition::User { definition, is_windowed: false } => return user_aggregate(&definition),
+        AggregateDefinition::User { definition, .. } => WindowedAggregate(user_aggregate(&definition)?).into(),
         AggregateDefinition::Windowed => AggregateUDF::new_from_impl(WindowedAggregate(aggregate(name)?)),
     }))
 }
@@ -99,8 +112,11 @@ pub(super) fn encode_window(function: &WindowUDF, buffer: &mut Vec<u8>) -> Resul
     let definition = if let Some(windowed) = function.inner().downcast_ref::<WindowedFunction>() {
         WindowDefinition::Windowed { ignore_nulls: windowed.ignore_nulls }
     } else if let Some(ranged) = function.inner().downcast_ref::<Ranged>() {
-        let is_aggregate = matches!(ranged.function, WindowFunctionDefinition::AggregateUDF(_));
-        WindowDefinition::Ranged { is_aggregate, options: Box::new(ranged.options.clone()) }
+        let (is_aggregate, user) = match &ranged.function {
+            WindowFunctionDefinition::AggregateUDF(function) => (true, user_definition(function)?),
+            WindowFunctionDefinition::WindowUDF(_) => (false, None),
+        };
+        WindowDefinition::Ranged { is_aggregate, user, options: Box::new(ranged.options.clone()) }
     } else {
         return Err(cannot_travel(function.name()));
     };
@@ -112,14 +128,23 @@ pub(super) fn decode_window(name: &str, buffer: &[u8]) -> Result<Arc<WindowUDF>>
         WindowDefinition::Windowed { ignore_nulls } => {
             WindowUDF::new_from_impl(WindowedFunction { function: window(name)?, ignore_nulls })
         }
-        WindowDefinition::Ranged { is_aggregate, options } => {
+        WindowDefinition::Ranged { is_aggregate, user, options } => {
             let function = match is_aggregate {
+                true if let Some(user) = &user => WindowFunctionDefinition::AggregateUDF(user_aggregate(user)?),
                 true => WindowFunctionDefinition::AggregateUDF(aggregate(name)?),
                 false => WindowFunctionDefinition::WindowUDF(window(name)?),
             };
             WindowUDF::new_from_impl(Ranged { function, options: *options })
         }
     }))
+}
+
+fn user_definition(function: &AggregateUDF) -> Result<Option<serde_json::Value>> {
+    UserAggregate::definition_of(function).map(json::encode).transpose().map_err(raise)
+}
+
+fn user_aggregate(definition: &serde_json::Value) -> Result<Arc<AggregateUDF>> {
+    json::decode(definition).map(UserAggregate::function).map_err(damaged)
 }
 
 fn aggregate(name: &str) -> Result<Arc<AggregateUDF>> {

@@ -28,7 +28,7 @@ pub struct Routine {
 struct Run<'a> {
     routine: &'a Routine,
     around: &'a Surroundings,
-    computations: Vec<Option<Computation>>,
+    computations: &'a mut [Option<Computation>],
     /// By the step at which they wait.
     waiting: BTreeMap<usize, Vec<Frame>>,
     /// These have only one slot left: the result.
@@ -55,11 +55,23 @@ impl Routine {
         selected: Option<&BooleanArray>,
         around: &Surroundings,
     ) -> Result<ArrayRef> {
+        self.run_again(&mut Vec::new(), inputs, rows_count, selected, around)
+    }
+
+    /// As [`Routine::run`], for many short runs. `computations` keeps what they have set up.
+    pub(super) fn run_again(
+        &self,
+        computations: &mut Vec<Option<Computation>>,
+        inputs: Vec<ColumnarValue>,
+        rows_count: usize,
+        selected: Option<&BooleanArray>,
+        around: &Surroundings,
+    ) -> Result<ArrayRef> {
         let Program { slots, result, steps, signature, .. } = &*self.program;
         if rows_count == 0 {
             return Ok(new_empty_array(&slots[*result].arrow()));
         }
-        let computations = self.expressions.iter().map(|_| None).collect();
+        computations.resize_with(self.expressions.len(), || None);
         let mut run = Run { routine: self, around, computations, waiting: BTreeMap::new(), ended: Vec::new() };
         let mut frame = Frame::new(inputs, slots, rows_count)?;
         if let Some(Flow::Split(skipped)) = selected.map(|rows| frame.jump_unless(rows, steps.len())).transpose()? {

@@ -5,15 +5,21 @@
 //!
 //! There are two drivers. A session runs one row, and does the steps that need it. A [`Routine`] runs a body without such steps
 //! over a whole batch, for a trigger or as a [`function`] of a plan.
+//! A user's `aggregate` is a `fold` of such routines over the rows of each group.
 
+mod aggregate;
 mod batch;
 mod direct;
 mod expression;
+mod fold;
+mod fold_result;
 mod frame;
 mod udf;
 
+pub use aggregate::UserAggregate;
 pub use batch::Routine;
 pub use expression::{Computation, Expression};
+pub use fold_result::FoldResult;
 pub use frame::{Flow, Frame};
 pub use udf::{RoutineFunction, function};
 

@@ -112,7 +112,7 @@ impl ScalarUDFImpl for RoutineFunction {
 }
 
 /// The rows in which no argument is NULL.
-fn without_nulls(arguments: &[ColumnarValue], rows_count: usize) -> BooleanArray {
+pub(super) fn without_nulls(arguments: &[ColumnarValue], rows_count: usize) -> BooleanArray {
     let rows = arguments.iter().fold(BooleanBuffer::new_set(rows_count), |rows, argument| match argument {
         ColumnarValue::Scalar(value) if value.is_null() => BooleanBuffer::new_unset(rows_count),
         ColumnarValue::Array(values) if let Some(nulls) = values.logical_nulls() => &rows & nulls.inner(),

@@ -4,6 +4,7 @@
 //! | call | stored |
 //! |---|---|
 //! | one over the source alone that has mergeable states | its `States` |
+//! | a user's aggregate with a combine function | its state, and how many rows have counted |
 //! | the first value in some order, which is also `min` and `max` of an enum | that value and its sort keys |
 //! | one with joined values that `joined` can take apart | counts, sums and extremes of the source |
 //! | any other | all values of the source's columns that it reads (`collected`) |
@@ -15,12 +16,17 @@ use super::grouping::{Grouping, inputs, invalid, is_of_source, replaced};
 use super::joined;
 use datafusion::common::{DFSchema, Result, internal_err};
 use datafusion::logical_expr::expr::{AggregateFunction, ScalarFunction};
-use datafusion::logical_expr::{Expr, ExprSchemable, lit};
+use datafusion::logical_expr::{Expr, ExprSchemable, lit, when};
 use functions::keys::canonical::CANONICAL;
 use functions::keys::comparison::Key;
 use functions::keys::nested_keys::NESTED_KEY;
+use functions::rows::MAKE_ROW;
+use functions::types::described;
 use hyperfunctions::Accuracy;
+use lowering::routine::UserAggregate;
 use semantics::continuous::States;
+use semantics::registry::FUNCTIONS;
+use tree::derived::{Accumulation, Stage};
 use types::PgType;
 
 pub(super) enum StoredCall {
@@ -40,7 +46,7 @@ impl StoredCall {
             let Expr::AggregateFunction(call) = expr else { return internal_err!("{expr} is not an aggregate") };
             let compact = if is_of_source(expr) {
                 let states = States::of(expr, &schema).ok().map(|states| StoredCall::States(Box::new(states)));
-                states.or_else(|| first_of_firsts(call, &schema).map(nested))
+                states.or_else(|| combined_states(call).or_else(|| first_of_firsts(call, &schema)).map(nested))
             } else {
                 joined::over_partials(call, &schema).map(nested)
             };
@@ -76,6 +82,16 @@ impl StoredCall {
     pub fn accuracy(&self) -> Accuracy {
         self.as_states().map_or(Accuracy::ViewsOnly, |states| states.accuracy)
     }
+}
+
+fn combined_states(call: &AggregateFunction) -> Option<AggregateFunction> {
+    let definition = UserAggregate::definition_of(&call.func)?;
+    let at = |stage| UserAggregate::function(Accumulation { stage, ..definition.clone() });
+    let stored = |func| Expr::AggregateFunction(AggregateFunction { func, params: call.params.clone() });
+    let presence = when(stored(FUNCTIONS.aggregate("count").cloned()?).gt(lit(0_i64)), lit(true)).end().ok()?;
+    let wrapped = vec![presence, lit(described(&definition.fold.wrapped())), stored(at(Stage::Store))];
+    let args = vec![functions::call(MAKE_ROW, wrapped)];
+    Some(AggregateFunction::new_udf(at(Stage::Merge), args, false, None, Vec::new(), None))
 }
 
 /// The first row of a group is the first among the first rows of its partials.

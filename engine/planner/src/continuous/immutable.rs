@@ -6,7 +6,7 @@ use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::{Expr, ExprSchemable, Volatility};
 use functions::types::{Class, class};
-use lowering::routine::RoutineFunction;
+use lowering::routine::{FoldResult, RoutineFunction};
 use semantics::continuous::bucket_of;
 
 /// They take or give a `timestamptz`, and do not ask the session.
@@ -17,6 +17,7 @@ const OF_ANY_ZONE: &[&str] = &[
     "isfinite",
     "least",
     "make_array",
+    "make_row",
     "nullif",
     "time_diff",
     "timezone",
@@ -33,6 +34,7 @@ pub(super) fn is_immutable(expr: &Expr, schema: &DFSchema) -> bool {
         let (name, arguments) = match part {
             // A definition may only call routines that are declared IMMUTABLE. A compiled body is taken at its word.
             Expr::ScalarFunction(call) if RoutineFunction::program_of(&call.func).is_some() => return false,
+            Expr::ScalarFunction(call) if FoldResult::fold_of(&call.func).is_some() => return false,
             Expr::ScalarFunction(call) if call.func.signature().volatility != Volatility::Immutable => return true,
             Expr::ScalarFunction(call) => (call.name(), &call.args[..]),
             Expr::Cast(cast) => ("", std::slice::from_ref(cast.expr.as_ref())),
@@ -51,7 +53,7 @@ pub(super) fn is_immutable(expr: &Expr, schema: &DFSchema) -> bool {
 fn ignores_session(call: &Expr, name: &str, arguments: &[Expr], classes: &[Class]) -> bool {
     match (name, arguments) {
         ("", _) => classes.first() == classes.last(),
-        _ if name.starts_with(functions::ranges::PREFIX) => true,
+        _ if functions::ranges::is_of_ranges(name) => true,
         ("date_trunc", [_, _, _]) | ("to_timestamp", [_]) => true,
         ("extract" | "date_part", [Expr::Literal(ScalarValue::Utf8(Some(unit)), _), _]) => {
             unit.eq_ignore_ascii_case("epoch")

@@ -44,6 +44,8 @@ pub struct HostFunction {
     value: FieldRef,
     /// Of the list in which each call gives its values, if it does.
     list: Option<FieldRef>,
+    /// It is computed in the place of the call, and calls the host itself.
+    body: Option<ScalarUDF>,
     signature: Signature,
 }
 
@@ -70,7 +72,12 @@ impl HostFunction {
             (Place::Session, _) | (_, Volatility::Volatile) => logical_expr::Volatility::Volatile,
             _ => logical_expr::Volatility::Stable,
         };
-        HostFunction { target, columns, value, list, signature: Signature::user_defined(volatility) }
+        HostFunction { target, columns, value, list, body: None, signature: Signature::user_defined(volatility) }
+    }
+
+    /// Lets a function that calls the host from within be planned as a call of the host.
+    pub fn computed_by(self, body: ScalarUDF) -> HostFunction {
+        HostFunction { body: Some(body), ..self }
     }
 
     pub fn of(function: &ScalarUDF) -> Option<&HostFunction> {
@@ -193,6 +200,9 @@ impl ScalarUDFImpl for HostFunction {
     }
 
     fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        if let Some(body) = &self.body {
+            return body.invoke_with_args(call);
+        }
         let is_constant = call.args.iter().all(|argument| matches!(argument, ColumnarValue::Scalar(_)));
         let is_once = is_constant && !self.has_effects() && call.number_rows > 0;
         let rows_count = if is_once { 1 } else { call.number_rows };

@@ -43,6 +43,9 @@ pub const COLLECTING: &[&str] = &[
     "nth_value",
 ];
 
+/// What the names of users' aggregates begin with in a plan. Their results may have the order of their rows, too.
+pub const USER_AGGREGATE: &str = "state of ";
+
 pub fn visible_order(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
     let plan = super::sets_after_sort::moved(plan)?;
     // Most statements have no other sort than their own.
@@ -138,7 +141,8 @@ pub fn collects(expr: &Expr) -> bool {
     match expr {
         Expr::Alias(alias) => collects(&alias.expr),
         Expr::AggregateFunction(call) => {
-            call.params.order_by.is_empty() && COLLECTING.contains(&call.func.name().to_ascii_lowercase().as_str())
+            let name = call.func.name().to_ascii_lowercase();
+            call.params.order_by.is_empty() && (COLLECTING.contains(&name.as_str()) || name.starts_with(USER_AGGREGATE))
         }
         _ => false,
     }

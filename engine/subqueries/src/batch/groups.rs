@@ -17,7 +17,7 @@ use datafusion::logical_expr::{
 use functions::internal::column_type::typed_like;
 use semantics::plans::any_node;
 use semantics::registry::FUNCTIONS;
-use semantics::rules::order::{COLLECTING, is_in_order};
+use semantics::rules::order::{COLLECTING, USER_AGGREGATE, is_in_order};
 use std::sync::Arc;
 
 impl Rewriter<'_> {
@@ -130,6 +130,8 @@ fn order_aggregate(call: &mut AggregateFunction, order: &[SortExpr], ties_count:
         params.order_by.extend_from_slice(order);
     } else if matches!(func.name(), "first" | "last") && ties_count {
         return Err(declined("the first of sorted rows"));
+    } else if func.name().starts_with(USER_AGGREGATE) && !order.is_empty() {
+        return Err(declined("a user's aggregate of sorted rows"));
     }
     Ok(())
 }

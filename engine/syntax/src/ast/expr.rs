@@ -52,11 +52,14 @@ pub enum ExprKind {
     },
     /// `!=` is given as `<>`, `==` as `=`, and `OPERATOR(pg_catalog.+)` as `+`.
     Op {
+        /// That of `OPERATOR(schema.op)`.
+        schema: Option<Box<Ident>>,
         left: Box<Expr>,
         op: String,
         right: Box<Expr>,
     },
     PrefixOp {
+        schema: Option<Box<Ident>>,
         op: String,
         arg: Box<Expr>,
     },

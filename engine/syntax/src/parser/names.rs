@@ -51,7 +51,7 @@ impl Parser<'_> {
         if self.peek().kind == Kind::Number { Ok([sign, &self.advance().value()?].concat()) } else { self.stop() }
     }
 
-    /// `+`, or `OPERATOR(pg_catalog.+)`. The schema is dropped, because all operators are built in.
+    /// `+`, or `OPERATOR(pg_catalog.+)`. The schema is dropped.
     pub fn operator(&mut self) -> Result<String> {
         let is_wrapped = self.eat("OPERATOR (");
         while is_wrapped && self.sees_at(1, ".") {
@@ -65,6 +65,18 @@ impl Parser<'_> {
         };
         self.advance();
         if !is_wrapped || self.eat(")") { Ok(symbol.to_owned()) } else { self.stop() }
+    }
+
+    /// As [`Parser::operator`], with the schema.
+    pub(super) fn qualified_operator(&mut self) -> Result<(Option<Box<Ident>>, String)> {
+        let (start, mut schema) = (self.next, None);
+        let is_wrapped = self.eat("OPERATOR (");
+        while is_wrapped && self.sees_at(1, ".") {
+            schema = Some(Box::new(self.ident()?));
+            self.advance();
+        }
+        self.next = start;
+        Ok((schema, self.operator()?))
     }
 
     /// Skips `COLLATE "C"` and its synonyms. They change nothing, because all text is sorted by its bytes.

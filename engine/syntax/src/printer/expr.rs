@@ -51,6 +51,7 @@ fn precedence(kind: &ExprKind) -> Precedence {
         OpQuantified { test, .. } | SubLink { kind: SubLinkKind::Quantified(test), .. } => {
             like_phrase(&test.op).map_or(Precedence::of_infix(&test.op), |_| Precedence::Like)
         }
+        Op { schema: Some(_), .. } | PrefixOp { schema: Some(_), .. } => Precedence::Or,
         Op { op, .. } => Precedence::of_infix(op),
         PrefixOp { op, .. } => Precedence::of_prefix(op),
         Const(crate::ast::Const::Number(digits)) if digits.starts_with('-') => Precedence::of_prefix("-"),
@@ -93,8 +94,10 @@ fn expression<'a>(kind: &'a ExprKind, f: &mut Formatter) -> fmt::Result {
         Indirection { arg, path } => {
             write!(f, "{}{}", first(arg), separated(path, ""))
         }
-        Op { left, op, right } => write!(f, "{} {op} {}", first(left), later(right)),
-        PrefixOp { op, arg } => write!(f, "{op} {}", later(arg)),
+        Op { schema: Some(schema), left, op, right } => write!(f, "({left}) OPERATOR({schema}.{op}) ({right})"),
+        PrefixOp { schema: Some(schema), op, arg } => write!(f, "OPERATOR({schema}.{op}) ({arg})"),
+        Op { left, op, right, .. } => write!(f, "{} {op} {}", first(left), later(right)),
+        PrefixOp { op, arg, .. } => write!(f, "{op} {}", later(arg)),
         OpQuantified { test, array } => quantified(f, test, array),
         BoolExpr { op, args } => separated(args.iter().map(later), &format!(" {op} ")).fmt(f),
         Not(arg) => write!(f, "NOT {}", first(arg)),

@@ -90,10 +90,14 @@ fn key(ty: &PgType) -> u32 {
 /// dimensions do not count.
 pub fn cast_context(from: &PgType, to: &PgType) -> Option<Coercion> {
     match (from, to) {
-        (PgType::Unknown, _) | (PgType::Composite(_), PgType::Record) => Some(Coercion::Implicit),
+        (PgType::Unknown, _) | (PgType::Composite(_) | PgType::Row(_), PgType::Record) => Some(Coercion::Implicit),
         _ if from.same_as(to) => Some(Coercion::Implicit),
         (PgType::Array(_), PgType::Array(_)) => cast_context(from.innermost().0, to.innermost().0),
         (_, PgType::Array(_)) if let Some(element) = from.vector_element() => cast_context(element, to.innermost().0),
+        // Its fields may be literals that have become texts for want of a type.
+        (PgType::Composite(_), PgType::Row(_)) => cast_context(from, &to.unpacked()).map(|_| Coercion::Implicit),
+        // Routines take the rows of tables without the name of their type.
+        (PgType::Row(own), PgType::Composite(_)) if own.is_of_relation() => cast_context(&from.unpacked(), to),
         (PgType::Composite(from), PgType::Composite(to)) if from.len() == to.len() => {
             let mut fields = from.iter().zip(to).map(|((_, from), (_, to))| cast_context(from, to));
             fields.try_fold(Coercion::Implicit, |context, field| Some(context.max(field?)))
@@ -105,6 +109,11 @@ pub fn cast_context(from: &PgType, to: &PgType) -> Option<Coercion> {
             None => None,
         },
     }
+}
+
+/// Whether the table has the cast, so that users cannot define it. Those through text and those of arrays are only rules.
+pub fn is_listed_cast(from: &PgType, to: &PgType) -> bool {
+    CASTS.contexts.contains_key(&(from.oid(), to.oid()))
 }
 
 /// The engine's function for the cast, if the table names one.
@@ -149,6 +158,11 @@ pub(super) fn common(types: &[&PgType], level: Leniency) -> Result<PgType, (PgTy
                 common(&column, level).map(|ty| (name.clone(), ty))
             };
             return fields.iter().enumerate().map(field).collect::<Result<_, _>>().map(PgType::Composite);
+        }
+        _ if let Some(named) = known().find(|ty| matches!(ty, PgType::Row(_)))
+            && known().all(|ty| is_implicit(ty, named)) =>
+        {
+            return Ok(named.clone());
         }
         _ if types.iter().all(|ty| *ty == first) => return Ok(first.clone()),
         _ => {}

@@ -17,6 +17,8 @@ struct Candidate<'s> {
     origin: Origin,
     /// In the order of the signature. A variadic parameter has an entry for each of its arguments.
     slots: Vec<(Passed, &'s Pattern)>,
+    /// As [`CallForm::casts`].
+    casts: &'s [(PgType, PgType)],
 }
 
 #[derive(Clone, Copy)]
@@ -83,16 +85,48 @@ pub fn resolve_call(
 pub fn resolve_operator(symbol: &str, operands: &[&PgType]) -> Result<Resolved, Unresolved> {
     let signatures =
         || table::operators(symbol).iter().filter(|signature| signature.parameters.len() == operands.len());
-    // For an exact match, an unknown operand has the type of the other one.
-    let assumed = match *operands {
-        [PgType::Unknown, known] | [known, PgType::Unknown] => &[known, known],
-        _ => operands,
-    };
-    let chosen = match signatures().find(|signature| is_exact(signature, assumed)) {
+    let chosen = match signatures().find(|signature| has_operands(signature, operands)) {
         Some(signature) => Candidate::positional(signature).resolved(operands, Leniency::None),
         None => resolve(&signatures().map(Candidate::positional).collect::<Vec<_>>(), operands),
     };
     chosen.and_then(builtin)
+}
+
+/// Whether a built-in operator takes these very types, so that no operator or cast of a user has a say.
+pub fn is_exact_operator(symbol: &str, operands: &[&PgType]) -> bool {
+    let gives_way =
+        |own: &Signature| own.extension.is_some() || own.parameters[0].pattern == Pattern::Type(PgType::Record);
+    table::operators(symbol).iter().any(|signature| has_operands(signature, operands) && !gives_way(signature))
+}
+
+/// Chooses among users' operators, and the built-in ones of the `symbol` if there is one.
+///
+/// # Errors
+/// No operator matches, or several match equally well.
+pub fn resolve_user_operator(
+    symbol: Option<&str>,
+    routines: &[Overload],
+    operands: &[&PgType],
+    casts: &[(PgType, PgType)],
+) -> Result<Chosen, Unresolved> {
+    let arguments = operands.iter().map(|ty| Argument { name: None, ty }).collect::<Vec<_>>();
+    let form = CallForm { casts, ..CallForm::default() };
+    let exact = routines.iter().enumerate().filter(|(_, own)| has_operands(&own.signature, operands));
+    match exact.min_by_key(|(_, own)| own.rank) {
+        Some((position, own)) => {
+            let candidate = Candidate::of(&own.signature, &[], Origin::Routine(position, own.rank), &arguments, form);
+            candidate.ok_or(Unresolved::NoMatch)?.resolved(operands, Leniency::None)
+        }
+        None => resolve_call(symbol.map_or(&[], table::operators), routines, &arguments, form),
+    }
+}
+
+/// For an exact match, an unknown operand has the type of the other one.
+fn has_operands(signature: &Signature, operands: &[&PgType]) -> bool {
+    match *operands {
+        [PgType::Unknown, known] | [known, PgType::Unknown] => is_exact(signature, &[known, known]),
+        _ => is_exact(signature, operands),
+    }
 }
 
 fn is_exact(signature: &Signature, types: &[&PgType]) -> bool {
@@ -227,7 +261,7 @@ impl<'s> Candidate<'s> {
     fn positional(signature: &'static Signature) -> Candidate<'s> {
         let parameters = signature.parameters.iter().enumerate();
         let slots = parameters.map(|(position, parameter)| (Passed::Given(position), &parameter.pattern)).collect();
-        Candidate { signature, origin: Origin::Builtin(Builtin(signature)), slots }
+        Candidate { signature, origin: Origin::Builtin(Builtin(signature)), slots, casts: &[] }
     }
 
     /// `names` are those of a routine's parameters.
@@ -236,7 +270,7 @@ impl<'s> Candidate<'s> {
         names: &[String],
         origin: Origin,
         arguments: &[Argument],
-        form: CallForm,
+        form: CallForm<'s>,
     ) -> Option<Candidate<'s>> {
         let positional_count = arguments.iter().take_while(|argument| argument.name.is_none()).count();
         let mut slots = Vec::with_capacity(signature.parameters.len());
@@ -259,7 +293,7 @@ impl<'s> Candidate<'s> {
             }
             _ => {}
         }
-        let candidate = Candidate { signature, origin, slots };
+        let candidate = Candidate { signature, origin, slots, casts: form.casts };
         (candidate.given().count() == arguments.len()).then_some(candidate)
     }
 
@@ -290,6 +324,9 @@ impl<'s> Candidate<'s> {
         };
         let mut converted: Option<&PgType> = None;
         for (position, pattern) in self.given().filter(|(position, pattern)| !pattern.takes(types[*position])) {
+            if self.casts.iter().any(|(from, to)| from.same_as(types[position]) && pattern.is_exact(to)) {
+                continue;
+            }
             let (Pattern::Type(wanted), true) = (pattern, level != Leniency::None) else { return false };
             let argument = types[position];
             let listed = |own| own <= level && casts::is_lenient(argument, wanted, own);

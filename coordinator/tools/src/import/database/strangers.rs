@@ -16,7 +16,9 @@ const OBJECTS: &str = "SELECT 'relation' AS kind, \
     FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
     UNION ALL SELECT 'function', pg_catalog.quote_ident(p.proname::text), p.proowner \
     FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace n ON n.oid = p.pronamespace WHERE n.nspname = 'public' \
-    UNION ALL SELECT 'type', pg_catalog.format_type(oid, NULL), typowner FROM pg_catalog.pg_type WHERE typtype IN ('e', 'd', 'r') \
+    UNION ALL SELECT 'operator', o.oprname::text, o.oprowner \
+    FROM pg_catalog.pg_operator o JOIN pg_catalog.pg_namespace n ON n.oid = o.oprnamespace WHERE n.nspname = 'public' \
+    UNION ALL SELECT 'type', pg_catalog.format_type(oid, NULL), typowner FROM pg_catalog.pg_type WHERE typtype IN ('c', 'e', 'd', 'r') \
     UNION ALL SELECT 'schema', pg_catalog.quote_ident(nspname::text), nspowner FROM pg_catalog.pg_namespace WHERE nspname <> 'public'";
 
 /// # Errors
@@ -44,6 +46,7 @@ fn names(step: &Step, kind: &str, name: &str) -> bool {
     match kind {
         "relation" => step.relation.as_deref() == Some(name),
         "function" => step.statements.iter().any(|statement| calls(statement, name)),
+        "operator" => step.statements.iter().any(|statement| statement.contains(name)),
         _ => step.what.split_once(' ') == Some((kind, name)),
     }
 }

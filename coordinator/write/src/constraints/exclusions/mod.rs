@@ -15,7 +15,7 @@ use crate::assign::concat;
 use crate::context::Session;
 use arrow::array::RecordBatch;
 use cluster::locks::KeyRange;
-use definitions::{IndexDef, TableDef};
+use definitions::{Constraint, IndexDef, TableDef};
 use entries::Entries;
 use futures::TryStreamExt;
 use lookup::{Nearby, Visibility};
@@ -51,6 +51,16 @@ pub(super) async fn check(session: &mut Session, exclusion: &Exclusion, written:
     let (transaction, limit) = (session.transaction(), session.caller().variables.lock_timeout());
     transaction.lock().await.lock_keys(index.oid, ranges.clone(), limit).await?;
     let Some(mut pair) = conflicting_pair(session, exclusion, nearby).await? else { return Ok(()) };
+    if Constraint::Exclusion(index).key_kind().is_some() {
+        return Err(duplicate(
+            session,
+            exclusion,
+            &pair,
+            "duplicate key value violates unique constraint",
+            "already exists",
+        )
+        .await?);
+    }
     pair.sort_by_key(|(range, _)| ranges.iter().flatten().position(|written| written == range));
     let detail = match shown(session, exclusion, &pair).await? {
         Some([existing, new]) => format!("Key {new} conflicts with existing key {existing}."),
@@ -68,6 +78,9 @@ pub(super) async fn validate(session: &mut Session, table: &TableDef, index: &In
     let exclusion = Exclusion::new(&Arc::new(table.clone()), index)?;
     let everything = Nearby::overlapping(Range::UNBOUNDED);
     let Some(pair) = conflicting_pair(session, &exclusion, everything).await? else { return Ok(()) };
+    if Constraint::Exclusion(index).key_kind().is_some() {
+        return Err(duplicate(session, &exclusion, &pair, "could not create unique index", "is duplicated").await?);
+    }
     let detail = match shown(session, &exclusion, &pair).await? {
         Some([first, second]) => format!("Key {first} conflicts with key {second}."),
         None => "Key conflicts exist.".to_owned(),
@@ -107,6 +120,19 @@ async fn shown(session: &mut Session, exclusion: &Exclusion, pair: &Pair) -> Res
         return Ok(None);
     }
     Ok(Some([exclusion.shown(&pair[0].1, &formatter)?, exclusion.shown(&pair[1].1, &formatter)?]))
+}
+
+/// The violation of a deferrable key.
+async fn duplicate(
+    session: &mut Session,
+    exclusion: &Exclusion,
+    pair: &Pair,
+    message: &str,
+    verb: &str,
+) -> Result<Error> {
+    let detail = shown(session, exclusion, pair).await?.map(|[key, _]| format!("Key {key} {verb}."));
+    let error = violation(exclusion, format!("{message} \"{}\"", exclusion.index.name));
+    Ok(Error { code: SqlState::UNIQUE_VIOLATION, detail, ..error })
 }
 
 fn violation(Exclusion { table, index, .. }: &Exclusion, message: String) -> Error {

@@ -1,7 +1,7 @@
 //! GROUP BY: keys, grouping sets, aggregates and `GROUPING(…)`.
 
 use super::aggregates::{self, Lowered};
-use super::values;
+use super::{operands, values};
 use crate::lower::calls::array_calls;
 use crate::lower::context::{Around, Columns, Context, Input};
 use crate::lower::names::Names;
@@ -9,7 +9,7 @@ use crate::lower::nodes;
 use crate::lower::value::Value;
 use arrow::datatypes::DataType;
 use datafusion::common::{Column, DFSchema, JoinType, Result, ScalarValue};
-use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, GroupingSet, LogicalPlan, cast, lit};
+use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, GroupingSet, LogicalPlan, cast, lit, when};
 use functions::internal::identity::IDENTITY;
 use functions::{call, raise};
 use proto::Error;
@@ -41,7 +41,21 @@ pub(super) fn grouped(input: Input, grouping: &tree::Grouping, query: &tree::Que
         };
         let (call, column) = names.computed(lowered.call);
         calls.push(call);
-        results.push((aggregate.column.id, column, lowered.finish));
+        results.push((
+            aggregate.column.id,
+            column,
+            lowered.finish,
+            aggregate.value.function.routine().map(|_| &aggregate.column.ty),
+        ));
+    }
+    // A user's aggregate may have a value for no rows, but it is NULL in a gap.
+    let mut rows_count = None;
+    if results.iter().any(|(.., own)| own.is_some())
+        && grouping.keys.iter().any(|key| operands::fills_gaps(&key.value.kind))
+    {
+        let (call, column) = names.computed(aggregates::registered_aggregate("count")?.call(vec![lit(1_i64)]));
+        calls.push(call);
+        rows_count = Some(column);
     }
     if keys.is_empty() && calls.is_empty() {
         // The operator must compute something.
@@ -81,8 +95,11 @@ pub(super) fn grouped(input: Input, grouping: &tree::Grouping, query: &tree::Que
         plan = nodes::joined(plan, rows, JoinType::Inner, None)?;
     }
     let mut output = Input { plan, columns };
-    for (id, column, finish) in results {
-        let value = finish(Value::new(column, output.plan.schema())?, &around.over(&output))?;
+    for (id, column, finish, own) in results {
+        let mut value = finish(Value::new(column, output.plan.schema())?, &around.over(&output))?;
+        if let (Some(count), Some(ty)) = (&rows_count, own) {
+            value = Value::new(when(count.clone().gt(lit(0_i64)), value.expr).end()?, output.plan.schema())?.typed(ty);
+        }
         output.columns.insert(id, value.expr);
     }
     Ok(output)

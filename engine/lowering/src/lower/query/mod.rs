@@ -14,6 +14,7 @@ mod select;
 mod set_returning;
 mod sets;
 pub(super) mod subquery;
+mod user_aggregates;
 mod values;
 mod windows;
 mod with;

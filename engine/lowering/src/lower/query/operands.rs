@@ -102,7 +102,7 @@ fn column_at(position: usize) -> ColumnRef {
 }
 
 /// Gap filling looks for these calls where they were written.
-fn fills_gaps(kind: &ExprKind) -> bool {
+pub(super) fn fills_gaps(kind: &ExprKind) -> bool {
     matches!(kind, ExprKind::Call(call) if matches!(call.function.name, "time_bucket_gapfill" | "locf" | "interpolate"))
 }
 

@@ -52,7 +52,7 @@ fn collected(plan: LogicalPlan, column: &tree::Column, context: &Context) -> Res
         )
     })?;
     let aggregate = tree::Aggregate {
-        function: resolved.function,
+        function: resolved.function.into(),
         args: vec![column.read()],
         distinct: false,
         order_by: Vec::new(),

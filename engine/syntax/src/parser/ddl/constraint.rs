@@ -85,9 +85,8 @@ impl Parser<'_> {
 
     fn table_key(&mut self, is_primary: bool) -> Result<ConstrType> {
         let nulls_distinct = is_primary || self.nulls_distinct();
-        if self.sees("USING INDEX") {
-            return Err(Error::unsupported("a constraint USING INDEX")
-                .hint("Drop the index, and list the columns in the constraint."));
+        if nulls_distinct && self.eat("USING INDEX") {
+            return Ok(ConstrType::KeyUsingIndex { is_primary, index: self.ident()? });
         }
         self.skip_index_name()?;
         let columns = self.enclosed(Self::key_column)?;
@@ -166,7 +165,10 @@ impl Parser<'_> {
         let attributes = self.constraint_attributes();
         let is_possible = match kind {
             ConstrType::Check(_) => !attributes.may_be_deferred(),
-            ConstrType::Key { .. } | ConstrType::Foreign(_) | ConstrType::Exclusion(_) => !attributes.no_inherit,
+            ConstrType::Key { .. }
+            | ConstrType::KeyUsingIndex { .. }
+            | ConstrType::Foreign(_)
+            | ConstrType::Exclusion(_) => !attributes.no_inherit,
             _ => attributes == ConstraintAttributes::default(),
         };
         if is_possible { Ok(attributes) } else { self.stop() }

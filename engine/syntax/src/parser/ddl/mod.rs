@@ -5,6 +5,7 @@ mod access;
 mod alter_table;
 mod constraint;
 mod database;
+mod derived;
 mod routine;
 mod table;
 mod types;
@@ -62,6 +63,7 @@ impl Parser<'_> {
             }
             () if self.eat("FUNCTION") => self.create_routine(or_replace, false),
             () if self.eat("PROCEDURE") => self.create_routine(or_replace, true),
+            () if self.eat("AGGREGATE") => self.create_aggregate(or_replace),
             () if self.eat("TRIGGER") => self.create_trigger(or_replace).map(DdlStmt::CreateTrig),
             () if self.eat("SCHEMA") => self.create_schema(),
             () if self.eat("POLICY") => self.create_policy(),
@@ -76,6 +78,8 @@ impl Parser<'_> {
                 options: self.sequence_options()?,
             }),
             () if self.eat("TYPE") => self.create_type(),
+            () if self.eat("OPERATOR") => self.create_operator(),
+            () if self.eat("CAST") => self.create_cast(),
             () if self.eat("DOMAIN") => self.create_domain(),
             () if self.eat("DATABASE") => self.create_database(),
             () if self.eat("EXTENSION") => self.create_extension(),
@@ -99,12 +103,12 @@ impl Parser<'_> {
     }
 
     fn alter(&mut self) -> Result<DdlStmt> {
-        use ObjectType::{Column, Constraint, Extension, Tablespace, Trigger};
+        use ObjectType::{Cast, Column, Constraint, Extension, Tablespace, Trigger};
         if self.sees("GROUP") && self.peek_at(2).is_any(&["ADD", "DROP"]) {
             return self.expect("GROUP", Self::alter_group);
         }
         self.skip_ignored("ICEBERG");
-        let kind = match self.object_type(&[Column, Constraint, Extension, Tablespace, Trigger])? {
+        let kind = match self.object_type(&[Cast, Column, Constraint, Extension, Tablespace, Trigger])? {
             ObjectType::Role => return self.alter_role(),
             ObjectType::Policy => return self.alter_policy(),
             kind => kind,
@@ -117,6 +121,7 @@ impl Parser<'_> {
             ObjectType::Table => self.sees("SET SCHEMA"),
             ObjectType::Database => self.sees("OWNER"),
             ObjectType::Schema => !self.sees("SET"),
+            ObjectType::Operator => !self.sees("RENAME"),
             _ => true,
         };
         if may_change && let Some(change) = self.object_change()? {
@@ -127,11 +132,14 @@ impl Parser<'_> {
                 self.alter_relation(kind, object.name, only, if_exists)
             }
             ObjectType::Sequence => self.alter_sequence(object.name, if_exists),
-            ObjectType::Type if !if_exists => Ok(DdlStmt::AlterEnum { name: object.name, change: self.enum_change()? }),
+            ObjectType::Type if !if_exists => self.alter_type(object.name),
+            ObjectType::Domain if !if_exists => {
+                Ok(DdlStmt::AlterDomain { name: object.name, change: self.domain_change()? })
+            }
             ObjectType::Database => {
                 Ok(DdlStmt::AlterDatabaseSet { name: object.name.last().clone(), change: self.set_or_reset()? })
             }
-            _ if kind.is_routine() => self.alter_routine(object),
+            ObjectType::Function | ObjectType::Procedure | ObjectType::Routine => self.alter_routine(object),
             _ => self.stop(),
         }
     }
@@ -199,8 +207,15 @@ impl Parser<'_> {
     }
 
     fn object(&mut self, kind: ObjectType) -> Result<ObjectWithArgs> {
-        let name = self.object_name()?;
-        let args = (kind.is_routine() && self.sees("(")).then(|| self.routine_parameters()).transpose()?;
+        let name = match kind {
+            ObjectType::Operator => return self.operator_signature(),
+            ObjectType::Cast => return self.cast_types(),
+            _ => self.object_name()?,
+        };
+        let args = match kind {
+            ObjectType::Aggregate => Some(self.aggregate_parameters()?),
+            _ => (kind.is_routine() && self.sees("(")).then(|| self.routine_parameters()).transpose()?,
+        };
         Ok(ObjectWithArgs { name, args })
     }
 

@@ -67,7 +67,7 @@ impl Parser<'_> {
     }
 
     /// The name is optional, and the mode may stand before or after it.
-    fn routine_parameter(&mut self) -> Result<FunctionParameter> {
+    pub(super) fn routine_parameter(&mut self) -> Result<FunctionParameter> {
         let (mode, start) = (self.parameter_mode(), self.next);
         let (name, mode, type_name) = match self.type_name() {
             Ok(type_name) if self.sees_any(&[",", ")", "=", "DEFAULT"]) => (None, mode, type_name),

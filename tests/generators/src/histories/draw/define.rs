@@ -12,7 +12,7 @@ use crate::histories::step::ROLE;
 const FREE_COLUMN: usize = FIXED_COLUMNS.len();
 
 /// What tables and templates use.
-pub const PRELUDE: [&str; 18] = [
+pub const PRELUDE: [&str; 19] = [
     "CREATE EXTENSION citext",
     "CREATE EXTENSION cube",
     "CREATE EXTENSION pg_trgm",

@@ -1,0 +1,104 @@
+//! Calls of users' aggregates. The arguments of each row become one value, which is NULL if the row does not count. Then either an
+//! accumulator keeps a state, or the rows are collected and folded afterwards. The second way is always right.
+
+use super::aggregates::{Accumulation, Finish, distinct_order, registered_aggregate, result_of};
+use crate::lower::context::Context;
+use crate::lower::expression::scalar::expression;
+use crate::lower::host;
+use crate::lower::value::Value;
+use crate::routine::{FoldResult, UserAggregate};
+use aggregates::distinct_values::DISTINCT_VALUES;
+use datafusion::common::Result;
+use functions::options::SqlOptions;
+use functions::raise;
+use proto::Error;
+use semantics::host::{Callee, HostFunction, Target};
+use std::sync::Arc;
+use tree::derived::{self, Fold, Stage};
+use tree::{Case, Exclusion, Expr, ExprKind, Routine, Test};
+use types::PgType;
+
+#[derive(Clone, Copy)]
+pub(super) enum Over {
+    Groups,
+    /// FILTER becomes a part of the argument.
+    Frames(Option<Exclusion>),
+}
+
+pub(super) fn accumulation(
+    call: &tree::Aggregate,
+    routine: &Routine,
+    over: Over,
+    ty: &PgType,
+    context: &Context,
+) -> Result<Accumulation> {
+    let fold = routine.fold().ok_or_else(|| raise(Error::internal(format!("{} was not compiled", routine.name))))?;
+    let is_window = matches!(over, Over::Frames(_));
+    if call.ignore_nulls || (call.distinct && is_window) {
+        let clause = if call.ignore_nulls { "IGNORE NULLS" } else { "DISTINCT over a window" };
+        return Err(raise(
+            Error::unsupported(format_args!("{} with {clause}", routine.name))
+                .hint("Leave the unwanted rows out with FILTER, or in a subquery."),
+        ));
+    }
+    let row =
+        call.filter.iter().filter(|_| is_window).fold(row_of(call, fold), |row, filter| when(filter.clone(), row));
+    let mut args = vec![expression(&row, context)?];
+    let may_accumulate = match over {
+        Over::Groups => fold.combine.is_some() && call.order_by.is_empty(),
+        Over::Frames(exclusion) => exclusion.is_none(),
+    };
+    let function = if call.distinct {
+        args.push(distinct_order(call, &row.ty, Some));
+        registered_aggregate(DISTINCT_VALUES)?
+    } else if may_accumulate && !fold.steps_need_session && !fold.appends {
+        let SqlOptions { time_zone, styles, disabled_shortcuts, .. } =
+            context.config.extensions.get::<SqlOptions>().cloned().unwrap_or_default();
+        let fold = Arc::clone(fold);
+        UserAggregate::function(derived::Accumulation {
+            fold,
+            stage: Stage::Whole,
+            time_zone,
+            styles,
+            disabled_shortcuts,
+        })
+    } else {
+        registered_aggregate("array_agg")?
+    };
+    Ok(Accumulation { function, args, finish: finish(routine, fold, ty) })
+}
+
+fn row_of(call: &tree::Aggregate, fold: &Fold) -> Expr {
+    let fields = if fold.has_arguments { call.args.clone() } else { vec![Expr::boolean(true)] };
+    let types = fields.iter().zip(1..).map(|(field, at)| (format!("f{at}"), field.ty.without_modifiers())).collect();
+    let presence = fold.step.strict.then(|| {
+        let has_values = Expr::all(fields.iter().map(|field| field.clone().is(Test::Null, true)).collect());
+        Box::new(when(has_values, Expr::boolean(true)))
+    });
+    Expr::new(PgType::Composite(types), ExprKind::Row { fields, presence })
+}
+
+fn when(condition: Expr, value: Expr) -> Expr {
+    let ty = value.ty.clone();
+    Expr::new(ty, ExprKind::Case(Box::new(Case { operand: None, branches: vec![(condition, value)], otherwise: None })))
+}
+
+fn finish(routine: &Routine, fold: &Arc<Fold>, ty: &PgType) -> Finish {
+    let (function, typed) = (FoldResult::function(fold), result_of(ty));
+    let in_session = (fold.steps_need_session || fold.finish_needs_session).then(|| {
+        let target = Target {
+            callee: Callee::Routine(routine.oid),
+            name: routine.name.clone(),
+            volatility: routine.volatility,
+            strict: false,
+            returns_rows: false,
+            types: Vec::new(),
+        };
+        HostFunction::new(target, Vec::new(), &fold.finish.slots[fold.finish.result], false)
+            .computed_by(function.clone())
+    });
+    Box::new(move |column, context| match &in_session {
+        Some(function) => typed(host::called(function.clone(), vec![column]), context),
+        None => typed(Value::new(function.call(vec![column.expr]), context.schema())?, context),
+    })
+}

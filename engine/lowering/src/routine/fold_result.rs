@@ -1,0 +1,112 @@
+//! The last step of a user's aggregate, as a scalar function. It takes a wrapped state, or the list of a group's rows.
+
+use super::fold::{Compiled, Folder, Input, States};
+use crate::Surroundings;
+use crate::lower::numbered_name;
+use arrow::array::{Array, ArrayRef, AsArray, ListArray, UInt32Array};
+use arrow::compute::kernels::zip::zip;
+use arrow::compute::{is_null, take};
+use arrow::datatypes::{DataType, FieldRef};
+use datafusion::common::Result;
+use datafusion::common::utils::SingleRowListArrayBuilder;
+use datafusion::logical_expr::{
+    ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
+};
+use functions::rows::reshaped;
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
+use tree::derived::Fold;
+
+#[derive(Debug)]
+pub struct FoldResult {
+    compiled: Arc<Compiled>,
+    name: String,
+    result: FieldRef,
+    signature: Signature,
+}
+
+impl FoldResult {
+    pub fn function(fold: &Arc<Fold>) -> ScalarUDF {
+        ScalarUDF::from(FoldResult {
+            compiled: Compiled::new(fold),
+            name: numbered_name(&fold.name, 0),
+            result: Arc::new(fold.finish.slots[fold.finish.result].field(&fold.name, true)),
+            signature: Signature::user_defined(Volatility::Stable),
+        })
+    }
+
+    pub fn fold_of(function: &ScalarUDF) -> Option<&Arc<Fold>> {
+        function.inner().downcast_ref::<FoldResult>().map(|own| &own.compiled.fold)
+    }
+
+    fn states_of(&self, lists: &ListArray, folder: &mut Folder) -> Result<ArrayRef> {
+        let (mut states, rows, offsets) = (States::of_groups(lists.len()), lists.values(), lists.value_offsets());
+        let groups = (0..lists.len()).filter(|group| lists.is_valid(*group));
+        let rows_of = |group: usize| offsets[group] as usize..offsets[group + 1] as usize;
+        if self.compiled.fold.appends {
+            // Step by step, the array would be copied for each row.
+            for group in groups {
+                let counted =
+                    rows_of(group).filter(|row| rows.is_valid(*row)).map(|row| row as u32).collect::<Vec<_>>();
+                if !counted.is_empty() {
+                    let values = take(rows.as_struct().column(0), &UInt32Array::from(counted), None)?;
+                    let list: ArrayRef = Arc::new(SingleRowListArrayBuilder::new(values).build_list_array());
+                    states.set(group, &reshaped(&list, &self.compiled.state_type)?, 0)?;
+                }
+            }
+        } else {
+            let picks = groups.flat_map(|group| rows_of(group).map(move |row| (row, group)));
+            folder.advance(&mut states, Input::Arguments, rows, picks)?;
+        }
+        self.compiled.array(states.all.into_iter().map(|state| state.unwrap_or_else(|| folder.initial.clone())))
+    }
+}
+
+impl PartialEq for FoldResult {
+    fn eq(&self, other: &FoldResult) -> bool {
+        self.compiled.fold == other.compiled.fold
+    }
+}
+
+impl Eq for FoldResult {}
+
+impl Hash for FoldResult {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.name.hash(state);
+    }
+}
+
+impl ScalarUDFImpl for FoldResult {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
+        Ok(types.to_vec())
+    }
+
+    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
+        Ok(self.result.data_type().clone())
+    }
+
+    fn return_field_from_args(&self, _: ReturnFieldArgs) -> Result<FieldRef> {
+        Ok(Arc::clone(&self.result))
+    }
+
+    fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let given = call.args[0].to_array(call.number_rows)?;
+        let mut folder = Folder::new(&self.compiled, Surroundings(call.config_options))?;
+        let states = match given.as_list_opt() {
+            Some(lists) => self.states_of(lists, &mut folder)?,
+            None => {
+                let states = reshaped(given.as_struct().column(0), &self.compiled.state_type)?;
+                zip(&is_null(&given)?, &folder.initial.to_scalar()?, &states)?
+            }
+        };
+        folder.finish(states).map(ColumnarValue::Array)
+    }
+}

@@ -1,0 +1,36 @@
+-- Objects that must be restored in another order than that of their names.
+CREATE TABLE sites (id int PRIMARY KEY, name text, place int UNIQUE INITIALLY DEFERRED, labels jsonb UNIQUE);
+CREATE UNIQUE INDEX ON sites (name);
+INSERT INTO sites SELECT i, i, i, to_jsonb(i) FROM generate_series(1, 3) i;
+CREATE TABLE parts (day int, site int REFERENCES sites, v int, PRIMARY KEY (day, site), UNIQUE (site, day, v)) PARTITION BY RANGE (day);
+CREATE INDEX ON parts (v);
+CREATE TABLE parts_1 PARTITION OF parts FOR VALUES FROM (0) TO (30);
+CREATE TABLE parts_2 PARTITION OF parts FOR VALUES FROM (30) TO (60);
+CREATE TABLE parts_3 PARTITION OF parts DEFAULT PARTITION BY LIST (site);
+CREATE TABLE parts_3a PARTITION OF parts_3 FOR VALUES IN (1);
+CREATE TABLE parts_3b PARTITION OF parts_3 DEFAULT;
+INSERT INTO parts SELECT i, i % 3 + 1, i FROM generate_series(1, 90) i;
+CREATE TABLE notes (day int, site int, name text REFERENCES sites (name), FOREIGN KEY (day, site) REFERENCES parts);
+INSERT INTO notes SELECT day, site, site FROM parts;
+ALTER TABLE notes ADD CHECK (day < 0) NOT VALID;
+CREATE TABLE events (time int, site int REFERENCES sites, PRIMARY KEY (time, site));
+SELECT create_hypertable('events', 'time', chunk_time_interval => 50);
+INSERT INTO events SELECT day, site FROM parts;
+CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN RAISE 'closed'; END$$;
+CREATE TRIGGER closed BEFORE INSERT ON notes FOR EACH ROW EXECUTE FUNCTION refuse();
+
+CREATE FUNCTION count_of(int) RETURNS bigint LANGUAGE sql STABLE AS 'SELECT count(*) FROM parts WHERE site = $1';
+CREATE FUNCTION near(int, int) RETURNS bool LANGUAGE sql IMMUTABLE AS 'SELECT abs($1 - $2) < 2';
+CREATE OPERATOR =~= (leftarg = int, rightarg = int, function = near, commutator = =~=);
+CREATE AGGREGATE product(int) (sfunc = int4mul, stype = int, combinefunc = int4mul, initcond = 1);
+CREATE AGGREGATE rows_count(*) (sfunc = int8inc, stype = int8, initcond = 0);
+CREATE TYPE mode AS ENUM ('on', 'off');
+CREATE CAST (varchar AS mode) WITH INOUT AS IMPLICIT;
+CREATE FUNCTION id_of(sites) RETURNS int LANGUAGE sql AS 'SELECT $1.id';
+CREATE CAST (sites AS int) WITH FUNCTION id_of;
+CREATE FUNCTION add_site(int, sites) RETURNS int LANGUAGE sql AS 'SELECT $1 + $2.id';
+CREATE AGGREGATE ids_sum(sites) (sfunc = add_site, stype = int, initcond = 0);
+CREATE VIEW a_count AS SELECT count_of(1), 1 =~= 2 AS is_near;
+CREATE VIEW by_key AS SELECT id, name FROM sites GROUP BY id;
+CREATE MATERIALIZED VIEW ids AS SELECT id FROM sites;
+CREATE MATERIALIZED VIEW a_product AS SELECT product(id), rows_count(*) FROM ids;
