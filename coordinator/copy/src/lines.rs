@@ -79,8 +79,9 @@ impl LineSplitter {
         };
         self.scanned = self.pending.len();
         let block = end.map(|end| {
-            // The next block will be about as large.
-            let mut rest = Vec::with_capacity(self.block_bytes_min + bytes.len().min(self.block_bytes_min));
+            // The next block will be about as large. If it comes in one piece, it needs no room until then.
+            let is_gathered = bytes.len() < self.block_bytes_min;
+            let mut rest = Vec::with_capacity(if is_gathered { self.block_bytes_min + bytes.len() } else { 0 });
             rest.extend_from_slice(&self.pending[end..]);
             self.pending.truncate(end);
             let bytes = std::mem::replace(&mut self.pending, rest);

@@ -13,6 +13,7 @@ use super::tcp::Tcp;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use pgwire::messages::Message;
 use proto::{Error, SqlState};
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 /// Output is written to the socket when this much has gathered.
@@ -20,6 +21,9 @@ pub(super) const OUTPUT_BYTES: usize = 64 << 10;
 
 /// While a statement runs, the socket is read this far, so that a client that goes away is noticed.
 const READ_AHEAD_BYTES_MAX: usize = 64 << 10;
+
+/// A load reads ahead only when it is stuck. Its piece of CopyData shares the buffer, so reading ahead takes further buffers.
+const COPY_READ_AHEAD_DELAY: Duration = Duration::from_secs(2);
 
 /// One read from the socket, except within a large CopyData.
 const READ_BYTES: usize = 16 << 10;
@@ -32,6 +36,8 @@ pub(super) struct Inlet {
     input: BytesMut,
     /// Bytes of the current CopyData message not yet passed on.
     copy_left_bytes: usize,
+    /// Whether the last message was CopyData.
+    is_copying: bool,
     /// The current message, if it is large and not yet complete.
     large: Option<Box<LargeMessage>>,
     /// `None` until the client has logged in. Its messages are small until then.
@@ -49,6 +55,7 @@ impl Inlet {
             socket: Box::new(socket),
             input,
             copy_left_bytes: 0,
+            is_copying: false,
             large: None,
             allowance: None,
             is_pipelined: false,
@@ -113,6 +120,7 @@ impl Inlet {
     async fn limited_frame(&mut self, accept: impl Fn(u8) -> Option<usize>) -> Result<Frame, End> {
         self.fill_to(1).await?;
         let kind = self.input[0];
+        self.is_copying = kind == b'd';
         let Some(length_max) = accept(kind) else {
             return Err(End::violation(format!("invalid frontend message type {kind}")));
         };
@@ -174,6 +182,9 @@ impl Inlet {
 
     /// Reads ahead until the client goes away. Ends only then.
     pub(super) async fn watch(&mut self) -> End {
+        if self.is_copying {
+            tokio::time::sleep(COPY_READ_AHEAD_DELAY).await;
+        }
         while self.input.len() < READ_AHEAD_BYTES_MAX {
             if let Err(end) = self.fill().await {
                 return end;
