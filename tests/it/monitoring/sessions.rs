@@ -1,4 +1,4 @@
-//! `pg_stat_statements`, and the waits in `pg_stat_activity`.
+//! `pg_stat_database`, `pg_stat_statements`, and the waits in `pg_stat_activity`.
 
 use crate::cluster::{Cluster, Shape, free_addrs};
 use crate::replicas::until;
@@ -8,6 +8,23 @@ use futures::SinkExt;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::pin::pin;
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_database_counts_its_transactions_and_written_rows() {
+    let cluster = Cluster::start_with(Shape::Embedded, &[]).await;
+    let session = cluster.connect().await;
+    session.run("CREATE TABLE t (id int)").await;
+    let counter = async |name: &str| {
+        session.number(&format!("SELECT {name} FROM pg_stat_database WHERE datname = current_database()")).await
+    };
+    let (rollbacks, commits) = (counter("xact_rollback").await, counter("xact_commit").await);
+    session.run("INSERT INTO t VALUES (1), (2), (3)").await;
+    session.run("BEGIN; UPDATE t SET id = 0 WHERE id > 1 RETURNING id; DELETE FROM t WHERE id = 1; ROLLBACK").await;
+    // The query of the counter has committed too.
+    assert_eq!((counter("xact_commit").await - commits, counter("xact_rollback").await - rollbacks), (2, 1));
+    assert_eq!([counter("tup_inserted").await, counter("tup_updated").await, counter("tup_deleted").await], [3, 2, 1]);
+    assert_eq!(session.number("SELECT count(*) FROM pg_stat_bgwriter, pg_stat_archiver").await, 1);
+}
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn statements_that_succeed_are_counted_once_without_their_constants() {

@@ -32,6 +32,7 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         "pg_hba_file_rules" => access_rules,
         "pg_locks" => locks,
         "pg_stat_database" => databases_statistics,
+        "pg_stat_archiver" | "pg_stat_bgwriter" => idle_process,
         "pg_timezone_names" => |_, catalog| crate::functions::time_zones(catalog.now_us()),
         "pg_available_extensions" => available_extensions,
         _ => return None,
@@ -168,13 +169,25 @@ fn databases_statistics(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> 
     let backends = catalog.activity();
     let rows = catalog.databases().into_iter().map(|database| {
         let count = backends.iter().filter(|backend| backend.database == database.name).count();
-        fill.row([
+        let counters = catalog.statement_statistics().into_iter().flat_map(|all| all.databases.columns(database.oid));
+        fill.row(counters.map(|(name, count)| (name, Value::Int(count as i64))).chain([
             ("datid", int(database.oid)),
             ("numbackends", Value::Int(count as i64)),
             ("datname", Value::text(database.name)),
-        ])
+            ("stats_reset", Value::Timestamp(catalog.started_us())),
+        ]))
     });
     rows.collect()
+}
+
+/// The statistics of a process that only PostgreSQL has. Exporters expect one row.
+fn idle_process(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let zeros = fill.def.columns.iter().filter_map(|column| match column.ty {
+        types::PgType::Int8 => Some((column.name.as_str(), Value::Int(0))),
+        types::PgType::Float8 => Some((column.name.as_str(), Value::Float(0.0))),
+        _ => None,
+    });
+    vec![fill.row(zeros.chain([("stats_reset", Value::Timestamp(catalog.started_us()))]))]
 }
 
 fn extensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {

@@ -1,8 +1,8 @@
 //! Follows one statement to its end, which may be the last row of a stream or of a COPY. It counts the statement if it
 //! succeeds, and notes meanwhile when the statement waits for its client.
 
-use super::{Key, StatementStatistics, query_id};
-use crate::{BatchSink, CopyFormat, CopySink, Outcome, OutputColumn};
+use super::{Counter, Key, StatementStatistics, query_id};
+use crate::{BatchSink, CopyFormat, CopySink, Outcome, OutputColumn, Tag};
 use arrow::array::RecordBatch;
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -60,10 +60,23 @@ impl Execution {
         }
     }
 
-    /// It has done the work of these statements, each with its rows. They are counted in its place, and share its time by rows.
+    /// As [`Execution::finish`], for a statement that inserts rows.
+    pub fn finish_inserts(&self, calls: u64, rows: u64) {
+        self.count(Some(Counter::Inserted), rows);
+        self.finish(calls, rows);
+    }
+
+    fn count(&self, counter: Option<Counter>, rows: u64) {
+        if let Some(counter) = counter {
+            self.statistics.databases.add(self.key.database_oid, counter, rows);
+        }
+    }
+
+    /// It has done the work of these loads, each with its rows. They are counted in its place, and share its time by rows.
     pub fn finish_as(&self, parts: &[(String, u64)]) {
         let (took, all_rows) = (self.elapsed(), parts.iter().map(|(_, rows)| rows).sum::<u64>().max(1));
         for (sql, rows) in parts {
+            self.count(Some(Counter::Inserted), *rows);
             let key = Key { query_id: query_id(sql), ..self.key };
             self.statistics.record(key, sql, 1, *rows, took.mul_f64(*rows as f64 / all_rows as f64));
         }
@@ -71,7 +84,9 @@ impl Execution {
 
     /// The statement has succeeded with this command tag.
     pub fn finish_with(&self, tag: &str) {
-        self.finish(1, tag.rsplit_once(' ').and_then(|(_, count)| count.parse().ok()).unwrap_or(0));
+        let rows = tag.rsplit_once(' ').and_then(|(_, count)| count.parse().ok()).unwrap_or(0);
+        self.count(Counter::of_tag(tag), rows);
+        self.finish(1, rows);
     }
 
     /// The same outcome, which counts the statement when it ends.
@@ -82,10 +97,12 @@ impl Execution {
                 Outcome::Done { tag }
             }
             Outcome::Rows { columns, stream, tag } => {
-                Outcome::Rows { columns, stream: self.sending(stream, |batch| batch.num_rows() as u64), tag }
+                let (Tag::Bare(command) | Tag::Counted(command)) = &tag;
+                let counter = Counter::of_tag(command);
+                Outcome::Rows { columns, stream: self.sending(stream, counter, |batch| batch.num_rows() as u64), tag }
             }
             Outcome::CopyOut { columns_count, format, stream } => {
-                Outcome::CopyOut { columns_count, format, stream: self.sending(stream, |block| block.rows_count) }
+                Outcome::CopyOut { columns_count, format, stream: self.sending(stream, None, |block| block.rows_count) }
             }
             Outcome::CopyIn(sink) => Outcome::CopyIn(Box::new(self.receiving(sink))),
         }
@@ -98,9 +115,10 @@ impl Execution {
     fn sending<T: 'static>(
         self,
         stream: BoxStream<'static, Result<T>>,
+        counter: Option<Counter>,
         rows_of: fn(&T) -> u64,
     ) -> BoxStream<'static, Result<T>> {
-        Sending { stream, rows_of, rows: 0, took: Some(self.elapsed()), execution: Some(self) }.boxed()
+        Sending { stream, counter, rows_of, rows: 0, took: Some(self.elapsed()), execution: Some(self) }.boxed()
     }
 
     fn receiving<S>(self, sink: S) -> Receiving<S> {
@@ -122,7 +140,7 @@ impl Execution {
     async fn end_writing(self, ending: BoxFuture<'static, Result<u64>>) -> Result<u64> {
         self.wait.set(None);
         let rows = ending.await?;
-        self.finish(1, rows);
+        self.finish_inserts(1, rows);
         Ok(rows)
     }
 }
@@ -130,6 +148,8 @@ impl Execution {
 /// A result that the client closes early counts with the rows that it took.
 struct Sending<T> {
     stream: BoxStream<'static, Result<T>>,
+    /// Set for the rows of RETURNING.
+    counter: Option<Counter>,
     rows_of: fn(&T) -> u64,
     rows: u64,
     /// Until the latest rows. `None` while more are awaited: a stream that is dropped then was cancelled.
@@ -150,6 +170,7 @@ impl<T> Stream for Sending<T> {
             Poll::Pending => this.took = None,
             Poll::Ready(Some(Ok(item))) => {
                 this.rows += (this.rows_of)(item);
+                execution.count(this.counter, (this.rows_of)(item));
                 this.took = Some(execution.elapsed());
                 execution.wait.set(Some(SessionWait::CLIENT_WRITE));
             }

@@ -1,11 +1,13 @@
 //! The statistics behind `pg_stat_statements`: calls, rows and times for each role, database and normalized statement.
 //!
 //! `normalize` says which statements count as the same, and `execution` follows one to its end. The statistics are kept in
-//! memory only. SQL is stored without its constants, and PromQL without its times.
+//! memory only. SQL is stored without its constants, and PromQL without its times. `databases` has the totals of each database.
 
+mod databases;
 mod execution;
 mod normalize;
 
+pub use databases::{Counter, DatabaseStatistics};
 pub use execution::{Execution, SessionWait, WaitEvent};
 pub use normalize::{promql_text, query_id};
 
@@ -46,6 +48,7 @@ pub struct Entry {
 pub struct StatementStatistics {
     clock: Arc<dyn Clock>,
     state: Mutex<State>,
+    pub databases: DatabaseStatistics,
 }
 
 #[derive(Default)]
@@ -57,7 +60,11 @@ struct State {
 
 impl StatementStatistics {
     pub fn new(clock: Arc<dyn Clock>) -> StatementStatistics {
-        StatementStatistics { state: Mutex::new(State { reset_us: clock.now_us(), ..State::default() }), clock }
+        StatementStatistics {
+            state: Mutex::new(State { reset_us: clock.now_us(), ..State::default() }),
+            clock,
+            databases: DatabaseStatistics::default(),
+        }
     }
 
     pub fn entries(&self) -> Vec<(Key, Entry)> {

@@ -110,7 +110,7 @@ pub async fn write(session: &mut Session) -> Result<()> {
     }
     Box::pin(check_pending(session, false)).await?;
     if let Some(execution) = group.execution {
-        execution.finish(batch.num_rows() as u64, batch.num_rows() as u64);
+        execution.finish_inserts(batch.num_rows() as u64, batch.num_rows() as u64);
     }
     Ok(())
 }
