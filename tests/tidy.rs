@@ -7,6 +7,8 @@
 
 #[path = "tidy/crates.rs"]
 mod crates;
+#[path = "tidy/dependencies.rs"]
+mod dependencies;
 #[path = "tidy/modules.rs"]
 mod modules;
 #[path = "tidy/refusals.rs"]
@@ -16,7 +18,7 @@ mod sources;
 #[path = "tidy/words.rs"]
 mod words;
 
-use crates::{crate_edges, crate_sizes, without_datafusion};
+use dependencies::{crate_edges, crate_sizes, without_datafusion};
 use sources::Tree;
 use std::path::Path;
 use words::{honest_tests, no_machine, tools_at_home};
