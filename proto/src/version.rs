@@ -5,6 +5,7 @@
 //! until `seriatim.finalize_upgrade()` raises it. Plans are the exception: a node runs only those of its own build.
 
 use crate::{Error, Result, SqlState};
+use std::cell::RefCell;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -15,6 +16,11 @@ pub const SEVERAL_STAGED_VERSION: u32 = 24;
 
 static BUILD: OnceLock<&str> = OnceLock::new();
 static POSES_AS_NEXT_RELEASE: AtomicBool = AtomicBool::new(false);
+
+thread_local! {
+    /// It is `Some` within [`additions_read_by`].
+    static ADDITIONS: RefCell<Option<Vec<String>>> = const { RefCell::new(None) };
+}
 
 /// The versions of the wire or of a stored format that this build can write.
 #[derive(Debug, Clone, Copy)]
@@ -52,6 +58,22 @@ pub fn set_build(build: &'static str) {
 /// The wire version with which this build introduces itself.
 pub fn protocol() -> u32 {
     WIRE.newest()
+}
+
+/// The types and functions that `read` deserializes, and that the previous release lacks. This finds them wherever they are stored.
+pub fn additions_read_by(read: impl FnOnce()) -> Vec<String> {
+    ADDITIONS.set(Some(Vec::new()));
+    read();
+    ADDITIONS.take().unwrap_or_default()
+}
+
+/// A deserializer calls this when it has read something that the previous release lacks.
+pub fn note_addition(name: std::fmt::Arguments) {
+    ADDITIONS.with_borrow_mut(|additions| {
+        if let Some(names) = additions {
+            names.push(name.to_string());
+        }
+    });
 }
 
 /// For tests of upgrades: moves every window on by one version. To be called before anything is opened.

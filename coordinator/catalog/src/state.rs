@@ -257,6 +257,18 @@ impl CatalogState {
     }
 
     /// # Errors
+    /// 55000 if the previous release may still come back, and lacks a type or a function that the change would store.
+    pub fn check_readable(&self, change: &crate::CatalogChange) -> Result<()> {
+        let needed = proto::version::WIRE.current;
+        if self.cluster_version() >= needed {
+            return Ok(());
+        }
+        let read = || drop(serde_json::to_value(change).and_then(serde_json::from_value::<crate::CatalogChange>));
+        let additions = proto::version::additions_read_by(read);
+        additions.first().map_or(Ok(()), |name| self.check_version(needed, &format!("a definition that uses {name}")))
+    }
+
+    /// # Errors
     /// 55000 if this build is too old for the version.
     pub fn raise_cluster_version(&mut self, version: u32) -> Result<()> {
         if version > self.cluster_version() {
