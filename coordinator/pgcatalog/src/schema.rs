@@ -129,7 +129,7 @@ fn split_columns(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Types that exist for the catalogs alone (`aclitem`, `pg_node_tree`, `pg_lsn`, …) are served as text.
+/// Types that exist for the catalogs alone (`aclitem`, `pg_node_tree`, …) are served as text.
 fn catalog_type(name: &str) -> PgType {
     if let Some(ty) = PgType::parse(name).filter(|ty| !ty.is_polymorphic()) {
         return ty.unlimited().clone();

@@ -26,6 +26,7 @@ pub mod internal;
 pub mod json;
 pub mod keys;
 pub mod lists;
+mod lsn;
 mod network;
 pub mod numbers;
 pub mod options;

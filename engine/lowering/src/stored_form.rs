@@ -48,7 +48,7 @@ pub fn fitted_array(name: &str, ty: &PgType, array: &ArrayRef, context: TimeCont
         )?,
     };
     match ty {
-        ty if matches!(ty, PgType::Varchar(Some(_)) | PgType::Bpchar(Some(_))) || ty.has_own_text() => {
+        ty if ty.has_length() || ty.has_own_text() => {
             let mut builder = ColumnBuilder::new(ty, context, array.len());
             for text in array.as_string::<i32>() {
                 match text {

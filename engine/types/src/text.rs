@@ -76,12 +76,18 @@ fn write(column: &Column, row: usize, formatter: &Formatter, out: &mut Vec<u8>) 
         Values::Numeric(values) => values[row].write(out),
         Values::Text(values) => {
             let text = values.value(row);
-            if let Some(ty) = column.ty.as_range()
+            if let PgType::Row(own) = &column.ty
+                && let Ok(shown) = own.reformat(text, &TimeContext::UTC, formatter)
+            {
+                out.extend_from_slice(shown.as_bytes());
+                return;
+            }
+            if let Some(ty) = column.ty.ranges()
                 && ty.has_times()
                 && *formatter != Formatter::UTC
-                && let Ok(range) = ty.parse(text, &TimeContext::UTC)
+                && let Ok(shown) = ty.rewritten(&column.ty, text, &TimeContext::UTC, formatter)
             {
-                out.extend_from_slice(ty.text(&range, formatter).as_bytes());
+                out.extend_from_slice(shown.as_bytes());
                 return;
             }
             out.extend_from_slice(text.as_bytes());

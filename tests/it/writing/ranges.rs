@@ -31,6 +31,21 @@ async fn ranges_have_the_binary_form_of_postgres() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn multiranges_bit_strings_and_log_positions_have_the_binary_form_of_postgres() {
+    let server = Server::start().await;
+    let session = server.connect().await;
+    let query = "SELECT int4multirange('[1,2)', '[3,)') AS a, B'101000001' AS b, '1/2'::pg_lsn AS c";
+    session.run(&format!("CREATE TABLE copied AS {query} LIMIT 0")).await;
+    let stream = session.client.copy_out(&format!("COPY ({query}) TO STDOUT (FORMAT binary)")).await.unwrap();
+    let bytes = stream.try_collect::<Vec<_>>().await.unwrap().concat();
+    let expected = "000000260000000200000011020000000400000001000000040000000200000009120000000400000003\
+                    0000000600000009a080000000080000000100000002ffff";
+    assert_eq!(bytes[21..], types::parse_bytea(&format!("\\x{expected}")).unwrap());
+    copy_in(&session, "COPY copied FROM STDIN (FORMAT binary)", bytes.into()).await.unwrap();
+    assert_eq!(session.lines("SELECT * FROM copied").await, session.lines(query).await);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_copy_cannot_load_rows_that_conflict() {
     let server = Server::start().await;
     let session = server.connect().await;
@@ -75,8 +90,6 @@ async fn what_ranges_lack_is_named() {
     let server = Server::start().await;
     let session = server.connect().await;
     for (sql, code, hint) in [
-        ("CREATE TABLE t (a int4multirange)", "42704", "Multiranges"),
-        ("SELECT range_agg(int4range(1, 2))", "42883", "Multiranges"),
         ("CREATE TYPE r AS RANGE (SUBTYPE = inet)", "0A000", "uuid"),
         ("CREATE TYPE r AS RANGE (SUBTYPE = float8, SUBTYPE_DIFF = float8mi)", "0A000", "Leave it out"),
     ] {

@@ -23,6 +23,13 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
     ("format_type", |catalogs, args| {
         Ok(match args[0].as_int() {
             Some(0) => Value::text("-"),
+            Some(oid)
+                if args[1].as_int() == Some(-1)
+                    && let Some(ty) = types::PgType::from_oid(oid as u32)
+                    && *ty.innermost().0 == types::PgType::Bit(None) =>
+            {
+                Value::text(ty.in_sql())
+            }
             Some(oid) => catalogs.type_name(oid, args[1].as_int().unwrap_or(-1)),
             None => Value::Null,
         })

@@ -42,6 +42,12 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
     }),
     ("pg_is_in_recovery", |catalogs, _| Ok(Value::Bool(catalogs.system().in_recovery()))),
     ("pg_is_wal_replay_paused", |_, _| Ok(Value::Bool(false))),
+    ("pg_current_wal_lsn", |catalogs, _| {
+        Ok(Value::opt_text(catalogs.system().cluster().map(|cluster| types::pg_type::lsn::text(cluster.snapshot().0))))
+    }),
+    // No server is a standby.
+    ("pg_last_wal_replay_lsn", |_, _| Ok(Value::Null)),
+    ("pg_last_xact_replay_timestamp", |_, _| Ok(Value::Null)),
     ("pg_postmaster_start_time", |catalogs, _| Ok(Value::Timestamp(catalogs.system().started_us()))),
     ("pg_conf_load_time", |catalogs, _| Ok(Value::Timestamp(catalogs.system().started_us()))),
     // Transactions have no xid here; a constant keeps tools going that only print it.

@@ -21,6 +21,8 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         "columns" => columns,
         "views" => views,
         "domains" => super::domains::standard,
+        "domain_constraints" => super::domains::standard_constraints,
+        "attributes" => attributes,
         "routines" => super::programs::routines,
         "parameters" => super::programs::arguments,
         "triggers" => super::programs::triggers,
@@ -73,9 +75,9 @@ fn schemata(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 /// Tables, chunks and views; indexes and sequences are no tables, and materialized views are unknown to the standard.
 fn tabular(fill: &Filler, catalog: &dyn SystemCatalog) -> impl Iterator<Item = Class> {
     let viewer = Viewer::of(catalog);
-    classes(&fill.selection, catalog)
-        .into_iter()
-        .filter(move |class| !matches!(class.kind, 'i' | 'I' | 'S' | 'm') && viewer.sees_relation(granted_oid(class)))
+    classes(&fill.selection, catalog).into_iter().filter(move |class| {
+        !matches!(class.kind, 'i' | 'I' | 'S' | 'm' | 'c') && viewer.sees_relation(granted_oid(class))
+    })
 }
 
 fn is_updatable(catalog: &dyn SystemCatalog, view: u32) -> bool {
@@ -126,6 +128,7 @@ fn views(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 struct Column {
     name: String,
     ty: PgType,
+    domain: Option<types::DomainRef>,
     nullable: bool,
     /// Its default, or what generates it.
     expression: Option<String>,
@@ -146,6 +149,7 @@ fn columns(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 let stored = table.columns.iter().map(|column| Column {
                     name: column.name.clone(),
                     ty: column.ty.clone(),
+                    domain: column.domain.get(),
                     nullable: column.nullable,
                     expression: shown_expression(catalog, table, column),
                     source: column.source.clone(),
@@ -156,7 +160,8 @@ fn columns(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             }
             What::View(columns) => {
                 let updatable = catalog.updatable_columns(TableId(class.oid));
-                let shown = columns.iter().map(|(name, ty)| Column {
+                let shown = columns.iter().map(|definitions::ColumnDef { name, ty, domain, .. }| Column {
+                    domain: domain.get(),
                     name: name.clone(),
                     ty: ty.clone(),
                     nullable: true,
@@ -177,28 +182,10 @@ fn columns(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 fn column_row(fill: &Filler, catalog: &dyn SystemCatalog, class: &Class, at: usize, column: &Column) -> Row {
     let database = || Value::text(catalog.current_database());
-    let optional = |n: Option<i64>| n.map_or(Value::Null, Value::Int);
-    let (precision, radix, scale) = match &column.ty {
-        PgType::Int2 => (Some(16), Some(2), Some(0)),
-        PgType::Int4 => (Some(32), Some(2), Some(0)),
-        PgType::Int8 => (Some(64), Some(2), Some(0)),
-        PgType::Float4 => (Some(24), Some(2), None),
-        PgType::Float8 => (Some(53), Some(2), None),
-        PgType::Numeric(None) => (None, Some(10), None),
-        PgType::Numeric(Some((precision, scale))) => (Some(*precision as i64), Some(10), Some(*scale as i64)),
-        _ => (None, None, None),
-    };
-    let (length, octets) = match &column.ty {
-        PgType::Varchar(Some(n)) | PgType::Bpchar(Some(n)) => (Some(*n as i64), Some(*n as i64 * 4)),
-        PgType::Text | PgType::Varchar(None) => (None, Some(1 << 30)),
-        _ => (None, None),
-    };
-    let fraction = match &column.ty {
-        PgType::Limited(_, limits) => Some(limits.precision.map_or(6, i64::from)),
-        PgType::Timestamptz | PgType::Timestamp | PgType::Time | PgType::Interval => Some(6),
-        PgType::Date => Some(0),
-        _ => None,
-    };
+    let domain = column.domain.filter(|own| own.dimensions == 0).and_then(|own| {
+        crate::lookups::by_oid(catalog, own.oid).domains(catalog).into_iter().find(|def| def.oid == own.oid)
+    });
+    let domain = domain.as_deref();
     let number = |of: fn(&SequenceDef) -> i64| {
         Value::opt_text(column.sequence.as_ref().map(|sequence| of(sequence).to_string()))
     };
@@ -206,21 +193,17 @@ fn column_row(fill: &Filler, catalog: &dyn SystemCatalog, class: &Class, at: usi
         ColumnSource::Computed(_) => column.expression.as_ref(),
         _ => None,
     };
-    fill.row([
+    let values = [
         ("table_catalog", database()),
         ("table_schema", Value::text(&class.schema)),
         ("table_name", Value::text(&class.name)),
         ("column_name", Value::text(&column.name)),
         ("ordinal_position", Value::Int(at as i64 + 1)),
         ("column_default", Value::opt_text(column.expression.as_ref().filter(|_| computed.is_none()))),
-        ("is_nullable", yes_or_no(column.nullable)),
-        ("data_type", Value::text(data_type(&column.ty))),
-        ("character_maximum_length", optional(length)),
-        ("character_octet_length", optional(octets)),
-        ("numeric_precision", optional(precision)),
-        ("numeric_precision_radix", optional(radix)),
-        ("numeric_scale", optional(scale)),
-        ("datetime_precision", optional(fraction)),
+        ("is_nullable", yes_or_no(column.nullable && domain.is_none_or(|def| def.nullable))),
+        ("domain_catalog", domain.map_or(Value::Null, |_| database())),
+        ("domain_schema", Value::opt_text(domain.map(|def| &def.schema))),
+        ("domain_name", Value::opt_text(domain.map(|def| &def.name))),
         ("udt_catalog", database()),
         ("udt_schema", type_schema(catalog, &column.ty)),
         ("udt_name", Value::text(column.ty.internal_name())),
@@ -243,5 +226,64 @@ fn column_row(fill: &Filler, catalog: &dyn SystemCatalog, class: &Class, at: usi
         ("is_generated", Value::text(if computed.is_some() { "ALWAYS" } else { "NEVER" })),
         ("generation_expression", Value::opt_text(computed)),
         ("is_updatable", yes_or_no(column.updatable)),
-    ])
+    ];
+    fill.row(values.into_iter().chain(described(&column.ty)))
+}
+
+fn described(ty: &PgType) -> [(&'static str, Value); 7] {
+    let optional = |n: Option<i64>| n.map_or(Value::Null, Value::Int);
+    let (precision, radix, scale) = match ty {
+        PgType::Int2 => (Some(16), Some(2), Some(0)),
+        PgType::Int4 => (Some(32), Some(2), Some(0)),
+        PgType::Int8 => (Some(64), Some(2), Some(0)),
+        PgType::Float4 => (Some(24), Some(2), None),
+        PgType::Float8 => (Some(53), Some(2), None),
+        PgType::Numeric(None) => (None, Some(10), None),
+        PgType::Numeric(Some((precision, scale))) => (Some(*precision as i64), Some(10), Some(*scale as i64)),
+        _ => (None, None, None),
+    };
+    let (length, octets) = match ty {
+        PgType::Varchar(Some(n)) | PgType::Bpchar(Some(n)) => (Some(*n as i64), Some(*n as i64 * 4)),
+        PgType::Bit(Some(n)) | PgType::Varbit(Some(n)) => (Some(*n as i64), None),
+        PgType::Text | PgType::Varchar(None) => (None, Some(1 << 30)),
+        _ => (None, None),
+    };
+    let fraction = match ty {
+        PgType::Limited(_, limits) => Some(limits.precision.map_or(6, i64::from)),
+        PgType::Timestamptz | PgType::Timestamp | PgType::Time | PgType::Interval => Some(6),
+        PgType::Date => Some(0),
+        _ => None,
+    };
+    [
+        ("data_type", Value::text(data_type(ty))),
+        ("character_maximum_length", optional(length)),
+        ("character_octet_length", optional(octets)),
+        ("numeric_precision", optional(precision)),
+        ("numeric_precision_radix", optional(radix)),
+        ("numeric_scale", optional(scale)),
+        ("datetime_precision", optional(fraction)),
+    ]
+}
+
+fn attributes(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for def in fill.selection.user_types(catalog).iter().filter(|def| !def.ty.is_of_relation()) {
+        for ((name, ty), number) in def.ty.attributes().iter().zip(1_i64..) {
+            let values = [
+                ("udt_catalog", Value::text(catalog.current_database())),
+                ("udt_schema", Value::text(&def.schema)),
+                ("udt_name", Value::text(&def.ty.name)),
+                ("attribute_name", Value::text(name)),
+                ("ordinal_position", Value::Int(number)),
+                ("is_nullable", yes_or_no(true)),
+                ("attribute_udt_catalog", Value::text(catalog.current_database())),
+                ("attribute_udt_schema", type_schema(catalog, ty)),
+                ("attribute_udt_name", Value::text(ty.internal_name())),
+                ("dtd_identifier", Value::text(number.to_string())),
+                ("is_derived_reference_attribute", yes_or_no(false)),
+            ];
+            rows.push(fill.row(values.into_iter().chain(described(ty))));
+        }
+    }
+    rows
 }

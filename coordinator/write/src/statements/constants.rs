@@ -233,7 +233,9 @@ fn cell<'a>(expr: &'a Expr, ty: &PgType) -> Option<Cell<'a>> {
 /// A cast to another type may change the value on its way, and one to `varchar(n)` cuts it.
 fn is_own_type(ast: &TypeName, ty: &PgType) -> bool {
     let has_length = !ast.modifiers.is_empty() && !matches!(ty, PgType::Numeric(_));
-    !has_length && !matches!(ty, PgType::Varchar(_) | PgType::Bpchar(_)) && builtin_type(ast).is_ok_and(|of| of == *ty)
+    !has_length
+        && !matches!(ty, PgType::Varchar(_) | PgType::Bpchar(_) | PgType::Bit(_))
+        && builtin_type(ast).is_ok_and(|of| of == *ty)
 }
 
 fn is_now(expr: &Expr) -> bool {

@@ -1,12 +1,22 @@
-//! Functions of `bytea`, and the encodings, digests and hashes of bytes.
+//! Functions of `bytea` and of bit strings, and the encodings, digests, hashes and sizes of bytes.
 
+mod bit_strings;
 mod bits;
 mod crypto;
 mod encoding;
 pub mod hash;
+mod size;
 
 use crate::scalar::Function;
 
 pub(crate) fn functions() -> Vec<Function> {
-    [bits::functions(), crypto::functions(), encoding::functions(), hash::functions()].concat()
+    [
+        bit_strings::functions(),
+        bits::functions(),
+        crypto::functions(),
+        encoding::functions(),
+        hash::functions(),
+        size::functions(),
+    ]
+    .concat()
 }

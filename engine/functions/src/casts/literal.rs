@@ -14,7 +14,7 @@ pub fn parse_array(texts: &StringArray, ty: &PgType, zone: Zone, now_us: i64) ->
     let mut builder = ColumnBuilder::new(ty, zone.context(now_us), texts.len());
     for text in texts.iter() {
         match text {
-            Some(text) => builder.append_text(shortened(text, ty).as_bytes())?,
+            Some(text) => builder.append_text(shortened(text, ty)?.as_bytes())?,
             None => builder.append_null(),
         }
     }
@@ -22,9 +22,10 @@ pub fn parse_array(texts: &StringArray, ty: &PgType, zone: Zone, now_us: i64) ->
 }
 
 /// An explicit cast cuts what is too long, where storing it would be an error.
-fn shortened<'a>(text: &'a str, ty: &PgType) -> Cow<'a, str> {
-    match ty {
+fn shortened<'a>(text: &'a str, ty: &PgType) -> Result<Cow<'a, str>, Error> {
+    Ok(match ty {
+        PgType::Bit(Some(_)) | PgType::Varbit(Some(_)) => types::pg_type::bits::resized(text, ty)?.into(),
         PgType::Varchar(Some(n)) | PgType::Bpchar(Some(n)) => text.chars().take(*n as usize).collect(),
         _ => Cow::Borrowed(text),
-    }
+    })
 }

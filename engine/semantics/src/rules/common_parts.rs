@@ -1,5 +1,5 @@
 //! DataFusion computes equal parts of expressions once. It takes a `timestamp` constant for equal to a `timestamptz` with the same
-//! microseconds, so a plan with such a pair is left as it is.
+//! microseconds, so a plan with such a pair is left as it is. So is one whose filter repeats a subquery.
 
 use crate::plans::rule::LogicalRule;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};

@@ -16,6 +16,11 @@ pub(super) fn builtin_call(name: &str, args: Vec<Expr>, location: Location) -> E
 impl<'a> Parser<'a> {
     /// A call in an expression, where some functions have keywords between their arguments.
     pub(super) fn function(&mut self) -> Result<ExprKind> {
+        self.keyword_call()?.map_or_else(|| Ok(ExprKind::FuncCall(Box::new(self.func_call()?))), Ok)
+    }
+
+    /// Reads the call of such a function, if one comes next.
+    pub(super) fn keyword_call(&mut self) -> Result<Option<ExprKind>> {
         let location = self.location();
         let has = |parser: &Self, name, word| parser.sees(name) && parser.argument_tokens().any(|token| token.is(word));
         let (name, args) = if has(self, "EXTRACT (", "FROM") {
@@ -34,9 +39,9 @@ impl<'a> Parser<'a> {
         } else if self.sees("XMLPARSE (") {
             return self.stop();
         } else {
-            return Ok(ExprKind::FuncCall(Box::new(self.func_call()?)));
+            return Ok(None);
         };
-        self.require(")").map(|()| builtin_call(name, args, location))
+        self.require(")").map(|()| Some(builtin_call(name, args, location)))
     }
 
     /// The tokens within the parentheses after the next word, without those in further brackets.

@@ -229,12 +229,11 @@ impl Parser<'_> {
     }
 
     fn literal_of(&mut self, mut type_name: TypeName) -> Result<ExprKind> {
-        // Unlike a cast, `char 'abc'` does not imply a length of 1.
-        if matches!(
-            (type_name.keyword(), &type_name.modifiers[..], type_name.dimensions),
-            (Some("char" | "character"), [], 0)
-        ) {
-            "bpchar".clone_into(&mut type_name.name.0[0].value);
+        // Unlike a cast, `char 'abc'` and `bit '101'` do not imply a length of 1.
+        match (type_name.keyword(), &type_name.modifiers[..], type_name.dimensions) {
+            (Some("char" | "character"), [], 0) => "bpchar".clone_into(&mut type_name.name.0[0].value),
+            (Some("bit"), [], 0) => type_name.name.0[0].is_quoted = true,
+            _ => {}
         }
         let location = self.location();
         let Some(constant) = self.constant()? else { return self.stop() };

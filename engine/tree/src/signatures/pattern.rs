@@ -13,6 +13,8 @@ pub(super) enum Pattern {
     DeeperArray(Family),
     /// `anyrange`, whose subtype is `anyelement`.
     Range,
+    /// `anymultirange`, whose ranges are `anyrange`.
+    Multirange,
     /// The state of one of these aggregates, or of any if none is named.
     State(Vec<&'static str>),
 }
@@ -70,6 +72,7 @@ impl Pattern {
             "anyarray" => Pattern::Array(Family::Same),
             "anyarray[]" => Pattern::DeeperArray(Family::Same),
             "anyrange" => Pattern::Range,
+            "anymultirange" => Pattern::Multirange,
             "anycompatible" => Pattern::Element(Family::Compatible, Shape::Any),
             "anycompatiblenonarray" => Pattern::Element(Family::Compatible, Shape::NonArray),
             "anycompatiblearray" => Pattern::Array(Family::Compatible),
@@ -89,7 +92,7 @@ impl Pattern {
             Pattern::Any => (Pattern::Any, Pattern::Any),
             Pattern::Element(family, _) => (self.clone(), Pattern::Array(*family)),
             Pattern::Array(family) => (Pattern::Element(*family, Shape::NonArray), self.clone()),
-            Pattern::DeeperArray(_) | Pattern::Range | Pattern::State(_) => return None,
+            Pattern::DeeperArray(_) | Pattern::Range | Pattern::Multirange | Pattern::State(_) => return None,
         })
     }
 
@@ -108,7 +111,7 @@ impl Pattern {
     /// Whether the argument has the very type that the parameter names.
     pub fn is_exact(&self, argument: &PgType) -> bool {
         match (self, argument) {
-            (Pattern::Type(PgType::Record), PgType::Composite(_)) => true,
+            (Pattern::Type(PgType::Record), PgType::Composite(_) | PgType::Row(_)) => true,
             (Pattern::Type(ty @ PgType::Array(_)), PgType::Array(_)) => {
                 ty.innermost().0.same_as(argument.innermost().0)
             }
@@ -127,7 +130,9 @@ impl Pattern {
             (Pattern::Element(..), _) | (Pattern::Array(_), PgType::Array(_)) => true,
             (Pattern::Array(_), _) => argument.vector_element().is_some(),
             (Pattern::State(aggregates), PgType::State(_)) => aggregates.is_empty() || self.is_exact(argument),
-            (Pattern::State(_), PgType::Bytea) | (Pattern::Range, PgType::Range(_) | PgType::UserRange(_)) => true,
+            (Pattern::State(_), PgType::Bytea)
+            | (Pattern::Range, PgType::Range(_) | PgType::UserRange(_))
+            | (Pattern::Multirange, PgType::Multirange(_)) => true,
             _ => false,
         }
     }
@@ -148,9 +153,16 @@ impl Bindings {
     /// whose arguments are all unknown stands for `text`.
     pub fn of(passed: &[(&Pattern, &PgType)], level: Leniency) -> Option<Bindings> {
         // An untyped literal does not tell its range type, and no range type converts to another.
-        let ranges = || passed.iter().filter(|(pattern, _)| **pattern == Pattern::Range).map(|(_, ty)| *ty);
+        let ranges = || {
+            passed.iter().filter_map(|passed| match passed {
+                (Pattern::Multirange, PgType::Multirange(range)) => Some(PgType::Range(*range)),
+                (Pattern::Range | Pattern::Multirange, ty) => Some((*ty).clone()),
+                _ => None,
+            })
+        };
         let range = ranges().find(|ty| ty.as_range().is_some());
-        if !ranges().all(|ty| range.is_some_and(|range| *ty == PgType::Unknown || ty.same_as(range))) {
+        let range = range.as_ref();
+        if !ranges().all(|ty| range.is_some_and(|range| ty == PgType::Unknown || ty.same_as(range))) {
             return None;
         }
         let level = if range.is_some() { Leniency::None } else { level };
@@ -169,7 +181,9 @@ impl Bindings {
                         elements.push(argument.vector_element().unwrap_or(argument.innermost().0));
                         dimensions = dimensions.max(argument.innermost().1);
                     }
-                    (Pattern::Range, _) if family == Family::Same => elements.push(range?.as_range()?.subtype()),
+                    (Pattern::Range | Pattern::Multirange, _) if family == Family::Same => {
+                        elements.push(range?.as_range()?.subtype())
+                    }
                     (Pattern::State(_), _) if family == Family::Same => elements.push(match argument {
                         PgType::State(state) => state.value.as_ref().unwrap_or(&PgType::Unknown),
                         _ => &PgType::Unknown,
@@ -207,7 +221,9 @@ impl Bindings {
     pub fn argument(&self, pattern: &Pattern, argument: &PgType) -> Option<PgType> {
         let wanted = match (pattern, argument) {
             (Pattern::Any, PgType::Unknown) => PgType::Text,
-            (Pattern::Any, _) | (Pattern::Type(PgType::Record), PgType::Composite(_)) => return Some(argument.clone()),
+            (Pattern::Any, _) | (Pattern::Type(PgType::Record), PgType::Composite(_) | PgType::Row(_)) => {
+                return Some(argument.clone());
+            }
             (Pattern::State(_), _) => as_state(argument),
             (Pattern::Type(PgType::Array(_)) | Pattern::Array(_), PgType::Array(_)) => {
                 array_of(self.result(pattern)?.innermost().0.clone(), argument.innermost().1)
@@ -227,6 +243,10 @@ impl Bindings {
             Pattern::Array(family) => self.bound(*family).map(|bound| array(bound, 0)),
             Pattern::DeeperArray(family) => self.bound(*family).map(|bound| array(bound, 1)),
             Pattern::Range => self.range.clone(),
+            Pattern::Multirange => match self.range {
+                Some(PgType::Range(range)) => Some(PgType::Multirange(range)),
+                _ => None,
+            },
             Pattern::State(aggregates) => match aggregates.first() {
                 None => self.first_state.clone(),
                 Some(aggregate) => {

@@ -33,12 +33,16 @@ impl ColumnBuilder {
             Values::Decimal(builder, limits) => builder.append_value(decimal_from_binary(bytes, *limits)?),
             Values::Numeric(builder) => builder.append(&Numeric::from_binary(bytes)?.within(&self.ty)?),
             Values::Text(builder) if let Some(forms) = self.canonical_text => {
-                builder.append_value((forms.from_binary)(bytes, self.limits)?)
+                builder.append_value(super::bits::checked((forms.from_binary)(bytes, self.limits)?, &self.ty)?)
             }
             Values::Text(builder) => match self.ty.unlimited() {
                 _ if let Some(ty) = self.ty.as_range() => {
                     builder.append_value(ty.text(&ty.read_binary(bytes)?, &super::Formatter::UTC))
                 }
+                PgType::Multirange(ty) => {
+                    builder.append_value(ty.multirange_text(&ty.read_multirange(bytes)?, &super::Formatter::UTC))
+                }
+                PgType::Row(own) => builder.append_value(own.read_binary(bytes)?),
                 PgType::Jsonb => match bytes.split_first() {
                     Some((1, text)) => append_string(&self.ty, utf8(text)?, builder)?,
                     Some((version, _)) => {
@@ -82,7 +86,8 @@ fn append_array(list: &mut ListBuilder, bytes: &[u8]) -> Result<()> {
     let _has_nulls = take_i32(&mut rest)?;
     let element_oid = take_i32(&mut rest)? as u32;
     let (innermost, _) = list.elements.ty.innermost();
-    if element_oid != innermost.oid() {
+    // Any other oid may be that of a domain, or come from another database.
+    if element_oid != innermost.oid() && PgType::from_oid(element_oid).is_some() {
         let message =
             format!("binary data has array element type {element_oid} instead of expected {}", innermost.oid());
         return Err(Error::new(SqlState::DATATYPE_MISMATCH, message));

@@ -10,7 +10,7 @@ use super::float::{parse_float4, parse_float8};
 use super::interval::parse_interval_as;
 use super::json::{check_json, normalize_jsonb};
 use super::numeric::{Numeric, NumericBuilder};
-use super::pg_type::{CanonicalText, TimeLimits};
+use super::pg_type::{CanonicalText, TimeLimits, bits};
 use super::plain::{bpchar, name, one_char, parse_bool, parse_bytea, parse_integer, parse_oid, utf8, varchar};
 use super::values::element_type;
 use super::{Formatter, PgType, TimeContext};
@@ -198,10 +198,13 @@ impl ColumnBuilder {
             Values::Decimal(builder, limits) => builder.append_value(parse_decimal(text, *limits)?),
             Values::Numeric(builder) => builder.append(&Numeric::parse(text)?.within(&self.ty)?),
             Values::Text(builder) if let Some(forms) = self.canonical_text => {
-                builder.append_value((forms.from_text)(text, &self.context, self.limits)?)
+                builder.append_value(bits::checked((forms.from_text)(text, &self.context, self.limits)?, &self.ty)?)
             }
-            Values::Text(builder) if let Some(ty) = self.ty.as_range() => {
-                builder.append_value(ty.text(&ty.parse(text, &self.context)?, &Formatter::UTC));
+            Values::Text(builder) if let Some(ty) = self.ty.ranges() => {
+                builder.append_value(ty.rewritten(&self.ty, text, &self.context, &Formatter::UTC)?);
+            }
+            Values::Text(builder) if let PgType::Row(own) = &self.ty => {
+                builder.append_value(own.reformat(text, &self.context, &Formatter::UTC)?);
             }
             Values::Text(builder) => append_string(&self.ty, text, builder)?,
             Values::Bytes(builder) => builder.append_value(parse_bytea(text)?),

@@ -84,7 +84,9 @@ impl Cells {
                 let mut times = Timestamps::new((column.ty == PgType::Timestamptz).then_some(text.formatter.zone));
                 self.in_slots(&all.values()[at], |us, slot| times.write(us, slot))
             }
-            Values::Text(texts) if column.ty.as_range().is_none() && !matches!(column.ty, PgType::Bpchar(Some(_))) => {
+            Values::Text(texts)
+                if column.ty.ranges().is_none() && !matches!(column.ty, PgType::Bpchar(Some(_)) | PgType::Row(_)) =>
+            {
                 self.point_at(texts, column, rows);
                 return Ok(());
             }

@@ -38,6 +38,8 @@ impl PgType {
         Some(match (plain, modifiers) {
             (PgType::Varchar(_), Some(text)) => PgType::Varchar(Some(modifier(text)?)),
             (PgType::Bpchar(_), Some(text)) => PgType::Bpchar(Some(modifier(text)?)),
+            (PgType::Bit(_), Some(text)) => PgType::Bit(Some(modifier(text)?)),
+            (PgType::Varbit(_), Some(text)) => PgType::Varbit(Some(modifier(text)?)),
             (PgType::Numeric(_), Some(text)) => {
                 let (precision, scale) = text.split_once(',').unwrap_or((text, "0"));
                 PgType::Numeric(Some((u16::try_from(modifier(precision)?).ok()?, scale.trim().parse().ok()?)))
@@ -82,9 +84,10 @@ impl fmt::Display for PgType {
             // However many dimensions it has.
             PgType::Array(element) if matches!(**element, PgType::Array(_)) => write!(f, "{element}"),
             PgType::Array(element) => write!(f, "{element}[]"),
-            PgType::Enum(ty) | PgType::UserRange(ty) => f.write_str(&ty.name),
+            PgType::Enum(ty) | PgType::UserRange(ty) | PgType::Row(ty) => f.write_str(&ty.name),
             PgType::Varchar(Some(n)) => write!(f, "character varying({n})"),
             PgType::Bpchar(Some(n)) => write!(f, "character({n})"),
+            PgType::Bit(Some(n)) | PgType::Varbit(Some(n)) => write!(f, "{}({n})", self.row().name),
             PgType::Numeric(Some((precision, scale))) => write!(f, "numeric({precision},{scale})"),
             PgType::Limited(ty, limits) => {
                 let name = ty.row().name;

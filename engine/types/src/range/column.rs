@@ -1,7 +1,7 @@
 //! Converts between Arrow columns and ranges or their bounds. NULL is `None`.
 
 use super::forms::parse_brackets;
-use super::{Point, Range, RangeType, float_of_rank, rank_of_float};
+use super::{Multirange, Point, Range, RangeType, float_of_rank, rank_of_float};
 use crate::TimeContext;
 use crate::numeric::{Numbers, NumericBuilder};
 use arrow::array::{ArrayRef, AsArray, Int64Array, StringArray};
@@ -13,14 +13,30 @@ use proto::{Error, Result};
 use std::sync::Arc;
 
 impl RangeType {
-    /// Reads a column of this type.
+    /// Reads a column of this type. A multirange is read as the smallest range that contains it.
     ///
     /// # Errors
     /// For a column that holds anything else.
     pub fn ranges(self, column: &ArrayRef) -> Result<Vec<Option<Range>>> {
         let texts = held_as(column, &DataType::Utf8)?;
-        let parsed = |text: Option<&str>| text.map(|text| self.parse(text, &TimeContext::UTC)).transpose();
-        texts.as_string::<i32>().iter().map(parsed).collect()
+        let parsed = |text: &str| match text.starts_with('{') {
+            true => self.parse_multirange(text, &TimeContext::UTC).map(|value| value.hull()),
+            false => self.parse(text, &TimeContext::UTC),
+        };
+        texts.as_string::<i32>().iter().map(|text| text.map(parsed).transpose()).collect()
+    }
+
+    /// Reads a column of multiranges, or of ranges.
+    ///
+    /// # Errors
+    /// For a column that holds anything else.
+    pub fn multiranges(self, column: &ArrayRef) -> Result<Vec<Option<Multirange>>> {
+        let texts = held_as(column, &DataType::Utf8)?;
+        let parsed = |text: &str| match text.starts_with('{') {
+            true => self.parse_multirange(text, &TimeContext::UTC),
+            false => self.parse(text, &TimeContext::UTC).map(|range| Multirange::from_iter([range])),
+        };
+        texts.as_string::<i32>().iter().map(|text| text.map(parsed).transpose()).collect()
     }
 
     /// Reads a column of the subtype.

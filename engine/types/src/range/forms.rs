@@ -12,7 +12,7 @@ use crate::datetime::{
 use crate::digits::push_integer;
 use crate::numeric::Numeric;
 use crate::plain::{insufficient, is_space, parse_integer, parse_uuid, uuid_text};
-use crate::{ColumnBinary, ColumnBuilder, Formatter, TimeContext, parse_float8, write_float8};
+use crate::{ColumnBinary, ColumnBuilder, Formatter, PgType, TimeContext, parse_float8, write_float8};
 use proto::{Error, Result, SqlState};
 use std::borrow::Cow;
 
@@ -50,6 +50,20 @@ impl RangeType {
         }
         let point = |bound: Option<Cow<str>>| bound.map(|text| self.parse_point(&text, context)).transpose();
         self.between(point(lower)?, point(upper)?, (start.starts_with('['), end.starts_with(']')))
+    }
+
+    /// Reads a value of `ty`, which is this range type or its multirange type, and writes it as `formatter` does.
+    pub(crate) fn rewritten(
+        self,
+        ty: &PgType,
+        text: &str,
+        context: &TimeContext,
+        formatter: &Formatter,
+    ) -> Result<String> {
+        Ok(match ty {
+            PgType::Multirange(_) => self.multirange_text(&self.parse_multirange(text, context)?, formatter),
+            _ => self.text(&self.parse(text, context)?, formatter),
+        })
     }
 
     fn parse_point(self, text: &str, context: &TimeContext) -> Result<Point> {

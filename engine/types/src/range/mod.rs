@@ -1,4 +1,5 @@
 //! The range types and their operators. `forms` has the text and binary forms, and `column` converts whole columns.
+//! `multirange` has sets of ranges.
 //!
 //! A column holds each range as the text that PostgreSQL prints in UTC and the ISO style, so that other programs can read the
 //! segments. The price is that each operator parses its operands. Equal ranges have equal texts, except those of `numeric`.
@@ -8,6 +9,7 @@
 
 mod column;
 mod forms;
+mod multirange;
 
 use crate::PgType;
 use crate::calendar::{DATE_MAX, DATE_MIN, TIMESTAMP_MIN};
@@ -15,6 +17,7 @@ use crate::numeric::Numeric;
 use proto::{Error, Result, SqlState};
 
 pub use crate::pg_type::RangeType;
+pub use multirange::Multirange;
 
 const DATA_EXCEPTION: SqlState = SqlState::new("22000");
 
@@ -230,11 +233,6 @@ impl Range {
             Some([lower, _, from, _]) if lower < from => Ok(Range::of(lower, from)),
             Some([_, upper, _, to]) => Ok(Range::of(to, upper)),
         }
-    }
-
-    /// Bytes that sort as the ranges do.
-    pub fn sort_key(&self) -> Vec<u8> {
-        self.0.as_ref().map_or_else(Vec::new, |(lower, upper)| upper.key_after(&lower.key_after(&[])))
     }
 
     /// Two byte strings that begin with `prefix`. Such intervals overlap exactly if their ranges do. An empty range has none.

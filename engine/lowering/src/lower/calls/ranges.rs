@@ -5,15 +5,15 @@ use crate::lower::conditions::{compared, joined};
 use crate::lower::value::Value;
 use datafusion::common::Result;
 use datafusion::logical_expr::Operator;
-use functions::ranges::{CONSTRUCTOR, PREFIX};
+use functions::ranges::{CONSTRUCTOR, is_of_ranges};
 use tree::{Comparison, ExprKind, Volatility};
 use types::PgType;
 use types::range::RangeType;
 
 /// The range type that a call works on, if it is a call of a range function or operator. `ty` is the type of its result.
 pub(crate) fn type_of(call: &tree::Call, ty: &PgType) -> Option<RangeType> {
-    let found = call.args.iter().map(|arg| &arg.ty).chain([ty]).find_map(PgType::as_range);
-    found.filter(|_| call.function.implementation.starts_with(PREFIX))
+    let found = call.args.iter().map(|arg| &arg.ty).chain([ty]).find_map(PgType::ranges);
+    found.filter(|_| is_of_ranges(call.function.implementation))
 }
 
 pub(crate) fn function(call: &tree::Call, mut args: Vec<Value>, range: RangeType) -> Result<Value> {

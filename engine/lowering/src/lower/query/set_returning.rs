@@ -4,7 +4,7 @@
 
 use super::aggregates::{Finish, result_of};
 use crate::lower::calls::registered::registered;
-use crate::lower::casts::cast::{cast, convert};
+use crate::lower::casts::cast::{cast, convert, range_arguments};
 use crate::lower::context::Context;
 use crate::lower::expression::scalar::expressions;
 use crate::lower::expression::vectors;
@@ -45,6 +45,11 @@ pub(super) struct List {
 pub(super) fn lists(set: &SetCall, context: &Context) -> Result<Vec<List>> {
     let args = expressions(&set.call.args, context)?;
     let name = set.call.function.implementation;
+    if matches!(name, "json_populate_recordset" | "jsonb_populate_recordset") {
+        let ty = set.columns[0].ty.clone();
+        let list = crate::lower::casts::rows::populated(name, args, &PgType::Array(Box::new(ty.clone())), context)?;
+        return Ok(vec![List { list, finish: Box::new(move |row, _| Ok(row.typed(&ty))) }]);
+    }
     if let Some(functions) = hyperfunctions::list_functions(name) {
         return of_state(set, &functions, args, context);
     }
@@ -56,6 +61,9 @@ pub(super) fn lists(set: &SetCall, context: &Context) -> Result<Vec<List>> {
         Some(("json" | "jsonb", "each_text")) => of_document(set, &[NAMES, VALUE_TEXTS], args, context),
         Some(("json" | "jsonb", "object_keys")) => of_document(set, &[NAMES], args, context),
         _ if name == "unnest" => columns(set, &[FLATTEN], &args, context),
+        _ if let ("multirange_list", Some(range)) = (name, set.columns[0].ty.as_range()) => {
+            columns(set, &[name], &[args, range_arguments(range)?].concat(), context)
+        }
         _ if name == "_pg_expandarray" => columns(set, &[FLATTEN, SUBSCRIPTS], &args, context),
         _ if name == "pg_options_to_table" => columns(set, &OPTION_COLUMNS, &args, context),
         _ if name == "generate_subscripts" => {
@@ -141,13 +149,9 @@ fn records(set: &SetCall, mut args: Vec<Value>, context: &Context) -> Result<Vec
 }
 
 fn member(function: &'static str, column: Column) -> Finish {
-    let form = match column.ty {
-        PgType::Json | PgType::Jsonb => "json",
-        PgType::Array(_) => "array",
-        _ => "text",
-    };
+    let ty = column.ty.spelled();
     Box::new(move |object, context| {
-        let texts = [column.name.as_str(), form, function].map(Value::literal);
+        let texts = [column.name.as_str(), ty.as_str(), function].map(Value::literal);
         let args = std::iter::once(object).chain(texts).collect();
         let text = registered(FIELD, args, &PgType::Text, context)?;
         // A text that is too long for its column is an error, as in an assignment.

@@ -1,7 +1,8 @@
 //! FROM: relations, functions, subqueries and their joins.
 
 use crate::ast::{
-    Alias, AliasColumn, Expr, FuncCall, JoinExpr, JoinQual, JoinType, Location, RangeFunction, RangeVar, TableRef,
+    Alias, AliasColumn, Expr, ExprKind, FuncCall, JoinExpr, JoinQual, JoinType, Location, RangeFunction, RangeVar,
+    TableRef,
 };
 use crate::parser::operand::VALUE_FUNCTIONS;
 use crate::parser::{Parser, former};
@@ -191,10 +192,15 @@ impl Parser<'_> {
 
     fn range_function(&mut self) -> Result<RangeFunction> {
         let may_be_bare = self.peek().is_any(VALUE_FUNCTIONS);
-        let mut call = FuncCall::new(self.qualified_name()?, Vec::new());
-        if !may_be_bare || self.sees("(") {
-            self.parenthesized(|parser| parser.arguments(&mut call))?;
-        }
+        let call = if let Some(ExprKind::FuncCall(call)) = self.keyword_call()? {
+            *call
+        } else {
+            let mut call = FuncCall::new(self.qualified_name()?, Vec::new());
+            if !may_be_bare || self.sees("(") {
+                self.parenthesized(|parser| parser.arguments(&mut call))?;
+            }
+            call
+        };
         let ordinality = self.eat("WITH ORDINALITY");
         let alias = match self.sees_at(1, "(") && self.eat("AS") {
             true => Some(Alias { name: call.name.last().clone(), columns: self.enclosed(Self::alias_column)? }),

@@ -1,22 +1,28 @@
 //! Functions and operators of the range types, which `types::range` computes. All range types are text in Arrow, so each
 //! function but the keys has two further arguments: the code of its [`RangeType`], and a NULL of the subtype.
 
+mod multiranges;
+
 use crate::casts::{literal, text_form};
 use crate::raise;
 use crate::scalar::output::Output;
 use crate::scalar::{Call, Function, Overload, session_now};
+use crate::types::text_array;
 use arrow::array::{ArrayRef, AsArray, BinaryArray, BooleanArray};
 use arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue};
 use proto::Error;
 use std::sync::Arc;
-use types::range::{Point, Range, RangeType};
+use types::range::{Multirange, Point, Range, RangeType};
 use types::{Formatter, PgType, UserType};
 
-/// The names of these functions, and no others, begin with it. The keys are an exception.
-pub const PREFIX: &str = "range_";
 /// `(lower, upper, brackets)`.
 pub const CONSTRUCTOR: &str = "range_of";
+
+/// Whether it is the name of one of these functions, other than a key.
+pub fn is_of_ranges(function: &str) -> bool {
+    function.trim_start_matches("multi").starts_with("range_")
+}
 
 /// The function that gives bytes in the order of the ranges.
 pub fn key_name(ty: RangeType) -> &'static str {
@@ -48,8 +54,8 @@ pub(crate) fn functions() -> Vec<Function> {
         Function::new(key_name(RangeType::Time), bytes, |call| keys(&call.array(0)?, RangeType::Time)),
         Function::new(key_name(RangeType::Text), bytes, |call| keys(&call.array(0)?, RangeType::Text)),
         Function::new(CONSTRUCTOR, text, constructed),
-        Function::new("range_in", of_text, read).stable(),
-        Function::new("range_out", text, shown).stable(),
+        Function::new("range_in", of_text, |call| read(call, &nameless_type(call)?)).stable(),
+        Function::new("range_out", text, |call| shown(call, &nameless_type(call)?)).stable(),
         Function::new("range_lower", point, |call| points(call, |_, range| range.lower().cloned())),
         Function::new("range_upper", point, |call| points(call, |_, range| range.upper().cloned())),
         Function::new("range_least", point, |call| points(call, least)),
@@ -72,6 +78,21 @@ pub(crate) fn functions() -> Vec<Function> {
         Function::new("range_minus", text, |call| combined(call, Range::difference)),
         Function::new("range_intersect", text, |call| combined(call, |a, b| Ok(a.intersection(b)))),
         Function::new("range_merge", text, |call| combined(call, |a, b| Ok(a.merge(b)))),
+        Function::new("range_hull", text, |call| column(call, ranges(call, 0)?.map(|range| range.map(Ok)))),
+        Function::new("range_intersect_all", text, multiranges::intersected_ranges),
+        Function::new("multirange_in", of_text, |call| read(call, &PgType::Multirange(range_type(call)?))).stable(),
+        Function::new("multirange_out", text, |call| shown(call, &PgType::Multirange(range_type(call)?))).stable(),
+        Function::new("multirange_of", text, multiranges::constructed),
+        Function::new("multirange_of_range", text, multiranges::of_range),
+        Function::new("multirange_list", |types| Some(Overload::new(types, text_array())), multiranges::listed),
+        Function::new("multirange_contains_elem", truth, multiranges::contains_element),
+        Function::new("multirange_contains", truth, |call| multiranges::compared(call, Multirange::contains)),
+        Function::new("multirange_overlaps", truth, |call| multiranges::compared(call, Multirange::overlaps)),
+        Function::new("multirange_union", text, |call| multiranges::combined(call, Multirange::union)),
+        Function::new("multirange_minus", text, |call| multiranges::combined(call, Multirange::difference)),
+        Function::new("multirange_intersect", text, |call| multiranges::combined(call, Multirange::intersection)),
+        Function::new("multirange_union_all", text, multiranges::united),
+        Function::new("multirange_intersect_all", text, multiranges::intersected),
     ]
 }
 
@@ -105,8 +126,8 @@ fn column(call: &Call, ranges: impl Iterator<Item = Option<proto::Result<Range>>
 }
 
 pub(crate) fn keys(column: &ArrayRef, ty: RangeType) -> Result<ArrayRef> {
-    let ranges = ty.ranges(column).map_err(raise)?;
-    Ok(Arc::new(ranges.iter().map(|range| range.as_ref().map(Range::sort_key)).collect::<BinaryArray>()))
+    let ranges = ty.multiranges(column).map_err(raise)?;
+    Ok(Arc::new(ranges.iter().map(|range| range.as_ref().map(Multirange::sort_key)).collect::<BinaryArray>()))
 }
 
 fn constructed(call: &Call) -> Result<ArrayRef> {
@@ -114,13 +135,12 @@ fn constructed(call: &Call) -> Result<ArrayRef> {
     column(call, ranges.into_iter().map(|range| Some(Ok(range))))
 }
 
-fn read(call: &Call) -> Result<ArrayRef> {
-    let (texts, ty) = (call.array(0)?, nameless_type(call)?);
-    literal::parse_array(texts.as_string(), &ty, call.zone()?, session_now(call.config)).map_err(raise)
+fn read(call: &Call, ty: &PgType) -> Result<ArrayRef> {
+    literal::parse_array(call.array(0)?.as_string(), ty, call.zone()?, session_now(call.config)).map_err(raise)
 }
 
-fn shown(call: &Call) -> Result<ArrayRef> {
-    text_form::to_text_as(&call.array(0)?, &nameless_type(call)?, call.zone()?)
+fn shown(call: &Call, ty: &PgType) -> Result<ArrayRef> {
+    text_form::to_text_as(&call.array(0)?, ty, call.zone()?)
 }
 
 fn points(call: &Call, point: fn(RangeType, &Range) -> Option<Point>) -> Result<ArrayRef> {
