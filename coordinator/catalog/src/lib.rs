@@ -65,5 +65,7 @@ pub use objects::{
 pub use past::{PastCatalog, Versions};
 pub use placement::{Loss, Placement, VACANT, is_second_copy};
 pub use publish::Catalog;
-pub use schema::{Dependent, Object, SIMPLE_CASE_VERSION, expressions, inherited_column, row_fields};
+pub use schema::{
+    Dependent, NAMED_DOMAINS_VERSION, Object, SIMPLE_CASE_VERSION, expressions, inherited_column, row_fields,
+};
 pub use state::{CatalogState, FIRST_USER_OID, KEY_CONSTRAINT_BITS, Relation};

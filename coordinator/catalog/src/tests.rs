@@ -65,7 +65,13 @@ fn a_change_is_refused_when_what_it_assumed_no_longer_holds() {
     let (table, mut base) = (TableId(20_000), empty());
     let state = |labels: &[&str]| {
         let labels = labels.iter().map(|label| (*label).to_owned()).collect();
-        let ty = types::UserType { oid: 30_000, array_oid: 30_001, name: "state".to_owned(), labels, range: None };
+        let ty = types::UserType {
+            oid: 30_000,
+            array_oid: 30_001,
+            name: "state".to_owned(),
+            labels,
+            ..types::UserType::default()
+        };
         TypeDef { ty, database: "postgres".to_owned(), schema: "public".to_owned(), owner: "postgres".to_owned() }
     };
     let changes = [

@@ -65,8 +65,11 @@ pub fn is_mutable(stored: &Stored) -> bool {
 /// Whether `TimeZone` or `DateStyle` have a say in its value.
 pub fn depends_on_settings(stored: &Stored) -> bool {
     let plain = |value: &Expr| value.ty.innermost().0.unlimited().clone();
-    let is_moment =
-        |ty: &PgType| matches!(ty, PgType::Date | PgType::Timestamp | PgType::Timestamptz) || ty.has_time_ranges();
+    let is_moment = |ty: &PgType| {
+        matches!(ty, PgType::Date | PgType::Timestamp | PgType::Timestamptz)
+            || ty.has_time_ranges()
+            || matches!(ty, PgType::Row(_))
+    };
     let is_text = |ty: &PgType| matches!(ty, PgType::Text | PgType::Varchar(_) | PgType::Bpchar(_));
     any_part(stored, |part| match &part.kind {
         ExprKind::Cast(value, _) => {

@@ -121,7 +121,9 @@ fn of_statement(statement: &DdlStmt) -> Vec<(Target, Mode)> {
         | DdlStmt::SecLabel { relation: name, .. }
         | DdlStmt::Drop(DropStmt { table: Some(name), .. }) => vec![relation(name, AccessExclusive)],
         DdlStmt::AlterEnum { .. } if has_bug("definitions-unchecked") => Vec::new(),
-        DdlStmt::AlterEnum { name, .. } => vec![(Target::Type(name.schema_and_name()), AccessExclusive)],
+        DdlStmt::AlterEnum { name, .. }
+        | DdlStmt::AlterCompositeType { name, .. }
+        | DdlStmt::AlterDomain { name, .. } => vec![(Target::Type(name.schema_and_name()), AccessExclusive)],
         DdlStmt::AlterObject(AlterObjectStmt { kind, object, .. }) if *kind != ObjectType::Schema => {
             let mode = if *kind == ObjectType::Index { ShareUpdateExclusive } else { AccessExclusive };
             Target::of(*kind, object).map(|target| (target, mode)).into_iter().collect()

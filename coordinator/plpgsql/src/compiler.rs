@@ -164,9 +164,7 @@ impl Compiler {
 
     pub fn assign_as(&mut self, target: Target, source: Operand, wanted: Wanted) {
         let value = self.site(source, wanted);
-        if target.field.is_none() {
-            self.body.sites[value].declared = self.body.slots[target.slot].declared.clone();
-        }
+        self.body.sites[value].declared = self.body.slots[target.slot].declared.clone();
         self.push(Step::Assign { target, value });
     }
 

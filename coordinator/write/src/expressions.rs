@@ -15,7 +15,7 @@ use planner::Relation;
 use proto::{Error, Result};
 use resources::Spool;
 use std::sync::Arc;
-use tree::{Builder, Column, Expr, ExprKind, FromItem, RelationName, Stored, StoredColumn};
+use tree::{Builder, Column, Expr, FromItem, RelationName, Stored, StoredColumn};
 use types::PgType;
 
 /// The name of a row's number. No column of a table can have it.
@@ -110,19 +110,13 @@ impl RowExpressions {
 
 async fn evaluator(session: &mut Session, exprs: &[Expr], inputs: &[Column]) -> Result<(Method, Option<Basis>)> {
     let (mut exprs, mut basis) = (exprs.to_vec(), None);
-    if exprs.iter().any(calls_routine) {
+    if exprs.iter().any(Expr::needs_inlining) {
         let inlined =
             bound(session, |environment| exprs.iter_mut().try_for_each(|expr| inline_expression(expr, environment)));
         basis = Some(inlined.await?.1);
     }
     let evaluator = session.server().engine.evaluators.compiled(&exprs, inputs, &session.settings())?;
     Ok((Method::Evaluator(evaluator), basis))
-}
-
-pub(crate) fn calls_routine(expr: &Expr) -> bool {
-    let mut found = false;
-    expr.visit(&mut |part| found |= matches!(&part.kind, ExprKind::Call(call) if call.function.routine().is_some()));
-    found
 }
 
 async fn planned(session: &mut Session, exprs: &[Expr], inputs: &[Column]) -> Result<QueryPlan> {

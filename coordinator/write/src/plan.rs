@@ -4,7 +4,6 @@ use crate::assign::RowCoercion;
 use crate::basis::{Basis, bound};
 use crate::context::{QueryPlan, Session};
 use crate::event::Writing;
-use crate::expressions::calls_routine;
 use crate::returning::{Returned, Returning};
 use crate::statements::change::{self, ChangePlan};
 use crate::statements::constants::{Constants, Rows, rows_count};
@@ -128,9 +127,10 @@ pub async fn plan_of(session: &mut Session, bound: &BoundWrite, is_for_client: b
     Ok(plan)
 }
 
-/// Whether a definition of the table calls a routine.
+/// Whether a definition of the table may call a routine.
 fn defines_calls(table: &TableDef) -> bool {
-    catalog::expressions(table).iter().any(|(_, stored)| stored.expr().is_ok_and(calls_routine))
+    catalog::expressions(table).iter().any(|(_, stored)| stored.expr().is_ok_and(tree::Expr::needs_inlining))
+        || table.columns.iter().any(definitions::ColumnDef::has_domain_checks)
 }
 
 pub fn inserted(statement: &Statement) -> Option<&InsertStmt> {
@@ -267,6 +267,7 @@ impl WritePlan {
                     demand,
                     Constraint(Check(_) | ForeignKey(_))
                         | GeneratedColumn(_)
+                        | Demand::Domain(_)
                         | ReferencedBy(_)
                         | Policies(_)
                         | Partitioning(_)
@@ -280,6 +281,7 @@ impl WritePlan {
         let is_handled = |demand: Demand<'_>| match demand {
             Demand::Constraint(Key(_) | Check(_) | ForeignKey(_))
             | Demand::GeneratedColumn(_)
+            | Demand::Domain(_)
             | Demand::Policies(_) => true,
             Demand::ReferencedBy(_) => only_adds,
             Demand::Partitioning(partition) => only_adds || partition.of.is_none(),

@@ -242,7 +242,7 @@ pub(crate) fn renumber_ctes(query: &mut Query, known: &mut HashMap<CteRef, CteRe
 /// Gives each user-defined type in `ty` the name and the labels that it has now.
 pub(crate) fn refresh(ty: &mut PgType, catalog: &dyn Catalog) {
     match ty {
-        PgType::Enum(own) | PgType::UserRange(own) => {
+        PgType::Enum(own) | PgType::UserRange(own) | PgType::Row(own) => {
             if let Some(now) = catalog.type_by_oid(own.oid) {
                 **own = now;
             }

@@ -74,7 +74,7 @@ impl Variables {
             };
             let at = self.aliases.iter().find(|(alias, _)| *alias == at).map_or(at, |(_, of)| *of);
             let variable = &self.all[at];
-            let has_fields = matches!(variable.ty, PgType::Composite(_));
+            let has_fields = variable.ty.row_fields().is_some();
             (fields.is_empty() || has_fields).then(|| (Expr::new(variable.ty.clone(), ExprKind::Parameter(at)), fields))
         })
     }
@@ -124,6 +124,6 @@ impl Binder<'_> {
     /// The record variable that `name.*` means, where no relation has the name.
     pub(crate) fn record_named(&self, parts: &[String]) -> Option<Expr> {
         let (record, []) = self.environment.variables.find(parts)? else { return None };
-        (matches!(record.ty, PgType::Composite(_)) && !self.has_relation(parts)).then_some(record)
+        (record.ty.row_fields().is_some() && !self.has_relation(parts)).then_some(record)
     }
 }

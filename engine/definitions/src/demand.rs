@@ -13,6 +13,8 @@ pub enum Demand<'a> {
     /// Unique indexes count as constraints here.
     Constraint(Constraint<'a>),
     GeneratedColumn(&'a Stored),
+    /// The constraints of a column's domain, or of those of its fields.
+    Domain(crate::ColumnDomain),
     Trigger(&'a TriggerDef),
     /// A foreign key of that table refers to this one.
     ReferencedBy(TableId),
@@ -54,6 +56,9 @@ impl TableDef {
             .chain(foreign_keys.iter().map(Constraint::ForeignKey));
         (constraints.map(Demand::Constraint))
             .chain(columns.iter().filter_map(of_column))
+            .chain(
+                columns.iter().filter(|column| column.has_domain_checks()).map(|column| Demand::Domain(column.domain)),
+            )
             .chain(triggers.iter().map(Demand::Trigger))
             .chain(referenced_by.iter().copied().map(Demand::ReferencedBy))
             .chain(security.is_enabled.then_some(Demand::Policies(security)))
@@ -62,7 +67,6 @@ impl TableDef {
     }
 }
 
-/// The constraints of a column's domain are copied into the table's checks.
 fn of_column(column: &ColumnDef) -> Option<Demand<'_>> {
     let ColumnDef { source, id: _, name: _, ty: _, nullable: _, default: _, missing: _, comment: _, domain: _ } =
         column;

@@ -1,21 +1,23 @@
 //! Rows as values: Arrow structs are made, taken apart, converted and printed as `(1,"two words",)`.
 //!
 //! Fields count by position, because their names may repeat. DataFusion's functions for structs go by name.
+//! A value of a named composite type is *packed*: it is held as its canonical text.
 
 use crate::casts::cast::convert;
-use crate::casts::text_form::structs_as_texts;
+use crate::casts::literal::parse_array;
+use crate::casts::text_form::{structs_as_texts, to_text};
 use crate::raise;
-use crate::scalar::{Call, Function, Overload};
+use crate::scalar::{Call, Function, Overload, session_now};
 use crate::types::{as_records, described_type};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int32Array, ListArray, StructArray, new_null_array};
-use arrow::buffer::NullBuffer;
+use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::compute::{cast, nullif};
 use arrow::datatypes::{DataType, FieldRef, Fields};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::ReturnFieldArgs;
 use proto::Error;
 use std::sync::Arc;
-use types::Zone;
+use types::{PgType, Zone};
 
 /// `make_row(presence, its type as described, field, …)`. The row is NULL where `presence` is.
 pub const MAKE_ROW: &str = "make_row";
@@ -25,6 +27,14 @@ pub const ROW_FIELD: &str = "row_field";
 pub const CAST_ROWS: &str = "cast_rows";
 /// The record text of a row, or of each in an array.
 pub const OF_STRUCT: &str = "struct_text";
+/// `pack_rows(row or array of rows, the result's type)`. The fields differ from those of the type only in their modifiers.
+pub const PACK_ROWS: &str = "pack_rows";
+/// The same for texts, which are read in the session's zone and styles.
+pub const READ_ROWS: &str = "read_rows";
+/// `unpack_rows(packed row or array of them, the result's type, the composite type)`.
+pub const UNPACK_ROWS: &str = "unpack_rows";
+/// `packed_field(packed row, the result's type, the composite type, position from 0)`.
+pub const PACKED_FIELD: &str = "packed_field";
 
 pub fn functions() -> Vec<Function> {
     // The result's type depends on the value of an argument, so the field tells it.
@@ -33,6 +43,14 @@ pub fn functions() -> Vec<Function> {
         Function::new(MAKE_ROW, as_given, make_row).field(described_field),
         Function::new("null_fields_count", |types| Some(Overload::new(types, DataType::Int32)), null_fields_count),
         Function::new(ROW_FIELD, as_given, row_field).field(field_of_row),
+        Function::new(PACK_ROWS, as_given, |call| {
+            packed(&call.array(0)?, &described_type(call.scalar(1))?, Zone::UTC, 0)
+        })
+        .field(described_field),
+        Function::new(READ_ROWS, as_given, read_rows).field(described_field).stable(),
+        Function::new(UNPACK_ROWS, as_given, |call| unpacked(&call.array(0)?, &described_type(call.scalar(2))?))
+            .field(described_field),
+        Function::new(PACKED_FIELD, as_given, packed_field).field(described_field),
         Function::new(CAST_ROWS, as_given, |call| reshaped(&call.array(0)?, call.result)).field(described_field),
         Function::new(OF_STRUCT, of_struct_types, |call| structs_as_texts(&call.array(0)?, call.zone()?))
             .field(of_struct_field)
@@ -40,7 +58,7 @@ pub fn functions() -> Vec<Function> {
     ]
 }
 
-fn described_field(args: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
+pub(crate) fn described_field(args: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
     let ty = described_type(args.scalar_arguments.get(1).copied().flatten())?;
     Ok(Some(Arc::new(ty.field("row", true))))
 }
@@ -109,6 +127,53 @@ fn row_field(call: &Call) -> Result<ArrayRef> {
         Some(nulls) => Ok(nullif(column, &BooleanArray::new(!nulls.inner(), None))?),
         None => Ok(Arc::clone(column)),
     }
+}
+
+fn read_rows(call: &Call) -> Result<ArrayRef> {
+    packed(&call.array(0)?, &described_type(call.scalar(1))?, call.zone()?, session_now(call.config))
+}
+
+/// Reads rows or texts, or arrays of them, as values of `ty`.
+pub(crate) fn packed(values: &ArrayRef, ty: &PgType, zone: Zone, now_us: i64) -> Result<ArrayRef> {
+    if let (Some(lists), PgType::Array(element)) = (values.as_list_opt::<i32>(), ty) {
+        return each_element(lists, element, |elements| packed(elements, element, zone, now_us));
+    }
+    let texts = if values.data_type().is_nested() { to_text(values, zone)? } else { cast(values, &DataType::Utf8)? };
+    parse_array(texts.as_string(), ty, zone, now_us).map_err(raise)
+}
+
+/// Packed rows of the type `ty`, or arrays of them, as structs.
+pub(crate) fn unpacked(values: &ArrayRef, ty: &PgType) -> Result<ArrayRef> {
+    match (ty, ty.unpacked().arrow()) {
+        (_, wanted) if values.data_type().is_null() => Ok(new_null_array(&wanted, values.len())),
+        (PgType::Array(element), _) if let Some(lists) = values.as_list_opt::<i32>() => {
+            each_element(lists, &element.unpacked(), |elements| unpacked(elements, element))
+        }
+        (PgType::Row(own), DataType::Struct(fields)) => {
+            let columns = own.unpack(cast(values, &DataType::Utf8)?.as_string(), 0..fields.len()).map_err(raise)?;
+            rows(&fields, &columns, values.logical_nulls(), values.len())
+        }
+        _ => Err(no_row()),
+    }
+}
+
+/// `convert` gets only the elements that the lists cover, and gives values of the type `result`.
+fn each_element(
+    lists: &ListArray,
+    result: &PgType,
+    convert: impl Fn(&ArrayRef) -> Result<ArrayRef>,
+) -> Result<ArrayRef> {
+    let (start, end) = (lists.value_offsets()[0] as usize, lists.value_offsets()[lists.len()] as usize);
+    let (elements, offsets) =
+        (convert(&lists.values().slice(start, end - start))?, OffsetBuffer::from_lengths(lists.offsets().lengths()));
+    Ok(Arc::new(ListArray::try_new(Arc::new(result.field("item", true)), offsets, elements, lists.nulls().cloned())?))
+}
+
+fn packed_field(call: &Call) -> Result<ArrayRef> {
+    let (PgType::Row(own), Some(at)) = (described_type(call.scalar(2))?, position(call.scalar(3))) else {
+        return Err(no_row());
+    };
+    own.unpack(cast(&call.array(0)?, &DataType::Utf8)?.as_string(), at..at + 1).map_err(raise)?.pop().ok_or_else(no_row)
 }
 
 fn no_row() -> datafusion::error::DataFusionError {

@@ -5,7 +5,7 @@
 
 use crate::{Builtin, Coercion, Function, Query};
 use serde::{Deserialize, Serialize};
-use types::PgType;
+use types::{DomainRef, PgType};
 
 /// Identifies a column within one statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -77,6 +77,9 @@ pub enum ExprKind {
     /// The field of a row at this position.
     Field(Box<Expr>, usize),
     Subquery(Box<Subquery>),
+    /// A value that must meet the constraints of a domain, or without one those of the domains of its fields. They are looked up
+    /// when routines are inlined, so a stored tree follows `ALTER DOMAIN`.
+    Checked(Box<Expr>, Option<DomainRef>),
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -103,6 +106,8 @@ pub enum Test {
     Null,
     True,
     False,
+    /// All fields of a [`PgType::Row`] are NULL. Negated, none is.
+    NullFields,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -216,6 +221,25 @@ impl Expr {
 
     pub fn is(self, test: Test, negated: bool) -> Expr {
         Expr::condition(ExprKind::Is { value: Box::new(self), test, negated })
+    }
+
+    pub fn checked(self, domain: Option<DomainRef>) -> Expr {
+        match domain.is_some() || self.ty.has_domains() {
+            true => Expr::new(self.ty.clone(), ExprKind::Checked(Box::new(self), domain)),
+            false => self,
+        }
+    }
+
+    /// Whether it calls a routine or names a domain, whose definitions must be looked up before it is lowered.
+    pub fn needs_inlining(&self) -> bool {
+        let mut found = false;
+        self.visit(&mut |part| {
+            found |= match &part.kind {
+                ExprKind::Call(call) => call.function.routine().is_some(),
+                kind => matches!(kind, ExprKind::Checked(..)),
+            }
+        });
+        found
     }
 
     pub fn as_column(&self) -> Option<ColumnRef> {

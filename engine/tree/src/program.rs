@@ -135,13 +135,13 @@ pub fn assigned(value: Expr, ty: &PgType) -> Expr {
     if value.ty == *ty {
         return value;
     }
-    if let (PgType::Composite(_), PgType::Composite(wanted)) = (&value.ty, ty) {
+    if let (Some(_), Some(wanted)) = (value.ty.row_fields(), ty.row_fields()) {
         let fields = wanted.iter().enumerate().map(|(position, (_, ty))| match field(&value, position) {
             Some(field) => assigned(field, ty),
             None => Expr::null(ty.clone()),
         });
         let (fields, presence) = (fields.collect(), Some(Box::new(value.clone())));
-        return Expr::new(ty.clone(), ExprKind::Row { fields, presence });
+        return row_of(ty, fields, presence).checked(None);
     }
     let has_cast = cast_context(&value.ty, ty).is_some_and(|context| context <= Coercion::Assignment);
     let value = if has_cast { value } else { output_text(value) };
@@ -150,6 +150,27 @@ pub fn assigned(value: Expr, ty: &PgType) -> Expr {
 
 /// The field of a row at this position, if it has one.
 pub fn field(row: &Expr, position: usize) -> Option<Expr> {
-    let PgType::Composite(fields) = &row.ty else { return None };
-    Some(Expr::new(fields.get(position)?.1.clone(), ExprKind::Field(Box::new(row.clone()), position)))
+    let (_, ty) = row.ty.row_fields()?.get(position)?;
+    // Each assignment to a field would otherwise multiply the size of the row's expression.
+    if let (PgType::Row(_), ExprKind::Cast(inner, _)) = (&row.ty, &row.kind)
+        && let ExprKind::Row { fields, presence: None } = &inner.kind
+        && let Some(own) = fields.get(position).filter(|own| own.ty == *ty)
+    {
+        return Some(own.clone());
+    }
+    Some(Expr::new(ty.clone(), ExprKind::Field(Box::new(row.clone()), position)))
+}
+
+/// A row of the type `ty`, whose fields have their types already.
+pub fn row_of(ty: &PgType, fields: Vec<Expr>, presence: Option<Box<Expr>>) -> Expr {
+    let row = Expr::new(ty.unpacked(), ExprKind::Row { fields, presence });
+    if row.ty == *ty { row } else { Expr::new(ty.clone(), ExprKind::Cast(Box::new(row), Coercion::Explicit)) }
+}
+
+/// The row with another value in one field. If it was NULL, its other fields are.
+pub fn with_field(row: &Expr, position: usize, value: Expr) -> Expr {
+    let count = row.ty.row_fields().map_or(0, <[_]>::len);
+    let mut fields = (0..count).filter_map(|at| field(row, at)).collect::<Vec<_>>();
+    fields[position] = value;
+    row_of(&row.ty, fields, None)
 }

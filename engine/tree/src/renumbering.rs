@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::ops::Range;
-use types::{PgType, UserType};
+use types::{PgType, UserType, derived_array_oid, element_of_derived};
 
 /// The constants of these types are oids.
 const OID_TYPES: [&str; 6] = ["Regclass", "Regtype", "Regproc", "Regprocedure", "Regnamespace", "Regrole"];
@@ -26,6 +26,9 @@ pub struct Renumbering {
 impl Renumbering {
     /// An object without a counterpart gets 0, so that no unrelated object is taken for it.
     pub fn oid(&self, oid: u32) -> u32 {
+        if let Some(element) = element_of_derived(oid) {
+            return derived_array_oid(self.oid(element));
+        }
         if self.former.contains(&oid) { self.oids.get(&oid).copied().unwrap_or(0) } else { oid }
     }
 
@@ -35,7 +38,7 @@ impl Renumbering {
 
     pub fn ty(&self, ty: &mut PgType) {
         match ty {
-            PgType::Enum(own) | PgType::UserRange(own) => **own = self.user_type(own),
+            PgType::Enum(own) | PgType::UserRange(own) | PgType::Row(own) => **own = self.user_type(own),
             PgType::Array(element) => self.ty(element),
             PgType::Composite(fields) => fields.iter_mut().for_each(|(_, ty)| self.ty(ty)),
             PgType::State(state) => state.value.iter_mut().for_each(|ty| self.ty(ty)),
@@ -43,8 +46,13 @@ impl Renumbering {
         }
     }
 
-    fn user_type(&self, own: &UserType) -> UserType {
-        self.types.get(&own.oid).cloned().unwrap_or_else(|| UserType { oid: 0, array_oid: 0, ..own.clone() })
+    pub fn user_type(&self, own: &UserType) -> UserType {
+        self.types.get(&own.oid).cloned().unwrap_or_else(|| {
+            let mut new = UserType { oid: self.oid(own.oid), array_oid: self.oid(own.array_oid), ..own.clone() };
+            new.fields.iter_mut().flatten().for_each(|(_, ty)| self.ty(ty));
+            new.domains.iter_mut().flatten().for_each(|domain| domain.oid = self.oid(domain.oid));
+            new
+        })
     }
 
     /// A text that could not be bound loses the marks with which it names objects by their oids.
@@ -77,7 +85,7 @@ impl Renumbering {
             *node = serde_json::to_value(self.user_type(&serde_json::from_value::<UserType>(node.take())?))?;
             return Ok(());
         }
-        // Of a `Routine`, a `StoredRelation` and a `Reader`.
+        // Of a `Routine` or a `DomainRef`, a `StoredRelation` and a `Reader`.
         for pointer in ["/oid", "/Id/id", "/OwnerOf"] {
             if let Some(value) = node.pointer_mut(pointer)
                 && let Some(oid) = value.as_u64()

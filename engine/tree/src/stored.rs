@@ -24,21 +24,6 @@ pub struct StoredColumn {
     pub old: bool,
 }
 
-/// A domain with constraints as the type of an argument or a result.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DomainRef {
-    pub oid: u32,
-    /// Those of an array of the domain; 0 for the domain itself.
-    pub dimensions: usize,
-}
-
-impl DomainRef {
-    /// The type of the values, given the domain's base type.
-    pub fn over(self, base: &PgType) -> PgType {
-        (0..self.dimensions).fold(base.clone(), |ty, _| PgType::Array(Box::new(ty)))
-    }
-}
-
 struct Shared {
     json: serde_json::Value,
     form: Form,
@@ -257,8 +242,11 @@ impl RenamedLabel<'_> {
 /// Gives every occurrence of the type within `ty` its present name and labels.
 pub fn replace_type(ty: &mut PgType, own: &UserType) {
     match ty {
-        PgType::Enum(known) | PgType::UserRange(known) if known.oid == own.oid => UserType::clone_from(known, own),
+        PgType::Enum(known) | PgType::UserRange(known) | PgType::Row(known) if known.oid == own.oid => {
+            UserType::clone_from(known, own)
+        }
         PgType::Array(element) => replace_type(element, own),
+        PgType::Row(outer) => outer.fields.iter_mut().flatten().for_each(|(_, ty)| replace_type(ty, own)),
         PgType::Composite(fields) => fields.iter_mut().for_each(|(_, ty)| replace_type(ty, own)),
         _ => {}
     }

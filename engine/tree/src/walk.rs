@@ -14,7 +14,7 @@ macro_rules! walks {
                 match &$($mut)? self.kind {
                     ExprKind::Column(_) | ExprKind::Parameter(_) | ExprKind::Constant(_) => Vec::new(),
                     ExprKind::Call(call) => call.args.$iter().collect(),
-                    ExprKind::Cast(value, _) | ExprKind::Not(value) | ExprKind::Field(value, _) => vec![value],
+                    ExprKind::Cast(value, _) | ExprKind::Checked(value, _) | ExprKind::Not(value) | ExprKind::Field(value, _) => vec![value],
                     ExprKind::Is { value, .. } => vec![value],
                     ExprKind::And(all) | ExprKind::Or(all) | ExprKind::Array(all) => all.$iter().collect(),
                     ExprKind::Compare { left, right, .. } => vec![left, right],

@@ -116,6 +116,30 @@ async fn a_database_comes_back_beside_its_original() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_table_brings_its_composite_types_and_domains() {
+    let (dir, cluster) = (scratch_dir(), Cluster::start(Shape::Embedded).await);
+    let (place, session) = (dir.path().to_str().unwrap(), cluster.connect().await);
+    session.run("CREATE DOMAIN digit AS int CHECK (VALUE < 10); CREATE TYPE dial AS (name text, shown digit)").await;
+    session.run("CREATE TABLE t (d dial, n digit DEFAULT 2::digit); INSERT INTO t VALUES (('a', 1))").await;
+    session.run("CREATE TABLE log AS SELECT t::t FROM t").await;
+    run(&cluster, &[], &["backup", place]).unwrap();
+    run(&cluster, &[], &["restore", place, "--only-database", "postgres", "--as", "saved"]).unwrap();
+    let saved = connect(&cluster.config("saved")).await.unwrap();
+    assert_eq!(saved.lines("SELECT (t).d.shown, pg_typeof((t).n) FROM log").await, ["1|digit"]);
+    session.run("DROP TABLE log, t; ALTER TYPE dial DROP ATTRIBUTE name").await;
+    assert!(run(&cluster, &[], &["restore", place, "--table", "t"]).unwrap_err().contains("other fields"));
+    session.run("DROP TYPE dial; ALTER DOMAIN digit ADD CHECK (VALUE > 5)").await;
+    assert!(run(&cluster, &[], &["restore", place, "--table", "t"]).unwrap_err().contains("other constraints"));
+    session.run("DROP DOMAIN digit").await;
+    run(&cluster, &[], &["restore", place, "--table", "t"]).unwrap();
+    for session in [session, saved] {
+        assert_eq!(session.lines("UPDATE t SET n = DEFAULT RETURNING *").await, ["(a,1)|2"]);
+        assert_eq!(session.code("UPDATE t SET d.shown = 10").await, "23514");
+        assert_eq!(session.code("UPDATE t SET n = 10").await, "23514");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_bad_chunk_fails_the_whole_table_or_is_named() {
     let (dir, cluster) = (scratch_dir(), Cluster::start(Shape::Embedded).await);
     let (place, session) = (dir.path().to_str().unwrap(), cluster.connect().await);

@@ -33,8 +33,10 @@ async fn columns_are_described_as_a_query_returns_them_whoever_asks() {
     for sql in [
         "CREATE TYPE mood AS ENUM ('good', 'bad')",
         "CREATE DOMAIN price AS numeric(8,2)",
+        "CREATE DOMAIN fee AS price",
+        "CREATE TYPE pair AS (a int, b fee)",
         "CREATE TABLE t (a int, b numeric, c numeric(10,2), d timestamptz(3), e varchar(5), f char(2), g int[][], h jsonb, \
-         i mood, j mood[], k price, l interval, m bytea)",
+         i mood, j mood[], k price, l interval, m bytea, n fee[], o pair, p pair[])",
         "CREATE TABLE hidden (a int)",
         "CREATE ROLE app",
         "GRANT SELECT ON t TO app",

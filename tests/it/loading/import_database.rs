@@ -84,8 +84,8 @@ async fn a_database_comes_over_with_its_roles_and_once() {
     assert_eq!(sides.target.value("SELECT count(*) FROM pg_tables WHERE schemaname = 'public'").await, "0");
     let (done, said) = sides.import(&[]);
     assert!(done && said.contains("public.parts: 20000 rows"), "{said}");
-    // Comments come for relations only, and a column shows the constraints of its domain as its own.
-    let differs = |question: &&str| question.contains("pg_description") || question.contains("pg_constraint");
+    // Comments come for relations only.
+    let differs = |question: &&str| question.contains("pg_description");
     sides.agree(&QUESTIONS.into_iter().filter(|question| !differs(question)).collect::<Vec<_>>()).await;
     sides
         .agree(&[

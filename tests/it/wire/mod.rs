@@ -1,6 +1,7 @@
 //! The Postgres protocol as clients use it. Everything here but the hypertables is plain PostgreSQL, and can be run
 //! against one (`SERIATIM_REFERENCE`).
 
+mod composites;
 mod extended;
 mod notifications;
 mod npgsql;

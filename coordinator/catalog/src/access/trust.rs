@@ -53,7 +53,10 @@ impl CatalogState {
         self.check_trusted(role, relation, || {
             let Relation::Table(table) = relation else { return false };
             let reaches_other_tables = table.is_partitioned() || !table.referenced_by.is_empty();
-            reaches_other_tables || !table.triggers.is_empty() || self.has_code(role, table, |_| true)
+            reaches_other_tables
+                || !table.triggers.is_empty()
+                || self.has_code(role, table, |_| true)
+                || self.has_code_in_domains(table)
         })
     }
 
@@ -140,6 +143,20 @@ impl CatalogState {
         all.any(|(part, stored)| counts(part) && applies(part) && self.is_code(stored, &table.owner))
     }
 
+    /// The domains of columns, of their fields, and those that these are based on.
+    fn has_code_in_domains(&self, table: &TableDef) -> bool {
+        let mut seen =
+            tree::Dependencies::of_types(table.columns.iter().map(|column| (&column.ty, column.domain.get()))).types;
+        let mut waiting = seen.iter().filter_map(|oid| self.domain(*oid)).collect::<Vec<_>>();
+        while let Some(domain) = waiting.pop() {
+            if domain.checks.iter().any(|check| self.is_code(&check.condition, &table.owner)) {
+                return true;
+            }
+            waiting.extend(domain.base.filter(|base| seen.insert(base.oid)).and_then(|base| self.domain(base.oid)));
+        }
+        false
+    }
+
     fn is_code(&self, stored: &Stored, owner: &str) -> bool {
         let Ok(expr) = stored.expr() else { return true };
         let mut named = stored.dependencies().named.iter();
@@ -148,7 +165,7 @@ impl CatalogState {
         expr.visit(&mut |node| {
             found |= match &node.kind {
                 ExprKind::Call(call) => !is_harmless(call, names_only_own),
-                kind => matches!(kind, ExprKind::Subquery(_)),
+                kind => matches!(kind, ExprKind::Subquery(_) | ExprKind::Checked(..)),
             };
         });
         found

@@ -165,7 +165,8 @@ impl CatalogState {
     pub(crate) fn add_relation(&mut self, database: &str, schema: &str, name: &str, id: TableId) -> Result<()> {
         let of_database = self.database(database)?;
         let of_schema = of_database.schemas.get(schema).ok_or_else(|| errors::no_schema(schema))?;
-        if of_schema.relations.contains_key(name) || self.has_key(database, schema, name) {
+        let is_type = self.find_user_type(database, schema, name).is_some_and(|def| def.ty.fields.is_some());
+        if of_schema.relations.contains_key(name) || is_type || self.has_key(database, schema, name) {
             return Err(errors::relation_exists(name));
         }
         let schemas = &mut self.edit_database(database)?.schemas;

@@ -42,7 +42,7 @@ impl CatalogState {
         }
         restored.aggregates.iter().for_each(|it| next.aggregates.insert(it.view, Arc::new(it.clone())));
         restored.grants.iter().for_each(|(id, it)| next.grants.insert(*id, Arc::new(it.clone())));
-        let has_types = restored.types.iter().all(|ty| next.type_by_oid(ty.oid).is_some_and(|def| def.ty == *ty));
+        let has_types = restored.types.iter().all(|ty| next.any_type(ty.oid).is_some_and(|def| def.ty == *ty));
         if !has_types || !restored.tables.iter().all(|table| next.has_objects_of(table)) {
             return Err(errors::changed_meanwhile("an object that the restored table uses"));
         }

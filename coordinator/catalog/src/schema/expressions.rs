@@ -108,7 +108,7 @@ impl CatalogState {
         let table = table.and_then(|id| self.table_by_id(*id));
         let is_current = |stored: &&Stored| {
             let named = stored.dependencies();
-            named.types.iter().all(|oid| self.enums.contains_key(oid))
+            named.types.iter().all(|oid| self.domains.contains_key(oid) || self.any_type(*oid).is_some())
                 && named.routines.iter().all(|oid| self.functions.contains_key(oid))
                 && named.relations.keys().all(|id| self.relation_by_id(*id).is_some())
                 && table.is_none_or(|table| has_columns_of(table, stored))

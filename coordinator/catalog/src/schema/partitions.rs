@@ -96,6 +96,7 @@ impl CatalogState {
             let object = Object::Relation(id);
             let mut of_domains = self.domains_with(object.tag()).flat_map(|domain| domain.expressions());
             self.is_queried(object)
+                || self.uses_row_type(id)
                 || of_domains.any(|stored| object.is_among(stored.dependencies()))
                 || self.functions_with(object.tag()).any(|function| function.row_types().any(|own| own == id))
         };
@@ -321,7 +322,7 @@ impl CatalogState {
     }
 
     fn repeat_below(&mut self, table: TableId, change: impl Fn(TableId) -> CatalogChange) -> Result<()> {
-        self.tree_ids(table).into_iter().skip(1).try_for_each(|below| self.apply_to_relations(&change(below)))
+        self.tree_ids(table).into_iter().skip(1).try_for_each(|below| self.apply_with_row_type(&change(below)))
     }
 }
 
@@ -340,7 +341,11 @@ fn has_own_rules(table: &TableDef) -> bool {
         Demand::Constraint(constraint) => !table.partition.inherited.contains_key(&constraint.oid()),
         Demand::Trigger(trigger) => !trigger.each_statement,
         Demand::RulesOfPartitions => true,
-        Demand::GeneratedColumn(_) | Demand::ReferencedBy(_) | Demand::Policies(_) | Demand::Partitioning(_) => false,
+        Demand::GeneratedColumn(_)
+        | Demand::Domain(_)
+        | Demand::ReferencedBy(_)
+        | Demand::Policies(_)
+        | Demand::Partitioning(_) => false,
     })
 }
 

@@ -1,22 +1,25 @@
-//! A column has copies of its domain's default, NOT NULL and checks. This module tells them from the column's own, so that they go
-//! with the type: into copies of the table, past DROP DEFAULT and DROP NOT NULL, and away with ALTER COLUMN … TYPE.
+//! Gives a column its domain, and takes it away.
+//!
+//! A column from before format 21 has no record of its domain, but copies of its default, NOT NULL and checks. Until an upgrade is
+//! finalized, new columns get such copies too.
 
 use crate::constraint::checks;
+use crate::definition::binding;
 use crate::{Context, validation};
 use binder::Violation;
 use catalog::{CatalogChange, CatalogState, ColumnAlteration, DomainDef, Tag};
-use definitions::{CheckDef, ColumnDef, ColumnDomain, ColumnSource, DimensionKind, TableDef};
+use definitions::{CheckDef, ColumnDef, ColumnDomain, ColumnSource, TableDef, inherited_default};
 use proto::{ColumnId, Error, Result, TableId};
 use tree::{Constant, DomainRef, Expr, ExprKind, Stored};
 
-/// The first cluster version whose catalog keeps [`ColumnDef::domain`].
-const RECORDING_VERSION: u32 = 24;
-
-/// What a new column stores.
-pub fn recorded(catalog: &CatalogState, domain: Option<DomainRef>, is_required: bool) -> ColumnDomain {
+/// What a new column stores. `is_written` is false for that of a view.
+pub fn recorded(catalog: &CatalogState, domain: Option<DomainRef>, is_written: bool) -> ColumnDomain {
     match domain {
-        _ if catalog.cluster_version() < RECORDING_VERSION => ColumnDomain::Unrecorded,
-        Some(domain) => ColumnDomain::Of { domain, is_required },
+        _ if !catalog.names_domains() => ColumnDomain::Unrecorded,
+        Some(domain) => {
+            let is_checked = is_written && catalog.domain(domain.oid).is_some_and(|def| def.is_constrained());
+            ColumnDomain::Of { domain, revision: is_checked.then_some(0) }
+        }
         None => ColumnDomain::None,
     }
 }
@@ -68,12 +71,23 @@ pub fn rules(catalog: &CatalogState, domain: Option<DomainRef>) -> Option<&Domai
 
 /// What the column's default is without one of its own.
 pub fn default(catalog: &CatalogState, table: &TableDef, column: &ColumnDef) -> Option<Stored> {
-    rules(catalog, of(catalog, table, column))?.default.clone()
+    copied_default(rules(catalog, of(catalog, table, column))?, column.domain)
+}
+
+/// A default that could not be bound is copied as it is, and fails when it is used.
+pub fn copied_default(def: &DomainDef, record: ColumnDomain) -> Option<Stored> {
+    let default = def.default.as_ref()?;
+    Some(record.get().and_then(|_| inherited_default(default).ok()).unwrap_or_else(|| default.clone()))
+}
+
+/// The domain of whose constraints the column has copies.
+pub fn copied(catalog: &CatalogState, table: &TableDef, column: &ColumnDef) -> Option<DomainRef> {
+    of(catalog, table, column).filter(|_| column.domain.is_unrecorded())
 }
 
 /// Those of the table's checks that the column has from its domain, in the order of their names in the domain.
 pub fn copied_checks<'a>(catalog: &CatalogState, table: &'a TableDef, column: &ColumnDef) -> Vec<&'a CheckDef> {
-    let Some(domain) = of(catalog, table, column) else { return Vec::new() };
+    let Some(domain) = copied(catalog, table, column) else { return Vec::new() };
     let Some(def) = rules(catalog, Some(domain)) else {
         return table.checks.iter().filter(|check| checked_array(check, column.id).is_some()).collect();
     };
@@ -88,7 +102,7 @@ fn is_copy(check: &CheckDef, original: &CheckDef, column: ColumnId) -> bool {
     original.condition.moved(|_| column).is_ok_and(|condition| condition == check.condition)
 }
 
-/// The cast within a check that [`binder::bind_element_check`] has made for the column.
+/// The cast within a check that [`binder::bind_domain_check`] has made for the column.
 fn checked_array(check: &CheckDef, column: ColumnId) -> Option<&Expr> {
     let ExprKind::Compare { left, .. } = &check.condition.expr().ok()?.kind else { return None };
     let ExprKind::Call(call) = &left.kind else { return None };
@@ -99,35 +113,47 @@ fn checked_array(check: &CheckDef, column: ColumnId) -> Option<&Expr> {
 
 /// SET or DROP NOT NULL. The domain's own stays.
 pub fn requiring(catalog: &CatalogState, table: &TableDef, column: &ColumnDef, is_required: bool) -> ColumnAlteration {
-    let domain = of(catalog, table, column);
+    let domain = copied(catalog, table, column);
     ColumnAlteration {
         nullable: Some(!is_required && rules(catalog, domain).is_none_or(|def| def.nullable)),
-        domain: (!column.domain.is_unrecorded()).then(|| recorded(catalog, domain, is_required)),
         ..ColumnAlteration::default()
     }
 }
 
-/// Takes away what the column has from its domain. Without a record, all of it might be the column's own, and stays.
-pub async fn remove(session: &mut dyn Context, table: &TableDef, column: &ColumnDef) -> Result<()> {
-    let ColumnDomain::Of { domain, is_required } = column.domain else { return Ok(()) };
+/// Takes away what the column has from its domain, before it gets the `next` one. Copies might be the column's own, so they go only
+/// if it gets the domain that they seem to be from.
+pub async fn remove(
+    session: &mut dyn Context,
+    table: &TableDef,
+    column: &ColumnDef,
+    next: Option<DomainRef>,
+) -> Result<()> {
     let catalog = session.catalog().await;
-    for check in copied_checks(&catalog, table, column) {
+    if !catalog.names_domains() || column.domain == ColumnDomain::None {
+        return Ok(());
+    }
+    let has_copies = next.is_some() && copied(&catalog, table, column) == next;
+    for check in if has_copies { copied_checks(&catalog, table, column) } else { Vec::new() } {
         session.change(CatalogChange::DropCheck { table: table.id, check: check.name.clone() }).await?;
     }
-    let mut alteration = ColumnAlteration { domain: Some(ColumnDomain::None), ..ColumnAlteration::default() };
-    if let Some(def) = rules(&catalog, Some(domain)) {
-        let partitioning = table.hypertable.as_ref().and_then(|hypertable| hypertable.dimension_kind_of(column.id));
-        let is_required = is_required
-            || matches!(partitioning, Some(DimensionKind::Range(_)))
-            || catalog
-                .tree(table.id)
-                .iter()
-                .filter_map(|it| it.primary_key())
-                .any(|key| key.columns.contains(&column.id));
-        alteration.nullable = (!def.nullable && !is_required).then_some(true);
-        alteration.default = (def.default == column.default).then_some(None);
-    }
+    let is_copy =
+        column.domain.is_unrecorded() && rules(&catalog, next).is_some_and(|def| def.default == column.default);
+    let default = (is_copy || column.inherits_default()).then_some(None);
+    let alteration = ColumnAlteration { domain: Some(ColumnDomain::None), default, ..ColumnAlteration::default() };
     session.change(CatalogChange::AlterColumn { table: table.id, column: column.id, alteration }).await
+}
+
+/// # Errors
+/// `23502` and `23514` for a stored value that the domain forbids.
+pub async fn validate(
+    session: &mut dyn Context,
+    table: &TableDef,
+    column: ColumnId,
+    record: ColumnDomain,
+) -> Result<()> {
+    let ColumnDomain::Of { domain, revision: Some(_) } = record else { return Ok(()) };
+    let check = binding(session, |environment| binder::bind_domain_check(domain, column, environment)).await?;
+    validation::find(session, table, Violation::Check(check)).await.map(drop)
 }
 
 /// Where the values of a column that gets a domain come from.
@@ -135,7 +161,7 @@ pub async fn remove(session: &mut dyn Context, table: &TableDef, column: &Column
 pub enum Values {
     /// They must pass its constraints.
     Converted,
-    /// They had the domain before. An outer join may have made them NULL nevertheless, and then the column stays nullable.
+    /// They had the domain before. An outer join may have made them NULL nevertheless.
     Copied,
 }
 
@@ -153,13 +179,17 @@ pub async fn add(
     let (catalog, lost) = (session.catalog().await, || Error::internal("the column was there"));
     let table = catalog.table_by_id(table).ok_or_else(lost)?;
     let column = table.column_by_id(id).ok_or_else(lost)?;
-    let record = Some(recorded(&catalog, Some(domain), !column.nullable)).filter(|it| !it.is_unrecorded());
-    let mut alteration = ColumnAlteration { domain: record, ..ColumnAlteration::default() };
+    let record = recorded(&catalog, Some(domain), true);
+    let needs_copies = record.is_unrecorded();
+    if values == Values::Converted {
+        validate(session, table, id, record).await?;
+    }
+    let mut alteration = ColumnAlteration { domain: (!needs_copies).then_some(record), ..ColumnAlteration::default() };
     if let Some(def) = rules(&catalog, Some(domain)) {
         if column.default.is_none() && column.source == ColumnSource::Given {
-            alteration.default = Some(def.default.clone());
+            alteration.default = Some(copied_default(def, record));
         }
-        if column.nullable && !def.nullable {
+        if needs_copies && column.nullable && !def.nullable {
             alteration.nullable = Some(match values {
                 Values::Converted => validation::not_null(session, table, column).await.map(|()| false)?,
                 Values::Copied => validation::find(session, table, Violation::Null(id)).await?.is_some(),
@@ -167,7 +197,7 @@ pub async fn add(
         }
     }
     let mut checked = TableDef::clone(table);
-    for wanted in checks::of_domain(&catalog, Some(domain), id)? {
+    for wanted in checks::of_domain(&catalog, needs_copies.then_some(domain), id)? {
         let check = checks::add(session, &mut checked, wanted).await?;
         if values == Values::Converted {
             validation::check(session, table, &check).await?;

@@ -36,13 +36,13 @@ impl Wanted<'_> {
             Condition::Written { expr, .. } => bind(session, table, expr, Definition::Check).await,
             Condition::OfDomain(condition) => Ok(condition.clone()),
             Condition::OfElements(domain, column) => {
-                binding(session, |environment| binder::bind_element_check(*domain, *column, environment)).await
+                binding(session, |environment| binder::bind_domain_check(*domain, *column, environment)).await
             }
         }
     }
 }
 
-/// Those among a column's own constraints, and then those of its domain.
+/// Those among a column's own constraints, and then, until an upgrade is finalized, copies of its domain's.
 ///
 /// # Errors
 /// For a domain whose checks are not bound.
@@ -54,7 +54,13 @@ pub fn of_column<'a>(
     id: ColumnId,
 ) -> Result<Vec<Wanted<'a>>> {
     let own = constraints.iter().filter_map(of_constraint);
-    Ok(own.chain(of_domain(catalog, declared_domain(session, catalog, type_name), id)?).collect())
+    Ok(own
+        .chain(of_domain(
+            catalog,
+            declared_domain(session, catalog, type_name).filter(|_| !catalog.names_domains()),
+            id,
+        )?)
+        .collect())
 }
 
 /// # Errors

@@ -83,7 +83,8 @@ fn check(table: &TableDef, resolved: &Compression) -> Result<()> {
         )));
     }
     let columns = resolved.columns().filter_map(|id| table.column_by_id(id));
-    let mut unordered = columns.filter(|column| matches!(column.ty, PgType::Json | PgType::Jsonb | PgType::Array(_)));
+    let mut unordered =
+        columns.filter(|column| matches!(column.ty, PgType::Json | PgType::Jsonb | PgType::Array(_) | PgType::Row(_)));
     match unordered.next() {
         None => Ok(()),
         Some(column) if column.ty == PgType::Json => {

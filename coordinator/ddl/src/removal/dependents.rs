@@ -4,7 +4,7 @@ use super::drop;
 use crate::Context;
 use crate::constraint::foreign_keys;
 use crate::lookup::{current, with_partitions};
-use catalog::{CatalogChange, Object};
+use catalog::{CatalogChange, Object, Tag};
 use definitions::{ColumnDef, TableDef};
 use proto::Result;
 use service::Notice;
@@ -78,4 +78,23 @@ async fn release_column(session: &mut dyn Context, table: &TableDef, column: &Co
         session.change(change).await?;
     }
     drop_dependents(session, object).await
+}
+
+/// CASCADE of the database's types and domains with this tag. The newest go first, since they may be made of the others.
+pub async fn drop_types(session: &mut dyn Context, tag: Tag<'_>) -> Result<()> {
+    let (catalog, database) = (session.catalog().await, session.database().to_owned());
+    let mut oids =
+        catalog.types_with(tag).filter(|own| own.database == database).map(|own| own.ty.oid).collect::<BTreeSet<_>>();
+    oids.extend(catalog.domains_with(tag).filter(|own| own.database == database).map(|own| own.oid));
+    for oid in oids.into_iter().rev() {
+        drop_dependents(session, Object::Type(oid)).await?;
+        let is_domain = catalog.domain(oid).is_some();
+        // A domain may have gone with a type that its default uses.
+        if !is_domain || session.catalog().await.domain(oid).is_some() {
+            session
+                .change(if is_domain { CatalogChange::DropDomain(oid) } else { CatalogChange::DropEnum(oid) })
+                .await?;
+        }
+    }
+    Ok(())
 }

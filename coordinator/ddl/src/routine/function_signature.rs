@@ -2,7 +2,7 @@
 
 use crate::Context;
 use crate::names::checked_name;
-use crate::type_names::{bare_name, base_type, constraining};
+use crate::type_names::{bare_name, base_type, routine_domain};
 use catalog::{ArgumentDef, CatalogState, Relation, row_fields};
 use proto::{Error, Result, SqlState, TableId};
 use syntax::ast::{ArgClass, CreateFunctionStmt, FuncReturn, FunctionParameter, TypeName};
@@ -39,7 +39,9 @@ pub(crate) fn parameters(
                     .hint("Give the argument a name."));
             }
             let column = if name.is_empty() { format!("column{}", all.out.len() + 1) } else { name.clone() };
-            all.out.push((column, ty.clone()));
+            let is_only_out = arg.mode == ArgClass::Out && !is_procedure;
+            all.out
+                .push((column, if is_only_out { column_type(session, catalog, &arg.type_name)? } else { ty.clone() }));
         }
         let is_out = arg.mode == ArgClass::Out;
         if is_out && !is_procedure {
@@ -58,7 +60,7 @@ pub(crate) fn parameters(
             return Err(invalid(format!("parameter name \"{name}\" used more than once")));
         }
         let row_of = table_of(session, catalog, &arg.type_name).map(|table| table.id());
-        let domain = constraining(session, catalog, &arg.type_name);
+        let domain = routine_domain(session, catalog, &arg.type_name);
         all.arguments.push(ArgumentDef { name, ty, domain, default: None, is_out, row_of });
     }
     Ok(all)
@@ -82,7 +84,7 @@ pub(crate) fn returned(
         None => return Err(invalid("function result type must be specified".to_owned())),
         Some(FuncReturn::Table(columns)) => {
             let columns =
-                columns.iter().map(|(name, ty)| Ok((checked_name(name.folded())?, type_of(session, catalog, ty)?)));
+                columns.iter().map(|(name, ty)| Ok((checked_name(name.folded())?, column_type(session, catalog, ty)?)));
             return Ok(Returned { columns: columns.collect::<Result<_>>()?, names_columns: true, row_of: None });
         }
         Some(FuncReturn::Value(ty) | FuncReturn::SetOf(ty)) => ty,
@@ -133,6 +135,13 @@ pub(crate) fn type_of(session: &dyn Context, catalog: &CatalogState, declared: &
     }
 }
 
+/// As [`type_of`], for a column of the result. There the row of a table keeps the name of its type.
+fn column_type(session: &dyn Context, catalog: &CatalogState, declared: &TypeName) -> Result<PgType> {
+    let ty = type_of(session, catalog, declared)?;
+    let is_named = ty.has_fields() && catalog.cluster_version() >= crate::user_types::composite::VERSION;
+    Ok(if is_named { base_type(session, catalog, declared).unwrap_or(ty) } else { ty })
+}
+
 /// The relation whose rows the name means, if it is not that of a type.
 pub(crate) fn table_of<'a>(
     session: &dyn Context,
@@ -140,7 +149,9 @@ pub(crate) fn table_of<'a>(
     declared: &TypeName,
 ) -> Option<Relation<'a>> {
     let name = binder::user_type_name(declared).filter(|_| declared.dimensions == 0)?;
-    session.find(catalog, &name.schema_and_name()).filter(|_| base_type(session, catalog, declared).is_err())
+    session
+        .find(catalog, &name.schema_and_name())
+        .filter(|relation| base_type(session, catalog, declared).ok().is_none_or(|ty| ty.oid() == relation.id().0))
 }
 
 pub fn invalid(text: String) -> Error {

@@ -71,11 +71,11 @@ impl Like {
     }
 
     /// The new columns that still need the constraints of their domains, because a view has none to copy.
-    pub fn domains_of_view(&self, session: &dyn Context, catalog: &CatalogState) -> Vec<(ColumnId, DomainRef)> {
+    pub fn domains_of_view(&self, catalog: &CatalogState) -> Vec<(ColumnId, DomainRef)> {
         let view = catalog
             .relation_by_id(self.source.id)
             .filter(|it| !matches!(it, Relation::Table(table) if table.query.is_none()));
-        let all = view.into_iter().flat_map(|view| query_domains::of_relation(session, catalog, view));
+        let all = view.into_iter().flat_map(|view| query_domains::of_relation(catalog, view));
         all.filter_map(|(id, domain)| Some((self.copy_of(id), domain?))).collect()
     }
 
@@ -107,9 +107,11 @@ impl Like {
             }
         } else if !self.source.checks.is_empty() {
             for column in &self.source.columns {
-                for wanted in
-                    checks::of_domain(catalog, column_domain::of(catalog, &self.source, column), copy_of(column.id))?
-                {
+                for wanted in checks::of_domain(
+                    catalog,
+                    column_domain::copied(catalog, &self.source, column),
+                    copy_of(column.id),
+                )? {
                     checks::add(session, table, wanted).await?;
                 }
             }

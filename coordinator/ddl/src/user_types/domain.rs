@@ -1,4 +1,4 @@
-//! CREATE, ALTER and DROP DOMAIN.
+//! CREATE and DROP DOMAIN, and the changes of its name, schema and owner.
 
 use crate::Context;
 use crate::caller::Name;
@@ -8,11 +8,12 @@ use crate::definition::of_domain;
 use crate::errors::{duplicate_object, no_type, syntax_error};
 use crate::lookup::{checked_owner, skip_or};
 use crate::names::{checked_name, free_name};
-use crate::type_names::{base_type, domain_of};
+use crate::removal::dependents::drop_dependents;
+use crate::type_names::{base_type, declared_domain, domain_of};
 use binder::DefinedTable;
-use catalog::{CatalogChange, DomainDef};
+use catalog::{CatalogChange, DomainDef, Object};
 use definitions::CheckDef;
-use proto::{Error, Result, SqlState};
+use proto::{Result, SqlState};
 use std::sync::Arc;
 use syntax::ast::{ConstrType, CreateDomainStmt, ObjectChange};
 use tree::StoredColumn;
@@ -49,29 +50,41 @@ pub async fn create(session: &mut dyn Context, create: &CreateDomainStmt) -> Res
         name,
         owner: session.current_user().to_owned(),
         ty,
-        nullable: nullable && base.is_none_or(|base| base.nullable),
+        base: declared_domain(session, &catalog, &create.type_name).filter(|_| catalog.names_domains()),
+        nullable: nullable && (catalog.names_domains() || base.is_none_or(|base| base.nullable)),
         default,
         checks: Vec::new(),
     };
     for wanted in checks::of_column(session, &catalog, &create.type_name, &create.constraints, StoredColumn::VALUE.id)?
     {
-        let condition = wanted.bound(session, of_domain(&def.ty)).await?;
-        let taken = |name: &str| def.checks.iter().any(|check| check.name == name);
-        let name = match wanted.name {
-            Some(name) if taken(&name) => {
-                let text = format!("constraint \"{name}\" for domain \"{}\" already exists", def.name);
-                return Err(duplicate_object(text));
-            }
-            Some(name) => checked_name(name)?,
-            None => free_name(&def.name, &[], "check", taken),
-        };
-        def.checks.push(CheckDef { oid: session.new_oid(), name, condition, is_unvalidated: false });
+        let check = new_check(session, &def, wanted).await?;
+        def.checks.push(check);
     }
     session.change(CatalogChange::PutDomain(def)).await?;
     Ok("CREATE DOMAIN")
 }
 
-async fn found(session: &mut dyn Context, name: &Name) -> Result<Arc<DomainDef>> {
+pub(super) async fn new_check(
+    session: &mut dyn Context,
+    def: &DomainDef,
+    wanted: checks::Wanted<'_>,
+) -> Result<CheckDef> {
+    let condition = wanted.bound(session, of_domain(&def.ty)).await?;
+    Ok(CheckDef { name: check_name(def, wanted.name)?, oid: session.new_oid(), condition, is_unvalidated: false })
+}
+
+pub(super) fn check_name(def: &DomainDef, wanted: Option<String>) -> Result<String> {
+    let taken = |name: &str| def.checks.iter().any(|check| check.name == name);
+    match wanted {
+        Some(name) if taken(&name) => {
+            Err(duplicate_object(format!("constraint \"{name}\" for domain \"{}\" already exists", def.name)))
+        }
+        Some(name) => checked_name(name),
+        None => Ok(free_name(&def.name, &[], "check", taken)),
+    }
+}
+
+pub(super) async fn found(session: &mut dyn Context, name: &Name) -> Result<Arc<DomainDef>> {
     let catalog = session.catalog().await;
     let def = session.caller().find_domain(&catalog, name).cloned().ok_or_else(|| no_type(name))?;
     session.check_owner_of("type", &def.name, &def.owner).await?;
@@ -87,23 +100,22 @@ pub async fn alter(session: &mut dyn Context, name: &Name, wanted: &ObjectChange
     match wanted {
         ObjectChange::Rename(name) => altered.name = checked_name(name.folded())?,
         ObjectChange::SetOwner(owner) => altered.owner = checked_owner(session, owner).await?,
-        ObjectChange::SetSchema(schema) => altered.schema = schema.folded(),
+        ObjectChange::SetSchema(schema) => altered.schema = session.target_schema(Some(&schema.folded())).await?,
     }
     session.change(CatalogChange::PutDomain(altered)).await
 }
 
-/// Columns that were declared with it stay as they are.
-///
 /// # Errors
-/// `0A000` for CASCADE, which would take these columns.
+/// `2BP01` when a column has the domain, or a definition uses it.
 pub async fn drop(session: &mut dyn Context, name: &Name, if_exists: bool, cascade: bool) -> Result<()> {
     session.check_writable("DROP DOMAIN")?;
     match found(session, name).await {
-        Ok(_) if cascade => {
-            return Err(Error::unsupported("DROP DOMAIN … CASCADE")
-                .hint("Drop the columns yourself, and then the domain without CASCADE."));
+        Ok(def) => {
+            if cascade {
+                drop_dependents(session, Object::Type(def.oid)).await?;
+            }
+            session.change(CatalogChange::DropDomain(def.oid)).await?;
         }
-        Ok(def) => session.change(CatalogChange::DropDomain(def.oid)).await?,
         Err(error) if error.code == SqlState::UNDEFINED_OBJECT => skip_or(session, if_exists, error)?,
         Err(error) => return Err(error),
     }

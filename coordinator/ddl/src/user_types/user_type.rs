@@ -1,4 +1,4 @@
-//! CREATE, ALTER and DROP TYPE, of enums and range types.
+//! CREATE, ALTER and DROP TYPE, except for the fields of composite types.
 
 use crate::Context;
 use crate::caller::Name;
@@ -86,11 +86,16 @@ fn insert(own: &mut UserType, place: usize, label: &str) -> Result<()> {
     Ok(())
 }
 
-async fn found(session: &mut dyn Context, name: &Name) -> Result<Arc<TypeDef>> {
+pub(super) async fn found(session: &mut dyn Context, name: &Name) -> Result<Arc<TypeDef>> {
     let catalog = session.catalog().await;
     let def = session.caller().find_user_type(&catalog, name).cloned().ok_or_else(|| no_type(name))?;
     session.check_owner_of("type", &def.ty.name, &def.owner).await?;
     Ok(def)
+}
+
+async fn is_domain(session: &mut dyn Context, name: &Name) -> bool {
+    let catalog = session.catalog().await;
+    session.caller().find_user_type(&catalog, name).is_none() && session.caller().find_domain(&catalog, name).is_some()
 }
 
 /// Gives the type another name, schema or owner.
@@ -98,13 +103,16 @@ async fn found(session: &mut dyn Context, name: &Name) -> Result<Arc<TypeDef>> {
 /// # Errors
 /// `42622` for a name that is too long; the catalog's own.
 pub async fn move_to(session: &mut dyn Context, name: &Name, wanted: &ObjectChange) -> Result<()> {
+    if is_domain(session, name).await {
+        return super::domain::alter(session, name, wanted).await;
+    }
     let mut altered = TypeDef::clone(&*found(session, name).await?);
     match wanted {
         ObjectChange::Rename(name) => altered.ty.name = checked_name(name.folded())?,
         ObjectChange::SetOwner(owner) => altered.owner = checked_owner(session, owner).await?,
-        ObjectChange::SetSchema(_) => {
-            return Err(Error::unsupported("ALTER TYPE … SET SCHEMA")
-                .hint("Create the type in the other schema, and convert the columns with ALTER COLUMN … TYPE."));
+        ObjectChange::SetSchema(schema) => {
+            session.catalog().await.check_version(super::composite::VERSION, "ALTER TYPE … SET SCHEMA")?;
+            altered.schema = session.target_schema(Some(&schema.folded())).await?;
         }
     }
     session.change(CatalogChange::AlterEnum(altered)).await
@@ -121,7 +129,7 @@ pub async fn alter(session: &mut dyn Context, name: &QualifiedName, change: &Enu
         found.ok_or_else(|| invalid_value(text))
     };
     match change {
-        _ if own.range.is_some() => {
+        _ if own.range.is_some() || own.fields.is_some() => {
             return Err(wrong_object(format!("{} is not an enum", own.name)));
         }
         EnumChange::Add { label, if_not_exists, neighbor } => {
@@ -167,16 +175,14 @@ pub async fn alter(session: &mut dyn Context, name: &QualifiedName, change: &Enu
 /// `2BP01` when a column has the type, or a definition uses it.
 pub async fn drop(session: &mut dyn Context, name: &Name, if_exists: bool, cascade: bool) -> Result<()> {
     session.check_writable("DROP TYPE")?;
+    if is_domain(session, name).await {
+        return super::domain::drop(session, name, if_exists, cascade).await;
+    }
     let def = match found(session, name).await {
         Ok(def) => def,
         Err(error) if error.code == SqlState::UNDEFINED_OBJECT => return skip_or(session, if_exists, error),
         Err(error) => return Err(error),
     };
-    if cascade && !session.catalog().await.tables_with_type(def.ty.oid).is_empty() {
-        return Err(
-            Error::unsupported("DROP TYPE … CASCADE of a type that columns have").hint("Drop the columns first.")
-        );
-    }
     if cascade {
         dependents::drop_dependents(session, Object::Type(def.ty.oid)).await?;
     }

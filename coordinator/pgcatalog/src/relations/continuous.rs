@@ -31,7 +31,7 @@ pub(super) fn tables_and_aggregates(selection: &Selection, catalog: &dyn SystemC
 fn partials(view: &View) -> Option<TableDef> {
     let (aggregate, stored) = view.continuous.as_ref()?;
     let mut table = TableDef::clone(stored);
-    if let Some((name, _)) = aggregate.bucket_column.and_then(|at| view.columns.get(at)) {
+    if let Some(definitions::ColumnDef { name, .. }) = aggregate.bucket_column.and_then(|at| view.columns.get(at)) {
         table.columns[stored.time_column()?.0].name.clone_from(name);
     }
     Some(table)

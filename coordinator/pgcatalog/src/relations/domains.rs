@@ -1,6 +1,6 @@
 //! Domains in `pg_type`, `pg_constraint` and `information_schema`.
 
-use super::cells::{char, data_type, int, type_schema};
+use super::cells::{char, data_type, int, oid_and_modifier, type_schema, yes_or_no};
 use super::model::{role_oid, schema_oid};
 use crate::schema::{Filler, column_of};
 use crate::system::SystemCatalog;
@@ -8,31 +8,41 @@ use crate::value::{Row, Value};
 use catalog::DomainDef;
 use std::sync::OnceLock;
 
-/// As the types they are made of, which are built in or among `enums`.
-pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog, enums: &[Row]) -> Vec<Row> {
+/// Each with its array type. They are like their base types, which are built in or among `others`.
+pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog, others: &[Row]) -> Vec<Row> {
     static BUILT_IN: OnceLock<Vec<Row>> = OnceLock::new();
-    let rows = fill.selection.domains(catalog).into_iter().filter_map(|own| {
-        let built_in = BUILT_IN.get_or_init(|| super::recorded(fill.def));
-        let base = int(own.ty.oid());
-        let mut row = built_in.iter().chain(enums).find(|row| row[column_of("pg_type", "oid")] == base)?.clone();
-        for (name, value) in [
+    let mut rows = Vec::new();
+    for own in fill.selection.domains(catalog) {
+        let like = |base: u32, values: Vec<(&'static str, Value)>| {
+            let mut all = BUILT_IN.get_or_init(|| super::recorded(fill.def)).iter().chain(others);
+            let mut row = all.find(|row| row[column_of("pg_type", "oid")] == int(base))?.clone();
+            fill.set(&mut row, "typnamespace", Value::Int(schema_oid(catalog, &own.schema)));
+            fill.set(&mut row, "typowner", Value::Int(role_oid(catalog, &own.owner)));
+            values.into_iter().for_each(|(name, value)| fill.set(&mut row, name, value));
+            Some(row)
+        };
+        let ((base, modifier), array_oid) = (oid_and_modifier(&own.ty, own.base), types::derived_array_oid(own.oid));
+        let scalar = vec![
             ("oid", int(own.oid)),
             ("typname", Value::text(&own.name)),
-            ("typnamespace", Value::Int(schema_oid(catalog, &own.schema))),
-            ("typowner", Value::Int(role_oid(catalog, &own.owner))),
             ("typtype", char('d')),
-            ("typarray", int(0)),
+            ("typrelid", int(0)),
+            ("typelem", int(0)),
+            ("typarray", int(array_oid)),
             ("typnotnull", Value::Bool(!own.nullable)),
-            ("typbasetype", base),
-            ("typtypmod", int(own.ty.typmod())),
+            ("typbasetype", int(base)),
+            ("typtypmod", int(modifier)),
             ("typdefaultbin", default(catalog, &own)),
             ("typdefault", default(catalog, &own)),
-        ] {
-            fill.set(&mut row, name, value);
-        }
-        Some(row)
-    });
-    rows.collect()
+        ];
+        let array = vec![
+            ("oid", int(array_oid)),
+            ("typname", Value::text(format!("_{}", own.name))),
+            ("typelem", int(own.oid)),
+        ];
+        rows.extend(like(own.ty.oid(), scalar).into_iter().chain(like(own.ty.array_oid(), array)));
+    }
+    rows
 }
 
 fn default(catalog: &dyn SystemCatalog, domain: &DomainDef) -> Value {
@@ -48,7 +58,7 @@ pub(super) fn constraints(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row
                 ("conname", Value::text(&check.name)),
                 ("connamespace", Value::Int(schema_oid(catalog, &own.schema))),
                 ("contype", char('c')),
-                ("convalidated", Value::Bool(true)),
+                ("convalidated", Value::Bool(!check.is_unvalidated)),
                 ("contypid", int(own.oid)),
                 ("conislocal", Value::Bool(true)),
                 ("conbin", Value::text(catalog.expression_text(&check.condition, None, false))),
@@ -73,4 +83,24 @@ pub(super) fn standard(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         ])
     });
     rows.collect()
+}
+
+/// `information_schema.domain_constraints`.
+pub(super) fn standard_constraints(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for own in fill.selection.domains(catalog) {
+        rows.extend(own.checks.iter().map(|check| {
+            fill.row([
+                ("constraint_catalog", Value::text(catalog.current_database())),
+                ("constraint_schema", Value::text(&own.schema)),
+                ("constraint_name", Value::text(&check.name)),
+                ("domain_catalog", Value::text(catalog.current_database())),
+                ("domain_schema", Value::text(&own.schema)),
+                ("domain_name", Value::text(&own.name)),
+                ("is_deferrable", yes_or_no(false)),
+                ("initially_deferred", yes_or_no(false)),
+            ])
+        }));
+    }
+    rows
 }

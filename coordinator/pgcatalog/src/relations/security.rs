@@ -110,7 +110,7 @@ fn relation_grants(fill: &Filler, catalog: &dyn SystemCatalog, of_columns: bool)
     for class in classes(&fill.selection, catalog).into_iter().filter(|class| matches!(class.kind, 'r' | 'p' | 'v')) {
         let columns = match &class.what {
             What::Table(table) => table.columns.iter().map(|column| column.name.clone()).collect::<Vec<_>>(),
-            What::View(columns) => columns.iter().map(|(name, _)| name.clone()).collect(),
+            What::View(columns) => columns.iter().map(|column| column.name.clone()).collect(),
             _ => continue,
         };
         let items = catalog.acl(class.oid, None).unwrap_or_else(|| acl::default('r', &class.owner));

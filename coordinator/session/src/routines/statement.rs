@@ -305,6 +305,16 @@ impl Answer {
         let converted = Computation::new(Arc::new(conversion)).value(&frame, around)?;
         held_as(&converted.into_array(rows_count).map_err(to_error)?, ty)
     }
+
+    /// The rows as values of a composite type, which has a field for each column.
+    ///
+    /// # Errors
+    /// As [`Answer::column`].
+    pub fn packed(&self, ty: &types::UserType, around: &Surroundings) -> Result<ArrayRef> {
+        let fields = ty.attributes().iter().enumerate().map(|(position, (_, ty))| self.column(position, ty, around));
+        let rows_count = self.batches.iter().map(|batch| batch.num_rows()).sum();
+        Ok(Arc::new(ty.pack(&fields.collect::<Result<Vec<_>>>()?, rows_count)?))
+    }
 }
 
 /// The rows of a query within another statement. It may write, and give those of its RETURNING.

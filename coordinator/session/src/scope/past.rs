@@ -77,6 +77,10 @@ fn update_type(ty: &mut PgType, today: &CatalogState) {
             }
             _ => *ty = known.range.map_or(PgType::Text, PgType::Range),
         },
+        PgType::Row(known) => {
+            let now = today.any_type(known.oid).filter(|own| own.ty.extends(known));
+            *ty = now.map_or(PgType::Text, |own| own.ty.clone().into());
+        }
         PgType::Array(element) => update_type(element, today),
         PgType::Composite(fields) => fields.iter_mut().for_each(|(_, ty)| update_type(ty, today)),
         _ => {}

@@ -57,7 +57,10 @@ pub async fn declared_types(txn: &mut TransactionState, oids: &[u32]) -> Vec<Opt
         types.push(match PgType::from_oid(oid) {
             None if oid != 0 => {
                 let catalog = txn.catalog().await;
-                let found = catalog.types_with(Tag::Oid(oid)).chain(catalog.type_by_oid(oid));
+                let found = catalog
+                    .types_with(Tag::Oid(oid))
+                    .cloned()
+                    .chain(catalog.any_type(types::element_of_derived(oid).unwrap_or(oid)));
                 let own = found.filter(|def| def.database == txn.database).map(|def| PgType::from(def.ty.clone()));
                 own.flat_map(|ty| [PgType::Array(Box::new(ty.clone())), ty]).find(|ty| ty.oid() == oid)
             }
@@ -74,7 +77,7 @@ pub fn renewed_type(txn: &TransactionState, ty: &PgType) -> Option<PgType> {
         None => txn.cluster.catalog(),
     };
     let mut renewed = ty.clone();
-    tree::replace_type(&mut renewed, &catalog.type_by_oid(oid)?.ty);
+    tree::replace_type(&mut renewed, &catalog.any_type(oid)?.ty);
     Some(renewed)
 }
 

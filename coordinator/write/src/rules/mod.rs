@@ -1,5 +1,5 @@
-//! What happens to each row before it is stored: triggers, then generated columns, then `CHECK` constraints. Rows go through
-//! them batch by batch.
+//! What happens to each row before it is stored: triggers, then generated columns, then domains and `CHECK` constraints. Rows
+//! go through them batch by batch.
 
 mod partitions;
 pub(crate) mod pending_keys;
@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 use proto::{ColumnId, Error, Result, Shortcut, SqlState};
 use resources::Spool;
 use std::sync::Arc;
+use tree::{Expr, ExprKind, Stored, StoredColumn};
 use types::TimeContext;
 
 /// Of tables and events, whose rules a session keeps.
@@ -35,7 +36,9 @@ pub struct RowRules {
     /// With the places of the columns.
     computed: Option<(Vec<usize>, RowExpressions)>,
     checks: Option<RowExpressions>,
-    /// The oids of the checks that come from domains, column by column.
+    /// Each fails for a value that the domain of its column forbids.
+    domains: Option<RowExpressions>,
+    /// The oids of the checks that an earlier release has copied from domains, column by column.
     domain_checks: Vec<u32>,
     /// If there are any, rows pass these, and the table itself has only its statement triggers.
     partitions: Option<Arc<PartitionRules>>,
@@ -63,7 +66,7 @@ impl RowRules {
     pub(crate) async fn of(session: &mut Session, table: &Arc<TableDef>, event: &Event) -> Result<Option<Arc<Self>>> {
         let has_work = table.demands().any(|demand| match demand {
             Demand::Trigger(trigger) => event.fires(trigger),
-            Demand::GeneratedColumn(_) | Demand::RulesOfPartitions => true,
+            Demand::GeneratedColumn(_) | Demand::Domain(_) | Demand::RulesOfPartitions => true,
             // The writer, the transaction and the nodes see to these.
             Demand::Constraint(Constraint::Key(_))
             | Demand::ReferencedBy(_)
@@ -132,8 +135,9 @@ impl RowRules {
             .flat_map(|column| ddl::domain_checks(&catalog, table, column))
             .map(|check| check.oid)
             .collect();
-        Ok(RowRules {
+        let mut rules = RowRules {
             table: Arc::clone(table),
+            domains: None,
             event: event.clone(),
             triggers: Triggers::prepare(session, table, event, &inputs.triggers).await?,
             inputs,
@@ -145,7 +149,24 @@ impl RowRules {
             pending: Arc::clone(&session.state().pending_keys),
             fired: Arc::clone(&session.state().fired),
             empty: session.spool(),
-        })
+        };
+        rules.domains = rules.prepare_domains(session).await?;
+        Ok(rules)
+    }
+
+    /// A value that stays as it is may be older than a constraint, so it is not checked.
+    async fn prepare_domains(&self, session: &mut Session) -> Result<Option<RowExpressions>> {
+        let mut all = Vec::new();
+        for column in self.table.columns.iter().filter(|column| column.has_domain_checks()) {
+            if self.may_set(&[column.id]) || matches!(column.source, ColumnSource::Computed(_)) {
+                let value = Expr::new(column.ty.clone(), ExprKind::Parameter(0)).checked(column.domain.get());
+                all.push(Stored::new(value, &[StoredColumn::of(column.id)])?);
+            }
+        }
+        if all.is_empty() {
+            return Ok(None);
+        }
+        RowExpressions::of_table(session, &self.table, &all.iter().collect::<Vec<_>>()).await.map(Some)
     }
 
     /// The same for a later statement of the session.
@@ -153,7 +174,7 @@ impl RowRules {
         if let Some((_, expressions)) = &mut self.computed {
             expressions.renew(session).await?;
         }
-        if let Some(checks) = &mut self.checks {
+        for checks in self.checks.iter_mut().chain(&mut self.domains) {
             checks.renew(session).await?;
         }
         self.triggers.renew(session).await?;
@@ -162,12 +183,17 @@ impl RowRules {
 
     /// Then nothing in it belongs to one statement.
     fn has_only_keys(&self) -> bool {
-        self.computed.is_none() && self.checks.is_none() && self.inputs.triggers.is_empty() && self.partitions.is_none()
+        self.computed.is_none()
+            && self.checks.is_none()
+            && self.domains.is_none()
+            && self.inputs.triggers.is_empty()
+            && self.partitions.is_none()
     }
 
     /// Whether they may read tables while rows are on their way.
     pub(crate) fn run_queries(&self) -> bool {
-        let mut expressions = self.computed.iter().map(|(_, expressions)| expressions).chain(&self.checks);
+        let mut expressions =
+            self.computed.iter().map(|(_, expressions)| expressions).chain(&self.checks).chain(&self.domains);
         self.triggers.runs_before_rows() || self.partitions.is_some() || expressions.any(RowExpressions::run_queries)
     }
 
@@ -275,7 +301,28 @@ impl RowRules {
         }
     }
 
-    async fn check_own(&self, session: Option<&mut Session>, rows: &RecordBatch) -> Result<()> {
+    async fn check_own(&self, mut session: Option<&mut Session>, rows: &RecordBatch) -> Result<()> {
+        if let Some(domains) = &self.domains
+            && let Err(mut error) = Box::pin(domains.values(session.as_deref_mut(), rows)).await
+        {
+            // PostgreSQL reports the first row that is wrong in any way. Bisection finds the first that a domain forbids.
+            let (mut good_count, mut bad_count) = (0, rows.num_rows());
+            while good_count + 1 < bad_count && !domains.run_queries() {
+                let middle = usize::midpoint(good_count, bad_count);
+                match Box::pin(domains.values(None, &rows.slice(0, middle))).await {
+                    Ok(_) => good_count = middle,
+                    Err(earlier) => (bad_count, error) = (middle, earlier),
+                }
+            }
+            let before = rows.slice(0, good_count);
+            Box::pin(self.check_conditions(session, &before)).await?;
+            check_nulls(&self.table, |place| before.column(place).logical_null_count() > 0)?;
+            return Err(error);
+        }
+        self.check_conditions(session, rows).await
+    }
+
+    async fn check_conditions(&self, session: Option<&mut Session>, rows: &RecordBatch) -> Result<()> {
         let Some(checks) = self.checks.as_ref().filter(|_| rows.num_rows() > 0) else { return Ok(()) };
         let outcomes = checks.values(session, rows).await?;
         let fails = |outcome: &ArrayRef| {

@@ -4,7 +4,7 @@
 use crate::assign::{RowCoercion, internal};
 use crate::context::{LocalRelations, QueryPlan, Session, View};
 use crate::event::{Changes, Event, Progress};
-use crate::expressions::{calls_routine, schema_of};
+use crate::expressions::schema_of;
 use crate::statements::conflict::{Conflict, Upsert};
 use crate::statements::constants::Constants;
 use crate::target::Target;
@@ -107,7 +107,7 @@ fn plain_row(rows: &Query) -> Option<Vec<Expr>> {
     rows.visit(&mut |part| {
         is_plain &= !matches!(&part.kind, ExprKind::Call(call) if call.function.place == Place::Session)
     });
-    (is_plain && values.iter().all(|value| Evaluator::serves(value) && !calls_routine(value))).then_some(values)
+    (is_plain && values.iter().all(|value| Evaluator::serves(value) && !value.needs_inlining())).then_some(values)
 }
 
 fn row_source(session: &Session, mut values: Vec<Expr>, parameters: &[PgType]) -> Result<InsertInput> {

@@ -22,7 +22,7 @@ pub(super) fn is_constructor(row: &Expr) -> bool {
 pub(crate) fn fields_of(row: Expr) -> Vec<Expr> {
     match (&row.ty, row.kind) {
         (_, ExprKind::Row { fields, .. }) => fields,
-        (PgType::Composite(types), kind) => {
+        (ty, kind) if let Some(types) = ty.row_fields() => {
             let row = Expr::new(row.ty.clone(), kind);
             let field = |(at, (_, ty)): (usize, &(String, PgType))| {
                 Expr::new(ty.clone(), ExprKind::Field(Box::new(row.clone()), at))
@@ -50,6 +50,22 @@ impl Binder<'_> {
         let mut fields = Vec::new();
         items.iter().try_for_each(|item| self.add_field(item, &mut fields))?;
         Ok(constructed(fields))
+    }
+
+    /// A value that is about to become a `ty`, which gives the fields of a row constructor their types.
+    pub(crate) fn expression_for(&mut self, written: &Written, ty: &PgType) -> Result<Expr> {
+        if matches!(ty, PgType::Row(_)) { self.operand(written) } else { self.expression(written) }
+    }
+
+    /// The table whose whole row the value is.
+    pub(super) fn table_of_row(&self, row: &Expr) -> Option<proto::TableId> {
+        let ExprKind::Row { fields, presence: Some(_) } = &row.kind else { return None };
+        let mut tables =
+            self.levels.iter().flat_map(|level| &level.namespace.relations).filter(|it| it.schema.is_some());
+        tables.find(|table| table.columns.iter().filter(|it| !it.hidden).map(|it| &it.value).eq(fields))?;
+        let (name, _) = self.facts(fields.first()?.as_column()?).origin.as_ref()?.stored.as_ref()?;
+        let tree::StoredRelation::Id { id, .. } = self.environment.catalog.stored_relation(name)? else { return None };
+        Some(id)
     }
 
     /// One item of a row constructor or of VALUES: `t.*` is all columns of `t`.
@@ -85,6 +101,9 @@ impl Binder<'_> {
         // As an extension, a later use may give a parameter its type: `$1 IS NULL OR id = $1`.
         let value = self.expression(written)?;
         let value = if matches!(value.kind, ExprKind::Parameter(_)) { value } else { self.typed(value)? };
+        if let PgType::Row(_) = value.ty {
+            return Ok(value.is(Test::NullFields, negated));
+        }
         // A test of each field would compute the row once for each.
         if let PgType::Composite(fields) = &value.ty
             && !matches!(value.kind, ExprKind::Row { .. })
@@ -116,9 +135,12 @@ impl Binder<'_> {
 
     /// `(row).name`
     pub(crate) fn field(&mut self, row: Expr, name: &str) -> Result<Expr> {
-        let PgType::Composite(types) = &row.ty else { return Err(not_composite(name, &row.ty)) };
+        let Some(types) = row.ty.row_fields() else { return Err(not_composite(name, &row.ty)) };
         match types.iter().position(|(own, _)| own == name) {
             Some(at) => Ok(fields_of(row).swap_remove(at)),
+            None if let PgType::Row(own) = &row.ty => {
+                Err(errors::undefined_column(format!("column \"{name}\" not found in data type {}", own.name)))
+            }
             None => Err(errors::undefined_column(format!("could not identify column \"{name}\" in record data type"))),
         }
     }

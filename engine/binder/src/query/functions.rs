@@ -98,12 +98,7 @@ impl Binder<'_> {
         }
         let mut columns = sets.iter().flat_map(|set| set.columns.clone()).collect::<Vec<_>>();
         columns.extend(ordinality.then(|| self.new_column("ordinality", PgType::Int8, Role::Output)));
-        // A row among the several results of a routine stays one column.
-        let is_row = |set: &SetCall| {
-            let has_row = set.columns.iter().any(|column| matches!(column.ty, PgType::Composite(_)));
-            has_row && (set.columns.len() == 1 || set.call.function.routine().is_none())
-        };
-        let (has_rows, rows) = (sets.iter().any(is_row), Rows::Functions { calls: sets, ordinality });
+        let (has_rows, rows) = (sets.iter().any(SetCall::shows_fields), Rows::Functions { calls: sets, ordinality });
         if has_rows {
             let alias_alone = alias.map(|alias| Alias { columns: Vec::new(), ..alias.clone() });
             return with_fields(self.source_of_query(bare, rows, &columns, alias_alone.as_ref())?, alias);
@@ -145,6 +140,10 @@ impl Binder<'_> {
         outputs.extend(ordinality.then(|| self.computed("ordinality", Expr::integer(PgType::Int8, 1))));
         let query = selection(Select { outputs, ..Select::default() });
         let columns = query.columns.clone();
+        if let PgType::Row(_) = columns[0].ty {
+            let alias_alone = alias.map(|alias| Alias { columns: Vec::new(), ..alias.clone() });
+            return with_fields(self.source_of_query(name, Rows::Query(query), &columns, alias_alone.as_ref())?, alias);
+        }
         let mut item = self.source_of_query(name, Rows::Query(query), &columns, alias)?;
         item.names.relations[0].is_scalar = !ordinality;
         Ok(item)
@@ -156,7 +155,7 @@ fn with_fields(mut item: Item, alias: Option<&Alias>) -> Result<Item> {
     let mut columns = Vec::new();
     for column in &item.names.columns {
         match &column.value.ty {
-            PgType::Composite(types) => {
+            ty if let Some(types) = ty.row_fields() => {
                 columns.extend(types.iter().map(|(name, _)| name.clone()).zip(fields_of(column.value.clone())));
             }
             _ => columns.push((column.name.clone(), column.value.clone())),

@@ -27,6 +27,7 @@ use types::PgType;
 pub use added_column::add_grouped_column;
 pub(crate) use from::Item;
 pub(crate) use locks::{row_locks, unlockable};
+pub use returned::are_fields;
 pub(crate) use with::{NamedQuery, mentions};
 
 impl Binder<'_> {
@@ -58,6 +59,7 @@ impl Binder<'_> {
         self.with_scope(with, |binder| {
             let mut query = binder.after_with(written)?;
             binder.add_locks(&mut query, &written.locks);
+            binder.trace.iter_mut().for_each(|trace| trace.note_query(&query));
             Ok(query)
         })
     }

@@ -4,13 +4,13 @@ use super::from::Item;
 use crate::expr::Called;
 use crate::scope::Role;
 use crate::{Binder, Writable, errors};
-use proto::{Error, Result, SqlState};
+use proto::Result;
 use syntax::ast::{self, Alias, Const, ExprKind, FuncArg};
 use tree::{RelationName, Rows, StoredRelation};
 use types::PgType;
 
 impl Binder<'_> {
-    /// `None` for a call of another function.
+    /// `None` for any other call.
     pub(super) fn populated_source(
         &mut self,
         name: &str,
@@ -23,14 +23,12 @@ impl Binder<'_> {
         else {
             return Ok(None);
         };
-        let ty = null_type(base).ok_or_else(|| {
-            Error::unsupported(format!("{name} of anything but NULL::table"))
-                .hint("Use jsonb_to_record or jsonb_to_recordset with a list of columns.")
-        })?;
+        let Some(ty) = null_type(base) else { return Ok(None) };
         let (function, json) = (format!("{kind}_to_record{many}"), &arguments[1..]);
         if ty.parts() == ["record"] {
             return self.function_source(&ast::QualifiedName::of(&[&function]), json, ordinality, alias).map(Some);
         }
+        let Some(fields) = self.row_type(ty)? else { return Ok(None) };
         if alias.is_some_and(|alias| alias.columns.iter().any(|column| column.type_name.is_some())) {
             let message = "a column definition list is redundant for a function returning a named composite type";
             return Err(errors::syntax(message));
@@ -39,7 +37,7 @@ impl Binder<'_> {
         let uncut = |(name, ty)| {
             (name, if matches!(ty, PgType::Varchar(_) | PgType::Bpchar(_)) { PgType::Varchar(None) } else { ty })
         };
-        let defined = self.row_type(ty)?.into_iter().map(uncut).collect();
+        let defined = fields.into_iter().map(uncut).collect();
         let given = self.arguments(json)?;
         let Called::Function(bound) = self.call(&function, given)? else { unreachable!("it is no form of SQL") };
         let set = self.set_call(bound.call, &bound.ty, defined, Role::Output);
@@ -49,18 +47,17 @@ impl Binder<'_> {
     }
 
     /// The columns of a relation. This takes no privilege, and does not count as reading a table.
-    fn row_type(&self, written: &ast::QualifiedName) -> Result<Vec<(String, PgType)>> {
+    fn row_type(&self, written: &ast::QualifiedName) -> Result<Option<Vec<(String, PgType)>>> {
         let (catalog, (schema, own)) = (self.environment.catalog, self.qualified(written.parts())?);
         let name = RelationName::written(schema.as_deref(), &own);
         if let Ok(Some(Writable::Table(table))) = catalog.writable(&name) {
-            return Ok(table.columns.into_iter().map(|column| (column.name, column.ty)).collect());
+            return Ok(Some(table.columns.into_iter().map(|column| (column.name, column.ty)).collect()));
         }
         let relation = match catalog.stored_relation(&name) {
             Some(StoredRelation::Id { id, .. }) => catalog.relation(&RelationName::unchecked(id))?,
             _ => None,
         };
-        let missing = || Error::new(SqlState::UNDEFINED_OBJECT, format!("type \"{own}\" does not exist"));
-        Ok(relation.ok_or_else(missing)?.columns.into_iter().map(|column| (column.name, column.ty)).collect())
+        Ok(relation.map(|it| it.columns.into_iter().map(|column| (column.name, column.ty)).collect()))
     }
 }
 

@@ -112,9 +112,6 @@ impl Binder<'_> {
             };
             for (name, value) in columns {
                 let output = self.computed(name, value);
-                if let Some(Form::TypeCast { type_name, .. }) = written.map(|written| &written.kind) {
-                    self.output_casts.push((output.column.id, (**type_name).clone()));
-                }
                 outputs.all.push(output);
                 outputs.written.push(written);
             }
@@ -172,7 +169,7 @@ impl Binder<'_> {
 }
 
 fn named_fields(row: Expr) -> Result<Vec<(String, Expr)>> {
-    let PgType::Composite(types) = row.ty.clone() else {
+    let PgType::Composite(types) = row.ty.unpacked() else {
         return Err(errors::wrong_object(format!("type {} is not composite", errors::type_name(&row.ty))));
     };
     Ok(types.into_iter().map(|(name, _)| name).zip(fields_of(row)).collect())

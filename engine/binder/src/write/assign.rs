@@ -36,7 +36,7 @@ impl Binder<'_> {
             (Form::ArrayExpr(elements), PgType::Array(_)) if elements.is_empty() => {
                 Expr::constant(PgType::Unknown, "{}")
             }
-            _ => self.expression(written)?,
+            _ => self.expression_for(written, &column.ty)?,
         };
         if takes_any_cast && value.ty != PgType::Unknown && needs_cast(&value.ty, &column.ty) {
             value = self.cast(value, &column.ty.without_modifiers())?;

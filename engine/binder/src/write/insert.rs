@@ -1,14 +1,14 @@
 //! INSERT. Its source becomes a query that gives every column of the table.
 
 use super::assign::{check_given, is_default};
-use super::set::{self, part_of};
+use super::set::{self, Part};
 use super::target::{Generation, TableColumn, Target, column_positions};
 use crate::expr::fields_of;
 use crate::query::selection;
 use crate::scope::{Clause, Level, Role};
 use crate::{Binder, errors};
 use proto::{Error, Result};
-use syntax::ast::{self, Indices, OverridingKind, SetTarget};
+use syntax::ast::{self, OverridingKind, SetTarget};
 use tree::{Action, Body, Expr, FromItem, Insert, Query, Right, Select, Write};
 use types::PgType;
 
@@ -44,13 +44,13 @@ pub(super) struct Given<'a> {
     columns: &'a [TableColumn],
     /// In `columns`, in the order of the values.
     pub positions: Vec<usize>,
-    /// For each value its subscripts, and the part of the column that they name. Empty if all columns get whole values.
-    parts: Vec<(&'a [Indices], TableColumn)>,
+    /// For each value its part of the column, and what takes it there. Empty if all columns get whole values.
+    parts: Vec<(Part<'a>, TableColumn)>,
     overriding: Option<OverridingKind>,
 }
 
 impl<'a> Given<'a> {
-    /// A column may be named again if it has subscripts each time.
+    /// A column may be named again if it has a field or subscripts each time.
     pub fn new(
         target: &'a Target,
         names: &'a [SetTarget],
@@ -58,16 +58,14 @@ impl<'a> Given<'a> {
         overriding: Option<OverridingKind>,
     ) -> Result<Given<'a>> {
         let (mut distinct, mut places, mut partial) = (Vec::new(), Vec::new(), std::collections::HashMap::new());
+        let mut parts = Vec::with_capacity(names.len());
         for (at, SetTarget { name, subscripts }) in names.iter().enumerate() {
-            if let [column, field, ..] = &name.parts()[..]
-                && target.settable.iter().any(|(own, _)| own == column)
-            {
-                return Err(errors::mismatch(format!(
-                    "cannot assign to field \"{field}\" of column \"{column}\" because its type is not a composite type"
-                )));
-            }
-            let name = name.last().value.clone();
-            places.push(match !subscripts.is_empty() {
+            // As an extension, the name of the column may be qualified.
+            let has_fields = name.0.len() > 1 && target.settable.iter().any(|(own, _)| *own == name.0[0].value);
+            let first = if has_fields { 0 } else { name.0.len() - 1 };
+            parts.push(Part { fields: &name.0[first + 1..], subscripts });
+            let name = name.0[first].value.clone();
+            places.push(match !parts[at].is_whole() {
                 true => *partial.entry(name.clone()).or_insert(distinct.len()),
                 false => distinct.len(),
             });
@@ -85,8 +83,8 @@ impl<'a> Given<'a> {
             positions = places.iter().map(|place| positions[*place]).collect();
         }
         let columns = &target.table.columns[..];
-        let subscripts = names.iter().map(|name| &name.subscripts[..]).filter(|_| !partial.is_empty());
-        let parts = subscripts.zip(&positions).map(|(own, at)| part_of(&columns[*at], own).map(|part| (own, part)));
+        let parts = parts.into_iter().filter(|_| !partial.is_empty());
+        let parts = parts.zip(&positions).map(|(own, at)| own.of(&columns[*at]).map(|receiver| (own, receiver)));
         let parts = parts.collect::<Result<_>>()?;
         Ok(Given { columns, positions, parts, overriding })
     }
@@ -96,8 +94,8 @@ impl<'a> Given<'a> {
         self.parts.get(place).map_or(&self.columns[self.positions[place]], |(_, part)| part)
     }
 
-    fn subscripts(&self, place: usize) -> Option<&[Indices]> {
-        self.parts.get(place).map(|(own, _)| *own).filter(|own| !own.is_empty())
+    fn part(&self, place: usize) -> Option<Part<'a>> {
+        self.parts.get(place).map(|(own, _)| *own).filter(|own| !own.is_whole())
     }
 
     fn named(&self) -> impl Iterator<Item = &TableColumn> {
@@ -170,12 +168,8 @@ impl Binder<'_> {
 
     /// How many values a row has. `NEW.*` is one for each field.
     pub(super) fn width(&mut self, written: &[ast::Expr]) -> Result<usize> {
-        let count = |cell: &ast::Expr| match &cell.kind {
-            ast::ExprKind::Star(Some(name)) if !cell.is_parenthesized => {
-                self.row_of(name).map(|row| fields_of(row).len())
-            }
-            _ => Ok(1),
-        };
+        let count =
+            |cell: &ast::Expr| if is_spread(cell) { self.value(cell).map(|row| fields_of(row).len()) } else { Ok(1) };
         written.iter().map(count).sum()
     }
 
@@ -183,15 +177,15 @@ impl Binder<'_> {
     pub(super) fn cells(&mut self, written: &[ast::Expr], given: &Given) -> Result<Vec<Expr>> {
         let mut cells = Vec::with_capacity(written.len());
         for cell in written {
-            if let (ast::ExprKind::Star(Some(name)), false) = (&cell.kind, cell.is_parenthesized) {
+            if is_spread(cell) {
                 let columns = given.named().skip(cells.len());
-                for (field, column) in fields_of(self.row_of(name)?).into_iter().zip(columns) {
+                for (field, column) in fields_of(self.value(cell)?).into_iter().zip(columns) {
                     cells.push(self.assign_to(field, column)?);
                     given.check(column)?;
                 }
                 continue;
             }
-            if is_default(cell) && given.subscripts(cells.len()).is_some() {
+            if is_default(cell) && given.part(cells.len()).is_some() {
                 return Err(set::default_element());
             }
             let column = given.receiver(cells.len());
@@ -275,11 +269,10 @@ impl Binder<'_> {
     pub(super) fn with_defaults(&mut self, cells: Vec<Expr>, given: &Given) -> Result<Vec<Expr>> {
         let mut values: Vec<Option<Expr>> = vec![None; given.columns.len()];
         for (place, (&at, mut cell)) in given.positions.iter().zip(cells).enumerate() {
-            if let Some(subscripts) = given.subscripts(place) {
+            if let Some(part) = given.part(place) {
                 let before = values[at].take().unwrap_or_else(|| Expr::null(given.columns[at].ty.clone()));
-                cell = self.in_clause(Clause::Values, |binder| {
-                    binder.with_element(&given.columns[at], before, subscripts, cell)
-                })?;
+                cell =
+                    self.in_clause(Clause::Values, |binder| binder.with_part(&given.columns[at], before, part, cell))?;
             }
             values[at] = Some(cell);
         }
@@ -290,4 +283,9 @@ impl Binder<'_> {
             })
             .collect()
     }
+}
+
+/// Whether the cell stands for all fields of a row.
+fn is_spread(cell: &ast::Expr) -> bool {
+    !cell.is_parenthesized && (matches!(cell.kind, ast::ExprKind::Star(Some(_))) || crate::expr::is_expanded(cell))
 }

@@ -52,11 +52,11 @@ fn client_type(ty: &PgType, forms: Forms) -> DataType {
     }
 }
 
-/// Kept without the blanks that it is shown with.
+/// Kept without the blanks, or the last fields, that it is shown with.
 fn is_padded(ty: &PgType) -> bool {
     match ty {
         PgType::Array(element) => is_padded(element),
-        ty => matches!(ty, PgType::Bpchar(Some(_))),
+        ty => matches!(ty, PgType::Bpchar(Some(_)) | PgType::Row(_)),
     }
 }
 

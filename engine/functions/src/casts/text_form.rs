@@ -57,16 +57,9 @@ pub fn structs_as_texts(array: &ArrayRef, zone: Zone) -> Result<ArrayRef> {
 
 /// `(1,"two words",)` out of the texts of the fields; NULL where `there` is.
 fn records(fields: &[ArrayRef], there: &dyn Array) -> ArrayRef {
-    let quoted = |text: &str| {
-        let plain = !text.is_empty() && !text.contains(|c: char| c.is_ascii_whitespace() || "\"\\(),".contains(c));
-        if plain { text.to_owned() } else { format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\"\"")) }
-    };
     let record = |row: usize| {
-        let texts = fields.iter().map(|field| match field.is_null(row) {
-            true => String::new(),
-            false => quoted(field.as_string::<i32>().value(row)),
-        });
-        there.is_valid(row).then(|| format!("({})", texts.collect::<Vec<_>>().join(",")))
+        let texts = fields.iter().map(|field| field.is_valid(row).then(|| field.as_string::<i32>().value(row)));
+        there.is_valid(row).then(|| types::record_text(texts))
     };
     Arc::new((0..there.len()).map(record).collect::<StringArray>())
 }

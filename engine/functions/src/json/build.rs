@@ -81,6 +81,9 @@ impl JsonWriter {
                 let (lists, element) = (array.as_list::<i32>(), ty.vector_element().unwrap_or(ty.innermost().0));
                 Shape::Array(lists.offsets().clone(), Box::new(JsonWriter::new(lists.values(), element, formatter)?))
             }
+            (_, PgType::Row(_)) => {
+                return JsonWriter::new(&crate::rows::unpacked(array, ty)?, &ty.unpacked(), formatter);
+            }
             // The text of a record tells neither the names nor the types of its fields.
             (_, PgType::Record) => {
                 return Err(raise(

@@ -54,6 +54,7 @@ pub fn keys(values: &ArrayRef, ty: &PgType) -> Result<ArrayRef> {
     match values.data_type() {
         DataType::List(_) | DataType::Struct(_) => Ok(Arc::new(key_bytes(values, ty)?)),
         DataType::Interval(_) => Ok(canonical(values)),
+        _ if matches!(ty, PgType::Row(_)) => Ok(Arc::new(key_bytes(values, ty)?)),
         _ => with_leaf_keys(values, ty),
     }
 }
@@ -98,6 +99,7 @@ fn with_leaf_keys(values: &ArrayRef, ty: &PgType) -> Result<ArrayRef> {
         (Some(_), _) => Err(raise(Error::internal("a row has other fields than its type"))),
         // The optimizer tries conditions on NULLs without a type.
         (None, _) if values.data_type().is_null() => Ok(Arc::clone(values)),
+        (None, PgType::Row(_)) => with_leaf_keys(&crate::rows::unpacked(values, ty)?, &ty.unpacked()),
         // The other operand may have other modifiers.
         (None, ty) => match Key::of(&ty.without_modifiers()) {
             Some(key) => {

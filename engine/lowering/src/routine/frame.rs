@@ -128,8 +128,11 @@ impl Frame {
             return Err(Error::new(SqlState::new("22004"), message));
         }
         self.values[target.slot] = match &target.field {
-            None => value,
-            Some(name) => Frame::held(with_field(&self.values[target.slot], name, &value, self.rows.len())?)?,
+            // For a field of a named composite type, the value is the whole new row.
+            Some(name) if self.values[target.slot].data_type().is_nested() => {
+                Frame::held(with_field(&self.values[target.slot], name, &value, self.rows.len())?)?
+            }
+            _ => value,
         };
         Ok(())
     }

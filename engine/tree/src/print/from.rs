@@ -51,7 +51,7 @@ impl Printer<'_> {
                 (read_count == columns.len()).then(|| Layout::of_source(slots, false))
             }
             Rows::Stored { .. } | Rows::Relation(_) => None,
-            Rows::Functions { .. } if source.columns.iter().any(|column| column.ty.has_fields()) => None,
+            Rows::Functions { .. } if source.columns.iter().any(|column| column.ty.unpacked().has_fields()) => None,
             Rows::Query(_) | Rows::Cte(_) | Rows::Functions { .. } => {
                 let named = unique_names(source, false).into_iter().zip(&source.columns);
                 Some(Layout::of_source(named.map(|(name, column)| Slot::new(name, Some(column.id))).collect(), true))
@@ -200,8 +200,9 @@ impl Printer<'_> {
             }
         };
         sql.extend(ordinality.then_some(" WITH ORDINALITY"));
-        let (alias, names) = (unique(&source.name, &mut self.aliases), unique_names(source, true));
-        self.name_columns(source, &alias, &names, true);
+        let shows_fields = calls.iter().any(crate::SetCall::shows_fields);
+        let (alias, names) = (unique(&source.name, &mut self.aliases), unique_names(source, shows_fields));
+        self.name_columns(source, &alias, &names, shows_fields);
         let mut columns = names.iter().map(|name| quote_ident(name)).collect::<Vec<_>>();
         if let [only] = calls
             && only.call.function.result_columns() == [(None, &PgType::Record)]
@@ -218,7 +219,7 @@ impl Printer<'_> {
         let mut rest = qualified.iter().cloned();
         for column in &source.columns {
             let text = match &column.ty {
-                PgType::Composite(fields) if shows_fields => {
+                ty if shows_fields && let Some(fields) = ty.row_fields() => {
                     let fields = rest.by_ref().take(fields.len()).collect::<Vec<_>>();
                     let row = Text::value(format!("ROW({})", fields.join(", ")));
                     self.fields.insert(column.id, fields);
@@ -242,7 +243,7 @@ fn listed(columns: &[Slot]) -> String {
 
 fn unique_names(source: &FromEntry, shows_fields: bool) -> Vec<String> {
     let names = source.columns.iter().flat_map(|column| match &column.ty {
-        PgType::Composite(fields) if shows_fields => fields.iter().map(|(name, _)| name).collect(),
+        ty if shows_fields && let Some(fields) = ty.row_fields() => fields.iter().map(|(name, _)| name).collect(),
         _ => vec![&column.name],
     });
     let mut taken = HashSet::new();

@@ -7,7 +7,13 @@ use types::{AggregateState, UserType};
 fn ty(name: &str) -> PgType {
     let enumeration = |oid, labels: &[&str]| {
         let labels = labels.iter().map(|label| (*label).to_owned()).collect();
-        PgType::Enum(Box::new(UserType { oid, array_oid: oid + 1, name: name.to_owned(), labels, range: None }))
+        PgType::Enum(Box::new(UserType {
+            oid,
+            array_oid: oid + 1,
+            name: name.to_owned(),
+            labels,
+            ..UserType::default()
+        }))
     };
     match name {
         "mood" => enumeration(16_400, &["sad", "ok"]),

@@ -10,6 +10,9 @@ CREATE FUNCTION twice(integer) RETURNS integer IMMUTABLE LANGUAGE sql AS 'SELECT
 CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END';
 CREATE DOMAIN other.good_moods AS mood[] CONSTRAINT not_empty CHECK (cardinality(VALUE) > 0);
 CREATE TYPE other.float_range AS RANGE (subtype = float8);
+CREATE TYPE other.rating AS (mood mood, stars positive);
+CREATE TABLE other.rated (rating other.rating, votes positive[]);
+CREATE TYPE other.ranking AS (places other.rated[]);
 CREATE FUNCTION other.first_of(positive, mood) RETURNS integer LANGUAGE sql AS 'SELECT $1';
 CREATE SCHEMA "Odd ""one""";
 CREATE TABLE "Odd ""one"""."Odd ""one""" (n integer);

@@ -32,7 +32,7 @@ impl Run<'_> {
             }
             Over::Elements { array, slice, must_be_rows } => {
                 let (ty, parts) = parts_of(&self.frame.value(*array)?, &self.types[*array], *slice)?;
-                if *must_be_rows && !matches!(ty, PgType::Composite(_)) {
+                if *must_be_rows && ty.row_fields().is_none() {
                     return Err(Error::new(
                         SqlState::DATATYPE_MISMATCH,
                         "cannot assign non-composite value to a row variable",

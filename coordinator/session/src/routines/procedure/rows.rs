@@ -82,7 +82,9 @@ impl Run<'_> {
     /// # Errors
     /// `42804` unless the query has the function's columns.
     pub async fn return_query(&mut self, session: &mut Session, answer: &Answer) -> Result<()> {
-        let columns = &self.body.columns;
+        let row = if let [PgType::Row(own)] = &self.body.columns[..] { Some(own) } else { None };
+        let fields = row.map(|own| own.attributes().iter().map(|(_, ty)| ty.clone()).collect::<Vec<_>>());
+        let columns = fields.as_ref().unwrap_or(&self.body.columns);
         let mismatch = |detail: String| {
             let message = "structure of query does not match function result type";
             Err(Error::new(SqlState::DATATYPE_MISMATCH, message).detail(detail))
@@ -102,8 +104,11 @@ impl Run<'_> {
         }
         let scope = Scope::of(session).await?;
         let mut piece = Vec::with_capacity(columns.len());
-        for (position, ty) in columns.iter().enumerate() {
-            let values = answer.column(position, ty, &scope.around)?;
+        for (position, ty) in self.body.columns.iter().enumerate() {
+            let values = match row {
+                Some(own) => answer.packed(own, &scope.around)?,
+                None => answer.column(position, ty, &scope.around)?,
+            };
             scope.check(session, &values, ty, self.body.column_domains[position].as_ref()).await?;
             piece.push(values);
         }

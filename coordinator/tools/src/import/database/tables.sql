@@ -35,11 +35,14 @@ SELECT format('type %s', t.oid::regtype), NULL, ARRAY[CASE typtype
     WHEN 'r' THEN (SELECT format('CREATE TYPE %s AS RANGE (SUBTYPE = %s%s%s)', t.oid::regtype, rngsubtype::regtype,
             ', CANONICAL = ' || nullif(rngcanonical::text, '-'), CASE WHEN NOT opcdefault THEN format(', SUBTYPE_OPCLASS = %I', opcname) END)
         FROM pg_range JOIN pg_opclass o ON o.oid = rngsubopc WHERE rngtypid = t.oid)
+    WHEN 'c' THEN format('CREATE TYPE %s AS (%s)', t.oid::regtype,
+        (SELECT string_agg(format('%I %s%s', attname, format_type(atttypid, atttypmod), repeat('[]', attndims - 1)), ', ' ORDER BY attnum)
+         FROM pg_attribute WHERE attrelid = typrelid AND NOT attisdropped))
     ELSE format('CREATE DOMAIN %s AS %s%s%s%s', t.oid::regtype, format_type(typbasetype, typtypmod),
         ' DEFAULT ' || pg_get_expr(typdefaultbin, 0), CASE WHEN typnotnull THEN ' NOT NULL' END,
         (SELECT string_agg(format(' CONSTRAINT %I %s', conname, pg_get_constraintdef(oid)), '' ORDER BY conname)
          FROM pg_constraint WHERE contypid = t.oid AND contype = 'c')) END],
-    CASE WHEN typtype = 'c' THEN 'composite types are not supported' END
+    NULL
 FROM types t ORDER BY t.oid;
 
 -- step: sequences

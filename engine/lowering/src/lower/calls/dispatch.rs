@@ -50,6 +50,9 @@ pub(crate) fn function(call: &tree::Call, mut args: Vec<Value>, ty: &PgType, con
         (samples::conditions::KEY_OF | samples::conditions::IS_KEY, _) => {
             return Ok(series_key(name, args, ty));
         }
+        ("json_populate_record" | "jsonb_populate_record", _) => {
+            return crate::lower::casts::rows::populated(name, args, ty, context);
+        }
         ("nullif", _) => return conditionals::nullif(args, ty, context),
         ("extract" | "date_part", [_, time]) if *time.unlimited() == PgType::Timetz => {
             return timetz_field(name, &args[0], &args[1], ty, context);

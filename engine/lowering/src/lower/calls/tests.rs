@@ -27,13 +27,14 @@ fn example(function: &str, parameter: &str) -> PgType {
         "anyarray" | "anycompatiblearray" => integers(),
         _ if function == "array_concat" => integers(),
         "anyelement" if function == "range_of" => PgType::Timestamptz,
+        "anyelement" if function.ends_with("_populate_record") => example(function, "record"),
         "any" | "anyelement" | "anycompatible" => PgType::Int4,
         "anyenum" => PgType::Enum(Box::new(types::UserType {
             oid: 16_400,
             array_oid: 16_401,
             name: "e".to_owned(),
             labels: vec!["a".to_owned()],
-            range: None,
+            ..types::UserType::default()
         })),
         "anyrange" => PgType::Range(types::range::RangeType::Timestamptz),
         "char" => PgType::Char,

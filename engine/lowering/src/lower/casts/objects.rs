@@ -48,10 +48,11 @@ pub(crate) fn named_type(ty: &PgType) -> Option<PgType> {
     }
 }
 
-/// As [`named_type`], but ranges of times become texts too, because a function would print them as they are stored.
+/// As [`named_type`], but ranges of times become texts and rows are unpacked, because a function would print them as stored.
 fn printed_type(ty: &PgType) -> Option<PgType> {
     match ty {
         PgType::Array(element) => Some(PgType::Array(Box::new(printed_type(element)?))),
+        PgType::Row(_) => Some(ty.unpacked()),
         ty if ty.has_time_ranges() => Some(PgType::Text),
         ty => named_type(ty),
     }

@@ -1,17 +1,18 @@
-//! Lowers rows as values. A row is an Arrow struct until it is cast to text or leaves for the client.
+//! Lowers rows as values. A row is an Arrow struct until it is cast to text or to a named type, or leaves for the client.
 
 use super::cast;
 use crate::lower::context::Context;
 use crate::lower::value::Value;
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
-use functions::rows::{CAST_ROWS, MAKE_ROW, OF_STRUCT, ROW_FIELD};
+use functions::json::rows::POPULATED;
+use functions::rows::{CAST_ROWS, MAKE_ROW, OF_STRUCT, PACK_ROWS, PACKED_FIELD, READ_ROWS, ROW_FIELD, UNPACK_ROWS};
 use functions::types::{as_records, described};
 use functions::{call, raise};
-use proto::Error;
+use proto::{Error, SqlState};
 use std::sync::Arc;
 use tree::Coercion;
-use types::PgType;
+use types::{PgType, UserType};
 
 /// A row of the composite type `ty`, which is NULL where `presence` is.
 pub(crate) fn row(fields: Vec<Value>, presence: Option<Value>, ty: &PgType) -> Result<Value> {
@@ -62,4 +63,52 @@ pub(super) fn convert(value: Value, to: &DataType) -> Result<Value> {
     let ty =
         PgType::from_arrow(to).ok_or_else(|| raise(Error::internal(format!("a row cannot be of the type {to}"))))?;
     Value::call(CAST_ROWS, vec![value, Value::literal(described(&ty))])
+}
+
+fn named(ty: &PgType) -> Value {
+    Value::literal(described(ty))
+}
+
+/// A field of the type `ty` in a value of the named type `of`.
+pub(crate) fn packed_field(row: Value, of: &PgType, position: usize, ty: &PgType) -> Result<Value> {
+    Value::call(PACKED_FIELD, vec![row, named(ty), named(of), Value::literal(position as i64)])
+}
+
+/// A value of the named type `ty`, or an array of them, as structs.
+pub(crate) fn unpacked(value: Value, ty: &PgType) -> Result<Value> {
+    Value::call(UNPACK_ROWS, vec![value, named(&ty.unpacked()), named(ty)])
+}
+
+/// Casts to a named type, or to an array of one. A stored cast may lack the fields that the type has gained.
+pub(super) fn packed(value: Value, from: &PgType, to: &PgType, coercion: Coercion, context: &Context) -> Result<Value> {
+    let rows = match (from, to) {
+        (PgType::Composite(given), PgType::Row(own)) => {
+            let wanted = PgType::Composite(own.attributes().iter().take(given.len()).cloned().collect());
+            if from.same_as(&wanted) { value } else { cast(value, from, &wanted, coercion, context)? }
+        }
+        _ if from.same_as(&to.unpacked()) => value,
+        _ => return Value::call(READ_ROWS, vec![value, named(to)]),
+    };
+    Value::call(PACK_ROWS, vec![rows, named(to)])
+}
+
+/// `json_populate_record` and its relatives. For those that return a set, `result` is an array.
+pub(crate) fn populated(function: &str, mut args: Vec<Value>, result: &PgType, context: &Context) -> Result<Value> {
+    let (given, dimensions) = result.innermost();
+    let own = match given {
+        _ if dimensions != usize::from(function.ends_with("set")) => None,
+        PgType::Row(own) => Some(UserType::clone(own)),
+        PgType::Composite(fields) => {
+            Some(UserType { name: given.to_string(), fields: Some(fields.clone()), ..UserType::default() })
+        }
+        _ => None,
+    };
+    let message = || format!("first argument of {function} must be a row type");
+    let own = own.ok_or_else(|| raise(Error::new(SqlState::DATATYPE_MISMATCH, message())))?;
+    own.check_fields().map_err(raise)?;
+    let ty = PgType::from(own);
+    let base = cast::cast(args.remove(0), given, &ty, Coercion::Implicit, context)?;
+    let ty = if dimensions == 0 { ty } else { PgType::Array(Box::new(ty)) };
+    let rows = Value::call(POPULATED, vec![base, named(&ty), args.remove(0), Value::literal(function)])?;
+    cast::cast(rows, &ty, result, Coercion::Implicit, context)
 }

@@ -74,6 +74,14 @@ fn lowered(expr: &tree::Expr, context: &Context) -> Result<Value> {
         ExprKind::And(conditions) => Ok(joined(once::kept_apart(expressions(conditions, context)?), Operator::And)),
         ExprKind::Or(conditions) => Ok(joined(expressions(conditions, context)?, Operator::Or)),
         ExprKind::Not(condition) => Ok(Value::condition(!expression(condition, context)?.expr)),
+        ExprKind::Is { value, test: Test::NullFields, negated } if let PgType::Row(own) = &value.ty => {
+            let count =
+                Value::call("null_fields_count", vec![rows::unpacked(expression(value, context)?, &value.ty)?])?;
+            Ok(Value::condition(count.expr.eq(lit(if *negated { 0 } else { own.attributes().len() as i32 }))))
+        }
+        ExprKind::Checked(..) => {
+            Err(raise(proto::Error::unsupported("a cast to a domain in this place").hint("Cast to its base type.")))
+        }
         ExprKind::Is { value, test, negated } => Ok(tested(expression(value, context)?, *test, *negated)),
         ExprKind::Compare { left, op, right } => comparisons::compare(left, *op, right, context),
         ExprKind::InList { value, items, negated } => comparisons::in_list(value, items, *negated, context),
@@ -88,6 +96,9 @@ fn lowered(expr: &tree::Expr, context: &Context) -> Result<Value> {
         }
         ExprKind::Field(row, position) => match &row.kind {
             ExprKind::Row { fields, presence: None } => expression(&fields[*position], context),
+            _ if matches!(row.ty, PgType::Row(_)) => {
+                rows::packed_field(expression(row, context)?, &row.ty, *position, ty)
+            }
             _ => Ok(rows::field(expression(row, context)?, *position)?.typed(ty)),
         },
     }
@@ -113,8 +124,8 @@ pub(super) fn called(call: &tree::Call, mut args: Vec<Value>, ty: &PgType, conte
 fn tested(value: Value, test: Test, negated: bool) -> Value {
     let value = value.untagged();
     Value::condition(match (test, negated) {
-        (Test::Null, false) => value.is_null(),
-        (Test::Null, true) => value.is_not_null(),
+        (Test::Null | Test::NullFields, false) => value.is_null(),
+        (Test::Null | Test::NullFields, true) => value.is_not_null(),
         (Test::True, false) => value.is_true(),
         (Test::True, true) => value.is_not_true(),
         (Test::False, false) => value.is_false(),

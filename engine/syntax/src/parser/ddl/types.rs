@@ -1,6 +1,9 @@
-//! Enums, ranges, domains and sequences.
+//! Enums, ranges, composite types, domains and sequences.
 
-use crate::ast::{CreateDomainStmt, DdlStmt, DefElem, EnumChange, QualifiedName, SeqOptElem, SeqOptions};
+use crate::ast::{
+    AttributeChange, CreateDomainStmt, DdlStmt, DefElem, DomainChange, EnumChange, QualifiedName, SeqOptElem,
+    SeqOptions, TypeName,
+};
 use crate::parser::Parser;
 use proto::Result;
 use types::PgType;
@@ -10,6 +13,11 @@ impl Parser<'_> {
         let name = self.object_name()?;
         if self.eat("AS ENUM") {
             return Ok(DdlStmt::CreateEnum { name, labels: self.enclosed_or_empty(Self::text)? });
+        }
+        if self.sees("AS (") {
+            self.require("AS")?;
+            let attributes = self.enclosed_or_empty(|parser| Ok((parser.ident()?, parser.attribute_type()?)))?;
+            return Ok(DdlStmt::CompositeType { name, attributes });
         }
         self.require("AS RANGE")?;
         let options = self.enclosed_or_empty(|parser| {
@@ -22,7 +30,59 @@ impl Parser<'_> {
         Ok(DdlStmt::CreateRange { name, options })
     }
 
-    pub(super) fn enum_change(&mut self) -> Result<EnumChange> {
+    fn attribute_type(&mut self) -> Result<TypeName> {
+        let ty = self.type_name()?;
+        self.skip_bytewise_collation();
+        Ok(ty)
+    }
+
+    pub(super) fn alter_type(&mut self, name: QualifiedName) -> Result<DdlStmt> {
+        Ok(match self.sees_at(1, "ATTRIBUTE") {
+            true => DdlStmt::AlterCompositeType { name, changes: self.list(Self::attribute_change)? },
+            false => DdlStmt::AlterEnum { name, change: self.enum_change()? },
+        })
+    }
+
+    fn attribute_change(&mut self) -> Result<AttributeChange> {
+        let change = match () {
+            () if self.eat("ADD ATTRIBUTE") => AttributeChange::Add(self.ident()?, self.attribute_type()?),
+            () if self.eat("DROP ATTRIBUTE") => {
+                AttributeChange::Drop { if_exists: self.eat("IF EXISTS"), name: self.ident()? }
+            }
+            () if self.eat("RENAME ATTRIBUTE") => {
+                AttributeChange::Rename { old: self.ident()?, new: self.expect("TO", Self::ident)? }
+            }
+            () => {
+                let name = self.expect("ALTER ATTRIBUTE", Self::ident)?;
+                self.eat("SET DATA");
+                AttributeChange::SetType(name, self.expect("TYPE", Self::attribute_type)?)
+            }
+        };
+        // It concerns typed tables, which do not exist.
+        self.cascade();
+        Ok(change)
+    }
+
+    pub(super) fn domain_change(&mut self) -> Result<DomainChange> {
+        Ok(match () {
+            () if self.eat("SET DEFAULT") => DomainChange::Default(Some(Box::new(self.expr()?))),
+            () if self.eat("DROP DEFAULT") => DomainChange::Default(None),
+            () if self.eat("ADD") => DomainChange::AddConstraint(Box::new(self.table_constraint()?)),
+            () if self.eat("DROP CONSTRAINT") => {
+                let (if_exists, name) = (self.eat("IF EXISTS"), self.ident()?);
+                // Nothing can depend on it.
+                self.cascade();
+                DomainChange::DropConstraint { name, if_exists }
+            }
+            () if self.eat("VALIDATE CONSTRAINT") => DomainChange::ValidateConstraint(self.ident()?),
+            () if self.eat("RENAME CONSTRAINT") => {
+                DomainChange::RenameConstraint { old: self.ident()?, new: self.expect("TO", Self::ident)? }
+            }
+            () => DomainChange::NotNull(self.one_of([("SET NOT NULL", true), ("DROP NOT NULL", false)])?),
+        })
+    }
+
+    fn enum_change(&mut self) -> Result<EnumChange> {
         if self.eat("RENAME VALUE") {
             return Ok(EnumChange::Rename { old: self.text()?, new: self.expect("TO", Self::text)? });
         }
