@@ -18,8 +18,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 /// In the long run, at most one in so many attempts in place or in a pipeline is given up.
 const RUNS_PER_FAILURE: u32 = 16;
-/// The same for a pipeline that may have read far more than the operators do.
-const RUNS_PER_COSTLY_FAILURE: u32 = 256;
+/// That number doubles so often for a pipeline that keeps failing, because it may read far more than the operators do.
+const DOUBLINGS_MAX: u32 = 5;
 /// So many more may be given up in a row: a run that meets cold pages says little about the next.
 const FAILURES_TOLERATED: u32 = 4;
 
@@ -33,6 +33,8 @@ pub struct Decoded {
     is_light: bool,
     in_place: Backoff,
     pipeline: Option<(Pipeline, Backoff)>,
+    /// Since the pipeline last answered.
+    failures_count: AtomicU32,
 }
 
 /// How many runs it takes to make up for the attempts that were given up.
@@ -62,6 +64,7 @@ impl Decoded {
             is_light,
             in_place: Backoff::default(),
             pipeline: pipeline.map(|pipeline| (pipeline, Backoff::default())),
+            failures_count: AtomicU32::new(0),
         }
     }
 
@@ -85,7 +88,9 @@ impl Decoded {
         // The operators may not need the page for which it would wait.
         let answer = in_place::attempt(|| run(pipeline)).flatten();
         if answer.is_none() {
-            backoff.start(if pipeline.holds_rows() { RUNS_PER_COSTLY_FAILURE } else { RUNS_PER_FAILURE });
+            backoff.start(RUNS_PER_FAILURE << self.failures_count.fetch_add(1, Ordering::Relaxed).min(DOUBLINGS_MAX));
+        } else {
+            self.failures_count.store(0, Ordering::Relaxed);
         }
         answer
     }

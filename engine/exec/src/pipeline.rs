@@ -107,7 +107,7 @@ impl Pipeline {
     }
 
     /// Whether it sorts or aggregates. Its operators may then need far fewer rows than it would read.
-    pub fn holds_rows(&self) -> bool {
+    fn holds_rows(&self) -> bool {
         self.streaming_count() < self.steps.len()
     }
 

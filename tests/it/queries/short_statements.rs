@@ -59,10 +59,10 @@ async fn a_short_statement_keeps_its_budget_of_allocations() {
     session.run(EVENTS).await;
     for (sql, budget) in [
         ("SELECT $1::integer", 140),
-        ("SELECT n FROM counters WHERE id = $1", 370),
-        ("SELECT count(*), sum(n) FROM counters WHERE id < $1", 1),
-        ("SELECT id FROM counters WHERE id > $1 ORDER BY n DESC, id LIMIT 1", 2),
-        (BROADCAST, 3),
+        ("SELECT n FROM counters WHERE id = $1", 300),
+        ("SELECT count(*), sum(n) FROM counters WHERE id < $1", 400),
+        ("SELECT id FROM counters WHERE id > $1 ORDER BY n DESC, id LIMIT 1", 340),
+        (BROADCAST, 1300),
         ("UPDATE counters SET n = n + 1 WHERE id = $1", 470),
     ] {
         check(&session, sql, || allocations(port), budget * RUNS).await;
