@@ -73,8 +73,8 @@ fn type_of(ast: &TypeName, user_type: &impl Fn(Option<&str>, &str) -> Result<Opt
         return Ok(own);
     }
     let ty = match ast.keyword() {
-        // Their precision and scale are checked there.
-        Some("numeric" | "decimal" | "dec") => return binder::builtin_type(ast),
+        // Their modifiers are checked there.
+        Some("numeric" | "decimal" | "dec" | "bit" | "varbit") => return binder::builtin_type(ast),
         Some(name) if PgType::named(name).is_some_and(|ty| ty.has_precision()) => return binder::builtin_type(ast),
         _ => spelled(&ast.to_string()),
     };

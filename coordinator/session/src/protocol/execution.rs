@@ -43,7 +43,7 @@ impl Session {
         self.txn.wrote.store(wrote, Ordering::Relaxed);
         if started_here && prepared.is_ok() {
             // Preparing reads the catalog and changes nothing: the transaction it needed ends with it.
-            self.end(Ending::Commit).await?;
+            self.end_uncounted(Ending::Commit).await?;
         }
         Ok(prepared?.into_prepared(statement.clone(), self.server.clock.now_us()))
     }

@@ -15,6 +15,16 @@ use std::sync::atomic::Ordering;
 impl Session {
     /// Ends the transaction. Its settings are taken back or kept whatever becomes of its rows.
     pub async fn end(&mut self, ending: Ending) -> Result<()> {
+        let ended = self.end_uncounted(ending).await;
+        if let Ok(database) = self.txn.cluster.catalog().database(&self.txn.database) {
+            let counter = if ending == Ending::Commit && ended.is_ok() { Counter::Commits } else { Counter::Rollbacks };
+            self.server.statistics.databases.add(database.oid, counter, 1);
+        }
+        ended
+    }
+
+    /// As [`Session::end`], but `pg_stat_database` does not count the transaction.
+    pub async fn end_uncounted(&mut self, ending: Ending) -> Result<()> {
         let role = self.txn.current_user().to_owned();
         let ended = self.end_with(ending).await;
         if self.txn.current_user() != role {
@@ -54,10 +64,6 @@ impl Session {
                 self.client.update_pin(&self.txn);
             }
             _ => self.client.subscription.forget(),
-        }
-        if let Ok(database) = cluster.catalog().database(&self.txn.database) {
-            let counter = if matches!(ended, Ok(Ending::Commit)) { Counter::Commits } else { Counter::Rollbacks };
-            self.server.statistics.databases.add(database.oid, counter, 1);
         }
         let has_failed = self.txn.block.state == BlockState::Failed;
         // An attempt may give up before its first write, or find that its work is done.
