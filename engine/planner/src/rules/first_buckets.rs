@@ -49,7 +49,7 @@ fn limited(limit: &Plan) -> Option<Plan> {
 
 /// Any `count` of the groups that `plan` gives.
 fn in_some_order(plan: &Plan, count: usize) -> Option<Plan> {
-    if plan.is::<ProjectionExec>() {
+    if plan.is::<ProjectionExec>() || (plan.name() == "LocalLimitExec" && plan.fetch() == Some(count)) {
         return replace_children_if_necessary(Arc::clone(plan), vec![in_some_order(plan.children()[0], count)?]).ok();
     }
     let aggregate = plan.downcast_ref::<AggregateExec>().filter(|_| plan.output_ordering().is_none())?;
