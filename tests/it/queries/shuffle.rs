@@ -40,6 +40,15 @@ async fn nodes_send_each_other_what_they_join_and_stop_when_nobody_wants_it() {
     let plan = session.lines(&format!("EXPLAIN {JOIN}")).await;
     assert!(plan.iter().any(|line| line.contains("Shuffle: rows of a by (k)")), "{plan:#?}");
 
+    // The keys of a later join reach the scans below the shuffle. Consecutive ones are sent as their range.
+    session.run("SET seriatim.disable_shortcuts = 'join_order, eager_aggregation'").await;
+    for (keys, filter, count) in [("(0), (6)", "heavy, 2 values", 57_143), ("(5), (6)", "heavy, a range", 57_142)] {
+        let query = format!("SELECT count(*) FROM a JOIN b USING (k) JOIN (VALUES {keys}) v (n) ON n = a.heavy");
+        let plan = session.lines(&format!("EXPLAIN ANALYZE {query}")).await.join("\n");
+        assert!(plan.contains("Shuffle") && plan.contains(filter), "{plan}");
+        assert_eq!(session.number(&query).await, count);
+    }
+
     // What was begun ends with the statement: the next one has the nodes for itself.
     session.run("SET statement_timeout = 1000").await;
     for _ in 0..3 {

@@ -1,11 +1,18 @@
 //! What the planner expects of an operator's rows. A scan carries its estimate on the coordinator; estimates never travel.
 
+use arrow::array::ArrayRef;
 use arrow::datatypes::{DataType, Schema};
+use proto::PredicateKind;
 
 /// A key list of this length costs too little to doubt it.
 pub const FEW_KEYS: usize = 1_000;
 /// Sorting a key and passing it to a scan costs as much as joining so many rows.
 pub const KEY_ROWS: usize = 64;
+/// A list with a larger share of a column's values excludes too little.
+const KEYS_SHARE_MAX: f64 = 0.25;
+/// Keys that are expected to match so many rows, and this share of all, gain nothing from an index.
+const RANGE_ROWS_MIN: f64 = 50_000.0;
+const RANGE_SHARE_MIN: f64 = 1.0 / 32.0;
 
 /// What a value of variable length is taken to need when nothing is known about it.
 const VALUE_BYTES: usize = 32;
@@ -74,6 +81,17 @@ impl Estimate {
         Estimate { rows, cost: rows, confidence, is_spread: false, columns }
     }
 
+    /// What a scan with this estimate is told of the `keys` for its column at `at`: a list if that saves more than it costs, or else
+    /// their range. A range is also quicker to test, and mostly decides whole pages.
+    pub fn covering(&self, at: usize, keys: &ArrayRef) -> Option<PredicateKind> {
+        let Some(column) = self.columns.get(at) else { return PredicateKind::covering(keys, usize::MAX) };
+        let keys_max = (column.distinct * KEYS_SHARE_MAX).min(self.rows / KEY_ROWS as f64) as usize;
+        let kind = PredicateKind::covering(keys, keys_max.max(FEW_KEYS))?;
+        let share = (kind.keys().map_or(0, |keys| keys.len()) as f64 / column.distinct).min(1.0);
+        let is_broad = !self.is_guessed() && share >= RANGE_SHARE_MIN && self.rows * share >= RANGE_ROWS_MIN;
+        Some(equal_range(&kind).filter(|_| is_broad && !column.is_clustered).unwrap_or(kind))
+    }
+
     pub fn is_guessed(&self) -> bool {
         self.confidence == Confidence::Guessed
     }
@@ -81,6 +99,13 @@ impl Estimate {
     pub fn row_bytes(&self) -> f64 {
         self.columns.iter().map(|column| column.bytes).sum()
     }
+}
+
+/// The range that says the same as a list of consecutive integers.
+pub(crate) fn equal_range(list: &PredicateKind) -> Option<PredicateKind> {
+    let keys = list.keys()?;
+    let keys = keys.as_ints()?;
+    (keys.last()?.abs_diff(keys[0]) < keys.len() as u64).then(|| list.without_list())
 }
 
 impl ColumnEstimate {

@@ -6,19 +6,17 @@ use super::build_side::CollectedExec;
 use super::remote::RemoteExec;
 use super::shuffle::ExchangeInput;
 use crate::join::{Join, Side};
+use arrow::array::ArrayRef;
 use datafusion::common::JoinType;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
-use exec::fragment::estimate::{FEW_KEYS, KEY_ROWS};
+use exec::fragment::estimate::Estimate;
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shards::{column, outputs};
-use proto::ColumnId;
+use proto::{ColumnId, PredicateKind};
 use semantics::plans::Plan;
 use std::sync::Arc;
-
-/// A list with a larger share of a column's values excludes too little.
-const KEYS_SHARE_MAX: f64 = 0.25;
 
 /// A column of a scan.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -27,17 +25,17 @@ pub(crate) struct Traced {
     pub column: ColumnId,
 }
 
-/// Up to how many keys a list saves the scan more than it costs. Of more keys, it is told the range.
-pub(crate) fn keys_worth_listing(plan: &Plan, scanned: Traced) -> usize {
+/// What a scan of `plan` is told of these keys.
+pub(crate) fn covering(keys: &ArrayRef, plan: &Plan, scanned: Traced) -> Option<PredicateKind> {
+    estimate_of(plan, scanned)
+        .map_or_else(|| PredicateKind::covering(keys, usize::MAX), |(of, at)| of.covering(at, keys))
+}
+
+fn estimate_of(plan: &Plan, scanned: Traced) -> Option<(&Estimate, usize)> {
     let Some(scan) = plan.downcast_ref::<ChunkScan>().filter(|scan| scan.scan == scanned.scan) else {
-        return plan.children().into_iter().map(|child| keys_worth_listing(child, scanned)).fold(FEW_KEYS, usize::max);
+        return plan.children().into_iter().find_map(|child| estimate_of(child, scanned));
     };
-    let estimated = scan.source.as_ref().and_then(|source| {
-        let estimate = source.estimate.as_ref()?;
-        let column = estimate.columns.get(scan.columns.iter().position(|column| column.id == scanned.column)?)?;
-        Some((column.distinct * KEYS_SHARE_MAX).min(estimate.rows / KEY_ROWS as f64) as usize)
-    });
-    estimated.unwrap_or(usize::MAX).max(FEW_KEYS)
+    scan.source.as_ref()?.estimate.as_deref().zip(scan.columns.iter().position(|column| column.id == scanned.column))
 }
 
 /// The scans behind output column `index` of `plan`, as far as they can be told.
