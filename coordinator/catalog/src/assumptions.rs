@@ -53,7 +53,7 @@ impl CatalogState {
             CatalogChange::AlterColumn { alteration, .. } => alteration.ty.iter().for_each(|ty| used.note_type(ty)),
             _ => {}
         }
-        match used.types.iter().all(|oid| self.enums.contains_key(oid)) {
+        match used.types.iter().all(|oid| self.domains.contains_key(oid) || self.any_type(*oid).is_some()) {
             true => Ok(()),
             false => Err(errors::changed_meanwhile("the type of a column")),
         }

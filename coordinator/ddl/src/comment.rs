@@ -28,6 +28,12 @@ pub async fn comment(session: &mut dyn Context, statement: &CommentStmt) -> Resu
             function::check_owner(session, &found).await?;
             object(found.class(), found.oid, 0)
         }
+        _ if statement.is_of_domain
+            && let Some(domain) = &statement.table =>
+        {
+            let def = crate::user_types::domain::found(session, &domain.schema_and_name()).await?;
+            object("pg_constraint", def.checks[crate::user_types::alter_domain::position(&def, name.last())?].oid, 0)
+        }
         ObjectType::Trigger | ObjectType::Constraint if let Some(table) = &statement.table => {
             let Some(table) = owned(session, &table.schema_and_name(), if_exists).await? else { return Ok("COMMENT") };
             part(&table, kind == ObjectType::Trigger, &name.last().folded())?

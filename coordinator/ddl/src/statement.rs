@@ -142,6 +142,15 @@ async fn drop_objects(session: &mut dyn Context, statement: &DropStmt) -> Result
             std::cmp::Reverse(found.map_or(0, |it| catalog.ancestors(it.id()).skip(1).count()))
         });
     }
+    if matches!(kind, ObjectType::Type | ObjectType::Domain) {
+        // A type may be made of older ones.
+        let catalog = session.catalog().await;
+        objects.sort_by_key(|object| {
+            let (name, caller) = (object.name.schema_and_name(), session.caller());
+            let domain = caller.find_domain(&catalog, &name).map(|def| def.oid);
+            std::cmp::Reverse(caller.find_user_type(&catalog, &name).map(|def| def.ty.oid).or(domain))
+        });
+    }
     for object in objects {
         let name = object.name.schema_and_name();
         match (kind, &statement.table) {

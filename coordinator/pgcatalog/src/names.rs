@@ -223,7 +223,10 @@ impl Catalogs {
             return Ok(Some(i64::from(ty.oid())).filter(|oid| *oid != 0));
         }
         if let Some(element) = text.strip_suffix("[]") {
-            let array = |oid| self.lookup_value("pg_type", "oid", &Value::Int(oid), "typarray")?.as_int();
+            let array = |oid: i64| match self.lookup_value("pg_type", "oid", &Value::Int(oid), "typarray") {
+                Some(listed) => listed.as_int(),
+                None => u32::try_from(oid).ok().map(|table| i64::from(types::derived_array_oid(table))),
+            };
             return Ok(self.find_type(element)?.and_then(array).filter(|oid| *oid != 0));
         }
         let (schema, name) = self.schema_and_name(text)?;

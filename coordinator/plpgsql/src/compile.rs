@@ -215,9 +215,7 @@ impl Compiler {
     fn statement(&mut self, statement: &Stmt) -> Result<()> {
         match &statement.kind {
             StmtKind::Block(block) => self.block(block),
-            StmtKind::Assign { variable, value } => {
-                self.assign(self.target(variable)?, Operand::Written(value.clone()))
-            }
+            StmtKind::Assign { variable, value } => self.assign_named(variable, Operand::Written(value.clone()))?,
             StmtKind::If(branches) => {
                 let mut ends = Vec::new();
                 for (condition, statements) in branches {

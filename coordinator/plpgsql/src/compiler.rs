@@ -4,6 +4,7 @@ use crate::body::{Body, Operation, Slot, Sql, Visible};
 use crate::site::{Operand, Site, Wanted};
 use proto::{Error, Result, SqlState};
 use std::collections::HashMap;
+use syntax::ast;
 use syntax::plpgsql::{Expression, Name};
 use tree::Expr;
 use tree::program::{Step, Target};
@@ -58,6 +59,9 @@ pub struct Around {
     /// The operation that ends it, however it is left.
     pub ending: Option<fn() -> Operation>,
 }
+
+/// A label, a variable, and a field for each level of a composite type.
+const NAME_PARTS_MAX: usize = 13;
 
 impl Compiler {
     pub fn targets(&self, names: &[Name]) -> Result<Vec<Target>> {
@@ -160,6 +164,21 @@ impl Compiler {
         let takes_type = target.field.is_none() && self.body.slots[target.slot].is_record;
         let wanted = if takes_type { Wanted::Own } else { Wanted::Target(target.slot, target.field.clone()) };
         self.assign_as(target, source, wanted);
+    }
+
+    /// The field of a field is set in a copy of the inner row, which then takes its place.
+    pub fn assign_named(&mut self, name: &Name, mut source: Operand) -> Result<()> {
+        let mut name = name.clone();
+        while (3..=NAME_PARTS_MAX).contains(&name.len()) && self.target(&name).is_err() {
+            let field = name.pop();
+            let row = ast::QualifiedName::of(&name.iter().map(String::as_str).collect::<Vec<_>>());
+            let location = row.location();
+            let slot = self.computed(&Ok(ast::Expr::new(ast::ExprKind::ColumnRef(row), location).into()));
+            self.assign(Target { slot, field, if_null: None }, source);
+            source = Operand::Slot(slot);
+        }
+        self.assign(self.target(&name)?, source);
+        Ok(())
     }
 
     pub fn assign_as(&mut self, target: Target, source: Operand, wanted: Wanted) {

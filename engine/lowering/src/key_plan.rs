@@ -78,6 +78,27 @@ fn key_texts(ty: &PgType, values: &ArrayRef) -> Result<ArrayRef> {
             let lists: ArrayRef = Arc::new(ListArray::new(item, offsets, key_texts(element, &elements)?, nulls));
             (lists, PgType::Array(Box::new(PgType::Text)))
         }
+        PgType::Row(own) => {
+            let columns = own.unpack(values.as_string(), 0..own.attributes().len())?;
+            let fields = own
+                .attributes()
+                .iter()
+                .zip(&columns)
+                .map(|((_, ty), column)| key_texts(ty, column))
+                .collect::<Result<Vec<_>>>()?;
+            // NULLs at the end are left out, so that the text stays the same when the type gains a field.
+            let text = |row: usize| {
+                let count = fields.iter().rposition(|field| field.is_valid(row)).map_or(0, |last| last + 1);
+                types::record_text(
+                    fields[..count]
+                        .iter()
+                        .map(|field| field.is_valid(row).then(|| field.as_string::<i32>().value(row))),
+                )
+            };
+            return Ok(Arc::new(
+                (0..values.len()).map(|row| values.is_valid(row).then(|| text(row))).collect::<StringArray>(),
+            ));
+        }
         _ if ty.is_object() => (Arc::clone(values), PgType::Oid),
         _ => (canonical(&key_array(ty, &ty.folded(values))?), ty.unlimited().clone()),
     };

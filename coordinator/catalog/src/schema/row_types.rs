@@ -127,15 +127,17 @@ impl CatalogState {
             ))
             .hint("Create a new type, and convert the columns with ALTER COLUMN … TYPE … USING."));
         }
-        let has_keys = || {
-            self.dependent_views(object).iter().any(|view| self.aggregates().contains_key(&view.id()))
-                || self.dependent_parts(object).iter().any(|part| matches!(part.removal, CatalogChange::DropKey { .. }))
-        };
-        if now.attributes().len() != before.attributes().len() && has_keys() {
-            return Err(Error::unsupported(format!(
-                "adding a field to {name} while a key or a continuous aggregate uses it"
-            ))
-            .hint("Drop the key or the aggregate, and create it again afterwards."));
+        // Partials store the keys of their groups.
+        if now.attributes().len() != before.attributes().len()
+            && self.dependent_views(object).iter().any(|view| self.aggregates().contains_key(&view.id()))
+        {
+            return Err(Error::unsupported(format!("adding a field to {name} while a continuous aggregate uses it"))
+                .hint("Drop the aggregate, and create it again afterwards."));
+        }
+        let is_of_key = |part: &Dependent| matches!(part.removal, CatalogChange::DropKey { .. });
+        if now.fields != before.fields && self.dependent_parts(object).iter().any(is_of_key) {
+            return Err(Error::unsupported(format!("changing {name} while an expression of a unique index uses it"))
+                .hint("Drop the index, and create it again afterwards."));
         }
         let renewal = Renumbering { former: 0..0, oids: BTreeMap::new(), types: [(now.oid, now.clone())].into() };
         let renew = |query: &mut ViewQuery| {

@@ -22,9 +22,23 @@ pub struct Like {
 
 impl Like {
     /// # Errors
-    /// Unless the source is a table or a view that the role may read.
+    /// Unless the source is a composite type, or a table or a view that the role may read.
     pub fn new(session: &dyn Context, catalog: &CatalogState, written: &TableLikeClause, first: usize) -> Result<Like> {
         let name = written.source.schema_and_name();
+        if session.find(catalog, &name).is_none()
+            && let Some(def) = session.caller().find_user_type(catalog, &name)
+            && let Some(fields) = &def.ty.fields
+        {
+            catalog.check_usage(session.current_user(), &def.database, &def.schema)?;
+            let columns = fields.iter().enumerate().map(|(at, (name, ty))| {
+                let domain = column_domain::recorded(catalog, def.ty.domain_of(at), true);
+                let default = column_domain::rules(catalog, domain.get())
+                    .and_then(|def| column_domain::copied_default(def, domain));
+                ColumnDef { domain, default, ..ColumnDef::new(id_at(at), name, ty.clone()) }
+            });
+            let source = TableDef { columns: columns.collect(), ..new_table(session, String::new(), String::new()) };
+            return Ok(Like { source, copied: written.including.clone(), first });
+        }
         let found = session.find(catalog, &name).ok_or_else(|| written.source.location().mark(no_relation(&name)))?;
         if !catalog.may(session.current_user(), found.id(), Privilege::Select) {
             return Err(no_privilege(format!("permission denied for {} {}", found.kind(), found.name())));
@@ -120,8 +134,11 @@ impl Like {
             computed_key::copy(session, catalog, &self.source, table, &copy_of).await?;
             // An index over functions that do not exist here is only text, and cannot be moved.
             for moved in self.source.indexes.iter().filter_map(|index| index.moved(&copy_of).ok()) {
+                if moved.constraint().is_some_and(|own| own.suffix() == "pkey") && table.primary_columns().is_some() {
+                    return Err(catalog::errors::several_primary_keys(&table.name));
+                }
                 let suffix = moved.constraint().map_or("idx", Constraint::suffix);
-                let name = name_with(catalog, table, &moved.items, suffix);
+                let name = name_with(catalog, table, if suffix == "pkey" { &[] } else { &moved.items }, suffix);
                 table.indexes.push(IndexDef { oid: session.new_oid(), name, ..moved });
             }
         }

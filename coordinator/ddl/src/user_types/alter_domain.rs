@@ -64,7 +64,7 @@ pub async fn alter(session: &mut dyn Context, name: &QualifiedName, change: &Dom
     Ok("ALTER DOMAIN")
 }
 
-fn position(def: &DomainDef, name: &Ident) -> Result<usize> {
+pub(crate) fn position(def: &DomainDef, name: &Ident) -> Result<usize> {
     let name = name.folded();
     let missing = || undefined_object(format!("constraint \"{name}\" of domain \"{}\" does not exist", def.name));
     def.checks.iter().position(|check| check.name == name).ok_or_else(missing)

@@ -84,7 +84,7 @@ pub(super) fn check_name(def: &DomainDef, wanted: Option<String>) -> Result<Stri
     }
 }
 
-pub(super) async fn found(session: &mut dyn Context, name: &Name) -> Result<Arc<DomainDef>> {
+pub(crate) async fn found(session: &mut dyn Context, name: &Name) -> Result<Arc<DomainDef>> {
     let catalog = session.catalog().await;
     let def = session.caller().find_domain(&catalog, name).cloned().ok_or_else(|| no_type(name))?;
     session.check_owner_of("type", &def.name, &def.owner).await?;

@@ -49,7 +49,12 @@ fn commented(fill: &Filler, catalog: &dyn SystemCatalog) -> BTreeSet<u32> {
     let mut there = classes(&fill.selection, catalog).iter().map(|class| class.oid).collect::<BTreeSet<_>>();
     there.extend(fill.selection.all_routines(catalog).iter().map(|own| own.oid));
     there.extend(fill.selection.user_types(catalog).iter().map(|own| own.ty.oid));
-    there.extend(fill.selection.domains(catalog).iter().map(|own| own.oid));
+    there.extend(
+        fill.selection
+            .domains(catalog)
+            .iter()
+            .flat_map(|own| own.checks.iter().map(|check| check.oid).chain([own.oid])),
+    );
     for table in fill.selection.tables(catalog) {
         there.extend(table.constraints().map(super::constraint_oid));
         there.extend(table.security.policies.iter().map(|policy| policy.oid));

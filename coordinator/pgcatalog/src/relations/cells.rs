@@ -52,3 +52,39 @@ pub(super) fn type_schema(catalog: &dyn SystemCatalog, ty: &PgType) -> Value {
 pub(super) fn oid_and_modifier(ty: &PgType, domain: Option<types::DomainRef>) -> (u32, i32) {
     domain.map_or((ty.oid(), ty.typmod()), |domain| (domain.type_oid(), -(domain.dimensions.max(1) as i32)))
 }
+
+/// The name and the limits of a type in the standard's views.
+pub(super) fn described(ty: &PgType) -> [(&'static str, Value); 7] {
+    let optional = |n: Option<i64>| n.map_or(Value::Null, Value::Int);
+    let (precision, radix, scale) = match ty {
+        PgType::Int2 => (Some(16), Some(2), Some(0)),
+        PgType::Int4 => (Some(32), Some(2), Some(0)),
+        PgType::Int8 => (Some(64), Some(2), Some(0)),
+        PgType::Float4 => (Some(24), Some(2), None),
+        PgType::Float8 => (Some(53), Some(2), None),
+        PgType::Numeric(None) => (None, Some(10), None),
+        PgType::Numeric(Some((precision, scale))) => (Some(*precision as i64), Some(10), Some(*scale as i64)),
+        _ => (None, None, None),
+    };
+    let (length, octets) = match ty {
+        PgType::Varchar(Some(n)) | PgType::Bpchar(Some(n)) => (Some(*n as i64), Some(*n as i64 * 4)),
+        PgType::Bit(Some(n)) | PgType::Varbit(Some(n)) => (Some(*n as i64), None),
+        PgType::Text | PgType::Varchar(None) => (None, Some(1 << 30)),
+        _ => (None, None),
+    };
+    let fraction = match ty {
+        PgType::Limited(_, limits) => Some(limits.precision.map_or(6, i64::from)),
+        PgType::Timestamptz | PgType::Timestamp | PgType::Time | PgType::Interval => Some(6),
+        PgType::Date => Some(0),
+        _ => None,
+    };
+    [
+        ("data_type", Value::text(data_type(ty))),
+        ("character_maximum_length", optional(length)),
+        ("character_octet_length", optional(octets)),
+        ("numeric_precision", optional(precision)),
+        ("numeric_precision_radix", optional(radix)),
+        ("numeric_scale", optional(scale)),
+        ("datetime_precision", optional(fraction)),
+    ]
+}

@@ -1,6 +1,6 @@
 //! Domains in `pg_type`, `pg_constraint` and `information_schema`.
 
-use super::cells::{char, data_type, int, oid_and_modifier, type_schema, yes_or_no};
+use super::cells::{char, described, int, oid_and_modifier, type_schema, yes_or_no};
 use super::model::{role_oid, schema_oid};
 use crate::schema::{Filler, column_of};
 use crate::system::SystemCatalog;
@@ -71,16 +71,20 @@ pub(super) fn constraints(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row
 /// `information_schema.domains`.
 pub(super) fn standard(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let rows = fill.selection.domains(catalog).into_iter().map(|own| {
-        fill.row([
-            ("domain_catalog", Value::text(catalog.current_database())),
-            ("domain_schema", Value::text(&own.schema)),
-            ("domain_name", Value::text(&own.name)),
-            ("data_type", Value::text(data_type(&own.ty))),
-            ("domain_default", default(catalog, &own)),
-            ("udt_catalog", Value::text(catalog.current_database())),
-            ("udt_schema", type_schema(catalog, &own.ty)),
-            ("udt_name", Value::text(own.ty.internal_name())),
-        ])
+        fill.row(
+            [
+                ("domain_catalog", Value::text(catalog.current_database())),
+                ("domain_schema", Value::text(&own.schema)),
+                ("domain_name", Value::text(&own.name)),
+                ("domain_default", default(catalog, &own)),
+                ("udt_catalog", Value::text(catalog.current_database())),
+                ("udt_schema", type_schema(catalog, &own.ty)),
+                ("udt_name", Value::text(own.ty.internal_name())),
+                ("dtd_identifier", Value::text("1")),
+            ]
+            .into_iter()
+            .chain(described(&own.ty)),
+        )
     });
     rows.collect()
 }

@@ -1,7 +1,7 @@
 //! `information_schema`.
 
 use super::Maker;
-use super::cells::{data_type, type_schema, yes_or_no};
+use super::cells::{described, type_schema, yes_or_no};
 use super::model::{Class, What, classes, schemas};
 use super::objects::shown_expression;
 use super::visible::{Viewer, granted_oid};
@@ -23,6 +23,7 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         "domains" => super::domains::standard,
         "domain_constraints" => super::domains::standard_constraints,
         "attributes" => attributes,
+        "column_domain_usage" => domain_usage,
         "routines" => super::programs::routines,
         "parameters" => super::programs::arguments,
         "triggers" => super::programs::triggers,
@@ -182,9 +183,7 @@ fn columns(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 fn column_row(fill: &Filler, catalog: &dyn SystemCatalog, class: &Class, at: usize, column: &Column) -> Row {
     let database = || Value::text(catalog.current_database());
-    let domain = column.domain.filter(|own| own.dimensions == 0).and_then(|own| {
-        crate::lookups::by_oid(catalog, own.oid).domains(catalog).into_iter().find(|def| def.oid == own.oid)
-    });
+    let domain = domain_of(catalog, column.domain);
     let domain = domain.as_deref();
     let number = |of: fn(&SequenceDef) -> i64| {
         Value::opt_text(column.sequence.as_ref().map(|sequence| of(sequence).to_string()))
@@ -227,42 +226,15 @@ fn column_row(fill: &Filler, catalog: &dyn SystemCatalog, class: &Class, at: usi
         ("generation_expression", Value::opt_text(computed)),
         ("is_updatable", yes_or_no(column.updatable)),
     ];
-    fill.row(values.into_iter().chain(described(&column.ty)))
-}
-
-fn described(ty: &PgType) -> [(&'static str, Value); 7] {
-    let optional = |n: Option<i64>| n.map_or(Value::Null, Value::Int);
-    let (precision, radix, scale) = match ty {
-        PgType::Int2 => (Some(16), Some(2), Some(0)),
-        PgType::Int4 => (Some(32), Some(2), Some(0)),
-        PgType::Int8 => (Some(64), Some(2), Some(0)),
-        PgType::Float4 => (Some(24), Some(2), None),
-        PgType::Float8 => (Some(53), Some(2), None),
-        PgType::Numeric(None) => (None, Some(10), None),
-        PgType::Numeric(Some((precision, scale))) => (Some(*precision as i64), Some(10), Some(*scale as i64)),
-        _ => (None, None, None),
-    };
-    let (length, octets) = match ty {
-        PgType::Varchar(Some(n)) | PgType::Bpchar(Some(n)) => (Some(*n as i64), Some(*n as i64 * 4)),
-        PgType::Bit(Some(n)) | PgType::Varbit(Some(n)) => (Some(*n as i64), None),
-        PgType::Text | PgType::Varchar(None) => (None, Some(1 << 30)),
-        _ => (None, None),
-    };
-    let fraction = match ty {
-        PgType::Limited(_, limits) => Some(limits.precision.map_or(6, i64::from)),
-        PgType::Timestamptz | PgType::Timestamp | PgType::Time | PgType::Interval => Some(6),
-        PgType::Date => Some(0),
-        _ => None,
-    };
-    [
-        ("data_type", Value::text(data_type(ty))),
-        ("character_maximum_length", optional(length)),
-        ("character_octet_length", optional(octets)),
-        ("numeric_precision", optional(precision)),
-        ("numeric_precision_radix", optional(radix)),
-        ("numeric_scale", optional(scale)),
-        ("datetime_precision", optional(fraction)),
-    ]
+    let mut row = fill.row(values.into_iter().chain(described(&column.ty)));
+    if let Some(base) = domain.and_then(|def| domain_of(catalog, def.base)) {
+        for (name, value) in
+            [("data_type", "USER-DEFINED"), ("udt_schema", base.schema.as_str()), ("udt_name", base.name.as_str())]
+        {
+            fill.set(&mut row, name, Value::text(value));
+        }
+    }
+    row
 }
 
 fn attributes(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
@@ -283,6 +255,38 @@ fn attributes(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 ("is_derived_reference_attribute", yes_or_no(false)),
             ];
             rows.push(fill.row(values.into_iter().chain(described(ty))));
+        }
+    }
+    rows
+}
+
+/// `None` for an array of a domain.
+fn domain_of(catalog: &dyn SystemCatalog, declared: Option<types::DomainRef>) -> Option<Arc<catalog::DomainDef>> {
+    let oid = declared.filter(|own| own.dimensions == 0)?.oid;
+    crate::lookups::by_oid(catalog, oid).domains(catalog).into_iter().find(|def| def.oid == oid)
+}
+
+fn domain_usage(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let (mut rows, viewer) = (Vec::new(), Viewer::of(catalog));
+    for class in tabular(fill, catalog) {
+        let columns = match &class.what {
+            What::Table(table) => &table.columns,
+            What::View(columns) => columns,
+            _ => continue,
+        };
+        for column in columns {
+            let domain = domain_of(catalog, column.domain.get()).filter(|def| viewer.acts_as(&def.owner));
+            rows.extend(domain.map(|def| {
+                fill.row([
+                    ("domain_catalog", Value::text(&def.database)),
+                    ("domain_schema", Value::text(&def.schema)),
+                    ("domain_name", Value::text(&def.name)),
+                    ("table_catalog", Value::text(&def.database)),
+                    ("table_schema", Value::text(&class.schema)),
+                    ("table_name", Value::text(&class.name)),
+                    ("column_name", Value::text(&column.name)),
+                ])
+            }));
         }
     }
     rows

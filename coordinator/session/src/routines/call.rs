@@ -44,7 +44,7 @@ pub async fn prepare(
     let passed = |(name, _): &(String, PgType)| {
         let mut value = &select.outputs[def.arguments.iter().position(|own| own.name == *name)?].value;
         value = binder::unconstrained(value);
-        while let ExprKind::Cast(inner, Coercion::Implicit) = &value.kind {
+        while let ExprKind::Cast(inner, Coercion::Implicit) | ExprKind::Checked(inner, _) = &value.kind {
             value = inner;
         }
         if let ExprKind::Parameter(at) = value.kind { Some(at) } else { None }

@@ -60,7 +60,14 @@ impl Binder<'_> {
         Ok(value)
     }
 
-    fn subscripted(&mut self, value: Expr, subscripts: &[&Indices]) -> Result<Expr> {
+    pub(crate) fn subscripted(&mut self, value: Expr, subscripts: &[&Indices]) -> Result<Expr> {
+        // Such a value has the dimensions of both arrays.
+        if value.ty.innermost().1 > 1
+            && self.domain_of(&value).is_some_and(|domain| (1..value.ty.innermost().1).contains(&domain.dimensions))
+        {
+            return Err(proto::Error::unsupported("a subscript of an array of a domain over an array")
+                .hint("Cast it to an array of the base type, and give a subscript for each dimension."));
+        }
         let value = self.vector_as_array(value)?;
         let indexes = subscripts.iter().map(|subscript| match subscript {
             Indices::Index(index) => Some(index),

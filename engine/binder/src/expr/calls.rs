@@ -223,6 +223,15 @@ impl Binder<'_> {
                 let message = "function returning record called in context that cannot accept type record";
                 Err(errors::not_allowed(message).hint("Call it in FROM: SELECT * FROM f() AS t (a integer, b text)."))
             }
+            Kind::Scalar | Kind::Rows if populates(&bound.call) => {
+                let domain = self.domain_of(&bound.call.args[0]);
+                let row = if bound.call.function.kind == Kind::Rows {
+                    self.set_columns(bound)?
+                } else {
+                    Expr::new(bound.ty, ExprKind::Call(bound.call))
+                };
+                Ok(row.checked(domain))
+            }
             Kind::Scalar | Kind::Operator => Ok(Expr::new(bound.ty, ExprKind::Call(bound.call))),
             Kind::Aggregate | Kind::OrderedSet => self.aggregate_column(super::aggregates::plain(bound.call), bound.ty),
             Kind::Window => Err(errors::wrong_object(format!("window function {name} requires an OVER clause"))),
@@ -277,4 +286,9 @@ impl Binder<'_> {
         }
         SetCall { call, columns: columns.into_iter().map(|(name, ty)| self.new_column(name, ty, role)).collect() }
     }
+}
+
+/// Whether it makes rows from JSON. Nothing has checked the domains of their fields.
+pub(crate) fn populates(call: &Call) -> bool {
+    call.function.name.contains("_populate_record")
 }

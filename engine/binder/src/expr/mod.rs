@@ -19,7 +19,7 @@ use syntax::ast::{self, BoolOp, CastForm, Expr as Written, ExprKind as Form, Sub
 use tree::{Case, Comparison, Expr, ExprKind, SortKey, Test};
 use types::PgType;
 
-pub(crate) use calls::{BoundCall, Called, FUNCTION_SCHEMAS, Given, described, signature_arguments};
+pub(crate) use calls::{BoundCall, Called, FUNCTION_SCHEMAS, Given, described, populates, signature_arguments};
 pub(crate) use comparisons::{compared_type, comparison_of};
 pub(crate) use literals::{signed_number, whole_number};
 pub(crate) use rows::{constructed, fields_of, is_expanded};

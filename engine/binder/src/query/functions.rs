@@ -2,7 +2,7 @@
 
 use super::from::{Item, column_aliases};
 use super::selection;
-use crate::expr::{BoundCall, Called, fields_of};
+use crate::expr::{BoundCall, Called, fields_of, populates};
 use crate::scope::{Clause, NamedColumn, Role};
 use crate::{Binder, errors};
 use proto::{Error, Result};
@@ -98,10 +98,11 @@ impl Binder<'_> {
         }
         let mut columns = sets.iter().flat_map(|set| set.columns.clone()).collect::<Vec<_>>();
         columns.extend(ordinality.then(|| self.new_column("ordinality", PgType::Int8, Role::Output)));
+        let is_unchecked = sets.iter().any(|set| populates(&set.call));
         let (has_rows, rows) = (sets.iter().any(SetCall::shows_fields), Rows::Functions { calls: sets, ordinality });
         if has_rows {
             let alias_alone = alias.map(|alias| Alias { columns: Vec::new(), ..alias.clone() });
-            return with_fields(self.source_of_query(bare, rows, &columns, alias_alone.as_ref())?, alias);
+            return with_fields(self.source_of_query(bare, rows, &columns, alias_alone.as_ref())?, alias, is_unchecked);
         }
         let mut item = self.source_of_query(bare, rows, &columns, alias)?;
         item.names.relations[0].is_scalar = is_scalar;
@@ -142,7 +143,11 @@ impl Binder<'_> {
         let columns = query.columns.clone();
         if let PgType::Row(_) = columns[0].ty {
             let alias_alone = alias.map(|alias| Alias { columns: Vec::new(), ..alias.clone() });
-            return with_fields(self.source_of_query(name, Rows::Query(query), &columns, alias_alone.as_ref())?, alias);
+            return with_fields(
+                self.source_of_query(name, Rows::Query(query), &columns, alias_alone.as_ref())?,
+                alias,
+                false,
+            );
         }
         let mut item = self.source_of_query(name, Rows::Query(query), &columns, alias)?;
         item.names.relations[0].is_scalar = !ordinality;
@@ -151,12 +156,13 @@ impl Binder<'_> {
 }
 
 /// Shows the fields of the rows that a function returns as columns.
-fn with_fields(mut item: Item, alias: Option<&Alias>) -> Result<Item> {
+fn with_fields(mut item: Item, alias: Option<&Alias>, is_unchecked: bool) -> Result<Item> {
     let mut columns = Vec::new();
     for column in &item.names.columns {
         match &column.value.ty {
             ty if let Some(types) = ty.row_fields() => {
-                columns.extend(types.iter().map(|(name, _)| name.clone()).zip(fields_of(column.value.clone())));
+                let row = if is_unchecked { column.value.clone().checked(None) } else { column.value.clone() };
+                columns.extend(types.iter().map(|(name, _)| name.clone()).zip(fields_of(row)));
             }
             _ => columns.push((column.name.clone(), column.value.clone())),
         }

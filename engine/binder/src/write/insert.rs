@@ -59,11 +59,11 @@ impl<'a> Given<'a> {
     ) -> Result<Given<'a>> {
         let (mut distinct, mut places, mut partial) = (Vec::new(), Vec::new(), std::collections::HashMap::new());
         let mut parts = Vec::with_capacity(names.len());
-        for (at, SetTarget { name, subscripts }) in names.iter().enumerate() {
+        for (at, SetTarget { name, subscripts, fields }) in names.iter().enumerate() {
             // As an extension, the name of the column may be qualified.
             let has_fields = name.0.len() > 1 && target.settable.iter().any(|(own, _)| *own == name.0[0].value);
             let first = if has_fields { 0 } else { name.0.len() - 1 };
-            parts.push(Part { fields: &name.0[first + 1..], subscripts });
+            parts.push(Part { fields: &name.0[first + 1..], subscripts, of_element: fields });
             let name = name.0[first].value.clone();
             places.push(match !parts[at].is_whole() {
                 true => *partial.entry(name.clone()).or_insert(distinct.len()),

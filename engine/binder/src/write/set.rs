@@ -12,6 +12,8 @@ use tree::{
 };
 use types::PgType;
 
+const ELEMENT_PARTS_MAX: usize = 500;
+
 /// The new value of the column at `position` of the table.
 struct Item {
     position: usize,
@@ -32,15 +34,19 @@ impl Binder<'_> {
         let mut items = Vec::new();
         self.in_clause(Clause::Update, |binder| {
             for assignment in written {
-                let (names, subscripts, values) = match assignment {
-                    SetClause::Single(column, value) => {
-                        (std::slice::from_ref(&column.name), &column.subscripts[..], vec![Given::Written(value)])
+                let (names, part, values) = match assignment {
+                    SetClause::Single(column, value) => (
+                        std::slice::from_ref(&column.name),
+                        Part { fields: &[], subscripts: &column.subscripts, of_element: &column.fields },
+                        vec![Given::Written(value)],
+                    ),
+                    SetClause::Multiple(names, row) => {
+                        (&names[..], Part::default(), binder.row_to_set(row, names.len())?)
                     }
-                    SetClause::Multiple(names, row) => (&names[..], &[][..], binder.row_to_set(row, names.len())?),
                 };
                 for (name, given) in names.iter().zip(values) {
                     binder
-                        .set_item(&mut items, target, name, subscripts, given)
+                        .set_item(&mut items, target, name, Part { fields: &name.0[1..], ..part }, given)
                         .map_err(|error| errors::at_name(error, name))?;
                 }
             }
@@ -56,13 +62,12 @@ impl Binder<'_> {
         items: &mut Vec<Item>,
         target: &Target,
         name: &ast::QualifiedName,
-        subscripts: &[Indices],
+        part: Part,
         given: Given,
     ) -> Result<()> {
         let names = name.parts();
         let position = target.position(names.first().map_or("", String::as_str), Right::Update)?;
         let column = &target.table.columns[position];
-        let part = Part { fields: &name.0[1..], subscripts };
         let receiver = part.of(column)?;
         if !matches!(given, Given::Written(written) if is_default(written)) {
             check_settable(column)?;
@@ -96,8 +101,32 @@ impl Binder<'_> {
     }
 
     /// `before`, which is a value of `column`, with `value` in that part. [`Part::of`] has given `value` its type.
-    pub(super) fn with_part(&mut self, column: &TableColumn, before: Expr, part: Part, value: Expr) -> Result<Expr> {
+    pub(super) fn with_part(
+        &mut self,
+        column: &TableColumn,
+        before: Expr,
+        part: Part,
+        mut value: Expr,
+    ) -> Result<Expr> {
         let Some((name, fields)) = part.fields.split_first() else {
+            if !part.of_element.is_empty() {
+                let element = self.subscripted(before.clone(), &part.subscripts.iter().collect::<Vec<_>>())?;
+                // The array and its subscript are computed again for each field.
+                let mut parts_count = 0;
+                element.visit(&mut |_| parts_count += 1);
+                if element.volatility() == Volatility::Volatile || parts_count > ELEMENT_PARTS_MAX {
+                    return Err(Error::unsupported(
+                        "an assignment to a field of a volatile element, or to many such fields",
+                    )
+                    .hint("Assign the whole element."));
+                }
+                value = self.with_part(
+                    &part_of(column, part.subscripts)?,
+                    element,
+                    Part { fields: part.of_element, ..Part::default() },
+                    value,
+                )?;
+            }
             return if part.is_whole() { Ok(value) } else { self.with_element(column, before, part.subscripts, value) };
         };
         let (position, inner) = field_of(column, name)?;
@@ -133,7 +162,7 @@ impl Binder<'_> {
             }
             Indices::Index(index) => {
                 arguments.insert(1, self.assigned_subscript(index)?);
-                if column.ty == PgType::Point { "point_put" } else { "array_put" }
+                "array_put"
             }
         };
         let whole = self.call_by_name(function, arguments)?;
@@ -187,11 +216,12 @@ impl Binder<'_> {
     }
 }
 
-/// What follows the name of a column that is assigned to: `.field.field[subscript]`.
-#[derive(Clone, Copy)]
+/// What follows the name of a column that is assigned to: `.field.field[subscript].field`.
+#[derive(Clone, Copy, Default)]
 pub(super) struct Part<'a> {
     pub fields: &'a [ast::Ident],
     pub subscripts: &'a [Indices],
+    pub of_element: &'a [ast::Ident],
 }
 
 impl Part<'_> {
@@ -203,7 +233,8 @@ impl Part<'_> {
     pub fn of(self, column: &TableColumn) -> Result<TableColumn> {
         match self.fields.split_first() {
             Some((name, fields)) => Part { fields, ..self }.of(&field_of(column, name)?.1),
-            None => part_of(column, self.subscripts),
+            None if self.of_element.is_empty() => part_of(column, self.subscripts),
+            None => Part { fields: self.of_element, ..Part::default() }.of(&part_of(column, self.subscripts)?),
         }
     }
 }

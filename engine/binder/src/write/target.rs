@@ -218,6 +218,13 @@ impl Binder<'_> {
             self.facts_mut(column.id).label = format!("{alias}.{}", stored.name);
             columns.push(column);
         }
+        if let Some(trace) = &mut self.trace {
+            let rows = tree::Rows::Relation(RelationName::Target(table.id));
+            trace.note_source(
+                &tree::FromEntry { name: alias.to_owned(), rows, columns: columns.clone(), presence: None },
+                &[],
+            );
+        }
         let named =
             columns.iter().map(|column| Rc::new(NamedColumn::new(column.name.clone(), column.read()))).collect();
         (columns, NamedRelation { name: alias.to_owned(), columns: named, ..NamedRelation::default() })

@@ -175,10 +175,12 @@ fn input_text(value: &str, ty: &PgType, name: &str, base: Option<&str>) -> Resul
 
 type ElementText<'a> = &'a dyn Fn(&str) -> Result<Option<String>, Error>;
 
-/// An array of JSON as PostgreSQL writes arrays. With `nests`, an array within it is a further dimension.
+/// An array of JSON as PostgreSQL writes arrays. With `nests`, an array as its first element is a further dimension.
 fn array_text(value: &str, nests: bool, text_of: ElementText) -> Result<String, Error> {
     let quoted = |text: String| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
-    let elements = json_members(value)?.into_iter().map(|(_, element)| match json_typeof(element) {
+    let members = json_members(value)?;
+    let nests = nests && members.first().is_some_and(|(_, first)| json_typeof(first) == "array");
+    let elements = members.into_iter().map(|(_, element)| match json_typeof(element) {
         "array" if nests => array_text(element, nests, text_of),
         _ => Ok(text_of(element)?.map_or_else(|| "NULL".to_owned(), quoted)),
     });

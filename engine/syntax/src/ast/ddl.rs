@@ -111,6 +111,8 @@ pub enum ObjectChange {
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct CommentStmt {
+    /// It is about a constraint, and `table` names a domain.
+    pub is_of_domain: bool,
     pub kind: ObjectType,
     pub object: ObjectWithArgs,
     /// That of a column, a constraint or a trigger.

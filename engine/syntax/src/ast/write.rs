@@ -43,6 +43,8 @@ keywords!(OverridingKind { System = "OVERRIDING SYSTEM VALUE", User = "OVERRIDIN
 pub struct SetTarget {
     pub name: QualifiedName,
     pub subscripts: Vec<Indices>,
+    /// Those after the subscripts. Those before them are parts of `name`.
+    pub fields: Vec<super::Ident>,
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -134,7 +134,10 @@ display!(InferClause, |infer, f| match infer {
     InferClause::Index { items, condition } => write!(f, "({}){}", list(items), clause(" WHERE ", condition)),
 });
 
-display!(SetTarget, |target, f| write!(f, "{}{}", target.name, separated(&target.subscripts, "")));
+display!(SetTarget, |target, f| {
+    write!(f, "{}{}", target.name, separated(&target.subscripts, ""))?;
+    target.fields.iter().try_for_each(|field| write!(f, ".{field}"))
+});
 
 display!(SetClause, |set, f| match set {
     SetClause::Single(target, value) => write!(f, "{target} = {value}"),

@@ -208,7 +208,7 @@ text!(DdlStmt, |it| match it {
     DdlStmt::Comment(it) => {
         let object = match it.kind {
             ObjectType::Column => sql!(around("", &it.table, "."), it.object),
-            _ => sql!(named(it.kind, &it.object), clause("ON ", &it.table)),
+            _ => sql!(named(it.kind, &it.object), clause(either(it.is_of_domain, "ON DOMAIN ", "ON "), &it.table)),
         };
         sql!("COMMENT ON", it.kind, object, "IS", it.text.as_deref().map_or(sql!("NULL"), literal))
     }

@@ -172,6 +172,9 @@ impl Printer<'_> {
     }
 
     fn field(&mut self, row: &Expr, at: usize) -> Text {
+        if let ExprKind::Checked(row, None) = &row.kind {
+            return self.field(row, at);
+        }
         if let Some(columns) = row.as_column().and_then(|row| self.fields.get(&row)) {
             return Text::name(columns[at].clone());
         }

@@ -71,7 +71,7 @@ impl PgType {
 
     /// Whether nodes cannot compare its values at all, so that a unique key stores a text for each (`lowering::KeyPlan`).
     pub fn has_key_text(&self) -> bool {
-        matches!(self.unlimited(), PgType::Jsonb | PgType::Array(_) | PgType::Interval)
+        matches!(self.unlimited(), PgType::Jsonb | PgType::Array(_) | PgType::Interval | PgType::Row(_))
             || self.ranges() == Some(super::RangeType::Numeric)
     }
 

@@ -175,19 +175,22 @@ impl Parser<'_> {
         let if_exists = self.eat("IF EXISTS");
         self.require("ON")?;
         let kind = self.object_type(&[ObjectType::Policy, ObjectType::Tablespace])?;
+        let is_of_domain =
+            kind == ObjectType::Constraint && self.sees_at(2, "DOMAIN") && !self.peek_at(3).is_any(&["IS", "."]);
         let (object, table) = match kind {
             ObjectType::Column => {
                 let mut table = self.column_name()?;
                 let name = QualifiedName(table.0.split_off(table.0.len() - 1));
                 (ObjectWithArgs { name, args: None }, (!table.0.is_empty()).then_some(table))
             }
-            ObjectType::Trigger | ObjectType::Constraint => {
-                (self.object(kind)?, Some(self.expect("ON", Self::object_name)?))
-            }
+            ObjectType::Trigger | ObjectType::Constraint => (
+                self.object(kind)?,
+                Some(self.expect(if is_of_domain { "ON DOMAIN" } else { "ON" }, Self::object_name)?),
+            ),
             _ => (self.object(kind)?, None),
         };
         let text = if self.eat("IS NULL") { None } else { Some(self.expect("IS", Self::text)?) };
-        Ok(CommentStmt { kind, object, table, if_exists, text })
+        Ok(CommentStmt { is_of_domain, kind, object, table, if_exists, text })
     }
 
     fn security_label(&mut self) -> Result<DdlStmt> {

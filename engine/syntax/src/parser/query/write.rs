@@ -86,7 +86,11 @@ impl Parser<'_> {
                 index => index,
             });
         }
-        Ok(SetTarget { name, subscripts })
+        let mut fields = Vec::new();
+        while !subscripts.is_empty() && self.eat(".") {
+            fields.push(self.ident()?);
+        }
+        Ok(SetTarget { name, subscripts, fields })
     }
 
     /// The table of an UPDATE, DELETE or MERGE. `clause` is the word that follows it, and so is no alias.

@@ -19,7 +19,7 @@ pub const PRELUDE: [&str; 19] = [
     "CREATE TYPE level AS ENUM ('low', 'mid', 'high')",
     "CREATE DOMAIN small AS int DEFAULT 4 CHECK (VALUE NOT IN (6, 11, -2))",
     "CREATE DOMAIN word AS text NOT NULL DEFAULT 'w' CHECK (VALUE <> 'h2')",
-    "CREATE TYPE entry AS (n numeric, level level, note text, at timestamptz)",
+    "CREATE TYPE entry AS (n numeric, rank int, note text, at timestamptz)",
     "CREATE SEQUENCE counter",
     "CREATE TABLE log (event text, id int8, k int8)",
     "GRANT ALL ON counter, log TO PUBLIC",
