@@ -55,7 +55,10 @@ pub fn of_table(
                 || catalog.relation(&table.database, &table.schema, name).is_some()
                 || catalog.has_key(&table.database, &table.schema, name)
         };
-        let name = free_name(&table.name, &[table.columns[place].name.clone()], "seq", taken);
+        let name = match options.first() {
+            Some(SeqOptElem::Name(name)) => checked_name(name.last().folded())?,
+            _ => free_name(&table.name, &[table.columns[place].name.clone()], "seq", taken),
+        };
         let mut sequence = SequenceDef {
             id: TableId(session.new_oid()),
             database: table.database.clone(),

@@ -112,6 +112,13 @@ pub(super) fn completed(
     if functions.map(|own| &own.schema).chain([&def.schema]).any(|schema| temporary::is_temporary(schema)) {
         return Err(only_permanent());
     }
+    // Nothing would follow the table when that is changed.
+    if derived.states().iter().any(PgType::has_fields)
+        || (matches!(derived, Derived::Cast { .. }) && result.has_fields())
+    {
+        return Err(Error::unsupported("a row of a table as the state of an aggregate or the target of a cast")
+            .hint("Use a composite type, or anyelement."));
+    }
     let def = FunctionDef { columns: vec![(def.name.clone(), result)], derived: Some(derived), ..def };
     function::check_determined(&def).map(|()| def)
 }

@@ -255,7 +255,17 @@ pub async fn alter(
 ) -> Result<()> {
     session.check_writable("ALTER FUNCTION")?;
     let catalog = session.catalog().await;
-    let def = found_as(session, &catalog, kind, routine)?.ok_or_else(|| missing_as(kind, routine))?;
+    let Some(def) = found_as(session, &catalog, kind, routine)? else {
+        // Many schemas pin the search path of `ll_to_earth`, so that PostgreSQL can restore an index on it. Ours read no settings.
+        let mut extensions = tree::signatures::functions(&routine.name.last().folded())
+            .iter()
+            .filter(|own| own.volatility == tree::Volatility::Immutable)
+            .filter_map(|own| own.extension);
+        let is_needless = change.is_none()
+            && options.iter().all(|option| matches!(option, FunctionOption::Set(_) | FunctionOption::ForPlanner))
+            && extensions.any(|own| catalog.has_extension(session.database(), own.name()));
+        return if is_needless { Ok(()) } else { Err(missing_as(kind, routine)) };
+    };
     check_owner(session, &def).await?;
     let (old, mut def) = (Arc::clone(&def), FunctionDef::clone(&def));
     match change {
@@ -342,7 +352,9 @@ pub fn found_as(
     if let (ObjectType::Cast, [source, target]) = (kind, &all[..]) {
         let mut casts =
             catalog.routines_of_class("pg_cast", session.database(), FunctionDef::CASTS.0, FunctionDef::CASTS.1);
-        return Ok(casts.find(|def| def.arguments[0].ty.same_as(source) && def.result().same_as(target)).cloned());
+        return Ok(casts
+            .find(|def| catalog.current_function(def).arguments[0].ty.same_as(source) && def.result().same_as(target))
+            .cloned());
     }
     let class = if kind == ObjectType::Operator { "pg_operator" } else { "pg_proc" };
     let inputs =

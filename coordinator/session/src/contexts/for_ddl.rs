@@ -107,15 +107,13 @@ impl Context for Session {
 
     fn check_query(&mut self, query: Arc<dyn Bindable>, physical: bool) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
-            // A restore has no search path, and may create a view before the tables that its functions read.
-            if !physical && !self.caller().variables.is_on("check_function_bodies") {
-                return query::check_without_bodies(self, query).await;
+            if !physical {
+                // A restore has no search path, and may create a view before the tables that its functions read.
+                let checks_bodies = self.caller().variables.is_on("check_function_bodies");
+                return query::check_definition(self, query, checks_bodies).await;
             }
             let plan = query::prepare_bindable(self, query, &Vec::new()).await?;
-            if physical {
-                query::explain(self, &plan, &[], &Vec::new(), &ExplainOptions::new(false, false)).await?;
-            }
-            Ok(())
+            query::explain(self, &plan, &[], &Vec::new(), &ExplainOptions::new(false, false)).await.map(drop)
         })
     }
 

@@ -50,14 +50,16 @@ pub async fn prepare_bindable(
     prepared(session, own, |engine, context| engine.prepare_bindable(query, context)).await
 }
 
-/// Checks a query without looking into the bodies of its functions.
-pub async fn check_without_bodies(session: &mut Session, query: Arc<dyn Bindable>) -> Result<()> {
-    let prepare = |engine: &Engine, context: &QueryContext| {
-        let mut context = context.clone();
+/// Checks the query of a view without running it.
+pub async fn check_definition(session: &mut Session, query: Arc<dyn Bindable>, checks_bodies: bool) -> Result<()> {
+    let (mut context, relations) = context(session, &Vec::new()).await?;
+    if !checks_bodies {
         context.settings.shortcuts = context.settings.shortcuts.without(proto::Shortcut::FunctionInlining);
-        engine.prepare_bindable(query, &context)
-    };
-    prepared(session, &Vec::new(), prepare).await.map(drop)
+    }
+    let prepared = session.server.engine.prepare_bindable(query, &context);
+    stop_if_interrupted().await;
+    prepared?.warnings().iter().for_each(|warning| warn_once(&mut session.client, &session.txn, warning));
+    relations.check_accessible(session.txn.current_user())
 }
 
 async fn prepared(

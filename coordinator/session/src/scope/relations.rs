@@ -87,6 +87,20 @@ impl StatementRelations {
     /// # Errors
     /// `42501` for the first named relation that the role, or the owner of the view around it, may not read.
     pub fn check_readable(&self, role: &str) -> Result<()> {
+        self.check_accessible(role)?;
+        let named = self.named.lock();
+        let is_empty = |table: &TableDef| table.query.as_ref().is_some_and(|query| !query.is_populated);
+        let mut tables = named.iter().filter_map(|(id, _)| self.catalog.table_by_id(*id));
+        if let Some(view) = tables.find(|table| is_empty(table)) {
+            let text = format!("materialized view \"{}\" has not been populated", view.name);
+            return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text)
+                .hint("Use the REFRESH MATERIALIZED VIEW command."));
+        }
+        Ok(())
+    }
+
+    /// As [`Self::check_readable`], for a query that is not going to run: its materialized views need no rows.
+    pub fn check_accessible(&self, role: &str) -> Result<()> {
         pgcatalog::SystemCatalog::check_complete(&*self.host.system)?;
         let named = self.named.lock();
         if !named.is_empty() {
@@ -103,13 +117,6 @@ impl StatementRelations {
             let what = format!("this statement over several rows of \"{}\", whose trigger reads them,", table.name);
             return Err(Error::unsupported(what)
                 .hint("Declare its function STABLE if the rows may be seen as they were before the statement."));
-        }
-        let is_empty = |table: &TableDef| table.query.as_ref().is_some_and(|query| !query.is_populated);
-        let mut tables = named.iter().filter_map(|(id, _)| self.catalog.table_by_id(*id));
-        if let Some(view) = tables.find(|table| is_empty(table)) {
-            let text = format!("materialized view \"{}\" has not been populated", view.name);
-            return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text)
-                .hint("Use the REFRESH MATERIALIZED VIEW command."));
         }
         let unreachable = named.iter().find(|(id, owner)| owner.is_none() && !self.catalog.may_reach(role, *id));
         if let Some(found) = unreachable.and_then(|(id, _)| self.catalog.relation_by_id(*id)) {

@@ -62,6 +62,9 @@ impl Binder<'_> {
             _ => self.operand(right)?,
         };
         let (left, right) = match op {
+            Comparison::Distinct | Comparison::NotDistinct if self.has_user_operator(&left.ty, "=", &right.ty)? => {
+                (left, right)
+            }
             Comparison::Distinct | Comparison::NotDistinct => self.text_as_number(left, right)?,
             _ => return self.operator(op.symbol(), vec![left, right]),
         };
@@ -156,7 +159,10 @@ impl Binder<'_> {
     ) -> Result<Expr> {
         let value = self.operand(value)?;
         let (low, high) = (self.operand(low)?, self.operand(high)?);
-        let mut operands = self.texts_as_numbers(vec![value, low, high])?;
+        let mut operands = vec![value, low, high];
+        if !self.meets_user_operator(&operands[0], Comparison::GtEq, &operands[1..]) {
+            operands = self.texts_as_numbers(operands)?;
+        }
         let (value, mut orders) = (operands.remove(0), vec![(operands.remove(0), operands.remove(0))]);
         if symmetric {
             orders.push((orders[0].1.clone(), orders[0].0.clone()));
@@ -174,6 +180,10 @@ impl Binder<'_> {
         let op = if negated { Comparison::NotEq } else { Comparison::Eq };
         let value = self.operand(value)?;
         let items = list.iter().map(|item| self.operand(item)).collect::<Result<Vec<_>>>()?;
+        if self.meets_user_operator(&value, op, &items) {
+            let tests = items.into_iter().map(|item| self.compare(value.clone(), op, item));
+            return tests.collect::<Result<_>>().map(if negated { Expr::all } else { Expr::any });
+        }
         let mut items = self.texts_as_numbers([value].into_iter().chain(items).collect())?;
         let value = items.remove(0);
         let is_fixed = |item: &Expr| item.as_constant().is_some() || self.roles_read([item], self.depth()).is_empty();
@@ -194,6 +204,14 @@ impl Binder<'_> {
             tests.push(self.compare(value.clone(), op, item)?);
         }
         Ok(if negated { Expr::all(tests) } else { Expr::any(tests) })
+    }
+
+    /// Whether a user's operator compares the value with one of the typed items. Our own conversions must not come before it.
+    fn meets_user_operator(&self, value: &Expr, op: Comparison, items: &[Expr]) -> bool {
+        let types = items.chunk_by(|a, b| a.ty == b.ty).map(|run| &run[0].ty);
+        types
+            .filter(|ty| **ty != PgType::Unknown)
+            .any(|ty| self.has_user_operator(&value.ty, op.symbol(), ty).unwrap_or(true))
     }
 
     /// `value IN (items)`, where the items are of `item_type`.
@@ -219,6 +237,11 @@ impl Binder<'_> {
             // As an extension, untyped elements take the type of the value.
             Form::ArrayExpr(items) if items.iter().all(|item| self.is_untyped(item)) && !items.is_empty() => {
                 let (value, items) = (self.expression(&test.left)?, self.expressions(items)?);
+                // PostgreSQL takes them for texts, which it can compare with a `citext`.
+                if value.ty == PgType::Citext {
+                    let texts = items.into_iter().map(|item| self.typed(item)).collect::<Result<_>>()?;
+                    return self.against_each(value, &test.op, texts, &PgType::Text, test.all);
+                }
                 self.against_each(value, &test.op, items, &PgType::Unknown, test.all)
             }
             _ => self.expression(array).and_then(|array| self.quantified(test, array)),

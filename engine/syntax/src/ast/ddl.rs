@@ -165,6 +165,8 @@ pub enum SeqOptElem {
     Restart(Option<i64>),
     Cache(i64),
     Cycle(bool),
+    /// `SEQUENCE NAME` of an identity column.
+    Name(QualifiedName),
 }
 
 /// The neighbor comes with whether the new label goes after it.

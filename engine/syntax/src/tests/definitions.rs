@@ -353,6 +353,7 @@ text!(FunctionParameter, |it| sql!(it.mode, list(&it.name), it.type_name, clause
 text!(SeqOptions, |it| sql!(separated(&it.settings, " "), clause("OWNED BY ", &it.owned_by)));
 
 text!(SeqOptElem, |it| match it {
+    SeqOptElem::Name(name) => sql!("SEQUENCE NAME", name),
     SeqOptElem::As(ty) => sql!("AS", quoted(ty.to_string())),
     SeqOptElem::Increment(by) => sql!("INCREMENT", by),
     SeqOptElem::Min(value) => sql!(word(value.is_none(), "NO"), "MINVALUE", list(value)),

@@ -77,7 +77,7 @@ impl Printer<'_> {
         let [left, right] = operands else {
             let mut operand = self.operand(&operands[0], Value);
             // A sign before a bare number would be a part of it.
-            if operand.parse::<f64>().is_ok() && operands[0].as_constant().is_some() {
+            if matches!(symbol, "+" | "-") && operand.parse::<f64>().is_ok() && operands[0].as_constant().is_some() {
                 operand += &format!("::{}", self.ty(&operands[0].ty));
             }
             return Text::new(Lowest, format!("{symbol} {operand}"));

@@ -65,7 +65,7 @@ pub(super) fn accumulation(
     } else {
         registered_aggregate("array_agg")?
     };
-    Ok(Accumulation { function, args, finish: finish(routine, fold, ty) })
+    Ok(Accumulation { function, args, finish: finish(routine, fold, is_window, ty) })
 }
 
 fn row_of(call: &tree::Aggregate, fold: &Fold) -> Expr {
@@ -83,8 +83,10 @@ fn when(condition: Expr, value: Expr) -> Expr {
     Expr::new(ty, ExprKind::Case(Box::new(Case { operand: None, branches: vec![(condition, value)], otherwise: None })))
 }
 
-fn finish(routine: &Routine, fold: &Arc<Fold>, ty: &PgType) -> Finish {
-    let (function, typed) = (FoldResult::function(fold), result_of(ty));
+fn finish(routine: &Routine, fold: &Arc<Fold>, is_window: bool, ty: &PgType) -> Finish {
+    let function =
+        if is_window && fold.steps_need_session { FoldResult::of_frames(fold) } else { FoldResult::function(fold) };
+    let typed = result_of(ty);
     let in_session = (fold.steps_need_session || fold.finish_needs_session).then(|| {
         let target = Target {
             callee: Callee::Routine(routine.oid),

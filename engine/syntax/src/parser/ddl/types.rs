@@ -126,12 +126,12 @@ impl Parser<'_> {
         Ok(options)
     }
 
-    /// `AS IDENTITY [(…)]`. The sequence is named after its column, whatever a dump says.
+    /// `AS IDENTITY [(…)]`.
     pub(super) fn identity_options(&mut self) -> Result<Vec<SeqOptElem>> {
         self.require("AS IDENTITY")?;
         let mut settings = Vec::new();
         if self.eat("(") {
-            self.after("SEQUENCE NAME", Self::qualified_name)?;
+            settings.extend(self.after("SEQUENCE NAME", Self::qualified_name)?.map(SeqOptElem::Name));
             while !self.sees_any(&[")", "AS", "RESTART"]) {
                 settings.push(self.sequence_setting()?);
             }
