@@ -1,12 +1,12 @@
 //! `pg_trgm`. A word is a run of letters and digits. Its trigrams are those of its lower case, with two blanks before it and one after
 //! it. The similarity of two sets of trigrams is the size of their intersection divided by that of their union.
 
-use crate::rows::{Argument, by_row};
-use arrow::array::{ArrayRef, AsArray, Float32Array, ListBuilder, StringBuilder};
+use crate::rows::{Argument, Reader, by_row};
+use arrow::array::{ArrayRef, AsArray, BooleanArray, Float32Array, ListBuilder, StringBuilder};
 use functions::options::similarity_thresholds;
 use functions::raise;
 use functions::scalar::{Call, Function};
-use functions::types::{FLOAT4, TEXT, text_array};
+use functions::types::{BOOL, FLOAT4, TEXT, text_array};
 use patterns::regexp::is_alphanumeric;
 use proto::Result;
 use proto::budget::{Charge, PATTERNS};
@@ -35,6 +35,8 @@ pub(crate) fn functions() -> Vec<Function> {
             reaches(call, 2, a.within(b, Extent::Words)?)
         })
         .stable(),
+        Function::fixed("similar_to_any", [TEXT, text_array()], BOOL, |call| quantified(call, true)).stable(),
+        Function::fixed("similar_to_all", [TEXT, text_array()], BOOL, |call| quantified(call, false)).stable(),
         Function::fixed("show_limit", [], FLOAT4, |call| {
             Ok(Arc::new(Float32Array::from_value(similarity_thresholds(call.config)[0] as f32, call.rows)))
         })
@@ -45,6 +47,26 @@ pub(crate) fn functions() -> Vec<Function> {
 
 fn reaches(call: &Call, threshold: usize, similarity: f32) -> bool {
     f64::from(similarity) >= similarity_thresholds(call.config)[threshold]
+}
+
+/// `text % ANY (texts)` if a match is `decisive`, and else `text % ALL (texts)`.
+fn quantified(call: &Call, decisive: bool) -> datafusion::common::Result<ArrayRef> {
+    let (mut texts, lists) = (Reader::<Text>::new(call.args.first())?, call.array(1)?);
+    let answers = lists.as_list::<i32>().iter().enumerate().map(|(row, others)| {
+        let Some(others) = others else { return Ok(None) };
+        let (text, mut answer) = (texts.at(row)?, Some(!decisive));
+        for other in others.as_string::<i32>() {
+            match text.zip(other) {
+                Some((text, other)) if reaches(call, 0, text.similarity(&Text::new(other)?)) == decisive => {
+                    return Ok(Some(decisive));
+                }
+                Some(_) => {}
+                None => answer = None,
+            }
+        }
+        Ok(answer)
+    });
+    Ok(Arc::new(BooleanArray::from(answers.collect::<Result<Vec<_>>>().map_err(raise)?)))
 }
 
 /// Three characters of ASCII, or a hash of others. `show_trgm` sorts the bytes as signed.

@@ -6,11 +6,11 @@ use crate::{
     upstream,
 };
 use arrow::array::ArrayRef;
-use arrow::datatypes::{DataType, Field};
+use arrow::datatypes::Field;
 use datafusion::common::Result;
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::expr::ScalarFunction;
-use datafusion::logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF};
+use datafusion::logical_expr::{ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF};
 use proto::Error;
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
@@ -79,9 +79,12 @@ pub fn invoked(
     config_options: Arc<ConfigOptions>,
 ) -> Result<ArrayRef> {
     let function = SCALARS.get(name).ok_or_else(|| raise(Error::internal(format!("{name} is not registered"))))?;
-    let types: Vec<DataType> = args.iter().map(ColumnarValue::data_type).collect();
-    let field = |ty: DataType| Arc::new(Field::new(name, ty, true));
-    let (return_field, arg_fields) = (field(function.return_type(&types)?), types.into_iter().map(field).collect());
+    let arg_fields = args.iter().map(|arg| Arc::new(Field::new(name, arg.data_type(), true))).collect::<Vec<_>>();
+    let scalar_arguments =
+        args.iter().map(|arg| if let ColumnarValue::Scalar(value) = arg { Some(value) } else { None });
+    let scalar_arguments = &scalar_arguments.collect::<Vec<_>>();
+    let return_field =
+        function.return_field_from_args(ReturnFieldArgs { arg_fields: &arg_fields, scalar_arguments })?;
     let args = ScalarFunctionArgs { args, arg_fields, number_rows, return_field, config_options };
     function.invoke_with_args(args)?.into_array(number_rows)
 }

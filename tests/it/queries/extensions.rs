@@ -96,7 +96,7 @@ async fn a_citext_space_column_keeps_equal_names_together() {
     ] {
         assert_eq!(session.number(&format!("SELECT count(*) FROM {rows}")).await, count, "{rows}");
     }
-    assert!(plan_has(&session, "SELECT * FROM logs WHERE host = 'hOsT7'", "1 of 2").await);
+    assert!(plan_has(&session, "SELECT * FROM logs WHERE host = 'hOsT7'", "excluded during planning: 1").await);
     assert_eq!(session.run("INSERT INTO logs SELECT time, upper(host) FROM texts ON CONFLICT DO NOTHING").await, 0);
     assert_eq!(session.code("INSERT INTO logs VALUES ('2024-01-01 00:00:01', 'hosT9')").await, "23505");
 }

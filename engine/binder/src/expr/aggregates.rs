@@ -61,7 +61,14 @@ impl Binder<'_> {
             None => self.resolve(name, given, CallForm { over: function.over.is_some(), ..CallForm::default() })?,
         };
         let kind = bound.call.function.kind;
-        let order_by = self.sort_keys(&function.order_by)?;
+        let mut order_by = self.sort_keys(&function.order_by)?;
+        // As in PostgreSQL, a key that is also an argument has that argument's type, so `string_agg` sorts a `citext` as a text.
+        for key in order_by.iter_mut().filter(|key| key.expr.ty == PgType::Citext) {
+            let is_key = |arg: &&Expr| matches!(&arg.kind, tree::ExprKind::Cast(value, tree::Coercion::Implicit) if **value == key.expr);
+            if let Some(arg) = bound.call.args.iter().find(is_key) {
+                key.expr = arg.clone();
+            }
+        }
         let (distinct, ignore_nulls) = (function.distinct, function.null_treatment == Some(NullTreatment::Ignore));
         let call = Aggregate { distinct, order_by, filter, ignore_nulls, ..plain(bound.call) };
         match (kind, &function.over) {

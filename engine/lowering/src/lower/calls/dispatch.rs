@@ -78,6 +78,11 @@ pub(crate) fn function(call: &tree::Call, mut args: Vec<Value>, ty: &PgType, con
             let pattern = called(SIMILAR, args.split_off(1), context)?;
             args.push(pattern);
         }
+        ("cube_of_corner" | "cube_of_corners" | "cube_subset", _) => {
+            for (arg, _) in args.iter_mut().zip(&types).filter(|(_, ty)| ty.innermost().1 > 1) {
+                *arg = Value::call(functions::arrays::access::FLATTEN, vec![arg.clone()])?;
+            }
+        }
         ("set_masklen", [PgType::Cidr, _]) => {
             return registered("network", vec![called(name, args, context)?], ty, context);
         }

@@ -3,6 +3,7 @@
 use super::comparisons::{self, operands};
 use super::scalar::{called, expression};
 use super::vectors;
+use crate::lower::calls::registered::registered;
 use crate::lower::casts::cast::reshape;
 use crate::lower::conditions::{compared, is_ordering, joined};
 use crate::lower::context::Context;
@@ -81,6 +82,11 @@ pub(super) fn quantified(
         if symbol.is_err() || elements.len() <= LIST_ITEMS_MAX {
             return with_each(value, op, all, &elements, context);
         }
+    }
+    if matches!(op, ArrayTest::Operator(op) if op.implementation == "similarity_op") {
+        let texts = Value::call(FLATTEN, vec![expression(array, context)?])?;
+        let args = vec![expression(value, context)?, texts];
+        return registered(if all { "similar_to_all" } else { "similar_to_any" }, args, &PgType::Bool, context);
     }
     let symbol = symbol.map_err(|op| {
         raise(
