@@ -75,6 +75,8 @@ async fn new_types_and_functions_are_stored_only_once_the_upgrade_is_finalized()
         "CREATE TABLE names (name text CHECK (name % 'a'))",
         "CREATE TABLE entries (entry log)",
         "CREATE TYPE pair AS (a int, b int)",
+        "CREATE TABLE seats (place int UNIQUE DEFERRABLE)",
+        "CREATE TABLE series (labels jsonb PRIMARY KEY)",
         "CREATE AGGREGATE first_text(text) (SFUNC = btrim, STYPE = text)",
     ];
     for sql in definitions {

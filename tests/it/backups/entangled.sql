@@ -16,6 +16,8 @@ ALTER TABLE notes ADD CHECK (day < 0) NOT VALID;
 CREATE TABLE events (time int, site int REFERENCES sites, PRIMARY KEY (time, site));
 SELECT create_hypertable('events', 'time', chunk_time_interval => 50);
 INSERT INTO events SELECT day, site FROM parts;
+CREATE TABLE drafts (id int GENERATED ALWAYS AS IDENTITY);
+ALTER TABLE drafts RENAME TO tickets;
 CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN RAISE 'closed'; END$$;
 CREATE TRIGGER closed BEFORE INSERT ON notes FOR EACH ROW EXECUTE FUNCTION refuse();
 

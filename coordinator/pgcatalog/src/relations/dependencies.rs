@@ -140,7 +140,7 @@ fn of_parts(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         for index in indexes(&table) {
             let own = ("pg_class", int(index.oid));
             rows.push(match table.constraints().find(|constraint| constraint.oid() == index.oid) {
-                Some(constraint) => needs_constraint(fill, own, constraint, "i"),
+                Some(constraint) => needs_constraint(fill, own, constraint),
                 None => needs(fill, own, table.id, "a"),
             });
         }
@@ -164,8 +164,8 @@ fn of_parts(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     rows
 }
 
-fn needs_constraint(fill: &Filler, object: (&str, Value), constraint: Constraint<'_>, kind: &str) -> Row {
-    let mut row = needs(fill, object, TableId(constraint_oid(constraint)), kind);
+fn needs_constraint(fill: &Filler, object: (&str, Value), constraint: Constraint<'_>) -> Row {
+    let mut row = needs(fill, object, TableId(constraint_oid(constraint)), "i");
     fill.set(&mut row, "refclassid", relation_oid("pg_constraint"));
     row
 }
@@ -194,9 +194,6 @@ fn of_views(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         let rule = || ("pg_rewrite", rule_oid(view.0));
         rows.push(needs(fill, rule(), view, "i"));
         rows.extend(calls(fill, catalog, rule(), &named));
-        for table in named.primary_keys.iter().filter_map(|id| catalog.table(*id)) {
-            rows.extend(table.primary_key().map(|key| needs_constraint(fill, rule(), Constraint::Key(key), "n")));
-        }
         rows.extend(reads.into_iter().map(|read| needs(fill, rule(), read, "n")));
     }
     rows
