@@ -25,6 +25,7 @@ pub(super) fn numbered(sql: &str) -> String {
         let length = match token.text.as_bytes() {
             _ if token.kind != Kind::Operator => token.text.len(),
             [b'?', b'?' | b'|' | b'&', ..] if is_after_operand => 2,
+            b"?-" if ends_operator(2) && rest[token.start..].starts_with("?- ") => 2,
             [b'@', b'?', ..] if ends_operator(2) => 2,
             [b'?', ..] if !ends_operator(1) => {
                 count += 1;

@@ -12,8 +12,8 @@ use crate::rows::difference;
 use database::Database;
 use std::net::SocketAddr;
 
-/// Each server numbers the types that users define in its own way.
-const FIRST_USER_OID: u32 = 16_384;
+/// Each server numbers the types of users and of extensions in its own way.
+const FIRST_USER_OID: u32 = 15_000;
 
 pub struct Servers {
     /// It has at least two data nodes.
