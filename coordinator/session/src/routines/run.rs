@@ -58,7 +58,7 @@ pub async fn run(
     let fired = std::mem::take(&mut *session.writes.fired.lock());
     let returned = match def.language.as_str() {
         "sql" => Box::pin(statements(session, &def, arguments)).await,
-        _ => Box::pin(procedure::call(session, &def, arguments)).await.map(Some),
+        _ => Box::pin(procedure::call(session, &def, arguments)).await,
     };
     session.writes.fired.lock().put_back(fired);
     if let Some(parts) = parts {

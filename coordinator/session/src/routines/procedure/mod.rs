@@ -64,12 +64,22 @@ pub async fn run(session: &mut Session, block: &str, start: Location) -> Result<
 ///
 /// # Errors
 /// Those of its statements; `2F005` when it should have returned something.
-pub async fn call(session: &mut Session, def: &Arc<FunctionDef>, arguments: Vec<ScalarValue>) -> Result<Vec<ArrayRef>> {
+pub async fn call(
+    session: &mut Session,
+    def: &Arc<FunctionDef>,
+    arguments: Vec<ScalarValue>,
+) -> Result<Option<Vec<ArrayRef>>> {
     let body = session.bodies.plpgsql.of(def, || Ok(Arc::new(Compiled::new(compile::function(def)?))))?;
     let run = Run::new(&body, arguments)?.finish(session).await;
     let mut run = run.map_err(|error| error.context(format!("PL/pgSQL function {}", def.signature())))?;
     if !def.returns_set {
+        // A row that is NULL differs from one whose fields are.
+        if let plpgsql::body::Output::Row(slot) = body.output
+            && run.frame.value(slot)?.is_null()
+        {
+            return Ok(None);
+        }
         run.return_next(&session.txn, &body.output)?;
     }
-    run.rows.finish(&body.columns)
+    run.rows.finish(&body.columns).map(Some)
 }
