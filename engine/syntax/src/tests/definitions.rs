@@ -46,7 +46,8 @@ fn create(or_replace: bool, temporary: bool) -> String {
 }
 
 fn symbol(name: &QualifiedName) -> String {
-    sql!(around("", name.0.iter().rev().nth(1), "."), name.last().value)
+    let qualifiers = name.0[..name.0.len() - 1].iter().map(|part| sql!(part, "."));
+    sql!(separated(qualifiers, " "), name.last().value)
 }
 
 fn named(kind: ObjectType, object: &ObjectWithArgs) -> String {

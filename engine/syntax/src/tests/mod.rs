@@ -123,7 +123,7 @@ fn operators_bind_as_in_postgres() {
         assert_eq!(tree(&format!("SELECT {}", grouped.replace(['(', ')'], ""))), tree(&format!("SELECT {grouped}")));
     }
     for (wrapped, grouped) in [
-        ("a OPERATOR(pg_catalog.*) b + c & d", "(a * (b + c)) & d"),
+        ("a OPERATOR(pg_catalog.*) b + c & d", "(a OPERATOR(pg_catalog.*) (b + c)) & d"),
         ("a LIKE b OPERATOR(||) c", "a LIKE (b || c)"),
         ("a BETWEEN b OPERATOR(+) c AND d OPERATOR(+) e", "a BETWEEN (b + c) AND (d + e)"),
         ("a OPERATOR(=) b OPERATOR(||) c", "(a = b) || c"),
@@ -144,7 +144,7 @@ fn extensions_mean_what_they_meant_in_earlier_releases() {
         ("f(\"\u{2063}variadic\" => a), (a).\"\u{2063}*\"", "f(VARIADIC a), (a).*"),
         ("7days, 1id, 't'.*, c COLLATE \"C\"[1]", "7 AS days, 1 AS id, t.*, c[1]"),
         ("case + 1, CASE -f(1, 2) WHEN 1 THEN 2 END", "\"case\" + 1, CASE (-f(1, 2)) WHEN 1 THEN 2 END"),
-        ("a OPERATOR(pg_catalog.~) b || c, u&\"a\"", "a ~ (b || c), u & a"),
+        ("a OPERATOR(pg_catalog.~) b || c, u&\"a\"", "a OPERATOR(pg_catalog.~) (b || c), u & a"),
         ("a BETWEEN !!-1 AND b", "a BETWEEN SYMMETRIC -1 AND b"),
         ("f() OVER (\"w\u{2063}3\" ROWS 1 PRECEDING)", "f() OVER (w ROWS 1 PRECEDING EXCLUDE TIES)"),
         ("FROM a JOIN b USING (c, \"\u{2063}alias j\")", "FROM a JOIN b USING (c) AS j"),
