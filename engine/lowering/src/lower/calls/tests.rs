@@ -37,6 +37,12 @@ fn example(function: &str, parameter: &str) -> PgType {
             ..types::UserType::default()
         })),
         "anyrange" => PgType::Range(types::range::RangeType::Timestamptz),
+        "anymultirange" => PgType::Multirange(types::range::RangeType::Timestamptz),
+        name if function == "multirange_of"
+            && let Some(range) = name.strip_suffix("[]") =>
+        {
+            example(function, range)
+        }
         "char" => PgType::Char,
         "record" => PgType::Composite(vec![("a".to_owned(), PgType::Int4)]),
         name if name.starts_with("state") => PgType::Bytea,
