@@ -129,19 +129,19 @@ async fn only_a_request_that_may_take_long_wakes_the_query_threads() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn a_small_request_keeps_its_budget_of_allocations_and_its_thread() {
-    let (cluster, _session, port) = started().await;
+async fn a_small_request_keeps_its_budget_of_allocations() {
+    let (_cluster, _session, port) = started().await;
     send(port, "/api/v1/write", "", &JOBS.map(|job| series(job, &[1.0, 2.0])).concat()).is(204, "");
     let allocations =
         || String::from_utf8_lossy(&get_from(port, "localhost", "/allocations").body).trim().parse::<u64>().unwrap();
     for path in ["query?time=1&query=up%7Bjob='c'%7D", "label/job/values"] {
         let mut least = u64::MAX;
-        // A busy machine disturbs many rounds.
+        // The first runs make the plans, and background tasks allocate too.
         let is_met = (0..300).any(|_| {
-            let before = (allocations(), cluster.wake_ups("query"));
+            let before = allocations();
             get_from(port, "localhost", &format!("/api/v1/{path}")).is(200, r#""c""#);
-            least = least.min(allocations() - before.0);
-            least <= 1650 && cluster.wake_ups("query") == before.1
+            least = least.min(allocations() - before);
+            least <= 1650
         });
         assert!(is_met, "{path}: {least} allocations");
     }
