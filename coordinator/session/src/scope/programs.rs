@@ -31,6 +31,8 @@ pub fn routine_body(
         "sql" if def.column_domains.iter().flatten().any(is_checked) => None,
         "sql" => routines::query_of(&def)?.map(RoutineBody::Query),
         _ if def.returns_record() => None,
+        // Only the session checks that the result has as many dimensions as the argument has given it.
+        _ if def.is_polymorphic() && routine.parameters.iter().any(|own| own.ty.innermost().1 > 1) => None,
         _ => {
             let types = routine.parameters.iter().map(|own| own.ty.clone()).collect::<Vec<_>>();
             program(&*routines::called_with(Arc::clone(&def), &types)?, environment).map(RoutineBody::Program)
