@@ -335,7 +335,9 @@ impl Upsert<'_> {
         }
         let catalog = session.catalog().await;
         let own = self.relations(&catalog, rows, key).await?;
-        session.query(query, self.params, &own, View::Statement).await
+        // An earlier part of a WITH may have freed or taken a key. The expressions of DO UPDATE must not see its writes.
+        let view = if self.conflict.updates { View::Statement } else { View::OwnWrites };
+        session.query(query, self.params, &own, view).await
     }
 
     /// What a query of the key reads for these of the incoming rows.
