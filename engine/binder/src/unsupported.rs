@@ -14,6 +14,11 @@ const HINTS: &[(&str, &str)] = &[
         "box circle line lseg path polygon",
     ),
     (
+        "PostGIS is not supported. Store latitudes and longitudes as numbers, and use the extension earthdistance.",
+        "geography geometry addgeometrycolumn st_asgeojson st_astext st_contains st_distance st_dwithin \
+         st_geogfromtext st_geomfromtext st_intersects st_makepoint st_point st_setsrid st_within",
+    ),
+    (
         "XML is not supported. Store documents as text or jsonb.",
         "xml query_to_xml table_to_xml xml_is_well_formed xmlagg xmlcomment xpath xpath_exists",
     ),

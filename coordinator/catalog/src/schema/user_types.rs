@@ -23,12 +23,12 @@ impl CatalogState {
         self.types_with(Tag::Place(database, schema, name)).next()
     }
 
-    /// The tables and columns whose values are of the type, or have parts that are.
-    pub fn tables_with_type(&self, oid: u32) -> Vec<(String, String)> {
+    /// The columns whose values are of the type, or have parts that are.
+    pub fn columns_with_type(&self, oid: u32) -> Vec<(proto::TableId, proto::ColumnId)> {
         let columns =
             self.tables_with(Tag::Uses(oid)).flat_map(|table| table.columns.iter().map(move |column| (table, column)));
         let columns = columns.filter(|(_, column)| contains(&column.ty, oid));
-        columns.map(|(table, column)| (table.name.clone(), column.name.clone())).collect()
+        columns.map(|(table, column)| (table.id, column.id)).collect()
     }
 
     fn check_place(&self, def: &TypeDef) -> Result<()> {
@@ -101,6 +101,11 @@ impl CatalogState {
         self.tables.try_edit_with(users, |table| {
             if has_it(table) {
                 table.columns.iter_mut().try_for_each(|column| replace(&mut column.ty))?;
+            }
+            if let Some(renamed) = renamed {
+                let columns = table.columns.iter_mut().filter(|column| column.ty.oid() == oid);
+                let labels = columns.filter_map(|column| column.missing.as_mut());
+                labels.filter(|label| label.as_str() == renamed.from).for_each(|label| *label = renamed.to.to_owned());
             }
             expressions_mut(table).into_iter().try_for_each(|(_, stored)| follow(stored))
         })?;

@@ -45,8 +45,10 @@ pub async fn create(session: &mut dyn Context, create: &CreateExtensionStmt) -> 
 
 fn version_of(name: &str) -> Result<&'static str> {
     AVAILABLE.iter().find(|(available, ..)| *available == name).map(|(_, version, _)| *version).ok_or_else(|| {
-        not_allowed(format!("extension \"{name}\" is not available"))
-            .hint("The view pg_available_extensions lists those that are; others cannot be loaded.")
+        not_allowed(format!("extension \"{name}\" is not available")).hint(match name {
+            "postgis" => "Store latitudes and longitudes as numbers, and use the extension earthdistance.",
+            _ => "The view pg_available_extensions lists those that are; others cannot be loaded.",
+        })
     })
 }
 

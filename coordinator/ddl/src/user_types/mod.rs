@@ -3,5 +3,6 @@
 pub mod alter_domain;
 pub mod composite;
 pub mod domain;
+mod enum_label;
 pub mod extension;
 pub mod user_type;

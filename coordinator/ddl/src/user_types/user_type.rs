@@ -147,24 +147,7 @@ pub async fn alter(session: &mut dyn Context, name: &QualifiedName, change: &Enu
             let at = place(own, old)?;
             own.labels.remove(at);
             insert(own, at, new)?;
-            // Rows, keys and partials store the label itself.
-            let (catalog, object) = (session.catalog().await, Object::Type(own.oid));
-            if !catalog.tables_with_type(own.oid).is_empty() {
-                return Err(Error::unsupported("ALTER TYPE … RENAME VALUE of a type that columns have")
-                    .hint("Add the new value, and update the rows that have the old one."));
-            }
-            let has_key = catalog
-                .dependent_parts(object)
-                .iter()
-                .any(|part| matches!(part.removal, CatalogChange::DropKey { .. }));
-            if has_key
-                || catalog.dependent_views(object).iter().any(|view| catalog.aggregates().contains_key(&view.id()))
-            {
-                return Err(Error::unsupported(
-                    "ALTER TYPE … RENAME VALUE of a type that a unique index or a continuous aggregate uses",
-                )
-                .hint("Drop the index or the aggregate, and create it again afterwards."));
-            }
+            return super::enum_label::rename(session, altered, old, new).await.map(|()| "ALTER TYPE");
         }
     }
     session.change(CatalogChange::AlterEnum(altered)).await?;
