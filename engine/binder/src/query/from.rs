@@ -194,7 +194,9 @@ impl Binder<'_> {
     pub(crate) fn table_ref(&mut self, written: &TableRef) -> Result<Item> {
         match written {
             TableRef::RangeVar(relation) => self.range_var(relation, None),
-            TableRef::RangeTableSample { relation, percentage } => self.range_var(relation, Some(percentage)),
+            TableRef::RangeTableSample { relation, percentage, seed } => {
+                self.range_var(relation, Some((percentage, seed.as_deref())))
+            }
             TableRef::RangeSubselect { lateral, query, alias } => {
                 let query = match lateral {
                     true => self.query(query)?,
@@ -215,7 +217,7 @@ impl Binder<'_> {
         }
     }
 
-    fn range_var(&mut self, written: &ast::RangeVar, percentage: Option<&ast::Expr>) -> Result<Item> {
+    fn range_var(&mut self, written: &ast::RangeVar, sample: Option<(&ast::Expr, Option<&str>)>) -> Result<Item> {
         let ast::RangeVar { name, only, as_of, alias } = written;
         let item = match as_of {
             None => self.table(name, alias.as_ref()),
@@ -230,7 +232,7 @@ impl Binder<'_> {
         {
             return self.filtered(item, Expr::boolean(false));
         }
-        percentage.into_iter().try_fold(item, |item, percentage| self.sampled(item, percentage))
+        sample.into_iter().try_fold(item, |item, (percentage, seed)| self.sampled(item, percentage, seed))
     }
 
     fn table(&mut self, written: &ast::QualifiedName, alias: Option<&Alias>) -> Result<Item> {
@@ -360,7 +362,8 @@ impl Binder<'_> {
     }
 
     /// `TABLESAMPLE BERNOULLI (10)` takes each row with a chance of a tenth. So does SYSTEM, which may choose as it likes.
-    fn sampled(&mut self, mut item: Item, written: &ast::Expr) -> Result<Item> {
+    /// With a `seed`, a hash of the row's values decides, because rows have no lasting position.
+    fn sampled(&mut self, mut item: Item, written: &ast::Expr, seed: Option<&str>) -> Result<Item> {
         let percentage = match &written.kind {
             ast::ExprKind::PrefixOp { schema: None, op, arg } if op == "+" => signed_number(arg),
             _ => signed_number(written),
@@ -377,9 +380,17 @@ impl Binder<'_> {
         let FromItem::Source(mut source) = item.from else { unreachable!("a table is a source") };
         let inner = source.columns.iter().map(|column| self.new_column(&column.name, column.ty.clone(), Role::Output));
         let inner = FromEntry { columns: inner.collect(), presence: None, ..(*source).clone() };
-        let (drawn, chance) =
-            (self.call_by_name("random", Vec::new())?, self.read(&(percentage / 100.0).to_string(), &PgType::Float8)?);
-        let filter = Some(self.compare(drawn, Comparison::Lt, chance)?);
+        let (drawn, limit) = match seed {
+            None => (self.call_by_name("random", Vec::new())?, percentage / 100.0),
+            Some(seed) => {
+                let constants = [",", seed].map(|text| Expr::constant(PgType::Text, text));
+                let parts = constants.into_iter().chain(inner.columns.iter().map(|column| column.read()));
+                let text = self.call_by_name("concat_ws", parts.collect())?;
+                (self.call_by_name("hashtext", vec![text])?, (percentage / 100.0 - 0.5) * 2_f64.powi(32))
+            }
+        };
+        let limit = self.read(&limit.to_string(), &PgType::Float8)?;
+        let filter = Some(self.compare(drawn, Comparison::Lt, limit)?);
         let outputs = inner.columns.iter().map(|column| self.computed(&column.name, column.read())).collect();
         let from = Some(FromItem::Source(Box::new(inner)));
         source.rows = Rows::Query(selection(Select { from, filter, outputs, ..Select::default() }));

@@ -175,7 +175,7 @@ pub struct CteCycleClause {
 #[derive(Debug, Clone, PartialEq)]
 pub enum TableRef {
     RangeVar(Box<RangeVar>),
-    RangeTableSample { relation: Box<RangeVar>, percentage: Expr },
+    RangeTableSample { relation: Box<RangeVar>, percentage: Expr, seed: Option<String> },
     RangeSubselect { lateral: bool, query: Box<SelectStmt>, alias: Option<Alias> },
     RangeFunction(Box<RangeFunction>),
     RowsFrom { functions: Vec<RangeFunction>, ordinality: bool, alias: Option<Alias> },

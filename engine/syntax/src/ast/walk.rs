@@ -117,7 +117,9 @@ impl<'a> Children<'a, '_> {
     fn table(&mut self, table: &'a TableRef) -> &mut Self {
         match table {
             TableRef::RangeVar(relation) => self.node(Node::RangeVar(relation)),
-            TableRef::RangeTableSample { relation, percentage } => self.node(Node::RangeVar(relation)).expr(percentage),
+            TableRef::RangeTableSample { relation, percentage, seed: _ } => {
+                self.node(Node::RangeVar(relation)).expr(percentage)
+            }
             TableRef::RangeSubselect { query, .. } => self.node(Node::SelectStmt(query)),
             TableRef::RangeFunction(function) => self.call(&function.call),
             TableRef::RowsFrom { functions, .. } => functions.iter().map(|it| &it.call).fold(self, Self::call),

@@ -82,7 +82,10 @@ display!(GroupingSet, |set, f| match set {
 
 display!(TableRef, |table, f| match table {
     TableRef::RangeVar(relation) => relation.fmt(f),
-    TableRef::RangeTableSample { relation, percentage } => write!(f, "{relation} TABLESAMPLE BERNOULLI ({percentage})"),
+    TableRef::RangeTableSample { relation, percentage, seed } => {
+        write!(f, "{relation} TABLESAMPLE BERNOULLI ({percentage})")?;
+        seed.iter().try_for_each(|seed| write!(f, " REPEATABLE ({seed})"))
+    }
     TableRef::RangeSubselect { lateral, query, alias } =>
         write!(f, "{}({query}){}", word(*lateral, "LATERAL "), list(alias)),
     TableRef::RangeFunction(function) => function.fmt(f),

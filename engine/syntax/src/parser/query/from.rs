@@ -129,7 +129,11 @@ impl Parser<'_> {
         relation.alias = self.alias()?;
         self.skip_table_hints()?;
         Ok(match self.table_sample()? {
-            Some(percentage) => TableRef::RangeTableSample { relation, percentage },
+            Some(percentage) => {
+                let has_seed = self.sees("REPEATABLE (") && self.eat("REPEATABLE");
+                let seed = has_seed.then(|| self.parenthesized(Self::signed_number)).transpose()?;
+                TableRef::RangeTableSample { relation, percentage, seed }
+            }
             None => TableRef::RangeVar(relation),
         })
     }
