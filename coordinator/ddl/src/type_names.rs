@@ -47,9 +47,11 @@ pub fn routine_domain(session: &dyn Context, catalog: &CatalogState, ty: &TypeNa
     if catalog.names_domains() { declared_domain(session, catalog, ty) } else { constraining(session, catalog, ty) }
 }
 
-/// The name of a type that is one word without quotes, modifiers or brackets.
+/// The name of a type that has neither modifiers nor brackets, and no schema but `pg_catalog`.
 pub fn bare_name(ty: &TypeName) -> Option<&str> {
-    ty.keyword().filter(|_| ty.dimensions == 0 && ty.modifiers.is_empty())
+    let (name, schemas) = ty.name.0.split_last()?;
+    let is_built_in = schemas.iter().all(|schema| schema.value == "pg_catalog");
+    (is_built_in && ty.dimensions == 0 && ty.modifiers.is_empty()).then_some(name.value.as_str())
 }
 
 /// As [`domain_of`], but also for an array of the domain.

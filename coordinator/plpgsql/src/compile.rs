@@ -376,6 +376,10 @@ impl Compiler {
             match option.as_str() {
                 "detail" => raise.detail = slot,
                 "hint" => raise.hint = slot,
+                "schema" => raise.schema = slot,
+                "table" => raise.table = slot,
+                "column" => raise.column = slot,
+                "constraint" => raise.constraint = slot,
                 _ => raise.code = slot,
             }
         }

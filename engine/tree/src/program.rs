@@ -90,6 +90,11 @@ pub struct Raise {
     pub code: Option<usize>,
     pub detail: Option<usize>,
     pub hint: Option<usize>,
+    /// The names of the objects that the error is about.
+    pub schema: Option<usize>,
+    pub table: Option<usize>,
+    pub column: Option<usize>,
+    pub constraint: Option<usize>,
 }
 
 impl Step {

@@ -21,8 +21,9 @@ pub(super) fn error_response(error: &Error, gravity: Gravity) -> ErrorResponse {
     fields.extend(error.context.as_deref().map(|text| (b'W', without_nul(text))));
     fields.extend(error.violates().map(|name| (b'n', without_nul(name))));
     if let Some(place) = &error.place {
-        fields.push((b's', without_nul(&place.schema)));
-        fields.push((b't', without_nul(&place.table)));
+        // A RAISE may give only some of the names.
+        let names = [(b's', &place.schema), (b't', &place.table)].into_iter().filter(|(_, name)| !name.is_empty());
+        fields.extend(names.map(|(field, name)| (field, without_nul(name))));
         fields.extend(place.column.as_deref().map(|name| (b'c', without_nul(name))));
     }
     if let Some(position) = error.position {

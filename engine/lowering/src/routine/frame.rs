@@ -115,7 +115,14 @@ impl Frame {
         }
         let name = text(raise.code)?.unwrap_or_else(|| "P0001".to_owned());
         let unknown = || Error::new(SqlState::UNDEFINED_OBJECT, format!("unrecognized exception condition \"{name}\""));
-        let error = Error::new(SqlState::parse(tree::condition_code(&name).ok_or_else(unknown)?), message);
+        let mut error = Error::new(SqlState::parse(tree::condition_code(&name).ok_or_else(unknown)?), message);
+        let (schema, table, column) = (text(raise.schema)?, text(raise.table)?, text(raise.column)?);
+        if schema.is_some() || table.is_some() || column.is_some() {
+            error = error.of_table(&schema.unwrap_or_default(), &table.unwrap_or_default(), column.as_deref());
+        }
+        if let Some(constraint) = text(raise.constraint)? {
+            error = error.constraint(&constraint);
+        }
         Ok(Error { detail: text(raise.detail)?, hint: text(raise.hint)?, ..error })
     }
 

@@ -47,7 +47,9 @@ impl BlockParser<'_> {
             match option.as_str() {
                 "errcode" if text.is_some() => code = text,
                 "message" if format.is_none() => (format, args) = (Some("%".to_owned()), vec![value]),
-                "errcode" | "detail" | "hint" => options.push((option, value)),
+                "errcode" | "detail" | "hint" | "schema" | "table" | "column" | "constraint" => {
+                    options.push((option, value));
+                }
                 _ => {
                     return Err(Error::unsupported(format!("the option {} of this RAISE", option.to_uppercase()))
                         .hint("Give MESSAGE only once, and put further facts into DETAIL or HINT."));
