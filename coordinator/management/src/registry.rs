@@ -97,6 +97,8 @@ pub fn function_of(args: &Arguments) -> Function {
         "add_job" => runs(jobs::add),
         "alter_job" => runs(jobs::alter),
         "delete_job" => runs(jobs::delete),
+        "stop_background_workers" => runs(jobs::stop_workers),
+        "start_background_workers" => runs(jobs::start_workers),
         "run_job" => runs(jobs::run),
         "hypertable_size" => runs(sizes::hypertable).about(Subject::Table),
         "hypertable_index_size" => runs(sizes::index),

@@ -101,6 +101,8 @@ async fn options_and_columns_are_obeyed() {
     assert_eq!(copy_in(&session, "COPY t FROM STDIN", &["2024-03-01\t1\tx\t2\n\\.\n"]).await.unwrap(), 1);
     assert_eq!(copy_in(&session, "COPY t FROM STDIN", &["2024-04-01\t1\tno newline\t2"]).await.unwrap(), 1);
     assert_eq!(copy_in(&session, "COPY t FROM STDIN", &[]).await.unwrap(), 0);
+    let oldest = "COPY t FROM STDIN USING DELIMITERS ';' WHERE false";
+    assert_eq!(copy_in(&session, oldest, &["2024-04-02;1;dropped;2\n"]).await.unwrap(), 0);
     assert_eq!(copy_in(&session, "COPY t FROM STDIN", &["2024-05-01\t1\tcr\t2\r\n"]).await.unwrap(), 1);
     let lines = session.lines("SELECT * FROM t ORDER BY time").await;
     let expected = [

@@ -259,3 +259,16 @@ fn object(config: &str) -> Result<serde_json::Map<String, serde_json::Value>> {
     let invalid = |_| invalid_value("config must be a JSON object");
     serde_json::from_str(config).map_err(invalid)
 }
+
+/// Migrations call this before they change what a job uses. One scheduler serves all databases, so it reports that nothing was stopped.
+pub fn stop_workers(host: &mut Host<'_>, _: &Arguments) -> Result<Vec<Row>> {
+    host.check_superuser("stop background workers")?;
+    let warning = Notice::warning(SqlState::new("01000"), "the scheduler cannot be stopped, so jobs keep running");
+    host.notice(warning.hint("Pause a job with alter_job(job_id, scheduled => false)."));
+    Ok(vec![vec![Value::Bool(false)]])
+}
+
+pub fn start_workers(host: &mut Host<'_>, _: &Arguments) -> Result<Vec<Row>> {
+    host.check_superuser("start background workers")?;
+    Ok(vec![vec![Value::Bool(true)]])
+}

@@ -1,4 +1,4 @@
-//! Bytes as text and back: `encode`, `decode`, `to_hex`; and LIKE over bytes.
+//! Bytes as text and back: `encode`, `decode`, `convert_to`, `convert_from`, `to_hex`; and LIKE over bytes.
 
 use crate::columns::text_at;
 use crate::error::invalid;
@@ -21,6 +21,8 @@ pub fn functions() -> Vec<Function> {
     vec![
         Function::fixed("encode", [BYTEA, TEXT], TEXT, encode),
         Function::fixed("decode", [TEXT, TEXT], BYTEA, decode),
+        Function::fixed("convert_to", [TEXT, TEXT], BYTEA, convert_to),
+        Function::fixed("convert_from", [BYTEA, TEXT], TEXT, convert_from),
         Function::new("to_hex", integer, to_hex),
         Function::fixed("bytea_like", [BYTEA, BYTEA], BOOL, like).operator("~~"),
     ]
@@ -81,6 +83,34 @@ fn decode(call: &Call) -> Result<ArrayRef> {
         output.end();
     }
     output.binaries()
+}
+
+fn convert_to(call: &Call) -> Result<ArrayRef> {
+    let texts = call.array(0)?;
+    converted(call, texts.as_string::<i32>().iter().map(|text| text.map(str::as_bytes)))?.binaries()
+}
+
+fn convert_from(call: &Call) -> Result<ArrayRef> {
+    let values = call.array(0)?;
+    converted(call, values.as_binary::<i32>().iter())?.texts()
+}
+
+/// Checks that the values are UTF-8, and that the second argument names an encoding in which they stay as they are.
+fn converted<'a>(call: &Call, values: impl Iterator<Item = Option<&'a [u8]>>) -> Result<Output> {
+    let (encodings, mut output) = (call.array(1)?, Output::new(call));
+    for (row, value) in values.enumerate() {
+        let (Some(value), Some(encoding)) = (value, text_at(&encodings, row)) else {
+            output.null();
+            continue;
+        };
+        if !matches!(encoding.to_ascii_lowercase().replace(['-', '_'], "").as_str(), "utf8" | "unicode" | "sqlascii") {
+            let error = Error::unsupported(format!("the encoding \"{encoding}\""));
+            return Err(raise(error.hint("Use UTF8, and convert text to other encodings in the client.")));
+        }
+        output.push(types::utf8(value).map_err(raise)?)?;
+        output.end();
+    }
+    Ok(output)
 }
 
 fn to_base64(bytes: &[u8]) -> Vec<u8> {

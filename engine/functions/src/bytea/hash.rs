@@ -3,9 +3,9 @@
 
 use crate::raise;
 use crate::scalar::{Call, Function, Overload};
-use crate::types::{INT4, TEXT};
-use arrow::array::{ArrayRef, AsArray, Int32Array};
-use arrow::datatypes::DataType;
+use crate::types::{INT4, INT8, TEXT};
+use arrow::array::{ArrayRef, AsArray, Int32Array, Int64Array};
+use arrow::datatypes::{DataType, Int64Type};
 use datafusion::common::Result;
 use definitions::partition::{Strategy, Value, hash};
 use proto::Error;
@@ -18,6 +18,7 @@ pub const PARTITION_HASH: &str = "get_partition_hash";
 pub fn functions() -> Vec<Function> {
     vec![
         Function::fixed("hashtext", [TEXT], INT4, hashes),
+        Function::fixed("hashtextextended", [TEXT, INT8], INT8, seeded_hashes),
         Function::new(PARTITION_HASH, |types| Some(Overload::new(types, DataType::Int32)), partition_hashes),
     ]
 }
@@ -26,6 +27,13 @@ fn hashes(call: &Call) -> Result<ArrayRef> {
     let texts = call.array(0)?;
     let hashes = texts.as_string::<i32>().iter().map(|text| text.map(|text| hash::of_bytes(text.as_bytes(), 0) as i32));
     Ok(Arc::new(hashes.collect::<Int32Array>()))
+}
+
+fn seeded_hashes(call: &Call) -> Result<ArrayRef> {
+    let (texts, seeds) = (call.array(0)?, call.array(1)?);
+    let pairs = texts.as_string::<i32>().iter().zip(seeds.as_primitive::<Int64Type>());
+    let hashes = pairs.map(|(text, seed)| Some(hash::of_bytes(text?.as_bytes(), seed? as u64) as i64));
+    Ok(Arc::new(hashes.collect::<Int64Array>()))
 }
 
 fn partition_hashes(call: &Call) -> Result<ArrayRef> {

@@ -58,6 +58,9 @@ impl Parser<'_> {
                 self.eat("AS");
                 (name, CopyValue::Text(self.text()?))
             }
+            () if self.eat_any(&["USING DELIMITERS", "DELIMITERS"]) => {
+                ("delimiter".to_owned(), CopyValue::Text(self.text()?))
+            }
             () if self.eat("FORCE QUOTE *") => ("force_quote".to_owned(), CopyValue::All),
             () => (self.one_of(forced)?.to_owned(), CopyValue::Columns(self.list(Self::ident)?)),
         };
