@@ -50,8 +50,7 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
     ("pg_last_xact_replay_timestamp", |_, _| Ok(Value::Null)),
     ("pg_postmaster_start_time", |catalogs, _| Ok(Value::Timestamp(catalogs.system().started_us()))),
     ("pg_conf_load_time", |catalogs, _| Ok(Value::Timestamp(catalogs.system().started_us()))),
-    // Transactions have no xid here; a constant keeps tools going that only print it.
-    ("txid_current", |_, _| Ok(Value::Int(1))),
+    ("txid_current", |catalogs, _| Ok(Value::Int(transaction_number(catalogs)))),
     ("txid_current_if_assigned", |_, _| Ok(Value::Null)),
     ("xid_age", |_, _| Ok(Value::Int(0))),
     ("pg_my_temp_schema", |catalogs, _| {
@@ -88,6 +87,14 @@ fn status(catalogs: &Catalogs) -> Result<Value> {
     }
     let status = system.cluster().map(|cluster| wait(cluster.status(Some(system.backend_pid())))).transpose()?;
     serde_json::to_string(&status).map(Value::text).map_err(|error| Error::internal(error.to_string()))
+}
+
+/// Transactions have no xid, but audit tables and queues group their rows by it. This is the transaction's start in microseconds since
+/// 2020, which fits until 2091, followed by 12 bits of the session's pid.
+fn transaction_number(catalogs: &Catalogs) -> i64 {
+    const YEAR_2020_US: i64 = 1_577_836_800_000_000;
+    let system = catalogs.system();
+    ((system.now_us() - YEAR_2020_US) << 12) | i64::from(system.backend_pid() & 0xfff)
 }
 
 /// The search path's schemas that exist, without that of temporary relations.

@@ -341,7 +341,18 @@ fn locks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         about.into_iter().for_each(|(name, value)| fill.set(&mut row, name, value));
         row
     });
-    rows.collect()
+    // Schedulers read this row to tell their transactions apart.
+    let own_id = Value::text(format!("{}/{}", catalog.backend_pid(), catalog.now_us() & 0xffff_ffff));
+    let own = fill.row([
+        ("locktype", Value::text("virtualxid")),
+        ("virtualxid", own_id.clone()),
+        ("virtualtransaction", own_id),
+        ("pid", int(catalog.backend_pid())),
+        ("mode", Value::text("ExclusiveLock")),
+        ("granted", Value::Bool(true)),
+        ("fastpath", Value::Bool(true)),
+    ]);
+    rows.chain([own]).collect()
 }
 
 fn default_acls(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
