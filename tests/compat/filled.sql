@@ -268,6 +268,10 @@ CREATE MATERIALIZED VIEW factors_daily WITH (timescaledb.continuous) AS SELECT t
 CREATE TABLE labelled (labels jsonb, tags text[], place int UNIQUE INITIALLY DEFERRED, PRIMARY KEY (labels, tags));
 INSERT INTO labelled VALUES ('{"a": 1.50}', '{x,NULL}', 1);
 CREATE DOMAIN few AS above_zero DEFAULT 2 CHECK (VALUE < 5);
+-- > SELECT * FROM amounts_named
+CREATE FUNCTION amount_name(few) RETURNS text LANGUAGE sql AS $$ SELECT 'few' $$;
+CREATE FUNCTION amount_name(int) RETURNS text LANGUAGE sql AS $$ SELECT 'any' $$;
+CREATE VIEW amounts_named AS SELECT amount_name(1::few) AS a, amount_name(1::above_zero) AS b;
 CREATE TYPE delivery AS (at timestamptz, boxes few);
 CREATE TABLE deliveries (first delivery, later delivery[], tries few);
 INSERT INTO deliveries VALUES (('2024-01-01 08:00+00', 1), '{"(,3)"}');

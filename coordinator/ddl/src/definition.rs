@@ -12,7 +12,8 @@ use types::PgType;
 
 pub fn of_table(table: &TableDef) -> DefinedTable<'_> {
     let columns = table.columns.iter().map(|column| (column.id, column.name.as_str(), &column.ty));
-    DefinedTable { schema: &table.schema, name: &table.name, columns: columns.collect() }
+    let domains = table.columns.iter().map(|column| column.domain.get()).collect();
+    DefinedTable { schema: &table.schema, name: &table.name, columns: columns.collect(), domains }
 }
 
 pub fn of_domain(ty: &PgType) -> DefinedTable<'_> {

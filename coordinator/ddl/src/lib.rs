@@ -50,7 +50,7 @@ mod sequence;
 mod statement;
 mod table;
 pub mod tablespace;
-mod type_names;
+pub mod type_names;
 mod user_types;
 mod validation;
 mod view;

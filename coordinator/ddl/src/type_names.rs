@@ -37,7 +37,7 @@ pub fn declared_domain(session: &dyn Context, catalog: &CatalogState, ty: &TypeN
 }
 
 /// The domain that the type is, or is an array of, if that has constraints.
-pub fn constraining(session: &dyn Context, catalog: &CatalogState, ty: &TypeName) -> Option<DomainRef> {
+fn constraining(session: &dyn Context, catalog: &CatalogState, ty: &TypeName) -> Option<DomainRef> {
     let domain = element_domain(session, catalog, ty).filter(|domain| domain.is_constrained())?;
     Some(DomainRef { oid: domain.oid, dimensions: ty.dimensions })
 }

@@ -119,7 +119,8 @@ impl PathNames<'_> {
         let is_built_in =
             !tree::signatures::functions(&function.name).is_empty() && !tree::signatures::yields_name(&function.name);
         let name = self.qualified(&function.schema, &function.name, |schema| !is_built_in && has(schema));
-        let types = function.arguments.iter().filter_map(|argument| self.type_name(argument.ty.oid()));
+        let oids = function.arguments.iter().map(|own| own.domain.map_or(own.ty.oid(), tree::DomainRef::type_oid));
+        let types = oids.filter_map(|oid| self.type_name(oid));
         Some(if with_arguments { format!("{name}({})", types.collect::<Vec<_>>().join(",")) } else { name })
     }
 }

@@ -110,7 +110,8 @@ pub struct PreparedStatement {
     pub name: String,
     pub text: Arc<str>,
     pub made_us: i64,
-    pub params: Vec<PgType>,
+    /// The oids of their types.
+    pub params: Vec<u32>,
     /// By PREPARE and not by the protocol.
     pub from_sql: bool,
 }

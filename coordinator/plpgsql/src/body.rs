@@ -1,11 +1,11 @@
 //! A compiled body.
 
 use crate::site::Site;
-use binder::{Conflict, DeclaredType, Variable, Variables};
+use binder::{Conflict, Domains, Variable, Variables};
 use syntax::ast::FetchDirection;
 use tree::RelationName;
 use tree::program::{Raise, Step};
-use types::PgType;
+use types::{DomainRef, PgType};
 
 #[derive(Default)]
 pub struct Body {
@@ -21,8 +21,8 @@ pub struct Body {
     pub statements_count: usize,
     /// The types of the function's result.
     pub columns: Vec<PgType>,
-    /// One for each of the `columns`.
-    pub column_domains: Vec<Option<DeclaredType>>,
+    /// Those of the `columns`. Missing entries mean none.
+    pub column_domains: Vec<Option<DomainRef>>,
     /// Where the result is at the end, and at a RETURN NEXT without a value.
     pub output: Output,
     /// The slots of FOUND, ROW_COUNT and TG_ARGV.
@@ -40,16 +40,27 @@ pub struct Slot {
     /// The name of its function, or the label of its block.
     pub qualifier: Option<String>,
     /// Its type at the start. A declaration gives a variable its own when it is executed.
-    pub ty: PgType,
+    pub ty: SlotType,
     /// It is declared as `record`, and takes the type of each value.
     pub is_record: bool,
     pub not_null: bool,
-    /// Each value that is assigned to it must meet the constraints of this type.
-    pub declared: Option<DeclaredType>,
     /// The slot for which it is only another name.
     pub alias_of: Option<usize>,
     /// The variables that are visible beside it.
     pub outer: Visible,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct SlotType {
+    pub base: PgType,
+    /// Each value that is assigned to the slot must meet their constraints.
+    pub domains: Domains,
+}
+
+impl From<PgType> for SlotType {
+    fn from(base: PgType) -> SlotType {
+        SlotType { base, domains: Domains::default() }
+    }
 }
 
 /// The innermost variable that is visible at some place. Its [`Slot::outer`] leads to the others.
@@ -170,16 +181,22 @@ impl Body {
         Some(self.slots[slot].alias_of.unwrap_or(slot))
     }
 
-    /// The slots as the binder sees them. `ty` gives the type of one that is visible; the others are nameless booleans.
-    pub fn variables(&self, visible: Visible, ty: impl Fn(usize) -> PgType) -> Variables {
+    /// The slots as the binder sees them. `held` gives the base type in which a visible one is passed; the others are nameless booleans.
+    pub fn variables(&self, visible: Visible, types: &[SlotType], held: impl Fn(&PgType) -> PgType) -> Variables {
         let hidden = Variable { qualifier: None, name: String::new(), ty: PgType::Bool };
         let mut all = vec![hidden; visible.map_or(0, |innermost| innermost + 1)];
+        let mut domains = Vec::new();
         for slot in self.visible(visible) {
             let Slot { name, qualifier, .. } = &self.slots[slot];
-            all[slot] = Variable { qualifier: qualifier.clone(), name: name.clone(), ty: ty(slot) };
+            all[slot] = Variable { qualifier: qualifier.clone(), name: name.clone(), ty: held(&types[slot].base) };
+            if !types[slot].domains.is_empty() {
+                domains.resize(all.len(), Domains::default());
+                domains[slot].clone_from(&types[slot].domains);
+            }
         }
         Variables {
             all,
+            domains,
             conflict: self.conflict,
             aliases: self.visible(visible).filter_map(|slot| Some((slot, self.slots[slot].alias_of?))).collect(),
             tables: self.tables.clone(),

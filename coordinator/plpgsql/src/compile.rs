@@ -3,7 +3,7 @@
 use crate::body::{Body, Guard, Opening, Operation, Output, Slot, Sql};
 use crate::compiler::{Around, BoundCursor, Compiler, LATER, Returns};
 use crate::site::{Operand, Wanted};
-use binder::{Conflict, DeclaredType};
+use binder::{Conflict, Domains};
 use catalog::FunctionDef;
 use proto::{Error, Result, SqlState};
 use std::collections::HashMap;
@@ -38,14 +38,18 @@ pub fn function(def: &FunctionDef) -> Result<Body> {
         columns => Output::Slots(columns.iter().map(|(_, ty)| compiler.slot(ty.clone())).collect()),
     };
     let body = &mut compiler.body;
-    body.column_domains = (0..def.columns.len()).map(|at| def.column_domain(at).map(DeclaredType::Domain)).collect();
+    let of_row = |row_of| Domains::of_fields(def.field_domains(row_of).iter().copied());
+    body.column_domains = if def.row_of.is_some() { of_row(def.row_of).fields } else { def.column_domains.clone() };
     for (slot, argument) in body.slots.iter_mut().zip(&def.arguments) {
-        slot.declared = argument.domain.map(DeclaredType::Domain);
+        slot.ty.domains = Domains { whole: argument.domain, ..of_row(argument.row_of) };
     }
-    if let Output::Slots(slots) = &body.output {
-        for (slot, domain) in slots.iter().zip(&body.column_domains) {
-            body.slots[*slot].declared.clone_from(domain);
+    match &body.output {
+        Output::Slots(slots) => {
+            for (slot, domain) in slots.iter().zip(&body.column_domains) {
+                body.slots[*slot].ty.domains.whole = *domain;
+            }
         }
+        Output::Row(slot) => body.slots[*slot].ty.domains = of_row(def.row_of),
     }
     compiler.body.numbered_count = compiler.visible.map_or(0, |last| last + 1);
     compiler.returns = match () {
@@ -57,13 +61,15 @@ pub fn function(def: &FunctionDef) -> Result<Body> {
     Ok(compiler.finish(&parse_block(&def.body)?, "function"))
 }
 
-/// `inputs` are its special variables, of which TG_ARGV is the last. It returns a `row`.
+/// `inputs` are its special variables, of which NEW and OLD are the first and TG_ARGV is the last. It returns a `row`.
+/// `domains` are those of NEW and OLD.
 ///
 /// # Errors
 /// `42601` for a body that is no block.
-pub fn trigger(def: &FunctionDef, inputs: Vec<(&str, PgType)>, row: &PgType) -> Result<Body> {
+pub fn trigger(def: &FunctionDef, inputs: Vec<(&str, PgType)>, row: &PgType, domains: &Domains) -> Result<Body> {
     let trigger_arguments = inputs.len().checked_sub(1);
     let mut compiler = Compiler::new(Some(&def.name), inputs);
+    compiler.body.slots.iter_mut().take(2).for_each(|slot| slot.ty.domains.clone_from(domains));
     compiler.body.trigger_arguments = trigger_arguments;
     compiler.body.output = Output::Slots(vec![compiler.slot(row.clone())]);
     compiler.returns = Returns::Value;
@@ -154,26 +160,14 @@ impl Compiler {
     /// Its initial NULL is not checked, because OPEN gives it its value.
     fn cursor_argument(&mut self, name: &str, ty: &VariableType) -> usize {
         let slot = self.declare(name, ty, None, false);
-        self.body.sites.last_mut().expect("a declaration assigns a value").declared = None;
+        self.body.sites.last_mut().expect("a declaration assigns a value").is_checked = false;
         slot
-    }
-
-    fn declared_type(&self, ty: &VariableType) -> Option<DeclaredType> {
-        match ty {
-            VariableType::Named(Ok(written)) => Some(DeclaredType::Written(Box::new((**written).clone()))),
-            VariableType::Like(name) => {
-                let slot = self.body.find(self.visible, name.iter().nth_back(1), name.last()?)?;
-                self.body.slots[slot].declared.clone()
-            }
-            _ => None,
-        }
     }
 
     pub fn declare(&mut self, name: &str, ty: &VariableType, value: Option<&Expression>, not_null: bool) -> usize {
         let is_record = matches!(ty, VariableType::Record);
         let slot = self.slot(PgType::Record);
-        self.body.slots[slot] =
-            Slot { is_record, not_null, declared: self.declared_type(ty), ..self.named(name, PgType::Record) };
+        self.body.slots[slot] = Slot { is_record, not_null, ..self.named(name, PgType::Record) };
         let (source, wanted) = match value {
             Some(value) if is_record || matches!(ty, VariableType::Inferred) => {
                 (Operand::Written(value.clone()), Wanted::Own)
@@ -216,6 +210,9 @@ impl Compiler {
         match &statement.kind {
             StmtKind::Block(block) => self.block(block),
             StmtKind::Assign { variable, value } => self.assign_named(variable, Operand::Written(value.clone()))?,
+            StmtKind::AssignPart { variable, target, value } => {
+                self.assign_named(variable, Operand::Part { target: target.clone(), value: value.clone() })?;
+            }
             StmtKind::If(branches) => {
                 let mut ends = Vec::new();
                 for (condition, statements) in branches {
@@ -322,7 +319,7 @@ impl Compiler {
                 (Output::Row(slot), _) => *slot,
                 (Output::Slots(_), [ty]) => {
                     let slot = self.slot(ty.clone());
-                    self.body.slots[slot].declared = self.body.column_domains[0].clone();
+                    self.body.slots[slot].ty.domains.whole = self.body.column_domains.first().copied().flatten();
                     slot
                 }
                 (Output::Slots(_), _) => {

@@ -105,16 +105,7 @@ impl Compiler {
 
     pub fn named(&self, name: &str, ty: PgType) -> Slot {
         let (name, qualifier) = (name.to_owned(), self.qualifier.clone());
-        Slot {
-            name,
-            qualifier,
-            ty,
-            is_record: false,
-            not_null: false,
-            declared: None,
-            alias_of: None,
-            outer: self.visible,
-        }
+        Slot { name, qualifier, ty: ty.into(), is_record: false, not_null: false, alias_of: None, outer: self.visible }
     }
 
     /// A slot for an intermediate value.
@@ -183,7 +174,6 @@ impl Compiler {
 
     pub fn assign_as(&mut self, target: Target, source: Operand, wanted: Wanted) {
         let value = self.site(source, wanted);
-        self.body.sites[value].declared = self.body.slots[target.slot].declared.clone();
         self.push(Step::Assign { target, value });
     }
 
@@ -208,7 +198,7 @@ impl Compiler {
     }
 
     pub fn site(&mut self, source: Operand, wanted: Wanted) -> usize {
-        self.body.sites.push(Site { source, wanted, declared: None, visible: self.visible });
+        self.body.sites.push(Site { source, wanted, is_checked: true, visible: self.visible });
         self.body.sites.len() - 1
     }
 

@@ -1,7 +1,7 @@
 //! An expression of a body, and how it is bound.
 
-use crate::body::{Body, Visible};
-use binder::{BoundQuery, DeclaredType, Environment, Variables, bind_expression, bind_type, constrain};
+use crate::body::{Body, SlotType, Visible};
+use binder::{BoundQuery, Domains, Environment, Variables, bind_assignment, bind_expression, bind_type, constrain};
 use proto::{Error, Result, SqlState};
 use syntax::ast;
 use syntax::plpgsql::{Expression, VariableType};
@@ -12,14 +12,19 @@ use types::PgType;
 pub struct Site {
     pub source: Operand,
     pub wanted: Wanted,
-    /// The value must meet the constraints of this type.
-    pub declared: Option<DeclaredType>,
+    /// The value must meet the constraints of the target's domains.
+    pub is_checked: bool,
     pub visible: Visible,
 }
 
 pub enum Operand {
     /// As the body has it.
     Written(Expression),
+    /// The variable of `target` with `value` in that part of it.
+    Part {
+        target: Expression,
+        value: Expression,
+    },
     Constant(Expr),
     Null,
     Slot(usize),
@@ -66,107 +71,121 @@ impl Site {
         source.into_iter().chain(if let Wanted::Target(slot, _) = self.wanted { Some(slot) } else { None })
     }
 
-    /// `types` are those that the slots have now.
+    /// `types` are those that the slots have now. It also gives the domains that the target gets if the site [`Site::sets_type`].
     ///
     /// # Errors
     /// Of its syntax, names and types.
-    pub fn bind(&self, body: &Body, types: &[PgType], environment: &Environment) -> Result<Meaning> {
-        let mut meaning = self.bind_value(body, types, environment)?;
+    pub fn bind(&self, body: &Body, types: &[SlotType], environment: &Environment) -> Result<(Meaning, Domains)> {
+        let wanted = match &self.wanted {
+            Wanted::Target(slot, None) => types[*slot].clone(),
+            Wanted::Target(slot, Some(name)) => field_type(&body.slots[*slot].name, &types[*slot], name)?,
+            Wanted::Condition => PgType::Bool.into(),
+            Wanted::Declared(written) => self.declared_type(written, body, types, environment)?,
+            Wanted::Text | Wanted::Own => return self.bind_value(None, body, types, environment),
+        };
+        let (mut meaning, given) = self.bind_value(Some(&wanted.base), body, types, environment)?;
+        let unmet = if self.is_checked { wanted.domains.unmet_by(&given) } else { Domains::default() };
         match &mut meaning {
-            Meaning::Expression(value, _) => self.complete(value, types, environment)?,
+            Meaning::Expression(value, _) => *value = self.completed(value.clone(), &unmet, types, environment)?,
             Meaning::Query(bound, _) => {
                 let tree::Body::Select(select) = &mut bound.query.body else {
                     return Err(Error::internal("an expression was not bound as a SELECT"));
                 };
                 let output = &mut select.outputs[0];
-                self.complete(&mut output.value, types, environment)?;
+                output.value = self.completed(output.value.clone(), &unmet, types, environment)?;
                 (output.column.ty, bound.query.columns[0].ty) = (output.value.ty.clone(), output.value.ty.clone());
             }
         }
-        Ok(meaning)
+        Ok((meaning, wanted.domains))
     }
 
     /// Adds the constraints of the target. For a field of a named composite type, the value becomes the whole new row.
-    fn complete(&self, value: &mut Expr, types: &[PgType], environment: &Environment) -> Result<()> {
+    fn completed(&self, value: Expr, unmet: &Domains, types: &[SlotType], environment: &Environment) -> Result<Expr> {
+        let value = constrain(value, unmet, matches!(self.source, Operand::Row(_)), environment)?;
         if let Wanted::Target(slot, Some(name)) = &self.wanted
-            && let PgType::Row(own) = &types[*slot]
+            && let SlotType { base: ty @ PgType::Row(own), domains } = &types[*slot]
             && let Some(at) = own.attributes().iter().position(|(field, _)| field == name)
         {
-            let row = Expr::new(types[*slot].clone(), ExprKind::Parameter(*slot));
-            *value = with_field(&row, at, value.clone().checked(own.domain_of(at)));
-        } else if let Wanted::Target(_, Some(_)) = self.wanted {
-            return Ok(());
+            let row = Expr::new(ty.clone(), ExprKind::Parameter(*slot));
+            return constrain(with_field(&row, at, value), domains, false, environment);
         }
-        if let Some(declared) = &self.declared {
-            *value = constrain(value.clone(), declared, environment)?;
-        }
-        Ok(())
+        Ok(value)
     }
 
-    fn bind_value(&self, body: &Body, types: &[PgType], environment: &Environment) -> Result<Meaning> {
-        let wanted = match &self.wanted {
-            Wanted::Target(slot, None) => Some(types[*slot].clone()),
-            Wanted::Target(slot, Some(name)) => Some(field_type(&body.slots[*slot].name, &types[*slot], name)?),
-            Wanted::Condition => Some(PgType::Bool),
-            Wanted::Declared(written) => Some(self.declared_type(written, body, types, environment)?),
-            Wanted::Text | Wanted::Own => None,
+    /// The value as a `wanted`, and the domains that it had before.
+    fn bind_value(
+        &self,
+        wanted: Option<&PgType>,
+        body: &Body,
+        types: &[SlotType],
+        environment: &Environment,
+    ) -> Result<(Meaning, Domains)> {
+        let slot = |slot: usize| Expr::new(types[slot].base.clone(), ExprKind::Parameter(slot));
+        let null = || Expr::null(wanted.cloned().unwrap_or(PgType::Text));
+        let column = |row: usize, position: usize| {
+            (field(&slot(row), position).unwrap_or_else(null), Domains::of(types[row].domains.field(position)))
         };
-        let slot = |slot: usize| Expr::new(types[slot].clone(), ExprKind::Parameter(slot));
-        let null = || Expr::null(wanted.clone().unwrap_or(PgType::Text));
-        let value = match &self.source {
-            Operand::Written(Err(error)) => return Err(error.clone()),
-            Operand::Written(Ok(written)) => {
-                return self.bind_written(written, wanted.as_ref(), body, types, environment);
+        let (value, domains) = match &self.source {
+            Operand::Written(written) => {
+                let written = written.clone()?;
+                return self.bind_written(&|it| bind_expression(&written, wanted, it), body, types, environment);
             }
-            Operand::Constant(value) => value.clone(),
-            Operand::Null => null(),
-            Operand::Slot(own) => slot(*own),
-            Operand::Row(row) if matches!(wanted, None | Some(PgType::Composite(_) | PgType::Row(_))) => slot(*row),
-            Operand::Row(row) => field(&slot(*row), 0).unwrap_or_else(null),
-            Operand::Column { row, position } => field(&slot(*row), *position).unwrap_or_else(null),
+            Operand::Part { target, value } => {
+                let (target, value) = (target.clone()?, value.clone()?);
+                return self.bind_written(&|it| bind_assignment(&target, &value, wanted, it), body, types, environment);
+            }
+            Operand::Constant(value) => (value.clone(), Domains::default()),
+            Operand::Null => (null(), Domains::default()),
+            Operand::Row(row) if !matches!(wanted, None | Some(PgType::Composite(_) | PgType::Row(_))) => {
+                column(*row, 0)
+            }
+            Operand::Slot(own) | Operand::Row(own) => (slot(*own), types[*own].domains.clone()),
+            Operand::Column { row, position } => column(*row, *position),
         };
-        if let (given @ 1.., Some(declared @ 1..)) =
-            (value.ty.innermost().1, wanted.as_ref().map(|ty| ty.innermost().1))
+        if let (given @ 1.., Some(declared @ 1..)) = (value.ty.innermost().1, wanted.map(|ty| ty.innermost().1))
             && given > declared
         {
             return Err(types::other_dimensions(given, declared));
         }
-        let value = wanted.iter().try_fold(value, |value, ty| binder::with_user_cast(value, ty, environment))?;
-        Ok(Meaning::Expression(wanted.iter().fold(value, assigned), false))
+        let value = wanted.into_iter().try_fold(value, |value, ty| binder::with_user_cast(value, ty, environment))?;
+        Ok((Meaning::Expression(wanted.into_iter().fold(value, assigned), false), domains))
     }
 
     fn bind_written(
         &self,
-        written: &ast::Expr,
-        wanted: Option<&PgType>,
+        bind: &dyn Fn(&Environment) -> Result<BoundQuery>,
         body: &Body,
-        types: &[PgType],
+        types: &[SlotType],
         environment: &Environment,
-    ) -> Result<Meaning> {
+    ) -> Result<(Meaning, Domains)> {
         let bind = |variables: &Variables| {
-            let bound = bind_expression(written, wanted, &Environment { variables, ..*environment });
-            let mut bound = bound.map_err(Error::without_location)?;
+            let mut bound = bind(&Environment { variables, ..*environment }).map_err(Error::without_location)?;
             if let (Wanted::Text, tree::Body::Select(select)) = (&self.wanted, &mut bound.query.body) {
                 select.outputs[0].value = output_text(select.outputs[0].value.clone());
                 (select.outputs[0].column.ty, bound.query.columns[0].ty) = (PgType::Text, PgType::Text);
             }
             Ok::<_, Error>(bound)
         };
-        let bound = bind(&body.variables(self.visible, |slot| types[slot].clone()))?;
+        let bound = bind(&body.variables(self.visible, types, PgType::clone))?;
+        let mut domains = Domains::of(bound.domains.first().copied().flatten());
         if let Some(expr) = bound.as_expression() {
-            return Ok(Meaning::Expression(expr.clone(), bound.reads_clock));
+            let source = if let ExprKind::Cast(inner, _) = &expr.kind { &**inner } else { expr };
+            if let ExprKind::Parameter(slot) = source.kind {
+                domains.fields.clone_from(&types[slot].domains.fields);
+            }
+            return Ok((Meaning::Expression(expr.clone(), bound.reads_clock), domains));
         }
-        let variables = body.variables(self.visible, |slot| parameter_type(&types[slot]));
-        Ok(Meaning::Query(Box::new(bind(&variables)?), variables))
+        let variables = body.variables(self.visible, types, parameter_type);
+        Ok((Meaning::Query(Box::new(bind(&variables)?), variables), domains))
     }
 
     fn declared_type(
         &self,
         written: &VariableType,
         body: &Body,
-        types: &[PgType],
+        types: &[SlotType],
         environment: &Environment,
-    ) -> Result<PgType> {
+    ) -> Result<SlotType> {
         let table = |parts: &[String]| {
             row_type(parts.iter().nth_back(1).map(String::as_str), &parts[parts.len() - 1], environment)
         };
@@ -181,12 +200,13 @@ impl Site {
                     row_type(schema.as_deref(), &name, environment).or(Err(error))
                 }
                 // The fields of a table's row are kept apart, as those of its triggers' and functions' rows are.
-                (Ok(PgType::Row(own)), ast::TypeName { name, .. })
+                (Ok((PgType::Row(own), None)), ast::TypeName { name, .. })
                     if own.is_of_relation() && name.last().value == own.name =>
                 {
-                    Ok(PgType::Row(own).unpacked())
+                    let domains = Domains::of_fields(own.domains.iter().copied());
+                    Ok(SlotType { base: PgType::Row(own).unpacked(), domains })
                 }
-                (found, _) => found,
+                (found, _) => found.map(|(base, domain)| SlotType { base, domains: Domains::of(domain) }),
             },
             VariableType::RowOf(name) => table(name),
             VariableType::Like(name) => match (variable(name), name.split_last()) {
@@ -196,26 +216,31 @@ impl Site {
                 }
                 _ => Err(Error::new(SqlState::SYNTAX_ERROR, format!("invalid type name \"{}%TYPE\"", name.join(".")))),
             },
-            VariableType::Record | VariableType::Inferred => Ok(PgType::Record),
+            VariableType::Record | VariableType::Inferred => Ok(PgType::Record.into()),
         }
     }
 }
 
-fn row_type(schema: Option<&str>, name: &str, environment: &Environment) -> Result<PgType> {
+fn row_type(schema: Option<&str>, name: &str, environment: &Environment) -> Result<SlotType> {
     let missing = || Error::new(SqlState::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"));
-    let Some(relation) = environment.catalog.relation(&RelationName::written(schema, name))? else {
-        return environment.catalog.user_type(schema, name)?.filter(|ty| ty.row_fields().is_some()).ok_or_else(missing);
+    let written = RelationName::written(schema, name);
+    let Some(relation) = environment.catalog.relation(&written)? else {
+        let own = environment.catalog.user_type(schema, name)?.filter(|ty| ty.row_fields().is_some());
+        return own.map(SlotType::from).ok_or_else(missing);
     };
     let shown = relation.columns.into_iter().filter(|column| !column.hidden);
-    Ok(PgType::Composite(shown.map(|column| (column.name, column.ty)).collect()))
+    let base = PgType::Composite(shown.map(|column| (column.name, column.ty)).collect());
+    Ok(SlotType { base, domains: binder::relation_domains(&written, environment) })
 }
 
-fn field_type(record: &str, ty: &PgType, name: &str) -> Result<PgType> {
-    match ty {
-        _ if let Some(fields) = ty.row_fields() => {
+fn field_type(record: &str, ty: &SlotType, name: &str) -> Result<SlotType> {
+    match &ty.base {
+        base if let Some(fields) = base.row_fields() => {
             let missing =
                 || Error::new(SqlState::UNDEFINED_COLUMN, format!("record \"{record}\" has no field \"{name}\""));
-            fields.iter().find(|(own, _)| own == name).map(|(_, ty)| ty.clone()).ok_or_else(missing)
+            let at = fields.iter().position(|(own, _)| own == name).ok_or_else(missing)?;
+            let domain = if let PgType::Row(own) = base { own.domain_of(at) } else { ty.domains.field(at) };
+            Ok(SlotType { base: fields[at].1.clone(), domains: Domains::of(domain) })
         }
         PgType::Record => Err(Error::new(
             SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,

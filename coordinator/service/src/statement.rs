@@ -5,7 +5,7 @@ use proto::{Error, Result, SqlState};
 use std::any::Any;
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
-use types::PgType;
+use types::{DomainRef, PgType};
 
 /// Named statements one connection may keep.
 const STATEMENTS_COUNT_MAX: usize = 10_000;
@@ -43,6 +43,8 @@ impl Statement {
 pub struct Prepared {
     pub statement: Statement,
     pub params: Arc<[PgType]>,
+    /// The domains that `PREPARE` has declared for the `params`. Missing entries mean none.
+    pub domains: Vec<Option<DomainRef>>,
     /// `None` when it returns no rows.
     pub columns: Option<Arc<[OutputColumn]>>,
     /// When it was prepared.
@@ -58,11 +60,18 @@ impl Prepared {
         Prepared {
             statement: Statement::empty(),
             params: [].into(),
+            domains: Vec::new(),
             columns: None,
             made_us: 0,
             known_id: Arc::default(),
             body: None,
         }
+    }
+
+    /// The types of its parameters as they were declared.
+    pub fn parameter_oids(&self) -> Vec<u32> {
+        let domain = |at: usize| self.domains.get(at).copied().flatten();
+        self.params.iter().enumerate().map(|(at, ty)| domain(at).map_or(ty.oid(), DomainRef::type_oid)).collect()
     }
 
     /// Its key in `pg_stat_statements`. Only the first run reads the text for it.
@@ -75,6 +84,8 @@ impl Prepared {
 pub struct OutputColumn {
     pub name: String,
     pub ty: PgType,
+    /// The domain whose base type `ty` is. Clients are told only the latter.
+    pub domain: Option<DomainRef>,
     /// 0 unless the column is one of a table.
     pub table_oid: u32,
     /// From 1; 0 unless the column is one of a table.
@@ -84,7 +95,7 @@ pub struct OutputColumn {
 impl OutputColumn {
     /// A column that belongs to no table.
     pub fn computed(name: impl Into<String>, ty: PgType) -> OutputColumn {
-        OutputColumn { name: name.into(), ty, table_oid: 0, attnum: 0 }
+        OutputColumn { name: name.into(), ty, domain: None, table_oid: 0, attnum: 0 }
     }
 
     /// Whether a client that was told of one list of columns can read rows of the other. They may come from other tables.

@@ -57,7 +57,8 @@ impl Returning {
             }
             changed.insert(*table_oid.insert(table.columns.len() + at), column.clone());
         }
-        let query = BoundQuery { origins: bound.origins.clone(), ..bound.query(returning.query.clone()) };
+        let (origins, domains) = (bound.origins.clone(), bound.domains.clone());
+        let query = BoundQuery { origins, domains, ..bound.query(returning.query.clone()) };
         let query: Arc<dyn Bindable> = if is_for_client { Arc::new(ForClient(query)) } else { Arc::new(query) };
         let schema = schema_of(&changed);
         let layout = Arc::new(Layout { table: Arc::clone(table), changed, table_oid, schema });

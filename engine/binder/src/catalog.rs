@@ -1,9 +1,9 @@
 //! What the binder asks about stored objects.
 
-use crate::{Environment, Routine, RoutineBody};
+use crate::{Domains, Environment, Routine, RoutineBody};
 use proto::{Error, Result};
 use std::sync::Arc;
-use tree::{Column, DomainRef, Expr, FromEntry, Query, RelationName};
+use tree::{Column, ColumnRef, DomainRef, Expr, FromEntry, Query, RelationName};
 use types::PgType;
 
 /// One snapshot of the catalog, as one session sees it.
@@ -180,12 +180,21 @@ pub struct RelationColumn {
     pub hidden: bool,
 }
 
-/// Follows values back to the columns, casts and functions that are declared with domains.
+/// Follows values back to the columns, variables, casts and functions that are declared with domains.
 pub trait DomainTrace {
+    /// As [`crate::Variables::domains`].
+    fn note_parameters(&mut self, domains: &[Domains]);
+
+    /// A column of a table that need not be in the catalog yet.
+    fn note_column(&mut self, column: ColumnRef, domain: DomainRef);
+
     fn note_query(&mut self, query: &Query);
 
     /// `read` are the columns of its query, if it has one.
     fn note_source(&mut self, source: &FromEntry, read: &[Column]);
 
     fn domain(&self, value: &Expr) -> Option<DomainRef>;
+
+    /// One for each column of a table or a view.
+    fn of_relation(&self, name: &RelationName) -> Vec<Option<DomainRef>>;
 }

@@ -226,7 +226,7 @@ impl Binder<'_> {
                     let error = Error::new(SqlState::new("42P08"), message);
                     return Err(error.detail(format!("{} versus {}", type_name(&own), type_name(ty))));
                 }
-                self.convert(Expr::new(own, ExprKind::Parameter(at)), ty)
+                self.convert(Expr::new(own, ExprKind::Parameter(at)).checked(None), ty)
             }
             ExprKind::Constant(Constant::Text(text)) => self
                 .read(&text, ty)

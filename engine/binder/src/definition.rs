@@ -6,7 +6,7 @@ use crate::{Binder, Environment, Variables};
 use proto::{ColumnId, Error, Result, SqlState};
 use std::rc::Rc;
 use syntax::ast;
-use tree::{Expr, ExprKind, Stored, StoredColumn};
+use tree::{DomainRef, Expr, ExprKind, Stored, StoredColumn};
 use types::PgType;
 
 /// Where an expression stands. Those with a column are converted to its type.
@@ -45,6 +45,8 @@ pub struct DefinedTable<'a> {
     pub schema: &'a str,
     pub name: &'a str,
     pub columns: Vec<(ColumnId, &'a str, &'a PgType)>,
+    /// Those of the `columns`. Missing entries mean none.
+    pub domains: Vec<Option<DomainRef>>,
 }
 
 impl Definition<'_> {
@@ -136,9 +138,12 @@ fn first_part(written: &ast::Expr, is_wanted: impl Fn(&ast::ExprKind) -> bool) -
 impl Binder<'_> {
     /// The table's columns under the name of a row.
     fn defined_row(&mut self, table: &DefinedTable, name: &str) -> Namespace {
-        let columns = table.columns.iter().map(|(_, name, ty)| {
-            let value = self.new_column(*name, (*ty).clone(), Role::Input).read();
-            Rc::new(NamedColumn::new((*name).to_owned(), value))
+        let columns = table.columns.iter().enumerate().map(|(at, (_, name, ty))| {
+            let column = self.new_column(*name, (*ty).clone(), Role::Input);
+            if let (Some(trace), Some(Some(domain))) = (&mut self.trace, table.domains.get(at)) {
+                trace.get_mut().note_column(column.id, *domain);
+            }
+            Rc::new(NamedColumn::new((*name).to_owned(), column.read()))
         });
         Namespace::of(NamedRelation {
             schema: Some(table.schema.to_owned()),

@@ -5,23 +5,17 @@
 //! elements of an array: in its condition, `domain_subject` stands for each value that is tested.
 
 use crate::type_names::user_type_name;
-use crate::{Binder, Domain, Environment};
+use crate::{Binder, Domain, Domains, Environment};
 use proto::{ColumnId, Error, Result, SqlState};
 use syntax::ast::TypeName;
 use tree::{
-    Body, Case, Comparison, DomainRef, Expr, ExprKind, Grouping, Query, Select, Stored, StoredColumn, Test, Volatility,
+    Body, Case, Coercion, Comparison, DomainRef, Expr, ExprKind, Grouping, Query, RelationName, Select, Stored,
+    StoredColumn, Test, Volatility,
 };
 use types::{DIMENSIONS_MAX, PgType};
 
 /// A larger value is not copied, because nested casts would grow exponentially.
 const COPIED_PARTS_MAX: usize = 2000;
-
-/// The type of a variable, an argument or a result, as far as it may have constraints.
-#[derive(Debug, Clone)]
-pub enum DeclaredType {
-    Written(Box<TypeName>),
-    Domain(DomainRef),
-}
 
 /// A domain within an array of so many dimensions, or of none.
 pub(crate) struct DomainType {
@@ -29,17 +23,26 @@ pub(crate) struct DomainType {
     dimensions: usize,
 }
 
-/// `value` has the base type of `declared`. The result fails where the value violates a constraint.
+/// Those of the columns of a table or a view, as the fields of its row.
+pub fn relation_domains(name: &RelationName, environment: &Environment) -> Domains {
+    let all = environment.catalog.domain_trace().map(|trace| trace.of_relation(name));
+    Domains::of_fields(all.unwrap_or_default().into_iter())
+}
+
+/// `value` has the base types of `domains`. The result fails where the value violates a constraint. With `may_be_blank`, a row
+/// whose fields are all NULL stands for a row that was not found, and passes.
 ///
 /// # Errors
-/// When the domain cannot be looked up.
-pub fn constrain(value: Expr, declared: &DeclaredType, environment: &Environment) -> Result<Expr> {
+/// When a domain cannot be looked up.
+pub fn constrain(mut value: Expr, domains: &Domains, may_be_blank: bool, environment: &Environment) -> Result<Expr> {
+    if domains.is_empty() {
+        return Ok(value);
+    }
     let mut binder = Binder::new(environment, &[]);
-    let domain = match declared {
-        DeclaredType::Written(written) => binder.domain(written)?,
-        DeclaredType::Domain(stored) => Some(binder.stored_domain(*stored)?),
-    };
-    binder.constrained(value, domain.as_ref())
+    if !domains.fields.is_empty() && value.as_constant().is_none() {
+        value = binder.with_checked_fields(value, &domains.fields, may_be_blank)?;
+    }
+    binder.constrained_to(value, domains.whole)
 }
 
 /// The check of a column's domain, which before an upgrade is finalized must be that of its elements.
@@ -62,7 +65,10 @@ pub fn bind_domain_check(domain: DomainRef, column: ColumnId, environment: &Envi
 /// What takes the place of [`ExprKind::Checked`]. It may have further ones, for the parts of the value.
 pub(crate) fn expand(value: Expr, domain: Option<DomainRef>, environment: &Environment) -> Result<Expr> {
     let mut binder = Binder::new(environment, &[]);
-    let Some(domain) = domain else { return binder.with_checked_fields(value) };
+    let Some(domain) = domain else {
+        let PgType::Row(own) = value.ty.innermost().0.clone() else { return Ok(value) };
+        return binder.with_checked_fields(value, &own.domains, false);
+    };
     let ty = binder.stored_domain(domain)?;
     binder.with_checks(value.checked(ty.domain.elements), &ty)
 }
@@ -78,6 +84,10 @@ pub fn unconstrained(mut value: &Expr) -> &Expr {
 }
 
 impl DomainType {
+    pub fn reference(&self) -> DomainRef {
+        DomainRef { oid: self.domain.oid, dimensions: self.dimensions }
+    }
+
     pub fn base_type(&self) -> PgType {
         array_of(&self.domain.ty, self.dimensions)
     }
@@ -105,15 +115,37 @@ impl Binder<'_> {
     pub(crate) fn constrained(&mut self, value: Expr, ty: Option<&DomainType>) -> Result<Expr> {
         match ty {
             None => Ok(value),
-            Some(DomainType { domain, dimensions }) if domain.is_storable => {
-                Ok(value.checked(Some(DomainRef { oid: domain.oid, dimensions: *dimensions })))
-            }
+            Some(ty) if ty.domain.is_storable => Ok(value.checked(Some(ty.reference()))),
             Some(ty) => self.with_checks(value, ty),
         }
     }
 
-    pub(crate) fn domain_of(&mut self, value: &Expr) -> Option<DomainRef> {
-        let trace = self.trace.as_mut()?;
+    /// As [`Binder::constrained`].
+    pub(crate) fn constrained_to(&mut self, value: Expr, domain: Option<DomainRef>) -> Result<Expr> {
+        let ty = domain.map(|domain| self.stored_domain(domain)).transpose()?;
+        self.constrained(value, ty.as_ref())
+    }
+
+    /// A conversion from a domain to its base type must leave a trace.
+    pub(crate) fn without_domain(&self, value: Expr, context: Coercion) -> Expr {
+        match self.domain_of(&value) {
+            Some(_) => Expr::new(value.ty.clone(), ExprKind::Cast(Box::new(value), context)),
+            None => value,
+        }
+    }
+
+    pub(crate) fn note_query(&mut self, query: &Query) {
+        self.trace.iter_mut().for_each(|trace| trace.get_mut().note_query(query));
+    }
+
+    /// Of the columns of a query that was noted.
+    pub(crate) fn domains_of_columns(&self, query: &Query) -> Vec<Option<DomainRef>> {
+        let Some(trace) = &self.trace else { return Vec::new() };
+        query.columns.iter().map(|column| trace.borrow().domain(&column.read())).collect()
+    }
+
+    pub(crate) fn domain_of(&self, value: &Expr) -> Option<DomainRef> {
+        let mut trace = self.trace.as_ref()?.borrow_mut();
         if let Some(level) = self.levels.last() {
             let grouping = Some(Grouping { aggregates: level.aggregates.clone(), ..Grouping::default() });
             let calls =
@@ -142,22 +174,25 @@ impl Binder<'_> {
     }
 
     /// The conditions are never false: each fails with the error of its field's domain. A row that is NULL has no fields.
-    fn with_checked_fields(&mut self, value: Expr) -> Result<Expr> {
+    fn with_checked_fields(&mut self, value: Expr, domains: &[Option<DomainRef>], may_be_blank: bool) -> Result<Expr> {
         let ty = value.ty.clone();
-        let (PgType::Row(own), depth) = ty.innermost() else { return Ok(value) };
-        self.tested(value, depth, &own.name, |binder, row| {
+        let (element, depth) = ty.innermost();
+        let name = if let PgType::Row(own) = element { own.name.as_str() } else { "record" };
+        self.tested(value, depth, name, |binder, row| {
             let fields = crate::expr::fields_of(row.clone())
                 .into_iter()
                 .enumerate()
-                .map(|(at, field)| field.checked(own.domain_of(at)));
+                .map(|(at, field)| field.checked(domains.get(at).copied().flatten()));
             let fields = fields.filter(|field| matches!(field.kind, ExprKind::Checked(..))).collect();
             let count = binder.call_by_name("null_fields_count", vec![crate::expr::constructed(fields)])?;
             let is_computed = binder.compare(count, Comparison::GtEq, Expr::integer(PgType::Int4, 0))?;
-            let case = Case {
-                operand: None,
-                branches: vec![(row.clone().is(Test::Null, true), is_computed)],
-                otherwise: None,
+            let is_present = match may_be_blank {
+                true => Expr::any(
+                    crate::expr::fields_of(row.clone()).into_iter().map(|field| field.is(Test::Null, true)).collect(),
+                ),
+                false => row.clone().is(Test::Null, true),
             };
+            let case = Case { operand: None, branches: vec![(is_present, is_computed)], otherwise: None };
             Ok(vec![(Expr::condition(ExprKind::Case(Box::new(case))), Expr::null(PgType::Text))])
         })
     }

@@ -46,12 +46,12 @@ use proto::{Error, Result};
 use scope::{ColumnFacts, Level};
 use std::collections::{HashMap, HashSet};
 use syntax::ast;
-use tree::{ColumnRef, Expr, Query, RelationName};
+use tree::{ColumnRef, DomainRef, Expr, Query, RelationName};
 use types::{PgType, TimeContext};
 
 pub use catalog::{Catalog, Domain, DomainTrace, Relation, RelationColumn};
 pub use definition::{DefinedTable, Definition, bind_definition};
-pub use domains::{DeclaredType, bind_domain_check, constrain, unconstrained};
+pub use domains::{bind_domain_check, constrain, relation_domains, unconstrained};
 pub use locking::{SKIPPED_ROWS_MAX, with_addresses, with_lock_calls};
 pub use policies::bind_policies;
 pub use query::{add_grouped_column, are_fields};
@@ -63,7 +63,7 @@ pub use stored::{bind_stored, store_query};
 pub use type_names::{builtin_type, user_type_name};
 pub use unsupported::no_type;
 pub use validation::{Violation, are_comparable, as_key, bind_value, bind_violation};
-pub use variables::{Conflict, Variable, Variables};
+pub use variables::{Conflict, Domains, Variable, Variables};
 pub use write::*;
 
 /// What a statement's meaning depends on, besides its text.
@@ -83,6 +83,8 @@ pub struct BoundQuery {
     pub parameters: Vec<PgType>,
     /// One for each column of the result; `None` where it is computed.
     pub origins: Vec<Option<Origin>>,
+    /// Those of the columns of the result. Missing entries mean none.
+    pub domains: Vec<Option<DomainRef>>,
     pub warnings: Vec<Error>,
     /// A constant was `'now'`, `'today'` or the like.
     pub reads_clock: bool,
@@ -129,13 +131,13 @@ pub fn bind_expression(expr: &ast::Expr, target: Option<&PgType>, environment: &
     binder.finish(query, 0)
 }
 
-/// The built-in or user-defined type of this name. A domain is its base type, and the caller must [`constrain`] the values.
+/// The built-in or user-defined type of this name. For a domain it is the base type, with the domain to which the caller must
+/// [`constrain`] the values.
 ///
 /// # Errors
 /// `42704` if there is none.
-pub fn bind_type(written: &ast::TypeName, environment: &Environment) -> Result<PgType> {
-    let binder = Binder::new(environment, &[]);
-    binder.domain(written)?.map_or_else(|| binder.data_type(written), |domain| Ok(domain.base_type()))
+pub fn bind_type(written: &ast::TypeName, environment: &Environment) -> Result<(PgType, Option<DomainRef>)> {
+    Binder::new(environment, &[]).declared_type(written)
 }
 
 impl Environment<'_> {
@@ -166,7 +168,7 @@ struct Binder<'a> {
     /// The queries of WITH that are visible, the innermost last.
     ctes: Vec<query::NamedQuery>,
     ctes_count: u32,
-    trace: Option<Box<dyn DomainTrace + 'a>>,
+    trace: Option<std::cell::RefCell<Box<dyn DomainTrace + 'a>>>,
     /// By [`ColumnRef`].
     columns: Vec<ColumnFacts>,
     /// The presence columns that some whole row reads.
@@ -190,12 +192,14 @@ impl<'a> Binder<'a> {
         let declared =
             |ty: &Option<PgType>| ty.clone().filter(|ty| *ty != PgType::Unknown).map(|ty| environment.renewed(ty));
         let variables = environment.variables.all.iter().map(|variable| Some(variable.ty.clone()));
+        let mut trace = environment.catalog.domain_trace();
+        trace.iter_mut().for_each(|trace| trace.note_parameters(&environment.variables.domains));
         Binder {
             environment,
             levels: Vec::new(),
             ctes: Vec::new(),
             ctes_count: 0,
-            trace: environment.catalog.domain_trace(),
+            trace: trace.map(std::cell::RefCell::new),
             columns: Vec::new(),
             presences: HashSet::new(),
             ctids: HashMap::new(),
@@ -218,6 +222,7 @@ impl<'a> Binder<'a> {
         let parameters = self.parameter_types(announced_count)?;
         let Binder { reads_clock, reads_zone, .. } = *self;
         Ok(BoundQuery {
+            domains: self.domains_of_columns(&query),
             query,
             parameters,
             origins,

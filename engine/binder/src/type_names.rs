@@ -5,7 +5,7 @@ use crate::domains::array_of;
 use proto::{Error, Result, SqlState};
 use syntax::ast::{QualifiedName, TypeName};
 use types::pg_type::bits;
-use types::{PgType, TimeLimits};
+use types::{DomainRef, PgType, TimeLimits};
 
 /// The names of built-in types that `pg_type` does not list. Without quotes, no user's type can hide them.
 const TYPE_KEYWORDS: &[&str] = &[
@@ -30,6 +30,14 @@ const UNMODIFIABLE: &[&str] =
     &["bool", "boolean", "bytea", "date", "float4", "float8", "json", "jsonb", "real", "regclass", "uuid"];
 
 impl Binder<'_> {
+    /// As [`crate::bind_type`].
+    pub(crate) fn declared_type(&self, written: &TypeName) -> Result<(PgType, Option<DomainRef>)> {
+        Ok(match self.domain(written)? {
+            Some(domain) => (domain.base_type(), Some(domain.reference())),
+            None => (self.data_type(written)?, None),
+        })
+    }
+
     /// A user-defined or built-in type.
     pub(crate) fn data_type(&self, written: &TypeName) -> Result<PgType> {
         let Some(name) = user_type_name(written) else { return builtin_type(written) };

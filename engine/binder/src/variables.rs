@@ -3,12 +3,14 @@
 use crate::{Binder, errors};
 use proto::{Error, Result, SqlState};
 use tree::{Expr, ExprKind, RelationName};
-use types::PgType;
+use types::{DomainRef, PgType};
 
 /// Names for the parameters of a statement: the variable at position `i` is `Parameter(i)`. A later one hides an earlier one.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Variables {
     pub all: Vec<Variable>,
+    /// Those of the parameters, by position. Missing entries mean none. A prepared statement may have some without any variables.
+    pub domains: Vec<Domains>,
     pub conflict: Conflict,
     /// The position of an array whose subscripts begin at 0, as those of `TG_ARGV` do.
     pub zero_based: Option<usize>,
@@ -30,6 +32,14 @@ pub struct Variable {
     pub ty: PgType,
 }
 
+/// The domains that a variable, an argument or a result is declared with.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Domains {
+    pub whole: Option<DomainRef>,
+    /// Those of the fields of a [`PgType::Composite`]. It is empty if none has one. A named type knows those of its own fields.
+    pub fields: Vec<Option<DomainRef>>,
+}
+
 /// What a name means that both a column and a variable have.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub enum Conflict {
@@ -44,6 +54,7 @@ pub enum Conflict {
 impl Variables {
     pub const NONE: &'static Variables = &Variables {
         all: Vec::new(),
+        domains: Vec::new(),
         conflict: Conflict::UseColumn,
         zero_based: None,
         numbered_count: None,
@@ -77,6 +88,32 @@ impl Variables {
             let has_fields = variable.ty.row_fields().is_some();
             (fields.is_empty() || has_fields).then(|| (Expr::new(variable.ty.clone(), ExprKind::Parameter(at)), fields))
         })
+    }
+}
+
+impl Domains {
+    pub fn of(whole: Option<DomainRef>) -> Domains {
+        Domains { whole, fields: Vec::new() }
+    }
+
+    pub fn of_fields(fields: impl Iterator<Item = Option<DomainRef>> + Clone) -> Domains {
+        let has_any = fields.clone().any(|domain| domain.is_some());
+        Domains { whole: None, fields: if has_any { fields.collect() } else { Vec::new() } }
+    }
+
+    pub fn field(&self, position: usize) -> Option<DomainRef> {
+        self.fields.get(position).copied().flatten()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.whole.is_none() && self.fields.is_empty()
+    }
+
+    /// What is left to check in a value that has the domains `given`. A field that has its domain already passes, even if an outer
+    /// join has made it NULL.
+    pub fn unmet_by(&self, given: &Domains) -> Domains {
+        let fields = self.fields.iter().enumerate().map(|(at, own)| own.filter(|_| *own != given.field(at)));
+        Domains { whole: self.whole, ..Domains::of_fields(fields) }
     }
 }
 

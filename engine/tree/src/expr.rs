@@ -59,7 +59,8 @@ pub enum ExprKind {
     Case(Box<Case>),
     /// `ARRAY[…]`. The elements have one type, which is an array type if the result has several dimensions.
     Array(Vec<Expr>),
-    /// An element of an array, by `integer` subscripts. It is NULL unless there is one for each dimension.
+    /// An element of an array, by `integer` subscripts. It is NULL unless there is one for each dimension. The element of an
+    /// array of a domain over an array has an array type, whose dimensions do not count.
     Element {
         array: Box<Expr>,
         subscripts: Vec<Expr>,

@@ -3,7 +3,7 @@
 
 use super::Extraction;
 use crate::temporary::is_temporary;
-use crate::{FunctionDef, Object, Relation, expressions};
+use crate::{CatalogState, FunctionDef, Object, Relation, expressions};
 use definitions::{ColumnDef, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use std::collections::BTreeSet;
@@ -246,9 +246,12 @@ impl<'a> Extraction<'a> {
 
     fn namesake(&self, then: &'a FunctionDef) -> Option<&'a Arc<FunctionDef>> {
         let types = then.arguments.iter().map(|argument| self.new_type(&argument.ty)).collect::<Vec<_>>();
-        let mut named =
-            self.target.routines_of_class(then.class(), &self.selection.new_database, &then.schema, &then.name);
-        named.find(|now| now.has_types(types.iter()))
+        let named = self.target.routines_of_class(then.class(), &self.selection.new_database, &then.schema, &then.name);
+        let has_domains = |now: &FunctionDef| domain_names(self.target, now) == domain_names(self.backup, then);
+        let alike = named.filter(|now| now.has_types(types.iter()));
+        alike
+            .filter(|now| has_domains(now) || !(now.names_domains && then.names_domains))
+            .max_by_key(|now| has_domains(now))
     }
 
     fn new_type(&self, ty: &PgType) -> PgType {
@@ -307,4 +310,10 @@ fn unfit(kind: &str, schema: &str, name: &str, difference: &str) -> Error {
     let text = format!("the table needs {kind} {schema}.{name}, which had {difference} at the time of the backup");
     Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text)
         .hint("Rename the existing one, or restore the table into another database.")
+}
+
+/// For each argument, the schema and the name of its domain.
+fn domain_names<'a>(catalog: &'a CatalogState, def: &FunctionDef) -> Vec<Option<(&'a str, &'a str)>> {
+    let domains = def.arguments.iter().map(|argument| argument.domain.and_then(|domain| catalog.domain(domain.oid)));
+    domains.map(|domain| domain.map(|own| (own.schema.as_str(), own.name.as_str()))).collect()
 }

@@ -21,6 +21,12 @@ pub struct FunctionDef {
     /// For each of the `columns`, the domain whose base type it has. Missing entries mean none.
     #[serde(default)]
     pub column_domains: Vec<Option<DomainRef>>,
+    /// Release 0.3 and earlier recorded only the domains with constraints, and named a function by its base types.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub names_domains: bool,
+    /// Those of the columns of its [`FunctionDef::row_types`]. Only [`crate::CatalogState::current_function`] has them.
+    #[serde(skip)]
+    pub row_domains: Vec<(TableId, Vec<Option<DomainRef>>)>,
     pub returns_set: bool,
     /// `RETURNS TABLE`.
     pub names_columns: bool,
@@ -134,14 +140,25 @@ impl FunctionDef {
             .chain((0..self.columns.len()).map(|at| self.column_domain(at)))
     }
 
+    /// Those of the fields of an argument or a result that is a row of this relation.
+    pub fn field_domains(&self, row_of: Option<TableId>) -> &[Option<DomainRef>] {
+        self.row_domains.iter().find(|(id, _)| Some(*id) == row_of).map_or(&[][..], |(_, domains)| &domains[..])
+    }
+
     /// The tables and views whose rows it takes or returns.
     pub fn row_types(&self) -> impl Iterator<Item = TableId> {
         self.arguments.iter().filter_map(|argument| argument.row_of).chain(self.row_of)
     }
 
-    /// Whether its arguments have these types. They tell it from other functions of its name.
+    /// Whether its arguments have these base types. These and their domains tell it from other functions of its name.
     pub fn has_types<'a>(&self, types: impl ExactSizeIterator<Item = &'a PgType>) -> bool {
         types.len() == self.arguments.len() && types.zip(&self.arguments).all(|(ty, own)| own.ty.same_as(ty))
+    }
+
+    /// Whether its arguments have the same domains as these.
+    pub fn has_domains_of(&self, arguments: &[ArgumentDef]) -> bool {
+        let oid = |argument: &ArgumentDef| argument.domain.map(DomainRef::type_oid);
+        self.arguments.iter().map(oid).eq(arguments.iter().map(oid))
     }
 
     /// Whether it runs as another role than its caller, or with other settings.

@@ -1,6 +1,7 @@
 //! How functions and procedures are found, created and dropped.
 
 use super::dependents::Object;
+use super::domains::NAMED_DOMAINS_VERSION;
 use crate::{CatalogState, FunctionDef, Relation, Tag, errors};
 use proto::{Result, SqlState};
 use std::sync::Arc;
@@ -46,6 +47,8 @@ impl CatalogState {
                 argument.ty = PgType::Composite(fields);
             }
         }
+        let with_domains = |id: proto::TableId| Some((id, self.any_type(id.0)?.ty.domains.clone()));
+        current.row_domains = def.row_types().filter_map(with_domains).collect();
         for own in named.types.into_iter().filter_map(|oid| self.any_type(oid)) {
             current.arguments.iter_mut().for_each(|argument| replace_type(&mut argument.ty, &own.ty));
             current.columns.iter_mut().for_each(|(_, ty)| replace_type(ty, &own.ty));
@@ -84,18 +87,23 @@ impl CatalogState {
             return Err(errors::no_schema(&def.schema));
         }
         let types = || def.arguments.iter().map(|argument| &argument.ty);
-        let is_same = |other: &Arc<FunctionDef>| {
+        let is_alike = |other: &Arc<FunctionDef>| {
             other.oid != def.oid
                 && other.has_types(types())
                 && (!def.is_cast() || other.result().same_as(&def.result()))
         };
-        if self.routines_of_class(def.class(), &def.database, &def.schema, &def.name).any(is_same) {
+        let namesakes = self.routines_of_class(def.class(), &def.database, &def.schema, &def.name);
+        let alike = namesakes.filter(|other| is_alike(other)).collect::<Vec<_>>();
+        if alike.iter().any(|other| other.has_domains_of(&def.arguments)) {
             if !def.is_callable() {
                 let code = if def.is_cast() { SqlState::DUPLICATE_OBJECT } else { SqlState::new("42723") };
                 return Err(proto::Error::new(code, format!("{} already exists", def.described())));
             }
             let text = format!("function \"{}\" already exists with same argument types", def.name);
             return Err(proto::Error::new(SqlState::new("42723"), text));
+        }
+        if !alike.is_empty() {
+            self.check_version(NAMED_DOMAINS_VERSION, "a function that differs from another only by a domain")?;
         }
         self.functions.insert(def.oid, Arc::new(def.clone()));
         self.oid_taken(def.oid);

@@ -1,10 +1,11 @@
-//! The domains of a query's columns, for `pg_typeof` and for new tables and views. A typed tree has only base types, so each column
-//! is followed back to stored columns, casts and functions. As in PostgreSQL, a choice among values keeps a domain that all have.
+//! The domains of a query's columns, for `pg_typeof`, the choice of a function, and new tables and views. A typed tree has only base
+//! types, so each value is followed back to stored columns, variables, casts and functions. As in PostgreSQL, a choice among values keeps
+//! a domain that all have.
 
 use super::column_domain;
 use crate::Context;
 use crate::definition::binding;
-use binder::DomainTrace;
+use binder::{DomainTrace, Domains};
 use catalog::{CatalogState, Relation};
 use definitions::ColumnDomain;
 use proto::{ColumnId, Result};
@@ -18,13 +19,11 @@ use tree::{
 /// Views over views that have no record of their domains.
 const DEPTH_MAX: usize = 4;
 
-type Domains = Vec<Option<DomainRef>>;
-
 /// Empty if the database has no domains.
 ///
 /// # Errors
 /// Those of binding the query.
-pub async fn of_query(session: &mut dyn Context, query: &ast::SelectStmt) -> Result<Domains> {
+pub async fn of_query(session: &mut dyn Context, query: &ast::SelectStmt) -> Result<Vec<Option<DomainRef>>> {
     let catalog = session.catalog().await;
     if catalog.domains(session.database()).next().is_none() {
         return Ok(Vec::new());
@@ -55,6 +54,8 @@ enum Origin {
     Known(Option<DomainRef>),
     Column(ColumnRef),
     Choice(Vec<Origin>),
+    /// An array of so many dimensions is rebuilt, which keeps only a domain of its elements.
+    Elements(usize, Box<Origin>),
 }
 
 struct Trace<'a> {
@@ -62,11 +63,24 @@ struct Trace<'a> {
     database: &'a str,
     path: &'a [String],
     depth: usize,
+    parameters: Vec<Domains>,
     origins: HashMap<ColumnRef, Origin>,
     ctes: HashMap<CteRef, Vec<Origin>>,
 }
 
 impl DomainTrace for Trace<'_> {
+    fn note_parameters(&mut self, domains: &[Domains]) {
+        self.parameters = domains.to_vec();
+    }
+
+    fn note_column(&mut self, column: ColumnRef, domain: DomainRef) {
+        self.origins.insert(column, Origin::Known(Some(domain)));
+    }
+
+    fn of_relation(&self, name: &RelationName) -> Vec<Option<DomainRef>> {
+        self.find(name).into_iter().flat_map(|found| self.relation(found)).map(|(_, domain)| domain).collect()
+    }
+
     fn note_query(&mut self, query: &Query) {
         query.visit_queries(&mut |query| {
             self.ctes.extend(query.with.iter().map(|cte| (cte.id, read(&cte.query.columns))));
@@ -87,26 +101,39 @@ impl DomainTrace for Trace<'_> {
     fn domain(&self, value: &Expr) -> Option<DomainRef> {
         let origin = self.value(value);
         let (mut open, mut seen, mut found) = (vec![&origin], HashSet::new(), HashSet::new());
+        let mut rebuilt_dimensions = usize::MAX;
         while let Some(origin) = open.pop() {
             match origin {
                 Origin::Known(domain) => _ = found.insert(domain.as_ref()?.oid),
                 Origin::Column(id) if seen.insert(*id) => open.push(self.origins.get(id)?),
                 Origin::Column(_) => {}
                 Origin::Choice(all) => open.extend(all),
+                Origin::Elements(dimensions, inner) => {
+                    rebuilt_dimensions = rebuilt_dimensions.min(*dimensions);
+                    open.push(inner);
+                }
             }
         }
         let def = self.catalog.domain(*found.iter().next().filter(|_| found.len() == 1)?)?;
         let domain = DomainRef { oid: def.oid, dimensions: value.ty.innermost().1.checked_sub(def.ty.innermost().1)? };
-        domain.over(&def.ty).same_as(&value.ty).then_some(domain)
+        (def.ty.innermost().1 < rebuilt_dimensions && domain.over(&def.ty).same_as(&value.ty)).then_some(domain)
     }
 }
 
 impl<'a> Trace<'a> {
     fn new(catalog: &'a CatalogState, database: &'a str, path: &'a [String]) -> Trace<'a> {
-        Trace { catalog, database, path, depth: 0, origins: HashMap::new(), ctes: HashMap::new() }
+        Trace {
+            catalog,
+            database,
+            path,
+            depth: 0,
+            parameters: Vec::new(),
+            origins: HashMap::new(),
+            ctes: HashMap::new(),
+        }
     }
 
-    fn domains(mut self, query: &Query) -> Domains {
+    fn domains(mut self, query: &Query) -> Vec<Option<DomainRef>> {
         self.note_query(query);
         query.columns.iter().map(|column| self.domain(&column.read())).collect()
     }
@@ -195,7 +222,17 @@ impl<'a> Trace<'a> {
         match &expr.kind {
             ExprKind::Column(id) => Origin::Column(*id),
             ExprKind::Checked(_, domain) => Origin::Known(*domain),
-            ExprKind::Field(row, at) => Origin::Known(row.ty.as_user_type().and_then(|own| own.domain_of(*at))),
+            ExprKind::Parameter(at) => Origin::Known(self.parameters.get(*at).and_then(|own| own.whole)),
+            ExprKind::Field(row, at) => match (row.ty.as_user_type(), &row.kind) {
+                (Some(own), _) => Origin::Known(own.domain_of(*at)),
+                (None, ExprKind::Parameter(own)) => {
+                    Origin::Known(self.parameters.get(*own).and_then(|it| it.field(*at)))
+                }
+                (None, ExprKind::Call(call)) if call.function.routine().is_some() => {
+                    self.call(&call.function, &[], *at)
+                }
+                (None, _) => Origin::Known(None),
+            },
             ExprKind::Call(call) => match column_domain::of_cast(self.catalog, self.database, expr) {
                 None => self.call(&call.function, &call.args, 0),
                 domain => Origin::Known(domain),
@@ -205,6 +242,7 @@ impl<'a> Trace<'a> {
             }
             ExprKind::Array(elements) => self.choice(elements),
             ExprKind::Element { array, .. } => self.value(array),
+            ExprKind::Slice { array, .. } => self.elements(std::slice::from_ref(&**array)),
             ExprKind::Subquery(inner) if matches!(inner.kind, SubqueryKind::Scalar | SubqueryKind::Array) => {
                 Origin::Choice(read(&inner.query.columns))
             }
@@ -220,8 +258,25 @@ impl<'a> Trace<'a> {
             "first_value" | "last_value" | "nth_value" | "first" | "last" | "array_agg" | "unnest" => {
                 self.choice(args.first())
             }
-            _ => Origin::Known(function.routine().and_then(|it| self.catalog.function(it.oid)?.column_domain(at))),
+            "||" | "array_append" | "array_prepend" | "array_cat" | "array_remove" | "array_replace" => {
+                self.elements(args)
+            }
+            _ => Origin::Known(function.routine().and_then(|routine| self.result(routine.oid, at))),
         }
+    }
+
+    fn result(&self, routine: u32, at: usize) -> Option<DomainRef> {
+        let def = self.catalog.function(routine)?;
+        match def.row_of {
+            Some(id) => self.relation(self.catalog.relation_by_id(id)?).get(at)?.1,
+            None => def.column_domain(at),
+        }
+    }
+
+    /// Of an array that is made of these arrays and elements.
+    fn elements(&self, parts: &[Expr]) -> Origin {
+        let dimensions = parts.iter().map(|part| part.ty.innermost().1).max().unwrap_or(0);
+        Origin::Elements(dimensions, Box::new(self.choice(parts)))
     }
 
     fn choice<'e>(&self, values: impl IntoIterator<Item = &'e Expr>) -> Origin {

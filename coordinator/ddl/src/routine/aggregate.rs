@@ -54,6 +54,7 @@ pub async fn create(
     let def = completed(&catalog, def, result, Derived::Aggregate(Box::new(AggregateDef { plain, combine, moving })))?;
     let replaced = catalog
         .functions_named(&def.database, &def.schema, &def.name)
+        .filter(|other| other.has_domains_of(&def.arguments))
         .map(|other| catalog.current_function(other))
         .find(|other| or_replace && other.has_types(argument_types(&def).iter()));
     let Some(old) = replaced else { return session.change(CatalogChange::CreateFunction(def)).await.map(|()| TAG) };

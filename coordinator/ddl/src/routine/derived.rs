@@ -83,6 +83,8 @@ pub(super) async fn declared(
         arguments,
         columns: Vec::new(),
         column_domains: Vec::new(),
+        names_domains: true,
+        row_domains: Vec::new(),
         returns_set: false,
         names_columns: false,
         has_out: false,

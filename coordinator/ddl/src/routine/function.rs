@@ -6,7 +6,7 @@ use crate::errors::{no_privilege, wrong_object};
 use crate::lookup::{checked_owner, skip_or};
 use crate::names::checked_name;
 use crate::removal::dependents;
-use crate::type_names::{bare_name, constraining};
+use crate::type_names::{bare_name, routine_domain};
 use crate::{Context, definition};
 use binder::{DefinedTable, Definition};
 use catalog::{CatalogChange, CatalogState, FunctionDef, Tag, temporary};
@@ -19,7 +19,7 @@ use syntax::ast::{
     ObjectWithArgs, VariableSetStmt,
 };
 use syntax::plpgsql::parse_block_at;
-use types::{PgType, Polymorphic};
+use types::{DomainRef, PgType, Polymorphic};
 
 pub async fn create(session: &mut dyn Context, create: &CreateFunctionStmt) -> Result<&'static str> {
     let is_procedure = create.is_procedure;
@@ -63,7 +63,14 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunctionStmt) -> R
     let replaced = catalog
         .functions_named(session.database(), &schema, &name)
         .map(|other| catalog.current_function(other))
-        .find(|other| create.or_replace && other.has_types(arguments.iter().map(|argument| &argument.ty)));
+        .filter(|other| create.or_replace && other.has_types(arguments.iter().map(|argument| &argument.ty)))
+        .filter_map(|other| {
+            let pairs = other.arguments.iter().zip(&arguments).map(|(own, written)| (own.domain, written.domain));
+            let fit = fit_of_domains(&catalog, &other, pairs)?;
+            Some((fit, other))
+        })
+        .max_by_key(|(fit, _)| *fit)
+        .map(|(_, other)| other);
     let (oid, owner) = match &replaced {
         Some(replaced) => {
             session.check_owner_of("function", &name, &replaced.owner).await?;
@@ -81,10 +88,9 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunctionStmt) -> R
         owner,
         arguments,
         columns,
-        column_domains: result_types(create)
-            .into_iter()
-            .map(|ty| crate::type_names::routine_domain(session, &catalog, ty))
-            .collect(),
+        column_domains: result_types(create).into_iter().map(|ty| routine_domain(session, &catalog, ty)).collect(),
+        names_domains: catalog.names_domains(),
+        row_domains: Vec::new(),
         returns_set,
         names_columns,
         has_out,
@@ -108,6 +114,32 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunctionStmt) -> R
     session.change(change(def.clone())).await?;
     Box::pin(check(session, &def, create.body_location)).await?;
     Ok(tag)
+}
+
+/// How well the written domains of its arguments name a function, whose base types are right.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Fit {
+    /// As in the release that has created it, a base type or a domain without constraints names any domain.
+    Former,
+    Exact,
+}
+
+/// `pairs` are the function's own domain of each argument, and the written one.
+fn fit_of_domains(
+    catalog: &CatalogState,
+    def: &FunctionDef,
+    mut pairs: impl Iterator<Item = (Option<DomainRef>, Option<DomainRef>)>,
+) -> Option<Fit> {
+    pairs.try_fold(Fit::Exact, |fit, (own, written)| {
+        if own.map(DomainRef::type_oid) == written.map(DomainRef::type_oid) {
+            return Some(fit);
+        }
+        (!def.names_domains && !written.is_some_and(|domain| is_constrained(catalog, domain))).then_some(Fit::Former)
+    })
+}
+
+fn is_constrained(catalog: &CatalogState, domain: DomainRef) -> bool {
+    catalog.domain(domain.oid).is_some_and(|def| def.is_constrained())
 }
 
 /// A polymorphic result needs an argument of its family.
@@ -146,12 +178,8 @@ pub(super) fn check_replaceable(catalog: &CatalogState, old: &FunctionDef, new: 
     if shape(old) != shape(new) || !old.columns.iter().zip(&new.columns).all(is_same) {
         return refuse("cannot change return type of existing function");
     }
-    // An earlier release has recorded only the domains that have constraints.
-    let is_constrained = |domain: tree::DomainRef| catalog.domain(domain.oid).is_some_and(|def| def.is_constrained());
-    if old
-        .domains()
-        .zip(new.domains())
-        .any(|(old, new)| old != new && (old.is_some() || new.is_some_and(is_constrained)))
+    let was_recorded = |domain: DomainRef| old.names_domains || is_constrained(catalog, domain);
+    if old.domains().zip(new.domains()).any(|(old, new)| old != new && (old.is_some() || new.is_some_and(was_recorded)))
     {
         return refuse("cannot change the domains that an existing function takes or returns");
     }
@@ -357,20 +385,28 @@ pub fn found_as(
             .cloned());
     }
     let class = if kind == ObjectType::Operator { "pg_operator" } else { "pg_proc" };
-    let inputs =
-        all.iter().zip(written).filter(|(_, arg)| arg.mode != ArgClass::Out).map(|(ty, _)| ty).collect::<Vec<_>>();
-    let domains = written.iter().filter_map(|arg| constraining(session, catalog, &arg.type_name)).collect::<Vec<_>>();
+    let domains = written.iter().map(|arg| routine_domain(session, catalog, &arg.type_name)).collect::<Vec<_>>();
+    let fit_with = |def: &FunctionDef, has_out: bool| {
+        let own = def.arguments.iter().filter(|own| has_out || !own.is_out).collect::<Vec<_>>();
+        let named = (0..written.len()).filter(|at| has_out || written[*at].mode != ArgClass::Out).collect::<Vec<_>>();
+        let has_types = own.len() == named.len() && own.iter().zip(&named).all(|(own, at)| own.ty.same_as(&all[*at]));
+        let pairs = own.iter().zip(&named).map(|(own, at)| (own.domain, domains[*at]));
+        fit_of_domains(catalog, def, pairs).filter(|_| has_types)
+    };
     // A procedure is named with or without its OUT arguments.
-    let fits = |def: &FunctionDef| {
-        let own = def.arguments.iter().filter(|own| !own.is_out).collect::<Vec<_>>();
-        let has_inputs = own.len() == inputs.len() && own.iter().zip(&inputs).all(|(own, ty)| own.ty.same_as(ty));
-        let has_domains = domains.iter().all(|domain| def.domains().flatten().any(|own| own.oid == domain.oid));
-        has_domains && (has_inputs || (def.is_procedure && def.has_types(all.iter())))
+    let fit = |def: &Arc<FunctionDef>| {
+        if wanted.args.is_none() {
+            return Some(Fit::Exact);
+        }
+        let def = catalog.current_function(def);
+        fit_with(&def, false).max(fit_with(&def, def.is_procedure))
     };
     let path = session.search_path();
     for schema in temporary::functions_path(&path, schema.as_deref()) {
         let named = catalog.routines_of_class(class, session.database(), schema, &name);
-        let mut fitting = named.filter(|def| wanted.args.is_none() || fits(&catalog.current_function(def)));
+        let named = named.filter_map(|def| Some((fit(def)?, def))).collect::<Vec<_>>();
+        let best = named.iter().map(|(fit, _)| *fit).max();
+        let mut fitting = named.into_iter().filter(|(fit, _)| Some(*fit) == best).map(|(_, def)| def);
         if let Some(found) = fitting.next() {
             return match fitting.next() {
                 None if kind == ObjectType::Aggregate && found.derived.is_none() => {

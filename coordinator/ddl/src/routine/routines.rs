@@ -1,7 +1,7 @@
 //! What the binder learns about routines, and who may call them.
 
 use crate::errors::no_schema;
-use binder::{Routine, RoutineKind, RoutineParameter};
+use binder::{Domains, Routine, RoutineKind, RoutineParameter};
 use catalog::{CatalogState, FunctionDef, Privilege, Securable, temporary};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
@@ -75,7 +75,10 @@ pub fn declared(def: &FunctionDef) -> Routine {
         name: own.name.clone(),
         ty: own.ty.clone(),
         default: own.default.clone(),
-        domain: own.domain.filter(|_| !own.is_out),
+        domains: Domains {
+            whole: own.domain.filter(|_| !own.is_out),
+            ..Domains::of_fields(def.field_domains(own.row_of).iter().copied())
+        },
     });
     let has_names = def.returns_row() || def.names_columns || def.has_out;
     Routine {

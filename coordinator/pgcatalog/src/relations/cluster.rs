@@ -284,7 +284,7 @@ fn prepared_statements(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("name", Value::text(statement.name)),
             ("statement", Value::text(statement.text)),
             ("prepare_time", Value::Timestamp(statement.made_us)),
-            ("parameter_types", Value::array(statement.params.iter().map(|ty| int(ty.oid())))),
+            ("parameter_types", Value::array(statement.params.iter().map(|oid| int(*oid)))),
             ("from_sql", Value::Bool(statement.from_sql)),
             ("generic_plans", int(0)),
             ("custom_plans", int(0)),

@@ -137,7 +137,7 @@ impl Context for Session {
                 passed = Some(Default::default());
             }
             if let (Some((variables, values)), Statement::Select(query), false) = (passed, query, writes) {
-                let query = Arc::new(InRoutine { query: (**query).clone(), variables });
+                let query = Arc::new(InRoutine { query: (**query).clone(), variables, declared: Vec::new() });
                 let plan = query::prepare_bindable(self, query, &Vec::new()).await?;
                 // Row values are stored as the texts that only a query for a client makes of them.
                 if !plan.columns().iter().any(|column| column.ty.has_fields()) {

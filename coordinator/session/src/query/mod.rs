@@ -93,6 +93,7 @@ fn output_column(catalog: &CatalogState, column: &planner::OutputColumn) -> Outp
     OutputColumn {
         name: column.name.clone(),
         ty: column.ty.clone(),
+        domain: column.domain,
         table_oid: place.and(column.table).map_or(0, |table| table.0),
         attnum: place.map_or(0, |place| place as i16 + 1),
     }

@@ -115,8 +115,8 @@ async fn statements(
     let first = |values: ArrayRef| if def.returns_set { values } else { values.slice(0, 1) };
     let columns = (answer.rows_count > 0).then(|| columns.into_iter().map(first).collect::<Vec<_>>());
     for (at, values) in columns.as_deref().unwrap_or_default().iter().enumerate() {
-        if let Some(domain) = def.column_domain(at).map(binder::DeclaredType::Domain) {
-            Scope::of(session).await?.check(session, values, &def.columns[at].1, Some(&domain)).await?;
+        if let domain @ Some(_) = def.column_domain(at) {
+            Scope::of(session).await?.check(session, values, &def.columns[at].1, domain).await?;
         }
     }
     Ok(columns)

@@ -5,7 +5,6 @@ use crate::query::calls::served;
 use crate::scope::relations::StatementRelations;
 use crate::session::Session;
 use arrow::array::ArrayRef;
-use binder::DeclaredType;
 use catalog::CatalogState;
 use datafusion::logical_expr::ColumnarValue;
 use definitions::{SettingsKey, Stage};
@@ -15,7 +14,7 @@ use planner::QueryContext;
 use proto::{Result, Shortcut};
 use state::TransactionState;
 use std::sync::{Arc, Weak};
-use tree::{Expr, ExprKind};
+use tree::{DomainRef, Expr, ExprKind};
 use types::PgType;
 use write::LocalRelations;
 
@@ -57,7 +56,8 @@ impl Scope {
         Ok(Scope { around: session.server.engine.surroundings(&context), context, relations })
     }
 
-    /// Tests values that no expression has assigned against the constraints of `declared`, whose base type is `ty`.
+    /// Tests values that no expression has assigned against the constraints of `domain`, whose base type is `ty`.
+    /// Without one, they are tested against those of their fields.
     ///
     /// # Errors
     /// `23502` and `23514`.
@@ -66,11 +66,13 @@ impl Scope {
         session: &mut Session,
         values: &ArrayRef,
         ty: &PgType,
-        declared: Option<&DeclaredType>,
+        domain: Option<DomainRef>,
     ) -> Result<()> {
-        let Some(declared) = declared.filter(|_| !values.is_empty()) else { return Ok(()) };
+        if values.is_empty() || (domain.is_none() && !ty.has_domains()) {
+            return Ok(());
+        }
         let checked = session.server.engine.bind(&self.context, |environment| {
-            let mut checked = binder::constrain(Expr::new(ty.clone(), ExprKind::Parameter(0)), declared, environment)?;
+            let mut checked = Expr::new(ty.clone(), ExprKind::Parameter(0)).checked(domain);
             binder::inline_expression(&mut checked, environment)?;
             Ok(checked)
         })?;

@@ -44,11 +44,13 @@ struct Known {
 pub struct InRoutine {
     pub query: ast::SelectStmt,
     pub variables: Arc<Variables>,
+    /// The types of the parameters of a prepared statement, which has no variables but their domains.
+    pub declared: Vec<Option<PgType>>,
 }
 
 impl Bindable for InRoutine {
     fn bind(&self, environment: &Environment) -> Result<BoundQuery> {
-        bind_query(&self.query, &[], &Environment { variables: &self.variables, ..*environment })
+        bind_query(&self.query, &self.declared, &Environment { variables: &self.variables, ..*environment })
     }
 }
 
@@ -218,6 +220,7 @@ async fn executed(
             body: None,
         },
         params: typed.params.clone().into(),
+        domains: Vec::new(),
         columns: typed.columns.clone().map(Arc::from),
         made_us: session.server.clock.now_us(),
         known_id: Arc::default(),

@@ -4,13 +4,13 @@ use binder::{Environment, RoutineBody, bind_query, bind_type};
 use catalog::{CatalogState, FunctionDef};
 use ddl::routines::{self, plain_query};
 use functions::sequences::is_of_sequences;
-use plpgsql::body::{Body, Operation, Output, Sql, Visible};
+use plpgsql::body::{Body, Operation, Output, SlotType, Sql, Visible};
 use plpgsql::site::{Meaning, Operand, Site, Wanted, parameter_type};
 use plpgsql::{compile, failure};
 use proto::{Result, SqlState};
 use std::sync::Arc;
 use syntax::ast;
-use syntax::plpgsql::VariableType;
+use syntax::plpgsql::{Expression, VariableType};
 use tree::program::{Step, Target};
 use tree::{Column, Expr, ExprKind, Program, Query, Subquery, SubqueryKind};
 use types::PgType;
@@ -74,23 +74,23 @@ pub fn bound(def: &FunctionDef, body: &Body, environment: &Environment) -> Optio
     // The sites are in the order of their steps, so each variable has its type before it is used.
     for (at, step) in steps.iter_mut().enumerate() {
         if let Some((_, (written, visible, row))) = queries.iter().flatten().find(|(own, _)| *own == at) {
-            let variables = body.variables(*visible, |slot| parameter_type(&slots[slot]));
+            let variables = body.variables(*visible, &slots, parameter_type);
             let bound = bind_query(written, &[], &Environment { variables: &variables, ..*environment }).ok()?;
             reads_clock |= bound.reads_clock;
             let (record, found) = first_row(bound.query)?;
-            slots[*row] = record.ty.clone();
+            slots[*row] = record.ty.clone().into();
             lookups.push((at, [(*row, record), (body.found, found)]));
         }
         let Some(site) = step.expression().map(|number| &body.sites[number]) else { continue };
         expressions.push(match site.bind(body, &slots, environment) {
-            Ok(Meaning::Expression(expr, is_of_now)) => {
+            Ok((Meaning::Expression(expr, is_of_now), domains)) => {
                 reads_clock |= is_of_now;
                 if let (Step::Assign { target, .. }, true) = (&*step, site.sets_type()) {
-                    slots[target.slot] = expr.ty.clone();
+                    slots[target.slot] = SlotType { base: expr.ty.clone(), domains };
                 }
                 expr
             }
-            Ok(Meaning::Query(bound, _)) => {
+            Ok((Meaning::Query(bound, _), domains)) => {
                 let tree::Body::Select(mut select) = bound.query.body else { return None };
                 if queries.is_none()
                     || !select.sets.is_empty()
@@ -102,7 +102,7 @@ pub fn bound(def: &FunctionDef, body: &Body, environment: &Environment) -> Optio
                 reads_clock |= bound.reads_clock;
                 let value = select.outputs.pop()?.value;
                 if let (Step::Assign { target, .. }, true) = (&*step, site.sets_type()) {
-                    slots[target.slot] = value.ty.clone();
+                    slots[target.slot] = SlotType { base: value.ty.clone(), domains };
                 }
                 value
             }
@@ -122,6 +122,7 @@ pub fn bound(def: &FunctionDef, body: &Body, environment: &Environment) -> Optio
         }
         steps.push(Step::Jump(at + 1));
     }
+    let slots = slots.into_iter().map(|slot| slot.base).collect();
     let (name, signature) = (def.name.clone(), Some(def.signature()));
     Some((
         Program { name, signature, strict: def.strict, slots, result, steps, expressions, element_depth: 0 },
@@ -169,8 +170,13 @@ fn first_row(query: Query) -> Option<(Expr, Expr)> {
 }
 
 fn has_subquery(site: &Site) -> bool {
-    let is_query = |node| matches!(node, ast::Node::SelectStmt(_));
-    matches!(&site.source, Operand::Written(Ok(expr)) if ast::Node::Expr(expr).any(is_query))
+    let is_query = |node: ast::Node| matches!(node, ast::Node::SelectStmt(_));
+    let has_query = |written: &Expression| written.as_ref().is_ok_and(|expr| ast::Node::Expr(expr).any(is_query));
+    match &site.source {
+        Operand::Written(value) => has_query(value),
+        Operand::Part { target, value } => has_query(target) || has_query(value),
+        _ => false,
+    }
 }
 
 /// Binding such a declaration would count as a read of the table by the calling statement.

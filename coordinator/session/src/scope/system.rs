@@ -458,7 +458,7 @@ impl SystemCatalog for System {
             name: name.to_owned(),
             text: prepared.statement.text.clone(),
             made_us: prepared.made_us,
-            params: prepared.params.to_vec(),
+            params: prepared.parameter_oids(),
             from_sql: is_prepare(&prepared.statement.text),
         });
         let mut all = all.collect::<Vec<_>>();

@@ -45,11 +45,13 @@ pub async fn prepare(
                 let (params, columns) = (plan.params(), Some(plan.columns()));
                 return Ok(Typed { params, columns, plan: Plan::Locking(Arc::new(plan)) });
             }
-            let plan = match variables.is_empty() {
+            let plan = match variables.is_empty() && variables.domains.is_empty() {
                 true => query::prepare(session, statement, declared).await?,
                 false => {
-                    let variables = Arc::clone(variables);
-                    let query = Arc::new(InRoutine { query: (**query).clone(), variables });
+                    let query = (**query).clone();
+                    let query = InRoutine { query, variables: Arc::clone(variables), declared: declared.to_vec() };
+                    let query: Arc<dyn planner::Bindable> =
+                        if variables.is_empty() { Arc::new(planner::ForClient(query)) } else { Arc::new(query) };
                     Box::pin(query::prepare_bindable(session, query, &Default::default())).await?
                 }
             };

@@ -51,7 +51,8 @@ pub struct Typed {
 impl Typed {
     pub fn into_prepared(self, statement: service::Statement, made_us: i64) -> Prepared {
         let (params, columns) = (self.params.into(), self.columns.map(Into::into));
-        Prepared { statement, params, columns, made_us, known_id: Arc::default(), body: Some(Arc::new(self.plan)) }
+        let (domains, known_id) = (Vec::new(), Arc::default());
+        Prepared { statement, params, domains, columns, made_us, known_id, body: Some(Arc::new(self.plan)) }
     }
 
     pub fn utility(columns: Option<Vec<OutputColumn>>) -> Typed {

@@ -9,13 +9,14 @@ use crate::routines::statement::nameless;
 use crate::session::Session;
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::Schema;
-use binder::{Environment, bind_expression};
+use binder::{Domains, Environment, Variables, bind_expression};
 use catalog::Tag;
 use datafusion::scalar::ScalarValue;
+use ddl::type_names::{base_type, declared_domain};
 use functions::error::to_error;
 use planner::TextForm;
 use proto::{Error, Result, SqlState};
-use service::{Outcome, OutputColumn, Statement as WireStatement, Statements};
+use service::{Outcome, OutputColumn, Prepared, Statement as WireStatement, Statements};
 use state::TransactionState;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -35,19 +36,26 @@ pub async fn prepare(
     let name = name.folded();
     session.client.statements.check_free(&name)?;
     let catalog = session.txn.catalog().await;
-    let types = types.iter().map(|ty| ddl::column_type(session, &catalog, ty).map(|ty| ty.oid()));
+    let domains = Domains::of_fields(types.iter().map(|ty| declared_domain(session, &catalog, ty))).fields;
+    let variables = Arc::new(Variables { domains: of_parameters(&domains), ..Variables::default() });
+    let types = types.iter().map(|ty| base_type(session, &catalog, ty).map(|ty| ty.oid()));
     let types = types.collect::<Result<Vec<_>>>()?;
     let parsed = Parsed { statement: (**statement).clone(), ..around.clone() };
     let declared = declared_types(&mut session.txn, &types).await;
     // What may write has not written yet.
     let wrote = session.txn.wrote.load(Ordering::Relaxed);
-    let typed = Box::pin(dispatch::prepare(session, &parsed, &Arc::default(), &declared)).await;
+    let typed = Box::pin(dispatch::prepare(session, &parsed, &variables, &declared)).await;
     session.txn.wrote.store(wrote, Ordering::Relaxed);
     let typed = typed.map_err(|error| parsed.locate_bound(error))?;
     let interruptible = kinds::is_interruptible(&parsed.statement);
     let wire = WireStatement { text: text.clone(), request: None, interruptible, body: Some(Arc::new(parsed)) };
-    session.client.statements.insert(&name, typed.into_prepared(wire, session.server.clock.now_us()))?;
+    let prepared = Prepared { domains, ..typed.into_prepared(wire, session.server.clock.now_us()) };
+    session.client.statements.insert(&name, prepared)?;
     done("PREPARE")
+}
+
+fn of_parameters(domains: &[Option<tree::DomainRef>]) -> Vec<Domains> {
+    domains.iter().copied().map(Domains::of).collect()
 }
 
 /// The types that a client has given to parameters. Where there is none, the binder infers it.
@@ -88,12 +96,12 @@ pub fn execute_columns(statements: &Statements, execute: &ExecuteStmt) -> Option
 pub async fn execute(session: &mut Session, execute: &ExecuteStmt) -> Result<Outcome> {
     let name = execute.name.folded();
     let prepared = session.client.statements.get(&name)?.clone();
-    let values = constants(session, &name, &execute.arguments, &prepared.params).await?;
+    let values = constants(session, &name, &execute.arguments, &prepared).await?;
     let Some(parsed) = parsed_of(&prepared.statement) else {
         return Err(Error::internal("a prepared statement keeps its text"));
     };
     let plan = Plan::of(&prepared);
-    dispatch::execute(session, &parsed, binder::Variables::NONE, plan, &prepared, values, TextForm::Plain).await
+    dispatch::execute(session, &parsed, Variables::NONE, plan, &prepared, values, TextForm::Plain).await
 }
 
 /// CREATE TABLE AS EXECUTE. The arguments reach the query as the variables of a routine do.
@@ -109,16 +117,18 @@ pub async fn create_table(session: &mut Session, create: &CreateStmt, execute: &
         Some(query @ Statement::Select(_)) => query.clone(),
         _ => return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, "prepared statement is not a SELECT")),
     };
-    let values = constants(session, name, arguments, &prepared.params).await?;
+    let values = constants(session, name, arguments, &prepared).await?;
     let statement = DdlStmt::CreateTable(CreateStmt { query: Some(query), ..create.clone() });
-    session.nesting.passed = Some((Arc::new(nameless(prepared.params.to_vec())), values));
+    let variables = Variables { domains: of_parameters(&prepared.domains), ..nameless(prepared.params.to_vec()) };
+    session.nesting.passed = Some((Arc::new(variables), values));
     let outcome = ddl::run(session, &statement).await;
     session.nesting.passed = None;
     outcome
 }
 
 /// What constant expressions evaluate to, each as a value of its parameter's type.
-async fn constants(session: &mut Session, name: &str, exprs: &[Expr], types: &[PgType]) -> Result<Vec<ScalarValue>> {
+async fn constants(session: &mut Session, name: &str, exprs: &[Expr], prepared: &Prepared) -> Result<Vec<ScalarValue>> {
+    let (types, domains) = (&prepared.params[..], &prepared.domains);
     if exprs.len() != types.len() {
         let message = format!("wrong number of parameters for prepared statement \"{name}\"");
         let detail = format!("Expected {} parameters but got {}.", types.len(), exprs.len());
@@ -127,17 +137,23 @@ async fn constants(session: &mut Session, name: &str, exprs: &[Expr], types: &[P
     if exprs.is_empty() {
         return Ok(Vec::new());
     }
-    let argument = |(expr, ty): (&Expr, &PgType), environment: &Environment| {
-        let ty = &environment.renewed(ty.clone());
+    let argument = |(at, (expr, ty)): (usize, (&Expr, &PgType)), environment: &Environment| {
+        let (passed, domain) = (environment.renewed(ty.clone()), domains.get(at).copied().flatten());
+        // The base type of a domain may have modifiers, which a parameter lacks.
+        let base = domain.and_then(|own| Some(own.over(&environment.catalog.domain_by_oid(own.oid)?.ty)));
+        let ty = &base.map_or_else(|| passed.clone(), |base| environment.renewed(base));
         let bound = bind_expression(expr, Some(ty), environment)?;
         if !bound.parameters.is_empty() {
             return Err(Error::new(SqlState::UNDEFINED_PARAMETER, "there is no parameter $1"));
         }
         let subquery = |query| Box::new(tree::Subquery { kind: tree::SubqueryKind::Scalar, query });
         let plain = bound.as_expression().cloned();
-        Ok(plain.unwrap_or_else(|| tree::Expr::new(ty.clone(), tree::ExprKind::Subquery(subquery(bound.query)))))
+        let value =
+            plain.unwrap_or_else(|| tree::Expr::new(ty.clone(), tree::ExprKind::Subquery(subquery(bound.query))));
+        Ok(if domain.is_some() { tree::program::assigned(value.checked(domain), &passed) } else { value })
     };
-    let bind = |environment: &Environment| exprs.iter().zip(types).map(|it| argument(it, environment)).collect();
+    let bind =
+        |environment: &Environment| exprs.iter().zip(types).enumerate().map(|it| argument(it, environment)).collect();
     let (arguments, _): (Vec<tree::Expr>, _) = write::bound(session, bind).await?;
     let options = RecordBatchOptions::new().with_row_count(Some(1));
     let row = RecordBatch::try_new_with_options(Arc::new(Schema::empty()), Vec::new(), &options);

@@ -61,13 +61,6 @@ impl Binder<'_> {
     }
 
     pub(crate) fn subscripted(&mut self, value: Expr, subscripts: &[&Indices]) -> Result<Expr> {
-        // Such a value has the dimensions of both arrays.
-        if value.ty.innermost().1 > 1
-            && self.domain_of(&value).is_some_and(|domain| (1..value.ty.innermost().1).contains(&domain.dimensions))
-        {
-            return Err(proto::Error::unsupported("a subscript of an array of a domain over an array")
-                .hint("Cast it to an array of the base type, and give a subscript for each dimension."));
-        }
         let value = self.vector_as_array(value)?;
         let indexes = subscripts.iter().map(|subscript| match subscript {
             Indices::Index(index) => Some(index),
@@ -99,7 +92,22 @@ impl Binder<'_> {
         {
             return Ok(first);
         }
-        Ok(Expr::new(array.ty.innermost().0.clone(), ExprKind::Element { array: Box::new(array), subscripts }))
+        let ty = self.element_type(&array, subscripts.len())?;
+        Ok(Expr::new(ty, ExprKind::Element { array: Box::new(array), subscripts }))
+    }
+
+    /// An array of a domain over an array has the dimensions of both, but its subscripts reach only the outer ones.
+    fn element_type(&self, array: &Expr, subscripts_count: usize) -> Result<PgType> {
+        let (element, dimensions) = array.ty.innermost();
+        let domain = if dimensions > 1 { self.domain_of(array) } else { None };
+        let Some(domain) = domain.filter(|domain| (1..dimensions).contains(&domain.dimensions)) else {
+            return Ok(element.clone());
+        };
+        if subscripts_count != domain.dimensions || !self.stored_domain(domain)?.domain.is_storable {
+            return Err(Error::unsupported("this subscript of an array of a domain over an array")
+                .hint("Cast it to an array of the base type, and give a subscript for each dimension."));
+        }
+        Ok(crate::coerce::with_dimensions(&array.ty, dimensions - domain.dimensions))
     }
 
     /// The characters of a `name` count from 0.

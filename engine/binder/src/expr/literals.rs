@@ -45,7 +45,10 @@ impl Binder<'_> {
         }
         self.mentioned_parameters.insert(number - 1);
         let ty = self.parameters[number - 1].clone().unwrap_or(PgType::Unknown);
-        Ok(Expr::new(ty, ExprKind::Parameter(number - 1)))
+        let (value, variables) = (Expr::new(ty, ExprKind::Parameter(number - 1)), self.environment.variables);
+        // A variable was checked when it was assigned, but nothing has checked what a client sends.
+        let domain = variables.domains.get(number - 1).and_then(|domains| domains.whole);
+        Ok(if number <= variables.all.len() { value } else { value.checked(domain) })
     }
 }
 

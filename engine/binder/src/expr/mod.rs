@@ -107,9 +107,8 @@ impl Binder<'_> {
             && value.ty == PgType::Unknown
             && matches!(ty.innermost(), (PgType::Varchar(Some(_)) | PgType::Bpchar(Some(_)), 1..));
         let value = if is_input { self.assign_through_text(value, &ty)? } else { self.cast(value, &ty)? };
-        // A cast from a domain to its base type must leave a trace.
-        if domain.is_none() && self.domain_of(&value).is_some() {
-            return Ok(Expr::new(value.ty.clone(), ExprKind::Cast(Box::new(value), tree::Coercion::Explicit)));
+        if domain.is_none() {
+            return Ok(self.without_domain(value, tree::Coercion::Explicit));
         }
         self.constrained(value, domain.as_ref())
     }

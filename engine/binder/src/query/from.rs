@@ -282,7 +282,7 @@ impl Binder<'_> {
         let origins = (0..relation.columns.len()).map(|at| Some((name.clone(), at))).collect();
         let item = self.source(own_name, Rows::Relation(name), relation, origins, alias)?;
         if let (Some(trace), FromItem::Source(source)) = (&mut self.trace, &item.from) {
-            trace.note_source(source, &[]);
+            trace.get_mut().note_source(source, &[]);
         }
         Ok(item)
     }
@@ -309,7 +309,7 @@ impl Binder<'_> {
         };
         let item = self.source(name, rows, relation, origins, alias)?;
         if let (Some(trace), FromItem::Source(source)) = (&mut self.trace, &item.from) {
-            trace.note_source(source, columns);
+            trace.get_mut().note_source(source, columns);
         }
         Ok(item)
     }

@@ -3,13 +3,13 @@
 use super::from::{Item, column_aliases};
 use super::selection;
 use crate::expr::{BoundCall, Called, fields_of, populates};
-use crate::scope::{Clause, NamedColumn, Role};
+use crate::scope::{Clause, Level, NamedColumn, Role};
 use crate::{Binder, errors};
 use proto::{Error, Result};
 use std::rc::Rc;
 use syntax::ast::{self, Alias, FuncArg};
 use tree::signatures::Kind;
-use tree::{Expr, Rows, Select, SetCall};
+use tree::{Column, ColumnRef, DomainRef, Expr, FromItem, Rows, Select, SetCall};
 use types::PgType;
 
 /// One of the functions of a FROM item.
@@ -19,6 +19,9 @@ struct WrittenCall<'a> {
     /// It may define the columns of a `record`.
     alias: Option<&'a Alias>,
 }
+
+/// Columns that a function fills without regard to their domains, or to those of their fields.
+pub(super) type Unchecked = Vec<(ColumnRef, Option<DomainRef>)>;
 
 impl Binder<'_> {
     pub(super) fn function_source(
@@ -76,6 +79,7 @@ impl Binder<'_> {
         let bare_name = |name: &ast::QualifiedName| name.last().value.clone();
         let bare = &bare_name(calls[0].name);
         let (mut sets, mut is_scalar) = (Vec::new(), calls.len() == 1 && !ordinality);
+        let mut unchecked = Vec::new();
         for &WrittenCall { name: written, arguments, alias: definitions } in calls {
             // The one column of a single function's values is named after the relation.
             let own = alias.filter(|_| calls.len() == 1).map_or_else(|| bare_name(written), |it| it.name.value.clone());
@@ -94,12 +98,15 @@ impl Binder<'_> {
                 }
             };
             is_scalar &= bound.columns.len() <= 1 && bound.ty != PgType::Record;
-            sets.push(self.columns_of_call(&own, bound, definitions)?);
+            let (set, own_unchecked) = self.columns_of_call(&own, bound, definitions)?;
+            sets.push(set);
+            unchecked.extend(own_unchecked);
         }
         let mut columns = sets.iter().flat_map(|set| set.columns.clone()).collect::<Vec<_>>();
         columns.extend(ordinality.then(|| self.new_column("ordinality", PgType::Int8, Role::Output)));
         let is_unchecked = sets.iter().any(|set| populates(&set.call));
         let (has_rows, rows) = (sets.iter().any(SetCall::shows_fields), Rows::Functions { calls: sets, ordinality });
+        let (rows, columns) = self.checked_rows(bare, rows, columns, &unchecked)?;
         if has_rows {
             let alias_alone = alias.map(|alias| Alias { columns: Vec::new(), ..alias.clone() });
             return with_fields(self.source_of_query(bare, rows, &columns, alias_alone.as_ref())?, alias, is_unchecked);
@@ -110,10 +117,11 @@ impl Binder<'_> {
     }
 
     /// A function that returns `record` has the columns that the alias defines.
-    fn columns_of_call(&mut self, own: &str, bound: BoundCall, alias: Option<&Alias>) -> Result<SetCall> {
+    fn columns_of_call(&mut self, own: &str, bound: BoundCall, alias: Option<&Alias>) -> Result<(SetCall, Unchecked)> {
         let written = alias.map_or(&[][..], |alias| &alias.columns);
         let defined = written.iter().filter_map(|column| Some((column.name.value.clone(), column.type_name.as_ref()?)));
-        let defined = defined.map(|(name, ty)| Ok((name, self.data_type(ty)?))).collect::<Result<Vec<_>>>()?;
+        let defined = defined.map(|(name, ty)| self.declared_type(ty).map(|(ty, domain)| ((name, ty), domain)));
+        let (defined, domains): (Vec<_>, Vec<_>) = defined.collect::<Result<Vec<_>>>()?.into_iter().unzip();
         let columns = match (bound.ty == PgType::Record, defined.is_empty()) {
             (true, false) if defined.len() == written.len() => defined,
             (true, _) => {
@@ -132,7 +140,45 @@ impl Binder<'_> {
             (false, true) if bound.columns.is_empty() => vec![(own.to_owned(), bound.ty.clone())],
             (false, true) => bound.columns,
         };
-        Ok(self.set_call(bound.call, &bound.ty, columns, Role::Output))
+        let set = self.set_call(bound.call, &bound.ty, columns, Role::Output);
+        let unchecked = unchecked_columns(&set.columns, domains);
+        Ok((set, unchecked))
+    }
+
+    /// The checks stand in a query around the functions, so that they do not see the NULLs of an outer join.
+    pub(super) fn checked_rows(
+        &mut self,
+        name: &str,
+        rows: Rows,
+        columns: Vec<Column>,
+        unchecked: &Unchecked,
+    ) -> Result<(Rows, Vec<Column>)> {
+        if unchecked.is_empty() {
+            return Ok((rows, columns));
+        }
+        let query = self.in_level(Level::default(), |binder| {
+            let Item { mut from, names } = binder.source_of_query(name, rows, &columns, None)?;
+            if let FromItem::Source(source) = &mut from {
+                source.presence = None;
+            }
+            let mut outputs = Vec::new();
+            for (column, read) in columns.iter().zip(&names.columns) {
+                let value = match unchecked.iter().find(|(id, _)| *id == column.id) {
+                    Some((_, Some(domain))) => {
+                        let domain = binder.stored_domain(*domain)?;
+                        let value = binder.assign_through_text(read.value.clone(), &domain.base_type())?;
+                        binder.constrained(value, Some(&domain))?
+                    }
+                    Some((_, None)) => read.value.clone().checked(None),
+                    None => read.value.clone(),
+                };
+                outputs.push(binder.computed(&column.name, value));
+            }
+            Ok(selection(Select { from: Some(from), outputs, ..Select::default() }))
+        })?;
+        self.note_query(&query);
+        let columns = query.columns.clone();
+        Ok((Rows::Query(query), columns))
     }
 
     /// A form of SQL such as `coalesce(…)`, as a relation of one row.
@@ -153,6 +199,12 @@ impl Binder<'_> {
         item.names.relations[0].is_scalar = !ordinality;
         Ok(item)
     }
+}
+
+/// `domains` has an entry for each column that the statement defines.
+pub(super) fn unchecked_columns(columns: &[Column], domains: impl IntoIterator<Item = Option<DomainRef>>) -> Unchecked {
+    let defined = columns.iter().zip(domains).filter(|(column, domain)| domain.is_some() || column.ty.has_domains());
+    defined.map(|(column, domain)| (column.id, domain)).collect()
 }
 
 /// Shows the fields of the rows that a function returns as columns.

@@ -59,7 +59,7 @@ impl Binder<'_> {
         self.with_scope(with, |binder| {
             let mut query = binder.after_with(written)?;
             binder.add_locks(&mut query, &written.locks);
-            binder.trace.iter_mut().for_each(|trace| trace.note_query(&query));
+            binder.note_query(&query);
             Ok(query)
         })
     }

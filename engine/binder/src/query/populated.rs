@@ -1,9 +1,10 @@
 //! `json_populate_recordset(NULL::readings, $1)` in FROM is `json_to_recordset($1)` with the columns of that table or view.
 
 use super::from::Item;
+use super::functions::unchecked_columns;
 use crate::expr::Called;
 use crate::scope::Role;
-use crate::{Binder, Writable, errors};
+use crate::{Binder, Writable, errors, relation_domains};
 use proto::Result;
 use syntax::ast::{self, Alias, Const, ExprKind, FuncArg};
 use tree::{RelationName, Rows, StoredRelation};
@@ -28,7 +29,9 @@ impl Binder<'_> {
         if ty.parts() == ["record"] {
             return self.function_source(&ast::QualifiedName::of(&[&function]), json, ordinality, alias).map(Some);
         }
-        let Some(fields) = self.row_type(ty)? else { return Ok(None) };
+        let (schema, own) = self.qualified(ty.parts())?;
+        let relation = RelationName::written(schema.as_deref(), &own);
+        let Some(fields) = self.row_type(&relation)? else { return Ok(None) };
         if alias.is_some_and(|alias| alias.columns.iter().any(|column| column.type_name.is_some())) {
             let message = "a column definition list is redundant for a function returning a named composite type";
             return Err(errors::syntax(message));
@@ -41,19 +44,22 @@ impl Binder<'_> {
         let given = self.arguments(json)?;
         let Called::Function(bound) = self.call(&function, given)? else { unreachable!("it is no form of SQL") };
         let set = self.set_call(bound.call, &bound.ty, defined, Role::Output);
+        let domains = relation_domains(&relation, self.environment);
+        let unchecked = unchecked_columns(&set.columns, (0..set.columns.len()).map(|at| domains.field(at)));
         let mut columns = set.columns.clone();
         columns.extend(ordinality.then(|| self.new_column("ordinality", PgType::Int8, Role::Output)));
-        self.source_of_query(name, Rows::Functions { calls: vec![set], ordinality }, &columns, alias).map(Some)
+        let rows = Rows::Functions { calls: vec![set], ordinality };
+        let (rows, columns) = self.checked_rows(name, rows, columns, &unchecked)?;
+        self.source_of_query(name, rows, &columns, alias).map(Some)
     }
 
     /// The columns of a relation. This takes no privilege, and does not count as reading a table.
-    fn row_type(&self, written: &ast::QualifiedName) -> Result<Option<Vec<(String, PgType)>>> {
-        let (catalog, (schema, own)) = (self.environment.catalog, self.qualified(written.parts())?);
-        let name = RelationName::written(schema.as_deref(), &own);
-        if let Ok(Some(Writable::Table(table))) = catalog.writable(&name) {
+    fn row_type(&self, name: &RelationName) -> Result<Option<Vec<(String, PgType)>>> {
+        let catalog = self.environment.catalog;
+        if let Ok(Some(Writable::Table(table))) = catalog.writable(name) {
             return Ok(Some(table.columns.into_iter().map(|column| (column.name, column.ty)).collect()));
         }
-        let relation = match catalog.stored_relation(&name) {
+        let relation = match catalog.stored_relation(name) {
             Some(StoredRelation::Id { id, .. }) => catalog.relation(&RelationName::unchecked(id))?,
             _ => None,
         };

@@ -88,7 +88,9 @@ impl Binder<'_> {
             let (windows, sets) = (std::mem::take(&mut level.windows), std::mem::take(&mut level.sets));
             let mut select = Select { windows, sets, outputs, ..Select::default() };
             binder.group(&mut select, super::grouping::Groups::default())?;
-            Ok(super::selection(select))
+            let query = super::selection(select);
+            binder.note_query(&query);
+            Ok(query)
         })
     }
 

@@ -12,9 +12,9 @@ use std::sync::Arc;
 use syntax::ast;
 use tree::signatures::{
     CallForm, Chosen, Kind, Passed, Unresolved, functions, is_administrative, is_of_extension, resolve_call,
-    resolve_function, yields_name,
+    resolve_call_with_domains, resolve_function, yields_name,
 };
-use tree::{Body, Call, Expr, ExprKind, Function, Query, RoutineForm, Select, Volatility};
+use tree::{Body, Call, Coercion, Expr, ExprKind, Function, Query, RoutineForm, Select, Volatility};
 use types::PgType;
 
 /// Any other built-in aggregate gives way to a user's aggregate of its name, which is the one that PostgreSQL would call.
@@ -169,7 +169,9 @@ impl Binder<'_> {
         let competes = if yields_name(&name) { self.is_installed(schema.as_deref(), &name) } else { schema.is_none() };
         let builtins = if competes { functions(&name) } else { &[] };
         let overloads = found.iter().map(|(rank, own)| own.overload(*rank)).collect::<Vec<_>>();
-        let mut chosen = resolve_call(builtins, &overloads, &signature_arguments(given), form);
+        let has_domains = found.iter().flat_map(|(_, own)| &own.parameters).any(|own| own.domains.whole.is_some());
+        let domains = given.iter().filter(|_| has_domains).map(|it| self.domain_of(&it.value)).collect::<Vec<_>>();
+        let mut chosen = resolve_call_with_domains(builtins, &overloads, &signature_arguments(given), &domains, form);
         // A user's function hides that of an extension with the same parameters.
         if let Ok(Chosen::Builtin(builtin)) = &chosen
             && (is_of_extension(&name) || yields_name(&name))
@@ -235,7 +237,13 @@ impl Binder<'_> {
                 Passed::Given(at) => {
                     let value = self.read_as_row(given[*at].take().expect("an argument is passed once"), ty)?;
                     let value = self.convert(value, ty)?;
-                    self.passed_as(value, &ty.without_modifiers())
+                    let value = self.passed_as(value, &ty.without_modifiers());
+                    // The text of a stored call must keep its meaning when the function gets an overload for the domain.
+                    let own = &routine.parameters[position.min(routine.parameters.len() - 1)];
+                    match own.domains.whole.is_none() && !own.ty.is_polymorphic() {
+                        true => self.without_domain(value, Coercion::Implicit),
+                        false => value,
+                    }
                 }
                 Passed::Default(_) => self.default_argument(&routine.parameters[position])?,
             });
@@ -251,9 +259,14 @@ impl Binder<'_> {
             };
             values.push(Expr::new(ty, ExprKind::Array(elements)));
         }
-        let checked = values.into_iter().zip(&routine.parameters).map(|(value, parameter)| {
-            let domain = parameter.domain.map(|domain| self.stored_domain(domain)).transpose()?;
-            self.constrained(value, domain.as_ref())
+        let checked = values.into_iter().zip(&routine.parameters).map(|(mut value, parameter)| {
+            // The row of a table has its domains, unless it is written out.
+            if let ExprKind::Row { fields, presence: None } = &mut value.kind {
+                for (field, domain) in fields.iter_mut().zip(&parameter.domains.fields) {
+                    *field = self.constrained_to(field.clone(), *domain)?;
+                }
+            }
+            self.constrained_to(value, parameter.domains.whole)
         });
         checked.collect()
     }

@@ -12,7 +12,7 @@ mod operators;
 mod substitute;
 mod support;
 
-use crate::{Binder, BoundQuery, Environment, Variable, Variables};
+use crate::{Binder, BoundQuery, Domains, Environment, Variable, Variables};
 use proto::Result;
 use std::sync::Arc;
 use syntax::ast;
@@ -67,8 +67,8 @@ pub struct RoutineParameter {
     pub name: String,
     pub ty: PgType,
     pub default: Option<Stored>,
-    /// The caller checks its constraints.
-    pub domain: Option<tree::DomainRef>,
+    /// The caller checks their constraints.
+    pub domains: Domains,
 }
 
 /// What there is to inline of a routine.
@@ -88,12 +88,14 @@ impl Routine {
             name: own.name.clone(),
             ty: own.ty.clone(),
         };
-        Variables { all: self.parameters.iter().map(variable).collect(), ..Variables::default() }
+        let domains = self.parameters.iter().map(|own| own.domains.clone()).collect();
+        Variables { all: self.parameters.iter().map(variable).collect(), domains, ..Variables::default() }
     }
 
     /// `rank` is the position of its schema in the search path.
     fn overload(&self, rank: usize) -> Overload {
-        let parameters = self.parameters.iter().map(|it| (it.name.as_str(), &it.ty, it.default.is_some()));
+        let parameters =
+            self.parameters.iter().map(|it| (it.name.as_str(), &it.ty, it.domains.whole, it.default.is_some()));
         Overload::new(parameters, self.is_variadic, rank)
     }
 

@@ -28,11 +28,12 @@ pub fn find_support(written: &ast::QualifiedName, types: &[PgType], environment:
     let call = described(&name, &given(types));
     let examples = types.iter().map(example).collect::<Vec<_>>();
     let (schema, own_name) = written.schema_and_name();
-    let exact =
-        environment.catalog.routines(schema.as_deref(), &own_name)?.into_iter().map(|(_, own)| own).find(|own| {
-            own.parameters.len() == types.len()
-                && own.parameters.iter().zip(types).all(|(own, ty)| own.ty.same_as(ty) || own.ty == *ty)
-        });
+    let mut named = environment.catalog.routines(schema.as_deref(), &own_name)?;
+    named.sort_by_key(|(rank, own)| (*rank, own.parameters.iter().filter(|it| it.domains.whole.is_some()).count()));
+    let exact = named.into_iter().map(|(_, own)| own).find(|own| {
+        own.parameters.len() == types.len()
+            && own.parameters.iter().zip(types).all(|(own, ty)| own.ty.same_as(ty) || own.ty == *ty)
+    });
     let is_exact = exact.is_some();
     let chosen = match exact {
         Some(routine) => Some((routine, Vec::new())),

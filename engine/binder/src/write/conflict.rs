@@ -143,8 +143,13 @@ fn conjuncts(condition: Expr) -> Vec<Expr> {
     }
 }
 
-/// Without what tells equal expressions apart: casts between kinds of text, and comparisons with a boolean.
+/// Without what tells equal expressions apart: casts between kinds of text or from a domain, and comparisons with a boolean.
 fn canonical(mut expr: Expr) -> Expr {
+    if let ExprKind::Cast(value, tree::Coercion::Implicit) = &expr.kind
+        && value.ty == expr.ty
+    {
+        return canonical(Expr::clone(value));
+    }
     for child in expr.children_mut() {
         *child = canonical(std::mem::replace(child, Expr::boolean(true)));
     }

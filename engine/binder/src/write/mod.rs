@@ -22,6 +22,7 @@ mod with;
 pub use assign::is_default;
 pub use copy::bind_copy_condition;
 pub use locking::{BoundLocking, RowsCount, Waiting, bind_locking};
+pub use set::bind_assignment;
 pub use target::{Generation, Table, TableColumn, TableKey, Writable, column_positions};
 pub use view::View;
 pub use with::{Part, bind_parts, writes_in_with};
@@ -40,6 +41,8 @@ pub struct BoundWrite {
     pub parameters: Vec<PgType>,
     /// One for each column of RETURNING.
     pub origins: Vec<Option<Origin>>,
+    /// As [`BoundQuery::domains`], for RETURNING.
+    pub domains: Vec<Option<tree::DomainRef>>,
     pub warnings: Vec<Error>,
     /// As [`BoundQuery::reads_clock`].
     pub reads_clock: bool,
@@ -73,6 +76,7 @@ impl BoundQuery {
             query,
             parameters: Vec::new(),
             origins,
+            domains: Vec::new(),
             warnings: Vec::new(),
             reads_clock: false,
             reads_zone: false,
@@ -136,6 +140,7 @@ impl Binder<'_> {
         let origins = write.returning.iter().flat_map(|returning| &returning.query.columns).map(origin).collect();
         let (parameters, warnings) = (self.parameter_types(announced_count)?, self.warnings.clone());
         Ok(BoundWrite {
+            domains: write.returning.iter().flat_map(|returning| self.domains_of_columns(&returning.query)).collect(),
             write,
             parameters,
             origins,

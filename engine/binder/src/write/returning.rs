@@ -33,6 +33,7 @@ impl Binder<'_> {
         let from = Some(FromItem::relation(&target.bound.alias, RelationName::CHANGED, changed));
         let columns = outputs.iter().map(|output| output.column.clone()).collect();
         let query = Query::new(Body::Select(Box::new(Select { from, outputs, ..Select::default() })), columns);
+        self.note_query(&query);
         Ok(Some(Returning { query, carried, table_oid: None }))
     }
 }

@@ -1,12 +1,13 @@
 //! The SET list of UPDATE, of ON CONFLICT DO UPDATE and of MERGE: whole columns, rows of columns, fields, elements and slices.
+//! PL/pgSQL assigns to the parts of a variable in the same way.
 
 use super::assign::is_default;
 use super::target::{Generation, TableColumn, Target};
 use crate::errors::{self, type_name};
 use crate::scope::Clause;
-use crate::{Binder, expr};
-use proto::{Error, Result, SqlState};
-use syntax::ast::{self, ExprKind as Form, Indices, SetClause, SubLinkKind};
+use crate::{Binder, BoundQuery, Environment, expr};
+use proto::{ColumnId, Error, Result, SqlState};
+use syntax::ast::{self, ExprKind as Form, Indices, Selector, SetClause, SubLinkKind};
 use tree::{
     Assignments, Body, Distinct, Expr, ExprKind, Query, Right, SortKey, Subquery, SubqueryKind, Volatility, program,
 };
@@ -26,6 +27,55 @@ struct Item {
 enum Given<'a> {
     Written(&'a ast::Expr),
     Bound(Expr),
+}
+
+/// As [`crate::bind_expression`], for the new value of a variable after `target := value`. `target` is the variable with subscripts,
+/// and perhaps with fields after them.
+///
+/// # Errors
+/// Those of the expressions, and of a part that the variable does not have.
+pub fn bind_assignment(
+    target: &ast::Expr,
+    value: &ast::Expr,
+    ty: Option<&PgType>,
+    environment: &Environment,
+) -> Result<BoundQuery> {
+    let Form::Indirection { arg: variable, path } = &target.kind else {
+        return Err(errors::syntax("the target of an assignment must be a variable, or a part of one"));
+    };
+    let (mut subscripts, mut fields) = (Vec::new(), Vec::new());
+    for step in path {
+        match step {
+            Selector::Indices(indices) if fields.is_empty() => subscripts.push(indices.clone()),
+            Selector::Field(name) => fields.push(name.clone()),
+            _ => {
+                return Err(Error::unsupported("an assignment to a part of a field of an array's element")
+                    .hint("Copy the element into a variable, change that, and assign it to the element."));
+            }
+        }
+    }
+    let mut binder = Binder::new(environment, &[]);
+    let query = binder.selected(variable, |binder, before| {
+        let column = TableColumn {
+            id: ColumnId(0),
+            name: binder.column_name(variable),
+            ty: before.ty.clone(),
+            default: None,
+            type_default: None,
+            generation: Generation::No,
+        };
+        let part = Part { fields: &[], subscripts: &subscripts, of_element: &fields };
+        let wanted = part.of(&column)?.ty;
+        let given = binder.expression_for(value, &wanted)?;
+        let mut given = binder.assign_through_text(given, &wanted)?;
+        if !fields.is_empty() {
+            let replaced = binder.expression(target)?;
+            given = given.checked(binder.domain_of(&replaced));
+        }
+        let after = binder.with_part(&column, before, part, given)?;
+        binder.assign_through_text(after, ty.unwrap_or(&column.ty))
+    })?;
+    binder.finish(query, 0)
 }
 
 impl Binder<'_> {

@@ -220,7 +220,7 @@ impl Binder<'_> {
         }
         if let Some(trace) = &mut self.trace {
             let rows = tree::Rows::Relation(RelationName::Target(table.id));
-            trace.note_source(
+            trace.get_mut().note_source(
                 &tree::FromEntry { name: alias.to_owned(), rows, columns: columns.clone(), presence: None },
                 &[],
             );

@@ -30,6 +30,7 @@ pub fn functions() -> Vec<Function> {
     vec![
         Function::new(FLATTEN, flat_types, flat).field(flat_list),
         Function::new("array_subscript", subscript_types, subscript).field(element_field),
+        Function::new("inner_array", inner_types, subscript),
         Function::new("array_dims", one_list, dimensions),
         Function::new("array_length", length_types, length),
         Function::new("array_ndims", count_types, dimension_count),
@@ -173,6 +174,13 @@ fn subscript_types(types: &[DataType]) -> Option<Overload> {
     Some(Overload::new(args, innermost(list).0.clone()))
 }
 
+/// Each subscript takes one dimension away, and the others remain.
+fn inner_types(types: &[DataType]) -> Option<Overload> {
+    let (list, subscripts) = types.split_first()?;
+    let inner = subscripts.iter().try_fold(list, |ty, _| element(ty).map(|item| item.data_type()))?;
+    Some(Overload::new([vec![list.clone()], vec![DataType::Int64; subscripts.len()]].concat(), inner.clone()))
+}
+
 /// The array's Postgres type, which the field names when Arrow does not tell it.
 fn element_field(args: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
     let Some(element) = element_type(args) else { return Ok(None) };
@@ -181,10 +189,10 @@ fn element_field(args: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
     Ok((*field.data_type() == ty).then(|| Arc::new(field)))
 }
 
-/// As many subscripts as dimensions give an element; fewer or more give NULL.
+/// It takes one subscript for each dimension that the result lacks; fewer or more give NULL.
 fn subscript(call: &Call) -> Result<ArrayRef> {
     let array = call.array(0)?;
-    if innermost(array.data_type()).1 != call.args.len() - 1 {
+    if innermost(array.data_type()).1 != innermost(call.result).1 + call.args.len() - 1 {
         return Ok(new_null_array(call.result, call.rows));
     }
     let subscripts = (1..call.args.len()).map(|index| call.array(index)).collect::<Result<Vec<_>>>()?;

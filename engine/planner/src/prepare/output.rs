@@ -17,6 +17,7 @@ pub struct OutputColumn {
     pub ty: PgType,
     /// The type without the precision and scale in which the plan holds a computed `numeric`.
     pub declared: PgType,
+    pub domain: Option<tree::DomainRef>,
     /// The name its relation has in the statement; `None` for a computed column.
     pub relation: Option<String>,
     /// Set when the column is one of a table's, unchanged.
@@ -28,7 +29,7 @@ pub struct OutputColumn {
 
 /// `schema` is that of the rows which the query's plan gives.
 pub(super) fn output_columns(bound: &BoundQuery, schema: &Schema, scope: &Scope) -> Vec<OutputColumn> {
-    let output = |((column, origin), field): ((&tree::Column, &Option<Origin>), &FieldRef)| {
+    let output = |(((at, column), origin), field): (((usize, &tree::Column), &Option<Origin>), &FieldRef)| {
         let (table, id) = origin.as_ref().and_then(|origin| stored_column(origin, scope)).unzip();
         let relation = origin.as_ref().map(|origin| origin.source.clone()).filter(|source| !source.is_empty());
         let fields = match &column.ty {
@@ -39,13 +40,14 @@ pub(super) fn output_columns(bound: &BoundQuery, schema: &Schema, scope: &Scope)
             name: column.name.clone(),
             ty: client_type(&column.ty, field),
             declared: column.ty.external(),
+            domain: bound.domains.get(at).copied().flatten(),
             relation,
             table,
             column: id,
             fields,
         }
     };
-    bound.query.columns.iter().zip(&bound.origins).zip(schema.fields()).map(output).collect()
+    bound.query.columns.iter().enumerate().zip(&bound.origins).zip(schema.fields()).map(output).collect()
 }
 
 /// Records leave a plan as texts. This adds the types of their fields, which their binary form needs.

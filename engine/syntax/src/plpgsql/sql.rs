@@ -3,7 +3,7 @@
 use super::BlockParser;
 use super::tree::{Expression, Name, Query, StmtKind};
 use crate::Parsed;
-use crate::ast::{Const, Expr, ExprKind, Location, QualifiedName, TypeName};
+use crate::ast::{Const, Expr, ExprKind, Location, TypeName};
 use crate::depth::check_depth;
 use crate::diagnosis::diagnose;
 use crate::lexer::{Lexer, Token};
@@ -150,25 +150,14 @@ impl<'a> BlockParser<'a> {
 
     pub(super) fn assignment(&mut self) -> Result<StmtKind> {
         let (start, variable) = (self.cursor.next, self.variable()?);
-        let (array, end, mut subscript) = (self.cursor.text_since(start), self.cursor.next, None);
-        if self.cursor.eat("[") {
-            self.skip(|parser| parser.cursor.sees(":"));
-            subscript = Some(read_expression(self.cursor.text_since(end + 1)));
-            self.cursor.eat("]");
+        if self.take_assignment() {
+            return Ok(StmtKind::Assign { variable, value: self.expression(&[])? });
         }
+        self.until(&[":=", "="])?;
+        let target = read_expression(self.cursor.text_since(start));
         if !self.take_assignment() {
-            self.cursor.next = start;
-            self.skip(|_| false);
-            let value = Err(Error::unsupported("an assignment to a slice of an array or to a part of an element")
-                .hint("Build the new array, and assign it as a whole."));
-            return Ok(StmtKind::Assign { variable, value });
+            return Err(self.unexpected());
         }
-        let mut value = self.expression(&[])?;
-        if let Some(subscript) = subscript {
-            let args = [read_expression(array), subscript, value];
-            let args = args.into_iter().map(|arg| arg.map(Arc::unwrap_or_clone)).collect::<Result<Vec<_>>>();
-            value = args.map(|args| Arc::new(Expr::call(QualifiedName::of(&["array_put"]), args)));
-        }
-        Ok(StmtKind::Assign { variable, value })
+        Ok(StmtKind::AssignPart { variable, target, value: self.expression(&[])? })
     }
 }

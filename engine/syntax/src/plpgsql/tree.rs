@@ -69,6 +69,12 @@ pub enum StmtKind {
         variable: Name,
         value: Expression,
     },
+    /// `target` is the variable with subscripts, and perhaps with fields after them.
+    AssignPart {
+        variable: Name,
+        target: Expression,
+        value: Expression,
+    },
     /// Conditions with what they guard. ELSE has no condition.
     If(Vec<(Option<Expression>, Vec<Stmt>)>),
     Loop {

@@ -46,7 +46,10 @@ mod table;
 
 pub use casts::{cast_context, cast_function, common_type, is_listed_cast};
 pub use formulas::{Formula, formulas};
-pub use resolve::{is_exact_operator, resolve_call, resolve_function, resolve_operator, resolve_user_operator};
+pub use resolve::{
+    is_exact_operator, resolve_call, resolve_call_with_domains, resolve_function, resolve_operator,
+    resolve_user_operator,
+};
 pub use routine::{Function, Overload, Routine, RoutineForm, instantiate};
 pub use table::{all, functions, is_administrative, is_of_extension, lock_wait_of, row_locking, yields_name};
 

@@ -9,9 +9,10 @@ use super::{
     Argument, Builtin, CallForm, Chosen, Kind, Overload, Passed, Resolved, Returns, Signature, Unresolved, table,
 };
 use std::cmp::Reverse;
-use types::{Category, PgType};
+use types::{Category, DomainRef, PgType};
 
 /// A signature whose parameters the call's arguments can fill, whatever their types.
+#[derive(Clone)]
 struct Candidate<'s> {
     signature: &'s Signature,
     origin: Origin,
@@ -19,6 +20,8 @@ struct Candidate<'s> {
     slots: Vec<(Passed, &'s Pattern)>,
     /// As [`CallForm::casts`].
     casts: &'s [(PgType, PgType)],
+    /// The positions of the arguments at which a domain keeps the parameter from being an exact or a preferred match.
+    converted: Vec<usize>,
 }
 
 #[derive(Clone, Copy)]
@@ -48,7 +51,22 @@ pub fn resolve_call(
     arguments: &[Argument],
     form: CallForm,
 ) -> Result<Chosen, Unresolved> {
+    resolve_call_with_domains(builtins, routines, arguments, &[], form)
+}
+
+/// As [`resolve_call`]. `domains` has an entry for each argument. It may be empty if no routine declares a domain.
+///
+/// # Errors
+/// No signature matches, or several match equally well.
+pub fn resolve_call_with_domains(
+    builtins: &'static [Signature],
+    routines: &[Overload],
+    arguments: &[Argument],
+    domains: &[Option<DomainRef>],
+    form: CallForm,
+) -> Result<Chosen, Unresolved> {
     let types: Vec<_> = arguments.iter().map(|argument| argument.ty).collect();
+    let by_domains = |candidates: &[Candidate]| resolve_by_domains(candidates, routines, &types, domains, form);
     // The binder reports a function of the wrong kind, so that kind comes last.
     let rank = |kind| match (kind, form.over) {
         (Kind::Window, true) => 0,
@@ -56,7 +74,7 @@ pub fn resolve_call(
         (_, true) => 2,
         (_, false) => 0,
     };
-    let is_plain = !form.variadic && arguments.iter().all(|argument| argument.name.is_none());
+    let is_plain = !form.variadic && domains.is_empty() && arguments.iter().all(|argument| argument.name.is_none());
     for wanted in 0..3 {
         let signatures = builtins
             .iter()
@@ -70,7 +88,7 @@ pub fn resolve_call(
             routines.map(|(position, own)| (&own.signature, &own.names[..], Origin::Routine(position, own.rank)));
         let candidate = |(signature, names, origin)| Candidate::of(signature, names, origin, arguments, form);
         let candidates: Vec<_> = signatures.chain(routines).filter_map(candidate).collect();
-        let resolved = resolve(&candidates, &types);
+        let resolved = by_domains(&candidates).unwrap_or_else(|| resolve(&candidates, &types));
         if !matches!(resolved, Err(Unresolved::NoMatch)) {
             return resolved;
         }
@@ -136,6 +154,41 @@ fn is_exact(signature: &Signature, types: &[&PgType]) -> bool {
         && signature.parameters.iter().zip(types).all(|(parameter, ty)| parameter.pattern.is_exact(ty))
 }
 
+/// A candidate that declares the very domains of the arguments wins. Otherwise each argument counts as its base type, unless it is
+/// an array of a domain. `None` leaves a call that PostgreSQL refuses to the base types alone, if these tell the candidates apart.
+fn resolve_by_domains(
+    candidates: &[Candidate],
+    routines: &[Overload],
+    types: &[&PgType],
+    domains: &[Option<DomainRef>],
+    form: CallForm,
+) -> Option<Result<Chosen, Unresolved>> {
+    if domains.is_empty() {
+        return None;
+    }
+    let (mut exact, mut others) = (Vec::new(), Vec::new());
+    for candidate in candidates.iter().filter(|it| !it.signature.is_fallback && it.takes(types, Leniency::None)) {
+        let (mut converted, mut is_exact) = (Vec::new(), true);
+        for (slot, &(passed, pattern)) in candidate.slots.iter().enumerate() {
+            let Passed::Given(position) = passed else { continue };
+            let declared = candidate.domain(slot, routines, form.variadic).map(DomainRef::type_oid);
+            let given = domains[position];
+            is_exact &= declared == given.map(DomainRef::type_oid) && pattern.is_exact(types[position]);
+            if declared != given.filter(|it| it.dimensions > 0).map(DomainRef::type_oid) {
+                converted.push(position);
+            }
+        }
+        let group = if is_exact { &mut exact } else { &mut others };
+        group.push(Candidate { converted, ..candidate.clone() });
+    }
+    let group = if exact.is_empty() { others } else { exact };
+    if let [only] = best(group.iter(), types, Leniency::None)[..] {
+        return Some(only.resolved(types, Leniency::None));
+    }
+    let has_twin = |at: usize| group[..at].iter().any(|other| other.given().eq(group[at].given()));
+    (0..group.len()).any(has_twin).then_some(Err(Unresolved::Ambiguous))
+}
+
 fn resolve(candidates: &[Candidate], types: &[&PgType]) -> Result<Chosen, Unresolved> {
     let mut error = Unresolved::NoMatch;
     for is_fallback in [false, true] {
@@ -192,7 +245,8 @@ fn best<'a, 's>(
     }
     for least in [Fit::Exact, Fit::Preferred] {
         keep_highest(&mut best, |candidate| {
-            candidate.given().filter(|(position, pattern)| pattern.fit(types[*position]) >= least).count()
+            let fitting = candidate.given().filter(|(position, pattern)| pattern.fit(types[*position]) >= least);
+            fitting.filter(|(position, _)| !candidate.converted.contains(position)).count()
         });
     }
     if best.len() > 1 && types.contains(&&PgType::Unknown) {
@@ -231,14 +285,13 @@ fn keep_by_category(candidates: &mut Vec<&Candidate>, types: &[&PgType]) {
             Some(first) if patterns.iter().all(|pattern| pattern.category() == first) => first,
             _ => return,
         };
-        let preferred = patterns.iter().any(|pattern| pattern.category() == category && pattern.is_preferred());
+        let preferred = candidates.iter().any(|candidate| candidate.category(position) == Some((category, true)));
         wanted.push((position, category, preferred));
     }
     keep_highest(candidates, |candidate| {
-        wanted.iter().all(|&(position, category, preferred)| {
-            let pattern = candidate.pattern(position);
-            pattern.is_some_and(|pattern| pattern.category() == category && pattern.is_preferred() == preferred)
-        })
+        wanted
+            .iter()
+            .all(|&(position, category, preferred)| candidate.category(position) == Some((category, preferred)))
     });
 }
 
@@ -261,7 +314,7 @@ impl<'s> Candidate<'s> {
     fn positional(signature: &'static Signature) -> Candidate<'s> {
         let parameters = signature.parameters.iter().enumerate();
         let slots = parameters.map(|(position, parameter)| (Passed::Given(position), &parameter.pattern)).collect();
-        Candidate { signature, origin: Origin::Builtin(Builtin(signature)), slots, casts: &[] }
+        Candidate { signature, origin: Origin::Builtin(Builtin(signature)), slots, casts: &[], converted: Vec::new() }
     }
 
     /// `names` are those of a routine's parameters.
@@ -293,7 +346,7 @@ impl<'s> Candidate<'s> {
             }
             _ => {}
         }
-        let candidate = Candidate { signature, origin, slots, casts: form.casts };
+        let candidate = Candidate { signature, origin, slots, casts: form.casts, converted: Vec::new() };
         (candidate.given().count() == arguments.len()).then_some(candidate)
     }
 
@@ -307,6 +360,21 @@ impl<'s> Candidate<'s> {
 
     fn pattern(&self, position: usize) -> Option<&'s Pattern> {
         self.given().find(|(own, _)| *own == position).map(|(_, pattern)| pattern)
+    }
+
+    /// That of the parameter for the argument at this position, and whether the parameter has its preferred type.
+    fn category(&self, position: usize) -> Option<(Category, bool)> {
+        let pattern = self.pattern(position)?;
+        Some((pattern.category(), pattern.is_preferred() && !self.converted.contains(&position)))
+    }
+
+    /// The domain that a slot is declared with. With `passes_array`, a variadic parameter gets its array as a whole.
+    fn domain(&self, slot: usize, routines: &[Overload], passes_array: bool) -> Option<DomainRef> {
+        let Origin::Routine(position, _) = self.origin else { return None };
+        let last = self.signature.parameters.len() - 1;
+        let domain = routines[position].domains[slot.min(last)]?;
+        let is_element = slot >= last && self.signature.variadic.is_some() && !passes_array;
+        Some(if is_element { DomainRef { dimensions: 0, ..domain } } else { domain })
     }
 
     /// Each slot's pattern and the type of what is passed there. A default is an untyped literal.

@@ -8,7 +8,7 @@ use crate::derived::Fold;
 use serde::{Deserialize, Serialize};
 use std::ops::Deref;
 use std::sync::{Arc, LazyLock};
-use types::{PgType, Polymorphic};
+use types::{DomainRef, PgType, Polymorphic};
 
 /// What a [`Call`](crate::Call) calls. As a [`Signature`], a routine has its kind, volatility, strictness and place, but no name
 /// and no parameters. So no rule about a built-in function applies to a routine of the same name.
@@ -54,6 +54,7 @@ impl Routine {
 pub struct Overload {
     pub(super) signature: Signature,
     pub(super) names: Vec<String>,
+    pub(super) domains: Vec<Option<DomainRef>>,
     /// The position of its schema in the search path.
     pub(super) rank: usize,
 }
@@ -132,24 +133,25 @@ impl Deref for Function {
 }
 
 impl Overload {
-    /// Each parameter comes with its name, and whether it has a default. A variadic one is the last, and an array.
+    /// Each parameter comes with its name and its domain, and whether it has a default. A variadic one is the last, and an array.
     pub fn new<'a>(
-        parameters: impl IntoIterator<Item = (&'a str, &'a PgType, bool)>,
+        parameters: impl IntoIterator<Item = (&'a str, &'a PgType, Option<DomainRef>, bool)>,
         is_variadic: bool,
         rank: usize,
     ) -> Overload {
-        let (mut signature, mut names) = (nameless(), Vec::new());
-        for (name, ty, has_default) in parameters {
+        let (mut signature, mut names, mut domains) = (nameless(), Vec::new(), Vec::new());
+        for (name, ty, domain, has_default) in parameters {
             let (pattern, default) = (pattern(ty), has_default.then_some(None));
             signature.parameters.push(Parameter { name: None, written: "", pattern, default });
             names.push(name.to_owned());
+            domains.push(domain);
         }
         if let Some(last) = signature.parameters.last_mut().filter(|_| is_variadic)
             && let Some((each, array)) = last.pattern.variadic()
         {
             (last.pattern, signature.variadic) = (each, Some(array));
         }
-        Overload { signature, names, rank }
+        Overload { signature, names, domains, rank }
     }
 }
 

@@ -85,7 +85,7 @@ impl Run<'_> {
     }
 
     fn name(&self, slot: usize) -> Result<Option<String>> {
-        if self.types[slot] != PgType::Refcursor {
+        if self.types[slot].base != PgType::Refcursor {
             let message = format!("variable \"{}\" must be of type cursor or refcursor", self.body.slots[slot].name);
             return Err(Error::new(SqlState::DATATYPE_MISMATCH, message));
         }

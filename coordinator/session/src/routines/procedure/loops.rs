@@ -8,7 +8,7 @@ use arrow::array::{Array, ArrayRef, AsArray};
 use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
 use lowering::routine::null;
-use plpgsql::body::Over;
+use plpgsql::body::{Over, SlotType};
 use proto::{Error, Result, SqlState};
 use state::{Client, Cursors, Nesting, Opener, TransactionState};
 use syntax::ast::FetchDirection;
@@ -31,14 +31,14 @@ impl Run<'_> {
                 Loop::Cursor { name: self.open(session, opening, Opener::Loop).await?, unnamed }
             }
             Over::Elements { array, slice, must_be_rows } => {
-                let (ty, parts) = parts_of(&self.frame.value(*array)?, &self.types[*array], *slice)?;
+                let (ty, parts) = parts_of(&self.frame.value(*array)?, &self.types[*array].base, *slice)?;
                 if *must_be_rows && ty.row_fields().is_none() {
                     return Err(Error::new(
                         SqlState::DATATYPE_MISMATCH,
                         "cannot assign non-composite value to a row variable",
                     ));
                 }
-                let batches = (!parts.is_empty()).then_some((ty, parts)).into_iter().collect();
+                let batches = (!parts.is_empty()).then_some((SlotType::from(ty), parts)).into_iter().collect();
                 Loop::Values { batches, next: 0, is_blank: false, writes: false, _memory: None }
             }
         };

@@ -9,7 +9,7 @@ use crate::session::Session;
 use arrow::array::Array;
 use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
-use plpgsql::body::{Operation, Sql};
+use plpgsql::body::{Operation, SlotType, Sql};
 use proto::{Error, Result, SqlState};
 use service::{Notice, Severity};
 use state::{Ending, Opener};
@@ -105,8 +105,11 @@ impl Run<'_> {
                 );
                 return Err(Error::new(SqlState::SYNTAX_ERROR, text));
             };
-            let value = answer.column(position, &self.types[slot], &scope.around)?;
-            scope.check(session, &value, &self.types[slot], self.body.slots[slot].declared.as_ref()).await?;
+            let SlotType { base, domains } = &self.types[slot];
+            let value = answer.column(position, base, &scope.around)?;
+            if domains.whole.is_some() {
+                scope.check(session, &value, base, domains.whole).await?;
+            }
             if value.is_null(0) && self.body.slots[slot].not_null {
                 let text = format!(
                     "null value cannot be assigned to variable \"{}\" declared NOT NULL",

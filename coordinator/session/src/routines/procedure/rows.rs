@@ -109,7 +109,15 @@ impl Run<'_> {
                 Some(own) => answer.packed(own, &scope.around)?,
                 None => answer.column(position, ty, &scope.around)?,
             };
-            scope.check(session, &values, ty, self.body.column_domains[position].as_ref()).await?;
+            // A column that has its domain already passes, even if an outer join has made it NULL.
+            let domain = self.body.column_domains.get(position).copied().flatten();
+            let is_met = match row {
+                Some(own) => answer.columns.iter().enumerate().all(|(at, column)| column.domain == own.domain_of(at)),
+                None => answer.columns[position].domain == domain,
+            };
+            if !is_met || (row.is_some() && domain.is_some()) {
+                scope.check(session, &values, ty, domain).await?;
+            }
             piece.push(values);
         }
         self.rows.push(&session.txn.engine(), piece)

@@ -8,15 +8,15 @@ use datafusion::logical_expr::ColumnarValue;
 use datafusion::scalar::ScalarValue;
 use lowering::routine::Frame;
 use planner::Memory;
+use plpgsql::body::SlotType;
 use proto::{Error, Result};
 use std::collections::{HashMap, VecDeque};
-use types::PgType;
 
 pub struct Run<'a> {
     pub body: &'a Compiled,
     pub frame: Frame,
     /// Those that the slots have now.
-    pub types: Vec<PgType>,
+    pub types: Vec<SlotType>,
     pub sites: Sites,
     /// The guards that are open, the innermost last. Each has its savepoint, and the number of `loops` around it.
     pub guards: Vec<(usize, usize, usize)>,
@@ -32,13 +32,15 @@ impl<'a> Run<'a> {
     /// # Errors
     /// For an input that is not of its slot's type.
     pub fn new(body: &'a Compiled, inputs: Vec<ScalarValue>) -> Result<Run<'a>> {
-        let types = body.slots.iter().map(|slot| slot.ty.clone()).collect::<Vec<_>>();
-        let frame = Frame::new(inputs.into_iter().map(ColumnarValue::Scalar).collect(), &types, 1)?;
+        let bases = body.slots.iter().map(|slot| slot.ty.base.clone()).collect::<Vec<_>>();
+        let frame = Frame::new(inputs.into_iter().map(ColumnarValue::Scalar).collect(), &bases, 1)?;
+        let types = bases.into_iter().zip(&body.slots);
+        let types = types.map(|(base, slot)| SlotType { base, domains: slot.ty.domains.clone() }).collect();
         let (guards, caught, loops, rows) = Default::default();
         Ok(Run { body, frame, types, sites: Sites::new(body), guards, caught, loops, rows })
     }
 
-    pub fn retype(&mut self, slot: usize, ty: PgType) {
+    pub fn retype(&mut self, slot: usize, ty: SlotType) {
         if self.types[slot] != ty {
             self.types[slot] = ty;
             self.sites.recheck();
@@ -49,7 +51,7 @@ impl<'a> Run<'a> {
 pub enum Loop {
     Values {
         /// None of them is empty.
-        batches: VecDeque<(PgType, ArrayRef)>,
+        batches: VecDeque<(SlotType, ArrayRef)>,
         /// The position in the first batch.
         next: usize,
         /// A query without rows has one record of NULLs, for which the body does not run.

@@ -4,17 +4,16 @@ use crate::routines::scope::{Epoch, Scope};
 use binder::Variables;
 use datafusion::logical_expr::ColumnarValue;
 use lowering::routine::{Computation, Expression, Frame};
-use plpgsql::body::Body;
+use plpgsql::body::{Body, SlotType};
 use std::sync::Arc;
-use types::PgType;
 use write::QueryPlan;
 
 pub struct Bound {
     pub epoch: Arc<Epoch>,
     pub reads_clock: bool,
     /// The types that it assumes of slots.
-    pub types: Vec<(usize, PgType)>,
-    pub ty: PgType,
+    pub types: Vec<(usize, SlotType)>,
+    pub ty: SlotType,
     pub form: Form,
 }
 
@@ -51,7 +50,7 @@ impl Sites {
     }
 
     /// The type of the site's latest value.
-    pub fn ty(&self, site: usize) -> Option<&PgType> {
+    pub fn ty(&self, site: usize) -> Option<&SlotType> {
         self.used[site].as_ref().map(|used| &used.bound.ty)
     }
 

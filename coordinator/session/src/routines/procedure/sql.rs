@@ -6,11 +6,11 @@ use crate::routines::statement::{Answer, Statement, held_type, nameless};
 use crate::session::Session;
 use arrow::array::{ArrayRef, RecordBatch, StructArray, new_null_array};
 use arrow::datatypes::DataType;
-use binder::Variables;
+use binder::{Domains, Variables};
 use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
 use lowering::routine::held_as;
-use plpgsql::body::Sql;
+use plpgsql::body::{SlotType, Sql};
 use plpgsql::site::parameter_type;
 use proto::{Error, Result};
 use service::OutputColumn;
@@ -54,7 +54,7 @@ impl Run<'_> {
                 let statements = self.body.statements[*number]
                     .get_or_init(|| statements_of(counted(engine, &sql.text, || sql.parse())))
                     .clone()?;
-                let variables = self.body.variables(*visible, |slot| parameter_type(&self.types[slot]));
+                let variables = self.body.variables(*visible, &self.types, parameter_type);
                 let values = self.parameters(&variables, *visible)?;
                 (statements, variables, values)
             }
@@ -62,7 +62,9 @@ impl Run<'_> {
                 let text = self.frame.value(*text)?;
                 // A table that an older release wrote may hold text with NUL, which no statement may contain.
                 let text = types::utf8(text.try_as_str().flatten().unwrap_or_default().as_bytes())?;
-                let mut variables = nameless(using.iter().map(|slot| parameter_type(&self.types[*slot])).collect());
+                let mut variables =
+                    nameless(using.iter().map(|slot| parameter_type(&self.types[*slot].base)).collect());
+                variables.domains = using.iter().map(|slot| self.types[*slot].domains.clone()).collect();
                 variables.tables.clone_from(&self.body.tables);
                 let values =
                     using.iter().zip(&variables.all).map(|(slot, variable)| self.parameter(*slot, &variable.ty));
@@ -87,7 +89,7 @@ fn statements_of(parsed: Result<Vec<Parsed>>) -> Result<Arc<[Statement]>> {
 }
 
 /// Rows as records, and the type of these. Without a batch there is one record of NULLs.
-pub fn records_of(columns: &[OutputColumn], batch: Option<&RecordBatch>) -> Result<(PgType, ArrayRef)> {
+pub fn records_of(columns: &[OutputColumn], batch: Option<&RecordBatch>) -> Result<(SlotType, ArrayRef)> {
     let (mut fields, mut values) = (Vec::new(), Vec::new());
     for (position, column) in columns.iter().enumerate() {
         let ty = held_type(columns, batch, position);
@@ -99,7 +101,7 @@ pub fn records_of(columns: &[OutputColumn], batch: Option<&RecordBatch>) -> Resu
     }
     let ty = PgType::Composite(fields);
     let rows: ArrayRef = Arc::new(records(&ty, values, batch.map_or(1, RecordBatch::num_rows))?);
-    Ok((ty, rows))
+    Ok((SlotType { base: ty, domains: Domains::of_fields(columns.iter().map(|column| column.domain)) }, rows))
 }
 
 /// `ty` is a row type, and the columns have the types of its fields.

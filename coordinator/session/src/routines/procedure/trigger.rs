@@ -62,7 +62,8 @@ impl TriggerBody {
         let inputs = inputs.chain(special.iter().map(|(name, ty, _)| (*name, ty.clone()))).collect();
         let tables = [(&trigger.old_table, RelationName::OLD_TABLE), (&trigger.new_table, RelationName::NEW_TABLE)];
         let tables = tables.into_iter().filter_map(|(name, rows)| Some((name.clone()?, rows))).collect();
-        let body = Arc::new(Compiled::new(Body { tables, ..compile::trigger(def, inputs, &row)? }));
+        let domains = binder::Domains::of_fields(table.columns.iter().map(|column| column.domain.get()));
+        let body = Arc::new(Compiled::new(Body { tables, ..compile::trigger(def, inputs, &row, &domains)? }));
         let column = |column: StoredColumn| {
             let position = table.columns.iter().position(|own| own.id == column.id);
             let record = Expr::new(row.clone(), ExprKind::Parameter(usize::from(column.old)));

@@ -11,7 +11,7 @@ use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
 use futures::StreamExt;
 use lowering::routine::{Computation, Expression, held_as, null};
-use plpgsql::body::Body;
+use plpgsql::body::{Body, SlotType};
 use plpgsql::site::Meaning;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
@@ -40,7 +40,7 @@ impl Run<'_> {
             }
             Form::Query(plan, variables) => {
                 let values = self.parameters(variables, self.body.sites[site].visible)?;
-                only_value(session, plan, &values, &bound.ty).await.map(ColumnarValue::Scalar)
+                only_value(session, plan, &values, &bound.ty.base).await.map(ColumnarValue::Scalar)
             }
         };
         self.sites.forget_session();
@@ -91,28 +91,30 @@ impl Run<'_> {
     /// None if `ty` is the slot's type, with or without its modifiers.
     pub fn parameter(&self, slot: usize, ty: &PgType) -> Result<ScalarValue> {
         let value = self.frame.value(slot)?;
-        if self.types[slot] == *ty {
+        if self.types[slot].base == *ty {
             return Ok(value);
         }
         ScalarValue::try_from_array(&held_as(&value.to_array().map_err(to_error)?, ty)?, 0).map_err(to_error)
     }
 }
 
-async fn bind(session: &mut Session, body: &Body, site: usize, types: &[PgType], epoch: Arc<Epoch>) -> Result<Bound> {
+async fn bind(session: &mut Session, body: &Body, site: usize, types: &[SlotType], epoch: Arc<Epoch>) -> Result<Bound> {
     // It has a scope of its own, because the tables that `%TYPE` names need not be readable.
     let (site, scope) = (&body.sites[site], Scope::of(session).await?);
-    let meaning = session.server.engine.bind(&scope.context, |environment| {
-        let mut meaning = site.bind(body, types, environment)?;
+    let (meaning, domains) = session.server.engine.bind(&scope.context, |environment| {
+        let (mut meaning, domains) = site.bind(body, types, environment)?;
         if let Meaning::Expression(expr, _) = &mut meaning {
             binder::inline_expression(expr, environment)?;
         }
-        Ok(meaning)
+        Ok((meaning, domains))
     })?;
     let mut slots = site.shaping_slots().collect::<Vec<_>>();
     let (form, ty, reads_clock) = match meaning {
         Meaning::Expression(expr, reads_clock) => {
             let expression = Arc::new(Expression::new(&expr, &scope.around)?);
             slots.extend(expression.reads());
+            // `pg_typeof` does not read its variable.
+            slots.extend(body.visible(site.visible).filter(|slot| !types[*slot].domains.is_empty()));
             let calls_session = expression.calls_session();
             (Form::Expression(expression, calls_session), expr.ty, reads_clock)
         }
@@ -127,7 +129,7 @@ async fn bind(session: &mut Session, body: &Body, site: usize, types: &[PgType],
         epoch,
         reads_clock,
         types: slots.into_iter().map(|slot| (slot, types[slot].clone())).collect(),
-        ty,
+        ty: SlotType { base: ty, domains },
         form,
     })
 }

@@ -27,12 +27,12 @@ use types::{PgType, split_array};
 /// The operators that [`ANY`] and [`ALL`] know for texts, beside the comparisons.
 const PATTERN_OPERATORS: [&str; 4] = ["~~", "!~~", "~~*", "!~~*"];
 
-pub(super) fn element(array: &tree::Expr, subscripts: &[tree::Expr], context: &Context) -> Result<Value> {
+pub(super) fn element(array: &tree::Expr, subscripts: &[tree::Expr], ty: &PgType, context: &Context) -> Result<Value> {
     let mut args = vec![expression(array, context)?];
     for position in subscripts {
         args.push(subscript(array, position, context)?);
     }
-    Value::call("array_subscript", args)
+    Value::call(if matches!(ty, PgType::Array(_)) { "inner_array" } else { "array_subscript" }, args)
 }
 
 pub(super) fn slice(

@@ -88,7 +88,7 @@ fn lowered(expr: &tree::Expr, context: &Context) -> Result<Value> {
         ExprKind::Quantified { value, op, all, array } => arrays::quantified(value, op, *all, array, context),
         ExprKind::Case(branches) => case(branches, ty, context),
         ExprKind::Array(elements) => array_calls::array(expressions(elements, context)?, ty),
-        ExprKind::Element { array, subscripts } => Ok(arrays::element(array, subscripts, context)?.typed(ty)),
+        ExprKind::Element { array, subscripts } => Ok(arrays::element(array, subscripts, ty, context)?.typed(ty)),
         ExprKind::Slice { array, bounds } => Ok(arrays::slice(array, bounds, context)?.typed(ty)),
         ExprKind::Row { fields, presence } => {
             let presence = presence.as_deref().map(|presence| expression(presence, context)).transpose()?;
