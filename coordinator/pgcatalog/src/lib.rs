@@ -7,8 +7,8 @@
 //!    it. The statement's [`Catalogs`] has `relations` make their rows from a [`SystemCatalog`], and `arrow` turns these into a batch.
 //! 3. The plan calls `format_type` and the like on the coordinator, where `functions` answers them.
 //!
-//! `deparse` prints stored definitions, and `label` describes hypertables to `pg_dump`. The crate runs no queries, reads no
-//! SQL and knows no session.
+//! `deparse` prints stored definitions, `label` describes hypertables to `pg_dump`, and `members` lists what extensions bring. The
+//! crate runs no queries, reads no SQL and knows no session.
 //!
 //! Invariants
 //! - All rows of a relation are made at most once for each statement, and only if something reads them.
@@ -23,6 +23,7 @@ pub mod extensions;
 mod functions;
 mod label;
 mod lookups;
+mod members;
 mod names;
 mod oids;
 pub mod privileges;

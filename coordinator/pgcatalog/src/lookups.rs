@@ -310,14 +310,14 @@ impl<'a> Search<'a> {
 
     fn pattern(&mut self, meaning: Meaning, pattern: &[Option<char>], expand: Expansion) {
         let mut names = expand(self.state, pattern);
-        // Predefined roles, array types and TimescaleDB's functions are in no index.
+        // Predefined roles, array types and the functions of extensions are in no index.
         if meaning == Meaning::Role {
             names.extend(catalog::predefined().map(|role| role.name.clone()));
         } else if meaning == Meaning::Object {
             if let [None | Some('_'), element @ ..] = pattern {
                 names.extend(expand(self.state, element));
             }
-            self.found.names.insert("public".to_owned());
+            self.found.has_pattern = true;
         } else {
             // The pattern may end within the stem of a chunk's name, or go on with its number.
             let ends = (1..pattern.len()).filter(|end| may_be_digit(&pattern[*end]));

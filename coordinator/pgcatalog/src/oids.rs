@@ -60,6 +60,9 @@ pub(crate) fn support_name(oid: i64) -> Option<&'static str> {
     usize::try_from(oid - i64::from(SUPPORTS)).ok().and_then(|at| SUPPORT_NAMES.get(at).copied())
 }
 
+/// The members of extensions, in the order in which they are listed.
+pub(crate) const MEMBERS: u32 = 0x6300_0000;
+
 pub fn chunk(id: ChunkId) -> u32 {
     id.oid()
 }

@@ -31,6 +31,8 @@ pub(crate) struct Found {
     pub oids: BTreeSet<u32>,
     /// The names of the types, routines and whole schemas that were looked up.
     pub names: BTreeSet<String>,
+    /// Whether types or routines were looked up by a pattern.
+    pub has_pattern: bool,
 }
 
 impl Selection {
@@ -67,7 +69,8 @@ impl Selection {
 
     /// For an object that is in no index.
     pub fn may_have(&self, oid: u32, schema: &str, name: &str) -> bool {
-        self.0.as_ref().is_none_or(|it| it.oids.contains(&oid) || it.names.contains(schema) || it.names.contains(name))
+        let Some(found) = &self.0 else { return true };
+        found.has_pattern || found.oids.contains(&oid) || found.names.contains(schema) || found.names.contains(name)
     }
 
     pub fn chunks(&self, catalog: &dyn SystemCatalog, table: TableId) -> Vec<Arc<ChunkDef>> {

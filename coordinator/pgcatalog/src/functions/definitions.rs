@@ -43,7 +43,9 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
             return Ok(if function.kind == 'p' { Value::Null } else { Value::text(function.result) });
         }
         let result = catalogs.lookup_value("pg_proc", "oid", &args[0], "prorettype").and_then(|oid| oid.as_int());
-        Ok(result.map_or(Value::Null, |oid| catalogs.type_name(oid, -1)))
+        let is_set = catalogs.lookup_value("pg_proc", "oid", &args[0], "proretset").is_some_and(|set| set.is_true());
+        let set = if is_set { "SETOF " } else { "" };
+        Ok(Value::opt_text(result.map(|oid| format!("{set}{}", catalogs.type_name(oid, -1).as_str()))))
     }),
     ("pg_get_function_arguments", |catalogs, args| function_arguments(catalogs, &args[0], true)),
     ("pg_get_function_identity_arguments", |catalogs, args| function_arguments(catalogs, &args[0], false)),

@@ -1,10 +1,11 @@
 //! The functions that read the catalogs or the session. Their signatures are in the `tree` crate's `catalog.txt`, and each has
 //! its body here under the same name. The overloads of a function share one body.
 //!
-//! `objects` tells what an oid means, `definitions` prints DDL, `privileges` has the `has_…_privilege` family, `session` tells who
-//! asks, `partitions` describes partitioned tables, and `sets` has the functions that return rows.
+//! `objects` and `descriptions` tell what an oid means, `definitions` prints DDL, `privileges` has the `has_…_privilege` family,
+//! `session` tells who asks, `partitions` describes partitioned tables, and `sets` has the functions that return rows.
 
 mod definitions;
+mod descriptions;
 mod objects;
 pub(crate) mod partitions;
 mod privileges;
@@ -26,8 +27,14 @@ type Eval = fn(&Catalogs, &[Value]) -> Result<Value>;
 type EvalSet = fn(&Catalogs, &[Value]) -> Result<Vec<Row>>;
 
 static SCALARS: LazyLock<HashMap<&str, Eval>> = LazyLock::new(|| {
-    let tables =
-        [definitions::FUNCTIONS, objects::FUNCTIONS, partitions::FUNCTIONS, privileges::FUNCTIONS, session::FUNCTIONS];
+    let tables = [
+        definitions::FUNCTIONS,
+        descriptions::FUNCTIONS,
+        objects::FUNCTIONS,
+        partitions::FUNCTIONS,
+        privileges::FUNCTIONS,
+        session::FUNCTIONS,
+    ];
     tables.into_iter().flatten().copied().collect()
 });
 

@@ -3,6 +3,7 @@
 use crate::system::SystemCatalog;
 use crate::value::Value;
 use crate::{lookups, oids, schema};
+use tree::Coercion;
 use types::PgType;
 
 pub(super) fn int(n: impl Into<i64>) -> Value {
@@ -23,6 +24,14 @@ pub(super) fn rule_oid(view: u32) -> Value {
 
 pub(super) fn default_oid(relation: u32, number: i64) -> Value {
     int(oids::default(relation, number as u32))
+}
+
+pub(super) fn cast_context(context: Coercion) -> Value {
+    char(match context {
+        Coercion::Implicit => 'i',
+        Coercion::Assignment => 'a',
+        Coercion::Explicit => 'e',
+    })
 }
 
 pub(super) fn yes_or_no(yes: bool) -> Value {

@@ -199,7 +199,7 @@ fn of_views(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     rows
 }
 
-/// Everything that `CREATE EXTENSION timescaledb` brings, and what is made by its functions. No dump of a database may make data
+/// Everything that the extensions bring, and what the functions of `timescaledb` make. No dump of a database may make data
 /// nodes or chunks, so without that extension they are shown as members of `plpgsql`.
 fn members(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let servers = catalog.data_nodes().into_iter().map(|server| ("pg_foreign_server", int(server.oid)));
@@ -217,16 +217,18 @@ fn members(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         ])
     };
     let types = crate::extensions::created_types(catalog)
-        .flat_map(|(ty, extension, _)| [ty.oid(), ty.array_oid()].map(|oid| member(extension, ("pg_type", int(oid)))));
+        .map(|(ty, extension, _)| member(extension, ("pg_type", int(ty.oid()))));
+    let installed = crate::members::installed(&fill.selection, catalog).into_iter();
+    let others = types.chain(installed.map(|own| member(own.extension_oid, (own.member.class(), int(own.member.oid)))));
     if !catalog.timescaledb() {
-        return made.map(|object| member(oids::PLPGSQL_EXTENSION, object)).chain(types).collect();
+        return made.map(|object| member(oids::PLPGSQL_EXTENSION, object)).chain(others).collect();
     }
     let own = schema::relations().iter().filter(|def| schema::comes_with_timescaledb(&def.schema)).map(|def| def.oid);
     let members = TIMESCALEDB_SCHEMAS.into_iter().map(|(oid, _)| ("pg_namespace", oid));
     let members = members.chain(own.map(|oid| ("pg_class", oid)));
     let members = members.map(|(of, oid)| (of, int(oid))).chain(made);
     let members = members.chain(functions::of_timescaledb(catalog).map(|oid| ("pg_proc", int(oid))));
-    members.map(|object| member(oids::TIMESCALEDB_EXTENSION, object)).chain(types).collect()
+    members.map(|object| member(oids::TIMESCALEDB_EXTENSION, object)).chain(others).collect()
 }
 
 fn labels(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {

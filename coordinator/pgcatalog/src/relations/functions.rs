@@ -1,21 +1,20 @@
 //! `pg_proc`: the input and output functions of types, PostgreSQL's functions as far as they exist here, TimescaleDB's.
-//! `pg_aggregate`, `pg_operator` and `pg_cast` list only what users have defined.
+//! `pg_aggregate`, `pg_operator` and `pg_cast` list what users have defined. `installed` adds the members of extensions.
 
-use super::cells::{char, int};
+use super::cells::{cast_context, char, int};
 use super::model::{role_oid, schema_oid};
 use super::oids;
 use crate::schema::{self, Filler};
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
 use catalog::FunctionDef;
-use tree::Coercion;
 use tree::DomainRef;
 use tree::derived::{Derived, Support};
 use types::PgType;
 
 /// Languages.
 const INTERNAL: i32 = 12;
-const C: i32 = 13;
+pub(super) const C: i32 = 13;
 const SQL: i32 = 14;
 /// As `pg_language` lists it.
 const PLPGSQL: i32 = 13_563;
@@ -77,7 +76,7 @@ pub(super) fn of_timescaledb(catalog: &dyn SystemCatalog) -> impl Iterator<Item 
     (0..catalog.functions().len()).map(oids::function)
 }
 
-fn procedure_row(fill: &Filler, oid: Value, name: &str, schema: i64, language: i32) -> Row {
+pub(super) fn procedure_row(fill: &Filler, oid: Value, name: &str, schema: i64, language: i32) -> Row {
     fill.row([
         ("oid", oid),
         ("proname", Value::text(name)),
@@ -283,17 +282,12 @@ fn are_partners(own: &FunctionDef, other: &FunctionDef, is_negator: bool) -> boo
 pub(super) fn casts(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let rows = catalog.routines().into_iter().filter_map(|own| {
         let Some(Derived::Cast { function, is_binary, context }) = &own.derived else { return None };
-        let context = match context {
-            Coercion::Implicit => 'i',
-            Coercion::Assignment => 'a',
-            Coercion::Explicit => 'e',
-        };
         Some(fill.row([
             ("oid", int(own.oid)),
             ("castsource", int(parameters(&own).first()?.type_oid)),
             ("casttarget", int(own.result().oid())),
             ("castfunc", support(function.as_ref())),
-            ("castcontext", char(context)),
+            ("castcontext", cast_context(*context)),
             ("castmethod", char(function.as_ref().map_or(if *is_binary { 'b' } else { 'i' }, |_| 'f'))),
         ]))
     });

@@ -12,6 +12,7 @@ mod dependencies;
 mod domains;
 mod functions;
 mod index_rows;
+mod installed;
 mod jobs;
 mod model;
 mod objects;

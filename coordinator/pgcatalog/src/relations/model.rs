@@ -59,11 +59,7 @@ impl Index {
             return Some(if expression.expr().is_ok_and(is_call) { text } else { format!("({text})") });
         }
         let (position, descending) = *self.columns.get(at)?;
-        let nulls_first = match self.named.as_ref().and_then(|index| index.items.get(at)) {
-            Some(IndexItem::Column { nulls_first, .. }) => *nulls_first,
-            _ => descending,
-        };
-        let order = match (descending, nulls_first) {
+        let order = match (descending, self.has_nulls_first(at)) {
             _ if !with_order => "",
             (true, true) => " DESC",
             (true, false) => " DESC NULLS LAST",
@@ -73,11 +69,22 @@ impl Index {
         Some(quote_ident(&table.columns.get(position.checked_sub(1)?)?.name) + order)
     }
 
+    pub fn has_nulls_first(&self, at: usize) -> bool {
+        match self.named.as_ref().and_then(|index| index.items.get(at)) {
+            Some(IndexItem::Column { nulls_first, .. }) => *nulls_first,
+            _ => self.columns[at].1,
+        }
+    }
+
     /// The operator class of an item, after a blank.
     fn class(&self, catalog: &dyn SystemCatalog, at: usize) -> Option<String> {
         let name =
             format!("{}_trgm_ops", self.named.as_ref().filter(|index| index.trigram_items.contains(&at))?.method);
         Some(format!(" {}", crate::extensions::qualified(Some(types::Extension::Trigrams), name, catalog)))
+    }
+
+    pub fn method(&self) -> &str {
+        self.named.as_ref().map_or("btree", |index| &index.method)
     }
 
     pub fn is_exclusion(&self) -> bool {
@@ -93,7 +100,7 @@ impl Index {
             .collect::<Vec<_>>()
             .join(", ");
         let (name, unique) = (quote_ident(&self.name), if self.key.is_some() { "UNIQUE " } else { "" });
-        let method = self.named.as_ref().map_or("btree", |index| &index.method);
+        let method = self.method();
         let condition = self.named.as_ref().and_then(|index| index.condition.as_ref());
         let condition = condition.map_or(String::new(), |condition| {
             format!(" WHERE {}", catalog.expression_text(condition, Some(table), pretty))

@@ -3,7 +3,7 @@
 use super::cells::{char, default_oid, int};
 use super::model::{Class, What, classes, indexes, role_oid, schema_oid, schemas, system_schema_oid};
 use super::sequences::identity;
-use super::{Maker, attached, domains, index_rows, oids, partitions, user_types};
+use super::{Maker, attached, domains, functions, index_rows, installed, oids, partitions, user_types};
 use crate::schema::{self, Filler, RelationDef};
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
@@ -26,14 +26,19 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         "pg_foreign_table" => foreign_tables,
         "pg_rewrite" => attached::rewrites,
         "pg_type" => types,
-        "pg_proc" => super::functions::procedures,
-        "pg_aggregate" => super::functions::aggregates,
-        "pg_operator" => super::functions::operators,
-        "pg_cast" => super::functions::casts,
+        "pg_proc" => |fill, catalog| joined(fill, catalog, [functions::procedures, installed::rows]),
+        "pg_aggregate" => |fill, catalog| joined(fill, catalog, [functions::aggregates, installed::aggregates]),
+        "pg_operator" => |fill, catalog| joined(fill, catalog, [functions::operators, installed::rows]),
+        "pg_cast" => |fill, catalog| joined(fill, catalog, [functions::casts, installed::rows]),
+        "pg_opclass" | "pg_opfamily" => installed::rows,
         "pg_range" => user_types::ranges,
         "pg_enum" => user_types::labels,
         _ => return None,
     })
+}
+
+fn joined(fill: &Filler, catalog: &dyn SystemCatalog, makers: [Maker; 2]) -> Vec<Row> {
+    makers.iter().flat_map(|rows| rows(fill, catalog)).collect()
 }
 
 fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
@@ -105,6 +110,9 @@ fn class_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         if let What::Table(table) = &class.what {
             fill.set(&mut row, "relrowsecurity", Value::Bool(table.security.is_enabled));
             fill.set(&mut row, "relforcerowsecurity", Value::Bool(table.security.is_forced));
+        }
+        if let What::Index(_, index) = &class.what {
+            fill.set(&mut row, "relam", int(index_rows::method_oid(index.method())));
         }
         partitions::describe_class(fill, catalog, &class, &mut row);
         if let Some(options) = view_options.get(&class.oid) {

@@ -21,7 +21,7 @@ pub(super) fn partitioned_tables(fill: &Filler, catalog: &dyn SystemCatalog) -> 
             let position = table.columns.iter().position(|column| *item == KeyItem::Column(column.id));
             numbers.push(Value::Int(position.map_or(0, |at| at as i64 + 1)));
             let ty = item.ty(&table);
-            classes.push(int(index_rows::operator_class(ty.oid().into())));
+            classes.push(int(index_rows::default_class("btree", &ty)));
             let is_text = matches!(ty, PgType::Text | PgType::Varchar(_) | PgType::Bpchar(_));
             collations.push(int(if is_text { oids::DEFAULT_COLLATION } else { 0 }));
             if let KeyItem::Expression(stored) = item {

@@ -76,7 +76,7 @@ pub struct Signature {
     pub place: Place,
     /// Whether the implementation of an operator takes the right operand first.
     pub is_swapped: bool,
-    /// These two say how `pg_proc` shows a management function.
+    /// These two say how `pg_proc` shows a management function, or one of an extension.
     pub is_procedure: bool,
     pub is_unlisted: bool,
     pub extension: Option<types::Extension>,
@@ -217,6 +217,11 @@ impl Signature {
 }
 
 impl Parameter {
+    /// `None` if it is polymorphic.
+    pub fn ty(&self) -> Option<&PgType> {
+        if let Pattern::Type(ty) = &self.pattern { Some(ty) } else { None }
+    }
+
     /// The first one is the name that listings show.
     pub fn names(&self) -> impl Iterator<Item = &'static str> + use<> {
         self.name.into_iter().flat_map(|names| names.split('/'))
