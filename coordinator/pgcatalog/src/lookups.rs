@@ -36,7 +36,7 @@ enum Meaning {
     Class,
     /// The same, or zero in a row that is made of a domain.
     Constrained,
-    /// The type or routine that the row is made of.
+    /// The type or routine that the row is made of. A row type is made of its relation.
     Object,
     /// The name and the oid of the row's routine.
     Specific,
@@ -54,7 +54,7 @@ enum Meaning {
     Referenced,
     /// Anything that the row's relation depends on.
     Used,
-    /// As `Object`, but it is zero in all rows that are made of relations.
+    /// As `Object`, but it is zero in many rows.
     Other,
     /// The number of the row's hypertable.
     Hypertable,
@@ -75,11 +75,21 @@ enum Meaning {
 
 pub(crate) fn effort(def: &RelationDef, key: Option<&Key>) -> Effort {
     let Some(meanings) = MEANINGS.get(&def.oid) else { return Effort::Fixed };
-    let of_column = |(column, allowed): &(usize, Allowed)| effort_of(meanings.get(column)?.meaning, allowed);
-    let efforts = key.and_then(|key| key.iter().map(of_column).collect::<Option<Vec<_>>>());
     let has_relations =
         meanings.values().any(|it| !matches!(it.meaning, Meaning::Object | Meaning::Specific | Meaning::Home));
-    efforts.into_iter().flatten().max().unwrap_or(if has_relations { Effort::Whole } else { Effort::Fixed })
+    key.and_then(|key| effort_of_key(def, key)).unwrap_or(match has_relations {
+        // Chunks have no row types, so all types are fewer than all relations.
+        true if def.name == "pg_type" => Effort::Schemas(usize::MAX),
+        true => Effort::Whole,
+        false => Effort::Fixed,
+    })
+}
+
+/// `None` if no index leads to all rows with this key.
+fn effort_of_key(def: &RelationDef, key: &Key) -> Option<Effort> {
+    let meanings = MEANINGS.get(&def.oid)?;
+    let of_column = |(column, allowed): &(usize, Allowed)| effort_of(meanings.get(column)?.meaning, allowed);
+    key.iter().map(of_column).collect::<Option<Vec<_>>>()?.into_iter().max()
 }
 
 pub(crate) fn names_schemas(def: &RelationDef, column: usize) -> bool {
@@ -95,7 +105,7 @@ pub(crate) fn is_never_null(def: &RelationDef, column: usize) -> bool {
 
 /// The objects of which the rows with this key are made.
 pub(crate) fn by_key(catalog: &dyn SystemCatalog, def: &RelationDef, key: &Key) -> Selection {
-    if matches!(effort(def, Some(key)), Effort::Fixed | Effort::Whole) {
+    if effort_of_key(def, key).is_none() {
         return Selection::ALL;
     }
     select(catalog, key.iter().map(|(column, allowed)| (MEANINGS[&def.oid][column].meaning, allowed)))
@@ -281,8 +291,10 @@ impl<'a> Search<'a> {
             }
             Meaning::Object => {
                 self.found.names.insert(name.to_owned());
-                self.types_and_routines(Tag::Name(name));
-                name.strip_prefix('_').into_iter().for_each(|element| self.types_and_routines(Tag::Name(element)));
+                for own in [name].into_iter().chain(name.strip_prefix('_')) {
+                    self.types_and_routines(Tag::Name(own));
+                    self.relations(Meaning::Own, Tag::Name(own));
+                }
             }
             Meaning::Specific => self.objects.extend(number_before("", 0)),
             Meaning::Within | Meaning::Home => {
@@ -407,7 +419,6 @@ impl<'a> Search<'a> {
                 Relation::Sequence(sequence) => found.sequences.push(Arc::clone(sequence)),
             }
         }
-        found.user_types.extend(state.used_row_types(&database.name));
         found.roles = roles.into_values().map(|role| listed_role(state, role)).collect();
         found.roles.sort_by_key(|role| catalog::predefined().any(|other| other.oid == role.oid));
         found

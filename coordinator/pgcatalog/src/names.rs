@@ -147,7 +147,7 @@ impl Catalogs {
             {
                 return Value::text(name + "[]");
             }
-            // The row type of a table has the table's oid.
+            // `pg_type` lacks the row types of chunks and of the system's relations.
             return Value::text(self.class_name(oid).as_deref().unwrap_or(UNKNOWN_TYPE));
         };
         let name = row[column_of("pg_type", "typname")].as_str();
@@ -160,11 +160,11 @@ impl Catalogs {
         let schema = self.lookup_value("pg_namespace", "oid", &namespace, "nspname");
         match schema.as_ref().map(Value::as_str) {
             Some("information_schema") => Value::text(format!("information_schema.{name}")),
-            Some(schema) if schema != "pg_catalog" && !self.system().search_path().iter().any(|own| own == schema) => {
-                Value::text(format!("{}.{}", quote_ident(schema), quote_ident(name)))
-            }
             Some("pg_catalog") | None => Value::text(name),
-            Some(_) => Value::text(quote_ident(name)),
+            Some(schema) => match self.name_and_visibility("pg_type", "typname", "typnamespace", &Value::Int(oid)) {
+                Some((_, true)) => Value::text(quote_ident(name)),
+                _ => Value::text(format!("{}.{}", quote_ident(schema), quote_ident(name))),
+            },
         }
     }
 

@@ -35,6 +35,14 @@ pub(crate) struct Found {
     pub has_pattern: bool,
 }
 
+/// The type of the rows of a table or a view. It has the relation's oid.
+pub(crate) struct RowType {
+    pub oid: u32,
+    pub schema: String,
+    pub name: String,
+    pub owner: String,
+}
+
 impl Selection {
     pub const ALL: Selection = Selection(None);
 
@@ -61,6 +69,18 @@ impl Selection {
 
     pub fn user_types(&self, catalog: &dyn SystemCatalog) -> Vec<Arc<TypeDef>> {
         self.0.as_ref().map_or_else(|| catalog.user_types(), |found| found.user_types.clone())
+    }
+
+    pub fn row_types(&self, catalog: &dyn SystemCatalog) -> Vec<RowType> {
+        let of_tables = self.tables(catalog).into_iter().map(|table| RowType {
+            oid: table.id.0,
+            schema: table.schema.clone(),
+            name: table.name.clone(),
+            owner: table.owner.clone(),
+        });
+        let of_views = self.views(catalog).into_iter();
+        let of_views = of_views.map(|View { oid, schema, name, owner, .. }| RowType { oid, schema, name, owner });
+        of_tables.chain(of_views).collect()
     }
 
     pub fn domains(&self, catalog: &dyn SystemCatalog) -> Vec<Arc<DomainDef>> {

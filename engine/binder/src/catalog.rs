@@ -104,6 +104,11 @@ pub trait Catalog {
         false
     }
 
+    /// The table or view whose rows a function is declared to return.
+    fn returned_relation(&self, _routine: u32) -> Option<proto::TableId> {
+        None
+    }
+
     /// For a relation that is read without the statement naming it.
     ///
     /// # Errors

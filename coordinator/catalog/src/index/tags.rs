@@ -188,7 +188,6 @@ fn used(dependencies: &Dependencies, add: Add<'_>) {
     let Dependencies { relations, named, primary_keys, types, routines, extensions } = dependencies;
     relations.keys().chain(named).chain(primary_keys).for_each(|id| add(Tag::Uses(id.0)));
     extensions.iter().for_each(|own| add(tag_of(*own)));
-    dependencies.row_types().for_each(|_| add(crate::schema::ROW_TYPE_USERS));
     types.iter().chain(routines).for_each(|oid| add(Tag::Uses(*oid)));
 }
 

@@ -20,4 +20,3 @@ pub use expressions::expressions;
 pub(crate) use expressions::expressions_mut;
 pub use functions::row_fields;
 pub use partitions::inherited_column;
-pub(crate) use row_types::ROW_TYPE_USERS;

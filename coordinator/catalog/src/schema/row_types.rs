@@ -13,9 +13,6 @@ use std::sync::Arc;
 use tree::{Dependencies, DomainRef, Renumbering, Stored, replace_type};
 use types::{PgType, UserType, derived_array_oid};
 
-/// Whatever uses the row type of some relation has this tag, which has the oid of `record`.
-pub(crate) const ROW_TYPE_USERS: Tag<'static> = Tag::Uses(2249);
-
 impl CatalogState {
     /// A type that `CREATE TYPE` has made, or the row type of a relation.
     pub fn any_type(&self, oid: u32) -> Option<Arc<TypeDef>> {
@@ -43,12 +40,6 @@ impl CatalogState {
             schema: schema.to_owned(),
             owner: relation.owner().to_owned(),
         }))
-    }
-
-    /// The row types that some definition uses, by oid.
-    pub fn used_row_types(&self, database: &str) -> Vec<Arc<TypeDef>> {
-        let ids = self.row_types_with(ROW_TYPE_USERS).into_iter();
-        ids.filter_map(|id| self.any_type(id.0)).filter(|def| def.database == database).collect()
     }
 
     pub(super) fn uses_row_type(&self, id: TableId) -> bool {

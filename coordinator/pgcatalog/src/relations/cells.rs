@@ -53,8 +53,10 @@ pub(super) fn type_schema(catalog: &dyn SystemCatalog, ty: &PgType) -> Value {
     let Some(own) = ty.innermost().0.as_user_type() else {
         return Value::text(crate::extensions::home_of(ty.extension(), catalog).as_deref().unwrap_or("pg_catalog"));
     };
-    let types = lookups::by_oid(catalog, own.oid).user_types(catalog);
-    Value::opt_text(types.iter().find(|def| def.ty.oid == own.oid).map(|def| &def.schema))
+    let selection = lookups::by_oid(catalog, own.oid);
+    let declared = selection.user_types(catalog).into_iter().map(|def| (def.ty.oid, def.schema.clone()));
+    let of_relations = selection.row_types(catalog).into_iter().map(|ty| (ty.oid, ty.schema));
+    Value::opt_text(declared.chain(of_relations).find(|(oid, _)| *oid == own.oid).map(|(_, schema)| schema))
 }
 
 /// A domain has the modifiers of its base type itself. As in [`PgType::typmod`], further dimensions count downwards.

@@ -110,7 +110,7 @@ fn of_types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             rows.push(row);
         }
     };
-    for def in fill.selection.user_types(catalog).iter().filter(|def| !def.ty.is_of_relation()) {
+    for def in fill.selection.user_types(catalog) {
         add("pg_type", def.ty.oid, &def.uses());
     }
     for def in fill.selection.domains(catalog) {

@@ -212,7 +212,7 @@ pub(super) fn classes(selection: &Selection, catalog: &dyn SystemCatalog) -> Vec
             what: What::View(view.columns),
         });
     }
-    for def in selection.user_types(catalog).iter().filter(|def| def.ty.fields.is_some() && !def.ty.is_of_relation()) {
+    for def in selection.user_types(catalog).iter().filter(|def| def.ty.fields.is_some()) {
         let columns = def.ty.attributes().iter().enumerate().map(|(at, (name, ty))| ColumnDef {
             domain: def
                 .ty

@@ -43,6 +43,7 @@ fn joined(fill: &Filler, catalog: &dyn SystemCatalog, makers: [Maker; 2]) -> Vec
 
 fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = user_types::types(fill, catalog);
+    rows.extend(user_types::of_relations(fill, catalog));
     rows.extend(user_types::of_extensions(fill, catalog));
     rows.extend(domains::types(fill, catalog, &rows));
     rows
@@ -100,6 +101,7 @@ fn class_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         let set = [
             ("relnamespace", Value::Int(schema_oid(catalog, &class.schema))),
             ("relowner", Value::Int(role_oid(catalog, &class.owner))),
+            ("reltype", int(if matches!(class.what, What::Table(_) | What::View(_)) { class.oid } else { 0 })),
             ("relhasindex", Value::Bool(has_index)),
             ("relhastriggers", Value::Bool(has_trigger)),
             ("relhassubclass", Value::Bool(has_children)),
@@ -136,7 +138,6 @@ fn class_row(fill: &Filler, oid: u32, name: &str, kind: char, columns: usize) ->
         ("oid", int(oid)),
         ("relname", Value::text(name)),
         ("relam", int(access)),
-        ("reltype", int(if kind == 'c' { oid } else { 0 })),
         ("relfilenode", int(if access == 0 { 0 } else { oid })),
         ("relpersistence", char('p')),
         ("relkind", char(kind)),

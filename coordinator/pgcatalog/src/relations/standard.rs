@@ -239,7 +239,7 @@ fn column_row(fill: &Filler, catalog: &dyn SystemCatalog, class: &Class, at: usi
 
 fn attributes(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for def in fill.selection.user_types(catalog).iter().filter(|def| !def.ty.is_of_relation()) {
+    for def in fill.selection.user_types(catalog) {
         for ((name, ty), number) in def.ty.attributes().iter().zip(1_i64..) {
             let values = [
                 ("udt_catalog", Value::text(catalog.current_database())),

@@ -2,9 +2,10 @@
 
 use super::cells::int;
 use super::model::{role_oid, schema_oid};
-use crate::schema::{Filler, static_rows};
+use crate::schema::{Filler, column_of, static_rows};
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
+use std::collections::HashMap;
 use types::PgType;
 
 /// PostgreSQL's oids of `…_in`, `…_out`, `…_recv` and `…_send`.
@@ -62,6 +63,53 @@ pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         rows.push(fill.row(common(own.ty.array_oid, &format!("_{}", own.ty.name)).into_iter().chain(array)));
     }
     rows
+}
+
+/// The row types of tables and views, and then their array types. So a name means the table `_t` rather than an array of `t`.
+pub(super) fn of_relations(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let selected = fill.selection.row_types(catalog);
+    if selected.is_empty() {
+        return Vec::new();
+    }
+    // Many drivers read all of these rows when they connect, so each is a copy of a template.
+    let template = |kind: &str, category: &str, functions: [u32; 4]| {
+        let values = [
+            ("typlen", Value::Int(-1)),
+            ("typtype", Value::text(kind)),
+            ("typcategory", Value::text(category)),
+            ("typisdefined", Value::Bool(true)),
+            ("typdelim", Value::text(",")),
+            ("typalign", Value::text("d")),
+            ("typstorage", Value::text("x")),
+            ("typtypmod", Value::Int(-1)),
+        ];
+        let functions = ["typinput", "typoutput", "typreceive", "typsend"].into_iter().zip(functions.map(int));
+        fill.row(values.into_iter().chain(functions))
+    };
+    let (scalar_template, array_template) = (template("c", "C", RECORD_FUNCTIONS), template("b", "A", ARRAY_FUNCTIONS));
+    let [oid, name, namespace, owner, relation, element, array] =
+        ["oid", "typname", "typnamespace", "typowner", "typrelid", "typelem", "typarray"]
+            .map(|column| column_of("pg_type", column));
+    let (mut places, mut scalars, mut arrays) = (HashMap::new(), Vec::new(), Vec::new());
+    for own in &selected {
+        let place = || (schema_oid(catalog, &own.schema), role_oid(catalog, &own.owner));
+        let (schema, role) = *places.entry((&own.schema, &own.owner)).or_insert_with(place);
+        let made = |template: &Row, own_oid: u32, own_name: &str| {
+            let mut row = template.clone();
+            (row[oid], row[name]) = (int(own_oid), Value::text(own_name));
+            (row[namespace], row[owner]) = (int(schema), int(role));
+            row
+        };
+        let array_oid = types::derived_array_oid(own.oid);
+        let mut row = made(&scalar_template, own.oid, &own.name);
+        (row[relation], row[array]) = (int(own.oid), int(array_oid));
+        scalars.push(row);
+        let mut row = made(&array_template, array_oid, &format!("_{}", own.name));
+        row[element] = int(own.oid);
+        arrays.push(row);
+    }
+    scalars.append(&mut arrays);
+    scalars
 }
 
 /// The types of the created extensions, each with its array type.

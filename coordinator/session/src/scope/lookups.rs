@@ -57,6 +57,10 @@ impl binder::Catalog for StatementRelations {
         ddl::domain_trace(&self.catalog, &self.database, &self.search_path)
     }
 
+    fn returned_relation(&self, routine: u32) -> Option<proto::TableId> {
+        self.catalog.function(routine)?.row_of
+    }
+
     fn type_by_oid(&self, oid: u32) -> Option<UserType> {
         self.catalog.any_type(oid).filter(|own| own.database == self.database).map(|own| own.ty.clone())
     }

@@ -281,7 +281,7 @@ impl SystemCatalog for System {
     }
 
     fn user_types(&self) -> Vec<Arc<TypeDef>> {
-        counted(self.catalog.user_types(&self.database).cloned().chain(self.catalog.used_row_types(&self.database)))
+        counted(self.catalog.user_types(&self.database).cloned())
     }
 
     fn other_extensions(&self) -> Vec<(String, u32, String, String)> {

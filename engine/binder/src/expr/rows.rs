@@ -59,6 +59,9 @@ impl Binder<'_> {
 
     /// The table whose whole row the value is.
     pub(super) fn table_of_row(&self, row: &Expr) -> Option<proto::TableId> {
+        if let ExprKind::Call(call) = &row.kind {
+            return self.environment.catalog.returned_relation(call.function.routine()?.oid);
+        }
         let ExprKind::Row { fields, presence: Some(_) } = &row.kind else { return None };
         let mut tables =
             self.levels.iter().flat_map(|level| &level.namespace.relations).filter(|it| it.schema.is_some());

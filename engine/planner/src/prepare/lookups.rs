@@ -109,6 +109,10 @@ impl Catalog for Planner<'_> {
         self.asked("casts".to_owned(), |catalog| catalog.casts())
     }
 
+    fn returned_relation(&self, routine: u32) -> Option<proto::TableId> {
+        self.asked(format!("returned by {routine}"), move |catalog| catalog.returned_relation(routine))
+    }
+
     fn would_escalate(&self, routine: u32) -> bool {
         self.asked(format!("escalates {routine}"), move |catalog| catalog.would_escalate(routine))
     }
