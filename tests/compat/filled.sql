@@ -245,6 +245,9 @@ BEGIN;
 INSERT INTO spilled SELECT n, repeat('x', 1000) FROM generate_series(1, 12000) n;
 DELETE FROM spilled WHERE id % 3 = 0;
 COMMIT;
+-- > SELECT indexdef FROM pg_indexes WHERE tablename = 'newest_first'
+CREATE TABLE newest_first (device int, time timestamptz);
+CREATE UNIQUE INDEX ON newest_first (device NULLS FIRST, time DESC);
 -- > SELECT name, at, box, note FROM extended WHERE name = 'ANN' AND note ILIKE '%FULL%'
 -- > SELECT indexdef FROM pg_indexes WHERE tablename = 'extended' ORDER BY 1
 CREATE EXTENSION citext;

@@ -338,6 +338,7 @@ fn keys_share_the_name_space_of_relations_and_need_the_partitioning_columns() {
         table,
         key: KeyDef {
             computed: None,
+            orders: Vec::new(),
             oid: 30_000,
             name: name.to_owned(),
             kind,
@@ -388,7 +389,14 @@ fn without_a_word_on_series_the_definition_tells_them_apart() {
     assert_eq!(table.layout().sort, [ColumnId(2), ColumnId(1)]);
     table.hypertable.as_mut().unwrap().space = None;
     let columns = vec![ColumnId(1), ColumnId(3)];
-    table.keys = vec![KeyDef { oid: 1, name: "k".to_owned(), kind: KeyKind::Unique, columns, computed: None }];
+    table.keys = vec![KeyDef {
+        oid: 1,
+        name: "k".to_owned(),
+        kind: KeyKind::Unique,
+        columns,
+        computed: None,
+        orders: Vec::new(),
+    }];
     assert_eq!(table.layout().sort, [ColumnId(3), ColumnId(1)]);
     let mut plain = TableDef::clone(&table);
     (plain.hypertable, plain.keys[0].kind) = (None, KeyKind::Primary);

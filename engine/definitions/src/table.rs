@@ -232,6 +232,10 @@ pub struct KeyDef {
     pub columns: Vec<ColumnId>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub computed: Option<ComputedKey>,
+    /// For each column of a unique index: whether it descends, and whether NULLs come first. Only the system catalogs read
+    /// this. It is empty if all columns have the default order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub orders: Vec<(bool, bool)>,
 }
 
 impl KeyDef {

@@ -96,7 +96,7 @@ async fn key_of(session: &mut dyn Context, table: &TableDef, index: IndexDef) ->
         }
     }
     columns.extend(stored);
-    Ok(KeyDef { oid, name, kind: KeyKind::Index, columns, computed: Some(key) }.with_folding(table))
+    Ok(KeyDef { oid, name, kind: KeyKind::Index, columns, computed: Some(key), orders: Vec::new() }.with_folding(table))
 }
 
 /// `LIKE … INCLUDING INDEXES`. `copy_of` gives the new table's column for one of the source.

@@ -72,10 +72,20 @@ pub async fn create(session: &mut dyn Context, create: &IndexStmt) -> Result<&'s
         let columns = index.items.iter().filter_map(|item| name_of(&table, item)).collect();
         let wanted =
             keys::Wanted { name: Some(index.name), kind: KeyKind::Index, columns, location: Location::default() };
-        let key = keys::resolved(session, &catalog, &table, wanted)?;
+        let mut key = keys::resolved(session, &catalog, &table, wanted)?;
+        let orders = index.items.iter().filter_map(order_of).collect::<Vec<_>>();
+        let is_ordered = orders.len() == key.columns.len() && orders.iter().any(|order| *order != (false, false));
+        // The previous release would forget them.
+        if is_ordered && catalog.cluster_version() >= EXTENSIONS_VERSION {
+            key.orders = orders;
+        }
         keys::add(session, &table, key).await?;
     }
     Ok("CREATE INDEX")
+}
+
+fn order_of(item: &IndexItem) -> Option<(bool, bool)> {
+    if let IndexItem::Column { descending, nulls_first, .. } = item { Some((*descending, *nulls_first)) } else { None }
 }
 
 /// The positions of the items with an operator class of `pg_trgm`. Other classes change nothing.

@@ -125,7 +125,7 @@ pub fn resolved(session: &dyn Context, catalog: &CatalogState, table: &TableDef,
             free_name(&table.name, columns, label, taken)
         }
     };
-    Ok(KeyDef { oid: session.new_oid(), name, kind: wanted.kind, columns, computed: None })
+    Ok(KeyDef { oid: session.new_oid(), name, kind: wanted.kind, columns, computed: None, orders: Vec::new() })
 }
 
 /// Adds a key over columns to a table that may have rows.
@@ -161,6 +161,10 @@ pub async fn take_index(
     let key = match table.key(index) {
         _ if table.constraint(index).is_some_and(definitions::Constraint::has_index) => {
             return Err(wrong_state(format!("index \"{index}\" is already associated with a constraint")));
+        }
+        Some(key) if let Some(at) = key.orders.iter().position(|order| *order != (false, false)) => {
+            let text = format!("index \"{index}\" column number {} does not have default sorting behavior", at + 1);
+            return Err(wrong_object(text));
         }
         Some(key) if key.is_over_columns() => key,
         Some(_) => return Err(wrong_object(format!("index \"{index}\" is partial or contains expressions"))),

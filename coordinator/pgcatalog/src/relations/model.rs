@@ -38,7 +38,7 @@ pub(crate) struct Index {
     /// Column positions from 1, 0 for an expression, and whether they descend.
     pub columns: Vec<(usize, bool)>,
     pub key: Option<KeyKind>,
-    /// What it was asked to be, unless it is a key over columns or a default.
+    /// What it was asked to be, unless it is a default index, or a key over columns in their default order.
     pub named: Option<IndexDef>,
 }
 
@@ -138,6 +138,15 @@ pub(crate) fn indexes(table: &TableDef) -> Vec<Index> {
     let keys = table.keys.iter().map(|key| {
         if let Some(index) = key.index() {
             return named(index, Some(key.kind));
+        }
+        if !key.orders.is_empty() {
+            let items = key.columns.iter().zip(&key.orders);
+            let items = items.map(|(&column, &(descending, nulls_first))| IndexItem::Column {
+                column,
+                descending,
+                nulls_first,
+            });
+            return named(IndexDef::new(key.oid, key.name.clone(), items.collect()), Some(key.kind));
         }
         let columns = key.columns.iter().filter_map(|id| position(table, *id)).map(|at| (at + 1, false));
         Index { oid: key.oid, name: key.name.clone(), columns: columns.collect(), key: Some(key.kind), named: None }
