@@ -51,6 +51,9 @@ WHERE t.relname = 't_main' AND nspname = ANY (current_schemas(false))
 -- The types that drivers load.
 SELECT typname, relkind, attname FROM pg_type LEFT JOIN pg_class c ON c.oid = typrelid LEFT JOIN pg_attribute ON attrelid = typrelid WHERE typname IN ('mood', '_mood')
 
+-- The row type of a table, and its array type.
+SELECT t.typname, a.typname FROM pg_class c JOIN pg_type t ON t.oid = reltype JOIN pg_type a ON a.typelem = t.oid WHERE relname = 'sites'
+
 SELECT attname FROM pg_attribute WHERE attnum > 0 AND attrelid = (SELECT oid FROM pg_class WHERE relname = 'sites')
 
 SELECT conname FROM pg_constraint WHERE conrelid = to_regclass('t_main') OR confrelid = to_regclass('t_main')

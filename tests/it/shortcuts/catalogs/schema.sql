@@ -4,6 +4,7 @@ CREATE ROLE ann LOGIN IN ROLE readers, pg_monitor;
 ALTER ROLE ann SET search_path = other, public;
 COMMENT ON ROLE ann IS 'a role';
 CREATE SCHEMA other;
+CREATE EXTENSION citext SCHEMA other;
 CREATE TYPE mood AS ENUM ('low', 'high');
 CREATE DOMAIN positive AS integer CHECK (VALUE > 0);
 CREATE FUNCTION twice(integer) RETURNS integer IMMUTABLE LANGUAGE sql AS 'SELECT 2 * $1';
