@@ -78,6 +78,10 @@ fn type_of(ast: &TypeName, user_type: &impl Fn(Option<&str>, &str) -> Result<Opt
         // Their modifiers are checked there.
         Some("numeric" | "decimal" | "dec" | "bit" | "varbit") => return binder::builtin_type(ast),
         Some(name) if PgType::named(name).is_some_and(|ty| ty.has_precision()) => return binder::builtin_type(ast),
+        // In quotes, only the name that `pg_type` has means a built-in type.
+        None if PgType::named(&ast.name.last().value).is_some() && ast.name.last().is_quoted => {
+            binder::builtin_type(ast).ok()
+        }
         _ => spelled(&ast.to_string()),
     };
     let ty = ty.ok_or_else(|| binder::no_type(&ast.to_string().to_lowercase()))?;
