@@ -150,6 +150,8 @@ pub enum Obstacle {
     Transaction(TxnId),
     /// By its name.
     Constraint(String),
+    /// The statement names a row by a `ctid` that the row no longer has. Only a new read of the row helps.
+    MovedRow,
 }
 
 /// The table, and the column, whose rule a row breaks.
@@ -273,7 +275,7 @@ impl Error {
     pub fn blocked_by(&self) -> Option<&TxnId> {
         match self.obstacle.as_deref()? {
             Obstacle::Transaction(txn) => Some(txn),
-            Obstacle::Constraint(_) => None,
+            Obstacle::Constraint(_) | Obstacle::MovedRow => None,
         }
     }
 
@@ -288,11 +290,16 @@ impl Error {
         self
     }
 
+    /// See [`Obstacle::MovedRow`].
+    pub fn has_moved_row(&self) -> bool {
+        self.obstacle.as_deref() == Some(&Obstacle::MovedRow)
+    }
+
     /// The constraint that a row violates.
     pub fn violates(&self) -> Option<&str> {
         match self.obstacle.as_deref()? {
             Obstacle::Constraint(name) => Some(name),
-            Obstacle::Transaction(_) => None,
+            Obstacle::Transaction(_) | Obstacle::MovedRow => None,
         }
     }
 

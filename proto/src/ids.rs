@@ -59,6 +59,29 @@ impl ReplicaId {
     }
 }
 
+/// A value of PostgreSQL's type `tid`, which is written as `(block,offset)`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Tid {
+    pub block: u32,
+    pub offset: u16,
+}
+
+impl Tid {
+    pub fn parse(text: &str) -> Option<Tid> {
+        let (block, offset) = text.trim().strip_prefix('(')?.strip_suffix(')')?.split_once(',')?;
+        let block = block.trim_start();
+        // PostgreSQL also takes a block number with a sign, by its bits.
+        let block = block.parse().or_else(|_| block.parse().map(i32::cast_unsigned)).ok()?;
+        Some(Tid { block, offset: offset.trim_start().parse().ok()? })
+    }
+}
+
+impl fmt::Display for Tid {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "({},{})", self.block, self.offset)
+    }
+}
+
 impl SubTxn {
     pub const FIRST: SubTxn = SubTxn(0);
 }
@@ -71,7 +94,7 @@ impl ColumnId {
     pub const PART: ColumnId = ColumnId(u32::MAX - 1);
     /// The row's position in its part, as `bigint`.
     pub const ROW: ColumnId = ColumnId(u32::MAX);
-    /// The whole address as a text. All scans of one query give a row the same one, or fail.
+    /// The text of a [`Tid`] that stands for the whole address. All scans of one query give a row the same one, or fail.
     pub const CTID: ColumnId = ColumnId(u32::MAX - 4);
     /// `tableoid`. No row stores it: the engine gives it as the missing value of each chunk.
     pub const TABLE_OID: ColumnId = ColumnId(u32::MAX - 5);

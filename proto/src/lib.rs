@@ -56,9 +56,9 @@ pub use data_node::{
     TxnStep, UniqueKey, WriteKind, WriteStream,
 };
 pub use env::{Clock, Rng, SystemClock, SystemRng};
-pub use error::{Error, Reaction, Result, SqlState};
+pub use error::{Error, Obstacle, Reaction, Result, SqlState};
 pub use ids::{
-    ChunkId, ClusterId, ColumnId, CommitSeq, NodeName, OwnChanges, QueryId, ReplicaId, SubTxn, TableId, TxnId,
+    ChunkId, ClusterId, ColumnId, CommitSeq, NodeName, OwnChanges, QueryId, ReplicaId, SubTxn, TableId, Tid, TxnId,
 };
 pub use index::{IndexKey, IndexList, IndexSize, IndexTerms};
 pub use peer::{Peer, PeerIdentity};

@@ -24,7 +24,7 @@ pub(crate) const PG_CATALOG: &str = "pg_catalog";
 
 /// What each table has besides its columns. Views have none of them.
 pub(super) static SYSTEM_COLUMNS: [(&str, PgType); 4] =
-    [("tableoid", PgType::Oid), ("xmin", PgType::Xid), ("xmax", PgType::Xid), ("ctid", PgType::Text)];
+    [("tableoid", PgType::Oid), ("xmin", PgType::Xid), ("xmax", PgType::Xid), ("ctid", PgType::Tid)];
 
 #[derive(Debug, PartialEq)]
 pub(crate) struct RelationDef {

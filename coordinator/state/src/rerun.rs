@@ -127,7 +127,7 @@ impl Start {
         }
         let reads_committed = txn.block.reads_committed();
         let lost = match error.code {
-            SqlState::SERIALIZATION_FAILURE => reads_committed && self.races < RACES_MAX,
+            SqlState::SERIALIZATION_FAILURE => reads_committed && self.races < RACES_MAX && !error.has_moved_row(),
             SqlState::UNIQUE_VIOLATION | SqlState::EXCLUSION_VIOLATION => {
                 upserts && reads_committed && self.duplicates < DUPLICATES_MAX
             }

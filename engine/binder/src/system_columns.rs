@@ -19,7 +19,7 @@ pub(crate) struct ScannedColumns {
 
 impl Binder<'_> {
     pub(crate) fn scanned_columns(&mut self, names: &mut Namespace) -> ScannedColumns {
-        let ctid = self.system_column(names, "ctid", PgType::Text);
+        let ctid = self.system_column(names, "ctid", PgType::Tid);
         ScannedColumns { ctid, table_oid: self.system_column(names, "tableoid", PgType::Oid) }
     }
 

@@ -61,7 +61,7 @@ pub fn user_type_name(written: &TypeName) -> Option<&QualifiedName> {
 /// The type that stands in for one of which only the catalogs have values. No table can have a column of it.
 fn catalog_type(schema: Option<&str>, name: &str) -> Option<PgType> {
     Some(match (schema.unwrap_or("pg_catalog"), name) {
-        ("pg_catalog", "aclitem" | "cstring" | "pg_node_tree" | "tid" | "xid8") => PgType::Text,
+        ("pg_catalog", "aclitem" | "cstring" | "pg_node_tree" | "xid8") => PgType::Text,
         ("pg_catalog", "cid") => PgType::Xid,
         ("pg_catalog", "regcollation" | "regconfig" | "regdictionary" | "regoper" | "regoperator") => PgType::Oid,
         ("information_schema", "sql_identifier") => PgType::Name,

@@ -117,9 +117,12 @@ fn literal(expr: &Expr) -> Option<&ScalarValue> {
 }
 
 /// The column behind `expr`, and the type it has there. A cast of a date to a timestamp is looked through.
-fn column<'t>(table: &'t TableDef, expr: &Expr) -> Option<(&'t definitions::ColumnDef, Exactness)> {
+fn column(table: &TableDef, expr: &Expr) -> Option<(ColumnId, DataType, Exactness)> {
     match expr {
-        Expr::Column(column) => Some((table.column(&column.name)?, Exactness::AsIs)),
+        Expr::Column(column) => match table.column(&column.name) {
+            Some(column) => Some((column.id, column.ty.arrow(), Exactness::AsIs)),
+            None => (column.name == "ctid").then(|| (ColumnId::CTID, PgType::Tid.arrow(), Exactness::AsIs)),
+        },
         Expr::Cast(cast) if matches!(cast.field.data_type(), DataType::Timestamp(..)) => date_column(table, &cast.expr),
         Expr::ScalarFunction(call) => match call.args.as_slice() {
             [date] if matches!(call.func.name(), "cast_timestamp" | "cast_timestamptz") => date_column(table, date),
@@ -129,10 +132,10 @@ fn column<'t>(table: &'t TableDef, expr: &Expr) -> Option<(&'t definitions::Colu
     }
 }
 
-fn date_column<'t>(table: &'t TableDef, expr: &Expr) -> Option<(&'t definitions::ColumnDef, Exactness)> {
+fn date_column(table: &TableDef, expr: &Expr) -> Option<(ColumnId, DataType, Exactness)> {
     let Expr::Column(inner) = expr else { return None };
     let column = table.column(&inner.name)?;
-    (column.ty.arrow() == DataType::Date32).then_some((column, Exactness::DateAsTimestamp))
+    (column.ty.arrow() == DataType::Date32).then_some((column.id, DataType::Date32, Exactness::DateAsTimestamp))
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -146,11 +149,11 @@ fn comparison(table: &TableDef, zone: &str, expr: &Expr, op: Operator, value: &S
     if bucket_in(table, expr).is_some() || uuid_v7::source_of(expr).is_some() {
         return within(table, expr, &compared_times(op, value)?);
     }
-    let Some((column, exactness)) = column(table, expr) else {
+    let Some((column, ty, exactness)) = column(table, expr) else {
         return calendar_bounds::implied(table, expr, op, value, zone);
     };
     let kind = match exactness {
-        Exactness::AsIs => compared(op, scalar(value, &column.ty.arrow())?)?,
+        Exactness::AsIs => compared(op, scalar(value, &ty)?)?,
         Exactness::DateAsTimestamp => {
             let Scalar::Int(us) = timestamp_us(value)? else { return None };
             let day = us.div_euclid(DAY_US);
@@ -163,15 +166,14 @@ fn comparison(table: &TableDef, zone: &str, expr: &Expr, op: Operator, value: &S
             }
         }
     };
-    Some(ColumnPredicate { column: column.id, kind })
+    Some(ColumnPredicate { column, kind })
 }
 
 fn in_list(table: &TableDef, expr: &Expr, list: &[Expr]) -> Option<ColumnPredicate> {
-    let (column, Exactness::AsIs) = column(table, expr)? else { return None };
-    let ty = column.ty.arrow();
+    let (column, ty, Exactness::AsIs) = column(table, expr)? else { return None };
     let values = list.iter().map(literal).collect::<Option<Vec<_>>>()?;
     let values = values.into_iter().filter(|value| !value.is_null()).map(|value| scalar(value, &ty));
-    Some(ColumnPredicate { column: column.id, kind: PredicateKind::OneOf(values.collect::<Option<_>>()?) })
+    Some(ColumnPredicate { column, kind: PredicateKind::OneOf(values.collect::<Option<_>>()?) })
 }
 
 fn of_set(table: &TableDef, expr: &Expr, values: &ArrayRef) -> Option<ColumnPredicate> {
@@ -183,9 +185,9 @@ fn of_set(table: &TableDef, expr: &Expr, values: &ArrayRef) -> Option<ColumnPred
         }
         _ => (expr, Arc::clone(values)),
     };
-    let (column, Exactness::AsIs) = column(table, expr)? else { return None };
-    is_same_kind(&column.ty.arrow(), values.data_type()).then_some(())?;
-    Some(ColumnPredicate { column: column.id, kind: PredicateKind::covering(&values, usize::MAX)? })
+    let (column, ty, Exactness::AsIs) = column(table, expr)? else { return None };
+    is_same_kind(&ty, values.data_type()).then_some(())?;
+    Some(ColumnPredicate { column, kind: PredicateKind::covering(&values, usize::MAX)? })
 }
 
 /// What the terms of an `OR` have in common, as in `a = 1 OR a IN (3, 4)`, `(a, b) IN ((1, 2), (3, 4))` or `(a, b) > (1, 2)`.

@@ -122,6 +122,7 @@ pub(crate) struct BoundScan {
     admission: Option<Arc<Admission>>,
     columns: Vec<ScanColumn>,
     table_oids: Arc<[(ReplicaId, u32)]>,
+    node_number: u32,
     predicates: Vec<ColumnPredicate>,
     /// The condition of the filter above and its columns, if it gives further predicates once subqueries have run.
     awaited: Option<(Arc<dyn PhysicalExpr>, SchemaRef)>,
@@ -157,6 +158,7 @@ impl BoundScan {
             admission: None,
             columns: scan_columns(scan)?,
             table_oids: Arc::clone(&scan.table_oids),
+            node_number: request.node_number,
             predicates: chunks.predicates.clone(),
             awaited: None,
             learnt: Arc::default(),
@@ -388,6 +390,7 @@ impl ExecutionPlan for BoundScan {
                 txn: self.txn,
                 columns: self.columns.clone(),
                 table_oids: Arc::clone(&self.table_oids),
+                node_number: self.node_number,
                 predicates: self.current_predicates(),
                 last_point: self.last_point.clone(),
                 bound: self.bound().map(|bound| bound.rows),

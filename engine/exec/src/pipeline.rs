@@ -194,6 +194,7 @@ impl Pipeline {
             txn: request.txn.filter(|_| chunks.as_of.is_none()),
             columns: self.columns.clone(),
             table_oids: Arc::clone(&self.scan.table_oids),
+            node_number: request.node_number,
             predicates,
             last_point: None,
             bound: None,

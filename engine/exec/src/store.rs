@@ -32,6 +32,8 @@ pub struct ChunkRequest {
     pub columns: Vec<ScanColumn>,
     /// As the scan's. A store need not look at it: the chunk's own is the missing value of its column.
     pub table_oids: Arc<[(ReplicaId, u32)]>,
+    /// See `FragmentRequest::node_number`.
+    pub node_number: u32,
     /// Hints, see `proto::predicate`.
     pub predicates: Vec<ColumnPredicate>,
     /// A hint too.

@@ -17,7 +17,7 @@ pub const ADDRESS: [(&str, ColumnId); 3] =
 
 /// The further columns of a table that is read with its `ctid`.
 pub const SYSTEM_COLUMNS: [(&str, types::PgType, ColumnId); 2] =
-    [("ctid", types::PgType::Text, ColumnId::CTID), ("\0tableoid", types::PgType::Oid, ColumnId::TABLE_OID)];
+    [("ctid", types::PgType::Tid, ColumnId::CTID), ("\0tableoid", types::PgType::Oid, ColumnId::TABLE_OID)];
 
 /// Values of one column that a target's scan is limited to.
 #[derive(Debug, Clone)]

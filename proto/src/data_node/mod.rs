@@ -186,6 +186,8 @@ pub struct FragmentRequest {
     pub similarity_thresholds: [f64; 3],
     pub shortcuts: Shortcuts,
     pub quota: Option<MemoryQuota>,
+    /// It keeps this node's `ctid`s apart from those of the query's other nodes. It counts from 1, and is 0 if it is unknown.
+    pub node_number: u32,
 }
 
 impl FragmentRequest {
@@ -209,6 +211,7 @@ impl FragmentRequest {
             similarity_thresholds: SIMILARITY_THRESHOLDS,
             shortcuts: Shortcuts::default(),
             quota: None,
+            node_number: 0,
         }
     }
 }

@@ -22,10 +22,11 @@ pub(super) fn to_status(error: Error) -> Status {
 
 pub(super) fn to_failure(error: Error) -> v1::Failure {
     let reaction = REACTIONS.iter().position(|r| *r == error.reaction).unwrap_or_default() as u32;
+    let has_moved_row = error.has_moved_row();
     let (blocker, constraint) = match error.obstacle.map(|obstacle| *obstacle) {
         Some(Obstacle::Transaction(txn)) => (Some(txn_to(txn)), None),
         Some(Obstacle::Constraint(name)) => (None, Some(cut(name))),
-        None => (None, None),
+        Some(Obstacle::MovedRow) | None => (None, None),
     };
     v1::Failure {
         code: error.code.as_str().to_owned(),
@@ -37,12 +38,14 @@ pub(super) fn to_failure(error: Error) -> v1::Failure {
         reaction,
         blocker,
         constraint,
+        has_moved_row,
         names_node: error.names_node,
     }
 }
 
 pub(super) fn from_failure(failure: v1::Failure) -> Error {
     let blocker = failure.blocker.and_then(|txn| txn_from(Some(txn)).ok()).map(Obstacle::Transaction);
+    let moved_row = failure.has_moved_row.then_some(Obstacle::MovedRow);
     Error {
         code: SqlState::parse(&failure.code),
         message: failure.message,
@@ -52,7 +55,7 @@ pub(super) fn from_failure(failure: v1::Failure) -> Error {
         position: failure.position,
         location: None,
         reaction: REACTIONS.get(failure.reaction as usize).copied().unwrap_or(Reaction::Report),
-        obstacle: blocker.or(failure.constraint.map(Obstacle::Constraint)).map(Box::new),
+        obstacle: blocker.or(failure.constraint.map(Obstacle::Constraint)).or(moved_row).map(Box::new),
         place: None,
         names_node: failure.names_node,
     }

@@ -1,7 +1,7 @@
 //! From the columns that are stored to the columns a reader wants: matched by `ColumnId`, cast to the wanted type,
 //! filled in where the stored rows are older than the column.
 
-use crate::address::is_address;
+use crate::address::{Ctids, is_address};
 use crate::decimals;
 use crate::error::Result;
 use arrow::array::{Array, ArrayRef, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array, new_null_array};
@@ -47,12 +47,14 @@ pub fn is_coded(wanted: &DataType) -> bool {
 pub struct Projection {
     pub schema: SchemaRef,
     pub columns: Arc<Vec<ScanColumn>>,
+    /// Those of all parts that are read, if `ColumnId::CTID` is among the columns.
+    pub ctids: Ctids,
 }
 
 impl Projection {
     pub fn new(columns: Vec<ScanColumn>) -> Projection {
         let fields = columns.iter().map(|column| column.field.clone()).collect::<Vec<_>>();
-        Projection { schema: Arc::new(Schema::new(fields)), columns: Arc::new(columns) }
+        Projection { schema: Arc::new(Schema::new(fields)), columns: Arc::new(columns), ctids: Ctids::default() }
     }
 
     /// Whether a column is part of the rows' addresses.

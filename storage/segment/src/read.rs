@@ -294,7 +294,10 @@ impl SegmentScan {
                 Some(Arc::new(Int64Array::from_value(self.segment.record.seq_min as i64, count)) as ArrayRef)
             }
             Some(root) => Some(Arc::clone(&columns[&root])),
-            None => self.view.address(self.projection.columns[wanted].id, addresses.as_ref()?.as_primitive()),
+            None => {
+                let (id, positions) = (self.projection.columns[wanted].id, addresses.as_ref()?.as_primitive());
+                self.view.address(id, positions, &self.projection.ctids)
+            }
         });
         batch.map(Some)
     }

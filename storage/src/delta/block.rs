@@ -1,7 +1,7 @@
 //! A block of the delta: rows of one or more committed writes, and which of them were removed since.
 
 use super::rows::DeltaRows;
-use crate::deletes::{self, Part, PartDeletes, Removal, RowSet};
+use crate::deletes::{self, Ctids, Part, PartDeletes, Removal, RowSet};
 use arrow::array::{ArrayRef, BooleanArray, BooleanBufferBuilder, Int64Array};
 use proto::{ColumnId, CommitSeq, ReplicaId};
 use roaring::RoaringBitmap;
@@ -127,7 +127,13 @@ impl DeltaBlock {
     }
 
     /// One of the columns that make an address, for some positions.
-    pub(crate) fn address_column(&self, chunk: ReplicaId, id: ColumnId, positions: &Int64Array) -> Option<ArrayRef> {
+    pub(crate) fn address_column(
+        &self,
+        chunk: ReplicaId,
+        id: ColumnId,
+        positions: &Int64Array,
+        ctids: &Ctids,
+    ) -> Option<ArrayRef> {
         let each = |value: &dyn Fn(u32) -> i64| -> ArrayRef {
             Arc::new(positions.values().iter().map(|position| value(*position as u32)).collect::<Int64Array>())
         };
@@ -135,9 +141,7 @@ impl DeltaBlock {
             ColumnId::CHUNK => Some(each(&|_| i64::from(chunk.0))),
             ColumnId::PART => Some(each(&|position| self.address(position).0.0)),
             ColumnId::ROW => Some(each(&|position| i64::from(self.address(position).1))),
-            ColumnId::CTID => {
-                Some(crate::deletes::ctids(chunk, positions.values().iter().map(|at| self.address(*at as u32))))
-            }
+            ColumnId::CTID => Some(ctids.column(positions.values().iter().map(|at| self.address(*at as u32)))),
             _ => None,
         }
     }

@@ -271,6 +271,6 @@ impl Reader {
             return Some(view.block.rows.column(id)?.at(&view.positions));
         }
         let positions = Int64Array::from_iter_values(view.positions.iter().map(i64::from));
-        Some(Column::new(view.block.address_column(self.chunk, id, &positions)?, Form::Plain))
+        Some(Column::new(view.block.address_column(self.chunk, id, &positions, &self.projection.ctids)?, Form::Plain))
     }
 }

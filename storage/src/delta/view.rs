@@ -33,6 +33,12 @@ impl DeltaView {
         self.len() == self.block.rows.len()
     }
 
+    /// Only these rows are to be read. False if it has none of them.
+    pub(crate) fn keep(&mut self, set: &RowSet) -> bool {
+        self.positions = Positions::of(self.block.positions_of(set).iter().collect());
+        !self.positions.is_empty()
+    }
+
     /// Hides these rows too.
     pub(super) fn hide(&mut self, set: &RowSet) {
         if self.is_whole() {

@@ -163,6 +163,8 @@ struct Core {
     intakes: Intakes,
     series: Arc<crate::series_index::SeriesCache>,
     last_points: Mutex<read::last_points::LastPointCache>,
+    /// It is locked before `state`.
+    ctids: Mutex<segment::address::CtidMap>,
     indexing: indexes::Indexing,
     /// Held for a round of seals.
     seal_queue: Mutex<maintenance::seal_queue::SealQueue>,

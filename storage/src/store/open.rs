@@ -64,6 +64,7 @@ pub(super) fn open(
     let core = Arc::new(Core {
         series: crate::series_index::SeriesCache::new(options.open_bytes_max as usize / 2),
         files: OpenFiles::new(options.open_files_max, options.open_bytes_max, options.page_bytes_max),
+        ctids: Mutex::new(segment::address::CtidMap::new(state.incarnation ^ clock.now_us() as u64)),
         vfs,
         clock,
         dir: dir.to_owned(),

@@ -62,6 +62,12 @@ pub enum StorageError {
     #[error("could not serialize access due to concurrent update")]
     Conflict(ReplicaId),
 
+    #[error("the row with the ctid {0} has been moved")]
+    RowMoved(proto::Tid),
+
+    #[error("the data node has too many rows to give each a ctid")]
+    NoCtidsLeft,
+
     /// The rows came with their commit, and need a later sequence.
     #[error("a later commit has changed the chunk first")]
     Overtaken,
@@ -133,6 +139,8 @@ impl From<StorageError> for proto::Error {
             StorageError::SnapshotTooOld { .. } => (SqlState::SNAPSHOT_TOO_OLD, Reaction::Abort),
             StorageError::Duplicate { .. } => (SqlState::UNIQUE_VIOLATION, Reaction::Report),
             StorageError::Conflict(_) | StorageError::Overtaken => (SqlState::SERIALIZATION_FAILURE, Reaction::Abort),
+            StorageError::RowMoved(_) => (SqlState::SERIALIZATION_FAILURE, Reaction::Report),
+            StorageError::NoCtidsLeft => (SqlState::PROGRAM_LIMIT_EXCEEDED, Reaction::Report),
             StorageError::LockTimeout { .. } => (SqlState::LOCK_NOT_AVAILABLE, Reaction::Abort),
             StorageError::OutcomeUnknown { .. } => (SqlState::TRANSACTION_RESOLUTION_UNKNOWN, Reaction::Resolve),
             StorageError::Identity(_) => (SqlState::DATA_NODE_ASSIGNMENT, Reaction::Report),
@@ -148,6 +156,8 @@ impl From<StorageError> for proto::Error {
                 "Try again, end a large transaction (see seriatim_information.transactions), or raise --memory or \
                  --write-memory-mib.",
             ),
+            StorageError::RowMoved(_) => proto::Error { obstacle: Some(Box::new(proto::Obstacle::MovedRow)), ..text }
+                .hint("Read the row's ctid again, or name the row by a key."),
             StorageError::Unsupported(_) => text.hint("Store the values as text or jsonb."),
             StorageError::LockTimeout { holder, .. } => text.blocker(holder),
             StorageError::Locked { .. } => text.hint("Stop that process first."),

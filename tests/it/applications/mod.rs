@@ -1,7 +1,8 @@
-//! Real applications, unchanged, against three `seriatim server` processes. Each test runs only if an environment variable says
-//! where its application is. `tests/applications/run` downloads an application and sets that variable.
+//! Real applications, unchanged, against our servers. Each test runs only if an environment variable says where its application
+//! is. `tests/applications/run` downloads dbt or Zabbix and sets that variable.
 
 mod dbt;
+mod foreign_tables;
 mod zabbix;
 
 use crate::cluster::{Machines, Session};

@@ -113,7 +113,7 @@ async fn context_noting(
     let (catalog, settings) = (session.txn.catalog().await, session.txn.settings());
     let (snapshot, changes) = session.nesting.snapshot(&mut session.txn).await?;
     let Session { server, txn, client, cursors, nesting, writes, .. } = session;
-    let host = StatementHost::new(System::new(server, txn, client, cursors, catalog), changes);
+    let host = StatementHost::new(System::new(server, txn, client, cursors, Arc::clone(&catalog)), changes);
     let mut own = nesting.parts.beside(own);
     own.extend_from_slice(&writes.transition);
     let unstored = writes.unstored.clone();
@@ -124,7 +124,7 @@ async fn context_noting(
         settings,
         relations: relations.clone(),
         snapshot: snapshot.seq(),
-        nodes: Arc::new(ClusterNodes { cluster: txn.cluster.clone(), links, reads, wait }),
+        nodes: Arc::new(ClusterNodes { cluster: txn.cluster.clone(), catalog, links, reads, wait }),
         txn: changes,
         query: txn.cluster.next_query(),
     };

@@ -1,5 +1,6 @@
 //! The data nodes as a query reaches them, and its failover to other replicas.
 
+use catalog::CatalogState;
 use cluster::Reads;
 use cluster::errors::is_node_failure;
 use datafusion::scalar::ScalarValue;
@@ -18,6 +19,8 @@ pub const FAILOVERS_MAX: usize = 4;
 /// The nodes as the engine asks for them.
 pub struct ClusterNodes {
     pub cluster: Arc<Cluster>,
+    /// The statement's.
+    pub catalog: Arc<CatalogState>,
     pub links: StatementLinks,
     /// Of a SERIALIZABLE transaction.
     pub reads: Option<Arc<Reads>>,
@@ -31,6 +34,12 @@ impl Nodes for ClusterNodes {
 
     fn epoch(&self) -> u64 {
         self.cluster.snapshot().epoch()
+    }
+
+    /// A new node comes last, so that the others keep their numbers.
+    fn number(&self, name: &NodeName) -> u32 {
+        let own = self.catalog.node(name).map_or(0, |node| node.oid);
+        self.catalog.nodes().filter(|node| node.oid <= own).count() as u32
     }
 
     fn have_other_release(&self) -> bool {

@@ -146,6 +146,7 @@ impl Resolver {
             txn: request.own_until.map(|until| OwnChanges { txn, until }),
             columns: compiled.scanned.clone(),
             table_oids: Arc::default(),
+            node_number: 0,
             predicates,
             last_point: None,
             shared: None,

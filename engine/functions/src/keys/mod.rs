@@ -11,9 +11,10 @@ use crate::scalar::output::Output;
 use crate::types::{BYTEA, TEXT};
 use arrow::array::AsArray;
 use types::pg_type::cube::{CUBE_KEY, Cube};
+use types::pg_type::tid;
 
 pub(crate) fn functions() -> Vec<Function> {
-    [vec![canonical::function(), cube_key()], enumeration::functions(), nested_keys::functions()].concat()
+    [vec![canonical::function(), cube_key(), tid_key()], enumeration::functions(), nested_keys::functions()].concat()
 }
 
 fn cube_key() -> Function {
@@ -21,5 +22,12 @@ fn cube_key() -> Function {
         let texts = call.array(0)?;
         let keys = texts.as_string::<i32>().iter().map(|text| Some(Cube::parse(text?).map(|cube| cube.key())));
         Output::try_of(call, keys)?.binaries()
+    })
+}
+
+fn tid_key() -> Function {
+    Function::fixed(tid::TID_KEY, [TEXT], BYTEA, |call| {
+        let texts = call.array(0)?;
+        Output::of(call, texts.as_string::<i32>().iter().map(|text| text.map(tid::key)))?.binaries()
     })
 }

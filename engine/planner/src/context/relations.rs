@@ -27,6 +27,11 @@ pub trait Nodes: Send + Sync {
         0
     }
 
+    /// See `FragmentRequest::node_number`. It is the same for all fragments of a statement.
+    fn number(&self, _name: &NodeName) -> u32 {
+        0
+    }
+
     /// Whether a node runs another release than this process, which is why push-down is off.
     fn have_other_release(&self) -> bool {
         false

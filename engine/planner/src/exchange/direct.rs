@@ -43,7 +43,7 @@ impl Direct {
         let (fragment, scope) = (&self.fragment, &self.scope);
         let parts = fragment.parts.iter().map(|part| {
             let (plan, values, scans) = (fragment.bytes.clone(), fragment.values.clone(), part.scans.clone());
-            (part.node.clone(), request(plan, values, scans, Shuffle::default(), scope))
+            (part.node.clone(), request(&part.node, plan, values, scans, Shuffle::default(), scope))
         });
         parts.collect()
     }

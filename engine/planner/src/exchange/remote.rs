@@ -180,7 +180,7 @@ impl RemoteExec {
             _ => (&fragment.bytes, &fragment.values, &fragment.parts, Vec::new()),
         };
         let (scans, shuffle) = (parts[part].scans.clone(), Shuffle { publishes: None, inputs });
-        let mut request = request(bytes.clone(), values.clone(), scans, shuffle, &scope);
+        let mut request = request(name, bytes.clone(), values.clone(), scans, shuffle, &scope);
         if let Some(forecast) = self.forecast.get().filter(|forecast| forecast.is_small)
             && scope.shortcuts().allows(Shortcut::SmallQueries)
         {
@@ -246,6 +246,7 @@ impl fmt::Debug for DispatchState {
 }
 
 pub(crate) fn request(
+    node: &NodeName,
     plan: Bytes,
     values: Bytes,
     mut scans: Vec<ScanChunks>,
@@ -294,6 +295,7 @@ pub(crate) fn request(
         takes_dictionaries: false,
         similarity_thresholds: *similarity_thresholds,
         quota: quota.clone(),
+        node_number: context.nodes.number(node),
     }
 }
 

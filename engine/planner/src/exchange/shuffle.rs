@@ -198,7 +198,7 @@ pub(crate) async fn start(input: &ExchangeInput, dispatch: Arc<Dispatch>, scope:
         let failed = |error: Error| raise(error.on_node(&part.node));
         let inputs = inputs.iter().map(|input| input.for_node(&part.node)).collect();
         let shuffle = Shuffle { publishes: Some(exchange), inputs };
-        let request = request(bytes.clone(), values.clone(), part.scans.clone(), shuffle, scope);
+        let request = request(&part.node, bytes.clone(), values.clone(), part.scans.clone(), shuffle, scope);
         let node = scope.context.nodes.node(&part.node).map_err(failed)?;
         let messages = node.execute(request).await.map_err(failed)?;
         Ok::<_, DataFusionError>(SpawnedTask::spawn(ended(messages, remote.clone(), at, scope.meter.get().cloned())))

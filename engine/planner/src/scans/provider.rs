@@ -253,7 +253,8 @@ impl Located {
             source.estimate = statistics.scan(&source, schema, &predicates, &conditions, now_us).map(Arc::new);
         }
         if !scope.shortcuts().allows(Shortcut::ScanPredicates) {
-            predicates.clear();
+            // Only the store can tell that a row has lost its `ctid`.
+            predicates.retain(|predicate| predicate.column == ColumnId::CTID);
         }
         Ok(Located { source, predicates, narrowing })
     }

@@ -22,6 +22,7 @@ mod macaddr;
 pub mod money;
 pub mod network;
 pub mod point;
+pub mod tid;
 pub mod time_with_zone;
 mod uuid;
 
@@ -104,6 +105,7 @@ pub enum PgType {
     Multirange(RangeType),
     /// `pg_lsn`.
     Lsn,
+    Tid,
     Point,
     Citext,
     Cube,
@@ -164,6 +166,7 @@ builtin_types! {
     Regproc => facts("regproc", 24, 1008, 4, Number),
     Text => facts("text", 25, 1009, -1, String).preferred().bloom_filtered(),
     Oid => facts("oid", 26, 1028, 4, Number).preferred(),
+    Tid => facts("tid", 27, 1010, 6, User).stored_as(&tid::TEXT),
     Xid => facts("xid", 28, 1011, 4, User),
     OidVector => facts("oidvector", 30, 1013, -1, Array),
     Json => facts("json", 114, 199, -1, User),

@@ -13,6 +13,7 @@ impl PgType {
                 | PgType::Varbit(_)
                 | PgType::Multirange(_)
                 | PgType::Lsn
+                | PgType::Tid
                 | PgType::Point
                 | PgType::Citext
                 | PgType::Cube

@@ -1,10 +1,12 @@
 //! Where a row lies: in a segment, or in a batch that the log holds.
 
+mod ctids;
 mod deletes;
 
+pub use ctids::{CtidMap, Ctids, Named};
 pub use deletes::{PartDeletes, SET_OVERHEAD_BYTES};
 
-use arrow::array::{ArrayRef, BooleanArray, BooleanBufferBuilder, Int64Array, StringArray};
+use arrow::array::{ArrayRef, BooleanArray, BooleanBufferBuilder, Int64Array};
 use proto::{ColumnId, ReplicaId};
 use roaring::RoaringBitmap;
 use std::ops::Range;
@@ -29,6 +31,10 @@ impl Part {
     /// A batch that is not in the log. It gets another part before its transaction votes.
     pub fn unlogged(number: u64) -> Part {
         Part::batch(Lsn((1 << 62) + number), 0)
+    }
+
+    pub fn is_unlogged(self) -> bool {
+        self <= Part::unlogged(0)
     }
 
     pub fn is_segment(self) -> bool {
@@ -73,23 +79,16 @@ impl PartView {
     }
 
     /// One of the columns that make an address.
-    pub fn address(&self, id: ColumnId, positions: &Int64Array) -> Option<ArrayRef> {
+    pub fn address(&self, id: ColumnId, positions: &Int64Array, ctids: &Ctids) -> Option<ArrayRef> {
         let same = |value: i64| -> ArrayRef { Arc::new(Int64Array::from(vec![value; positions.len()])) };
         match id {
             ColumnId::CHUNK => Some(same(i64::from(self.chunk.0))),
             ColumnId::PART => Some(same(self.part.0)),
             ColumnId::ROW => Some(Arc::new(positions.clone())),
-            ColumnId::CTID => Some(ctids(self.chunk, positions.values().iter().map(|row| (self.part, *row as u32)))),
+            ColumnId::CTID => Some(ctids.column(positions.values().iter().map(|row| (self.part, *row as u32)))),
             _ => None,
         }
     }
-}
-
-/// The column `ColumnId::CTID` of the rows at these addresses. Batches sort after segments, in the order of writing.
-pub fn ctids(chunk: ReplicaId, addresses: impl Iterator<Item = (Part, u32)>) -> ArrayRef {
-    let place = |part: Part| part.0.unsigned_abs() | (u64::from(!part.is_segment()) << 63);
-    let texts = addresses.map(|(part, row)| format!("({:08x}{:016x},{row:08x})", chunk.0, place(part)));
-    Arc::new(texts.map(Some).collect::<StringArray>())
 }
 
 /// Whether the column is part of an address, and so in no table.

@@ -32,7 +32,9 @@ pub struct ScanRequest {
     /// May be empty: the batches then have rows and no columns. `ColumnId::CHUNK`, `PART` and `ROW` give the rows'
     /// addresses, for a removal in the near future (`StoreOptions::address_pin`).
     pub columns: Vec<ScanColumn>,
-    /// Rows that fail one may be left out, or not.
+    /// See `FragmentRequest::node_number`.
+    pub node_number: u32,
+    /// Rows that fail one may be left out, or not. One that lists the `ctid` of a row that has moved is an error.
     pub predicates: Vec<ColumnPredicate>,
     /// Rows that are not the last of their series may be left out, or not.
     pub last_point: Option<LastPoint>,
@@ -55,6 +57,7 @@ impl ScanRequest {
             batch_rows,
             query: QueryId(0),
             txn: None,
+            node_number: 0,
             predicates: Vec::new(),
             last_point: None,
             bound: None,
@@ -134,10 +137,12 @@ impl Store {
         assert!(request.batch_rows > 0, "a batch has rows");
         let core = &self.core;
         core.check()?;
-        let projection = Projection::new(request.columns.clone());
-        let (segments, selector, Visible { private, delta, mut hidden, key, pin, .. }) = loop {
+        let mut projection = Projection::new(request.columns.clone());
+        let (segments, selector, named, Visible { private, delta, mut hidden, key, pin, .. }) = loop {
             let visible = self.visible(&request, &projection)?;
-            let shown = visible.segments.iter().filter(|segment| !visible.hidden.covers(segment));
+            let named = core.named_rows(&request, &visible)?;
+            let is_named = |number| named.as_ref().is_none_or(|rows| rows.contains_key(&Part::segment(number)));
+            let shown = visible.segments.iter().filter(|it| !visible.hidden.covers(it) && is_named(it.record.number));
             // The numbers of private segments may be given again.
             let time = visible.time.filter(|_| visible.private.is_empty());
             let selector = time.and_then(|time| Selector::of(&request, time, &core.series));
@@ -145,7 +150,7 @@ impl Store {
             let wanted = in_time.chain(visible.private.iter().map(|private| &private.segment));
             let opened = core.open_segments(request.chunk, wanted, &request.tally)?;
             if let Some(opened) = opened {
-                break (opened, selector, visible);
+                break (opened, selector, named, visible);
             }
         };
         for (private, open) in private.iter().zip(&segments[segments.len() - private.len()..]) {
@@ -157,7 +162,8 @@ impl Store {
         let mut parts = Vec::with_capacity(segments.len());
         for segment in segments {
             let view = hidden.view(Part::segment(segment.record.number));
-            let mut part = SegmentPart { segment, view, selection: None, last_only: false };
+            let selection = named.as_ref().map(|rows| Selection::at(rows.get(&view.part).into_iter().flatten()));
+            let mut part = SegmentPart { segment, view, selection, last_only: false };
             if part.offer(&request, &projection)? {
                 parts.push(part);
             }
@@ -168,7 +174,13 @@ impl Store {
         parts.retain(|part| {
             part.last_only || part.selection.as_ref().is_none_or(|selection| !selection.rows.is_empty())
         });
-        let views = delta.iter().filter_map(|block| DeltaView::at(block, request.snapshot)).collect();
+        let mut views = delta.iter().filter_map(|block| DeltaView::at(block, request.snapshot)).collect::<Vec<_>>();
+        if let Some(named) = &named {
+            views.retain_mut(|view| view.keep(named));
+        }
+        if request.reads_ctids() {
+            projection.ctids = core.ctids_of(&request, &parts, &views)?;
+        }
         let (own, mut listed) = (hidden.own.as_deref(), Listed::default());
         let delta = DeltaScan::new(views, &request, &projection, key, own, selector.as_ref(), &mut listed)?;
         let indexed = selector.map(|selector| {

@@ -13,6 +13,7 @@ use segment::projection::Projection;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use wal::Lsn;
 
 impl Store {
     /// The committed rows that the chunk stores, removed ones included. Does not wait for the disk.
@@ -72,6 +73,7 @@ pub(in crate::store) struct Visible {
     pub(in crate::store) key: Option<KeyLookup>,
     pub(in crate::store) time: Option<ColumnId>,
     pub(in crate::store) pin: Option<Arc<AtomicU64>>,
+    pub(in crate::store) sealed_before: Lsn,
 }
 
 /// What a reader must not show of segments.
@@ -131,7 +133,7 @@ impl Store {
             core.pin(&mut state, request.chunk)?;
         }
         // A query that compares the addresses of two scans would take a row that has moved for another one.
-        let reads_ctids = request.columns.iter().any(|column| column.id == ColumnId::CTID);
+        let reads_ctids = request.reads_ctids();
         if reads_ctids && state.chunks.get_mut(&request.chunk).is_some_and(|chunk| !chunk.keeps_ctids(request.query)) {
             return Err(StorageError::Conflict(request.chunk));
         }
@@ -165,6 +167,7 @@ impl Store {
         let key = layout.and_then(|layout| KeyLookup::of(&layout.keys, &request.predicates));
         let pin = chunk.filter(|_| projection.addresses()).map(|chunk| Arc::clone(&chunk.address_scans));
         let hidden = Hidden { chunk: request.chunk, snapshot: request.snapshot, deletes, own };
-        Ok(Visible { segments, private, delta, hidden, key, time: layout.and_then(|layout| layout.time), pin })
+        let (time, sealed_before) = (layout.and_then(|it| it.time), chunk.map_or(Lsn(0), |chunk| chunk.sealed_before));
+        Ok(Visible { segments, private, delta, hidden, key, time, pin, sealed_before })
     }
 }

@@ -381,6 +381,33 @@ fn a_query_never_sees_two_ctids_of_one_row() {
 }
 
 #[test]
+fn a_ctid_finds_its_row_until_that_moves() {
+    let (_vfs, store) = new_store();
+    (1..=3).for_each(|seq| insert(&store, seq, seq, 1, &rows(10)).unwrap());
+    let ctids = |query: u64, wanted: Option<&str>| -> Result<Vec<String>> {
+        let field = Field::new("ctid", DataType::Utf8, false);
+        let kind = wanted.map(|text| proto::PredicateKind::one_of([proto::Scalar::Text(text.to_owned())]));
+        let request = ScanRequest {
+            query: proto::QueryId(query),
+            columns: vec![ScanColumn { id: ColumnId::CTID, field, missing: None }],
+            predicates: kind.map(|kind| proto::ColumnPredicate { column: ColumnId::CTID, kind }).into_iter().collect(),
+            ..request(1, 3)
+        };
+        let mut found = Vec::new();
+        for batch in store.scan(request)? {
+            found.extend(batch?.column(0).as_string::<i32>().iter().flatten().map(str::to_owned));
+        }
+        Ok(found)
+    };
+    let unsealed = ctids(1, None).unwrap().remove(15);
+    assert_eq!(ctids(2, Some(&unsealed)).unwrap(), std::slice::from_ref(&unsealed));
+    assert!(store.seal(ReplicaId(1)).unwrap());
+    assert_eq!(code(ctids(3, Some(&unsealed))), SqlState::SERIALIZATION_FAILURE);
+    let sealed = ctids(4, None).unwrap().remove(15);
+    assert_eq!(ctids(5, Some(&sealed)).unwrap(), std::slice::from_ref(&sealed));
+}
+
+#[test]
 fn vacuumed_rows_that_recovery_brings_back_do_not_ask_for_log_that_is_gone() {
     let (vfs, store) = new_store();
     // The first write fills a log file.
