@@ -136,7 +136,7 @@ fn first_rows(
     let input = Input { plan, columns: ids().zip(outputs.iter().map(|(expr, _)| expr.clone())).collect() };
     let context = around.over(&input);
     // Two outputs may be one column.
-    let (mut keys, mut order) = (Vec::new(), Vec::<SortExpr>::new());
+    let (mut keys, mut order) = (Vec::<Expr>::new(), Vec::<SortExpr>::new());
     for id in on {
         let key = context.column(*id)?.expr;
         if !keys.contains(&key) {
@@ -147,6 +147,10 @@ fn first_rows(
         if order.iter().all(|earlier| earlier.expr != key.expr) {
             order.push(key);
         }
+    }
+    // PostgreSQL sorts by the keys even without ORDER BY, and tools such as Drizzle Kit rely on that.
+    if order.is_empty() {
+        order.extend(keys.iter().map(|key| SortExpr::new(key.clone(), true, false)));
     }
     outputs.truncate(shown);
     let order = (!order.is_empty()).then_some(order);
