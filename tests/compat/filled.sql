@@ -189,6 +189,7 @@ ALTER TABLE gauges RENAME level TO reading;
 -- > SELECT tableoid::regclass::text, id FROM parted WHERE day > '2020-01-01' ORDER BY id
 -- > SELECT at, reloptions, pg_get_viewdef(oid) LIKE '%USING (id)%' FROM opening_pairs, pg_class WHERE relname = 'opening_pairs'
 -- > SELECT open, pg_typeof(open), open @> time '14:00' FROM opening_hours
+-- > SELECT passed, hull_of(passed), rngsubdiff FROM filters JOIN pg_range ON rngmultitypid = pg_typeof(passed)
 CREATE TABLE tariff (id int PRIMARY KEY, price int);
 CREATE TABLE metered (at timestamptz NOT NULL, tariff int, kwh int, note text);
 SELECT 1 FROM create_hypertable('metered', 'at');
@@ -224,6 +225,10 @@ CREATE VIEW opening_pairs WITH (security_invoker) AS WITH w (id) AS MATERIALIZED
 CREATE TYPE hours AS RANGE (SUBTYPE = time);
 CREATE TABLE opening_hours (open hours DEFAULT hours('6:00', '14:00', '[]'));
 INSERT INTO opening_hours DEFAULT VALUES;
+CREATE TYPE band AS RANGE (SUBTYPE = float8, SUBTYPE_DIFF = float8mi, MULTIRANGE_TYPE_NAME = bands);
+CREATE TABLE filters (passed bands DEFAULT bands('[1,2]', '(3,)'));
+INSERT INTO filters DEFAULT VALUES;
+CREATE FUNCTION hull_of(anymultirange) RETURNS anyrange LANGUAGE sql AS 'SELECT range_merge($1)';
 -- > SELECT id FROM restarted ORDER BY id
 CREATE TABLE restarted (id serial);
 BEGIN;

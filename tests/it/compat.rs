@@ -260,6 +260,17 @@ async fn tables_that_list_a_dropped_chunk_can_be_used_again() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_range_type_of_an_earlier_release_gets_its_multirange_type() {
+    let cluster = Cluster::adopt(Shape::Embedded, unpack("5f96ad8", "embedded"), &[], &[], PASSWORD).await;
+    let session = cluster.connect_after_recovery().await;
+    session.run("CREATE TABLE hours_multirange (id int); CREATE VIEW opened AS SELECT open FROM opening_hours").await;
+    let united = "SELECT range_agg(open), pg_typeof(range_agg(open)) FROM opened";
+    assert_eq!(session.error(united).await.code().code(), "55000");
+    session.run("SELECT seriatim.finalize_upgrade()").await;
+    assert_eq!(session.lines(united).await, ["{[06:00:00,14:00:00]}|hours_multirange1"]);
+}
+
 /// Starts the servers of `servers.tar.gz`. Waits for a node's port while another run of this test holds it.
 async fn start_servers(dir: &Path, peers: &str) -> Vec<Process> {
     let (mut ticks, mut servers) = (tokio::time::interval(ASK_INTERVAL), Vec::new());

@@ -191,8 +191,7 @@ impl CatalogState {
                 relations.extend(self.table_by_id(id).into_iter().flat_map(|table| &table.referenced_by));
             }
             Object::Type(oid) => {
-                let has_it =
-                    |column: &ColumnDef| column.ty.innermost().0.as_user_type().is_some_and(|it| it.oid == oid);
+                let has_it = |column: &ColumnDef| column.ty.is_defined_by(oid);
                 relations.extend(
                     self.tables_using(object).filter(|table| table.columns.iter().any(has_it)).map(|table| table.id),
                 );
@@ -253,5 +252,7 @@ fn by_oid(ty: &PgType) -> PgType {
 }
 
 fn unnamed(ty: &UserType) -> UserType {
-    UserType { name: String::new(), labels: Vec::new(), ..ty.clone() }
+    let mut bare = UserType { name: String::new(), labels: Vec::new(), ..ty.clone() };
+    bare.partner.iter_mut().for_each(|other| other.name.clear());
+    bare
 }

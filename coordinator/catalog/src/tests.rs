@@ -72,7 +72,8 @@ fn a_change_is_refused_when_what_it_assumed_no_longer_holds() {
             labels,
             ..types::UserType::default()
         };
-        TypeDef { ty, database: "postgres".to_owned(), schema: "public".to_owned(), owner: "postgres".to_owned() }
+        let [database, schema, owner] = ["postgres", "public", "postgres"].map(str::to_owned);
+        TypeDef { ty, database, schema, owner, subtype_diff: None }
     };
     let changes = [
         C::AddNode(node("dn1")),

@@ -113,8 +113,8 @@ pub struct Server<'a> {
 
 /// Work that runs queries or users' code, and may take long.
 pub enum Upkeep {
-    /// Those of [`crate::former_keys`], in all databases.
-    RebuildKeys,
+    /// Rebuilds the [`crate::former_keys`], and adds the missing multirange types, in all databases.
+    CompleteUpgrade,
     Job(Arc<Job>),
     Refresh(Refresh),
     ImportBuckets(ImportBuckets),

@@ -74,5 +74,6 @@ pub use rewrite::value_for;
 pub use routine::routines;
 pub use statement::run;
 pub use type_names::column_type;
+pub use user_types::range::{add_multirange, without_multirange};
 pub use view::imported::import_buckets;
 pub use view::partials::Partials;

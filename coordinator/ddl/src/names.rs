@@ -68,8 +68,10 @@ pub fn name_of(table: &TableDef, item: &IndexItem) -> Option<String> {
     match item {
         IndexItem::Column { column, .. } => table.column_by_id(*column).map(|column| column.name.clone()),
         IndexItem::Expression(stored) => Some(match stored.expr().map(|expr| (&expr.kind, &expr.ty)) {
-            // The constructor of a user-defined range has the name of its type.
-            Ok((ExprKind::Call(call), ty)) if call.function.name == "range_of" => ty.internal_name(),
+            // The constructor of a user-defined range or multirange has the name of its type.
+            Ok((ExprKind::Call(call), ty)) if matches!(call.function.name, "range_of" | "multirange_of") => {
+                ty.internal_name()
+            }
             Ok((ExprKind::Call(call), _)) if call.function.kind != Kind::Operator => call.function.label().to_owned(),
             _ => "expr".to_owned(),
         }),

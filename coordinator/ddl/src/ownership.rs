@@ -148,7 +148,7 @@ fn first_owned(catalog: &CatalogState, database: &str, role: &str) -> Option<Fou
 fn left_behind(catalog: &CatalogState, database: &str, role: &str) -> Result<(Vec<String>, Vec<CatalogChange>)> {
     let (found, own) = (catalog.database(database)?, Grantee::Role(role.to_owned()));
     let functions = catalog.functions_with(Tag::Role(role)).filter(|own| own.database == database && own.owner == role);
-    let types = catalog.types_with(Tag::Role(role)).filter(|own| own.database == database);
+    let types = catalog.types_with(Tag::Role(role)).filter(|own| own.database == database && !own.ty.is_multirange);
     let domains = catalog.domains_with(Tag::Role(role)).filter(|own| own.database == database);
     let by_oid = (functions.map(|own| (own.oid, CatalogChange::DropFunction(own.oid))))
         .chain(types.map(|own| (own.ty.oid, CatalogChange::DropEnum(own.ty.oid))))

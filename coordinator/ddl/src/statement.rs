@@ -9,7 +9,7 @@ use crate::removal::drop::{self, Kind};
 use crate::routine::{aggregate, derived, function, trigger};
 use crate::table::create_table;
 use crate::table::truncate::truncate;
-use crate::user_types::{alter_domain, composite, domain, extension, user_type};
+use crate::user_types::{alter_domain, composite, domain, extension, range, user_type};
 use crate::view::{continuous, materialized, plain_view};
 use crate::{Context, comment, database, label, ownership, partition, sequence, tablespace};
 use futures::future::{BoxFuture, FutureExt, TryFutureExt};
@@ -49,8 +49,8 @@ fn route<'a>(session: &'a mut dyn Context, statement: &'a DdlStmt) -> BoxFuture<
         DdlStmt::AlterSeq { name, if_exists, options } => {
             tagged(async { sequence::alter(session, &name.schema_and_name(), *if_exists, options).await })
         }
-        DdlStmt::CreateEnum { name, labels } => tagged(user_type::create(session, name, labels, None)),
-        DdlStmt::CreateRange { name, options } => tagged(user_type::create(session, name, &[], Some(options))),
+        DdlStmt::CreateEnum { name, labels } => tagged(user_type::create_enum(session, name, labels)),
+        DdlStmt::CreateRange { name, options } => tagged(range::create(session, name, options)),
         DdlStmt::AlterEnum { name, change } => tagged(user_type::alter(session, name, change)),
         DdlStmt::CompositeType { name, attributes } => tagged(composite::create(session, name, attributes)),
         DdlStmt::AlterCompositeType { name, changes } => tagged(composite::alter(session, name, changes)),

@@ -88,7 +88,7 @@ impl Dependencies {
     pub fn note_type(&mut self, ty: &PgType) {
         self.extensions.extend(ty.extension());
         match ty.innermost().0 {
-            PgType::Enum(own) | PgType::UserRange(own) => self.types.extend([own.oid]),
+            PgType::Enum(own) | PgType::UserRange(own) => self.types.extend([own.defining_oid()]),
             PgType::Row(own) => {
                 self.types.extend(own.domains.iter().flatten().map(|domain| domain.oid).chain([own.oid]));
                 self.named.extend(own.is_of_relation().then_some(TableId(own.oid)));

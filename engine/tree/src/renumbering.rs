@@ -51,6 +51,9 @@ impl Renumbering {
             let mut new = UserType { oid: self.oid(own.oid), array_oid: self.oid(own.array_oid), ..own.clone() };
             new.fields.iter_mut().flatten().for_each(|(_, ty)| self.ty(ty));
             new.domains.iter_mut().flatten().for_each(|domain| domain.oid = self.oid(domain.oid));
+            if let Some(other) = &mut new.partner {
+                (other.oid, other.array_oid) = (self.oid(other.oid), self.oid(other.array_oid));
+            }
             new
         })
     }

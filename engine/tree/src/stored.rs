@@ -245,6 +245,11 @@ pub fn replace_type(ty: &mut PgType, own: &UserType) {
         PgType::Enum(known) | PgType::UserRange(known) | PgType::Row(known) if known.oid == own.oid => {
             UserType::clone_from(known, own)
         }
+        PgType::UserRange(known) => {
+            if let Some(other) = own.counterpart().filter(|other| other.oid == known.oid) {
+                **known = other;
+            }
+        }
         PgType::Array(element) => replace_type(element, own),
         PgType::Row(outer) => outer.fields.iter_mut().flatten().for_each(|(_, ty)| replace_type(ty, own)),
         PgType::Composite(fields) => fields.iter_mut().for_each(|(_, ty)| replace_type(ty, own)),

@@ -99,7 +99,9 @@ fn write_text(ty: &PgType, text: &str, out: &mut Vec<u8>) -> Result<()> {
     match ty.unlimited() {
         ty if let Some(forms) = ty.canonical_text() => (forms.write_binary)(text, out)?,
         _ if let Some(ty) = ty.as_range() => ty.write_binary(&ty.parse(text, &TimeContext::UTC)?, out)?,
-        PgType::Multirange(ty) => ty.write_multirange(&ty.parse_multirange(text, &TimeContext::UTC)?, out)?,
+        _ if let Some(ty) = ty.as_multirange() => {
+            ty.write_multirange(&ty.parse_multirange(text, &TimeContext::UTC)?, out)?
+        }
         PgType::Row(own) => own.write_binary(text, out)?,
         PgType::Jsonb => {
             out.push(JSONB_VERSION);

@@ -11,6 +11,9 @@ pub const TABLES: &str = "
 CREATE SCHEMA \"Plant\";
 CREATE TYPE state AS ENUM ('on', 'off');
 CREATE TYPE timerange AS RANGE (SUBTYPE = time);
+CREATE TYPE band AS RANGE (SUBTYPE = float8, SUBTYPE_DIFF = float8mi, MULTIRANGE_TYPE_NAME = \"Plant\".bands);
+CREATE TABLE filters (open timemultirange, passed \"Plant\".bands DEFAULT '{[1,2],(3,)}');
+INSERT INTO filters VALUES ('{[6:00,14:00)}');
 CREATE SEQUENCE tickets START 5;
 CREATE DOMAIN percent AS int DEFAULT 50 CHECK (VALUE >= 0) CHECK (VALUE <= 100);
 CREATE TABLE devices (id serial PRIMARY KEY, name text NOT NULL UNIQUE, state state DEFAULT 'on', ip inet,
@@ -43,7 +46,7 @@ GRANT SELECT (id, name), UPDATE (ip) ON devices TO pg_monitor WITH GRANT OPTION;
 REVOKE ALL ON FUNCTION name_of(int) FROM PUBLIC; GRANT EXECUTE ON FUNCTION name_of(int) TO pg_monitor;
 ";
 
-pub const QUESTIONS: [&str; 13] = [
+pub const QUESTIONS: [&str; 14] = [
     "SELECT *, pg_typeof(floor), pg_typeof(next) FROM shifts, loads",
     "SELECT tablename, policyname, permissive, roles, cmd, with_check IS NULL, rowsecurity FROM pg_policies JOIN pg_tables USING (tablename) ORDER BY 2",
     "SELECT attname, attacl FROM pg_attribute WHERE attrelid = 'devices'::regclass AND attacl IS NOT NULL ORDER BY attnum",
@@ -57,6 +60,7 @@ pub const QUESTIONS: [&str; 13] = [
     "SELECT name_of(1), a.* FROM above() a ORDER BY v",
     "SELECT nextval('devices_id_seq'), nextval('tickets')",
     "SELECT conname, contype FROM pg_constraint WHERE conrelid IN ('devices'::regclass, '\"Plant\".readings'::regclass) ORDER BY conname",
+    "SELECT *, pg_typeof(passed) FROM filters",
 ];
 
 async fn dumped(host: &str, port: u16, database: &str) -> String {

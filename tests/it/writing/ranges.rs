@@ -46,6 +46,22 @@ async fn multiranges_bit_strings_and_log_positions_have_the_binary_form_of_postg
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn user_defined_multiranges_have_the_binary_form_of_postgres() {
+    let server = Server::start().await;
+    let session = server.connect().await;
+    let query = "SELECT floatmultirange('[1,2]', '(3,)') AS a, ARRAY[floatmultirange()] AS b";
+    session.run("CREATE TYPE floatrange AS RANGE (SUBTYPE = float8)").await;
+    session.run(&format!("CREATE TABLE copied AS {query} LIMIT 0")).await;
+    let stream = session.client.copy_out(&format!("COPY ({query}) TO STDOUT (FORMAT binary)")).await.unwrap();
+    let bytes = stream.try_collect::<Vec<_>>().await.unwrap().concat();
+    let first = "00000032000000020000001906000000083ff00000000000000000000840\
+                 000000000000000000000d10000000084008000000000000";
+    assert_eq!(bytes[21..75], types::parse_bytea(&format!("\\x{first}")).unwrap());
+    copy_in(&session, "COPY copied FROM STDIN (FORMAT binary)", bytes.into()).await.unwrap();
+    assert_eq!(session.lines("SELECT * FROM copied").await, session.lines(query).await);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_copy_cannot_load_rows_that_conflict() {
     let server = Server::start().await;
     let session = server.connect().await;
@@ -91,7 +107,7 @@ async fn what_ranges_lack_is_named() {
     let session = server.connect().await;
     for (sql, code, hint) in [
         ("CREATE TYPE r AS RANGE (SUBTYPE = inet)", "0A000", "uuid"),
-        ("CREATE TYPE r AS RANGE (SUBTYPE = float8, SUBTYPE_DIFF = float8mi)", "0A000", "Leave it out"),
+        ("CREATE TYPE r AS RANGE (SUBTYPE = text, COLLATION = \"C\")", "0A000", "two columns"),
     ] {
         let error = session.client.batch_execute(sql).await.unwrap_err();
         let error = error.as_db_error().unwrap();

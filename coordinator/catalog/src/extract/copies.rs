@@ -251,7 +251,11 @@ impl Extraction<'_> {
         self.roles.insert(former.owner.clone());
         self.schemas.insert(former.schema.clone());
         let ty = self.new.types[&former.ty.oid].clone();
-        TypeDef { ty, database: self.selection.new_database.clone(), ..former.clone() }
+        let mut def = TypeDef { ty, database: self.selection.new_database.clone(), ..former.clone() };
+        if let Some(tree::derived::Support::Routine(oid)) = &mut def.subtype_diff {
+            *oid = self.new.oid(*oid);
+        }
+        def
     }
 
     fn domain(&mut self, former: &DomainDef) -> Result<DomainDef> {

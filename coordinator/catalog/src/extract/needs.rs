@@ -161,6 +161,7 @@ impl<'a> Extraction<'a> {
         };
         let Some(now) = now else {
             self.taken.extend([oid, then.ty.array_oid]);
+            self.taken.extend(then.ty.partner.iter().flat_map(|other| [other.oid, other.array_oid]));
             self.notes.push(format!("type {schema}.{name} is restored too"));
             return Ok(());
         };
@@ -170,14 +171,21 @@ impl<'a> Extraction<'a> {
             return Err(unfit("type", schema, name, "other fields"));
         }
         let mut labels = now.ty.labels.iter();
-        if now.ty.range != then.ty.range || !then.ty.labels.iter().all(|label| labels.any(|own| own == label)) {
+        let kind = |ty: &types::UserType| (ty.range, ty.is_multirange);
+        if kind(&now.ty) != kind(&then.ty) || !then.ty.labels.iter().all(|label| labels.any(|own| own == label)) {
             return Err(unfit("type", schema, name, "other values"));
         }
         if now.owner != then.owner {
             return Err(unfit("type", schema, name, "another owner"));
         }
-        self.new.oids.extend([(oid, now.ty.oid), (then.ty.array_oid, now.ty.array_oid)]);
-        self.new.types.insert(oid, now.ty.clone());
+        if then.ty.partner.is_some() && now.ty.partner.is_none() {
+            return Err(unfit("type", schema, name, "a multirange type"));
+        }
+        let multiranges = then.ty.counterpart().zip(now.ty.counterpart());
+        for (then, now) in multiranges.into_iter().chain([(then.ty.clone(), now.ty.clone())]) {
+            self.new.oids.extend([(then.oid, now.oid), (then.array_oid, now.array_oid)]);
+            self.new.types.insert(then.oid, now);
+        }
         Ok(())
     }
 

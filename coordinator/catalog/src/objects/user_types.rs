@@ -2,6 +2,7 @@
 
 use definitions::CheckDef;
 use serde::{Deserialize, Serialize};
+use tree::derived::Support;
 use tree::{Dependencies, DomainRef, Stored};
 use types::{PgType, UserType};
 
@@ -11,6 +12,9 @@ pub struct TypeDef {
     pub database: String,
     pub schema: String,
     pub owner: String,
+    /// A range type's `SUBTYPE_DIFF`. Nothing calls it: it is kept for dumps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subtype_diff: Option<Support>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -31,9 +35,15 @@ pub struct DomainDef {
 }
 
 impl TypeDef {
-    /// The types and domains of its fields, at any depth.
+    /// The types and domains of its fields at any depth, the range type of a multirange type, or the function of a range type.
     pub fn uses(&self) -> Dependencies {
-        Dependencies::of_types(self.ty.attributes().iter().enumerate().map(|(at, (_, ty))| (ty, self.ty.domain_of(at))))
+        let fields = self.ty.attributes().iter().enumerate();
+        let mut used = Dependencies::of_types(fields.map(|(at, (_, ty))| (ty, self.ty.domain_of(at))));
+        used.types.extend(self.ty.is_multirange.then(|| self.ty.defining_oid()));
+        if let Some(Support::Routine(oid)) = self.subtype_diff {
+            used.routines.insert(oid);
+        }
+        used
     }
 }
 

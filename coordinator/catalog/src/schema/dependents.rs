@@ -85,9 +85,20 @@ impl CatalogState {
         parts
             .chain(domains)
             .chain(self.functions_of_rows(object))
+            .chain(self.ranges_with_function(object))
             .chain(self.typed_parts(object))
             .chain(derived.map(|def| of_function(def)))
             .collect()
+    }
+
+    /// The range types that have a function as their `SUBTYPE_DIFF`.
+    fn ranges_with_function(&self, object: Object) -> impl Iterator<Item = Dependent> {
+        let ranges = self.types_with(object.tag()).filter(|def| def.subtype_diff.is_some());
+        ranges.map(|def| Dependent {
+            described: format!("type {}", def.ty.name),
+            is_automatic: false,
+            removal: CatalogChange::DropEnum(def.ty.oid),
+        })
     }
 
     /// The functions that take or return rows of a relation. None of them keeps a temporary one beyond its session.
@@ -106,7 +117,7 @@ impl CatalogState {
     /// The functions and domains that are declared with a type. They have a copy of it, and the logs of earlier releases drop
     /// enums that such objects use, so applying a change does not look for them.
     pub fn declared_with(&self, oid: u32) -> Vec<Dependent> {
-        let is_it = |ty: &PgType| ty.innermost().0.as_user_type().is_some_and(|own| own.oid == oid);
+        let is_it = |ty: &PgType| ty.is_defined_by(oid);
         let functions = self.functions_with(Tag::Uses(oid)).filter(|def| {
             let mut arguments = def.arguments.iter().map(|argument| &argument.ty);
             arguments.any(is_it)

@@ -39,6 +39,7 @@ impl CatalogState {
             database: database.to_owned(),
             schema: schema.to_owned(),
             owner: relation.owner().to_owned(),
+            subtype_diff: None,
         }))
     }
 
@@ -158,7 +159,7 @@ impl CatalogState {
             _ => return Vec::new(),
         };
         let is_it = |ty: &PgType, domain: Option<DomainRef>| {
-            ty.innermost().0.oid() == oid || domain.is_some_and(|domain| domain.oid == oid)
+            ty.is_defined_by(oid) || domain.is_some_and(|domain| domain.oid == oid)
         };
         for table in self.tables_with(object.tag()) {
             // The columns of these go with their parent's, or with their view.

@@ -1,10 +1,11 @@
 //! Enums, range types and composite types. Columns and stored expressions have a copy of their type, which changes with it.
+//! A multirange type has a definition of its own, for its name, schema and owner. Its copies change with its range type.
 
 use super::dependents::Object;
 use super::expressions::{expressions, expressions_mut};
 use crate::{CatalogState, Tag, TypeDef, errors};
 use definitions::view::ViewQuery;
-use proto::{Result, SqlState};
+use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 use tree::stack::with_large_stack;
 use tree::{RenamedLabel, Stored, replace_type};
@@ -114,6 +115,9 @@ impl CatalogState {
             domain.expressions_mut().try_for_each(follow)
         })?;
         self.enums.try_edit_with(users, |outer| {
+            if let Some(multirange) = def.ty.counterpart().filter(|other| other.oid == outer.ty.oid) {
+                outer.ty = multirange;
+            }
             outer.ty.fields.iter_mut().flatten().try_for_each(|(_, ty)| replace(ty))?;
             outer.ty.check_fields()
         })?;
@@ -132,9 +136,17 @@ impl CatalogState {
     }
 
     pub(crate) fn drop_type(&mut self, oid: u32) -> Result<()> {
-        let Some(def) = self.enums.get(&oid) else { return Err(errors::changed_meanwhile("the type")) };
+        let def = self.enums.get(&oid).cloned().ok_or_else(|| errors::changed_meanwhile("the type"))?;
+        if let Some(range) = def.ty.partner.as_ref().filter(|_| def.ty.is_multirange) {
+            let text = format!("cannot drop type {} because type {} requires it", def.ty.name, range.name);
+            let hint = format!("You can drop type {} instead.", range.name);
+            return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, text).hint(hint));
+        }
         self.check_unused(Object::Type(oid), &format!("type {}", def.ty.name), Vec::new())?;
         self.enums.remove(&oid);
+        if let Some(multirange) = &def.ty.partner {
+            self.enums.remove(&multirange.oid);
+        }
         Ok(())
     }
 }

@@ -166,8 +166,8 @@ fn type_of(stored: &Stored, place: &str) -> Result<PgType> {
 
 fn check_overlaps(ty: &PgType, method: &str) -> Result<()> {
     match ty {
-        PgType::Range(_) | PgType::UserRange(_) if matches!(method, "gist" | "spgist") => Ok(()),
-        PgType::Range(_) | PgType::UserRange(_) => {
+        _ if ty.as_range().is_some() && matches!(method, "gist" | "spgist") => Ok(()),
+        _ if ty.as_range().is_some() => {
             let message = "operator &&(anyrange,anyrange) is not a member of operator family \"range_ops\"";
             Err(wrong_object(message).hint("Write EXCLUDE USING gist."))
         }

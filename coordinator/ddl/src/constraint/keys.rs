@@ -306,7 +306,7 @@ pub fn check_key_type(catalog: &CatalogState, ty: &PgType) -> Result<()> {
     match ty.innermost().0 {
         element if element.has_key_text() => Ok(()),
         // The stored texts would not follow a change of the type.
-        element if element.as_user_type().is_some() && element.as_range().is_none() => check_type(ty),
+        element if element.as_user_type().is_some() && element.ranges().is_none() => check_type(ty),
         element => check_type(element),
     }
 }

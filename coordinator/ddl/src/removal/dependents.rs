@@ -29,7 +29,7 @@ pub async fn drop_parts(session: &mut dyn Context, object: Object) -> Result<()>
         if !part.is_automatic {
             session.notice(Notice::notice(format!("drop cascades to {}", part.described)));
         }
-        if let CatalogChange::DropDomain(oid) = part.removal {
+        if let CatalogChange::DropDomain(oid) | CatalogChange::DropEnum(oid) = part.removal {
             Box::pin(drop_dependents(session, Object::Type(oid))).await?;
         }
         if let CatalogChange::DropFunction(oid) = part.removal {
@@ -83,8 +83,10 @@ async fn release_column(session: &mut dyn Context, table: &TableDef, column: &Co
 /// CASCADE of the database's types and domains with this tag. The newest go first, since they may be made of the others.
 pub async fn drop_types(session: &mut dyn Context, tag: Tag<'_>) -> Result<()> {
     let (catalog, database) = (session.catalog().await, session.database().to_owned());
+    // The schema of a multirange type takes the range type with it, but its owner does not.
+    let types = catalog.types_with(tag).filter(|own| !own.ty.is_multirange || matches!(tag, Tag::Schema(..)));
     let mut oids =
-        catalog.types_with(tag).filter(|own| own.database == database).map(|own| own.ty.oid).collect::<BTreeSet<_>>();
+        types.filter(|own| own.database == database).map(|own| own.ty.defining_oid()).collect::<BTreeSet<_>>();
     oids.extend(catalog.domains_with(tag).filter(|own| own.database == database).map(|own| own.oid));
     for oid in oids.into_iter().rev() {
         drop_dependents(session, Object::Type(oid)).await?;

@@ -149,10 +149,17 @@ pub(super) fn check_determined(def: &FunctionDef) -> Result<()> {
         ty.is_polymorphic()
             .then_some(matches!(ty, PgType::Polymorphic(Compatible | CompatibleArray | CompatibleNonArray)))
     };
+    let is_of_ranges = |ty: &PgType| matches!(ty, PgType::Polymorphic(Polymorphic::Range | Polymorphic::Multirange));
     for (_, ty) in def.columns.iter().filter(|(_, ty)| ty.is_polymorphic()) {
         if def.is_procedure {
             return Err(Error::unsupported("a polymorphic OUT or INOUT argument of a procedure")
                 .hint("Use a function, or create a procedure for each type."));
+        }
+        // Several range types can have the same subtype.
+        if is_of_ranges(ty) && !def.arguments.iter().any(|own| is_of_ranges(&own.ty)) {
+            let detail =
+                format!("A result of type {ty} requires at least one input of type anyrange or anymultirange.");
+            return Err(invalid("cannot determine result data type".to_owned()).detail(detail));
         }
         if def.arguments.iter().all(|own| family(&own.ty) != family(ty)) {
             let detail = format!("A result of type {ty} requires at least one polymorphic input of its family.");

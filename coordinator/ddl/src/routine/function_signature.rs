@@ -124,9 +124,9 @@ pub(crate) fn type_of(session: &dyn Context, catalog: &CatalogState, declared: &
         if let Some(ty) = PgType::parse(&name).filter(PgType::is_polymorphic) {
             return Ok(ty);
         }
-        if ["anyrange", "anymultirange", "anycompatiblerange", "anycompatiblemultirange"].contains(&name.as_str()) {
+        if ["anycompatiblerange", "anycompatiblemultirange"].contains(&name.as_str()) {
             return Err(Error::unsupported(format!("a function that takes or returns {name}"))
-                .hint("Name a range type, or use anyelement."));
+                .hint("Use anyrange or anymultirange, with anyelement for the bounds."));
         }
     }
     match table_of(session, catalog, declared).and_then(row_fields) {

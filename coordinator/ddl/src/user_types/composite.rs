@@ -33,7 +33,7 @@ pub async fn create(
     }
     (ty.oid, ty.array_oid) = (session.new_oid(), session.new_oid());
     let (database, owner) = (session.database().to_owned(), session.current_user().to_owned());
-    session.change(CatalogChange::CreateEnum(TypeDef { ty, database, schema, owner })).await?;
+    session.change(CatalogChange::CreateEnum(TypeDef { ty, database, schema, owner, subtype_diff: None })).await?;
     Ok("CREATE TYPE")
 }
 

@@ -5,4 +5,5 @@ pub mod composite;
 pub mod domain;
 mod enum_label;
 pub mod extension;
+pub mod range;
 pub mod user_type;

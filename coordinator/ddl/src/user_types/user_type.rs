@@ -1,73 +1,41 @@
-//! CREATE, ALTER and DROP TYPE, except for the fields of composite types.
+//! CREATE, ALTER and DROP TYPE, except for the fields of composite types and the options of range types.
 
 use crate::Context;
 use crate::caller::Name;
-use crate::errors::{duplicate_object, invalid_value, no_type, syntax_error, wrong_object};
+use crate::errors::{duplicate_object, invalid_value, no_type, wrong_object};
 use crate::lookup::{checked_owner, skip_or};
 use crate::names::checked_name;
 use crate::removal::dependents;
-use crate::type_names::column_type;
-use catalog::{CatalogChange, CatalogState, Object, TypeDef};
+use catalog::{CatalogChange, Object, TypeDef};
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use std::sync::Arc;
-use syntax::ast::{DefElem, EnumChange, ObjectChange, QualifiedName, TypeName};
+use syntax::ast::{EnumChange, ObjectChange, QualifiedName};
 use types::UserType;
-use types::range::RangeType;
 
 /// PostgreSQL's limit, too.
 const LABEL_BYTES_MAX: usize = 63;
 /// Each column of the type has all of them.
 const LABELS_MAX: usize = 10_000;
 
-/// An enum has `labels`, and a range the options `range`.
-pub async fn create(
-    session: &mut dyn Context,
-    name: &QualifiedName,
-    labels: &[String],
-    range: Option<&[DefElem<TypeName>]>,
-) -> Result<&'static str> {
-    session.check_writable("CREATE TYPE")?;
-    let (schema, name) = name.schema_and_name();
-    let schema = session.target_schema(schema.as_deref()).await?;
-    let mut own = UserType { name: checked_name(name)?, ..UserType::default() };
+pub async fn create_enum(session: &mut dyn Context, name: &QualifiedName, labels: &[String]) -> Result<&'static str> {
+    let mut def = new_type(session, name).await?;
     for (place, label) in labels.iter().enumerate() {
-        insert(&mut own, place, label)?;
+        insert(&mut def.ty, place, label)?;
     }
-    let catalog = session.catalog().await;
-    own.range = range.map(|options| range_type(session, &catalog, options)).transpose()?;
-    (own.oid, own.array_oid) = (session.new_oid(), session.new_oid());
-    let (database, owner) = (session.database().to_owned(), session.current_user().to_owned());
-    session.change(CatalogChange::CreateEnum(TypeDef { ty: own, database, schema, owner })).await?;
+    session.change(CatalogChange::CreateEnum(def)).await?;
     Ok("CREATE TYPE")
 }
 
-fn range_type(session: &dyn Context, catalog: &CatalogState, options: &[DefElem<TypeName>]) -> Result<RangeType> {
-    let refused = |option: &str| {
-        Error::unsupported(format!("a range type with {option}"))
-            .hint("Define the range only by a SUBTYPE that a built-in range has, or store the bounds in two columns.")
-    };
-    let mut subtype = None;
-    for option in options {
-        match option.name.as_str() {
-            "subtype" if subtype.is_some() => {
-                return Err(option.location.mark(syntax_error("conflicting or redundant options")));
-            }
-            "subtype" => subtype = Some(column_type(session, catalog, &option.value)?),
-            // `pg_dump` writes it for every range type.
-            "multirange_type_name" => {}
-            "subtype_opclass" | "collation" | "canonical" => return Err(refused(&option.name.to_uppercase())),
-            "subtype_diff" => return Err(refused("SUBTYPE_DIFF").hint("Leave it out. It changes no result.")),
-            other => {
-                return Err(syntax_error(format!("type attribute \"{other}\" not recognized")));
-            }
-        }
-    }
-    let subtype = &subtype.ok_or_else(|| syntax_error("type attribute \"subtype\" is required"))?;
-    RangeType::CONTINUOUS.into_iter().find(|range| range.subtype().same_as(subtype)).ok_or_else(|| {
-        let names = RangeType::CONTINUOUS.map(|range| range.subtype().internal_name()).join(", ");
-        refused(&format!("the subtype {subtype}")).hint(format!("The subtype must be one of {names}."))
-    })
+/// A definition that has only its oids, its place and its owner.
+pub(super) async fn new_type(session: &mut dyn Context, name: &QualifiedName) -> Result<TypeDef> {
+    session.check_writable("CREATE TYPE")?;
+    let (schema, name) = name.schema_and_name();
+    let schema = session.target_schema(schema.as_deref()).await?;
+    let (name, oid, array_oid) = (checked_name(name)?, session.new_oid(), session.new_oid());
+    let ty = UserType { oid, array_oid, name, ..UserType::default() };
+    let (database, owner) = (session.database().to_owned(), session.current_user().to_owned());
+    Ok(TypeDef { ty, database, schema, owner, subtype_diff: None })
 }
 
 fn insert(own: &mut UserType, place: usize, label: &str) -> Result<()> {
@@ -115,7 +83,16 @@ pub async fn move_to(session: &mut dyn Context, name: &Name, wanted: &ObjectChan
             altered.schema = session.target_schema(Some(&schema.folded())).await?;
         }
     }
-    session.change(CatalogChange::AlterEnum(altered)).await
+    let range = altered.ty.counterpart().filter(|_| altered.ty.is_multirange);
+    session.change(CatalogChange::AlterEnum(altered)).await?;
+    // The range type knows the name too, and passes it on to the copies of both types.
+    let catalog = session.catalog().await;
+    if let Some(ty) = range
+        && let Some(def) = catalog.type_by_oid(ty.oid).filter(|def| def.ty != ty)
+    {
+        session.change(CatalogChange::AlterEnum(TypeDef { ty, ..TypeDef::clone(def) })).await?;
+    }
+    Ok(())
 }
 
 pub async fn alter(session: &mut dyn Context, name: &QualifiedName, change: &EnumChange) -> Result<&'static str> {

@@ -18,7 +18,7 @@ pub fn finalize_upgrade(host: &mut Host<'_>, _: &Arguments) -> Result<Vec<Row>> 
     host.check_superuser("finalize an upgrade")?;
     let cluster = Arc::clone(host.session.cluster());
     let version = wait(finalize(&cluster))?;
-    host.afterwards.upkeep.push(Upkeep::RebuildKeys);
+    host.afterwards.upkeep.push(Upkeep::CompleteUpgrade);
     Ok(vec![vec![Value::Int(version.into())]])
 }
 

@@ -11,6 +11,7 @@ use types::PgType;
 /// PostgreSQL's oids of `…_in`, `…_out`, `…_recv` and `…_send`.
 const ENUM_FUNCTIONS: [u32; 4] = [3506, 3507, 3532, 3533];
 const RANGE_FUNCTIONS: [u32; 4] = [3834, 3835, 3836, 3837];
+const MULTIRANGE_FUNCTIONS: [u32; 4] = [4231, 4232, 4233, 4234];
 const RECORD_FUNCTIONS: [u32; 4] = [2290, 2291, 2402, 2403];
 const ARRAY_FUNCTIONS: [u32; 4] = [750, 751, 2400, 2401];
 const TEXT_FUNCTIONS: [u32; 4] = [46, 47, 2414, 2415];
@@ -34,6 +35,7 @@ pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ]
         };
         let (length, kind, category, storage, own_functions) = match own.ty.range {
+            Some(_) if own.ty.is_multirange => (-1, "m", "R", "x", MULTIRANGE_FUNCTIONS),
             Some(_) => (-1, "r", "R", "x", RANGE_FUNCTIONS),
             None if own.ty.fields.is_some() => (-1, "c", "C", "x", RECORD_FUNCTIONS),
             None => (4, "e", "E", "p", ENUM_FUNCTIONS),
@@ -148,14 +150,17 @@ pub(super) fn of_extensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<R
 pub(super) fn ranges(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
     for own in fill.selection.user_types(catalog) {
-        let Some(subtype) = own.ty.range.map(|range| range.subtype()) else { continue };
+        let Some(subtype) = own.ty.range.filter(|_| !own.ty.is_multirange).map(|range| range.subtype()) else {
+            continue;
+        };
         let name = format!("{}_ops", subtype.internal_name());
         let class = static_rows("pg_opclass").find(|row| row[1] == BTREE && row[2] == name);
         rows.push(fill.row([
             ("rngtypid", int(own.ty.oid)),
             ("rngsubtype", int(subtype.oid())),
             // For a zero, `pg_dump` would name the multirange type `-`.
-            ("rngmultitypid", Value::Null),
+            ("rngmultitypid", own.ty.partner.as_ref().map_or(Value::Null, |multirange| int(multirange.oid))),
+            ("rngsubdiff", int(own.subtype_diff.as_ref().map_or(0, crate::oids::support))),
             ("rngcollation", int(if *subtype == PgType::Text { DEFAULT_COLLATION } else { 0 })),
             ("rngsubopc", class.and_then(|row| row[0].parse().ok()).map_or(Value::Null, Value::Int)),
         ]));

@@ -4,7 +4,7 @@ use super::table_rewrite::{self, store_rows};
 use crate::query;
 use crate::routines::statement::{InRoutine, rows_of_any};
 use crate::session::Session;
-use crate::statements::upgrade::rebuild_former_keys;
+use crate::statements::upgrade::complete_upgrade;
 use catalog::CatalogChange;
 use cluster::locks::{Mode, Object, Wanted};
 use ddl::{Caller, Commits, Context, NewHypertable, Server, Upkeep};
@@ -211,7 +211,7 @@ impl Context for Session {
     fn keep_up(&mut self, work: Upkeep, commits: Commits) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             match work {
-                Upkeep::RebuildKeys => rebuild_former_keys(&self.server, &self.txn, &mut self.client).await,
+                Upkeep::CompleteUpgrade => complete_upgrade(&self.server, &self.txn, &mut self.client).await,
                 Upkeep::Job(job) => self.run_job(&job, commits).await,
                 Upkeep::Refresh(refresh) => self.refresh_aggregate(refresh, commits).await,
                 Upkeep::ImportBuckets(import) => Box::pin(ddl::import_buckets(self, import)).await,

@@ -75,7 +75,10 @@ fn update_type(ty: &mut PgType, today: &CatalogState) {
             Some(own) if known.labels.iter().all(|label| own.ty.labels.contains(label)) => {
                 tree::replace_type(ty, &own.ty)
             }
-            _ => *ty = known.range.map_or(PgType::Text, PgType::Range),
+            _ => {
+                let built_in = known.range.map(if known.is_multirange { PgType::Multirange } else { PgType::Range });
+                *ty = PgType::all().find(|own| Some(own) == built_in.as_ref()).unwrap_or(PgType::Text);
+            }
         },
         PgType::Row(known) => {
             let now = today.any_type(known.oid).filter(|own| own.ty.extends(known));

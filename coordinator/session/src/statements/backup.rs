@@ -1,7 +1,7 @@
 //! Transactions in the past, and the statements of `seriatim backup` and `seriatim restore`, whose bytes travel as those of a
 //! binary COPY. For superusers: the past has the rights of the past.
 
-use super::upgrade::{bind_backup, bind_former_definitions, rebuild_former_keys};
+use super::upgrade::{bind_backup, bind_former_definitions, complete_upgrade};
 use crate::commands::modes;
 use crate::outcomes::done;
 use crate::scope::past::instant;
@@ -66,7 +66,7 @@ pub async fn run(session: &mut Session, command: &BackupStmt) -> Result<Outcome>
             temporary::sweep(&cluster, |_| true).await?;
             cluster.change(vec![CatalogChange::ContinueRestore(restorer), CatalogChange::EndRestore]).await?;
             bind_former_definitions(&session.server, &cluster).await?;
-            Box::pin(rebuild_former_keys(&session.server, &session.txn, &mut session.client)).await?;
+            Box::pin(complete_upgrade(&session.server, &session.txn, &mut session.client)).await?;
             done("RESTORE")
         }
     }

@@ -1,5 +1,5 @@
-//! Opens the sessions in which `ddl::upgrade` binds the definitions that earlier releases stored as text, and in which
-//! `ddl::former_keys` rebuilds their keys.
+//! Opens the sessions in which `ddl::upgrade` binds the definitions that earlier releases stored as text, in which
+//! `ddl::former_keys` rebuilds their keys, and in which their range types get multirange types.
 
 use crate::session::Session;
 use catalog::CatalogState;
@@ -33,12 +33,24 @@ pub async fn bind_former_definitions(server: &Arc<ServerState>, cluster: &Arc<Cl
     Ok(())
 }
 
-/// Each table has a transaction of its own. One that fails keeps its keys as they are, and the client gets a warning.
+/// Each type and each table has a transaction of its own. One that fails stays as it is, and the client gets a warning.
 ///
 /// # Errors
 /// When no session can be opened.
-pub async fn rebuild_former_keys(server: &Arc<ServerState>, txn: &TransactionState, client: &mut Client) -> Result<()> {
+pub async fn complete_upgrade(server: &Arc<ServerState>, txn: &TransactionState, client: &mut Client) -> Result<()> {
     let catalog = txn.cluster.catalog();
+    for range in ddl::without_multirange(&catalog) {
+        let registration = server.cancels.register(4, CancellationToken::new());
+        let startup = startup(&catalog, &range.database, &range.schema, registration.pid)?;
+        let mut session = Session::open(server, Arc::default(), &txn.cluster, startup)?;
+        session.enter();
+        let done = Box::pin(ddl::add_multirange(&mut session, range.ty.oid)).await;
+        if let Err(error) = Box::pin(session.finish(done)).await {
+            let name = format!("{}.{}.{}", range.database, range.schema, range.ty.name);
+            client
+                .notice(txn, Notice::warning(error.code, format!("{name} gets no multirange type: {}", error.message)));
+        }
+    }
     for id in ddl::former_keys::tables(&catalog) {
         let Some(table) = catalog.table_by_id(id) else { continue };
         let registration = server.cancels.register(4, CancellationToken::new());

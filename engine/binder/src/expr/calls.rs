@@ -187,6 +187,11 @@ impl Binder<'_> {
             resolved = choose(name, &given, form).map_err(|_| Unresolved::Ambiguous);
             given[0].value.ty = PgType::Unknown;
         }
+        if let Err(Unresolved::Polymorphic) = resolved
+            && let Some(error) = super::ranges::lacking_multirange(&given)
+        {
+            return Err(error);
+        }
         let resolved = resolved.map_err(|why| with_hint(no_function(&described(name, &given), why), name))?;
         self.apply(resolved, given.into_iter().map(|given| given.value).collect(), variadic)
     }

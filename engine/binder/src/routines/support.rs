@@ -10,7 +10,8 @@ use syntax::ast;
 use tree::derived::Support;
 use tree::signatures::{CallForm, Chosen, Formula, Kind, Unresolved, cast_context, formulas, resolve_call};
 use tree::{Coercion, Expr, ExprKind};
-use types::{Category, PgType, Polymorphic};
+use types::pg_type::{Partner, RangeType};
+use types::{Category, PgType, Polymorphic, UserType};
 
 pub struct FoundSupport {
     pub function: Support,
@@ -62,7 +63,8 @@ pub fn find_support(written: &ast::QualifiedName, types: &[PgType], environment:
         if error.code == proto::SqlState::UNDEFINED_FUNCTION { no_function(&call, Unresolved::NoMatch) } else { error }
     })?;
     let general = [Polymorphic::Element, Polymorphic::Array, Polymorphic::Compatible, Polymorphic::CompatibleArray];
-    let general = general.map(PgType::Polymorphic).into_iter().filter(|_| types.iter().any(PgType::is_polymorphic));
+    let general = general.into_iter().chain([Polymorphic::Range, Polymorphic::Multirange]);
+    let general = general.map(PgType::Polymorphic).filter(|_| types.iter().any(PgType::is_polymorphic));
     let result = types.iter().cloned().chain(general).find(|ty| example(ty) == value.ty);
     Ok(FoundSupport { function, result: result.unwrap_or_else(|| value.ty.without_modifiers()), strict })
 }
@@ -76,10 +78,15 @@ pub fn check_initial(text: &str, state: &PgType, environment: &Environment) -> R
 /// For a polymorphic type, an instance that hardly any function names.
 fn example(ty: &PgType) -> PgType {
     match ty {
-        PgType::Polymorphic(Polymorphic::Array) => PgType::Array(Box::new(PgType::Macaddr)),
+        PgType::Polymorphic(Polymorphic::Array) => PgType::Array(Box::new(PgType::Uuid)),
         PgType::Polymorphic(Polymorphic::CompatibleArray) => PgType::Array(Box::new(PgType::Timetz)),
         PgType::Polymorphic(Polymorphic::Compatible | Polymorphic::CompatibleNonArray) => PgType::Timetz,
-        PgType::Polymorphic(_) => PgType::Macaddr,
+        PgType::Polymorphic(kind @ (Polymorphic::Range | Polymorphic::Multirange)) => {
+            let partner = Some(Box::new(Partner { oid: 1, array_oid: 0, name: String::new() }));
+            let range = PgType::from(UserType { range: Some(RangeType::Uuid), partner, ..UserType::default() });
+            range.counterpart().filter(|_| *kind == Polymorphic::Multirange).unwrap_or(range)
+        }
+        PgType::Polymorphic(_) => PgType::Uuid,
         other => other.clone(),
     }
 }

@@ -41,6 +41,10 @@ impl Printer<'_> {
                 let name = self.ty(ty);
                 Text::value(format!("{name}({})", self.list(args)))
             }
+            ("multirange_of", [args @ .., Expr { ty, .. }]) => {
+                let (name, is_variadic) = (self.ty(ty), args.iter().any(|arg| matches!(arg.ty, PgType::Array(_))));
+                Text::value(format!("{name}({})", self.arguments(args, is_variadic)))
+            }
             ("point_element", [point, at]) => {
                 Text::value(format!("{}[{}]", self.operand(point, Precedence::Name), self.whole(at)))
             }

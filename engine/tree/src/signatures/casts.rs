@@ -1,5 +1,5 @@
-//! Which types convert to which, and the common type of several. The table has the pairs. Casts through text, and those of
-//! arrays and rows, are rules here.
+//! Which types convert to which, and the common type of several. The table has the pairs. Casts through text, those of
+//! arrays and rows, and that of a range to its multirange are rules here.
 
 use super::{Coercion, table};
 use std::collections::{HashMap, HashSet};
@@ -92,6 +92,7 @@ pub fn cast_context(from: &PgType, to: &PgType) -> Option<Coercion> {
     match (from, to) {
         (PgType::Unknown, _) | (PgType::Composite(_) | PgType::Row(_), PgType::Record) => Some(Coercion::Implicit),
         _ if from.same_as(to) => Some(Coercion::Implicit),
+        _ if is_to_multirange(from, to) => Some(Coercion::Explicit),
         (PgType::Array(_), PgType::Array(_)) => cast_context(from.innermost().0, to.innermost().0),
         (_, PgType::Array(_)) if let Some(element) = from.vector_element() => cast_context(element, to.innermost().0),
         // Its fields may be literals that have become texts for want of a type.
@@ -111,14 +112,19 @@ pub fn cast_context(from: &PgType, to: &PgType) -> Option<Coercion> {
     }
 }
 
-/// Whether the table has the cast, so that users cannot define it. Those through text and those of arrays are only rules.
-pub fn is_listed_cast(from: &PgType, to: &PgType) -> bool {
-    CASTS.contexts.contains_key(&(from.oid(), to.oid()))
+fn is_to_multirange(from: &PgType, to: &PgType) -> bool {
+    to.as_multirange().is_some() && to.counterpart().is_some_and(|range| range.same_as(from))
 }
 
-/// The engine's function for the cast, if the table names one.
+/// Whether PostgreSQL lists the cast, so that users cannot define it. Those through text and those of arrays are only rules.
+pub fn is_listed_cast(from: &PgType, to: &PgType) -> bool {
+    CASTS.contexts.contains_key(&(from.oid(), to.oid())) || is_to_multirange(from, to)
+}
+
+/// The engine's function for the cast, if it has one.
 pub fn cast_function(from: &PgType, to: &PgType) -> Option<&'static str> {
-    CASTS.functions.get(&(key(from), key(to))).copied()
+    let listed = CASTS.functions.get(&(key(from), key(to))).copied();
+    listed.or_else(|| is_to_multirange(from, to).then_some("multirange_of_range"))
 }
 
 pub(super) fn is_implicit(from: &PgType, to: &PgType) -> bool {

@@ -130,9 +130,9 @@ impl Pattern {
             (Pattern::Element(..), _) | (Pattern::Array(_), PgType::Array(_)) => true,
             (Pattern::Array(_), _) => argument.vector_element().is_some(),
             (Pattern::State(aggregates), PgType::State(_)) => aggregates.is_empty() || self.is_exact(argument),
-            (Pattern::State(_), PgType::Bytea)
-            | (Pattern::Range, PgType::Range(_) | PgType::UserRange(_))
-            | (Pattern::Multirange, PgType::Multirange(_)) => true,
+            (Pattern::State(_), PgType::Bytea) => true,
+            (Pattern::Range, _) => argument.as_range().is_some(),
+            (Pattern::Multirange, _) => argument.as_multirange().is_some(),
             _ => false,
         }
     }
@@ -155,7 +155,7 @@ impl Bindings {
         // An untyped literal does not tell its range type, and no range type converts to another.
         let ranges = || {
             passed.iter().filter_map(|passed| match passed {
-                (Pattern::Multirange, PgType::Multirange(range)) => Some(PgType::Range(*range)),
+                (Pattern::Multirange, ty) if ty.as_multirange().is_some() => ty.counterpart(),
                 (Pattern::Range | Pattern::Multirange, ty) => Some((*ty).clone()),
                 _ => None,
             })
@@ -243,10 +243,7 @@ impl Bindings {
             Pattern::Array(family) => self.bound(*family).map(|bound| array(bound, 0)),
             Pattern::DeeperArray(family) => self.bound(*family).map(|bound| array(bound, 1)),
             Pattern::Range => self.range.clone(),
-            Pattern::Multirange => match self.range {
-                Some(PgType::Range(range)) => Some(PgType::Multirange(range)),
-                _ => None,
-            },
+            Pattern::Multirange => self.range.as_ref()?.counterpart(),
             Pattern::State(aggregates) => match aggregates.first() {
                 None => self.first_state.clone(),
                 Some(aggregate) => {

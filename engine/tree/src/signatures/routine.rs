@@ -162,6 +162,8 @@ fn pattern(declared: &PgType) -> Pattern {
         Polymorphic::NonArray => Pattern::Element(Family::Same, Shape::NonArray),
         Polymorphic::Enum => Pattern::Element(Family::Same, Shape::Enum),
         Polymorphic::Array => Pattern::Array(Family::Same),
+        Polymorphic::Range => Pattern::Range,
+        Polymorphic::Multirange => Pattern::Multirange,
         Polymorphic::Compatible => Pattern::Element(Family::Compatible, Shape::Any),
         Polymorphic::CompatibleNonArray => Pattern::Element(Family::Compatible, Shape::NonArray),
         Polymorphic::CompatibleArray => Pattern::Array(Family::Compatible),

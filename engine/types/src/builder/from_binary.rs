@@ -39,7 +39,7 @@ impl ColumnBuilder {
                 _ if let Some(ty) = self.ty.as_range() => {
                     builder.append_value(ty.text(&ty.read_binary(bytes)?, &super::Formatter::UTC))
                 }
-                PgType::Multirange(ty) => {
+                _ if let Some(ty) = self.ty.as_multirange() => {
                     builder.append_value(ty.multirange_text(&ty.read_multirange(bytes)?, &super::Formatter::UTC))
                 }
                 PgType::Row(own) => builder.append_value(own.read_binary(bytes)?),

@@ -31,7 +31,7 @@ pub use facts::{CanonicalText, Category};
 pub use fields::PG_TYPE;
 pub use limits::{IntervalFields, TimeLimits, limited_column};
 pub use range_type::RangeType;
-pub use user_type::{DomainRef, UserType, derived_array_oid, element_of_derived};
+pub use user_type::{DomainRef, Partner, UserType, derived_array_oid, element_of_derived};
 
 use facts::{Facts, Precision, facts};
 use serde::{Deserialize, Serialize};
@@ -97,6 +97,7 @@ pub enum PgType {
     Polymorphic(Polymorphic),
     /// One of the six built-in range types.
     Range(RangeType),
+    /// A user-defined range type, or its multirange type.
     UserRange(Box<UserType>),
     Bit(Option<u32>),
     /// `bit varying(n)`.
@@ -133,6 +134,8 @@ pub enum Polymorphic {
     Compatible,
     CompatibleArray,
     CompatibleNonArray,
+    Range,
+    Multirange,
 }
 
 /// Makes a list of the rows, and a `match` that finds the row of a type without a search.
@@ -227,6 +230,8 @@ builtin_types! {
     Polymorphic(Polymorphic::Element) => facts("anyelement", 2283, 0, 4, Pseudo),
     Polymorphic(Polymorphic::NonArray) => facts("anynonarray", 2776, 0, 4, Pseudo),
     Polymorphic(Polymorphic::Enum) => facts("anyenum", 3500, 0, 4, Pseudo),
+    Polymorphic(Polymorphic::Range) => facts("anyrange", 3831, 0, -1, Pseudo),
+    Polymorphic(Polymorphic::Multirange) => facts("anymultirange", 4537, 0, -1, Pseudo),
     Polymorphic(Polymorphic::Compatible) => facts("anycompatible", 5077, 0, 4, Pseudo),
     Polymorphic(Polymorphic::CompatibleArray) => facts("anycompatiblearray", 5078, 0, -1, Pseudo),
     Polymorphic(Polymorphic::CompatibleNonArray) => facts("anycompatiblenonarray", 5079, 0, 4, Pseudo),

@@ -115,12 +115,39 @@ impl PgType {
     }
 
     pub fn as_range(&self) -> Option<RangeType> {
-        if let PgType::Range(range) = self { Some(*range) } else { self.as_user_type()?.range }
+        self.ranges().filter(|_| self.as_multirange().is_none())
+    }
+
+    pub fn as_multirange(&self) -> Option<RangeType> {
+        match self {
+            PgType::Multirange(range) => Some(*range),
+            PgType::UserRange(own) if own.is_multirange => own.range,
+            _ => None,
+        }
     }
 
     /// The type of its ranges, if it is a range or a multirange.
     pub fn ranges(&self) -> Option<RangeType> {
-        if let PgType::Multirange(range) = self { Some(*range) } else { self.as_range() }
+        match self {
+            PgType::Range(range) | PgType::Multirange(range) => Some(*range),
+            PgType::UserRange(own) => own.range,
+            _ => None,
+        }
+    }
+
+    /// The multirange type of a range type, or the range type of a multirange type.
+    pub fn counterpart(&self) -> Option<PgType> {
+        match self {
+            PgType::Range(range) => Some(PgType::Multirange(*range)),
+            PgType::Multirange(range) => Some(PgType::Range(*range)),
+            PgType::UserRange(own) => own.counterpart().map(PgType::from),
+            _ => None,
+        }
+    }
+
+    /// Whether it is the user-defined type with this oid, its multirange type, or an array of either.
+    pub fn is_defined_by(&self, oid: u32) -> bool {
+        self.innermost().0.as_user_type().is_some_and(|own| own.defining_oid() == oid)
     }
 
     /// Whether it has a length, to which an explicit cast cuts a value, and which any other cast checks.

@@ -1,14 +1,18 @@
 //! The stored form of a type. It is the derived one, but reading it reports the types that the previous release lacks.
 
-use super::PgType;
+use super::{PgType, Polymorphic};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 impl PgType {
     /// Whether the previous release lacks it. The parts of an array or a row are asked separately.
     fn is_new(&self) -> bool {
+        if let PgType::UserRange(own) = self {
+            return own.partner.is_some();
+        }
         matches!(
             self,
             PgType::Row(_)
+                | PgType::Polymorphic(Polymorphic::Range | Polymorphic::Multirange)
                 | PgType::Bit(_)
                 | PgType::Varbit(_)
                 | PgType::Multirange(_)

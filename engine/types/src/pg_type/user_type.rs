@@ -1,5 +1,5 @@
-//! The types that `CREATE TYPE` makes: enums, which are texts out of a list in the order of the list, ranges, and composite
-//! types. A value of a domain has its base type, so a domain is only referred to.
+//! The types that `CREATE TYPE` makes: enums, which are texts out of a list in the order of the list, ranges with their
+//! multiranges, and composite types. A value of a domain has its base type, so a domain is only referred to.
 
 use super::{PgType, RangeType};
 use proto::{Error, Result, SqlState};
@@ -14,9 +14,14 @@ pub struct UserType {
     pub name: String,
     /// Only an enum has any.
     pub labels: Vec<String>,
-    /// Only a range type has one.
+    /// Only a range type and a multirange type have one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub range: Option<RangeType>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_multirange: bool,
+    /// A range type and its multirange type name each other. Before format 21, a range type has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub partner: Option<Box<Partner>>,
     /// Only a composite type has them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fields: Option<Vec<(String, PgType)>>,
@@ -26,6 +31,14 @@ pub struct UserType {
     /// How many fields the oldest stored values have, if fields were added since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fields_min: Option<usize>,
+}
+
+/// The parts of a [`UserType`] in which a range type and its multirange type differ.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Partner {
+    pub oid: u32,
+    pub array_oid: u32,
+    pub name: String,
 }
 
 /// A domain as the declared type of a column, a field, an argument or a result.
@@ -68,6 +81,7 @@ pub fn element_of_derived(oid: u32) -> Option<u32> {
 /// What the spelling of an enum begins with. A NUL ends a string on the wire, so no client can send one.
 const MARK: &str = "\0enum\0";
 const RANGE_MARK: &str = "\0range\0";
+/// JSON follows it. Types with a partner are spelled so too.
 const ROW_MARK: &str = "\0row\0";
 
 impl From<UserType> for PgType {
@@ -88,6 +102,19 @@ impl UserType {
 
     pub fn domain_of(&self, position: usize) -> Option<DomainRef> {
         self.domains.get(position).copied().flatten()
+    }
+
+    /// The multirange type of a range type, or the range type of a multirange type.
+    pub fn counterpart(&self) -> Option<UserType> {
+        let Partner { oid, array_oid, name } = self.partner.as_deref()?.clone();
+        let partner = Some(Box::new(Partner { oid: self.oid, array_oid: self.array_oid, name: self.name.clone() }));
+        let (range, is_multirange) = (self.range, !self.is_multirange);
+        Some(UserType { oid, array_oid, name, range, is_multirange, partner, ..UserType::default() })
+    }
+
+    /// The type on which its users depend. A multirange type is a part of its range type, as an array type is of its element.
+    pub fn defining_oid(&self) -> u32 {
+        self.partner.as_ref().filter(|_| self.is_multirange).map_or(self.oid, |range| range.oid)
     }
 
     /// Whether it is the row type of a table or a view.
@@ -135,7 +162,7 @@ impl UserType {
 
     /// The type with all that belongs to it, as one name: for the metadata of fields and for SQL that we write.
     pub fn spelled(&self) -> String {
-        if self.fields.is_some() {
+        if self.fields.is_some() || self.partner.is_some() {
             return format!("{ROW_MARK}{}", serde_json::to_string(self).expect("types are plain data"));
         }
         if let Some(range) = self.range {

@@ -60,9 +60,9 @@ impl RangeType {
         context: &TimeContext,
         formatter: &Formatter,
     ) -> Result<String> {
-        Ok(match ty {
-            PgType::Multirange(_) => self.multirange_text(&self.parse_multirange(text, context)?, formatter),
-            _ => self.text(&self.parse(text, context)?, formatter),
+        Ok(match ty.as_multirange() {
+            Some(_) => self.multirange_text(&self.parse_multirange(text, context)?, formatter),
+            None => self.text(&self.parse(text, context)?, formatter),
         })
     }
 

@@ -32,9 +32,11 @@ FROM pg_extension WHERE extname NOT IN ('plpgsql', 'pg_stat_statements') ORDER B
 SELECT format('type %s', t.oid::regtype), NULL, ARRAY[CASE typtype
     WHEN 'e' THEN format('CREATE TYPE %s AS ENUM (%s)', t.oid::regtype,
         (SELECT string_agg(quote_literal(enumlabel), ', ' ORDER BY enumsortorder) FROM pg_enum WHERE enumtypid = t.oid))
-    WHEN 'r' THEN (SELECT format('CREATE TYPE %s AS RANGE (SUBTYPE = %s%s%s)', t.oid::regtype, rngsubtype::regtype,
+    WHEN 'r' THEN (SELECT format('CREATE TYPE %s AS RANGE (SUBTYPE = %s%s%s%s)', t.oid::regtype, rngsubtype::regtype,
+            -- PostgreSQL has this column from version 14 on.
+            ', MULTIRANGE_TYPE_NAME = ' || (to_jsonb(r) ->> 'rngmultitypid')::oid::regtype,
             ', CANONICAL = ' || nullif(rngcanonical::text, '-'), CASE WHEN NOT opcdefault THEN format(', SUBTYPE_OPCLASS = %I', opcname) END)
-        FROM pg_range JOIN pg_opclass o ON o.oid = rngsubopc WHERE rngtypid = t.oid)
+        FROM pg_range r JOIN pg_opclass o ON o.oid = rngsubopc WHERE rngtypid = t.oid)
     WHEN 'c' THEN format('CREATE TYPE %s AS (%s)', t.oid::regtype,
         (SELECT string_agg(format('%I %s%s', attname, format_type(atttypid, atttypmod), repeat('[]', attndims - 1)), ', ' ORDER BY attnum)
          FROM pg_attribute WHERE attrelid = typrelid AND NOT attisdropped))

@@ -22,8 +22,8 @@ pub(crate) fn function(call: &tree::Call, mut args: Vec<Value>, range: RangeType
         args.reverse();
         written.reverse();
     }
-    // The last argument of this form only tells the type.
-    if call.function.name == CONSTRUCTOR {
+    // The last argument of these forms only tells the type.
+    if matches!(call.function.name, CONSTRUCTOR | "multirange_of") {
         args.pop();
         written.pop();
     }

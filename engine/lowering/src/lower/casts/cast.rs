@@ -107,12 +107,14 @@ fn to_scalar(value: Value, from: &PgType, to: &PgType, coercion: Coercion, conte
             computed("bits_of_integer", vec![convert(value, &DataType::Int64, context)?, length], context)
         }
         _ if let Some(function) = tree::signatures::cast_function(from, to) => Value::call(function, vec![value]),
-        (PgType::Multirange(range), _) if range.has_times() => {
-            through_text(range_call("multirange_out", vec![value], *range)?)
+        _ if let Some(range) = from.as_multirange().filter(|range| range.has_times()) => {
+            through_text(range_call("multirange_out", vec![value], range)?)
         }
-        (_, PgType::Multirange(range)) if range.has_times() => range_call("multirange_in", vec![value], *range),
         _ if let Some(range) = from.as_range().filter(|range| range.has_times()) => {
             through_text(range_call("range_out", vec![value], range)?)
+        }
+        _ if let Some(range) = to.as_multirange().filter(|range| range.has_times()) => {
+            range_call("multirange_in", vec![value], range)
         }
         _ if let Some(range) = to.as_range().filter(|range| range.has_times()) => {
             range_call("range_in", vec![value], range)
