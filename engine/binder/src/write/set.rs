@@ -162,9 +162,7 @@ impl Binder<'_> {
             if !part.of_element.is_empty() {
                 let element = self.subscripted(before.clone(), &part.subscripts.iter().collect::<Vec<_>>())?;
                 // The array and its subscript are computed again for each field.
-                let mut parts_count = 0;
-                element.visit(&mut |_| parts_count += 1);
-                if element.volatility() == Volatility::Volatile || parts_count > ELEMENT_PARTS_MAX {
+                if element.volatility() == Volatility::Volatile || is_long(&element) {
                     return Err(Error::unsupported(
                         "an assignment to a field of a volatile element, or to many such fields",
                     )
@@ -191,6 +189,12 @@ impl Binder<'_> {
         subscripts: &[Indices],
         value: Expr,
     ) -> Result<Expr> {
+        // A point cannot hold NULL, so assigning NULL to a coordinate leaves the point as it is.
+        let kept = (column.ty == PgType::Point).then(|| before.clone());
+        if kept.as_ref().is_some_and(is_long) {
+            return Err(Error::unsupported("an assignment to a coordinate after many or very long ones")
+                .hint("Assign the whole point."));
+        }
         let mut arguments = vec![before, value];
         let function = match &subscripts[0] {
             _ if column.ty == PgType::Jsonb => {
@@ -215,7 +219,10 @@ impl Binder<'_> {
                 "array_put"
             }
         };
-        let whole = self.call_by_name(function, arguments)?;
+        let mut whole = self.call_by_name(function, arguments)?;
+        if let Some(point) = kept {
+            whole = self.call_by_name("coalesce", vec![whole, point])?;
+        }
         self.assign_to(whole, column)
     }
 
@@ -287,6 +294,13 @@ impl Part<'_> {
             None => Part { fields: self.of_element, ..Part::default() }.of(&part_of(column, self.subscripts)?),
         }
     }
+}
+
+/// Whether the value is too long to be written twice. Each further assignment would double it again.
+fn is_long(value: &Expr) -> bool {
+    let mut parts_count = 0;
+    value.visit(&mut |_| parts_count += 1);
+    parts_count > ELEMENT_PARTS_MAX
 }
 
 fn field_of(column: &TableColumn, name: &ast::Ident) -> Result<(usize, TableColumn)> {
