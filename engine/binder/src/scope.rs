@@ -264,8 +264,13 @@ impl Binder<'_> {
             return self.unqualified(&name);
         }
         let relation = self.relation_named(parts)?;
+        if let Some(column) = find_column(&relation.columns, &name)? {
+            return Ok(column);
+        }
+        let relation = relation.clone();
+        let row = self.whole_row(&relation);
         let missing = || errors::undefined_column(format!("column {}.{name} does not exist", relation.name));
-        find_column(&relation.columns, &name)?.ok_or_else(missing)
+        self.function_of_row(&name, row)?.ok_or_else(missing)
     }
 
     fn unqualified(&mut self, name: &str) -> Result<Expr> {

@@ -207,6 +207,18 @@ impl Binder<'_> {
         Ok(Query::new(Body::Select(Box::new(Select { outputs, ..Select::default() })), columns))
     }
 
+    /// `t.f` means `f(t)` if `t` has no column `f`, and a user's function of that name takes its row.
+    pub(crate) fn function_of_row(&mut self, name: &str, row: Expr) -> Result<Option<Expr>> {
+        let given = vec![Given::unnamed(row)];
+        match self.chosen_routine(&ast::QualifiedName::of(&[name]), &given)? {
+            Some(choice) if choice.0.kind == RoutineKind::Function => {
+                let call = self.routine_call(choice, given)?;
+                self.value_of_call(Called::Function(call)).map(Some)
+            }
+            _ => Ok(None),
+        }
+    }
+
     fn default_argument(&mut self, parameter: &RoutineParameter) -> Result<Expr> {
         let stored = parameter.default.as_ref().expect("only a parameter with a default is left out");
         let Some(text) = stored.unbound() else {
