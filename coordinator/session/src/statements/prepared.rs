@@ -12,7 +12,7 @@ use arrow::datatypes::Schema;
 use binder::{Domains, Environment, Variables, bind_expression};
 use catalog::Tag;
 use datafusion::scalar::ScalarValue;
-use ddl::type_names::{base_type, declared_domain};
+use ddl::{base_type, declared_domain};
 use functions::error::to_error;
 use planner::TextForm;
 use proto::{Error, Result, SqlState};
