@@ -15,6 +15,7 @@
 //! - `blocks` tells where the checksums are that every read is verified against.
 //!
 //! `index` keeps Bloom filters of its pages in other files. `keys` compares unique keys, and makes the predicates that find them.
+//! `uuids` has the compact form of texts that are uuids.
 //!
 //! The crate knows nothing of transactions, the log or the manifest, which belong to `storage`.
 //!
@@ -26,6 +27,7 @@ pub mod address;
 pub mod decimals;
 pub mod keys;
 pub mod projection;
+pub mod uuids;
 
 mod blocks;
 mod check;

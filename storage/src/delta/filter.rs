@@ -6,12 +6,12 @@ use super::column::{Bounds, Column, Form, Positions};
 use super::dictionary::Dictionary;
 use super::id_filter::folded_keys;
 use super::selected::SelectedKeys;
-use super::uuids;
 use super::verdict::{Verdict, verdict};
 use super::view::DeltaView;
 use arrow::array::{AsArray, BooleanBufferBuilder};
 use arrow::buffer::{BooleanBuffer, ScalarBuffer};
 use proto::{ColumnId, ColumnPredicate, PredicateKind};
+use segment::uuids;
 use segment::{by_code, matches_rows};
 use std::sync::Arc;
 

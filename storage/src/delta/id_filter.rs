@@ -2,11 +2,11 @@
 //! time, with or without an index, and takes 2.5 bytes a row until the block is sealed.
 
 use super::column::{Column, Form};
-use super::uuids;
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::{DataType, Decimal128Type, Int64Type};
 use proto::{KeyList, PredicateKind, Scalar};
 use segment::ValueFilter;
+use segment::uuids;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 

@@ -4,7 +4,7 @@
 //! search for a key, meets few of them however small the commits were; a row is copied about once for each power of eight
 //! rows that come after it. An address names the write (`deletes::Part`) and the row in it, wherever the block lies.
 //!
-//! A write passes the chunk's `intake`. Its texts get codes from a `dictionary`, or are kept as `uuids` or plain if they do not
+//! A write passes the chunk's `intake`. Its texts get codes from a `dictionary`, or are kept as `segment::uuids` or plain if they do not
 //! repeat, and `watermarks` find out which of its rows could violate a unique key. `budget` bounds the memory of both. The result
 //! is `rows`, with statistics and an index for each `column`.
 //!
@@ -29,7 +29,6 @@ mod rows;
 mod scan;
 mod selected;
 mod short_texts;
-mod uuids;
 mod verdict;
 mod view;
 mod watermarks;

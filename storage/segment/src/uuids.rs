@@ -31,7 +31,8 @@ static TEXTS: [[u8; 2]; 256] = {
 };
 
 /// `None` unless printing the number gives the same text.
-pub(super) fn parse(text: &str) -> Option<i128> {
+#[inline]
+pub fn parse(text: &str) -> Option<i128> {
     let text: &[u8; TEXT_BYTES] = text.as_bytes().try_into().ok()?;
     let (mut bytes, mut all) = ([0u8; 16], 0u8);
     for (byte, at) in bytes.iter_mut().zip(PAIRS) {
@@ -43,7 +44,7 @@ pub(super) fn parse(text: &str) -> Option<i128> {
 }
 
 /// The array's type only serves to hold 128 bits.
-pub(super) fn encode(texts: &StringArray) -> Option<Decimal128Array> {
+pub fn encode(texts: &StringArray) -> Option<Decimal128Array> {
     parse(texts.iter().flatten().next()?)?;
     let mut numbers = Vec::with_capacity(texts.len());
     for text in texts {
@@ -52,7 +53,7 @@ pub(super) fn encode(texts: &StringArray) -> Option<Decimal128Array> {
     Some(Decimal128Array::new(numbers.into(), texts.nulls().map(|nulls| nulls.iter().collect())))
 }
 
-pub(super) fn decode(numbers: &Decimal128Array) -> StringArray {
+pub fn decode(numbers: &Decimal128Array) -> StringArray {
     let mut bytes = vec![b'-'; numbers.len() * TEXT_BYTES];
     for (text, number) in bytes.as_chunks_mut::<TEXT_BYTES>().0.iter_mut().zip(numbers.values()) {
         for (byte, at) in number.to_le_bytes().into_iter().zip(PAIRS) {
@@ -64,7 +65,7 @@ pub(super) fn decode(numbers: &Decimal128Array) -> StringArray {
 }
 
 /// The rows whose texts lie in `min..=max`. `None` unless the bounds are uuids.
-pub(super) fn between(numbers: &Decimal128Array, min: Option<&Scalar>, max: Option<&Scalar>) -> Option<BooleanBuffer> {
+pub fn between(numbers: &Decimal128Array, min: Option<&Scalar>, max: Option<&Scalar>) -> Option<BooleanBuffer> {
     let rank = |number: i128| (number as u128).swap_bytes();
     let bound = |value: &Scalar| if let Scalar::Text(text) = value { parse(text).map(rank) } else { None };
     let range = min.map_or(Some(0), bound)?..=max.map_or(Some(u128::MAX), bound)?;
