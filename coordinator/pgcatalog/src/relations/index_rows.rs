@@ -92,7 +92,7 @@ pub(super) fn default_class(method: &str, ty: &PgType) -> u32 {
         PgType::Row(_) => PgType::Record.oid(),
         PgType::Array(_) => ANY_ARRAY,
         PgType::Enum(_) => ANY_ENUM,
-        PgType::Range(_) | PgType::UserRange(_) => ANY_RANGE,
+        ty if ty.as_range().is_some() => ANY_RANGE,
         ty if ty.category() == Category::Range => ANY_MULTIRANGE,
         ty if ty.is_object() => PgType::Oid.oid(),
         ty => ty.oid(),
