@@ -263,12 +263,16 @@ CREATE INDEX ON extended USING gin (note gin_trgm_ops);
 INSERT INTO extended (name, at, box, note) VALUES ('Ann', '(1,2)', '(3),(1)', 'disk full');
 -- > SELECT * FROM factors_daily ORDER BY 1
 -- > SELECT 2 %* 3, true::numeric
+-- > SELECT * FROM scaled_products
 -- > SELECT conname, pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'labelled'::regclass ORDER BY 1
 CREATE FUNCTION times(a int, b int) RETURNS int LANGUAGE sql IMMUTABLE STRICT AS 'SELECT a * b';
 CREATE AGGREGATE product(int) (sfunc = times, stype = int, combinefunc = int4mul);
 CREATE OPERATOR %* (leftarg = int, rightarg = int, function = times);
 CREATE FUNCTION digit_of(bool) RETURNS numeric LANGUAGE sql IMMUTABLE AS 'SELECT $1::int';
 CREATE CAST (bool AS numeric) WITH FUNCTION digit_of(bool);
+CREATE AGGREGATE scaled_product(int ORDER BY int) (sfunc = times, stype = int, finalfunc = times, parallel = safe);
+CREATE VIEW scaled_products AS
+    SELECT scaled_product(10) WITHIN GROUP (ORDER BY n), array_agg(n > 2 ORDER BY n)::numeric[] AS digits FROM generate_series(2, 3) n;
 CREATE TABLE factors (time timestamptz NOT NULL, n int);
 SELECT create_hypertable('factors', 'time');
 INSERT INTO factors VALUES ('2024-01-01 01:00+00', 2), ('2024-01-01 02:00+00', 3), ('2024-01-02 01:00+00', NULL);

@@ -57,10 +57,9 @@ fn route<'a>(session: &'a mut dyn Context, statement: &'a DdlStmt) -> BoxFuture<
         DdlStmt::AlterDomain { name, change } => tagged(alter_domain::alter(session, name, change)),
         DdlStmt::CreateDomain(create) => tagged(domain::create(session, create)),
         DdlStmt::CreateFunction(create) => tagged(function::create(session, create)),
-        DdlStmt::CreateAggregate { aggregate, or_replace, options } => {
-            tagged(aggregate::create(session, aggregate, *or_replace, options))
-        }
+        DdlStmt::CreateAggregate(create) => tagged(aggregate::create(session, create)),
         DdlStmt::CreateOperator { name, options } => tagged(derived::create_operator(session, name, options)),
+        DdlStmt::AlterOperator { operator, options } => tagged(derived::alter_operator(session, operator, options)),
         DdlStmt::CreateCast { cast, method, context } => tagged(derived::create_cast(session, cast, method, *context)),
         DdlStmt::AlterFunction { routine, options } => {
             tagged(function::alter(session, ObjectType::Routine, routine, None, options).map_ok(|()| "ALTER FUNCTION"))

@@ -3,7 +3,7 @@
 use proto::{ChunkId, TableId};
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
-use tree::derived::Support;
+use tree::derived::{Support, estimators};
 use tree::signatures;
 
 pub(crate) const PG_CATALOG: u32 = 11;
@@ -44,20 +44,21 @@ pub(crate) fn function_position(oid: i64) -> Option<usize> {
 /// The built-in functions of users' aggregates and operators, in the order of their names. `pg_proc` does not list them so.
 const SUPPORTS: u32 = 0x6200_0000;
 
-static SUPPORT_NAMES: LazyLock<Vec<&str>> = LazyLock::new(|| {
-    let formulas = signatures::formulas().keys().map(String::as_str);
-    signatures::all().map(|function| function.name).chain(formulas).collect::<BTreeSet<_>>().into_iter().collect()
+static SUPPORT_NAMES: LazyLock<Vec<String>> = LazyLock::new(|| {
+    let others = signatures::formulas().keys().cloned().chain(estimators(false)).chain(estimators(true));
+    let names = signatures::all().map(|function| function.name.to_owned()).chain(others);
+    names.collect::<BTreeSet<_>>().into_iter().collect()
 });
 
 pub(crate) fn support(function: &Support) -> u32 {
     match function {
         Support::Routine(oid) => *oid,
-        Support::Builtin(name) => SUPPORT_NAMES.binary_search(&name.as_str()).map_or(0, |at| SUPPORTS + at as u32),
+        Support::Builtin(name) => SUPPORT_NAMES.binary_search(name).map_or(0, |at| SUPPORTS + at as u32),
     }
 }
 
 pub(crate) fn support_name(oid: i64) -> Option<&'static str> {
-    usize::try_from(oid - i64::from(SUPPORTS)).ok().and_then(|at| SUPPORT_NAMES.get(at).copied())
+    usize::try_from(oid - i64::from(SUPPORTS)).ok().and_then(|at| SUPPORT_NAMES.get(at).map(String::as_str))
 }
 
 /// The members of extensions, in the order in which they are listed.
@@ -85,6 +86,11 @@ pub fn constraint(index: u32) -> u32 {
 /// The rule that holds the query of a view.
 pub(crate) fn rule(view: u32) -> u32 {
     0x2000_0000 | view
+}
+
+/// The built-in operator that an aggregate names as its sort operator.
+pub(crate) fn sort_operator(aggregate: u32) -> u32 {
+    0x2000_0000 | aggregate
 }
 
 /// The default of column `number`. The highest bits of the relation's oid are lost.

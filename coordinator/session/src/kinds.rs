@@ -46,8 +46,9 @@ fn definition_reads(ddl: &DdlStmt) -> bool {
         | DdlStmt::CompositeType { .. }
         | DdlStmt::AlterCompositeType { .. }
         | DdlStmt::AlterDomain { .. }
-        | DdlStmt::CreateAggregate { .. }
+        | DdlStmt::CreateAggregate(_)
         | DdlStmt::CreateOperator { .. }
+        | DdlStmt::AlterOperator { .. }
         | DdlStmt::CreateCast { .. }
         | DdlStmt::AlterFunction { .. }
         | DdlStmt::CreateSchema(_)

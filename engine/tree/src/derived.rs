@@ -13,6 +13,8 @@ pub enum Derived {
         function: Support,
         commutator: Option<String>,
         negator: Option<String>,
+        #[serde(default)]
+        hints: OperatorHints,
     },
     /// Without a function, the value's text is read as the target type. `is_binary` stands for WITHOUT FUNCTION.
     Cast {
@@ -20,6 +22,24 @@ pub enum Derived {
         is_binary: bool,
         context: Coercion,
     },
+}
+
+/// What an operator tells PostgreSQL's planner. Only the system catalogs read it.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct OperatorHints {
+    /// Each of these two is one of the [`estimators`].
+    pub restrict: Option<Support>,
+    pub join: Option<Support>,
+    pub hashes: bool,
+    pub merges: bool,
+}
+
+/// The names of PostgreSQL's estimators of selectivity, for joins or else for restrictions.
+pub fn estimators(of_joins: bool) -> impl Iterator<Item = String> {
+    const STEMS: &str = "area arraycont cont eq iclike icnlike icregexeq icregexne like matching neq network nlike position \
+        prefix regexeq regexne scalarge scalargt scalarle scalarlt tsmatch";
+    let (suffix, further) = if of_joins { ("joinsel", &[][..]) } else { ("sel", &["range", "multirange"][..]) };
+    STEMS.split(' ').chain(further.iter().copied()).map(move |stem| format!("{stem}{suffix}"))
 }
 
 /// A function that does the work.
@@ -36,6 +56,21 @@ pub struct AggregateDef {
     pub combine: Option<Support>,
     /// What PostgreSQL uses for moving frames, with the inverse of its step. Only the system catalogs read it.
     pub moving: Option<(Transition, Support)>,
+    /// Only an ordered-set aggregate has one. Its first arguments go to `finish` and not to `step`.
+    #[serde(default)]
+    pub direct_count: Option<usize>,
+    #[serde(default)]
+    pub hints: AggregateHints,
+}
+
+/// Only the system catalogs read these.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct AggregateHints {
+    pub is_hypothetical: bool,
+    /// As in `proparallel`, if it was given.
+    pub parallel: Option<char>,
+    /// A user's operator, or the symbol of a built-in one.
+    pub sort_operator: Option<Support>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -45,8 +80,13 @@ pub struct Transition {
     pub initial: Option<String>,
     pub step: Support,
     pub finish: Option<Support>,
-    /// `finish` also takes a NULL for each argument of the aggregate.
+    /// `finish` also takes a NULL for each argument that `step` takes.
     pub finish_takes_arguments: bool,
+    /// As in `aggfinalmodify`, if it was given. Only the system catalogs read it, and `state_bytes`.
+    #[serde(default)]
+    pub finish_modifies: Option<char>,
+    #[serde(default)]
+    pub state_bytes: i32,
 }
 
 /// An aggregate, compiled for the types of one call. Unlike other programs, these may call the session.
@@ -65,6 +105,7 @@ pub struct Fold {
     /// The state is the array of all arguments so far.
     pub appends: bool,
     pub combine: Option<Arc<Program>>,
+    /// Takes the state, and the direct arguments of an ordered-set aggregate.
     pub finish: Arc<Program>,
     /// `step` or `combine` needs more of its statement than the zone and the styles.
     pub steps_need_session: bool,
@@ -93,7 +134,7 @@ pub enum Stage {
 }
 
 impl Derived {
-    /// The users' functions that it needs.
+    /// The users' functions and operators that it needs.
     pub fn routines(&self) -> Vec<u32> {
         self.clone().routines_mut().map(|oid| *oid).collect()
     }
@@ -102,8 +143,9 @@ impl Derived {
         let mut all = Vec::new();
         match self {
             Derived::Aggregate(own) => {
-                let AggregateDef { plain, combine, moving } = &mut **own;
+                let AggregateDef { plain, combine, moving, hints, .. } = &mut **own;
                 all.extend([&mut plain.step].into_iter().chain(&mut plain.finish).chain(combine));
+                all.extend(&mut hints.sort_operator);
                 if let Some((moving, inverse)) = moving {
                     all.extend([&mut moving.step, inverse].into_iter().chain(&mut moving.finish));
                 }

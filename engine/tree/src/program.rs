@@ -22,7 +22,7 @@ pub struct Program {
     pub result: usize,
     pub steps: Vec<Step>,
     pub expressions: Vec<Expr>,
-    /// Above 0, the program only checks an array: it runs for each element at this depth, and the call returns the array.
+    /// Above 0, the program runs for each element at this depth of the first argument, and the call returns the array of its results.
     #[serde(default)]
     pub element_depth: usize,
 }

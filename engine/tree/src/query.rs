@@ -144,6 +144,16 @@ pub struct Aggregate {
     pub ignore_nulls: bool,
 }
 
+impl Aggregate {
+    /// For a user's aggregate: the arguments of its final function, and those of its transition function.
+    pub fn direct_and_aggregated(&self) -> (&[Expr], Vec<Expr>) {
+        match self.function.is_own_ordered_set() {
+            true => (&self.args[..], self.order_by.iter().map(|key| key.expr.clone()).collect()),
+            false => (&[][..], self.args.clone()),
+        }
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct WindowCall {
     /// An aggregate or a window function. It has no `order_by`.

@@ -23,7 +23,7 @@ CREATE TRIGGER closed BEFORE INSERT ON notes FOR EACH ROW EXECUTE FUNCTION refus
 
 CREATE FUNCTION count_of(int) RETURNS bigint LANGUAGE sql STABLE AS 'SELECT count(*) FROM parts WHERE site = $1';
 CREATE FUNCTION near(int, int) RETURNS bool LANGUAGE sql IMMUTABLE AS 'SELECT abs($1 - $2) < 2';
-CREATE OPERATOR =~= (leftarg = int, rightarg = int, function = near, commutator = =~=);
+CREATE OPERATOR =~= (leftarg = int, rightarg = int, function = near, commutator = =~=, restrict = eqsel, join = eqjoinsel, hashes);
 CREATE AGGREGATE product(int) (sfunc = int4mul, stype = int, combinefunc = int4mul, initcond = 1);
 CREATE AGGREGATE rows_count(*) (sfunc = int8inc, stype = int8, initcond = 0);
 CREATE TYPE mode AS ENUM ('on', 'off');
@@ -32,6 +32,11 @@ CREATE FUNCTION id_of(sites) RETURNS int LANGUAGE sql AS 'SELECT $1.id';
 CREATE CAST (sites AS int) WITH FUNCTION id_of;
 CREATE FUNCTION add_site(int, sites) RETURNS int LANGUAGE sql AS 'SELECT $1 + $2.id';
 CREATE AGGREGATE ids_sum(sites) (sfunc = add_site, stype = int, initcond = 0);
+CREATE AGGREGATE most(int) (sfunc = int4larger, stype = int, sortop = >, parallel = safe, sspace = 4);
+CREATE AGGREGATE is_near(int ORDER BY int) (sfunc = int4larger, stype = int, finalfunc = near, finalfunc_modify = shareable);
+CREATE FUNCTION later_site(sites, sites) RETURNS sites LANGUAGE sql STRICT AS 'SELECT $2';
+CREATE AGGREGATE some_site(sites) (sfunc = later_site, stype = sites);
+CREATE VIEW a_set AS SELECT is_near(3) WITHIN GROUP (ORDER BY id), some_site(sites) FROM sites;
 CREATE VIEW a_count AS SELECT count_of(1), 1 =~= 2 AS is_near;
 CREATE VIEW by_key AS SELECT id, name FROM sites GROUP BY id;
 CREATE MATERIALIZED VIEW ids AS SELECT id FROM sites;

@@ -3,7 +3,7 @@
 use super::privileges::Grants;
 use proto::TableId;
 use serde::{Deserialize, Serialize};
-use tree::derived::Derived;
+use tree::derived::{AggregateDef, Derived};
 use tree::{DomainRef, Stored};
 use types::PgType;
 
@@ -82,6 +82,10 @@ impl FunctionDef {
     /// Whether it is called by its name.
     pub fn is_callable(&self) -> bool {
         self.class() == "pg_proc"
+    }
+
+    pub fn aggregate(&self) -> Option<&AggregateDef> {
+        if let Some(Derived::Aggregate(def)) = &self.derived { Some(def) } else { None }
     }
 
     pub fn is_cast(&self) -> bool {

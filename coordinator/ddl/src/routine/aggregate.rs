@@ -1,47 +1,62 @@
 //! CREATE AGGREGATE.
 
 use super::derived::{Options, argument_types, completed, declared, support};
-use super::function::{check_determined, check_replaceable};
+use super::function::{check_determined, check_replaceable, found_as};
 use super::function_signature::{invalid, type_of};
-use crate::errors::{not_allowed, syntax_error};
+use crate::errors::{not_allowed, syntax_error, wrong_object};
+use crate::type_names::base_type;
 use crate::{Context, definition};
 use binder::FoundSupport;
-use catalog::{CatalogChange, FunctionDef};
+use catalog::{CatalogChange, CatalogState, FunctionDef};
 use proto::{Error, Result, SqlState};
-use syntax::ast::{ArgClass, DefArg, DefElem, FunctionParameter, ObjectWithArgs};
-use tree::derived::{AggregateDef, Derived, Transition};
+use syntax::ast::{
+    ArgClass, CreateAggregateStmt, DefArg, FunctionParameter, ObjectType, ObjectWithArgs, QualifiedName,
+};
+use tree::derived::{AggregateDef, AggregateHints, Derived, Support, Transition};
+use tree::signatures::resolve_operator;
 use types::PgType;
 
 const TAG: &str = "CREATE AGGREGATE";
-/// The last eight only concern PostgreSQL's planner, or states of the type `internal`.
 const OPTIONS: &str = "basetype sfunc sfunc1 stype stype1 initcond initcond1 finalfunc finalfunc_extra combinefunc \
     msfunc minvfunc mstype minitcond mfinalfunc mfinalfunc_extra \
-    sspace msspace finalfunc_modify mfinalfunc_modify sortop parallel serialfunc deserialfunc";
+    sspace msspace finalfunc_modify mfinalfunc_modify sortop parallel hypothetical serialfunc deserialfunc";
 
-pub async fn create(
-    session: &mut dyn Context,
-    aggregate: &ObjectWithArgs,
-    or_replace: bool,
-    options: &[DefElem<DefArg>],
-) -> Result<&'static str> {
+pub async fn create(session: &mut dyn Context, create: &CreateAggregateStmt) -> Result<&'static str> {
+    let CreateAggregateStmt { ref aggregate, direct_count, or_replace, ref options } = *create;
     let options = Options::checked("aggregate", options, OPTIONS)?;
-    let mut def = declared(session, TAG, Some(&aggregate.name), &parameters(aggregate, &options)?).await?;
-    let (plain, result) = transition(session, &def, &options, "").await?;
+    let written = parameters(aggregate, &options)?;
+    if direct_count.is_some() && written.iter().any(|own| own.mode == ArgClass::Variadic) {
+        return Err(not_allowed("a variadic ordered-set aggregate must use VARIADIC type ANY")
+            .hint("Only functions in C take that type. Declare each argument, or pass an array."));
+    }
+    let mut def = declared(session, TAG, Some(&aggregate.name), &written).await?;
+    let types = argument_types(&def);
+    let (direct, aggregated) = types.split_at(direct_count.unwrap_or(0));
+    let is_hypothetical = options.is_on("hypothetical");
+    if is_hypothetical && direct_count.is_none() {
+        return Err(invalid("only ordered-set aggregates can be hypothetical".to_owned()));
+    }
+    if is_hypothetical && !direct.ends_with(aggregated) {
+        let text = "a hypothetical-set aggregate must have direct arguments matching its aggregated arguments";
+        return Err(invalid(text.to_owned()));
+    }
+    let (plain, result) = transition(session, &def, direct.len(), &options, "").await?;
     if options.get("serialfunc").or(options.get("deserialfunc")).is_some() {
         let text = "serialization functions may be specified only when the aggregate transition data type is internal";
         return Err(invalid(text.to_owned()));
     }
-    if options.text("parallel").is_some_and(|level| !["safe", "restricted", "unsafe"].contains(&level.as_str())) {
-        return Err(syntax_error("parameter \"parallel\" must be SAFE, RESTRICTED, or UNSAFE"));
-    }
+    let parallel = letter(&options, "parallel", [("SAFE", 's'), ("RESTRICTED", 'r'), ("UNSAFE", 'u')])?;
     let (mut combine, mut moving) = (None, None);
     if options.get("combinefunc").is_some() {
         let other = std::slice::from_ref(&plain.state);
         combine = Some(state_function(session, &options, "combinefunc", &plain.state, other).await?.function);
     }
-    if ["mstype", "msfunc", "minvfunc", "mfinalfunc", "minitcond"].iter().any(|name| options.get(name).is_some()) {
-        let (own, own_result) = transition(session, &def, &options, "m").await?;
-        let inverse = state_function(session, &options, "minvfunc", &own.state, &argument_types(&def)).await?;
+    if ["mstype", "msfunc", "minvfunc", "mfinalfunc", "minitcond", "msspace"]
+        .iter()
+        .any(|name| options.get(name).is_some())
+    {
+        let (own, own_result) = transition(session, &def, direct.len(), &options, "m").await?;
+        let inverse = state_function(session, &options, "minvfunc", &own.state, aggregated).await?;
         if !own_result.same_as(&result) {
             return Err(invalid(format!(
                 "moving-aggregate implementation returns type {own_result}, but plain implementation returns type {result}"
@@ -51,15 +66,26 @@ pub async fn create(
     }
     let catalog = session.catalog().await;
     def.grants = catalog.function_defaults(&def.database, &def.schema, &def.owner)?;
-    let def = completed(&catalog, def, result, Derived::Aggregate(Box::new(AggregateDef { plain, combine, moving })))?;
+    let sort_operator = sort_operator(session, &catalog, &options, &written, &types)?;
+    let hints = AggregateHints { is_hypothetical, parallel, sort_operator };
+    let derived = Derived::Aggregate(Box::new(AggregateDef { plain, combine, moving, direct_count, hints }));
+    let def = completed(&catalog, def, result, derived)?;
     let replaced = catalog
         .functions_named(&def.database, &def.schema, &def.name)
         .filter(|other| other.has_domains_of(&def.arguments))
         .map(|other| catalog.current_function(other))
-        .find(|other| or_replace && other.has_types(argument_types(&def).iter()));
+        .find(|other| or_replace && other.has_types(types.iter()));
     let Some(old) = replaced else { return session.change(CatalogChange::CreateFunction(def)).await.map(|()| TAG) };
     session.check_owner_of("function", &old.name, &old.owner).await?;
     let def = FunctionDef { oid: old.oid, owner: old.owner.clone(), ..def };
+    if let Some(former) = old.aggregate() {
+        if (former.direct_count.is_some(), former.hints.is_hypothetical) != (direct_count.is_some(), is_hypothetical) {
+            return Err(wrong_object("cannot change routine kind"));
+        }
+        if former.direct_count != direct_count {
+            return Err(invalid("cannot change number of direct arguments of an aggregate function".to_owned()));
+        }
+    }
     check_replaceable(&catalog, &old, &def)?;
     session.change(CatalogChange::AlterFunction(def)).await.map(|()| TAG)
 }
@@ -80,6 +106,43 @@ fn parameters(aggregate: &ObjectWithArgs, options: &Options) -> Result<Vec<Funct
     }
 }
 
+/// The letter with which the system catalogs show the value of an option, if that is given.
+fn letter(options: &Options, option: &str, words: [(&str, char); 3]) -> Result<Option<char>> {
+    let Some(given) = options.text(option) else { return Ok(None) };
+    match words.iter().find(|(word, _)| word.eq_ignore_ascii_case(&given)) {
+        Some((_, letter)) => Ok(Some(*letter)),
+        None => {
+            let [first, second, third] = words.map(|(word, _)| word);
+            Err(syntax_error(format!("parameter \"{option}\" must be {first}, {second}, or {third}")))
+        }
+    }
+}
+
+fn sort_operator(
+    session: &dyn Context,
+    catalog: &CatalogState,
+    options: &Options,
+    written: &[FunctionParameter],
+    types: &[PgType],
+) -> Result<Option<Support>> {
+    let Some(symbol) = options.text("sortop") else { return Ok(None) };
+    let ([parameter], [ty]) = (written, types) else {
+        return Err(invalid("sort operator can only be specified for single-argument aggregates".to_owned()));
+    };
+    let name = match options.get("sortop") {
+        Some(DefArg::Operator(name)) => name.clone(),
+        _ => QualifiedName::of(&[&symbol]),
+    };
+    let wanted = ObjectWithArgs { name, args: Some(vec![parameter.clone(); 2]) };
+    if let Some(own) = found_as(session, catalog, ObjectType::Operator, &wanted)? {
+        return Ok(Some(Support::Routine(own.oid)));
+    }
+    if ["<", "<=", ">", ">=", "<>"].contains(&symbol.as_str()) || resolve_operator(&symbol, &[ty, ty]).is_ok() {
+        return Ok(Some(Support::Builtin(symbol)));
+    }
+    Err(Error::new(SqlState::UNDEFINED_FUNCTION, format!("operator does not exist: {ty} {symbol} {ty}")))
+}
+
 fn missing(option: &str) -> Error {
     invalid(format!("aggregate {option} must be specified"))
 }
@@ -88,10 +151,12 @@ fn missing(option: &str) -> Error {
 async fn transition(
     session: &mut dyn Context,
     def: &FunctionDef,
+    direct_count: usize,
     options: &Options<'_>,
     prefix: &str,
 ) -> Result<(Transition, PgType)> {
-    let (option, arguments) = (|name: &str| format!("{prefix}{name}"), argument_types(def));
+    let (option, types) = (|name: &str| format!("{prefix}{name}"), argument_types(def));
+    let (direct, arguments) = types.split_at(direct_count);
     let written = options.name(&option("stype"))?.ok_or_else(|| missing(&option("stype")))?;
     if written.name.last().value == "internal" {
         return Err(Error::unsupported("an aggregate with a state of type internal")
@@ -99,30 +164,48 @@ async fn transition(
     }
     let catalog = session.catalog().await;
     let state = type_of(session, &catalog, &written)?;
+    // Under its name, the row of a table follows the changes of that table.
+    let state = if state.has_fields() { base_type(session, &catalog, &written)? } else { state };
     check_determined(&FunctionDef { columns: vec![(String::new(), state.clone())], ..def.clone() })
         .map_err(|error| Error { message: "cannot determine transition data type".to_owned(), ..error })?;
-    let step = state_function(session, options, &option("sfunc"), &state, &arguments).await?;
+    let step = state_function(session, options, &option("sfunc"), &state, arguments).await?;
     let initial = options.text(&option("initcond"));
-    let is_state = |ty: &PgType| ty.same_as(&state) || matches!((ty, &state), (PgType::Varchar(_), PgType::Text));
+    let is_state = |ty: &PgType| fits(ty, &state) || matches!((ty, &state), (PgType::Varchar(_), PgType::Text));
     if let Some(text) = &initial {
         definition::binding(session, |environment| binder::check_initial(text, &state, environment)).await?;
     } else if step.strict && !arguments.first().is_some_and(is_state) {
         let text = "must not omit initial value when transition function is strict and transition type is not compatible with input type";
         return Err(invalid(text.to_owned()));
     }
-    let extra = options.text(&option("finalfunc_extra"));
-    let finish_takes_arguments =
-        extra.is_some_and(|text| !["false", "off", "0"].contains(&text.to_lowercase().as_str()));
+    let finish_takes_arguments = options.is_on(&option("finalfunc_extra"));
     let (mut finish, mut result) = (None, state.clone());
     if let Some(written) = options.name(&option("finalfunc"))? {
-        let types = [vec![state.clone()], if finish_takes_arguments { arguments } else { Vec::new() }].concat();
+        let types =
+            [std::slice::from_ref(&state), direct, if finish_takes_arguments { arguments } else { &[] }].concat();
         let found = support(session, &written, &types).await?;
         if found.strict && finish_takes_arguments {
             return Err(invalid("final function with extra arguments must not be declared STRICT".to_owned()));
         }
-        (finish, result) = (Some(found.function), found.result);
+        let table = if let Support::Routine(oid) = found.function {
+            catalog.function(oid).and_then(|own| own.row_of)
+        } else {
+            None
+        };
+        result = table.and_then(|id| catalog.any_type(id.0)).map_or(found.result, |row| row.ty.clone().into());
+        finish = Some(found.function);
     }
-    Ok((Transition { state, initial, step: step.function, finish, finish_takes_arguments }, result))
+    let words = [("READ_ONLY", 'r'), ("SHAREABLE", 's'), ("READ_WRITE", 'w')];
+    let finish_modifies = letter(options, &option("finalfunc_modify"), words)?;
+    let state_bytes = options.text(&option("sspace")).map_or(Ok(0), |text| text.parse::<i32>());
+    let state_bytes =
+        state_bytes.map_err(|_| syntax_error(format!("{} requires an integer value", option("sspace"))))?;
+    let step = step.function;
+    Ok((Transition { state, initial, step, finish, finish_takes_arguments, finish_modifies, state_bytes }, result))
+}
+
+/// Functions take and return the row of a table as its fields.
+fn fits(ty: &PgType, state: &PgType) -> bool {
+    ty.same_as(state) || matches!(state, PgType::Row(own) if own.is_of_relation() && ty.same_as(&state.unpacked()))
 }
 
 /// The function of an option, which takes the state and `others`, and returns the state.
@@ -135,7 +218,7 @@ async fn state_function(
 ) -> Result<FoundSupport> {
     let written = options.name(option)?.ok_or_else(|| missing(option))?;
     let found = support(session, &written, &[std::slice::from_ref(state), others].concat()).await?;
-    if found.result.same_as(state) {
+    if fits(&found.result, state) {
         return Ok(found);
     }
     let role = if option == "combinefunc" { "combine" } else { "transition" };

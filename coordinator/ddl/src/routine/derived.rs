@@ -7,19 +7,19 @@ use crate::names::checked_name;
 use crate::{Context, definition};
 use binder::FoundSupport;
 use catalog::{CatalogChange, CatalogState, FunctionDef, Grants, temporary};
-use proto::{Error, Result};
+use proto::{Error, Result, SqlState};
 use syntax::ast::{
-    CastContext, CastMethod, DefArg, DefElem, FunctionParameter, ObjectWithArgs, QualifiedName, TypeName,
+    CastContext, CastMethod, DefArg, DefElem, FunctionParameter, ObjectType, ObjectWithArgs, QualifiedName, TypeName,
 };
 use tree::Coercion;
-use tree::derived::{Derived, Support};
+use tree::derived::{Derived, OperatorHints, Support, estimators};
 use tree::signatures::is_listed_cast;
 use types::{Category, PgType};
 
 /// The first cluster version whose catalog has derived routines.
 const DERIVED_VERSION: u32 = 24;
 
-/// The last five only inform PostgreSQL's planner.
+/// `sort1` is an old way to say `merges`.
 const OPERATOR_OPTIONS: &str =
     "function procedure leftarg rightarg commutator negator restrict join hashes merges sort1";
 
@@ -55,6 +55,10 @@ impl<'a> Options<'a> {
             DefArg::Name(TypeName { name, .. }) | DefArg::Operator(name) => name.last().folded(),
             DefArg::Text(text) => text.clone(),
         })
+    }
+
+    pub fn is_on(&self, name: &str) -> bool {
+        self.text(name).is_some_and(|text| !["false", "off", "0"].contains(&text.to_lowercase().as_str()))
     }
 }
 
@@ -115,19 +119,20 @@ pub(super) fn completed(
         return Err(only_permanent());
     }
     // Nothing would follow the table when that is changed.
-    if derived.states().iter().any(PgType::has_fields)
-        || (matches!(derived, Derived::Cast { .. }) && result.has_fields())
-    {
-        return Err(Error::unsupported("a row of a table as the state of an aggregate or the target of a cast")
-            .hint("Use a composite type, or anyelement."));
+    if matches!(derived, Derived::Cast { .. }) && result.has_fields() {
+        return Err(Error::unsupported("a row of a table as the target of a cast").hint("Use a composite type."));
     }
     let def = FunctionDef { columns: vec![(def.name.clone(), result)], derived: Some(derived), ..def };
+    let is_temporary = |id| catalog.relation_by_id(id).is_some_and(|own| temporary::is_temporary(own.place().1));
+    if def.derived_from().named.into_iter().any(is_temporary) {
+        return Err(only_permanent());
+    }
     function::check_determined(&def).map(|()| def)
 }
 
 fn only_permanent() -> Error {
-    Error::unsupported("an aggregate, operator or cast that is temporary or has a temporary function")
-        .hint("Create it and its functions in a permanent schema.")
+    Error::unsupported("an aggregate, operator or cast that is temporary or has a temporary function or state")
+        .hint("Create it and all that it needs in a permanent schema.")
 }
 
 pub(super) async fn support(session: &mut dyn Context, written: &TypeName, types: &[PgType]) -> Result<FoundSupport> {
@@ -161,8 +166,56 @@ pub async fn create_operator(
     if negator.is_some() && result != PgType::Bool {
         return Err(invalid("only boolean operators can have negators".to_owned()));
     }
-    let def = completed(&catalog, def, result, Derived::Operator { function, commutator, negator })?;
+    let (hashes, merges) = (options.is_on("hashes"), options.is_on("merges") || options.get("sort").is_some());
+    let hints = with_estimators(OperatorHints { hashes, merges, ..OperatorHints::default() }, &options, &def, &result)?;
+    let def = completed(&catalog, def, result, Derived::Operator { function, commutator, negator, hints })?;
     session.change(CatalogChange::CreateFunction(def)).await.map(|()| TAG)
+}
+
+pub async fn alter_operator(
+    session: &mut dyn Context,
+    operator: &ObjectWithArgs,
+    options: &[DefElem<DefArg>],
+) -> Result<&'static str> {
+    const TAG: &str = "ALTER OPERATOR";
+    session.check_writable(TAG)?;
+    let (options, catalog) = (Options::checked("operator", options, "restrict join")?, session.catalog().await);
+    let found = function::found_as(session, &catalog, ObjectType::Operator, operator)?;
+    let old = found.ok_or_else(|| function::missing_as(ObjectType::Operator, operator))?;
+    function::check_owner(session, &old).await?;
+    let mut def = FunctionDef::clone(&old);
+    if let Some(Derived::Operator { hints, .. }) = &mut def.derived {
+        *hints = with_estimators(hints.clone(), &options, &old, &old.result())?;
+    }
+    session.change(CatalogChange::AlterFunction(def)).await.map(|()| TAG)
+}
+
+/// Sets those that the options name, and checks that the hints suit the operator.
+fn with_estimators(
+    mut hints: OperatorHints,
+    options: &Options,
+    def: &FunctionDef,
+    result: &PgType,
+) -> Result<OperatorHints> {
+    for (option, estimator) in [("restrict", &mut hints.restrict), ("join", &mut hints.join)] {
+        *estimator = match options.text(option) {
+            None => continue,
+            Some(name) if name == "none" => None,
+            Some(name) if estimators(option == "join").any(|known| known == name) => Some(Support::Builtin(name)),
+            Some(name) => {
+                let message = format!("function {name} does not exist as a {option} estimator");
+                return Err(Error::new(SqlState::UNDEFINED_FUNCTION, message));
+            }
+        };
+    }
+    let is_for_joins = hints.join.is_some() || hints.hashes || hints.merges;
+    if is_for_joins && def.arguments.len() == 1 {
+        return Err(invalid("only binary operators can hash, merge join or have join selectivity".to_owned()));
+    }
+    if (is_for_joins || hints.restrict.is_some()) && *result != PgType::Bool {
+        return Err(invalid("only boolean operators can hash, merge join or have selectivity".to_owned()));
+    }
+    Ok(hints)
 }
 
 /// Calls are resolved by base types, so it would apply to all values of those.

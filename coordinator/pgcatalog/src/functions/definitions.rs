@@ -235,7 +235,12 @@ fn function_arguments(catalogs: &Catalogs, oid: &Value, with_defaults: bool) -> 
                 default.map(|value| format!(" DEFAULT {}", catalogs.system().expression_text(value, None, false)));
             format!("{mode}{}{}", declaration(catalogs, &parameter), default.unwrap_or_default())
         });
-        return Ok(Value::text(arguments.collect::<Vec<_>>().join(", ")));
+        let arguments = arguments.collect::<Vec<_>>();
+        return Ok(Value::text(match own.aggregate().and_then(|def| def.direct_count) {
+            None => arguments.join(", "),
+            Some(0) => format!("ORDER BY {}", arguments.join(", ")),
+            Some(count) => format!("{} ORDER BY {}", arguments[..count].join(", "), arguments[count..].join(", ")),
+        }));
     }
     if let Some(function) = listed(catalogs, oid) {
         return Ok(Value::text(function.argument_list(with_defaults)));

@@ -167,7 +167,7 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
             ("prosrc", Value::text(source)),
             ("proacl", catalog.acl(own.oid, None).map_or(Value::Null, Value::texts)),
             ("prokind", char(kind)),
-            ("proparallel", char('u')),
+            ("proparallel", char(own.aggregate().and_then(|def| def.hints.parallel).unwrap_or('u'))),
             ("procost", Value::Float(100.0)),
             ("prorows", Value::Float(if own.returns_set { 1000.0 } else { 0.0 })),
             ("proretset", Value::Bool(own.returns_set)),
@@ -219,23 +219,36 @@ fn support(function: Option<&Support>) -> Value {
 
 pub(super) fn aggregates(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let rows = fill.selection.routines(catalog).into_iter().filter_map(|own| {
-        let Some(Derived::Aggregate(def)) = &own.derived else { return None };
+        let def = own.aggregate()?;
         let (plain, moving) = (&def.plain, def.moving.as_ref().map(|(moving, _)| moving));
+        let (kind, modifies) = match def.direct_count {
+            None => ('n', 'r'),
+            Some(_) => (if def.hints.is_hypothetical { 'h' } else { 'o' }, 'w'),
+        };
+        let sort_operator = match def.hints.sort_operator {
+            None => 0,
+            Some(Support::Routine(oid)) => oid,
+            Some(Support::Builtin(_)) => oids::sort_operator(own.oid),
+        };
         Some(fill.row([
             ("aggfnoid", int(own.oid)),
-            ("aggkind", char('n')),
+            ("aggkind", char(kind)),
+            ("aggnumdirectargs", Value::Int(def.direct_count.unwrap_or(0) as i64)),
+            ("aggsortop", int(sort_operator)),
             ("aggtransfn", support(Some(&plain.step))),
             ("aggfinalfn", support(plain.finish.as_ref())),
             ("aggcombinefn", support(def.combine.as_ref())),
             ("aggfinalextra", Value::Bool(plain.finish_takes_arguments)),
-            ("aggfinalmodify", char('r')),
+            ("aggfinalmodify", char(plain.finish_modifies.unwrap_or(modifies))),
+            ("aggtransspace", int(plain.state_bytes)),
             ("aggtranstype", int(plain.state.oid())),
             ("agginitval", Value::opt_text(plain.initial.clone())),
             ("aggmtransfn", support(moving.map(|moving| &moving.step))),
             ("aggminvtransfn", support(def.moving.as_ref().map(|(_, inverse)| inverse))),
             ("aggmfinalfn", support(moving.and_then(|moving| moving.finish.as_ref()))),
             ("aggmfinalextra", Value::Bool(moving.is_some_and(|moving| moving.finish_takes_arguments))),
-            ("aggmfinalmodify", char('r')),
+            ("aggmfinalmodify", char(moving.and_then(|moving| moving.finish_modifies).unwrap_or(modifies))),
+            ("aggmtransspace", int(moving.map_or(0, |moving| moving.state_bytes))),
             ("aggmtranstype", int(moving.map_or(0, |moving| moving.state.oid()))),
             ("aggminitval", Value::opt_text(moving.and_then(|moving| moving.initial.clone()))),
         ]))
@@ -244,9 +257,9 @@ pub(super) fn aggregates(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
 }
 
 pub(super) fn operators(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let all = catalog.routines().into_iter().filter(|own| own.class() == "pg_operator").collect::<Vec<_>>();
+    let (all, others): (Vec<_>, Vec<_>) = catalog.routines().into_iter().partition(|own| own.class() == "pg_operator");
     let rows = all.iter().filter_map(|own| {
-        let Some(Derived::Operator { function, .. }) = &own.derived else { return None };
+        let Some(Derived::Operator { function, hints, .. }) = &own.derived else { return None };
         let types = parameters(own).iter().map(|operand| operand.type_oid).collect::<Vec<_>>();
         let partner =
             |is_negator| int(all.iter().find(|other| are_partners(own, other, is_negator)).map_or(0, |it| it.oid));
@@ -262,9 +275,29 @@ pub(super) fn operators(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> 
             ("oprcom", partner(false)),
             ("oprnegate", partner(true)),
             ("oprcode", support(Some(function))),
+            ("oprrest", support(hints.restrict.as_ref())),
+            ("oprjoin", support(hints.join.as_ref())),
+            ("oprcanhash", Value::Bool(hints.hashes)),
+            ("oprcanmerge", Value::Bool(hints.merges)),
         ]))
     });
-    rows.collect()
+    rows.chain(others.iter().filter_map(|own| built_in_sort_operator(fill, own))).collect()
+}
+
+/// `pg_dump` looks it up in `pg_operator`.
+fn built_in_sort_operator(fill: &Filler, aggregate: &FunctionDef) -> Option<Row> {
+    let Some(Support::Builtin(symbol)) = &aggregate.aggregate()?.hints.sort_operator else { return None };
+    let operand = parameters(aggregate).first()?.type_oid;
+    Some(fill.row([
+        ("oid", int(oids::sort_operator(aggregate.oid))),
+        ("oprname", Value::text(symbol)),
+        ("oprnamespace", int(oids::PG_CATALOG)),
+        ("oprowner", int(10)),
+        ("oprkind", char('b')),
+        ("oprleft", int(operand)),
+        ("oprright", int(operand)),
+        ("oprresult", int(PgType::Bool.oid())),
+    ]))
 }
 
 /// Whether one of two operators names the other as its negator, or else as its commutator.

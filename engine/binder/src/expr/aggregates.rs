@@ -1,12 +1,12 @@
 //! Calls of aggregates. Each becomes a column of the innermost query whose columns it reads.
 
-use super::calls::Given;
+use super::calls::{Given, described};
 use super::sort_key;
 use crate::scope::{Clause, Role};
 use crate::{Binder, errors};
 use proto::{Error, Result, SqlState};
 use syntax::ast::{self, NullTreatment};
-use tree::signatures::{CallForm, Kind, functions};
+use tree::signatures::{CallForm, Kind, Unresolved, functions};
 use tree::{Aggregate, Call, Comparison, Computed, Expr, ExprKind, SortKey, Test, Volatility};
 use types::PgType;
 
@@ -33,10 +33,10 @@ impl Binder<'_> {
         given: Vec<Given>,
         function: &ast::FuncCall,
     ) -> Result<Expr> {
-        let is_plain = function.within_group.is_empty() && function.over.is_none();
         let own = match self.chosen_routine(&function.name, &given) {
-            Ok(Some(own)) if own.0.is_aggregate() && function.within_group.is_empty() => Some(own),
-            chosen if is_plain || functions(name).is_empty() => match chosen? {
+            _ if !function.within_group.is_empty() => None,
+            Ok(Some(own)) if own.0.is_aggregate() => Some(own),
+            chosen if function.over.is_none() || functions(name).is_empty() => match chosen? {
                 Some(_) => {
                     let message = format!("{name} is neither a window function nor an aggregate function");
                     return Err(errors::wrong_object(message));
@@ -99,11 +99,24 @@ impl Binder<'_> {
 
         let (direct_count, ordered_count) = (given.len(), keys.len());
         given.extend(keys.into_iter().map(|key| Given::unnamed(key.expr)));
-        if functions(name).iter().all(|it| it.kind != Kind::OrderedSet) && super::calls::is_callable(name, &given) {
-            let message = format!("{name} is not an ordered-set aggregate, so it cannot have WITHIN GROUP");
-            return Err(errors::wrong_object(message));
-        }
-        let mut bound = self.resolve(name, given, CallForm { ordered_count, ..CallForm::default() })?;
+        let has_builtin = functions(name).iter().any(|it| it.kind == Kind::OrderedSet);
+        let chosen = match self.chosen_within_group(&function.name, &given, ordered_count) {
+            Err(_) if has_builtin => None,
+            chosen => chosen?,
+        };
+        let mut bound = match (chosen.as_ref().and_then(|(own, _)| own.direct_count()), chosen) {
+            (Some(count), Some(own)) if count == direct_count => self.routine_call(own, given)?,
+            (Some(count), _) => {
+                let hint =
+                    format!("The ordered-set aggregate {name} takes {count} of its arguments before WITHIN GROUP.");
+                return Err(errors::no_function(&described(name, &given), Unresolved::NoMatch).hint(hint));
+            }
+            (None, other) if !has_builtin && (other.is_some() || super::calls::is_callable(name, &given)) => {
+                let message = format!("{name} is not an ordered-set aggregate, so it cannot have WITHIN GROUP");
+                return Err(errors::wrong_object(message));
+            }
+            _ => self.resolve(name, given, CallForm { ordered_count, ..CallForm::default() })?,
+        };
         let keys = bound.call.args.split_off(direct_count).into_iter().zip(&function.within_group);
         let order_by = keys.map(|(expr, written)| sort_key(expr, written)).collect::<Result<_>>()?;
         self.aggregate_column(Aggregate { order_by, filter, ..plain(bound.call) }, bound.ty)
@@ -111,7 +124,12 @@ impl Binder<'_> {
 
     /// The column that the call's query computes for it.
     pub(super) fn aggregate_column(&mut self, call: Aggregate, ty: PgType) -> Result<Expr> {
-        let level = self.level_of(call.expressions(), "aggregate functions")?;
+        let direct = if call.function.is_own_ordered_set() { &call.args[..] } else { &[] };
+        let level = self.level_of(call.expressions().into_iter().skip(direct.len()), "aggregate functions")?;
+        if self.columns_read(direct).into_iter().any(|column| self.facts(column).level > level) {
+            let message = "outer-level aggregate cannot contain a lower-level variable in its direct arguments";
+            return Err(errors::grouping(message));
+        }
         for role in self.roles_read(call.expressions(), level) {
             match role {
                 Role::Aggregate => return Err(errors::grouping("aggregate function calls cannot be nested")),

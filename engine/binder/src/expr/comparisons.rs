@@ -5,7 +5,7 @@ use crate::Binder;
 use crate::coerce::{constant, with_dimensions};
 use crate::errors::{self, no_operator, type_name};
 use proto::Result;
-use syntax::ast::{Expr as Written, ExprKind as Form, Quantified, SelectStmt, SubLinkKind};
+use syntax::ast::{Expr as Written, ExprKind as Form, Quantified, SubLinkKind};
 use tree::signatures::{common_type, resolve_operator};
 use tree::{ArrayTest, Case, Comparison, Constant, Expr, ExprKind, Subquery, SubqueryKind, Test, Volatility};
 use types::{PgType, split_array};
@@ -225,13 +225,6 @@ impl Binder<'_> {
         Ok(Expr::condition(ExprKind::InList { value: Box::new(self.convert(value, &ty)?), items, negated }))
     }
 
-    pub(super) fn against_query(&mut self, test: &Quantified, query: &SelectStmt) -> Result<Expr> {
-        match comparison_of(&test.op) {
-            Some(_) => self.quantified_subquery(&test.left, &test.op, query, test.all),
-            None => self.array_subquery(query).and_then(|array| self.quantified(test, array)),
-        }
-    }
-
     pub(super) fn against_array(&mut self, test: &Quantified, array: &Written) -> Result<Expr> {
         match &array.kind {
             // As an extension, untyped elements take the type of the value.
@@ -244,23 +237,25 @@ impl Binder<'_> {
                 }
                 self.against_each(value, &test.op, items, &PgType::Unknown, test.all)
             }
-            _ => self.expression(array).and_then(|array| self.quantified(test, array)),
+            _ => {
+                let (array, value) = (self.expression(array)?, self.expression(&test.left)?);
+                self.against_elements(value, &test.op, array, test.all)
+            }
         }
     }
 
-    fn quantified(&mut self, written: &Quantified, array: Expr) -> Result<Expr> {
-        let (symbol, all) = (&written.op, written.all);
-        let (value, array) = (self.expression(&written.left)?, self.vector_as_array(array)?);
+    pub(crate) fn against_elements(&mut self, value: Expr, symbol: &str, array: Expr, all: bool) -> Result<Expr> {
+        let array = self.vector_as_array(array)?;
         let element = match &array.ty {
             PgType::Array(_) | PgType::Unknown => array.ty.innermost().0,
             _ => return Err(errors::wrong_object("op ANY/ALL (array) requires array on right side")),
         };
-        if self.has_user_operator(&value.ty, symbol, element)?
-            && let Some(items) = elements_of(&array)?
-        {
-            return self.against_each(value, symbol, items, element, all);
+        if let Some(chosen) = self.user_operator(None, symbol, &[&value.ty, element])? {
+            return match elements_of(&array)? {
+                Some(items) => self.against_each(value, symbol, items, element, all),
+                None => self.apply_to_elements(chosen, symbol, [value, array], all),
+            };
         }
-        self.refuse_user_operator(&value.ty, symbol, element, "ANY or ALL of a computed array")?;
         let (test, value_type, element) = element_test(&value.ty, symbol, element)?;
         if let PgType::Array(_) = element {
             let message = format!("could not find array type for data type {}", type_name(&element));
@@ -295,7 +290,12 @@ impl Binder<'_> {
     fn against_each(&mut self, value: Expr, symbol: &str, items: Vec<Expr>, ty: &PgType, all: bool) -> Result<Expr> {
         // Each test would compute the value again.
         if value.volatility() == Volatility::Volatile {
-            self.refuse_user_operator(&value.ty, symbol, ty, "a list of tests of a volatile value")?;
+            if let Some(chosen) = self.user_operator(None, symbol, &[&value.ty, ty])? {
+                let items =
+                    items.into_iter().map(|item| self.convert(item, chosen.right_type())).collect::<Result<_>>()?;
+                let array = Expr::new(PgType::Array(Box::new(chosen.right_type().clone())), ExprKind::Array(items));
+                return self.apply_to_elements(chosen, symbol, [value, array], all);
+            }
             let (op, value_type, element) = element_test(&value.ty, symbol, ty)?;
             let items = items.into_iter().map(|item| self.convert(item, &element)).collect::<Result<_>>()?;
             let array = Box::new(Expr::new(PgType::Array(Box::new(element)), ExprKind::Array(items)));

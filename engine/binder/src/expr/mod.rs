@@ -88,7 +88,7 @@ impl Binder<'_> {
             Form::SubLink { kind: SubLinkKind::Scalar, query } => self.scalar_subquery(query),
             Form::SubLink { kind: SubLinkKind::Exists, query } => self.exists(query),
             Form::SubLink { kind: SubLinkKind::Array, query } => self.array_subquery(query),
-            Form::SubLink { kind: SubLinkKind::Quantified(test), query } => self.against_query(test, query),
+            Form::SubLink { kind: SubLinkKind::Quantified(test), query } => self.quantified_subquery(test, query),
             // As an extension, it names a column where no value is assigned.
             Form::SetToDefault => self.name(vec!["default".to_owned()]),
             Form::Star(None) | Form::CurrentOfExpr(_) => Err(Error::internal(format!("{written} is no value"))),

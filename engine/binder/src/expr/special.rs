@@ -3,7 +3,7 @@
 use super::calls::Given;
 use super::comparisons::compared_type;
 use crate::{Binder, errors};
-use proto::Result;
+use proto::{Error, Result};
 use syntax::ast::{Expr as Written, TypeName};
 use tree::signatures::functions;
 use tree::{Case, Comparison, Constant, Expr, ExprKind};
@@ -75,7 +75,18 @@ impl Binder<'_> {
 
     /// The two are compared as by `=`, and the result has the type of the first.
     pub(super) fn nullif(&mut self, first: Expr, second: Expr) -> Result<Expr> {
-        self.refuse_user_operator(&first.ty, "=", &second.ty, "NULLIF")?;
+        let null_if = |equal: Expr, first: Expr| {
+            let (ty, branches) = (first.ty.clone(), vec![(equal, Expr::null(first.ty.clone()))]);
+            Expr::new(ty, ExprKind::Case(Box::new(Case { operand: None, branches, otherwise: Some(first) })))
+        };
+        if let Some(chosen) = self.user_operator(None, "=", &[&first.ty, &second.ty])? {
+            if first.volatility().max(second.volatility()) == tree::Volatility::Volatile {
+                return Err(Error::unsupported("NULLIF of a volatile value with a user-defined operator or cast")
+                    .hint("Compute the value in a subquery in FROM, or declare its function STABLE."));
+            }
+            let first = self.convert(first, chosen.left_type())?;
+            return Ok(null_if(self.compare(first.clone(), Comparison::NotDistinct, second)?, first));
+        }
         let (first, second) = self.text_as_number(first, second)?;
         let ty = compared_type(&first.ty, "=", &second.ty)?;
         let keeps_type =
@@ -88,9 +99,7 @@ impl Binder<'_> {
             let result = Expr::new(ty, ExprKind::Call(self.builtin_call("nullif", arguments)?.call));
             return if keeps_type { Ok(result) } else { self.cast(result, &own_type) };
         }
-        let (ty, equal) = (first.ty.clone(), self.compare(first.clone(), Comparison::Eq, second)?);
-        let case = Case { operand: None, branches: vec![(equal, Expr::null(ty.clone()))], otherwise: Some(first) };
-        Ok(Expr::new(ty, ExprKind::Case(Box::new(case))))
+        Ok(null_if(self.compare(first.clone(), Comparison::Eq, second)?, first))
     }
 
     /// As an extension, `struct(a, b)` and `named_struct('x', a, 'y', b)` are rows.

@@ -2,10 +2,11 @@
 
 use super::comparisons::{compared_type, comparison_of};
 use super::rows::{constructed, fields_of, is_constructor};
+use crate::scope::Role;
 use crate::{Binder, errors};
 use proto::{Error, Result};
-use syntax::ast::{self, Expr as Written};
-use tree::{Column, Comparison, Expr, ExprKind, Query, Subquery, SubqueryKind};
+use syntax::ast;
+use tree::{Column, Comparison, Expr, ExprKind, Query, Subquery, SubqueryKind, Volatility};
 use types::PgType;
 
 fn expression_of(ty: PgType, kind: SubqueryKind, query: Query) -> Expr {
@@ -55,27 +56,30 @@ impl Binder<'_> {
         Ok(constructed(fields_of(row)))
     }
 
-    pub(super) fn quantified_subquery(
-        &mut self,
-        left: &Written,
-        symbol: &str,
-        written: &ast::SelectStmt,
-        all: bool,
-    ) -> Result<Expr> {
-        let (left, query) = (self.operand(left)?, self.subquery(written)?);
+    pub(super) fn quantified_subquery(&mut self, test: &ast::Quantified, written: &ast::SelectStmt) -> Result<Expr> {
+        let (symbol, all) = (test.op.as_str(), test.all);
+        let (left, query) = (self.operand(&test.left)?, self.subquery(written)?);
         let is_one_row = matches!(&query.columns[..], [only] if only.ty.row_fields().is_some());
-        let values = if is_constructor(&left) && !is_one_row { fields_of(left) } else { vec![left] };
+        let mut values = if is_constructor(&left) && !is_one_row { fields_of(left) } else { vec![left] };
         check_width(&query, values.len())?;
+        let (own_symbol, mut is_own) = (if test.is_not_in { "=" } else { symbol }, false);
+        for (value, column) in values.iter().zip(&query.columns) {
+            is_own |= self.has_user_operator(&value.ty, own_symbol, &column.ty)?;
+        }
         let op = match (comparison_of(symbol), all, values.len()) {
-            (Some(op @ Comparison::Eq), false, _) | (Some(op @ Comparison::NotEq), true, _) | (Some(op), _, 1) => op,
+            (_, _, 1) if is_own => {
+                let found = self.against_rows(values.remove(0), own_symbol, query, all && !test.is_not_in)?;
+                return Ok(if test.is_not_in { found.negated() } else { found });
+            }
+            (Some(op), _, 1) => op,
+            (None, _, 1) => return self.against_collected(values.remove(0), symbol, query, all),
+            (Some(op @ Comparison::Eq), false, _) | (Some(op @ Comparison::NotEq), true, _) if !is_own => op,
             _ => {
-                return Err(Error::unsupported(format!("{symbol} with ANY or ALL between rows"))
+                let operator = if is_own { "a user-defined operator" } else { symbol };
+                return Err(Error::unsupported(format!("{operator} with ANY or ALL between rows"))
                     .hint("Write the comparison in the WHERE of an EXISTS or NOT EXISTS subquery."));
             }
         };
-        for (value, column) in values.iter().zip(&query.columns) {
-            self.refuse_user_operator(&value.ty, symbol, &column.ty, "IN, ANY or ALL of a subquery")?;
-        }
         let types =
             values.iter().zip(&query.columns).map(|(value, column)| compared_type(&value.ty, symbol, &column.ty));
         let types = types.collect::<Result<Vec<_>>>()?;
@@ -83,5 +87,33 @@ impl Binder<'_> {
             values.into_iter().zip(&types).map(|(value, ty)| self.convert(value, ty)).collect::<Result<_>>()?;
         let query = self.with_types(query, &types)?;
         Ok(expression_of(PgType::Bool, SubqueryKind::Quantified { values, op, all }, query))
+    }
+
+    /// For a user's operator, it becomes `true = ANY (SELECT value op column …)`, or the same with ALL.
+    fn against_rows(&mut self, value: Expr, symbol: &str, query: Query, all: bool) -> Result<Expr> {
+        // Such a value would mean something else within the subquery.
+        if value.volatility() == Volatility::Volatile
+            || self.columns_read([&value]).into_iter().any(|column| self.facts(column).role != Role::Input)
+        {
+            if query.columns[0].ty.innermost().1 > 0 {
+                let what = "a user-defined operator between a volatile or aggregated value and a subquery of arrays";
+                return Err(Error::unsupported(what).hint("Compute the value in a subquery in FROM."));
+            }
+            return self.against_collected(value, symbol, query, all);
+        }
+        let query =
+            self.over(query, |binder, columns| Ok(vec![binder.operator(symbol, vec![value, columns[0].read()])?]))?;
+        if query.columns[0].ty != PgType::Bool {
+            let given = errors::type_name(&query.columns[0].ty);
+            return Err(errors::mismatch(format!("row comparison operator must yield type boolean, not type {given}")));
+        }
+        let kind = SubqueryKind::Quantified { values: vec![Expr::boolean(true)], op: Comparison::Eq, all };
+        Ok(expression_of(PgType::Bool, kind, query))
+    }
+
+    /// Tests the value against the array of the query's rows.
+    fn against_collected(&mut self, value: Expr, symbol: &str, query: Query, all: bool) -> Result<Expr> {
+        let ty = super::arrays::array_of(query.columns[0].ty.clone())?;
+        self.against_elements(value, symbol, expression_of(ty, SubqueryKind::Array, query), all)
     }
 }

@@ -50,6 +50,7 @@ impl Binder<'_> {
             let facts = self.facts_mut(aggregate.column.id);
             (facts.level, facts.role) = (level, Role::Aggregate);
         }
+        let former_count = grouping.aggregates.len();
         self.level().aggregates = std::mem::take(&mut grouping.aggregates);
         let value = self.expression(written)?;
         let mut value = self.assign(value, ty, |given| {
@@ -62,6 +63,7 @@ impl Binder<'_> {
         }
         grouping.aggregates = std::mem::take(&mut level.aggregates);
         self.read_groups(&mut value, grouping)?;
+        self.read_groups_directly(grouping, former_count)?;
         let output = self.computed(name, value);
         let column = output.column.clone();
         select.outputs.insert(query.columns.len(), output);

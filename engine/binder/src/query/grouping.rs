@@ -175,7 +175,18 @@ impl Binder<'_> {
         for expr in later {
             self.read_groups(expr, &mut grouping)?;
         }
+        self.read_groups_directly(&mut grouping, 0)?;
         select.grouping = Some(grouping);
+        Ok(())
+    }
+
+    /// Makes the direct arguments of users' ordered-set aggregates read the keys, from the aggregate at `start` on.
+    pub(super) fn read_groups_directly(&mut self, grouping: &mut Grouping, start: usize) -> Result<()> {
+        let mut aggregates = std::mem::take(&mut grouping.aggregates);
+        for call in aggregates[start..].iter_mut().filter(|call| call.value.function.is_own_ordered_set()) {
+            call.value.args.iter_mut().try_for_each(|arg| self.read_groups(arg, grouping))?;
+        }
+        grouping.aggregates = aggregates;
         Ok(())
     }
 

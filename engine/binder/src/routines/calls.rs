@@ -143,6 +143,21 @@ impl Binder<'_> {
 
     /// `None` if a built-in function fits better, or nothing fits.
     pub(crate) fn chosen_routine(&self, written: &ast::QualifiedName, given: &[Given]) -> Result<Option<Choice>> {
+        match self.chosen_within_group(written, given, 0)? {
+            Some((own, _)) if own.direct_count().is_some() => {
+                Err(errors::wrong_object(format!("WITHIN GROUP is required for ordered-set aggregate {}", own.name)))
+            }
+            chosen => Ok(chosen),
+        }
+    }
+
+    /// As [`Binder::chosen_routine`], where the last `ordered_count` arguments are the keys of WITHIN GROUP.
+    pub(crate) fn chosen_within_group(
+        &self,
+        written: &ast::QualifiedName,
+        given: &[Given],
+        ordered_count: usize,
+    ) -> Result<Option<Choice>> {
         let (schema, name) =
             self.object_name(written, |schema, name| self.environment.catalog.routines(schema, name))?;
         let has_builtins = schema.as_deref().is_some_and(|schema| FUNCTION_SCHEMAS.contains(&schema));
@@ -150,7 +165,12 @@ impl Binder<'_> {
             Err(error) if has_builtins && error.code == SqlState::INVALID_SCHEMA_NAME => return Ok(None),
             found => found?,
         };
-        let form = CallForm { variadic: is_variadic(given), casts: self.implicit_casts(), ..CallForm::default() };
+        let form = CallForm {
+            variadic: is_variadic(given),
+            casts: self.implicit_casts(),
+            ordered_count,
+            ..CallForm::default()
+        };
         // Superusers call `create_hypertable` and its relatives with untyped literals, which any overload with `text` fits better.
         // Nor may a stranger hide a function of `point` or of a created extension from them.
         if !found.is_empty()
@@ -182,6 +202,7 @@ impl Binder<'_> {
             chosen = Ok(Chosen::Routine(position, passed));
         }
         if builtins.iter().any(|builtin| builtin.kind == Kind::Aggregate)
+            && ordered_count == 0
             && !AGGREGATES_OF_POSTGRES.contains(&name.as_str())
             && let Ok(Chosen::Routine(position, passed)) =
                 resolve_call(&[], &overloads, &signature_arguments(given), form)
@@ -294,7 +315,10 @@ pub(super) fn named(routine: &Routine, program: Option<Arc<tree::Program>>) -> F
         strict,
         returns_set,
         program,
-        form: (routine.kind == RoutineKind::Aggregate)
-            .then_some(RoutineForm::Aggregate { is_variadic: routine.is_variadic, fold: None }),
+        form: (routine.kind == RoutineKind::Aggregate).then_some(RoutineForm::Aggregate {
+            is_variadic: routine.is_variadic,
+            is_ordered_set: routine.direct_count().is_some(),
+            fold: None,
+        }),
     }))
 }

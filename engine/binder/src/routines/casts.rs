@@ -1,13 +1,14 @@
 //! Users' casts. One takes the place of the conversion through text that its types may have otherwise.
 
-use super::Routine;
+use super::{Routine, elements};
+use crate::coerce::with_dimensions;
 use crate::{Binder, Environment};
-use proto::{Error, Result};
+use proto::Result;
 use std::sync::Arc;
 use tree::derived::{Derived, Support};
 use tree::program::output_text;
 use tree::signatures::cast_context;
-use tree::{Coercion, Expr, ExprKind};
+use tree::{Coercion, Expr, ExprKind, RoutineForm};
 use types::{Category, PgType};
 
 pub(crate) struct UserCasts {
@@ -41,12 +42,19 @@ impl Binder<'_> {
         &self.user_casts().implicit
     }
 
-    /// The function of the cast, or `Some(None)` for one through text.
-    pub(crate) fn user_cast(&self, from: &PgType, to: &PgType, allowed: Coercion) -> Option<&Option<Support>> {
+    /// The cast, and its function unless it goes through text.
+    pub(crate) fn user_cast(
+        &self,
+        from: &PgType,
+        to: &PgType,
+        allowed: Coercion,
+    ) -> Option<(Arc<Routine>, Option<Support>)> {
         let own =
             self.user_casts().all.iter().find(|own| own.parameters[0].ty.same_as(from) && own.result.same_as(to))?;
         match &own.derived {
-            Some(Derived::Cast { function, context, .. }) if *context <= allowed => Some(function),
+            Some(Derived::Cast { function, context, .. }) if *context <= allowed => {
+                Some((Arc::clone(own), function.clone()))
+            }
             _ => None,
         }
     }
@@ -57,8 +65,8 @@ impl Binder<'_> {
             return Ok(value);
         }
         let cast = |value, ty: PgType| Expr::new(ty, ExprKind::Cast(Box::new(value), Coercion::Explicit));
-        match self.user_cast(&value.ty, ty, context).cloned() {
-            Some(Some(function @ Support::Routine(oid))) => {
+        match self.user_cast(&value.ty, ty, context) {
+            Some((_, Some(function @ Support::Routine(oid)))) => {
                 let count = self.environment.catalog.routine(oid)?.parameters.len();
                 let modifier = Expr::integer(PgType::Int4, ty.typmod().into());
                 let args = [value, modifier, Expr::boolean(context == Coercion::Explicit)];
@@ -70,12 +78,13 @@ impl Binder<'_> {
             }
             Some(_) => Ok(cast(cast(value, PgType::Text), ty.without_modifiers())),
             None => match (value.ty.innermost(), ty.innermost()) {
-                ((from, 1..), (to, 1..)) if let Some(function) = self.user_cast(from, to, context) => {
-                    if function.is_some() || cast_context(from, to).is_none() {
-                        return Err(Error::unsupported("a user-defined cast of the elements of an array")
-                            .hint("Write ARRAY(SELECT element::type FROM unnest(array) AS element)."));
+                ((from, 1..), (to, 1..)) if let Some((own, function)) = self.user_cast(from, to, context) => {
+                    if function.is_none() && cast_context(from, to).is_some() {
+                        return Ok(cast(value, ty.without_modifiers()));
                     }
-                    Ok(cast(value, ty.without_modifiers()))
+                    let sample = self.by_user_cast(Expr::null(from.clone()), to, context)?;
+                    let ty = with_dimensions(ty, value.ty.innermost().1);
+                    Ok(elements::call(&own, RoutineForm::Elements(context), &sample, vec![value], ty))
                 }
                 _ => Ok(value),
             },

@@ -8,7 +8,7 @@ use proto::{Error, Result};
 use std::sync::Arc;
 use tree::derived::{Derived, Fold, Support};
 use tree::signatures::instantiate;
-use tree::{Constant, Expr, ExprKind, Function, Program, RoutineForm, Volatility};
+use tree::{Aggregate, Constant, Expr, ExprKind, Function, Program, RoutineForm, Volatility};
 use types::PgType;
 
 struct Compiler<'a> {
@@ -21,7 +21,7 @@ struct Compiler<'a> {
 /// Also tells whether the first state was `'now'` or the like.
 pub(super) fn compiled(
     oid: u32,
-    args: &[Expr],
+    call: &Aggregate,
     environment: &Environment,
     inline: &mut dyn FnMut(&mut Expr) -> Result<()>,
 ) -> Result<(Function, bool)> {
@@ -30,26 +30,40 @@ pub(super) fn compiled(
         return Err(Error::internal(format!("{} is not an aggregate", routine.name)));
     };
     let (plain, name) = (&def.plain, routine.name.as_str());
-    let types = args.iter().map(|arg| arg.ty.without_modifiers()).collect::<Vec<_>>();
+    let (direct, args) = call.direct_and_aggregated();
+    let all_types = direct.iter().chain(&args).map(|arg| arg.ty.without_modifiers()).collect::<Vec<_>>();
+    let (direct_types, types) = all_types.split_at(direct.len());
     let mut declared = routine.parameters.iter().map(|own| own.ty.clone()).collect::<Vec<_>>();
     let mut state = environment.renewed(plain.state.clone());
-    instantiate(declared.iter_mut().collect(), vec![(&mut state, None)], &types)
+    instantiate(declared.iter_mut().collect(), vec![(&mut state, None)], &all_types)
         .ok_or_else(|| errors::mismatch("could not determine polymorphic type"))?;
     let mut compiler =
         Compiler { binder: Binder::new(environment, &[]), name, inline, volatility: Volatility::Immutable };
+    // Functions take and return the row of a table as its fields.
+    let state = if is_row_of_table(&plain.state) { state.unpacked() } else { state };
     let initial = match &plain.initial {
+        Some(text) if is_row_of_table(&plain.state) => {
+            compiler.binder.read_as_row(Expr::constant(PgType::Unknown, text.as_str()), &state)?
+        }
         Some(text) => compiler.binder.read(text, &state)?,
         None => Expr::null(state),
     };
     let state = initial.ty.clone();
     let step =
-        compiler.program(&plain.step, [&state].into_iter().chain(&types).cloned().collect(), &[], Some(&state))?;
+        compiler.program(&plain.step, [&state].into_iter().chain(types).cloned().collect(), &[], Some(&state))?;
     let combine = def.combine.as_ref().map(|own| compiler.program(own, vec![state.clone(); 2], &[], Some(&state)));
     let combine = combine.transpose()?;
-    let nulls = if plain.finish_takes_arguments { &types[..] } else { &[] };
+    let nulls = if plain.finish_takes_arguments { types } else { &[] };
+    let inputs = [std::slice::from_ref(&state), direct_types].concat();
+    let result = Some(&routine.result).filter(|ty| is_row_of_table(ty));
     let finish = match &plain.finish {
-        Some(own) => compiler.program(own, vec![state.clone()], nulls, None)?,
-        None => Arc::new(returning(name, false, vec![state.clone()], Expr::new(state.clone(), ExprKind::Parameter(0)))),
+        Some(own) => compiler.program(own, inputs, nulls, result)?,
+        None => {
+            let value = Expr::new(state.clone(), ExprKind::Parameter(0));
+            let mut value = compiler.binder.convert(value, result.unwrap_or(&state))?;
+            (compiler.inline)(&mut value)?;
+            Arc::new(returning(name, false, inputs, value))
+        }
     };
     let starts_empty = plain.initial.is_none() || initial.as_constant() == Some(&Constant::Text("{}".to_owned()));
     let fold = Fold {
@@ -58,7 +72,7 @@ pub(super) fn compiled(
         adopts_first: step.strict && plain.initial.is_none(),
         appends: starts_empty
             && plain.step == Support::Builtin("array_append".to_owned())
-            && matches!((&state, &types[..]), (PgType::Array(element), [only]) if **element == *only),
+            && matches!((&state, types), (PgType::Array(element), [only]) if **element == *only),
         steps_need_session: needs_session(&step) || combine.as_deref().is_some_and(needs_session),
         finish_needs_session: needs_session(&finish),
         start: Arc::new(returning(name, false, Vec::new(), initial)),
@@ -74,7 +88,11 @@ pub(super) fn compiled(
         strict: false,
         returns_set: false,
         program: None,
-        form: Some(RoutineForm::Aggregate { is_variadic: routine.is_variadic, fold: Some(Arc::new(fold)) }),
+        form: Some(RoutineForm::Aggregate {
+            is_variadic: routine.is_variadic,
+            is_ordered_set: def.direct_count.is_some(),
+            fold: Some(Arc::new(fold)),
+        }),
     };
     Ok((Function::Routine(Arc::new(function)), compiler.binder.reads_clock))
 }
@@ -104,6 +122,10 @@ impl Compiler<'_> {
         }
         Ok(Arc::new(returning(self.name, strict, inputs, value)))
     }
+}
+
+fn is_row_of_table(ty: &PgType) -> bool {
+    matches!(ty, PgType::Row(own) if own.is_of_relation())
 }
 
 /// Whether it calls the host, reads the clock or uses a sequence.

@@ -11,9 +11,8 @@
 
 use super::calls::named;
 use super::flatten::flattened;
-use super::fold;
 use super::substitute::{Facts, Ids, first_value, guarded_rows, guarded_value, substitute, uses};
-use super::{Routine, RoutineBody, bind_body};
+use super::{Routine, RoutineBody, bind_body, elements, fold};
 use crate::coerce::with_dimensions;
 use crate::{BoundQuery, Environment};
 use proto::{Error, Result, TableId};
@@ -122,6 +121,12 @@ impl<'a> Inliner<'a> {
         match &mut expr.kind {
             ExprKind::Subquery(subquery) => self.query(&mut subquery.query)?,
             ExprKind::Checked(value, domain) => *expr = self.checked(Expr::clone(value), *domain)?,
+            ExprKind::Call(call) if elements::is_over_elements(call) => {
+                let mut inner = Inliner::new(self.environment, Ids::default(), Queries::None);
+                (inner.open, inner.written) = (self.open.clone(), self.written);
+                *expr = elements::compiled(call, &expr.ty, self.environment, &mut |expr| inner.expression(expr))?;
+                self.reads_clock |= inner.reads_clock;
+            }
             ExprKind::Call(call) => {
                 if let Some(value) = self.value(call)? {
                     *expr = value;
@@ -165,7 +170,7 @@ impl<'a> Inliner<'a> {
             let mut inner = Inliner::new(self.environment, Ids::default(), Queries::None);
             (inner.open, inner.keeps_calls, inner.written) = (self.open.clone(), self.keeps_calls, self.written);
             let (function, reads_clock) =
-                fold::compiled(oid, &call.args, self.environment, &mut |expr| inner.expression(expr))?;
+                fold::compiled(oid, call, self.environment, &mut |expr| inner.expression(expr))?;
             call.function = function;
             self.reads_clock |= reads_clock || inner.reads_clock;
         }

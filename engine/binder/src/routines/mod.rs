@@ -1,10 +1,12 @@
 //! Users' functions and procedures. A call is bound by what the routine declares (`calls`), and that is what a definition
 //! stores. Before a statement is lowered, `inline` looks at the routines as they are then, and at their bodies.
 //!
-//! Users' `operators` and `casts` become calls of their `support` functions. An aggregate is compiled into a `fold` when it is inlined.
+//! Users' `operators` and `casts` become calls of their `support` functions. An aggregate is compiled into a `fold` when it is inlined,
+//! and an operator or a cast that applies to the `elements` of an array into a program.
 
 mod calls;
 mod casts;
+mod elements;
 mod flatten;
 mod fold;
 mod inline;
@@ -101,6 +103,11 @@ impl Routine {
 
     pub(crate) fn is_aggregate(&self) -> bool {
         self.kind == RoutineKind::Aggregate
+    }
+
+    /// For an ordered-set aggregate, how many direct arguments it takes.
+    pub(crate) fn direct_count(&self) -> Option<usize> {
+        if let Some(Derived::Aggregate(def)) = &self.derived { def.direct_count } else { None }
     }
 
     pub(crate) fn is_polymorphic(&self) -> bool {

@@ -1,8 +1,9 @@
 //! Users' operators, and built-in ones that apply only through users' implicit casts.
 
-use super::Routine;
+use super::{Routine, elements};
 use crate::Binder;
-use crate::errors::no_operator;
+use crate::domains::array_of;
+use crate::errors::{no_operator, type_name, wrong_object};
 use crate::expr::comparison_of;
 use proto::{Error, Result};
 use std::sync::Arc;
@@ -16,6 +17,16 @@ pub(crate) struct UserOperator {
     /// `None` for a built-in operator.
     routine: Option<Arc<Routine>>,
     passed: Vec<(Passed, PgType)>,
+}
+
+impl UserOperator {
+    pub(crate) fn left_type(&self) -> &PgType {
+        &self.passed[0].1
+    }
+
+    pub(crate) fn right_type(&self) -> &PgType {
+        &self.passed[1].1
+    }
 }
 
 impl Binder<'_> {
@@ -93,18 +104,33 @@ impl Binder<'_> {
         Ok(self.user_operator(None, symbol, &[left, right])?.is_some())
     }
 
-    /// For a `construct` that can only compare by built-in operators.
-    pub(crate) fn refuse_user_operator(
-        &self,
-        left: &PgType,
+    /// `value op ANY (array)` or `value op ALL (array)`, where the operator was chosen for the array's elements.
+    pub(crate) fn apply_to_elements(
+        &mut self,
+        chosen: UserOperator,
         symbol: &str,
-        right: &PgType,
-        construct: &str,
-    ) -> Result<()> {
-        if !self.has_user_operator(left, symbol, right)? {
-            return Ok(());
+        [value, array]: [Expr; 2],
+        all: bool,
+    ) -> Result<Expr> {
+        let (value, wanted) = (self.convert(value, chosen.left_type())?, chosen.right_type());
+        if wanted.innermost().1 > 0 {
+            let message = format!("could not find array type for data type {}", type_name(wanted));
+            return Err(Error::new(proto::SqlState::UNDEFINED_OBJECT, message));
         }
-        Err(Error::unsupported(format!("{construct} with a user-defined operator or cast for {left} {symbol} {right}"))
-            .hint("Write the operator between two values, within CASE or in the WHERE of an EXISTS subquery."))
+        // The row of a table becomes its fields in each call.
+        let array = match wanted.has_fields() && array.ty != PgType::Unknown {
+            true => array,
+            false => {
+                let ty = array_of(wanted, array.ty.innermost().1.max(1));
+                self.convert(array, &ty)?
+            }
+        };
+        let Some(routine) = chosen.routine.clone() else { return self.against_elements(value, symbol, array, all) };
+        let operands = vec![Expr::null(value.ty.clone()), Expr::null(array.ty.innermost().0.clone())];
+        let sample = self.apply_user_operator(chosen, symbol, operands)?;
+        if sample.ty != PgType::Bool {
+            return Err(wrong_object("op ANY/ALL (array) requires operator to yield boolean"));
+        }
+        Ok(elements::call(&routine, RoutineForm::Quantified { all }, &sample, vec![value, array], PgType::Bool))
     }
 }

@@ -92,7 +92,7 @@ fn example(ty: &PgType) -> PgType {
 }
 
 fn is_alike(from: &PgType, to: &PgType) -> bool {
-    from.same_as(to) || [from, to].iter().all(|ty| ty.category() == Category::String)
+    from.unpacked().same_as(&to.unpacked()) || [from, to].iter().all(|ty| ty.category() == Category::String)
 }
 
 /// The inputs of a program.

@@ -164,9 +164,10 @@ impl Folder {
         }
     }
 
-    pub fn finish(&self, states: ArrayRef) -> Result<ArrayRef> {
+    pub fn finish(&self, states: ArrayRef, direct: &[ColumnarValue]) -> Result<ArrayRef> {
         let count = states.len();
-        run(&self.compiled.finish, &mut Vec::new(), vec![ColumnarValue::Array(states)], count, &self.around)
+        let inputs = [&[ColumnarValue::Array(states)][..], direct].concat();
+        run(&self.compiled.finish, &mut Vec::new(), inputs, count, &self.around)
     }
 }
 

@@ -1,4 +1,5 @@
-//! The last step of a user's aggregate, as a scalar function. It takes a wrapped state, or the list of a group's rows.
+//! The last step of a user's aggregate, as a scalar function. It takes a wrapped state, or the list of a group's rows, and then
+//! any direct arguments.
 
 use super::fold::{Compiled, Folder, Input, States};
 use crate::Surroundings;
@@ -141,6 +142,6 @@ impl ScalarUDFImpl for FoldResult {
                 zip(&is_null(&given)?, &folder.initial.to_scalar()?, &states)?
             }
         };
-        folder.finish(states).map(ColumnarValue::Array)
+        folder.finish(states, &call.args[1..]).map(ColumnarValue::Array)
     }
 }

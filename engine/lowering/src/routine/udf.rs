@@ -4,9 +4,9 @@ use super::batch::Routine;
 use super::frame::Frame;
 use crate::Surroundings;
 use crate::lower::numbered_name;
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, UInt32Array};
-use arrow::buffer::BooleanBuffer;
-use arrow::compute::take;
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, ListArray, UInt32Array};
+use arrow::buffer::{BooleanBuffer, OffsetBuffer};
+use arrow::compute::{concat, take};
 use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::Result;
 use datafusion::logical_expr::{
@@ -18,6 +18,8 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use tree::Program;
 use types::PgType;
+
+const REPEATED_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Debug)]
 pub struct RoutineFunction {
@@ -31,8 +33,7 @@ pub struct RoutineFunction {
 pub fn function(program: &Arc<Program>) -> ScalarUDF {
     // It is never immutable, because its casts may read the session's zone.
     let is_volatile = program.expressions.iter().any(|expr| expr.volatility() == tree::Volatility::Volatile);
-    let result =
-        (0..program.element_depth).fold(program.slots[program.result].clone(), |ty, _| PgType::Array(Box::new(ty)));
+    let result = within_arrays(&program.slots[program.result], program.element_depth);
     ScalarUDF::from(RoutineFunction {
         name: numbered_name(&program.name, 0),
         routine: Routine::new(Arc::clone(program)),
@@ -46,20 +47,59 @@ impl RoutineFunction {
         function.inner().downcast_ref::<RoutineFunction>().map(|own| own.routine.program())
     }
 
-    /// As [`Program::element_depth`] describes.
-    fn check_elements(&self, arrays: &ArrayRef, around: &Surroundings) -> Result<ArrayRef> {
-        let arrays = reshaped(arrays, self.result.data_type())?;
-        let mut elements = Arc::clone(&arrays);
-        for _ in 0..self.routine.program().element_depth {
-            let lists = elements.as_list::<i32>();
-            let (offsets, rows) = (lists.value_offsets(), (0..lists.len()).filter(|row| lists.is_valid(*row)));
-            let positions = rows.flat_map(|row| offsets[row] as u32..offsets[row + 1] as u32).collect::<Vec<_>>();
-            elements = take(lists.values(), &UInt32Array::from(positions), None)?;
+    /// As [`Program::element_depth`] describes. A constant array is repeated for only so many rows at a time as fit the limit.
+    fn run_on_arrays(&self, args: &[ColumnarValue], rows_count: usize, around: &Surroundings) -> Result<ArrayRef> {
+        let Program { slots, element_depth, .. } = self.routine.program();
+        let arrays_type = within_arrays(&slots[0], *element_depth).arrow();
+        let step = match &args[0] {
+            ColumnarValue::Scalar(array) => REPEATED_BYTES_MAX / array.size(),
+            ColumnarValue::Array(_) => rows_count,
+        };
+        let mut parts = Vec::new();
+        for start in (0..rows_count.max(1)).step_by(step.max(1)) {
+            let count = step.max(1).min(rows_count - start);
+            let sliced = args.iter().map(|arg| match arg {
+                ColumnarValue::Array(values) => ColumnarValue::Array(values.slice(start, count)),
+                scalar => scalar.clone(),
+            });
+            let mut inputs = sliced.collect::<Vec<_>>();
+            let arrays = reshaped(&inputs.remove(0).to_array(count)?, &arrays_type)?;
+            parts.push(self.run_at_depth(arrays, inputs, *element_depth, self.result.data_type(), around)?);
         }
-        let count = elements.len();
-        self.routine.run(vec![ColumnarValue::Array(elements)], count, None, around).map_err(raise)?;
-        Ok(arrays)
+        Ok(concat(&parts.iter().map(|part| &**part).collect::<Vec<_>>())?)
     }
+
+    fn run_at_depth(
+        &self,
+        values: ArrayRef,
+        mut others: Vec<ColumnarValue>,
+        depth: usize,
+        result: &DataType,
+        around: &Surroundings,
+    ) -> Result<ArrayRef> {
+        let count = values.len();
+        let (DataType::List(item), 1..) = (result, depth) else {
+            others.insert(0, ColumnarValue::Array(values));
+            return reshaped(&self.routine.run(others, count, None, around).map_err(raise)?, result);
+        };
+        let lists = values.as_list::<i32>();
+        let offsets = lists.value_offsets();
+        let positions =
+            |row: usize| if lists.is_valid(row) { offsets[row] as u32..offsets[row + 1] as u32 } else { 0..0 };
+        let elements = take(lists.values(), &UInt32Array::from_iter_values((0..count).flat_map(positions)), None)?;
+        for other in &mut others {
+            let ColumnarValue::Array(values) = other else { continue };
+            let rows = (0..count).flat_map(|row| positions(row).map(move |_| row as u32));
+            *values = take(&**values, &UInt32Array::from_iter_values(rows), None)?;
+        }
+        let results = self.run_at_depth(elements, others, depth - 1, item.data_type(), around)?;
+        let offsets = OffsetBuffer::from_lengths((0..count).map(|row| positions(row).len()));
+        Ok(Arc::new(ListArray::try_new(Arc::clone(item), offsets, results, lists.nulls().cloned())?))
+    }
+}
+
+fn within_arrays(element: &PgType, depth: usize) -> PgType {
+    (0..depth).fold(element.clone(), |ty, _| PgType::Array(Box::new(ty)))
 }
 
 impl PartialEq for RoutineFunction {
@@ -105,7 +145,7 @@ impl ScalarUDFImpl for RoutineFunction {
         let around = Surroundings(call.config_options);
         let results = match self.routine.program().element_depth {
             0 => self.routine.run(call.args, rows_count, selected.as_ref(), &around).map_err(raise)?,
-            _ => self.check_elements(&call.args[0].to_array(rows_count)?, &around)?,
+            _ => self.run_on_arrays(&call.args, rows_count, &around)?,
         };
         if is_once { Frame::held(results).map_err(raise) } else { Ok(ColumnarValue::Array(results)) }
     }

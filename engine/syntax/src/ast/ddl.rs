@@ -29,8 +29,9 @@ pub enum DdlStmt {
     CreateDomain(CreateDomainStmt),
     AlterDomain { name: QualifiedName, change: DomainChange },
     CreateFunction(CreateFunctionStmt),
-    CreateAggregate { aggregate: ObjectWithArgs, or_replace: bool, options: Vec<DefElem<DefArg>> },
+    CreateAggregate(CreateAggregateStmt),
     CreateOperator { name: QualifiedName, options: Vec<DefElem<DefArg>> },
+    AlterOperator { operator: ObjectWithArgs, options: Vec<DefElem<DefArg>> },
     CreateCast { cast: ObjectWithArgs, method: CastMethod, context: Option<CastContext> },
     AlterFunction { routine: ObjectWithArgs, options: Vec<FunctionOption> },
     CreateSchema(CreateSchemaStmt),
@@ -229,6 +230,15 @@ impl FunctionParameter {
     pub fn unnamed(type_name: TypeName) -> FunctionParameter {
         FunctionParameter { name: None, mode: ArgClass::In, type_name, default: None }
     }
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct CreateAggregateStmt {
+    pub aggregate: ObjectWithArgs,
+    /// For an ordered-set aggregate, how many of the parameters stand before ORDER BY.
+    pub direct_count: Option<usize>,
+    pub or_replace: bool,
+    pub options: Vec<DefElem<DefArg>>,
 }
 
 /// The value of an option of an aggregate or an operator.

@@ -178,6 +178,8 @@ pub struct Quantified {
     pub left: Expr,
     pub op: String,
     pub all: bool,
+    /// It was written as NOT IN, which negates a user's `=` and does not call that user's `<>`.
+    pub is_not_in: bool,
 }
 
 #[derive(Debug, Clone, PartialEq)]

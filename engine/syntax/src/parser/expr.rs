@@ -237,7 +237,8 @@ impl Parser<'_> {
             if !self.sees_subquery() {
                 return Ok(ExprKind::In { arg, list: self.enclosed(Self::expr)?, negated });
             }
-            let test = Quantified { left: *arg, op: if negated { "<>" } else { "=" }.to_owned(), all: negated };
+            let op = if negated { "<>" } else { "=" }.to_owned();
+            let test = Quantified { left: *arg, op, all: negated, is_not_in: negated };
             return Ok(ExprKind::SubLink { kind: SubLinkKind::Quantified(Box::new(test)), query: self.subquery()? });
         }
         if self.eat("BETWEEN") {
@@ -258,7 +259,7 @@ impl Parser<'_> {
 
     /// As extensions, the array of LIKE ANY needs no parentheses, and a SELECT in two pairs of them gives the array.
     fn quantified(&mut self, left: Expr, op: String, is_like: bool) -> Result<ExprKind> {
-        let test = Box::new(Quantified { left, op, all: self.advance().is("ALL") });
+        let test = Box::new(Quantified { left, op, all: self.advance().is("ALL"), is_not_in: false });
         let array = if self.sees_subquery() {
             let (is_doubled, location, query) = (self.sees("( ("), self.location(), self.subquery()?);
             if !(is_like && is_doubled && matches!(query.body, SelectClause::Select(_))) {

@@ -48,6 +48,7 @@ fn precedence(kind: &ExprKind) -> Precedence {
         Not(_) => Precedence::Not,
         NullTest { .. } | BooleanTest { .. } | Distinct { .. } => Precedence::Is,
         Between { .. } | In { .. } | Like { .. } | Overlaps { .. } => Precedence::Like,
+        SubLink { kind: SubLinkKind::Quantified(test), .. } if test.is_not_in => Precedence::Like,
         OpQuantified { test, .. } | SubLink { kind: SubLinkKind::Quantified(test), .. } => {
             like_phrase(&test.op).map_or(Precedence::of_infix(&test.op), |_| Precedence::Like)
         }
@@ -82,7 +83,7 @@ fn expression<'a>(kind: &'a ExprKind, f: &mut Formatter) -> fmt::Result {
     use ExprKind::*;
     let first = |expr: &'a Expr| operand(expr, precedence(&expr.kind) < precedence(kind));
     let later = |expr: &'a Expr| operand(expr, precedence(&expr.kind) <= precedence(kind));
-    let quantified = |f: &mut Formatter, Quantified { left, op, all }: &'a Quantified, right: &dyn Display| {
+    let quantified = |f: &mut Formatter, Quantified { left, op, all, .. }: &'a Quantified, right: &dyn Display| {
         let quantifier = if *all { "ALL" } else { "ANY" };
         write!(f, "{} {} {quantifier} ({right})", first(left), like_phrase(op).as_ref().unwrap_or(op))
     };
@@ -135,6 +136,9 @@ fn expression<'a>(kind: &'a ExprKind, f: &mut Formatter) -> fmt::Result {
         SubLink { kind: SubLinkKind::Scalar, query } => write!(f, "({query})"),
         SubLink { kind: SubLinkKind::Exists, query } => write!(f, "EXISTS ({query})"),
         SubLink { kind: SubLinkKind::Array, query } => write!(f, "ARRAY({query})"),
+        SubLink { kind: SubLinkKind::Quantified(test), query } if test.is_not_in => {
+            write!(f, "{} NOT IN ({query})", first(&test.left))
+        }
         SubLink { kind: SubLinkKind::Quantified(test), query } => quantified(f, test, query),
         SetToDefault => f.write_str("DEFAULT"),
         CurrentOfExpr(cursor) => write!(f, "CURRENT OF {cursor}"),

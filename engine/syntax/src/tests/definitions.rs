@@ -155,8 +155,15 @@ text!(DdlStmt, |it| match it {
         sql!(enclosed(&it.parameters), clause("RETURNS ", &it.returns), clause("LANGUAGE ", &it.language)),
         sql!(clause("AS ", it.body.as_deref().map(literal)), separated(&it.options, " "))
     ),
-    DdlStmt::CreateAggregate { aggregate, or_replace, options } =>
-        sql!(create(*or_replace, false), "AGGREGATE", named(ObjectType::Aggregate, aggregate), defined(options)),
+    DdlStmt::CreateAggregate(it) => {
+        let aggregate = match it.aggregate.args.as_deref().zip(it.direct_count).map(|(all, at)| all.split_at(at)) {
+            Some((direct, ordered)) => sql!(it.aggregate.name, "(", list(direct), "ORDER BY", list(ordered), ")"),
+            None => named(ObjectType::Aggregate, &it.aggregate),
+        };
+        sql!(create(it.or_replace, false), "AGGREGATE", aggregate, defined(&it.options))
+    }
+    DdlStmt::AlterOperator { operator, options } =>
+        sql!("ALTER OPERATOR", named(ObjectType::Operator, operator), "SET", defined(options)),
     DdlStmt::CreateOperator { name, options } => sql!("CREATE OPERATOR", symbol(name), defined(options)),
     DdlStmt::CreateCast { cast, method, context } => {
         let method = match method {

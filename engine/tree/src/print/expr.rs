@@ -1,7 +1,9 @@
 //! Expressions.
 
 use super::{Precedence, Printer, Text, quote_ident};
-use crate::{ArrayTest, Case, Coercion, Comparison, Constant, Expr, ExprKind, Subquery, SubqueryKind, Test};
+use crate::{
+    ArrayTest, Case, Coercion, Comparison, Constant, Expr, ExprKind, RoutineForm, Subquery, SubqueryKind, Test,
+};
 use types::PgType;
 
 impl Printer<'_> {
@@ -38,7 +40,14 @@ impl Printer<'_> {
                 None => format!("${}", at + 1),
             }),
             ExprKind::Constant(constant) => Text::value(self.constant(constant, &expr.ty)),
-            ExprKind::Call(call) => self.call(call),
+            ExprKind::Call(call) => match call.function.routine().map(|own| (own, &own.form)) {
+                Some((_, Some(RoutineForm::Elements(_)))) => self.cast(&call.args[0], &expr.ty),
+                Some((own, Some(RoutineForm::Quantified { all }))) => {
+                    let symbol = self.names.operator(own.oid).unwrap_or_else(|| own.name.clone());
+                    self.quantified(&call.args[0], &symbol, *all, &call.args[1])
+                }
+                _ => self.call(call),
+            },
             ExprKind::Cast(value, _) => self.cast(value, &expr.ty),
             ExprKind::And(_) => self.chain(expr, " AND ", Precedence::And),
             ExprKind::Or(_) => self.chain(expr, " OR ", Precedence::Or),
@@ -60,7 +69,13 @@ impl Printer<'_> {
                 let (symbol, value) = (self.comparing(&value.ty, op), self.operand(value, Precedence::Sum));
                 Text::new(Precedence::Test, format!("{value} {symbol} {test} (ARRAY[{}])", self.list(items)))
             }
-            ExprKind::Quantified { value, op, all, array } => self.quantified(value, op, *all, array),
+            ExprKind::Quantified { value, op, all, array } => {
+                let symbol = match op {
+                    ArrayTest::Compare(op) => self.comparing(&value.ty, *op),
+                    ArrayTest::Operator(operator) => self.symbol(operator.extension, operator.name),
+                };
+                self.quantified(value, &symbol, *all, array)
+            }
             ExprKind::Case(case) => Text::value(self.case(case)),
             ExprKind::Array(elements) if elements.is_empty() => Text::value(format!("ARRAY[]::{}", self.ty(&expr.ty))),
             ExprKind::Array(elements) => Text::value(format!("ARRAY[{}]", self.list(elements))),
@@ -146,11 +161,7 @@ impl Printer<'_> {
         Text::new(Precedence::Test, format!("{} {symbol} {}", self.operand(left, least), self.operand(right, least)))
     }
 
-    fn quantified(&mut self, value: &Expr, op: &ArrayTest, all: bool, array: &Expr) -> Text {
-        let symbol = match op {
-            ArrayTest::Compare(op) => self.comparing(&value.ty, *op),
-            ArrayTest::Operator(operator) => self.symbol(operator.extension, operator.name),
-        };
+    fn quantified(&mut self, value: &Expr, symbol: &str, all: bool, array: &Expr) -> Text {
         let mut elements = self.whole(array);
         // Without a cast, the rows of the sub-query would be taken for the elements.
         if matches!(&array.kind, ExprKind::Subquery(subquery) if subquery.kind == SubqueryKind::Scalar) {

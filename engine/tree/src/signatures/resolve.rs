@@ -83,7 +83,7 @@ pub fn resolve_call_with_domains(
             return Candidate::positional(signature).resolved(&types, Leniency::None);
         }
         let signatures = signatures.map(|signature| (signature, &[][..], Origin::Builtin(Builtin(signature))));
-        let routines = routines.iter().enumerate().filter(|_| form.ordered_count == 0 && rank(Kind::Scalar) == wanted);
+        let routines = routines.iter().enumerate().filter(|_| rank(Kind::Scalar) == wanted);
         let routines =
             routines.map(|(position, own)| (&own.signature, &own.names[..], Origin::Routine(position, own.rank)));
         let candidate = |(signature, names, origin)| Candidate::of(signature, names, origin, arguments, form);

@@ -2,7 +2,7 @@
 
 use super::casts::{Leniency, array_of};
 use super::pattern::{Bindings, Family, Pattern, Shape};
-use super::{Builtin, Kind, Parameter, Place, Returns, Signature, Volatility};
+use super::{Builtin, Coercion, Kind, Parameter, Place, Returns, Signature, Volatility};
 use crate::Program;
 use crate::derived::Fold;
 use serde::{Deserialize, Serialize};
@@ -38,9 +38,18 @@ pub struct Routine {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum RoutineForm {
     /// A stored tree has no `fold`.
-    Aggregate { is_variadic: bool, fold: Option<Arc<Fold>> },
+    Aggregate {
+        is_variadic: bool,
+        #[serde(default)]
+        is_ordered_set: bool,
+        fold: Option<Arc<Fold>>,
+    },
     /// The function is called through this operator.
     Operator { oid: u32, symbol: String },
+    /// The routine is an operator, and the call is `value op ANY (array)` or `value op ALL (array)`.
+    Quantified { all: bool },
+    /// The routine is a cast, which the call applies to each element of an array.
+    Elements(Coercion),
 }
 
 impl Routine {
@@ -64,7 +73,7 @@ const VOLATILITIES: [Volatility; 3] = [Volatility::Immutable, Volatility::Stable
 /// One for each combination of what a routine's signature tells.
 static SIGNATURES: LazyLock<Vec<Signature>> = LazyLock::new(|| {
     let signature = |number: usize| Signature {
-        kind: [Kind::Scalar, Kind::Rows, Kind::Aggregate, Kind::Aggregate][number & 3],
+        kind: [Kind::Scalar, Kind::Rows, Kind::Aggregate, Kind::OrderedSet][number & 3],
         strict: number & 4 != 0,
         place: if number & 8 == 0 { Place::Session } else { Place::Anywhere },
         volatility: VOLATILITIES[number >> 4],
@@ -103,6 +112,11 @@ impl Function {
         if let Function::Routine(routine) = self { Some(routine) } else { None }
     }
 
+    /// Whether it is a user's ordered-set aggregate. Its direct arguments are computed for each group, and read the group's keys.
+    pub fn is_own_ordered_set(&self) -> bool {
+        self.kind == Kind::OrderedSet && self.routine().is_some()
+    }
+
     /// The name for messages and for columns.
     pub fn label(&self) -> &str {
         self.routine().map_or(self.name, |routine| &routine.name)
@@ -123,9 +137,10 @@ impl Deref for Function {
             Function::Builtin(function) => function,
             Function::Routine(own) => {
                 let is_aggregate = matches!(own.form, Some(RoutineForm::Aggregate { .. }));
+                let is_ordered_set = matches!(own.form, Some(RoutineForm::Aggregate { is_ordered_set: true, .. }));
                 let is_compiled = own.program.is_some()
                     || own.fold().is_some_and(|fold| !fold.steps_need_session && !fold.finish_needs_session);
-                let flags = [is_compiled, own.strict, is_aggregate, own.returns_set].map(usize::from);
+                let flags = [is_compiled, own.strict, is_aggregate, own.returns_set || is_ordered_set].map(usize::from);
                 &SIGNATURES[flags.into_iter().fold(own.volatility as usize, |number, flag| number << 1 | flag)]
             }
         }

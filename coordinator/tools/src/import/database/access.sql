@@ -22,7 +22,7 @@ FROM schemas WHERE nspname <> 'public'
 UNION ALL
 SELECT format('owner of function %s', oid::regprocedure), NULL, ARRAY[format('ALTER %s %s OWNER TO %s',
     CASE prokind WHEN 'p' THEN 'PROCEDURE' ELSE 'FUNCTION' END, oid::regprocedure, proowner::regrole)], NULL
-FROM functions WHERE prokind IN ('f', 'p') OR oid IN (SELECT aggfnoid::oid FROM pg_aggregate WHERE aggkind = 'n')
+FROM functions WHERE prokind <> 'w'
 UNION ALL
 SELECT format('owner of operator %s', oid::regoperator), NULL, ARRAY[format('ALTER OPERATOR %s OWNER TO %s', oid::regoperator, oprowner::regrole)], NULL
 FROM pg_operator WHERE oprnamespace IN (SELECT oid FROM schemas) AND oprcode::oid <> 0 AND (tableoid, oid) NOT IN (TABLE members)
@@ -45,7 +45,7 @@ FROM (
     SELECT format('SCHEMA %I', nspname), NULL, '', nspowner, nspacl FROM schemas
     UNION ALL
     SELECT format('%s %s', CASE prokind WHEN 'p' THEN 'PROCEDURE' ELSE 'FUNCTION' END, oid::regprocedure), NULL, '', proowner, proacl
-    FROM functions WHERE prokind IN ('f', 'p') OR oid IN (SELECT aggfnoid::oid FROM pg_aggregate WHERE aggkind = 'n')
+    FROM functions WHERE prokind <> 'w'
 ) AS objects (object, relation, columns, owner, acl) LEFT JOIN LATERAL aclexplode(acl) ON privilege_type <> 'MAINTAIN'
 WHERE acl IS NOT NULL GROUP BY object, relation ORDER BY 1;
 

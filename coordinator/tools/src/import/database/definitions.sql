@@ -2,12 +2,12 @@
 
 -- step: functions
 SELECT format('function %s', p.oid::regprocedure), NULL, ARRAY[CASE WHEN prokind IN ('f', 'p') THEN pg_get_functiondef(p.oid)
-    WHEN aggkind = 'n' THEN format('CREATE AGGREGATE %s.%I(%s) (%s)', pronamespace::regnamespace, proname,
+    WHEN prokind = 'a' THEN format('CREATE AGGREGATE %s.%I(%s) (%s)', pronamespace::regnamespace, proname,
         coalesce(nullif(pg_get_function_arguments(p.oid), ''), '*'),
         concat_ws(', ', 'sfunc = ' || aggtransfn::text, 'stype = ' || aggtranstype::regtype::text, 'initcond = ' || quote_literal(agginitval),
             'combinefunc = ' || nullif(aggcombinefn::text, '-'), 'finalfunc = ' || nullif(aggfinalfn::text, '-'),
-            CASE WHEN aggfinalextra THEN 'finalfunc_extra' END)) END],
-    CASE WHEN prokind = 'w' OR aggkind <> 'n' THEN 'it is an ordered-set aggregate or a window function' END
+            CASE WHEN aggfinalextra THEN 'finalfunc_extra' END, CASE aggkind WHEN 'h' THEN 'hypothetical' END)) END],
+    CASE prokind WHEN 'w' THEN 'it is a window function' END
 FROM functions p LEFT JOIN pg_aggregate ON aggfnoid::oid = p.oid ORDER BY prokind = 'a', p.oid;
 
 -- step: operators and casts

@@ -228,6 +228,8 @@ fn order(call: &tree::Aggregate, function: &str, value: &Value, context: &Contex
         return Ok(vec![key.map_or_else(|| value.expr.clone().sort(true, false), by_value)]);
     }
     match call.function.kind {
+        // PostgreSQL leaves the sorting to the functions of a user's aggregate.
+        _ if call.function.is_own_ordered_set() => Ok(Vec::new()),
         Kind::OrderedSet => Ok(call.order_by.iter().map(by_value).collect()),
         _ => call.order_by.iter().map(|key| sort_key(key, context)).collect(),
     }

@@ -3,7 +3,7 @@
 
 use super::aggregates::{Accumulation, Finish, distinct_order, registered_aggregate, result_of};
 use crate::lower::context::Context;
-use crate::lower::expression::scalar::expression;
+use crate::lower::expression::scalar::{expression, expressions};
 use crate::lower::host;
 use crate::lower::value::Value;
 use crate::routine::{FoldResult, UserAggregate};
@@ -41,8 +41,9 @@ pub(super) fn accumulation(
                 .hint("Leave the unwanted rows out with FILTER, or in a subquery."),
         ));
     }
-    let row =
-        call.filter.iter().filter(|_| is_window).fold(row_of(call, fold), |row, filter| when(filter.clone(), row));
+    let (direct, aggregated) = call.direct_and_aggregated();
+    let row = row_of(aggregated, fold);
+    let row = call.filter.iter().filter(|_| is_window).fold(row, |row, filter| when(filter.clone(), row));
     let mut args = vec![expression(&row, context)?];
     let may_accumulate = match over {
         Over::Groups => fold.combine.is_some() && call.order_by.is_empty(),
@@ -65,11 +66,11 @@ pub(super) fn accumulation(
     } else {
         registered_aggregate("array_agg")?
     };
-    Ok(Accumulation { function, args, finish: finish(routine, fold, is_window, ty) })
+    Ok(Accumulation { function, args, finish: finish(routine, fold, direct.to_vec(), is_window, ty) })
 }
 
-fn row_of(call: &tree::Aggregate, fold: &Fold) -> Expr {
-    let fields = if fold.has_arguments { call.args.clone() } else { vec![Expr::boolean(true)] };
+fn row_of(args: Vec<Expr>, fold: &Fold) -> Expr {
+    let fields = if fold.has_arguments { args } else { vec![Expr::boolean(true)] };
     let types = fields.iter().zip(1..).map(|(field, at)| (format!("f{at}"), field.ty.without_modifiers())).collect();
     let presence = fold.step.strict.then(|| {
         let has_values = Expr::all(fields.iter().map(|field| field.clone().is(Test::Null, true)).collect());
@@ -83,7 +84,7 @@ fn when(condition: Expr, value: Expr) -> Expr {
     Expr::new(ty, ExprKind::Case(Box::new(Case { operand: None, branches: vec![(condition, value)], otherwise: None })))
 }
 
-fn finish(routine: &Routine, fold: &Arc<Fold>, is_window: bool, ty: &PgType) -> Finish {
+fn finish(routine: &Routine, fold: &Arc<Fold>, direct: Vec<Expr>, is_window: bool, ty: &PgType) -> Finish {
     let function =
         if is_window && fold.steps_need_session { FoldResult::of_frames(fold) } else { FoldResult::function(fold) };
     let typed = result_of(ty);
@@ -99,8 +100,12 @@ fn finish(routine: &Routine, fold: &Arc<Fold>, is_window: bool, ty: &PgType) -> 
         HostFunction::new(target, Vec::new(), &fold.finish.slots[fold.finish.result], false)
             .computed_by(function.clone())
     });
-    Box::new(move |column, context| match &in_session {
-        Some(function) => typed(host::called(function.clone(), vec![column]), context),
-        None => typed(Value::new(function.call(vec![column.expr]), context.schema())?, context),
+    Box::new(move |column, context| {
+        let args = [vec![column], expressions(&direct, context)?].concat();
+        let result = match &in_session {
+            Some(function) => host::called(function.clone(), args),
+            None => Value::new(function.call(args.into_iter().map(|arg| arg.expr).collect()), context.schema())?,
+        };
+        typed(result, context)
     })
 }

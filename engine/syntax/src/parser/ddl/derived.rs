@@ -1,8 +1,8 @@
 //! Aggregates, operators and casts.
 
 use crate::ast::{
-    CastContext, CastMethod, DdlStmt, DefArg, DefElem, FunctionParameter, Ident, ObjectType, ObjectWithArgs,
-    QualifiedName,
+    CastContext, CastMethod, CreateAggregateStmt, DdlStmt, DefArg, DefElem, FunctionParameter, Ident, ObjectType,
+    ObjectWithArgs, QualifiedName,
 };
 use crate::lexer::Kind;
 use crate::parser::Parser;
@@ -12,13 +12,28 @@ impl Parser<'_> {
     /// In the old form, the option `basetype` takes the place of the parameters.
     pub(super) fn create_aggregate(&mut self, or_replace: bool) -> Result<DdlStmt> {
         let name = self.object_name()?;
-        let args = (!self.sees_at(2, "=")).then(|| self.aggregate_parameters()).transpose()?;
-        let options = self.enclosed(Self::definition_option)?;
-        Ok(DdlStmt::CreateAggregate { aggregate: ObjectWithArgs { name, args }, or_replace, options })
+        let (args, direct_count) = (!self.sees_at(2, "=")).then(|| self.aggregate_parameters()).transpose()?.unzip();
+        Ok(DdlStmt::CreateAggregate(CreateAggregateStmt {
+            aggregate: ObjectWithArgs { name, args },
+            direct_count: direct_count.flatten(),
+            or_replace,
+            options: self.enclosed(Self::definition_option)?,
+        }))
     }
 
-    pub(super) fn aggregate_parameters(&mut self) -> Result<Vec<FunctionParameter>> {
-        if self.eat("( * )") { Ok(Vec::new()) } else { self.enclosed(Self::routine_parameter) }
+    /// With ORDER BY among them, it also tells how many stand before that.
+    pub(super) fn aggregate_parameters(&mut self) -> Result<(Vec<FunctionParameter>, Option<usize>)> {
+        if self.eat("( * )") {
+            return Ok((Vec::new(), None));
+        }
+        self.parenthesized(|parser| {
+            let mut all = if parser.sees("ORDER BY") { Vec::new() } else { parser.list(Self::routine_parameter)? };
+            let direct_count = parser.eat("ORDER BY").then_some(all.len());
+            if direct_count.is_some() {
+                all.extend(parser.list(Self::routine_parameter)?);
+            }
+            Ok((all, direct_count))
+        })
     }
 
     pub(super) fn create_operator(&mut self) -> Result<DdlStmt> {
@@ -28,6 +43,11 @@ impl Parser<'_> {
                 .hint("It is another spelling of a built-in comparison. Choose another symbol."));
         }
         Ok(DdlStmt::CreateOperator { name, options: self.enclosed(Self::definition_option)? })
+    }
+
+    pub(super) fn alter_operator(&mut self, operator: ObjectWithArgs) -> Result<DdlStmt> {
+        self.require("SET")?;
+        Ok(DdlStmt::AlterOperator { operator, options: self.enclosed(Self::definition_option)? })
     }
 
     pub(super) fn operator_signature(&mut self) -> Result<ObjectWithArgs> {

@@ -140,6 +140,7 @@ impl Parser<'_> {
                 Ok(DdlStmt::AlterDatabaseSet { name: object.name.last().clone(), change: self.set_or_reset()? })
             }
             ObjectType::Function | ObjectType::Procedure | ObjectType::Routine => self.alter_routine(object),
+            ObjectType::Operator if !if_exists => self.alter_operator(object),
             _ => self.stop(),
         }
     }
@@ -216,7 +217,7 @@ impl Parser<'_> {
             _ => self.object_name()?,
         };
         let args = match kind {
-            ObjectType::Aggregate => Some(self.aggregate_parameters()?),
+            ObjectType::Aggregate => Some(self.aggregate_parameters()?.0),
             _ => (kind.is_routine() && self.sees("(")).then(|| self.routine_parameters()).transpose()?,
         };
         Ok(ObjectWithArgs { name, args })

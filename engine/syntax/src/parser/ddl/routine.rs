@@ -70,7 +70,7 @@ impl Parser<'_> {
     pub(super) fn routine_parameter(&mut self) -> Result<FunctionParameter> {
         let (mode, start) = (self.parameter_mode(), self.next);
         let (name, mode, type_name) = match self.type_name() {
-            Ok(type_name) if self.sees_any(&[",", ")", "=", "DEFAULT"]) => (None, mode, type_name),
+            Ok(type_name) if self.sees_any(&[",", ")", "=", "DEFAULT", "ORDER"]) => (None, mode, type_name),
             _ => {
                 self.next = start;
                 (Some(self.ident()?), mode.or_else(|| self.parameter_mode()), self.type_name()?)
