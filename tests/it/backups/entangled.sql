@@ -36,7 +36,7 @@ CREATE AGGREGATE most(int) (sfunc = int4larger, stype = int, sortop = >, paralle
 CREATE AGGREGATE is_near(int ORDER BY int) (sfunc = int4larger, stype = int, finalfunc = near, finalfunc_modify = shareable);
 CREATE FUNCTION later_site(sites, sites) RETURNS sites LANGUAGE sql STRICT AS 'SELECT $2';
 CREATE AGGREGATE some_site(sites) (sfunc = later_site, stype = sites);
-CREATE VIEW a_set AS SELECT is_near(3) WITHIN GROUP (ORDER BY id), some_site(sites) FROM sites;
+CREATE VIEW a_set AS SELECT is_near(3) WITHIN GROUP (ORDER BY id), 2 =~= ANY (array_agg(id)) AS has_near, some_site(sites) FROM sites;
 CREATE VIEW a_count AS SELECT count_of(1), 1 =~= 2 AS is_near;
 CREATE VIEW by_key AS SELECT id, name FROM sites GROUP BY id;
 CREATE MATERIALIZED VIEW ids AS SELECT id FROM sites;

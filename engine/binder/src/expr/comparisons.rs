@@ -225,10 +225,20 @@ impl Binder<'_> {
         Ok(Expr::condition(ExprKind::InList { value: Box::new(self.convert(value, &ty)?), items, negated }))
     }
 
+    /// The schema that is written with the operator, if it has a user's operator with that symbol.
+    pub(super) fn schema_of_operator(&self, test: &Quantified) -> Result<Option<String>> {
+        let Some(schema) = test.schema.as_ref().map(|schema| schema.folded()) else { return Ok(None) };
+        let is_own = !self.environment.catalog.operators(Some(schema.as_str()), &test.op)?.is_empty();
+        Ok(is_own.then_some(schema))
+    }
+
     pub(super) fn against_array(&mut self, test: &Quantified, array: &Written) -> Result<Expr> {
+        let schema = self.schema_of_operator(test)?;
         match &array.kind {
             // As an extension, untyped elements take the type of the value.
-            Form::ArrayExpr(items) if items.iter().all(|item| self.is_untyped(item)) && !items.is_empty() => {
+            Form::ArrayExpr(items)
+                if schema.is_none() && items.iter().all(|item| self.is_untyped(item)) && !items.is_empty() =>
+            {
                 let (value, items) = (self.expression(&test.left)?, self.expressions(items)?);
                 // PostgreSQL takes them for texts, which it can compare with a `citext`.
                 if value.ty == PgType::Citext {
@@ -239,19 +249,26 @@ impl Binder<'_> {
             }
             _ => {
                 let (array, value) = (self.expression(array)?, self.expression(&test.left)?);
-                self.against_elements(value, &test.op, array, test.all)
+                self.against_elements(value, schema.as_deref(), &test.op, array, test.all)
             }
         }
     }
 
-    pub(crate) fn against_elements(&mut self, value: Expr, symbol: &str, array: Expr, all: bool) -> Result<Expr> {
+    pub(crate) fn against_elements(
+        &mut self,
+        value: Expr,
+        schema: Option<&str>,
+        symbol: &str,
+        array: Expr,
+        all: bool,
+    ) -> Result<Expr> {
         let array = self.vector_as_array(array)?;
         let element = match &array.ty {
             PgType::Array(_) | PgType::Unknown => array.ty.innermost().0,
             _ => return Err(errors::wrong_object("op ANY/ALL (array) requires array on right side")),
         };
-        if let Some(chosen) = self.user_operator(None, symbol, &[&value.ty, element])? {
-            return match elements_of(&array)? {
+        if let Some(chosen) = self.user_operator(schema, symbol, &[&value.ty, element])? {
+            return match elements_of(&array)?.filter(|_| schema.is_none()) {
                 Some(items) => self.against_each(value, symbol, items, element, all),
                 None => self.apply_to_elements(chosen, symbol, [value, array], all),
             };

@@ -52,7 +52,7 @@ impl Binder<'_> {
         self.operator_in(None, symbol, operands)
     }
 
-    fn operator_in(&mut self, schema: Option<&str>, symbol: &str, operands: Vec<Expr>) -> Result<Expr> {
+    pub(super) fn operator_in(&mut self, schema: Option<&str>, symbol: &str, operands: Vec<Expr>) -> Result<Expr> {
         match self.user_operator(schema, symbol, &operands.iter().map(|operand| &operand.ty).collect::<Vec<_>>())? {
             Some(chosen) => self.apply_user_operator(chosen, symbol, operands),
             None => self.builtin_operator(symbol, operands),

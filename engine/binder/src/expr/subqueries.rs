@@ -57,22 +57,23 @@ impl Binder<'_> {
     }
 
     pub(super) fn quantified_subquery(&mut self, test: &ast::Quantified, written: &ast::SelectStmt) -> Result<Expr> {
-        let (symbol, all) = (test.op.as_str(), test.all);
+        let (symbol, all, schema) = (test.op.as_str(), test.all, self.schema_of_operator(test)?);
+        let schema = schema.as_deref();
         let (left, query) = (self.operand(&test.left)?, self.subquery(written)?);
         let is_one_row = matches!(&query.columns[..], [only] if only.ty.row_fields().is_some());
         let mut values = if is_constructor(&left) && !is_one_row { fields_of(left) } else { vec![left] };
         check_width(&query, values.len())?;
         let (own_symbol, mut is_own) = (if test.is_not_in { "=" } else { symbol }, false);
         for (value, column) in values.iter().zip(&query.columns) {
-            is_own |= self.has_user_operator(&value.ty, own_symbol, &column.ty)?;
+            is_own |= self.user_operator(schema, own_symbol, &[&value.ty, &column.ty])?.is_some();
         }
         let op = match (comparison_of(symbol), all, values.len()) {
             (_, _, 1) if is_own => {
-                let found = self.against_rows(values.remove(0), own_symbol, query, all && !test.is_not_in)?;
+                let found = self.against_rows(values.remove(0), schema, own_symbol, query, all && !test.is_not_in)?;
                 return Ok(if test.is_not_in { found.negated() } else { found });
             }
             (Some(op), _, 1) => op,
-            (None, _, 1) => return self.against_collected(values.remove(0), symbol, query, all),
+            (None, _, 1) => return self.against_collected(values.remove(0), schema, symbol, query, all),
             (Some(op @ Comparison::Eq), false, _) | (Some(op @ Comparison::NotEq), true, _) if !is_own => op,
             _ => {
                 let operator = if is_own { "a user-defined operator" } else { symbol };
@@ -90,7 +91,14 @@ impl Binder<'_> {
     }
 
     /// For a user's operator, it becomes `true = ANY (SELECT value op column …)`, or the same with ALL.
-    fn against_rows(&mut self, value: Expr, symbol: &str, query: Query, all: bool) -> Result<Expr> {
+    fn against_rows(
+        &mut self,
+        value: Expr,
+        schema: Option<&str>,
+        symbol: &str,
+        query: Query,
+        all: bool,
+    ) -> Result<Expr> {
         // Such a value would mean something else within the subquery.
         if value.volatility() == Volatility::Volatile
             || self.columns_read([&value]).into_iter().any(|column| self.facts(column).role != Role::Input)
@@ -99,10 +107,11 @@ impl Binder<'_> {
                 let what = "a user-defined operator between a volatile or aggregated value and a subquery of arrays";
                 return Err(Error::unsupported(what).hint("Compute the value in a subquery in FROM."));
             }
-            return self.against_collected(value, symbol, query, all);
+            return self.against_collected(value, schema, symbol, query, all);
         }
-        let query =
-            self.over(query, |binder, columns| Ok(vec![binder.operator(symbol, vec![value, columns[0].read()])?]))?;
+        let query = self.over(query, |binder, columns| {
+            Ok(vec![binder.operator_in(schema, symbol, vec![value, columns[0].read()])?])
+        })?;
         if query.columns[0].ty != PgType::Bool {
             let given = errors::type_name(&query.columns[0].ty);
             return Err(errors::mismatch(format!("row comparison operator must yield type boolean, not type {given}")));
@@ -112,8 +121,15 @@ impl Binder<'_> {
     }
 
     /// Tests the value against the array of the query's rows.
-    fn against_collected(&mut self, value: Expr, symbol: &str, query: Query, all: bool) -> Result<Expr> {
+    fn against_collected(
+        &mut self,
+        value: Expr,
+        schema: Option<&str>,
+        symbol: &str,
+        query: Query,
+        all: bool,
+    ) -> Result<Expr> {
         let ty = super::arrays::array_of(query.columns[0].ty.clone())?;
-        self.against_elements(value, symbol, expression_of(ty, SubqueryKind::Array, query), all)
+        self.against_elements(value, schema, symbol, expression_of(ty, SubqueryKind::Array, query), all)
     }
 }

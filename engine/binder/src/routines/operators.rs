@@ -125,7 +125,9 @@ impl Binder<'_> {
                 self.convert(array, &ty)?
             }
         };
-        let Some(routine) = chosen.routine.clone() else { return self.against_elements(value, symbol, array, all) };
+        let Some(routine) = chosen.routine.clone() else {
+            return self.against_elements(value, None, symbol, array, all);
+        };
         let operands = vec![Expr::null(value.ty.clone()), Expr::null(array.ty.innermost().0.clone())];
         let sample = self.apply_user_operator(chosen, symbol, operands)?;
         if sample.ty != PgType::Bool {

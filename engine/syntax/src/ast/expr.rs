@@ -176,6 +176,8 @@ pub enum Indices {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Quantified {
     pub left: Expr,
+    /// That of `OPERATOR(schema.op)`.
+    pub schema: Option<Box<Ident>>,
     pub op: String,
     pub all: bool,
     /// It was written as NOT IN, which negates a user's `=` and does not call that user's `<>`.

@@ -3,7 +3,8 @@
 use super::call::builtin_call;
 use super::{Parser, former};
 use crate::ast::{
-    BoolOp, CastForm, Const, Expr, ExprKind, LikeKind, Quantified, SelectClause, SortBy, SortByDir, SubLinkKind, Truth,
+    BoolOp, CastForm, Const, Expr, ExprKind, Ident, LikeKind, Quantified, SelectClause, SortBy, SortByDir, SubLinkKind,
+    Truth,
 };
 use crate::lexer::{Kind, PREFIX_OPERATORS};
 use proto::{Error, Result};
@@ -201,7 +202,7 @@ impl Parser<'_> {
     fn symbolic(&mut self, left: Expr, precedence: Precedence) -> Result<ExprKind> {
         let (schema, op) = self.qualified_operator()?;
         if self.sees_quantifier() {
-            return self.quantified(left, op, false);
+            return self.quantified(left, schema, op, false);
         }
         // Two in `OPERATOR(…)` associate to the left, even if the first is a predicate.
         let is_peer = |parser: &Self| precedence == Precedence::Like && parser.sees("OPERATOR");
@@ -238,7 +239,7 @@ impl Parser<'_> {
                 return Ok(ExprKind::In { arg, list: self.enclosed(Self::expr)?, negated });
             }
             let op = if negated { "<>" } else { "=" }.to_owned();
-            let test = Quantified { left: *arg, op, all: negated, is_not_in: negated };
+            let test = Quantified { left: *arg, schema: None, op, all: negated, is_not_in: negated };
             return Ok(ExprKind::SubLink { kind: SubLinkKind::Quantified(Box::new(test)), query: self.subquery()? });
         }
         if self.eat("BETWEEN") {
@@ -248,7 +249,7 @@ impl Parser<'_> {
         }
         let Some(kind) = self.choose(LikeKind::PHRASES) else { return self.stop() };
         if kind != LikeKind::Similar && (self.sees_quantifier() || self.sees("ANY")) {
-            return self.quantified(*arg, kind.operator(negated).to_owned(), true);
+            return self.quantified(*arg, None, kind.operator(negated).to_owned(), true);
         }
         Ok(ExprKind::Like { arg, kind, pattern: operand(self)?, escape: self.after("ESCAPE", operand)?, negated })
     }
@@ -258,8 +259,8 @@ impl Parser<'_> {
     }
 
     /// As extensions, the array of LIKE ANY needs no parentheses, and a SELECT in two pairs of them gives the array.
-    fn quantified(&mut self, left: Expr, op: String, is_like: bool) -> Result<ExprKind> {
-        let test = Box::new(Quantified { left, op, all: self.advance().is("ALL"), is_not_in: false });
+    fn quantified(&mut self, left: Expr, schema: Option<Box<Ident>>, op: String, is_like: bool) -> Result<ExprKind> {
+        let test = Box::new(Quantified { left, schema, op, all: self.advance().is("ALL"), is_not_in: false });
         let array = if self.sees_subquery() {
             let (is_doubled, location, query) = (self.sees("( ("), self.location(), self.subquery()?);
             if !(is_like && is_doubled && matches!(query.body, SelectClause::Select(_))) {

@@ -49,6 +49,9 @@ fn precedence(kind: &ExprKind) -> Precedence {
         NullTest { .. } | BooleanTest { .. } | Distinct { .. } => Precedence::Is,
         Between { .. } | In { .. } | Like { .. } | Overlaps { .. } => Precedence::Like,
         SubLink { kind: SubLinkKind::Quantified(test), .. } if test.is_not_in => Precedence::Like,
+        OpQuantified { test, .. } | SubLink { kind: SubLinkKind::Quantified(test), .. } if test.schema.is_some() => {
+            Precedence::Or
+        }
         OpQuantified { test, .. } | SubLink { kind: SubLinkKind::Quantified(test), .. } => {
             like_phrase(&test.op).map_or(Precedence::of_infix(&test.op), |_| Precedence::Like)
         }
@@ -83,10 +86,14 @@ fn expression<'a>(kind: &'a ExprKind, f: &mut Formatter) -> fmt::Result {
     use ExprKind::*;
     let first = |expr: &'a Expr| operand(expr, precedence(&expr.kind) < precedence(kind));
     let later = |expr: &'a Expr| operand(expr, precedence(&expr.kind) <= precedence(kind));
-    let quantified = |f: &mut Formatter, Quantified { left, op, all, .. }: &'a Quantified, right: &dyn Display| {
-        let quantifier = if *all { "ALL" } else { "ANY" };
-        write!(f, "{} {} {quantifier} ({right})", first(left), like_phrase(op).as_ref().unwrap_or(op))
-    };
+    let quantified =
+        |f: &mut Formatter, Quantified { left, schema, op, all, .. }: &'a Quantified, right: &dyn Display| {
+            let quantifier = if *all { "ALL" } else { "ANY" };
+            match schema {
+                Some(schema) => write!(f, "({left}) OPERATOR({schema}.{op}) {quantifier} ({right})"),
+                None => write!(f, "{} {} {quantifier} ({right})", first(left), like_phrase(op).as_ref().unwrap_or(op)),
+            }
+        };
     match kind {
         Const(constant) => constant.fmt(f),
         ParamRef(number) => write!(f, "${number}"),
