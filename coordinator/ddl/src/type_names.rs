@@ -18,7 +18,7 @@ pub fn column_type(session: &dyn Context, catalog: &CatalogState, ast: &TypeName
     type_of(ast, &|schema, name| find_type(catalog, asking, &path, schema, name))
 }
 
-/// As [`column_type`], for a caller that sees to the constraints of a domain.
+/// As `column_type`, for a caller that sees to the constraints of a domain.
 pub fn base_type(session: &dyn Context, catalog: &CatalogState, ty: &TypeName) -> Result<PgType> {
     match element_domain(session, catalog, ty) {
         Some(domain) => Ok(DomainRef { oid: domain.oid, dimensions: ty.dimensions }.over(&domain.ty)),
