@@ -279,6 +279,14 @@ INSERT INTO factors VALUES ('2024-01-01 01:00+00', 2), ('2024-01-01 02:00+00', 3
 CREATE MATERIALIZED VIEW factors_daily WITH (timescaledb.continuous) AS SELECT time_bucket('1 day', time), product(n) FROM factors GROUP BY 1;
 CREATE TABLE labelled (labels jsonb, tags text[], place int UNIQUE INITIALLY DEFERRED, PRIMARY KEY (labels, tags));
 INSERT INTO labelled VALUES ('{"a": 1.50}', '{x,NULL}', 1);
+-- > SELECT typname, typacl FROM pg_type WHERE typname IN ('clearance', 'badge', 'labelled') ORDER BY 1
+-- > SELECT defaclacl FROM pg_default_acl WHERE defaclobjtype = 'T' ORDER BY defaclnamespace
+CREATE TYPE clearance AS ENUM ('low', 'high');
+CREATE DOMAIN badge AS text;
+REVOKE USAGE ON TYPE clearance, labelled FROM PUBLIC;
+GRANT USAGE ON TYPE clearance, badge TO auditor WITH GRANT OPTION;
+ALTER DEFAULT PRIVILEGES FOR ROLE owner1 REVOKE USAGE ON TYPES FROM PUBLIC;
+ALTER DEFAULT PRIVILEGES FOR ROLE owner1 GRANT USAGE ON TYPES TO auditor;
 CREATE DOMAIN few AS above_zero DEFAULT 2 CHECK (VALUE < 5);
 -- > SELECT * FROM amounts_named
 CREATE FUNCTION amount_name(few) RETURNS text LANGUAGE sql AS $$ SELECT 'few' $$;

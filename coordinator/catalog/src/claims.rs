@@ -136,6 +136,10 @@ impl Claims {
                     (Securable::Relation(id), Some(_)) => self.claim(Relation(id), Use, &[Columns]),
                     (Securable::Relation(id), None) => self.assume(Relation(id), &[]),
                     (Securable::Function(oid), _) => self.assume(Routine(oid), &[]),
+                    (Securable::Type(oid), _) => match catalog.relation_by_id(TableId(oid)) {
+                        Some(found) => self.assume(Relation(found.id()), &[]),
+                        None => self.assume(Type(oid), &[]),
+                    },
                 }
                 self.grantee(&grant.grantee);
             }

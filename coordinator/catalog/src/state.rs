@@ -57,6 +57,9 @@ pub struct CatalogState {
     pub(crate) tables: Indexed<TableId, Arc<TableDef>>,
     pub(crate) views: Indexed<TableId, Arc<ViewDef>>,
     pub(crate) grants: Indexed<TableId, Arc<Grants>>,
+    /// A type without an entry has [`Grants::of_new_type`].
+    #[serde(default, skip_serializing_if = "SharedMap::is_empty")]
+    pub(crate) type_grants: Indexed<u32, Arc<Grants>>,
     pub(crate) chunks: Indexed<TableId, Arc<ChunkIndex>>,
     /// Dropped chunks whose files a node still has, with the commit that dropped them.
     pub(crate) garbage: Arc<BTreeMap<NodeName, SharedMap<ReplicaId, CommitSeq>>>,
@@ -208,6 +211,7 @@ impl CatalogState {
             tables: Indexed::default(),
             views: Indexed::default(),
             grants: Indexed::default(),
+            type_grants: Indexed::default(),
             chunks: Indexed::default(),
             secured_since: BTreeSet::new(),
             garbage: Arc::default(),

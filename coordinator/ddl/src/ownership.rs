@@ -7,8 +7,8 @@ use crate::lookup::role_name;
 use crate::removal::{dependents, drop};
 use crate::{Context, database, sequence};
 use catalog::{
-    CatalogChange, CatalogState, DefaultGrant, DomainDef, FunctionDef, Grant, Grantee, Object, Privilege, Relation,
-    Tag, TypeDef, rights_of,
+    CatalogChange, CatalogState, DefaultGrant, DomainDef, FunctionDef, Grant, Grantee, Object, Relation, Tag, TypeDef,
+    rights_of,
 };
 use definitions::policy::PolicyDef;
 use proto::Result;
@@ -168,9 +168,8 @@ fn left_behind(catalog: &CatalogState, database: &str, role: &str) -> Result<(Ve
             false => CatalogChange::PutPolicy { table: table.id, policy: PolicyDef { roles, ..policy.clone() } },
         });
     }
-    if found.private_makers.contains(role) {
-        let (maker, privilege) = (role.to_owned(), Privilege::Execute);
-        let grant = DefaultGrant { maker, schema: None, of_sequences: false, grantee: Grantee::Public, privilege };
+    for of_types in [false, true].into_iter().filter(|of_types| found.private_makers_of(*of_types).contains(role)) {
+        let grant = DefaultGrant::for_everybody(role, of_types);
         changes.push(CatalogChange::SetDefaultGrant { database: database.to_owned(), grant, held: true });
     }
     let of_database = rights_of(found.rights.as_ref(), role).map(|right| (None, right));

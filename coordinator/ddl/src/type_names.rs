@@ -26,6 +26,20 @@ pub fn base_type(session: &dyn Context, catalog: &CatalogState, ty: &TypeName) -
     }
 }
 
+/// The base type and the domain with which a column, a field or a domain is declared.
+///
+/// # Errors
+/// As [`column_type`], and `42501` without `USAGE` on the type.
+pub fn usable_type(
+    session: &dyn Context,
+    catalog: &CatalogState,
+    ty: &TypeName,
+) -> Result<(PgType, Option<DomainRef>)> {
+    let (base, domain) = (base_type(session, catalog, ty)?, declared_domain(session, catalog, ty));
+    catalog.check_type_usage(session.current_user(), &base, domain)?;
+    Ok((base, domain))
+}
+
 /// The domain that a column is declared with, if the role may use its schema.
 pub fn domain_of<'a>(session: &dyn Context, catalog: &'a CatalogState, ty: &TypeName) -> Option<&'a Arc<DomainDef>> {
     element_domain(session, catalog, ty).filter(|_| ty.dimensions == 0)

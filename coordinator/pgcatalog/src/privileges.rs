@@ -64,8 +64,8 @@ impl HiddenKeys {
     }
 }
 
-/// Whether a role holds a privilege, or may give it to others. `object` is a kind and a name, which is an oid for relations and
-/// functions of users. A `column` is the relation's oid and its place, with a dot between them.
+/// Whether a role holds a privilege, or may give it to others. `object` is a kind and a name, which is an oid for relations,
+/// functions and types of users. A `column` is the relation's oid and its place, with a dot between them.
 pub fn has(
     catalog: &CatalogState,
     database: &str,
@@ -105,14 +105,13 @@ pub fn has(
             true => catalog.acts_as(role, &node.owner),
             false => catalog.may_use_node(role, node),
         }),
-        ("table" | "sequence" | "column" | "any column" | "function", _) => {
+        ("table" | "sequence" | "column" | "any column" | "function" | "type", _) => {
             let Some(privilege) = Privilege::named(privilege) else { return false };
-            let of_system = matches!(privilege, Privilege::Select | Privilege::Execute)
-                && !to_grant
-                && !SUPERUSERS_ONLY.contains(&name);
+            let is_read = matches!(privilege, Privilege::Select | Privilege::Execute);
+            let of_system = !to_grant && (object == "type" || (is_read && !SUPERUSERS_ONLY.contains(&name)));
             has_granted(catalog, role, (object, name), privilege, to_grant).unwrap_or(of_system)
         }
-        ("type" | "language", _) => !to_grant,
+        ("language", _) => !to_grant,
         _ => false,
     }
 }
@@ -126,7 +125,11 @@ fn has_granted(
     to_grant: bool,
 ) -> Option<bool> {
     let (oid, place) = name.split_once('.').map_or((name, None), |(oid, place)| (oid, place.parse::<usize>().ok()));
-    let object = securable(catalog, oid.parse().ok()?)?;
+    let oid = oid.parse().ok()?;
+    let object = match kind {
+        "type" => catalog.owner_of(Securable::Type(oid)).map(|_| Securable::Type(oid))?,
+        _ => securable(catalog, oid)?,
+    };
     let has = |column| match to_grant {
         true => {
             catalog.owner_of(object).is_some_and(|owner| catalog.acts_as(role, owner))
@@ -157,9 +160,18 @@ fn column_at(catalog: &CatalogState, object: Securable, place: usize) -> Option<
 
 /// As `relacl` and `proacl` show it, or with a place `attacl`; `None` where nothing was granted or revoked.
 pub fn granted_acl(catalog: &CatalogState, oid: u32, place: Option<usize>) -> Option<Vec<String>> {
-    let object = securable(catalog, oid)?;
+    acl_of(catalog, securable(catalog, oid)?, place)
+}
+
+/// As [`granted_acl`], for `typacl`. A row type has the oid of its relation.
+pub fn type_acl(catalog: &CatalogState, oid: u32) -> Option<Vec<String>> {
+    acl_of(catalog, Securable::Type(oid), None)
+}
+
+fn acl_of(catalog: &CatalogState, object: Securable, place: Option<usize>) -> Option<Vec<String>> {
     let (owner, grants) = (catalog.owner_of(object)?, catalog.grants(object));
     let (all, usual) = match object {
+        Securable::Type(_) => (acl::all_letters('T'), Grants::of_new_type()),
         Securable::Function(_) => (acl::all_letters('f'), Grants::of_new_function()),
         Securable::Relation(id) if matches!(catalog.relation_by_id(id), Some(Relation::Sequence(_))) => {
             (acl::all_letters('s'), Grants::default())
@@ -189,7 +201,7 @@ pub fn granted_acl(catalog: &CatalogState, oid: u32, place: Option<usize>) -> Op
     let mut items =
         column.is_none().then(|| acl::item(owner, all, owner)).into_iter().chain(others).collect::<Vec<_>>();
     if !usual.0.is_empty() {
-        // A function had the item for everybody first.
+        // A function or a type had the item for everybody first.
         items.sort_by_key(|item| !item.starts_with('='));
     }
     Some(items)
@@ -206,8 +218,10 @@ pub fn name_of(grantee: &Grantee) -> &str {
 pub fn default_acls(database: &Database) -> Vec<(String, Option<String>, char, Vec<String>)> {
     let mut groups =
         database.private_makers.iter().map(|maker| ((maker, &None, 'f'), Vec::new())).collect::<BTreeMap<_, _>>();
+    groups.extend(database.private_type_makers.iter().map(|maker| ((maker, &None, 'T'), Vec::new())));
     for grant in database.default_grants.iter() {
         let kind = match (grant.privilege, grant.of_sequences) {
+            _ if grant.of_types => 'T',
             (Privilege::Execute, _) => 'f',
             (_, true) => 'S',
             (_, false) => 'r',
@@ -215,12 +229,13 @@ pub fn default_acls(database: &Database) -> Vec<(String, Option<String>, char, V
         groups.entry((&grant.maker, &grant.schema, kind)).or_default().push((&grant.grantee, letter(grant.privilege)));
     }
     let row = |((maker, schema, kind), granted): ((&String, &Option<String>, char), Vec<_>)| {
-        let mut items = listed(maker, acl::all_letters(kind.to_ascii_lowercase()), granted.into_iter());
+        let all = acl::all_letters(if kind == 'S' { 's' } else { kind });
+        let mut items = listed(maker, all, granted.into_iter());
         if schema.is_some() {
             // In a schema these are added to what holds everywhere, where the owner's are.
             items.remove(0);
-        } else if kind == 'f' && !database.private_makers.contains(maker) {
-            items.insert(0, acl::item("", "X", maker));
+        } else if matches!(kind, 'f' | 'T') && !database.private_makers_of(kind == 'T').contains(maker) {
+            items.insert(0, acl::item("", all, maker));
         }
         (maker.clone(), schema.clone(), kind, items)
     };

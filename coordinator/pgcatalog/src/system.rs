@@ -255,7 +255,11 @@ pub trait SystemCatalog: Send + Sync {
         let _ = (oid, column);
         None
     }
-    /// Role, schema, `r`, `S` or `f`, and what is granted on those it makes.
+    /// Of a type or a domain; `None` when nothing was granted or revoked.
+    fn type_acl(&self, _oid: u32) -> Option<Vec<String>> {
+        None
+    }
+    /// Role, schema, `r`, `S`, `f` or `T`, and what is granted on those it makes.
     fn default_acls(&self) -> Vec<(String, Option<String>, char, Vec<String>)> {
         Vec::new()
     }

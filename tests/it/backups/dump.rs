@@ -44,13 +44,14 @@ CREATE POLICY known ON \"Plant\".readings AS RESTRICTIVE USING (device IN (SELEC
 ALTER TABLE devices ENABLE ROW LEVEL SECURITY;
 GRANT SELECT (id, name), UPDATE (ip) ON devices TO pg_monitor WITH GRANT OPTION;
 REVOKE ALL ON FUNCTION name_of(int) FROM PUBLIC; GRANT EXECUTE ON FUNCTION name_of(int) TO pg_monitor;
+REVOKE ALL ON TYPE state, percent, band, usage FROM PUBLIC; GRANT USAGE ON TYPE state, percent TO pg_monitor WITH GRANT OPTION;
 ";
 
 pub const QUESTIONS: [&str; 14] = [
     "SELECT *, pg_typeof(floor), pg_typeof(next) FROM shifts, loads",
     "SELECT tablename, policyname, permissive, roles, cmd, with_check IS NULL, rowsecurity FROM pg_policies JOIN pg_tables USING (tablename) ORDER BY 2",
     "SELECT attname, attacl FROM pg_attribute WHERE attrelid = 'devices'::regclass AND attacl IS NOT NULL ORDER BY attnum",
-    "SELECT proacl FROM pg_proc WHERE proname = 'name_of'",
+    "SELECT proacl, typname, typacl FROM pg_proc, pg_type WHERE proname = 'name_of' AND typacl IS NOT NULL ORDER BY 2",
     "SELECT id, name, state, ip, meta, price, twice, load FROM devices ORDER BY id",
     "SELECT time, device, v, tags FROM \"Plant\".readings ORDER BY time",
     "SELECT * FROM busy ORDER BY name COLLATE \"C\"",

@@ -1,4 +1,4 @@
-//! What is granted on relations, their columns and functions, by whom, and who may pass it on.
+//! What is granted on relations, their columns, functions and types, by whom, and who may pass it on.
 //!
 //! An owner needs no grant and may grant everything. Each other grantor has his grant option from the owner, through any number
 //! of others: what loses that chain goes with it, or keeps it from being cut.
@@ -6,13 +6,16 @@
 use crate::{CatalogState, Grant, Grants, Privilege, Securable, Tag, errors};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use std::sync::{Arc, LazyLock};
+use types::{DomainRef, PgType};
 
 impl CatalogState {
     pub fn grants(&self, object: Securable) -> &Grants {
         static NONE: LazyLock<Grants> = LazyLock::new(Grants::default);
+        static OF_NEW_TYPE: LazyLock<Grants> = LazyLock::new(Grants::of_new_type);
         match object {
             Securable::Relation(id) => self.grants.get(&id).map_or(&NONE, |grants| grants),
             Securable::Function(oid) => self.functions.get(&oid).map_or(&NONE, |function| &function.grants),
+            Securable::Type(oid) => self.type_grants.get(&oid).map_or(&OF_NEW_TYPE, |grants| grants),
         }
     }
 
@@ -22,13 +25,27 @@ impl CatalogState {
         let relations = self.grants.keys_with(Tag::Role(role)).into_iter().filter(is_here).map(Securable::Relation);
         let functions =
             self.functions_with(Tag::Role(role)).filter(move |own| own.database == database && own.grants.names(role));
-        relations.chain(functions.map(|function| Securable::Function(function.oid)))
+        let types = self.type_grants.keys_with(Tag::Role(role)).into_iter();
+        let types = types.filter(move |oid| self.type_naming(*oid).is_some_and(|[own, ..]| own == database));
+        relations.chain(functions.map(|function| Securable::Function(function.oid))).chain(types.map(Securable::Type))
+    }
+
+    /// The database, the name and the owner of a type, a domain, or the row type of a relation.
+    fn type_naming(&self, oid: u32) -> Option<[&str; 3]> {
+        if let Some(def) = self.type_by_oid(oid) {
+            return Some([def.database.as_str(), def.ty.name.as_str(), def.owner.as_str()]);
+        }
+        if let Some(def) = self.domain(oid) {
+            return Some([def.database.as_str(), def.name.as_str(), def.owner.as_str()]);
+        }
+        self.relation_by_id(TableId(oid)).map(|found| [found.place().0, found.place().2, found.owner()])
     }
 
     pub fn owner_of(&self, object: Securable) -> Option<&str> {
         match object {
             Securable::Relation(id) => self.relation_by_id(id).map(|found| found.owner()),
             Securable::Function(oid) => self.functions.get(&oid).map(|function| function.owner.as_str()),
+            Securable::Type(oid) => self.type_naming(oid).map(|[.., owner]| owner),
         }
     }
 
@@ -40,6 +57,9 @@ impl CatalogState {
                 .map_or(format!("relation {id}"), |found| format!("{} {}", found.kind(), found.name())),
             Securable::Function(oid) => {
                 self.functions.get(&oid).map_or(format!("function {oid}"), |own| format!("{} {}", own.kind(), own.name))
+            }
+            Securable::Type(oid) => {
+                self.type_naming(oid).map_or(format!("type {oid}"), |[_, name, _]| format!("type {name}"))
             }
         }
     }
@@ -67,6 +87,7 @@ impl CatalogState {
         let database = match object {
             Securable::Relation(id) => self.relation_by_id(id).map(|found| found.place().0),
             Securable::Function(oid) => self.functions.get(&oid).map(|function| function.database.as_str()),
+            Securable::Type(oid) => self.type_naming(oid).map(|[database, ..]| database),
         };
         let held = self.inherited_in(role, database.unwrap_or_default());
         held.contains(owner)
@@ -89,6 +110,28 @@ impl CatalogState {
             }
     }
 
+    /// Checks that the role may declare something with a type, or with a domain over it. An array has the privileges of its
+    /// element. The base type of a domain and the fields of a row need none.
+    ///
+    /// # Errors
+    /// `42501`.
+    pub fn check_type_usage(&self, role: &str, ty: &PgType, domain: Option<DomainRef>) -> Result<()> {
+        let oid = domain.map(|domain| domain.oid).or_else(|| ty.innermost().0.as_user_type().map(|own| own.oid));
+        oid.map_or(Ok(()), |oid| self.check_usage_of(role, oid))
+    }
+
+    /// As [`CatalogState::check_type_usage`], for the type with this oid.
+    ///
+    /// # Errors
+    /// `42501`.
+    pub fn check_usage_of(&self, role: &str, oid: u32) -> Result<()> {
+        let object = Securable::Type(oid);
+        match !self.type_grants.contains_key(&oid) || self.may_on(role, object, Privilege::Usage, None) {
+            true => Ok(()),
+            false => Err(self.denied(object)),
+        }
+    }
+
     /// `42501`, for whoever may not.
     pub fn denied(&self, object: Securable) -> Error {
         Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("permission denied for {}", self.described(object)))
@@ -104,6 +147,31 @@ impl CatalogState {
                 let function = self.functions.get_mut(&oid);
                 Ok(&mut Arc::make_mut(function.ok_or_else(|| errors::changed_meanwhile("the function"))?).grants)
             }
+            Securable::Type(oid) => {
+                self.type_naming(oid).ok_or_else(|| errors::changed_meanwhile("the type"))?;
+                if !self.type_grants.contains_key(&oid) {
+                    self.type_grants.insert(oid, Arc::new(Grants::of_new_type()));
+                }
+                Ok(Arc::make_mut(self.type_grants.get_or_default(oid)))
+            }
+        }
+    }
+
+    /// What a role was granted on a type, and what it has passed on, becomes part of owning that type.
+    pub(crate) fn follow_type_owner(&mut self, oid: u32, owner: &str) {
+        let Some(former) = self.type_grants.get(&oid).filter(|grants| grants.names(owner)) else { return };
+        let mut grants = Grants::default();
+        for grant in former.0.iter().filter(|grant| grant.grantee.name() != Some(owner)) {
+            grants.add(&Grant { grantor: grant.grantor.clone().filter(|grantor| grantor != owner), ..grant.clone() });
+        }
+        self.set_type_grants(oid, grants);
+    }
+
+    pub(crate) fn set_type_grants(&mut self, oid: u32, grants: Grants) {
+        if grants == Grants::of_new_type() {
+            self.type_grants.remove(&oid);
+        } else {
+            self.type_grants.insert(oid, Arc::new(grants));
         }
     }
 

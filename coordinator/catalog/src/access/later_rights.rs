@@ -5,7 +5,7 @@
 //! also gets its later definition, because the former owner's code must not run with the new owner's rights.
 
 use crate::indexed::Tagged;
-use crate::{CatalogState, Database, FunctionDef, Grantee, Grants, Indexed, Schema, Tag, ViewDef};
+use crate::{CatalogState, Database, FunctionDef, Grantee, Grants, Indexed, Schema, Securable, Tag, ViewDef};
 use definitions::TableDef;
 use proto::TableId;
 use std::sync::Arc;
@@ -86,6 +86,12 @@ impl CatalogState {
         for (id, grants, _) in self.grants.differences(&later.grants) {
             if let Some(grants) = grants.filter(|_| later.relation_by_id(*id).is_none()) {
                 merged.grants.insert(*id, Arc::new(self.still_held(grants, later)));
+            }
+        }
+        merged.type_grants = later.type_grants.clone();
+        for (oid, grants, _) in self.type_grants.differences(&later.type_grants) {
+            if let Some(grants) = grants.filter(|_| later.owner_of(Securable::Type(*oid)).is_none()) {
+                merged.type_grants.insert(*oid, Arc::new(self.still_held(grants, later)));
             }
         }
         let is_outdated = |id: &TableId| match later.tables.get(id) {

@@ -131,10 +131,11 @@ impl CatalogState {
         self.role(&grant.maker)?;
         self.check_grantee(&grant.grantee)?;
         let found = self.edit_database(database)?;
-        if (grant.privilege, &grant.grantee, &grant.schema) == (Privilege::Execute, &Grantee::Public, &None) {
+        if *grant == DefaultGrant::for_everybody(&grant.maker, grant.of_types) {
+            let makers = if grant.of_types { &mut found.private_type_makers } else { &mut found.private_makers };
             match held {
-                true => found.private_makers.remove(&grant.maker),
-                false => found.private_makers.insert(grant.maker.clone()),
+                true => makers.remove(&grant.maker),
+                false => makers.insert(grant.maker.clone()),
             };
             return Ok(());
         }
@@ -147,8 +148,9 @@ impl CatalogState {
         let Some(found) = self.relation_by_id(relation) else { return };
         let ((database, schema, _), owner) = (found.place(), found.owner());
         let Some(database) = self.databases.get(database) else { return };
-        let is_meant =
-            |grant: &&DefaultGrant| grant.of_sequences == of_sequences && grant.privilege != Privilege::Execute;
+        let is_meant = |grant: &&DefaultGrant| {
+            grant.of_sequences == of_sequences && !grant.of_types && grant.privilege != Privilege::Execute
+        };
         let granted = database.defaults_of(owner, schema).filter(is_meant);
         let granted = granted.map(|grant| Grant::plain(grant.grantee.clone(), grant.privilege)).collect::<Vec<_>>();
         if !granted.is_empty() {
@@ -159,11 +161,24 @@ impl CatalogState {
 
     /// What a function that the role makes there is granted.
     pub fn function_defaults(&self, database: &str, schema: &str, maker: &str) -> Result<Grants> {
-        let database = self.database(database)?;
-        let is_meant = |grant: &&DefaultGrant| grant.privilege == Privilege::Execute;
+        self.defaults(database, schema, maker, false)
+    }
+
+    /// Gives a type or a domain that is being made its default privileges. As in PostgreSQL, the row types of relations get none.
+    pub(crate) fn grant_type_defaults(&mut self, oid: u32, database: &str, schema: &str, maker: &str) -> Result<()> {
+        let grants = self.defaults(database, schema, maker, true)?;
+        self.set_type_grants(oid, grants);
+        self.follow_type_owner(oid, maker);
+        Ok(())
+    }
+
+    /// Those of a function, or else of a type.
+    fn defaults(&self, database: &str, schema: &str, maker: &str, of_types: bool) -> Result<Grants> {
+        let (database, privilege) = (self.database(database)?, DefaultGrant::for_everybody(maker, of_types).privilege);
+        let is_meant = |grant: &&DefaultGrant| (grant.of_types, grant.privilege) == (of_types, privilege);
         let grantees = database.defaults_of(maker, schema).filter(is_meant).map(|grant| grant.grantee.clone());
-        let everybody = (!database.private_makers.contains(maker)).then_some(Grantee::Public);
-        Ok(Grants(grantees.chain(everybody).map(|grantee| Grant::plain(grantee, Privilege::Execute)).collect()))
+        let everybody = (!database.private_makers_of(of_types).contains(maker)).then_some(Grantee::Public);
+        Ok(Grants(grantees.chain(everybody).map(|grantee| Grant::plain(grantee, privilege)).collect()))
     }
 
     /// What keeps a role from being dropped: what it was granted here, or promised.
@@ -176,7 +191,8 @@ impl CatalogState {
             }
             let schemas = database.schemas.with(Tag::Role(role)).filter(|(_, schema)| has(&schema.rights));
             held.extend(schemas.map(|(name, _)| format!("privileges for schema {name}")));
-            if database.private_makers.contains(role) || database.default_grants.naming(role).next().is_some() {
+            let is_private = database.private_makers.contains(role) || database.private_type_makers.contains(role);
+            if is_private || database.default_grants.naming(role).next().is_some() {
                 held.push(format!("default privileges in database {}", database.name));
             }
             let granted = self.granted(&database.name, role);

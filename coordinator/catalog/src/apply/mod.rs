@@ -236,6 +236,9 @@ impl CatalogState {
         self.tables.keys_with(within).into_iter().for_each(|id| self.forget_table(id));
         self.views.keys_with(within).into_iter().for_each(|id| self.forget_view(id));
         self.sequences.keys_with(within).into_iter().for_each(|id| self.forget_sequence(id));
+        for oid in self.enums.keys_with(within).into_iter().chain(self.domains.keys_with(within)) {
+            self.type_grants.remove(&oid);
+        }
         self.enums.remove_with(within);
         self.domains.remove_with(within);
         self.functions.remove_with(within);

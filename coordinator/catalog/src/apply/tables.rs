@@ -101,6 +101,7 @@ impl CatalogState {
                     Some(Relation::Sequence(_)) => self.edit_sequence(*relation)?.owner.clone_from(owner),
                     _ => self.edit_table(*relation)?.owner.clone_from(owner),
                 }
+                self.follow_type_owner(relation.0, owner);
                 for owned in self.owned_sequences(*relation, None) {
                     self.edit_sequence(owned.id)?.owner.clone_from(owner);
                 }
@@ -225,6 +226,7 @@ impl CatalogState {
         self.discard_chunks(id);
         self.forget_foreign_keys(id, |_| true);
         self.grants.remove(&id);
+        self.type_grants.remove(&id.0);
         self.forget_jobs(Tag::Uses(id.0));
         self.owned_sequences(id, None).iter().for_each(|sequence| self.forget_sequence(sequence.id));
         if let Some(table) = self.tables.remove(&id) {
@@ -235,6 +237,7 @@ impl CatalogState {
     pub(crate) fn forget_view(&mut self, id: TableId) {
         self.forget_aggregate(id);
         self.grants.remove(&id);
+        self.type_grants.remove(&id.0);
         if let Some(view) = self.views.remove(&id) {
             self.remove_relation(&view.database, &view.schema, &view.name);
         }

@@ -192,6 +192,9 @@ pub struct Restored {
     pub(crate) sequences: Vec<SequenceDef>,
     pub(crate) aggregates: Vec<ContinuousDef>,
     pub(crate) grants: BTreeMap<TableId, Grants>,
+    /// They replace the default privileges that the restored types got when they were created.
+    #[serde(default)]
+    pub(crate) type_grants: BTreeMap<u32, Grants>,
     /// The types that the relations have copies of. They must still be the same.
     pub(crate) types: Vec<UserType>,
     /// They must still exist.

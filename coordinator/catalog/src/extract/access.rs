@@ -38,6 +38,15 @@ impl Extraction<'_> {
         kept
     }
 
+    /// As `grants`, for a type. One that everybody could use stays so.
+    pub(super) fn type_grants(&mut self, oid: u32, schema: &str, new_schema: &str) -> (u32, Grants) {
+        let grants = match self.backup.type_grants.contains_key(&oid) {
+            true => self.grants(Securable::Type(oid), schema, new_schema),
+            false => Grants::of_new_type(),
+        };
+        (self.new.oid(oid), grants)
+    }
+
     /// A role that is created anew has no members, so its former members would escape its restrictive policies.
     pub(super) fn keep_restrictions(&mut self, table: &mut TableDef) {
         for policy in &mut table.security.policies {
@@ -86,7 +95,7 @@ impl Extraction<'_> {
         let mut database = Database { oid, name, schemas, is_template: false, ..former.clone() };
         database.extensions.values_mut().for_each(|extension| extension.oid = self.new.oid(extension.oid));
         self.note_roles(&former.owner, &former.rights);
-        self.roles.extend(former.private_makers.iter().cloned());
+        self.roles.extend(former.private_makers.iter().chain(&former.private_type_makers).cloned());
         for grant in former.default_grants.iter() {
             self.roles.extend(role_of(&grant.grantee).into_iter().chain([grant.maker.clone()]));
         }

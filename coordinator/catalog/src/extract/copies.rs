@@ -18,10 +18,11 @@ impl Extraction<'_> {
     pub(super) fn changes(mut self) -> Result<Vec<CatalogChange>> {
         self.give_oids()?;
         let (backup, taken) = (self.backup, self.taken.clone());
-        let (mut before, mut after) = (Vec::new(), Vec::new());
+        let (mut before, mut after, mut type_grants) = (Vec::new(), Vec::new(), Vec::new());
         for oid in &taken {
             if let Some(def) = backup.type_by_oid(*oid) {
                 before.push(CatalogChange::CreateEnum(self.user_type(def)));
+                type_grants.push(self.type_grants(*oid, &def.schema, &def.schema));
             } else if let Some(def) = backup.function(*oid) {
                 before.push(CatalogChange::CreateFunction(self.function(def)?));
             } else if let Some(def) = backup.domains.get(oid) {
@@ -33,9 +34,11 @@ impl Extraction<'_> {
                     ..domain.clone()
                 }));
                 after.push(CatalogChange::PutDomain(domain));
+                type_grants.push(self.type_grants(*oid, &def.schema, &def.schema));
             }
         }
         let mut restored = self.relations()?;
+        restored.type_grants.extend(type_grants);
         after.extend(backup.jobs().filter_map(|job| self.job(job)).map(CatalogChange::AddJob));
         for (class, oid, part, text) in backup.comments() {
             let bits = if class == "pg_constraint" { oid & KEY_CONSTRAINT_BITS } else { 0 };
@@ -103,6 +106,9 @@ impl Extraction<'_> {
             // A relation without an entry shows the default privileges.
             if backup.grants.contains_key(&id) {
                 restored.grants.insert(self.new.relation(id), grants);
+            }
+            if backup.type_grants.contains_key(&id.0) {
+                restored.type_grants.extend([self.type_grants(id.0, &schema, &new_schema)]);
             }
             self.schemas.insert(new_schema);
         }

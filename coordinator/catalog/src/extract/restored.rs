@@ -42,6 +42,9 @@ impl CatalogState {
         }
         restored.aggregates.iter().for_each(|it| next.aggregates.insert(it.view, Arc::new(it.clone())));
         restored.grants.iter().for_each(|(id, it)| next.grants.insert(*id, Arc::new(it.clone())));
+        for (oid, grants) in &restored.type_grants {
+            next.set_type_grants(*oid, grants.clone());
+        }
         let has_types = restored.types.iter().all(|ty| next.any_type(ty.oid).is_some_and(|def| def.ty == *ty));
         if !has_types || !restored.tables.iter().all(|table| next.has_objects_of(table)) {
             return Err(errors::changed_meanwhile("an object that the restored table uses"));

@@ -167,6 +167,7 @@ impl CatalogState {
         self.roles.settle();
         self.aggregates.settle();
         self.grants.settle();
+        self.type_grants.settle();
         self.chunks.settle();
     }
 }

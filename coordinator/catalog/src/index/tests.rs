@@ -111,7 +111,7 @@ fn random_change(catalog: &CatalogState, oid: u32, rng: &mut StdRng) -> Option<C
         29 => C::Truncate(table?),
         30 => {
             let (schema, privilege) = (rng.random_bool(0.7).then_some(name), Privilege::Select);
-            let grant = DefaultGrant { maker: other, schema, of_sequences: false, grantee, privilege };
+            let grant = DefaultGrant { maker: other, schema, of_sequences: false, of_types: false, grantee, privilege };
             C::SetDefaultGrant { database, grant, held: rng.random() }
         }
         31 | 32 => {

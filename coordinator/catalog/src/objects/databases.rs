@@ -30,6 +30,9 @@ pub struct Database {
     /// The roles whose new functions not everybody may call.
     #[serde(default)]
     pub private_makers: SharedSet<String>,
+    /// The roles whose new types not everybody may use.
+    #[serde(default, skip_serializing_if = "SharedSet::is_empty")]
+    pub private_type_makers: SharedSet<String>,
 }
 
 /// A set in which each is also found by its roles, and by the `Tag::Name` of its schema.
@@ -69,6 +72,11 @@ impl From<DefaultGrants> for Vec<DefaultGrant> {
 }
 
 impl Database {
+    /// The roles whose new functions, or else types, are not for everybody.
+    pub fn private_makers_of(&self, of_types: bool) -> &SharedSet<String> {
+        if of_types { &self.private_type_makers } else { &self.private_makers }
+    }
+
     /// The default privileges for what this role makes in the schema.
     pub(crate) fn defaults_of<'a>(&'a self, maker: &'a str, schema: &'a str) -> impl Iterator<Item = &'a DefaultGrant> {
         [None, Some(schema)].into_iter().flat_map(move |schema| {
@@ -105,6 +113,7 @@ impl Database {
             rights: Some(everybody([Right::Connect, Right::Temporary])),
             default_grants: DefaultGrants::default(),
             private_makers: SharedSet::new(),
+            private_type_makers: SharedSet::new(),
         }
     }
 }

@@ -50,7 +50,7 @@ pub enum Privilege {
     Truncate,
     References,
     Trigger,
-    /// Of a sequence.
+    /// Of a sequence or a type.
     Usage,
     /// Of a function.
     Execute,
@@ -123,6 +123,8 @@ impl Grant {
 pub enum Securable {
     Relation(TableId),
     Function(u32),
+    /// A type, a domain, or the row type of a relation.
+    Type(u32),
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -132,6 +134,11 @@ impl Grants {
     /// Of a function on which nothing was granted or revoked.
     pub fn of_new_function() -> Grants {
         Grants(SharedSet::from_iter([Grant::plain(Grantee::Public, Privilege::Execute)]))
+    }
+
+    /// Of a type on which nothing was granted or revoked.
+    pub fn of_new_type() -> Grants {
+        Grants(SharedSet::from_iter([Grant::plain(Grantee::Public, Privilege::Usage)]))
     }
 
     /// Whether one of the roles has it, on the whole or on this column.
@@ -213,16 +220,26 @@ pub enum Right {
 /// Beside those of the owner.
 pub type Rights = SharedSet<(Grantee, Right)>;
 
-/// A privilege on relations that a role will make.
+/// A privilege on objects that a role will make.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct DefaultGrant {
     pub maker: String,
     /// `None`: wherever they are made.
     pub schema: Option<String>,
-    /// Else tables and views, or with `Privilege::Execute` functions.
+    /// Without this and `of_types`, it is for tables and views, or with `Privilege::Execute` for functions.
     pub of_sequences: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub of_types: bool,
     pub grantee: Grantee,
     pub privilege: Privilege,
+}
+
+impl DefaultGrant {
+    /// What everybody gets on the maker's functions or types, unless it is among the [`crate::Database::private_makers_of`] these.
+    pub fn for_everybody(maker: &str, of_types: bool) -> DefaultGrant {
+        let (maker, privilege) = (maker.to_owned(), if of_types { Privilege::Usage } else { Privilege::Execute });
+        DefaultGrant { maker, schema: None, of_sequences: false, of_types, grantee: Grantee::Public, privilege }
+    }
 }
 
 /// What was granted to the role itself.

@@ -44,6 +44,10 @@ impl CatalogState {
         if is_taken || self.find_user_type(&def.database, &def.schema, &def.name).is_some() {
             return Err(errors::exists(SqlState::DUPLICATE_OBJECT, "type", &def.name));
         }
+        if !self.domains.contains_key(&def.oid) {
+            self.grant_type_defaults(def.oid, &def.database, &def.schema, &def.owner)?;
+        }
+        self.follow_type_owner(def.oid, &def.owner);
         self.domains.insert(def.oid, Arc::new(def.clone()));
         def.checks.iter().map(|check| check.oid).chain([def.oid]).for_each(|oid| self.oid_taken(oid));
         Ok(())
@@ -54,6 +58,7 @@ impl CatalogState {
             let functions = self.declared_with(oid).into_iter().map(|function| function.described).collect();
             self.check_unused(Object::Type(oid), &format!("type {}", domain.name), functions)?;
         }
+        self.type_grants.remove(&oid);
         let found = self.domains.remove(&oid);
         found.map(drop).ok_or_else(|| errors::changed_meanwhile("the domain"))
     }

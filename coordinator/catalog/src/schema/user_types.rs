@@ -54,6 +54,7 @@ impl CatalogState {
     pub(crate) fn create_type(&mut self, def: &TypeDef) -> Result<()> {
         self.check_place(def)?;
         def.ty.check_fields()?;
+        self.grant_type_defaults(def.ty.oid, &def.database, &def.schema, &def.owner)?;
         self.enums.insert(def.ty.oid, Arc::new(def.clone()));
         self.oid_taken(def.ty.oid.max(def.ty.array_oid));
         Ok(())
@@ -70,6 +71,7 @@ impl CatalogState {
         }
         let mut next = self.clone();
         next.enums.insert(def.ty.oid, Arc::new(def.clone()));
+        next.follow_type_owner(def.ty.oid, &def.owner);
         next.follow_type(&before, def)?;
         *self = next;
         Ok(())
@@ -143,9 +145,9 @@ impl CatalogState {
             return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, text).hint(hint));
         }
         self.check_unused(Object::Type(oid), &format!("type {}", def.ty.name), Vec::new())?;
-        self.enums.remove(&oid);
-        if let Some(multirange) = &def.ty.partner {
-            self.enums.remove(&multirange.oid);
+        for oid in def.ty.partner.iter().map(|multirange| multirange.oid).chain([oid]) {
+            self.enums.remove(&oid);
+            self.type_grants.remove(&oid);
         }
         Ok(())
     }

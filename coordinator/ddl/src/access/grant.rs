@@ -1,7 +1,7 @@
-//! GRANT and REVOKE: on relations, their columns, functions and foreign servers (data nodes), and of roles. Those on databases and
-//! schemas are in `rights`.
+//! GRANT and REVOKE: on relations, their columns, functions, types and foreign servers (data nodes), and of roles. Those on databases
+//! and schemas are in `rights`.
 
-use super::rights;
+use super::{rights, type_usage};
 use crate::Context;
 use crate::context::done;
 use crate::errors::{no_privilege, no_relation, no_schema, not_allowed, syntax_error, undefined_column, wrong_object};
@@ -57,7 +57,19 @@ pub async fn run(session: &mut dyn Context, granting: &GrantStmt) -> Result<Outc
                 }
             }
         }
-        PrivTarget::Named(kind @ ("language" | "type" | "domain" | "tablespace"), _) => {
+        PrivTarget::Named(kind @ ("type" | "domain"), names) => {
+            chosen(privileges, kind, &[("usage", ())])?;
+            let catalog = session.catalog().await;
+            if !type_usage::takes_effect(session, &catalog) {
+                return done(tag);
+            }
+            for written in names {
+                if let Some(object) = type_usage::securable(session, &catalog, kind, written)? {
+                    on_object(session, granting, privileges, object, &grantees).await?;
+                }
+            }
+        }
+        PrivTarget::Named(kind @ ("language" | "tablespace"), _) => {
             chosen(privileges, kind, &[(if *kind == "tablespace" { "create" } else { "usage" }, ())])?;
             warn_without_effect(session, &format!("privileges on {kind}s"), "Every role may use them.");
         }
@@ -70,7 +82,7 @@ pub async fn run(session: &mut dyn Context, granting: &GrantStmt) -> Result<Outc
     done(tag)
 }
 
-fn invalid(text: String) -> Error {
+pub(super) fn invalid(text: String) -> Error {
     Error::new(SqlState::new("0LP01"), text)
 }
 
@@ -110,7 +122,7 @@ pub(crate) fn chosen<T: Copy>(privileges: &Privileges, kind: &str, known: &[(&st
     Ok(found)
 }
 
-/// The same of privileges on relations and functions.
+/// The same of privileges on relations, functions and types.
 pub(crate) fn chosen_of(
     privileges: &Privileges,
     kind: &str,
@@ -120,7 +132,7 @@ pub(crate) fn chosen_of(
     let known = known.iter().map(|privilege| (privilege.name(), *privilege)).collect::<Vec<_>>();
     let found = chosen(privileges, kind, &known)?;
     // Earlier releases kept these for ALL on any relation.
-    let is_all = !grant && privileges[0].name.value == "all" && !["column", "function"].contains(&kind);
+    let is_all = !grant && privileges[0].name.value == "all" && !["column", "function", "type"].contains(&kind);
     Ok(if is_all { [&Privilege::OF_TABLES[..], &[Privilege::Usage]].concat() } else { found })
 }
 
@@ -272,6 +284,7 @@ fn wanted(
     let mut all = Vec::new();
     for AccessPriv { name, columns } in privileges {
         let (kind, known) = match relation {
+            None if matches!(object, Securable::Type(_)) => ("type", &[Privilege::Usage][..]),
             None => ("function", &[Privilege::Execute][..]),
             Some(Relation::Sequence(_)) => ("sequence", &Privilege::OF_SEQUENCES[..]),
             Some(_) if columns.is_empty() => ("table", &Privilege::OF_TABLES[..]),

@@ -4,3 +4,4 @@ pub mod grant;
 pub mod policy;
 pub mod rights;
 pub mod role;
+pub mod type_usage;

@@ -1,6 +1,7 @@
 //! GRANT and REVOKE on databases and schemas, and ALTER DEFAULT PRIVILEGES.
 
-use super::grant::{Privileges, checked_grantee, chosen, chosen_of, warn_not_passed_on, warn_without_effect};
+use super::grant::{Privileges, checked_grantee, chosen, chosen_of, warn_not_passed_on};
+use super::type_usage;
 use crate::Context;
 use crate::context::done;
 use crate::errors::{no_privilege, no_schema};
@@ -92,15 +93,16 @@ pub async fn default_privileges(session: &mut dyn Context, alter: &AlterDefaultP
         "tables" => ("relation", &Privilege::OF_TABLES[..]),
         "sequences" => ("sequence", &Privilege::OF_SEQUENCES[..]),
         "functions" | "routines" => ("function", &[Privilege::Execute][..]),
-        "types" => {
-            warn_without_effect(session, "privileges on types", "Every role may use them.");
-            return done("ALTER DEFAULT PRIVILEGES");
-        }
+        "types" => ("type", &[Privilege::Usage][..]),
         other => {
             return Err(Error::unsupported(format!("ALTER DEFAULT PRIVILEGES … ON {}", other.to_uppercase()))
                 .hint("Grant the privilege on each object after you have created it."));
         }
     };
+    let of_types = kind == "type";
+    if of_types && !type_usage::takes_effect(session, &catalog) {
+        return done("ALTER DEFAULT PRIVILEGES");
+    }
     let (privileges, of_sequences) = (chosen_of(&alter.privileges, kind, known, alter.grant)?, kind == "sequence");
     let schemas = match alter.schemas.is_empty() {
         true => vec![None],
@@ -115,6 +117,7 @@ pub async fn default_privileges(session: &mut dyn Context, alter: &AlterDefaultP
                         maker: maker.clone(),
                         schema: schema.clone(),
                         of_sequences,
+                        of_types,
                         grantee: grantee.clone(),
                         privilege: *privilege,
                     };

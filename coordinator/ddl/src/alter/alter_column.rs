@@ -32,6 +32,7 @@ pub async fn add_column(
         session.notice(Notice::notice(message));
         return Ok(());
     }
+    catalog.check_type_usage(session.current_user(), &column.ty, column.domain.get())?;
     let mut with_column = table.clone();
     with_column.columns.push(column);
     bind_values(session, &mut with_column, std::slice::from_ref(ast)).await?;

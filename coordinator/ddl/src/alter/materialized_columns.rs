@@ -4,6 +4,7 @@ use super::alter_table;
 use crate::errors::{no_relation, not_allowed, wrong_object};
 use crate::lookup::skip_or;
 use crate::names::checked_name;
+use crate::type_names::declared_domain;
 use crate::view::continuous::{Former, Options, make};
 use crate::view::plain_view;
 use crate::{Context, Refresh, Upkeep, definition};
@@ -73,7 +74,10 @@ async fn add_column(
         binder::add_grouped_column(stored, reader, (&name, &column.type_name), written, environment)
     })
     .await?;
-    view.columns.extend(plain_view::columns_of(&extended).pop());
+    let (catalog, added) = (session.catalog().await, plain_view::columns_of(&extended).pop());
+    let domain = declared_domain(session, &catalog, &column.type_name);
+    added.iter().try_for_each(|added| catalog.check_type_usage(session.current_user(), &added.ty, domain))?;
+    view.columns.extend(added);
     view.query = ViewQuery::new(extended);
     Ok(())
 }

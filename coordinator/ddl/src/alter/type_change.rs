@@ -7,7 +7,7 @@ use crate::constraint::{computed_key, foreign_keys, keys};
 use crate::definition::{bind, of_table};
 use crate::errors::{invalid_value, not_allowed};
 use crate::lookup::with_partitions;
-use crate::type_names::{base_type, declared_domain};
+use crate::type_names::usable_type;
 use crate::{Context, partition, validation};
 use binder::{Definition, Violation};
 use catalog::{CatalogChange, CatalogState, ColumnAlteration, Object, Part, expressions};
@@ -40,7 +40,7 @@ impl<'a> TypeChange<'a> {
         using: Option<&ast::Expr>,
     ) -> Result<TypeChange<'a>> {
         let catalog = session.catalog().await;
-        let (ty, domain) = (base_type(session, &catalog, wanted)?, declared_domain(session, &catalog, wanted));
+        let (ty, domain) = usable_type(session, &catalog, wanted)?;
         let mut change = TypeChange { column, ty, domain, using: None };
         if let Some(using) = using {
             let definition = Definition::Transform { column: &column.name, ty: &change.ty };

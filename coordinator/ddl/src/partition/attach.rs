@@ -31,6 +31,10 @@ pub async fn create(
 ) -> Result<()> {
     let parent = owned_table(session, &parent.schema_and_name()).await?;
     check_persistence(&parent, &table, "create")?;
+    let catalog = session.catalog().await;
+    for column in &parent.columns {
+        catalog.check_type_usage(session.current_user(), &column.ty, column.domain.get())?;
+    }
     let bound = bound(session, &parent, &table.name, written).await?;
     (table.columns, table.next_column) = (parent.columns.iter().map(inherited_column).collect(), parent.next_column);
     if let Some(key) = &create.partition_by {

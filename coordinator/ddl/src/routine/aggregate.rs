@@ -3,8 +3,9 @@
 use super::derived::{Options, argument_types, completed, declared, support};
 use super::function::{check_determined, check_replaceable, found_as};
 use super::function_signature::{invalid, type_of};
+use crate::access::type_usage;
 use crate::errors::{not_allowed, syntax_error, wrong_object};
-use crate::type_names::base_type;
+use crate::type_names::{base_type, declared_domain};
 use crate::{Context, definition};
 use binder::FoundSupport;
 use catalog::{CatalogChange, CatalogState, FunctionDef};
@@ -166,6 +167,7 @@ async fn transition(
     let state = type_of(session, &catalog, &written)?;
     // Under its name, the row of a table follows the changes of that table.
     let state = if state.has_fields() { base_type(session, &catalog, &written)? } else { state };
+    catalog.check_type_usage(session.current_user(), &state, declared_domain(session, &catalog, &written))?;
     check_determined(&FunctionDef { columns: vec![(String::new(), state.clone())], ..def.clone() })
         .map_err(|error| Error { message: "cannot determine transition data type".to_owned(), ..error })?;
     let step = state_function(session, options, &option("sfunc"), &state, arguments).await?;
@@ -183,6 +185,7 @@ async fn transition(
         let types =
             [std::slice::from_ref(&state), direct, if finish_takes_arguments { arguments } else { &[] }].concat();
         let found = support(session, &written, &types).await?;
+        type_usage::check_result_of(&catalog, session.current_user(), &found.function)?;
         if found.strict && finish_takes_arguments {
             return Err(invalid("final function with extra arguments must not be declared STRICT".to_owned()));
         }

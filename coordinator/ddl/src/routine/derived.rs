@@ -2,6 +2,7 @@
 
 use super::function_signature::{Parameters, invalid, parameters, type_of};
 use super::{function, routines};
+use crate::access::type_usage;
 use crate::errors::{duplicate_object, invalid_definition, no_privilege, syntax_error, wrong_object};
 use crate::names::checked_name;
 use crate::{Context, definition};
@@ -78,7 +79,7 @@ pub(super) async fn declared(
         None => (FunctionDef::CASTS.0.to_owned(), FunctionDef::CASTS.1.to_owned()),
     };
     let Parameters { arguments, is_variadic, .. } = parameters(session, &catalog, written, false)?;
-    Ok(FunctionDef {
+    let def = FunctionDef {
         oid: session.new_oid(),
         database: session.database().to_owned(),
         schema,
@@ -105,7 +106,8 @@ pub(super) async fn declared(
         body: String::new(),
         grants: Grants::of_new_function(),
         derived: None,
-    })
+    };
+    type_usage::check_arguments(&catalog, session.current_user(), &def).map(|()| def)
 }
 
 pub(super) fn completed(
@@ -159,6 +161,7 @@ pub async fn create_operator(
     let catalog = session.catalog().await;
     check_no_domains(session, &catalog, "an operator", &operands)?;
     let FoundSupport { function, result, .. } = support(session, &function, &argument_types(&def)).await?;
+    type_usage::check_result_of(&catalog, session.current_user(), &function)?;
     let (commutator, negator) = (options.text("commutator"), options.text("negator"));
     if commutator.is_some() && operands.len() == 1 {
         return Err(invalid("only binary operators can have commutators".to_owned()));
@@ -275,6 +278,7 @@ pub async fn create_cast(
     let derived = Derived::Cast { function, is_binary: *method == CastMethod::Binary, context };
     let def = completed(&catalog, def, target.clone(), derived)?;
     check_cast_owner(session, &def).await?;
+    type_usage::check_result(&catalog, session.current_user(), &def)?;
     if source.same_as(&target) {
         return Err(invalid_definition("source data type and target data type are the same"));
     }

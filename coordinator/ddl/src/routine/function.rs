@@ -2,6 +2,7 @@
 
 use super::function_signature::{Parameters, Returned, invalid, parameters, result_types, returned, type_of};
 use super::{derived, routines};
+use crate::access::type_usage;
 use crate::errors::{no_privilege, wrong_object};
 use crate::lookup::{checked_owner, skip_or};
 use crate::names::checked_name;
@@ -107,6 +108,8 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunctionStmt) -> R
         body,
         derived: None,
     };
+    type_usage::check_arguments(&catalog, session.current_user(), &def)?;
+    type_usage::check_result(&catalog, session.current_user(), &def)?;
     set_options(session, &mut def, &create.options).await?;
     check_determined(&def)?;
     replaced.iter().try_for_each(|replaced| check_replaceable(&catalog, replaced, &def))?;

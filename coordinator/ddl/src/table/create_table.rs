@@ -16,7 +16,7 @@ use crate::type_names::column_type;
 use crate::{Context, partition, sequence};
 use catalog::{CatalogChange, CatalogState, SequenceDef, temporary};
 use definitions::{ColumnDef, TableDef};
-use proto::{Error, Result, TableId};
+use proto::{ColumnId, Error, Result, TableId};
 use service::{Notice, Outcome};
 use syntax::ast::{CreateStmt, OnCommitAction, QualifiedName, Statement, TableElement};
 use tree::DomainRef;
@@ -58,7 +58,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateStmt) -> Result<Ou
     let (mut columns, mut filling, mut declared, mut likes) = (Vec::new(), None, Vec::new(), Vec::new());
     let (mut wanted, mut numbers, mut conditions, mut references) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     // Those of the columns that come from a query or a view.
-    let mut domains = Vec::new();
+    let mut domains = Vec::<(ColumnId, DomainRef)>::new();
     if let Some(query) = &create.query {
         let traced = match query {
             Statement::Select(query) => Box::pin(query_domains::of_query(session, query)).await.ok(),
@@ -94,6 +94,10 @@ pub async fn create(session: &mut dyn Context, create: &CreateStmt) -> Result<Ou
         }
     }
     check_columns(&columns)?;
+    for column in &columns {
+        let traced = domains.iter().find(|(id, _)| *id == column.id).map(|(_, domain)| *domain);
+        catalog.check_type_usage(session.current_user(), &column.ty, traced.or(column.domain.get()))?;
+    }
     let of_columns = declared.iter().flat_map(|column| &column.constraints);
     let mut others = of_columns.filter(|own| keys::is_deferrable(own)).collect::<Vec<_>>();
     for constraint in &create.constraints {

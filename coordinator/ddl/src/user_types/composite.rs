@@ -6,7 +6,7 @@ use crate::errors::{undefined_column, wrong_object};
 use crate::lookup::skip_or;
 use crate::names::checked_name;
 use crate::new_relation::check_columns_count;
-use crate::type_names::{base_type, declared_domain};
+use crate::type_names::usable_type;
 use catalog::{CatalogChange, CatalogState, TypeDef};
 use proto::{Error, Result, SqlState};
 use syntax::ast::{AttributeChange, Ident, QualifiedName, TypeName};
@@ -68,8 +68,7 @@ pub async fn alter(
             },
             AttributeChange::SetType(name, written) => {
                 let at = position(ty, name)?;
-                ty.fields.get_or_insert_default()[at].1 = base_type(session, &catalog, written)?;
-                ty.domains[at] = declared_domain(session, &catalog, written);
+                (ty.fields.get_or_insert_default()[at].1, ty.domains[at]) = usable_type(session, &catalog, written)?;
             }
             AttributeChange::Rename { old, new } => {
                 let (at, name) = (position(ty, old)?, new_name(ty, new)?);
@@ -89,9 +88,9 @@ fn add(
     written: &TypeName,
 ) -> Result<()> {
     check_columns_count(ty.attributes().len())?;
-    let field = (new_name(ty, name)?, base_type(session, catalog, written)?);
-    ty.fields.get_or_insert_default().push(field);
-    ty.domains.push(declared_domain(session, catalog, written));
+    let (name, (base, domain)) = (new_name(ty, name)?, usable_type(session, catalog, written)?);
+    ty.fields.get_or_insert_default().push((name, base));
+    ty.domains.push(domain);
     Ok(())
 }
 

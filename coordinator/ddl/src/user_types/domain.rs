@@ -9,7 +9,7 @@ use crate::errors::{duplicate_object, no_type, syntax_error};
 use crate::lookup::{checked_owner, skip_or};
 use crate::names::{checked_name, free_name};
 use crate::removal::dependents::drop_dependents;
-use crate::type_names::{base_type, declared_domain, domain_of};
+use crate::type_names::{domain_of, usable_type};
 use binder::DefinedTable;
 use catalog::{CatalogChange, DomainDef, Object};
 use definitions::CheckDef;
@@ -28,7 +28,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateDomainStmt) -> Res
     let catalog = session.catalog().await;
     // It may be made of another domain.
     let base = domain_of(session, &catalog, &create.type_name);
-    let ty = base_type(session, &catalog, &create.type_name)?;
+    let (ty, declared) = usable_type(session, &catalog, &create.type_name)?;
     let (mut nullable, mut default) = (true, base.and_then(|base| base.default.clone()));
     for constraint in &create.constraints {
         match &constraint.kind {
@@ -50,7 +50,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateDomainStmt) -> Res
         name,
         owner: session.current_user().to_owned(),
         ty,
-        base: declared_domain(session, &catalog, &create.type_name).filter(|_| catalog.names_domains()),
+        base: declared.filter(|_| catalog.names_domains()),
         nullable: nullable && (catalog.names_domains() || base.is_none_or(|base| base.nullable)),
         default,
         checks: Vec::new(),

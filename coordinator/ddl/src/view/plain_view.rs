@@ -177,6 +177,9 @@ pub async fn bound(session: &mut dyn Context, create: &ViewStmt) -> Result<(View
     for (column, domain) in columns.iter_mut().zip(query_domains::of_query(session, &create.query).await?) {
         column.domain = column_domain::recorded(&catalog, domain, false);
     }
+    for column in &columns {
+        catalog.check_type_usage(session.current_user(), &column.ty, column.domain.get())?;
+    }
     Ok((ViewQuery::new(stored), columns))
 }
 

@@ -68,6 +68,12 @@ fn securable(catalogs: &Catalogs, object: &str, given: &Value, column: Option<&V
             ("pg_class", "relname", catalogs.object_oid(&PgType::Regclass, text)?)
         }
         ("function", _) => ("pg_proc", "proname", catalogs.object_oid(&PgType::Regproc, text)?),
+        ("type", _) => {
+            let oid = catalogs.object_oid(&PgType::Regtype, text)?;
+            // An array has the privileges of its element.
+            let element = catalogs.lookup_value("pg_type", "oid", &Value::Int(oid), "typelem");
+            ("pg_type", "typname", element.and_then(|it| it.as_int()).filter(|it| *it != 0).unwrap_or(oid))
+        }
         ("schema", Ok(oid)) => ("pg_namespace", "nspname", oid),
         ("schema", _) => ("pg_namespace", "nspname", catalogs.object_oid(&PgType::Regnamespace, &quote_ident(text))?),
         ("database", Ok(oid)) => ("pg_database", "datname", oid),
@@ -99,7 +105,7 @@ fn securable(catalogs: &Catalogs, object: &str, given: &Value, column: Option<&V
         place = format!(".{found}");
     }
     // Several may have its name.
-    let is_own = ["pg_class", "pg_proc"].contains(&relation) && oid >= FIRST_OWN_OID;
+    let is_own = ["pg_class", "pg_proc", "pg_type"].contains(&relation) && oid >= FIRST_OWN_OID;
     Ok(Some(if is_own { format!("{oid}{place}") } else { name.as_str().to_owned() }))
 }
 

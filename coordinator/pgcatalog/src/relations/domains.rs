@@ -2,6 +2,7 @@
 
 use super::cells::{char, described, int, oid_and_modifier, type_schema, yes_or_no};
 use super::model::{role_oid, schema_oid};
+use super::visible::Viewer;
 use crate::schema::{Filler, column_of};
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
@@ -70,7 +71,8 @@ pub(super) fn constraints(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row
 
 /// `information_schema.domains`.
 pub(super) fn standard(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = fill.selection.domains(catalog).into_iter().map(|own| {
+    let viewer = Viewer::of(catalog);
+    let rows = fill.selection.domains(catalog).into_iter().filter(|own| viewer.may_use_type(own.oid)).map(|own| {
         fill.row(
             [
                 ("domain_catalog", Value::text(catalog.current_database())),

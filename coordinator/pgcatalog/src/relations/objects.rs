@@ -46,6 +46,12 @@ fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     rows.extend(user_types::of_relations(fill, catalog));
     rows.extend(user_types::of_extensions(fill, catalog));
     rows.extend(domains::types(fill, catalog, &rows));
+    let oid = schema::column_of("pg_type", "oid");
+    for row in &mut rows {
+        if let Some(acl) = row[oid].as_int().and_then(|oid| catalog.type_acl(u32::try_from(oid).ok()?)) {
+            fill.set(row, "typacl", Value::texts(acl));
+        }
+    }
     rows
 }
 

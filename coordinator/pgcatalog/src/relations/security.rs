@@ -17,6 +17,8 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         "table_privileges" | "role_table_grants" => |fill, catalog| relation_grants(fill, catalog, false),
         "column_privileges" | "role_column_grants" => |fill, catalog| relation_grants(fill, catalog, true),
         "routine_privileges" | "role_routine_grants" => routine_grants,
+        "udt_privileges" | "role_udt_grants" => composite_grants,
+        "usage_privileges" | "role_usage_grants" => usage_grants,
         _ => return None,
     })
 }
@@ -80,7 +82,8 @@ fn shown_policy(fill: &Filler, catalog: &dyn SystemCatalog, table: &TableDef, po
     ])
 }
 
-/// A row for each privilege among the items that concerns the session's role. `object` has the other columns.
+/// A row for each privilege among the items that concerns the session's role. `object` has the other columns. The views
+/// `role_…_grants` leave out what the role has only as one of everybody.
 fn granted(
     fill: &Filler,
     catalog: &dyn SystemCatalog,
@@ -90,8 +93,10 @@ fn granted(
 ) -> Vec<Row> {
     let (user, mut rows) = (catalog.current_user(), Vec::new());
     let is_own = |role: &str| catalog.has_privilege(&user, "role", role, "USAGE", false);
+    let shows_public = !fill.def.name.starts_with("role_");
     for one in items.iter().flat_map(|item| acl::exploded(item)) {
-        if one.grantee.is_empty() || is_own(&one.grantee) || is_own(&one.grantor) {
+        let is_grantee = if one.grantee.is_empty() { shows_public } else { is_own(&one.grantee) };
+        if is_grantee || is_own(&one.grantor) {
             let mut row = fill.row([
                 ("is_grantable", yes_or_no(one.is_grantable || one.grantee == owner)),
                 ("grantee", Value::text(if one.grantee.is_empty() { "PUBLIC" } else { &one.grantee })),
@@ -156,5 +161,49 @@ fn routine_grants(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         ];
         rows.extend(granted(fill, catalog, &own.owner, &items, &object.map(|(name, text)| (name, Value::text(text)))));
     }
+    rows
+}
+
+/// Of composite types, and of the row types of relations.
+fn composite_grants(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let (types, row_types) = (fill.selection.user_types(catalog), fill.selection.row_types(catalog));
+    let types = types.iter().filter(|own| own.ty.fields.is_some());
+    let types = types.map(|own| (own.ty.oid, &own.schema, &own.ty.name, &own.owner));
+    let row_types = row_types.iter().map(|own| (own.oid, &own.schema, &own.name, &own.owner));
+    let mut rows = Vec::new();
+    for (oid, schema, name, owner) in types.chain(row_types) {
+        let items = catalog.type_acl(oid).unwrap_or_else(|| acl::default('T', owner));
+        let object = [
+            ("udt_catalog", Value::text(catalog.current_database())),
+            ("udt_schema", Value::text(schema)),
+            ("udt_name", Value::text(name)),
+            ("privilege_type", Value::text("TYPE USAGE")),
+        ];
+        rows.extend(granted(fill, catalog, owner, &items, &object));
+    }
+    rows
+}
+
+/// Of domains and sequences. As in PostgreSQL, a sequence has no rows until something is granted on it.
+fn usage_grants(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let mut rows = Vec::<Row>::new();
+    let mut add = |kind: &str, schema: &str, name: &str, owner: &str, items: Vec<String>| {
+        let object = [
+            ("object_catalog", Value::text(catalog.current_database())),
+            ("object_schema", Value::text(schema)),
+            ("object_name", Value::text(name)),
+            ("object_type", Value::text(kind)),
+        ];
+        rows.extend(granted(fill, catalog, owner, &items, &object));
+    };
+    for own in fill.selection.domains(catalog) {
+        let items = catalog.type_acl(own.oid).unwrap_or_else(|| acl::default('T', &own.owner));
+        add("DOMAIN", &own.schema, &own.name, &own.owner, items);
+    }
+    for own in fill.selection.sequences(catalog) {
+        add("SEQUENCE", &own.schema, &own.name, &own.owner, catalog.acl(own.id.0, None).unwrap_or_default());
+    }
+    // The last columns are the privilege, and whether it can be passed on.
+    rows.retain(|row| row[row.len() - 2] == Value::text("USAGE"));
     rows
 }

@@ -238,8 +238,8 @@ fn column_row(fill: &Filler, catalog: &dyn SystemCatalog, class: &Class, at: usi
 }
 
 fn attributes(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let mut rows = Vec::new();
-    for def in fill.selection.user_types(catalog) {
+    let (viewer, mut rows) = (Viewer::of(catalog), Vec::new());
+    for def in fill.selection.user_types(catalog).into_iter().filter(|def| viewer.may_use_type(def.ty.oid)) {
         for ((name, ty), number) in def.ty.attributes().iter().zip(1_i64..) {
             let values = [
                 ("udt_catalog", Value::text(catalog.current_database())),

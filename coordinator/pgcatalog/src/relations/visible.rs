@@ -36,6 +36,10 @@ impl<'a> Viewer<'a> {
         self.has_any("column", format!("{relation}.{position}"), &["SELECT", "INSERT", "UPDATE", "REFERENCES"])
     }
 
+    pub fn may_use_type(&self, oid: u32) -> bool {
+        self.has_any("type", oid, &["USAGE"])
+    }
+
     pub fn may_read_sequence(&self, sequence: u32) -> bool {
         self.has_any("sequence", sequence, &["SELECT", "USAGE"])
     }

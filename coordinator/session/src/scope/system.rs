@@ -413,6 +413,10 @@ impl SystemCatalog for System {
         privileges::granted_acl(&self.catalog, oid, column)
     }
 
+    fn type_acl(&self, oid: u32) -> Option<Vec<String>> {
+        privileges::type_acl(&self.catalog, oid)
+    }
+
     fn default_acls(&self) -> Vec<(String, Option<String>, char, Vec<String>)> {
         self.catalog.database(&self.database).map_or_else(|_| Vec::new(), |database| privileges::default_acls(database))
     }

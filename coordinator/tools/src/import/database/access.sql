@@ -46,6 +46,9 @@ FROM (
     UNION ALL
     SELECT format('%s %s', CASE prokind WHEN 'p' THEN 'PROCEDURE' ELSE 'FUNCTION' END, oid::regprocedure), NULL, '', proowner, proacl
     FROM functions WHERE prokind <> 'w'
+    UNION ALL
+    SELECT format('TYPE %s', oid::regtype), NULL, '', typowner, typacl FROM pg_type
+    WHERE oid IN (SELECT oid FROM types) OR typrelid IN (SELECT oid FROM relations) OR typtype = 'm' AND typnamespace IN (SELECT oid FROM schemas)
 ) AS objects (object, relation, columns, owner, acl) LEFT JOIN LATERAL aclexplode(acl) ON privilege_type <> 'MAINTAIN'
 WHERE acl IS NOT NULL GROUP BY object, relation ORDER BY 1;
 
