@@ -8,10 +8,14 @@
 //! values have equal bytes but for their scale, the number of digits that are shown after the point.
 
 mod comparable;
+mod long;
 mod views;
 
 pub use comparable::comparable;
+pub use long::{LONG_POWERS, read_long, write_long};
 pub use views::{POWERS, VIEW_SCALE_MAX, ViewMaker, read_view, trimmed};
+
+use arrow::datatypes::i256;
 
 pub const NEGATIVE_INFINITY: u8 = 0x00;
 pub const INFINITY: u8 = 0xfe;
@@ -23,8 +27,6 @@ const MIDDLE: u8 = 0xc0;
 const EXPONENT_MAX: i32 = 40;
 /// What exponents of three bytes are counted from.
 const WIDE_MIDDLE: i32 = 1 << 23;
-/// Pairs that 39 digits and a zero behind them take.
-const PAIRS_MAX: usize = 20;
 
 /// A number that is neither an infinity nor NaN, by its digits.
 pub struct Number<'a> {
@@ -96,34 +98,7 @@ pub fn write_pairs(negative: bool, exponent: i32, pairs: &[u8], scale: u16, out:
 
 /// Appends the bytes of `digits * 10^-scale`.
 pub fn write(digits: i128, scale: u16, out: &mut Vec<u8>) {
-    let mut pairs = [0; PAIRS_MAX];
-    let (mut start, mut rest) = (PAIRS_MAX, digits.unsigned_abs());
-    // The point lies between two pairs.
-    if scale % 2 == 1 {
-        start -= 1;
-        pairs[start] = (rest % 10) as u8 * 10;
-        rest /= 10;
-    }
-    while rest > u128::from(u64::MAX) {
-        // Dividing 128 bits is slow, so one division yields eight pairs.
-        let high = rest / u128::from(POWERS[16]);
-        let mut low = (rest - high * u128::from(POWERS[16])) as u64;
-        for _ in 0..8 {
-            start -= 1;
-            pairs[start] = (low % 100) as u8;
-            low /= 100;
-        }
-        rest = high;
-    }
-    let mut rest = rest as u64;
-    while rest > 0 {
-        start -= 1;
-        pairs[start] = (rest % 100) as u8;
-        rest /= 100;
-    }
-    let exponent = (PAIRS_MAX - start) as i32 - i32::from(scale.div_ceil(2));
-    let end = pairs.iter().rposition(|pair| *pair != 0).map_or(start, |last| last + 1);
-    write_pairs(digits < 0, exponent, &pairs[start..end], scale, out);
+    write_long(i256::from_i128(digits), scale, out);
 }
 
 /// The same value without zeros at the end of its fraction.
@@ -140,24 +115,8 @@ pub fn write_trimmed(bytes: &[u8], out: &mut Vec<u8>) {
 
 /// The digits and the scale of a number; `None` for infinities, NaN and what does not fit.
 pub fn read(bytes: &[u8]) -> Option<(i128, u16)> {
-    let number = Number::read(bytes)?;
-    if number.pairs.len() > PAIRS_MAX {
-        return None;
-    }
-    let mut pairs = number.pairs();
-    let last = pairs.next_back().map_or(0, i128::from);
-    let first = pairs.by_ref().take(9).fold(0, |sum: u64, pair| sum * 100 + u64::from(pair));
-    let digits = pairs.fold(i128::from(first), |sum, pair| sum * 100 + i128::from(pair));
-    let digits = match number.missing_digits() {
-        _ if number.pairs.is_empty() => 0,
-        -1 => digits.checked_mul(10)?.checked_add(last / 10)?,
-        0 => digits.checked_mul(100)?.checked_add(last)?,
-        missing => {
-            let power = 10_i128.checked_pow(u32::try_from(missing).ok()?)?;
-            digits.checked_mul(100)?.checked_add(last)?.checked_mul(power)?
-        }
-    };
-    Some((if number.negative { -digits } else { digits }, number.scale))
+    let (digits, scale) = read_long(bytes)?;
+    Some((digits.to_i128().filter(|digits| *digits != i128::MIN)?, scale))
 }
 
 /// As PostgreSQL prints it; empty for bytes that hold no numeric.

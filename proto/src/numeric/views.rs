@@ -8,6 +8,7 @@
 use super::{MIDDLE, ZERO};
 use arrow::array::{Array, BinaryViewArray, make_view};
 use arrow::buffer::{Buffer, NullBuffer};
+use arrow::datatypes::i256;
 
 /// The powers of ten that fit into an `i64`.
 pub const POWERS: [u64; 19] = {
@@ -22,7 +23,7 @@ pub const POWERS: [u64; 19] = {
 
 /// The largest scale that [`read_view`] gives.
 pub const VIEW_SCALE_MAX: u16 = 38;
-const ONES: u64 = u64::from_le_bytes([1; 8]);
+pub(super) const ONES: u64 = u64::from_le_bytes([1; 8]);
 /// A view holds a value up to this length itself.
 const INLINE_BYTES_MAX: usize = 12;
 /// Longer values go into buffers of about this size.
@@ -41,10 +42,7 @@ pub fn read_view(view: u128) -> Option<(i64, u16)> {
     let (first, unused) = ((view >> 32) as u8, 64 - 8 * count);
     let sign = !(i64::from(first as i8) >> 7);
     let scale = (((view >> 56) >> (8 * count - 8)) as u16).swap_bytes();
-    let pairs = ((view >> 40) as u64 ^ sign as u64).wrapping_sub(ONES) << unused;
-    let fours = (pairs & 0xff_00ff_00ff_00ff) * 100 + ((pairs >> 8) & 0xff_00ff_00ff_00ff);
-    let eights = (fours & 0xffff_0000_ffff) * 10_000 + ((fours >> 16) & 0xffff_0000_ffff);
-    let digits = (eights & 0xffff_ffff) * 100_000_000 + (eights >> 32);
+    let digits = digits_of(((view >> 40) as u64 ^ sign as u64).wrapping_sub(ONES) << unused);
     // One zero more than is missing, because the last pair may have a digit too many. A wide exponent is out of range here.
     let zeros = 2 * (i32::from(first ^ sign as u8) - i32::from(MIDDLE) - count as i32) + i32::from(scale) + 1;
     let digits = (digits.checked_mul(*POWERS.get(zeros as usize)?)? / 10) as i64;
@@ -62,10 +60,7 @@ fn view_of(digits: i64, scale: u16) -> Option<u128> {
     if magnitude == 0 {
         return Some(ZERO_VIEW | (u128::from(scale) << 48));
     }
-    let pairs = match magnitude < POWERS[8] {
-        true => four_pairs(magnitude as u32) << 32,
-        false => four_pairs((magnitude / POWERS[8]) as u32) | (four_pairs((magnitude % POWERS[8]) as u32) << 32),
-    };
+    let pairs = eight_pairs(magnitude);
     // The bits of the pairs of zeros at both ends.
     let (before, after) = (pairs.trailing_zeros() & 56, pairs.leading_zeros() & 56);
     let (unused, sign) = ((before + after) & 56, (digits >> 63) as u64);
@@ -73,6 +68,23 @@ fn view_of(digits: i64, scale: u16) -> Option<u128> {
     let end = (sign & 0xff) | (u64::from(scale) << 16);
     let bytes = ((u128::from(end) << 64) | u128::from(((pairs + ONES) ^ sign) << after)) >> unused;
     Some(u128::from(12 - unused / 8) | (u128::from(first) << 32) | (bytes << 40))
+}
+
+/// Sixteen digits as eight bytes, with the first pair in the lowest.
+#[inline(always)]
+pub(super) fn eight_pairs(digits: u64) -> u64 {
+    match digits < POWERS[8] {
+        true => four_pairs(digits as u32) << 32,
+        false => four_pairs((digits / POWERS[8]) as u32) | (four_pairs((digits % POWERS[8]) as u32) << 32),
+    }
+}
+
+/// The inverse of `eight_pairs`.
+#[inline(always)]
+pub(super) fn digits_of(pairs: u64) -> u64 {
+    let fours = (pairs & 0xff_00ff_00ff_00ff) * 100 + ((pairs >> 8) & 0xff_00ff_00ff_00ff);
+    let eights = (fours & 0xffff_0000_ffff) * 10_000 + ((fours >> 16) & 0xffff_0000_ffff);
+    (eights & 0xffff_ffff) * 100_000_000 + (eights >> 32)
 }
 
 /// Eight digits as four bytes, with the first pair in the lowest.
@@ -102,13 +114,9 @@ fn trimmed_view(view: u128) -> Option<u128> {
 
 /// The same values without zeros at the end of their fractions.
 pub fn trimmed(values: &BinaryViewArray) -> BinaryViewArray {
-    let (mut maker, mut key) = (ViewMaker::default(), Vec::new());
+    let mut maker = ViewMaker::default();
     let views = values.views().iter().enumerate().map(|(row, view)| {
-        trimmed_view(*view).unwrap_or_else(|| {
-            key.clear();
-            super::write_trimmed(values.value(row), &mut key);
-            maker.of_bytes(&key)
-        })
+        trimmed_view(*view).unwrap_or_else(|| maker.of_written(|out| super::write_trimmed(values.value(row), out)))
     });
     let views = views.collect();
     maker.finish(views, values.nulls().cloned())
@@ -131,6 +139,15 @@ impl ViewMaker {
             return view;
         }
         self.of_written(move |out| super::write(digits, scale, out))
+    }
+
+    /// As `of_digits`. The digits are not `i256::MIN`.
+    #[inline]
+    pub fn of_long(&mut self, digits: i256, scale: u16) -> u128 {
+        match digits.to_i128() {
+            Some(digits) => self.of_digits(digits, scale),
+            None => self.of_written(move |out| super::write_long(digits, scale, out)),
+        }
     }
 
     pub fn of_bytes(&mut self, bytes: &[u8]) -> u128 {

@@ -2,6 +2,7 @@
 //! to be computed of a `numeric` is `numeric`'s and `types::numeric`'s.
 
 use super::arithmetic::{checked, float_out_of_range, out_of_range};
+use super::long::Long;
 use super::numeric;
 use crate::raise;
 use crate::scalar::{Call, Function, Overload};
@@ -168,7 +169,7 @@ fn abs(call: &Call) -> Result<ArrayRef> {
         DataType::Int64 => integers::<Int64Type>(call, i64::checked_abs),
         DataType::Float32 => Ok(Arc::new(values.as_primitive::<Float32Type>().unary::<_, Float32Type>(f32::abs))),
         DataType::Float64 => Ok(Arc::new(values.as_primitive::<Float64Type>().unary::<_, Float64Type>(f64::abs))),
-        &NUMERIC => numeric::with_sign(call, i128::abs, Numeric::abs),
+        &NUMERIC => numeric::with_sign(call, |is_negative| is_negative, Numeric::abs),
         _ => {
             let absolute: Decimal128Array = values.as_primitive::<Decimal128Type>().unary(i128::abs);
             Ok(Arc::new(absolute.with_data_type(call.result.clone())))
@@ -209,7 +210,7 @@ fn two_exact(types: &[DataType]) -> Option<Overload> {
 
 fn remainder(call: &Call) -> Result<ArrayRef> {
     if *call.result == NUMERIC {
-        return numeric::in_words(call, Word::modulo, Numeric::modulo);
+        return numeric::in_words(call, Word::modulo, Long::modulo, Numeric::modulo);
     }
     checked(call, arrow::compute::kernels::numeric::rem)
 }

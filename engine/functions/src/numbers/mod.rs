@@ -6,6 +6,7 @@ pub mod digits;
 pub mod float_digits;
 pub mod greatest;
 mod integers;
+pub(crate) mod long;
 mod math;
 pub mod money;
 mod numeric;

@@ -1,6 +1,7 @@
 //! Operators and functions of numerics, each value with a scale of its own. Arguments come in whatever form holds exact
 //! numbers; results are computed numerics.
 
+use super::long::Long;
 use crate::raise;
 use crate::scalar::{Call, Function, Overload};
 use crate::types::{Class, NUMERIC, class, is_exact};
@@ -11,19 +12,25 @@ use datafusion::common::Result;
 use datafusion::logical_expr::ColumnarValue;
 use proto::Error;
 use std::sync::Arc;
-use types::numeric::{Numbers, Numeric, Rounding, Scaled, Word, computed};
+use types::numeric::{LongScaled, Numbers, Numeric, Rounding, Scaled, Word, computed, computed_long, to_free};
 
 pub fn functions() -> Vec<Function> {
     vec![
-        Function::new("numeric_add", two, |call| in_words(call, Word::plus, Numeric::plus)).operator("+"),
-        Function::new("numeric_sub", two, |call| in_words(call, Word::minus, Numeric::minus)).operator("-"),
-        Function::new("numeric_mul", two, |call| in_words(call, Word::times, Numeric::times)).operator("*"),
-        Function::new("numeric_div", two, |call| in_words(call, Word::divided_by, Numeric::divided_by)).operator("/"),
-        Function::new("numeric_mod", two, |call| in_words(call, Word::modulo, Numeric::modulo)).operator("%"),
+        Function::new("numeric_add", two, |call| in_words(call, Word::plus, Long::plus, Numeric::plus)).operator("+"),
+        Function::new("numeric_sub", two, |call| in_words(call, Word::minus, Long::minus, Numeric::minus))
+            .operator("-"),
+        Function::new("numeric_mul", two, |call| in_words(call, Word::times, Long::times, Numeric::times))
+            .operator("*"),
+        Function::new("numeric_div", two, |call| {
+            in_words(call, Word::divided_by, Long::divided_by, Numeric::divided_by)
+        })
+        .operator("/"),
+        Function::new("numeric_mod", two, |call| in_words(call, Word::modulo, Long::modulo, Numeric::modulo))
+            .operator("%"),
         Function::new("div", two, |call| binary(call, Numeric::whole_quotient)),
         Function::new("numeric_gcd", two, |call| binary(call, gcd)),
         Function::new("numeric_lcm", two, |call| binary(call, lcm)),
-        Function::new("numeric_neg", one, |call| with_sign(call, |digits| -digits, Numeric::negated)),
+        Function::new("numeric_neg", one, |call| with_sign(call, |_| true, Numeric::negated)),
         Function::new("trim_scale", one, trim_scale),
         Function::new("scale", one_to_count, |call| digits(call, Numeric::scale)),
         Function::new("min_scale", one_to_count, |call| digits(call, Numeric::scale_min)),
@@ -56,7 +63,7 @@ fn one_to_count(types: &[DataType]) -> Option<Overload> {
 struct Operand {
     numbers: Numbers,
     nulls: Option<NullBuffer>,
-    constant: Option<(Option<Word>, Numeric)>,
+    constant: Option<(Option<Word>, Option<Long>, Numeric)>,
 }
 
 impl Operand {
@@ -68,21 +75,30 @@ impl Operand {
         }
         let value = numbers.get(0).map_err(raise)?;
         let nulls = value.is_none().then(|| NullBuffer::new_null(rows));
-        Ok(Operand { constant: Some((numbers.word(0), value.unwrap_or(Numeric::NaN))), numbers, nulls })
+        let constant = Some((numbers.word(0), Long::read(&numbers, 0), value.unwrap_or(Numeric::NaN)));
+        Ok(Operand { numbers, nulls, constant })
     }
 
     #[inline(always)]
     fn word(&self, row: usize) -> Option<Word> {
         match &self.constant {
-            Some((word, _)) => *word,
+            Some((word, ..)) => *word,
             None => self.numbers.word(row),
+        }
+    }
+
+    #[inline]
+    fn long(&self, row: usize) -> Option<Long> {
+        match &self.constant {
+            Some((_, long, _)) => *long,
+            None => Long::read(&self.numbers, row),
         }
     }
 
     /// NaN for NULL.
     fn get(&self, row: usize) -> Result<Numeric, Error> {
         match &self.constant {
-            Some((_, value)) => Ok(value.clone()),
+            Some((.., value)) => Ok(value.clone()),
             None => Ok(self.numbers.get(row)?.unwrap_or(Numeric::NaN)),
         }
     }
@@ -93,27 +109,36 @@ pub fn unary(call: &Call, operation: impl Fn(&Numeric) -> Result<Numeric, Error>
     computed(call.rows, operand.nulls.clone(), |_| None, |row| operation(&operand.get(row)?)).map_err(raise)
 }
 
-/// `-x` and `abs(x)`, as they change the digits of a word and any other value.
-pub fn with_sign(call: &Call, quick: impl Fn(i128) -> i128, general: fn(&Numeric) -> Numeric) -> Result<ArrayRef> {
+/// `-x` and `abs(x)`. `negates` is told whether a value is negative.
+pub fn with_sign(call: &Call, negates: impl Fn(bool) -> bool, general: fn(&Numeric) -> Numeric) -> Result<ArrayRef> {
     let operand = Operand::new(&call.args[0], call.rows)?;
-    let quick = |row| operand.word(row).map(|word| (quick(word.digits.into()), word.scale));
-    computed(call.rows, operand.nulls.clone(), quick, |row| Ok(general(&operand.get(row)?))).map_err(raise)
+    let quick = |row| {
+        let (digits, scale) = operand.word(row)?.scaled();
+        Some((if negates(digits < 0) { -digits } else { digits }, scale))
+    };
+    let long = |row| {
+        let Long { digits, scale } = operand.long(row)?;
+        Some((if negates(digits.is_negative()) { digits.wrapping_neg() } else { digits }, scale))
+    };
+    computed_long(call.rows, operand.nulls.clone(), quick, long, |row| Ok(general(&operand.get(row)?))).map_err(raise)
 }
 
 pub fn binary(call: &Call, operation: fn(&Numeric, &Numeric) -> Result<Numeric, Error>) -> Result<ArrayRef> {
-    in_words(call, |_, _| None, operation)
+    in_words(call, |_, _| None, |_, _| None, operation)
 }
 
-/// An operation of two arguments. `general` computes the rows for which `quick` has no result.
-pub fn in_words(
+/// An operation of two arguments. Each row comes from the first of `quick`, `long` and `general` that has a result.
+pub(super) fn in_words(
     call: &Call,
     quick: impl Fn(Word, Word) -> Option<Scaled>,
+    long: impl Fn(Long, Long) -> Option<LongScaled>,
     general: impl Fn(&Numeric, &Numeric) -> Result<Numeric, Error>,
 ) -> Result<ArrayRef> {
     let (left, right) = (Operand::new(&call.args[0], call.rows)?, Operand::new(&call.args[1], call.rows)?);
     let nulls = NullBuffer::union(left.nulls.as_ref(), right.nulls.as_ref());
     let quick = |row| quick(left.word(row)?, right.word(row)?);
-    computed(call.rows, nulls, quick, |row| general(&left.get(row)?, &right.get(row)?)).map_err(raise)
+    let long = |row| long(left.long(row)?, right.long(row)?);
+    computed_long(call.rows, nulls, quick, long, |row| general(&left.get(row)?, &right.get(row)?)).map_err(raise)
 }
 
 fn gcd(left: &Numeric, right: &Numeric) -> Result<Numeric, Error> {
@@ -137,10 +162,9 @@ fn lcm(left: &Numeric, right: &Numeric) -> Result<Numeric, Error> {
 
 /// What numerics are compared and grouped by, so that it works on their bytes.
 fn trim_scale(call: &Call) -> Result<ArrayRef> {
-    match call.array(0)?.as_binary_view_opt() {
-        Some(values) => Ok(Arc::new(super::digits::trimmed(values))),
-        None => unary(call, |value| Ok(value.trimmed())),
-    }
+    let values = call.array(0)?;
+    let values = if *values.data_type() == NUMERIC { values } else { to_free(&values).map_err(raise)? };
+    Ok(Arc::new(super::digits::trimmed(values.as_binary_view())))
 }
 
 /// `round`, `trunc`, `ceil` and `floor`. The first two may have a number of places.
@@ -150,7 +174,11 @@ pub fn rounded(call: &Call, rounding: Rounding) -> Result<ArrayRef> {
         let places = u16::try_from(places.digits).ok()?;
         Some((value.rounded(places, rounding)?, places))
     };
-    in_words(&Call { args: &[call.args[0].clone(), places], ..*call }, quick, |value, places| {
+    let long = |value: Long, places: Long| {
+        let places = u16::try_from(places.digits.to_i128()?).ok()?;
+        Some((value.rounded(places, rounding)?, places))
+    };
+    in_words(&Call { args: &[call.args[0].clone(), places], ..*call }, quick, long, |value, places| {
         let places = places.to_i128().expect("the places are an integer") as i32;
         match rounding {
             Rounding::HalfAway => value.round(places),

@@ -7,13 +7,16 @@ use arrow::array::{
 };
 use arrow::buffer::NullBuffer;
 use arrow::compute::cast;
-use arrow::datatypes::{DataType, Decimal128Type, Decimal256Type, Int64Type};
+use arrow::datatypes::{DataType, Decimal128Type, Decimal256Type, Int64Type, i256};
 use proto::numeric::{ViewMaker, read_view};
 use proto::{Error, Result};
 use std::sync::Arc;
 
 /// What holds numerics whose scale the type does not tell: the bytes of `Numeric::write_key`.
 pub const FREE: DataType = DataType::BinaryView;
+
+/// As [`Scaled`], in 256 bits. The digits are not `i256::MIN`.
+pub type LongScaled = (i256, u16);
 
 /// The decimal type, and the digits in it, that hold a value with its scale; `None` for more than 38 digits.
 pub fn as_decimal(value: &Numeric) -> Option<(i128, u8, i8)> {
@@ -170,13 +173,32 @@ pub fn computed(
     quick: impl Fn(usize) -> Option<Scaled>,
     general: impl Fn(usize) -> Result<Numeric>,
 ) -> Result<ArrayRef> {
+    computed_long(rows_count, nulls, quick, |_| None, general)
+}
+
+/// As [`computed`], but `long` is asked before `general`.
+///
+/// # Errors
+/// Those of `general`.
+#[inline]
+pub fn computed_long(
+    rows_count: usize,
+    nulls: Option<NullBuffer>,
+    quick: impl Fn(usize) -> Option<Scaled>,
+    long: impl Fn(usize) -> Option<LongScaled>,
+    general: impl Fn(usize) -> Result<Numeric>,
+) -> Result<ArrayRef> {
     let (mut maker, mut views) = (ViewMaker::default(), vec![0; rows_count]);
     for (row, view) in views.iter_mut().enumerate() {
         if let Some((digits, scale)) = quick(row) {
             *view = maker.of_digits(digits, scale);
         } else if nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row)) {
-            let value = general(row)?;
-            *view = maker.of_written(|out| value.write_key(out));
+            if let Some((digits, scale)) = long(row) {
+                *view = maker.of_long(digits, scale);
+            } else {
+                let value = general(row)?;
+                *view = maker.of_written(|out| value.write_key(out));
+            }
         }
     }
     Ok(Arc::new(maker.finish(views, nulls)))

@@ -1,5 +1,6 @@
 //! The digits of a `numeric` as one signed integer: `i128` where they fit, a big integer beyond.
 
+use arrow::datatypes::i256;
 use num_bigint::{BigInt, Sign};
 use std::cmp::Ordering;
 
@@ -37,6 +38,13 @@ pub fn power_of_ten(exponent: u32) -> Integer {
 impl Integer {
     pub const ZERO: Integer = Integer::Small(0);
     pub const ONE: Integer = Integer::Small(1);
+
+    pub(super) fn from_i256(value: i256) -> Integer {
+        match value.to_i128() {
+            Some(small) => Integer::Small(small),
+            None => Integer::Large(BigInt::from_signed_bytes_le(&value.to_le_bytes())),
+        }
+    }
 
     pub fn to_big(&self) -> BigInt {
         match self {

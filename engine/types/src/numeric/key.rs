@@ -23,8 +23,8 @@ impl Numeric {
     /// # Errors
     /// Internal for bytes that `write_key` has not made.
     pub fn from_key(bytes: &[u8]) -> Result<Numeric> {
-        if let Some((digits, scale)) = numeric::read(bytes) {
-            return Ok(Numeric::Finite(Decimal::new(Integer::Small(digits), scale.into())));
+        if let Some((digits, scale)) = numeric::read_long(bytes) {
+            return Ok(Numeric::Finite(Decimal::new(Integer::from_i256(digits), scale.into())));
         }
         match bytes.first() {
             Some(&NEGATIVE_INFINITY) => return Ok(Numeric::NegativeInfinity),

@@ -24,7 +24,9 @@ mod laws;
 #[cfg(test)]
 mod tests;
 
-pub use column::{FREE, Numbers, NumericBuilder, as_decimal, computed, limited, to_decimals, to_free};
+pub use column::{
+    FREE, LongScaled, Numbers, NumericBuilder, as_decimal, computed, computed_long, limited, to_decimals, to_free,
+};
 pub use integer::Integer;
 pub use moments::{Moments, Spread};
 pub use word::{Rounding, Scaled, Word};
@@ -33,7 +35,6 @@ use super::PgType;
 use super::decimal::overflow;
 use arrow::datatypes::i256;
 use integer::power_of_ten;
-use num_bigint::BigInt;
 use proto::{Error, Result, SqlState};
 use std::cmp::Ordering;
 use std::ops::RangeInclusive;
@@ -43,7 +44,7 @@ const WHOLE_DIGITS_MAX: u32 = 131_072;
 /// Digits after the point that a value may have.
 const SCALE_MAX: u32 = 16_383;
 /// Significant digits that quotients and functions give at least.
-const SIGNIFICANT_DIGITS_MIN: i32 = 16;
+pub const SIGNIFICANT_DIGITS_MIN: i32 = 16;
 /// Digits after the point that quotients and functions give at most.
 const RESULT_SCALE_MAX: i32 = 1_000;
 /// The digits `round` and `trunc` can be asked for.
@@ -189,14 +190,8 @@ impl Numeric {
 
     /// As `new`, for wider sums.
     pub fn from_i256(digits: i256, scale: i8) -> Numeric {
-        match digits.to_i128() {
-            Some(digits) => Numeric::new(digits, scale),
-            None => {
-                let digits = Integer::from(BigInt::from_signed_bytes_le(&digits.to_le_bytes()));
-                let (down, up) = (scale.max(0).unsigned_abs(), scale.min(0).unsigned_abs());
-                Numeric::Finite(Decimal::new(digits.scaled_up(up.into()), down.into()))
-            }
-        }
+        let (down, up) = (scale.max(0).unsigned_abs(), scale.min(0).unsigned_abs());
+        Numeric::Finite(Decimal::new(Integer::from_i256(digits).scaled_up(up.into()), down.into()))
     }
 
     pub fn from_integer(value: impl Into<i128>) -> Numeric {

@@ -68,9 +68,9 @@ impl Numeric {
     /// 22003 for what is too large, or too small to be told from zero.
     pub fn to_f64(&self) -> Result<f64> {
         /// Integers and powers of ten up to here are exact floats, and one division rounds once.
-        const EXACT_MAX: i128 = 1 << 53;
+        const EXACT_MAX: u128 = 1 << 53;
         let exact = |decimal: &Decimal| match decimal {
-            Decimal { digits: Integer::Small(digits), scale: scale @ 0..=22 } if digits.abs() <= EXACT_MAX => {
+            Decimal { digits: Integer::Small(digits), scale: scale @ 0..=22 } if digits.unsigned_abs() <= EXACT_MAX => {
                 Some(*digits as f64 / 10f64.powi(*scale as i32))
             }
             _ => None,
