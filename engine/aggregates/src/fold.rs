@@ -5,6 +5,7 @@
 use crate::frame_queue::{FrameQueue, Joinable};
 use crate::state::scalars_of;
 use arrow::array::{Array, ArrayRef, BooleanArray};
+use arrow::buffer::NullBuffer;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{Accumulator, EmitTo, GroupsAccumulator};
 use std::fmt::Debug;
@@ -16,6 +17,23 @@ pub(crate) trait Fold: Copy + Debug + Send + Sync + 'static {
     /// The state of each row by itself. Rows without one are skipped.
     fn rows(arguments: &[ArrayRef], filter: Option<&BooleanArray>)
     -> Result<impl Iterator<Item = Option<Self::State>>>;
+
+    /// Adds each row to the state of its group.
+    #[inline]
+    fn add_rows(
+        groups: &mut [Self::State],
+        group_of: impl Fn(usize) -> usize,
+        arguments: &[ArrayRef],
+        filter: Option<&BooleanArray>,
+    ) -> Result<()> {
+        for (at, row) in Self::rows(arguments, filter)?.enumerate() {
+            if let Some(row) = row {
+                let group = &mut groups[group_of(at)];
+                *group = group.with_row(&row);
+            }
+        }
+        Ok(())
+    }
 
     fn write(self, groups: &[Self::State]) -> Result<Vec<ArrayRef>>;
 
@@ -45,6 +63,13 @@ pub fn passes(filter: Option<&BooleanArray>, row: usize) -> bool {
     filter.is_none_or(|filter| filter.is_valid(row) && filter.value(row))
 }
 
+/// Narrows the `valid` rows to those that the FILTER of a call lets through. `None` stands for all rows.
+pub(crate) fn passing(valid: Option<NullBuffer>, filter: Option<&BooleanArray>) -> Option<NullBuffer> {
+    let Some(filter) = filter else { return valid };
+    let passed = NullBuffer::union(Some(&NullBuffer::new(filter.values().clone())), filter.nulls());
+    NullBuffer::union(valid.as_ref(), passed.as_ref())
+}
+
 #[derive(Debug)]
 struct One<F: Fold> {
     fold: F,
@@ -62,10 +87,14 @@ impl<F: Fold> One<F> {
 
 impl<F: Fold> Accumulator for One<F> {
     fn update_batch(&mut self, arguments: &[ArrayRef]) -> Result<()> {
-        let rows = F::rows(arguments, None)?.flatten();
         match &mut self.frame {
-            Some(frame) => rows.for_each(|row| frame.push(row)),
-            None => self.all = rows.fold(self.all, |all, row| all.with_row(&row)),
+            Some(frame) => F::rows(arguments, None)?.flatten().for_each(|row| frame.push(row)),
+            None => {
+                // A local state can stay in registers.
+                let mut all = [self.all];
+                F::add_rows(&mut all, |_| 0, arguments, None)?;
+                self.all = all[0];
+            }
         }
         Ok(())
     }
@@ -112,12 +141,7 @@ impl<F: Fold> GroupsAccumulator for Groups<F> {
         groups_count: usize,
     ) -> Result<()> {
         self.groups.resize(groups_count, F::State::default());
-        for (group, row) in group_indices.iter().zip(F::rows(arguments, filter)?) {
-            if let Some(row) = row {
-                self.groups[*group] = self.groups[*group].with_row(&row);
-            }
-        }
-        Ok(())
+        F::add_rows(&mut self.groups, |row| group_indices[row], arguments, filter)
     }
 
     fn merge_batch(&mut self, states: &[ArrayRef], group_indices: &[usize], groups_count: usize) -> Result<()> {

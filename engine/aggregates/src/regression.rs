@@ -4,13 +4,15 @@
 //!
 //! The states are those of DataFusion's functions of the same names (`Statistic::parts`). Continuous aggregates store them.
 
-use crate::fold::Fold;
+use crate::fold::{Fold, passing};
 use crate::frame_queue::Joinable;
 use crate::sums::float_sums::check;
 use arrow::array::{Array, ArrayRef, BooleanArray, Float64Array, UInt64Array};
+use arrow::buffer::NullBuffer;
 use datafusion::common::cast::{as_float64_array, as_uint64_array};
 use datafusion::common::{Result, ScalarValue};
 use functions::columns::unsigned_nan;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Places in `Pairs::parts`.
@@ -19,6 +21,8 @@ const MEAN_Y: usize = 1;
 const SQUARES_X: usize = 2;
 const SQUARES_Y: usize = 3;
 const PRODUCTS: usize = 4;
+/// So many consecutive rows of one group are summed up at once.
+const BLOCK_ROWS: usize = 32;
 
 /// What is known of the rows in which neither argument is NULL.
 #[derive(Debug, Clone, Copy, Default)]
@@ -33,6 +37,75 @@ impl Pairs {
         // A value does not differ from itself, unless it is infinite or NaN.
         let spread = |value: f64| if value.is_finite() { 0.0 } else { f64::NAN };
         Pairs { count: 1, parts: [x, y, spread(x), spread(y), spread(x) + spread(y)] }
+    }
+
+    /// Finds the means first and the differences from them second, which takes no division for each row. `None` unless all
+    /// results are finite.
+    #[inline]
+    fn of_block(ys: &[f64; BLOCK_ROWS], xs: &[f64; BLOCK_ROWS]) -> Option<Pairs> {
+        // Counting from the first value keeps a constant exact.
+        let mean = |values: &[f64; BLOCK_ROWS]| values[0] + block_sum(|at| values[at] - values[0]) / BLOCK_ROWS as f64;
+        let (mean_x, mean_y) = (mean(xs), mean(ys));
+        let (dx, dy) = (xs.map(|x| x - mean_x), ys.map(|y| y - mean_y));
+        let (xx, yy) = (block_sum(|at| dx[at] * dx[at]), block_sum(|at| dy[at] * dy[at]));
+        let parts = [mean_x, mean_y, xx, yy, block_sum(|at| dx[at] * dy[at])];
+        (xx + yy).is_finite().then_some(Pairs { count: BLOCK_ROWS as u64, parts })
+    }
+
+    /// Gives what `join` gives for one more row, with fewer steps for finite values.
+    #[inline(always)]
+    fn add(&mut self, y: f64, x: f64) {
+        let [mean_x, mean_y, xx, yy, xy] = self.parts;
+        let (dx, dy) = (x - mean_x, y - mean_y);
+        if self.count == 0 || !(dx + dy).is_finite() {
+            *self = self.join(&Pairs::of(y, x));
+            return;
+        }
+        // A signed integer becomes a float in one instruction.
+        let count = self.count as i64 as f64;
+        let share = 1.0 / (count + 1.0);
+        let (weighted_x, weighted_y) = (dx * (count * share), dy * (count * share));
+        self.count += 1;
+        self.parts = [
+            mean_x + dx * share,
+            mean_y + dy * share,
+            xx + dx * weighted_x,
+            yy + dy * weighted_y,
+            xy + dx * weighted_y,
+        ];
+    }
+}
+
+/// Adds up in four lanes, which the compiler can keep in vectors.
+#[inline(always)]
+fn block_sum(term: impl Fn(usize) -> f64) -> f64 {
+    let mut lanes = [0.0_f64; 4];
+    for four in 0..BLOCK_ROWS / 4 {
+        for (lane, sum) in lanes.iter_mut().enumerate() {
+            *sum += term(4 * four + lane);
+        }
+    }
+    (lanes[0] + lanes[2]) + (lanes[1] + lanes[3])
+}
+
+/// Adds consecutive rows that all count.
+#[inline]
+fn add_run(groups: &mut [Pairs], group_of: &impl Fn(usize) -> usize, ys: &[f64], xs: &[f64], rows: Range<usize>) {
+    let mut start = rows.start;
+    while start < rows.end {
+        let (end, group) = (rows.end.min(start + BLOCK_ROWS), group_of(start));
+        let (ys, xs) = (&ys[start..end], &xs[start..end]);
+        if let (Some(all_ys), Some(all_xs)) = (ys.first_chunk::<BLOCK_ROWS>(), xs.first_chunk::<BLOCK_ROWS>())
+            && (start..end).all(|row| group_of(row) == group)
+            && let Some(block) = Pairs::of_block(all_ys, all_xs)
+        {
+            groups[group] = groups[group].join(&block);
+        } else {
+            for (row, (y, x)) in (start..end).zip(ys.iter().zip(xs)) {
+                groups[group_of(row)].add(*y, *x);
+            }
+        }
+        start = end;
     }
 }
 
@@ -145,6 +218,22 @@ impl Fold for Statistic {
                 false => Pairs::default(),
             })
         }))
+    }
+
+    fn add_rows(
+        groups: &mut [Pairs],
+        group_of: impl Fn(usize) -> usize,
+        arguments: &[ArrayRef],
+        filter: Option<&BooleanArray>,
+    ) -> Result<()> {
+        let (ys, xs) = (as_float64_array(&arguments[0])?, as_float64_array(&arguments[1])?);
+        let wanted = passing(NullBuffer::union(ys.nulls(), xs.nulls()), filter);
+        let mut add = |rows: Range<usize>| add_run(groups, &group_of, ys.values(), xs.values(), rows);
+        match wanted {
+            Some(wanted) => wanted.valid_slices().for_each(|(start, end)| add(start..end)),
+            None => add(0..ys.len()),
+        }
+        Ok(())
     }
 
     fn result(self, pairs: &Pairs) -> Result<ScalarValue> {

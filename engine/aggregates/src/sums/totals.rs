@@ -2,6 +2,7 @@
 //! not fit there goes to a `Moments`. The states are those of `moments`, with zero for the squares.
 
 use super::moments::Moment;
+use crate::fold::passing;
 use crate::frame_queue::Joinable;
 use crate::state::scalars_of;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Decimal128Array, Int64Array, UInt64Array};
@@ -156,11 +157,7 @@ impl Totals {
         filter: Option<&BooleanArray>,
         group_of: impl Fn(usize) -> usize,
     ) -> Result<()> {
-        let mut wanted = values.logical_nulls();
-        if let Some(filter) = filter {
-            let passed = NullBuffer::union(Some(&NullBuffer::new(filter.values().clone())), filter.nulls());
-            wanted = NullBuffer::union(wanted.as_ref(), passed.as_ref());
-        }
+        let wanted = passing(values.logical_nulls(), filter);
         let (groups, wanted) = (&mut self.groups[..], wanted.as_ref().filter(|wanted| wanted.null_count() > 0));
         if let Some((digits, scales)) = digits::and_scales(values) {
             return each_row(digits.len(), wanted, |row| {
