@@ -2,8 +2,9 @@
 
 use crate::Binder;
 use crate::scope::{NamedColumn, Namespace, Role};
+use proto::{Error, Result};
 use std::rc::Rc;
-use tree::{Column, FromEntry, RelationName, Returning, Rows};
+use tree::{Column, FromEntry, FromItem, RelationName, Returning, Rows};
 use types::PgType;
 
 pub(crate) struct SystemColumn {
@@ -44,17 +45,41 @@ impl SystemColumn {
         }
     }
 
-    /// Has the session compute this `tableoid` for the rows that were written, if RETURNING reads it.
-    pub fn compute_for(&self, returning: &mut Option<Returning>) {
-        if let Some(returning) = returning
-            && let Some(at) = returning.carried.iter().position(|column| column.id == self.column.id)
-        {
-            returning.table_oid = Some((at, returning.carried.remove(at)));
-        }
+    fn position_in(&self, returning: &Returning) -> Option<usize> {
+        returning.carried.iter().position(|column| column.id == self.column.id)
     }
 }
 
 impl ScannedColumns {
+    /// Has the session compute `tableoid` for the rows that `command` has written, if RETURNING reads it.
+    ///
+    /// # Errors
+    /// `0A000` if it reads `ctid`, because a new row has no address yet.
+    pub fn compute_for(&self, command: &str, returning: &mut Option<Returning>) -> Result<()> {
+        let Some(returning) = returning else { return Ok(()) };
+        if self.ctid.position_in(returning).is_some() {
+            let feature = format!("ctid in RETURNING of {command}");
+            return Err(Error::unsupported(feature).hint("Return the key of the row instead."));
+        }
+        if let Some(at) = self.table_oid.position_in(returning) {
+            returning.table_oid = Some((at, returning.carried.remove(at)));
+        }
+        Ok(())
+    }
+
+    pub fn note_read(&self, target: &mut tree::Target) {
+        self.ctid.note_read(target);
+        self.table_oid.note_read(target);
+    }
+
+    /// Like [`Self::add_to`], for the scan of a statement's target.
+    pub fn add_to_target(&self, scan: &mut FromItem, target: &mut tree::Target) {
+        if let FromItem::Source(source) = scan {
+            self.add_to(source);
+            self.note_read(target);
+        }
+    }
+
     /// Lets the table's source introduce both, if the statement has named one.
     pub fn add_to(&self, source: &mut FromEntry) {
         let both = [&self.ctid, &self.table_oid];

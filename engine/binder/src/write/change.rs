@@ -49,13 +49,7 @@ impl Binder<'_> {
         };
         let mut returning = self.returning(clauses.returning, &mut target)?;
         if let (Some(scanned), Some(_)) = (&scanned, clauses.set) {
-            // The new version of a row has no address yet.
-            if returning.iter().flat_map(|it| &it.carried).any(|column| column.id == scanned.ctid.column.id) {
-                return Err(
-                    proto::Error::unsupported("ctid in RETURNING of UPDATE").hint("Return the key of the row instead.")
-                );
-            }
-            scanned.table_oid.compute_for(&mut returning);
+            scanned.compute_for("UPDATE", &mut returning)?;
         }
         let set = clauses.set.map(|written| self.set_list(written, &mut target)).transpose()?;
         let mut conditions = std::mem::take(&mut target.conditions);
@@ -65,10 +59,8 @@ impl Binder<'_> {
             true => self.behind_barriers(&target.bound, std::mem::take(&mut conditions)),
             false => target.bound.source(),
         };
-        if let (Some(scanned), FromItem::Source(source)) = (&scanned, &mut from) {
-            scanned.add_to(source);
-            scanned.ctid.note_read(&mut target.bound);
-            scanned.table_oid.note_read(&mut target.bound);
+        if let Some(scanned) = &scanned {
+            scanned.add_to_target(&mut from, &mut target.bound);
         }
         let is_joined = others.is_some();
         if let Some(mut right) = others {

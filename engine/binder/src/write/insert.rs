@@ -130,12 +130,14 @@ impl Binder<'_> {
         let mut names = target.names();
         // RETURNING carries it if it reads it.
         let xmax = target.bound.views.is_empty().then(|| self.system_column(&mut names, "xmax", types::PgType::Xid));
-        let table_oid =
-            target.bound.views.is_empty().then(|| self.system_column(&mut names, "tableoid", types::PgType::Oid));
+        let scanned = target.bound.views.is_empty().then(|| self.scanned_columns(&mut names));
         self.level().namespace = names;
         let mut returning = self.returning(&written.returning, &mut target)?;
-        xmax.iter().chain(&table_oid).for_each(|column| column.note_read(&mut target.bound));
-        table_oid.iter().for_each(|column| column.compute_for(&mut returning));
+        if let (Some(xmax), Some(scanned)) = (xmax, scanned) {
+            xmax.note_read(&mut target.bound);
+            scanned.note_read(&mut target.bound);
+            scanned.compute_for("INSERT", &mut returning)?;
+        }
         let action = Action::Insert(Box::new(Insert { rows, conflict }));
         self.return_drawn_numbers(&target, &action, returning.as_mut())?;
         Ok(Write { with: Vec::new(), target: target.bound, action, returning })

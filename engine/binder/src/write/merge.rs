@@ -16,6 +16,7 @@ impl Binder<'_> {
         target.bound.needs.push((Right::Select, Vec::new()));
         let Item { from: mut source, names: mut of_source } = self.table_ref(&written.source)?;
         let mut names = target.names();
+        let scanned = target.bound.views.is_empty().then(|| self.scanned_columns(&mut names));
         names.extend(of_source.clone())?;
         self.level().namespace = names;
         let on = self.in_clause(Clause::Join, |binder| binder.condition("JOIN/ON", &written.condition))?;
@@ -31,7 +32,11 @@ impl Binder<'_> {
         }
         self.keep_presences_read(&mut source);
         let kind = if written.clauses.iter().all(|clause| clause.matched) { JoinKind::Inner } else { JoinKind::Left };
-        let from = FromItem::join(kind, source, target.bound.source(), Some(on));
+        let mut scan = target.bound.source();
+        if let Some(scanned) = &scanned {
+            scanned.add_to_target(&mut scan, &mut target.bound);
+        }
+        let from = FromItem::join(kind, source, scan, Some(on));
         let action = Action::Merge(Box::new(Merge { from, clauses }));
         Ok(Write { with: Vec::new(), target: target.bound, action, returning: None })
     }
