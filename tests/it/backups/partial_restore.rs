@@ -140,6 +140,23 @@ async fn a_table_brings_its_composite_types_and_domains() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_table_brings_the_extensions_of_its_types() {
+    let (dir, cluster) = (scratch_dir(), Cluster::start(Shape::Embedded).await);
+    let (place, session) = (dir.path().to_str().unwrap(), cluster.connect().await);
+    session.run("CREATE SCHEMA geo; CREATE EXTENSION earthdistance SCHEMA geo CASCADE").await;
+    session.run("CREATE EXTENSION citext; CREATE EXTENSION pg_trgm; CREATE DOMAIN email AS citext").await;
+    session.run("CREATE TABLE t (who email, place geo.earth); INSERT INTO t VALUES ('A@b')").await;
+    session.run("CREATE DATABASE empty").await;
+    run(&cluster, &[], &["backup", place]).unwrap();
+    run(&cluster, &[], &["restore", place, "-d", "empty", "--from-database", "postgres", "--table", "t"]).unwrap();
+    let copy = connect(&cluster.config("empty")).await.unwrap();
+    let extensions =
+        "SELECT extname, extnamespace::regnamespace FROM pg_extension WHERE extname <> 'plpgsql' ORDER BY 1";
+    assert_eq!(copy.lines(extensions).await, ["citext|public", "cube|geo", "earthdistance|geo"]);
+    assert_eq!(copy.lines("SELECT pg_typeof(who) FROM t WHERE who = 'a@B'::citext").await, ["email"]);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_bad_chunk_fails_the_whole_table_or_is_named() {
     let (dir, cluster) = (scratch_dir(), Cluster::start(Shape::Embedded).await);
     let (place, session) = (dir.path().to_str().unwrap(), cluster.connect().await);

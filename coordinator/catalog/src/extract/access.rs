@@ -61,7 +61,7 @@ impl Extraction<'_> {
         }
     }
 
-    /// Creates the roles, the database and the schemas that the restored objects need and the target lacks.
+    /// Creates the roles, the database, the schemas and the extensions that the restored objects need and the target lacks.
     pub(super) fn surroundings(&mut self) -> Result<Vec<CatalogChange>> {
         let (former, database) = (self.backup.database(&self.selection.database)?, &self.selection.new_database);
         let mut changes = Vec::new();
@@ -70,12 +70,24 @@ impl Extraction<'_> {
             changes.extend(self.role_settings());
         } else {
             let existing = &self.target.database(database)?.schemas;
+            let extensions =
+                former.extensions.iter().filter(|(_, it)| self.taken.contains(&it.oid)).collect::<Vec<_>>();
+            let homes = extensions.iter().map(|(_, extension)| &extension.schema);
+            self.schemas.extend(homes.filter(|name| former.schemas.contains_key(*name)).cloned());
             for name in std::mem::take(&mut self.schemas).into_iter().filter(|name| !existing.contains_key(name)) {
                 let is_moved = self.selection.table.iter().any(|it| it.new_schema == name && it.schema != name);
                 let schema = former.schemas.get(&name).filter(|_| !is_moved).ok_or_else(|| errors::no_schema(&name))?;
                 self.notes.push(format!("schema {name} is restored too"));
                 let schema = self.schema(schema);
                 changes.push(CatalogChange::CreateSchema { database: database.clone(), name, schema });
+            }
+            for (name, former) in extensions {
+                let extension = crate::Extension { oid: self.new.oid(former.oid), ..former.clone() };
+                changes.push(CatalogChange::CreateExtension {
+                    database: database.clone(),
+                    name: name.clone(),
+                    extension,
+                });
             }
         }
         let mut roles = Vec::new();

@@ -9,7 +9,7 @@ use proto::{ColumnId, Error, Result, SqlState, TableId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tree::Dependencies;
-use types::PgType;
+use types::{Extension, PgType};
 
 impl<'a> Extraction<'a> {
     pub(super) fn take_database(&mut self) -> Result<()> {
@@ -129,12 +129,7 @@ impl<'a> Extraction<'a> {
     }
 
     fn need(&mut self, named: &Dependencies) -> Result<()> {
-        for name in named.extensions.iter().map(|extension| extension.name()) {
-            let note = format!("extension {name} is used but not restored: create it");
-            if !self.target.has_extension(&self.selection.new_database, name) && !self.notes.contains(&note) {
-                self.notes.push(note);
-            }
-        }
+        named.extensions.iter().try_for_each(|extension| self.need_extension(*extension))?;
         named.types.iter().try_for_each(|oid| self.need_type(*oid))?;
         named.routines.iter().try_for_each(|oid| self.need_function(*oid))?;
         named.named.iter().try_for_each(|id| self.need_relation(*id, &BTreeSet::new()))?;
@@ -143,6 +138,22 @@ impl<'a> Extraction<'a> {
 
     fn is_decided(&self, oid: u32) -> bool {
         self.taken.contains(&oid) || self.new.oids.contains_key(&oid)
+    }
+
+    fn need_extension(&mut self, extension: Extension) -> Result<()> {
+        let (name, database) = (extension.name(), &self.selection.new_database);
+        let Some(then) = self.backup.database(&self.selection.database)?.extensions.get(name) else { return Ok(()) };
+        if self.target.has_extension(database, name) || !self.taken.insert(then.oid) {
+            return Ok(());
+        }
+        if let Some(ty) = extension.ty().map(|ty| ty.internal_name())
+            && (self.target.find_user_type(database, &then.schema, &ty).is_some()
+                || self.target.find_domain(database, &then.schema, &ty).is_some())
+        {
+            return Err(unfit("type", &then.schema, &ty, "another definition"));
+        }
+        self.notes.push(format!("extension {name} is restored too"));
+        extension.required().map_or(Ok(()), |required| self.need_extension(required))
     }
 
     fn need_type(&mut self, oid: u32) -> Result<()> {
