@@ -192,6 +192,28 @@ async fn several_jobs_restore_a_dump() {
     assert_eq!(program(&cluster, "psql", &["-Atc", question, "copy"]).await, "30|t|6|3|on\n");
 }
 
+/// A dump adds the keys last, and these keys rewrite their tables.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: psql and pg_dump"]
+async fn a_dump_keeps_the_computed_keys_of_hypertables() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let schema = "
+        CREATE EXTENSION citext;
+        CREATE TABLE hits (time timestamptz NOT NULL, host citext, labels jsonb, UNIQUE (host, time), UNIQUE (labels, time));
+        SELECT create_hypertable('hits', 'time');
+        ALTER TABLE hits SET (timescaledb.compress);
+        INSERT INTO hits VALUES ('2025-01-01', 'Web', '1');
+        CREATE MATERIALIZED VIEW daily WITH (timescaledb.continuous, timescaledb.materialized_only)
+            AS SELECT time_bucket('1 day', time), count(*) FROM hits GROUP BY 1;";
+    restored(&cluster, "original", schema).await;
+    restored(&cluster, "copy", &program(&cluster, "pg_dump", &["original"]).await).await;
+    let copy = connect(&cluster.config("copy")).await.unwrap();
+    assert_eq!(copy.code("INSERT INTO hits VALUES ('2025-01-01', 'wEB', '2')").await, "23505");
+    assert_eq!(copy.code("INSERT INTO hits VALUES ('2025-01-01', 'db', '1.0')").await, "23505");
+    copy.run("CALL refresh_continuous_aggregate('daily', NULL, NULL)").await;
+    assert_eq!(copy.lines("SELECT count FROM daily").await, ["1"]);
+}
+
 /// Needs no program of PostgreSQL: these are the statements of `createdb` and of `pg_dump --create`.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn the_options_of_a_database_are_honoured_or_refused() {

@@ -39,7 +39,7 @@ pub async fn store(session: &mut dyn Context, table: &TableDef, key: KeyDef) -> 
     if catalog.chunks(table.id).is_empty() {
         return session.change(change).await;
     }
-    keys::rewrite_rows(session, table, vec![change]).await.map_err(|error| match &error.detail {
+    session.rewrite_table(table, &[], vec![change]).await.map_err(|error| match &error.detail {
         Some(detail) if error.code == SqlState::UNIQUE_VIOLATION => {
             let key = detail.trim_end_matches(" already exists.");
             Error::new(error.code, format!("could not create unique index \"{name}\""))

@@ -230,7 +230,7 @@ pub async fn check_rows(session: &mut dyn Context, table: &TableDef, key: &KeyDe
         }
         // The nodes compare what is stored, and rows that are older than a column have its default nowhere.
         return match columns.iter().any(|column| column.missing.is_some()) {
-            true => rewrite_rows(session, table, Vec::new()).await,
+            true => session.rewrite_table(table, &[], Vec::new()).await,
             false => Ok(()),
         };
     };
@@ -247,15 +247,8 @@ fn without_blanks(column: ColumnId) -> Result<(ColumnId, Stored)> {
     Ok((column, Stored::new(text, &[StoredColumn::of(column)])?))
 }
 
-/// Writes all rows again, as they are, behind these changes.
-///
 /// # Errors
 /// `0A000` for a hypertable with compression.
-pub async fn rewrite_rows(session: &mut dyn Context, table: &TableDef, changes: Vec<CatalogChange>) -> Result<()> {
-    check_uncompressed(table)?;
-    session.rewrite_table(table, &[], changes).await
-}
-
 pub fn check_uncompressed(table: &TableDef) -> Result<()> {
     if table.hypertable.as_ref().is_some_and(|hypertable| hypertable.compression.is_some()) {
         let text = "operation not supported on hypertables that have compression enabled";

@@ -1,7 +1,6 @@
 //! `ALTER TYPE … RENAME VALUE`. Rows store the label itself, so the tables that have the type are written again.
 
 use crate::Context;
-use crate::constraint::keys;
 use crate::lookup::current;
 use catalog::{CatalogChange, CatalogState, Object, TypeDef};
 use cluster::locks::Mode;
@@ -35,7 +34,6 @@ pub(super) async fn rename(session: &mut dyn Context, altered: TypeDef, old: &st
     roots.retain(|root| catalog.has_chunks(*root));
     for root in roots {
         let table = current(session, root).await?;
-        keys::check_uncompressed(&table)?;
         let columns = table.columns.iter().filter(|column| column.ty.oid() == oid);
         let values = columns.map(|column| relabeled(column, old, new)).collect::<Result<Vec<_>>>()?;
         session.rewrite_table(&table, &values, Vec::new()).await?;

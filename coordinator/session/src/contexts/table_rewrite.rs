@@ -24,12 +24,13 @@ pub async fn refill(
     changes: Vec<CatalogChange>,
 ) -> Result<u64> {
     session.txn.exclude_writers(table, Mode::AccessExclusive).await?;
+    let catalog = session.txn.catalog().await;
     let would_lose = |aggregate: &Arc<definitions::continuous::ContinuousDef>| {
-        aggregate.materialized_only
+        (aggregate.materialized_only && catalog.has_chunks(aggregate.partials))
             || !aggregate.coverage.irreplaceable().is_empty()
             || aggregate.coverage.kept_from.is_some()
     };
-    if session.txn.catalog().await.aggregates_over(table.id).any(would_lose) {
+    if catalog.aggregates_over(table.id).any(would_lose) {
         return Err(Error::unsupported(
             "rewriting a hypertable whose continuous aggregates have seen retention or are materialized only",
         )
