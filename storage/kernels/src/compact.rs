@@ -137,6 +137,13 @@ impl Compact {
         by_form!(self, offsets => size_of_val(&offsets[..]), runs => runs.capacity() * size_of::<Run>())
     }
 
+    /// The value of one row.
+    pub fn value(&self, row: usize) -> i64 {
+        by_form!(self, offsets => self.min + i64::from(offsets[row]), runs => {
+            runs[runs.partition_point(|run| run.rows.end <= row)].value(row)
+        })
+    }
+
     /// Appends the values of `rows`. These ascend, and the page begins with row `start`.
     pub fn pick(&self, rows: &[u32], start: u32, out: &mut Vec<i64>) {
         let (rows, min, mut at) = (rows.iter().map(|row| (row - start) as usize), self.min, 0);

@@ -188,6 +188,7 @@ fn check_compact(values: &[i64], rows: std::ops::Range<usize>) {
         let found = agreed(|kernels| kernels.between_compact(&page, rows.clone(), min, max));
         assert_eq!(found, Kernels::SCALAR.between_i64(part, min, max), "{min} to {max}");
     }
+    assert!(rows.clone().map(|row| page.value(row)).eq(part.iter().copied()));
     let mut picked = Vec::new();
     page.pick(&rows.step_by(7).map(|row| row as u32 + 5).collect::<Vec<_>>(), 5, &mut picked);
     assert!(picked.iter().eq(part.iter().step_by(7)));

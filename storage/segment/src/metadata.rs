@@ -93,6 +93,12 @@ impl OpenSegment {
         start.saturating_add(PAGE_ROWS as u32).min(self.group_starts.get(next_group).copied().unwrap_or(u32::MAX))
     }
 
+    /// Where the next row group begins, or `u32::MAX`.
+    pub(super) fn group_end(&self, row: u32) -> u32 {
+        let next_group = self.group_starts.partition_point(|start| *start <= row);
+        self.group_starts.get(next_group).copied().unwrap_or(u32::MAX)
+    }
+
     /// Whether each row of `last_positions` is known to be the only one of its series with its time.
     pub fn is_untied(&self) -> bool {
         series::is_untied(self.parquet())

@@ -12,12 +12,12 @@ pub(super) use compact::CompactPage;
 pub(super) use picked::Picked;
 pub(super) use range_check::RangeCheck;
 
-use super::OpenSegment;
 use super::blocks::BlockReader;
 use super::check::Check;
 use super::columns::{POWERS, Stored, restore, restored_type, unscale};
 use super::page_cache::CachedPage;
 use super::texts::{Page, joined, plain_texts, spread, texts_of};
+use super::{OpenSegment, ROW_GROUP_ROWS};
 use crate::error::{Result, StorageError};
 use arrow::array::{Array, ArrayData, ArrayRef, BooleanArray, BooleanBufferBuilder, make_array};
 use arrow::buffer::{Buffer, NullBuffer};
@@ -151,6 +151,11 @@ impl ColumnPages {
         self.parts(rows, keep).and_then(|parts| joined(parts, self.coded))
     }
 
+    /// For a column whose pages are wanted again when all rows of a batch have been chosen.
+    pub(super) fn keep_row_group(&mut self) {
+        self.pages_max = ROW_GROUP_ROWS / PAGE_ROWS;
+    }
+
     /// Frees the pages that end before `row`. The next column is then decoded into memory that the processor has cached.
     pub(super) fn forget_before(&mut self, row: u32) {
         self.pages.retain(|(rows, _)| rows.end > row);
@@ -203,11 +208,8 @@ impl ColumnPages {
             return Ok(at);
         }
         let page = self.load(row)?;
-        self.pages.truncate(if page.0.len() == SHORT_PAGE_ROWS {
-            PAGE_ROWS / SHORT_PAGE_ROWS
-        } else {
-            self.pages_max - 1
-        });
+        let factor = if page.0.len() == SHORT_PAGE_ROWS { PAGE_ROWS / SHORT_PAGE_ROWS } else { 1 };
+        self.pages.truncate((self.pages_max - 1) * factor);
         self.pages.push_front(page);
         Ok(0)
     }

@@ -220,7 +220,7 @@ fn lookups(segment: &OpenSegment, predicates: &[ColumnPredicate]) -> Vec<(usize,
     lookups
 }
 
-fn rows_in(ranges: &[Range<u32>]) -> usize {
+pub(super) fn rows_in(ranges: &[Range<u32>]) -> usize {
     ranges.iter().map(|range| range.len()).sum()
 }
 

@@ -2,12 +2,14 @@
 //! the other columns of those rows only. `prune` has left out what statistics can tell; visibility and stored forms are
 //! undone here.
 
+mod batch_rows;
+
 use super::blocks::BlockReader;
 use super::check::Check;
 use super::columns::restore;
 use super::matching::matches;
 use super::pages::{ColumnPages, Picked, RangeCheck};
-use super::prune::{Selection, holds_between, select};
+use super::prune::{Selection, holds_between, rows_in, select};
 use super::{OpenSegment, SEQ};
 use crate::address::{PartView, positions_array};
 use crate::error::Result;
@@ -16,7 +18,7 @@ use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, BooleanBufferBuilder,
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::{and, concat, is_null, or};
 use arrow::datatypes::Int64Type;
-use encodings::PAGE_ROWS;
+use batch_rows::{is_hidden, take_ranges};
 use kernels::arrays::filter;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder, RowSelection};
@@ -129,6 +131,9 @@ impl SegmentScan {
             let allows = |kind: &PredicateKind| is_range(kind) || matches!(kind, PredicateKind::OneOf(_));
             kinds.iter().any(|kind| allows(kind) || super::can_skip(kind)).then_some((root, kinds))
         });
+        if let Some(column) = searched.as_ref().and_then(|(root, _)| pages.get_mut(root)) {
+            column.keep_row_group();
+        }
         let check = |ColumnPredicate { column, kind }: &ColumnPredicate| {
             let root = segment.root(*column).filter(|root| pages.contains_key(root))?;
             let is_sorted = segment.record.sort.first() == Some(column);
@@ -191,35 +196,9 @@ impl SegmentScan {
         self
     }
 
-    /// A batch ends with its page, so that nothing is copied. Where pages have few wanted rows, it ends with its row group at the
-    /// latest, so that its texts have one dictionary.
-    fn next_batch_rows(&self) -> usize {
-        let Some(first) = self.rows.front().filter(|_| !self.pages.is_empty()) else { return self.batch_rows };
-        let starts = &self.segment.group_starts;
-        let next_group = starts.partition_point(|start| *start <= first.start);
-        let group_end = starts.get(next_group).copied().unwrap_or(u32::MAX);
-        let rows_before = |end: u32| {
-            let ranges = self.rows.iter().take_while(|range| range.start < end);
-            ranges.map(|range| (range.start..range.end.min(end)).len()).sum::<usize>()
-        };
-        let in_page = rows_before(self.segment.page_end(first.start));
-        let is_dense = in_page >= PAGE_ROWS / 4 || first.len() >= PAGE_ROWS;
-        self.batch_rows.min(if is_dense { in_page } else { rows_before(group_end) }).max(1)
-    }
-
     /// The wanted ones of these rows; `others` holds the columns of the parquet crate. `None` when there are none.
     fn batch(&mut self, ranges: &[Range<u32>], others: Option<RecordBatch>) -> Result<Option<RecordBatch>> {
-        if self.view.hidden.as_ref().is_some_and(|hidden| ranges.iter().all(|rows| hidden.contains_range(rows.clone())))
-        {
-            return Ok(None);
-        }
-        let left = self
-            .searched
-            .as_ref()
-            .map(|(root, kinds)| self.pages.get_mut(root).expect("it is read in pages").searched(ranges, kinds));
-        let left = left.transpose()?;
-        let ranges = left.as_deref().unwrap_or(ranges);
-        if ranges.is_empty() {
+        if ranges.is_empty() || is_hidden(&self.view, ranges) {
             return Ok(None);
         }
         let mut whole = BTreeMap::new();
@@ -229,7 +208,7 @@ impl SegmentScan {
             }
         }
         let shown = self.shown(ranges, &mut whole)?;
-        let rows_count = ranges.iter().map(|range| range.len()).sum::<usize>();
+        let rows_count = rows_in(ranges);
         let count = shown.as_ref().map_or(rows_count, BooleanArray::true_count);
         if count == 0 {
             return Ok(None);
@@ -426,23 +405,6 @@ fn in_row_groups(segment: &OpenSegment, rows: &[Range<u32>]) -> (Vec<usize>, Row
     (groups, RowSelection::from_consecutive_ranges(ranges.into_iter(), before))
 }
 
-/// Takes the first `rows` positions away, or all.
-fn take_ranges(positions: &mut VecDeque<Range<u32>>, rows: usize) -> Vec<Range<u32>> {
-    let (mut taken, mut missing) = (Vec::new(), rows);
-    while missing > 0 {
-        let Some(first) = positions.front_mut() else { break };
-        let count = first.len().min(missing);
-        let end = first.start + count as u32;
-        taken.push(first.start..end);
-        first.start = end;
-        missing -= count;
-        if first.start == first.end {
-            positions.pop_front();
-        }
-    }
-    taken
-}
-
 impl Iterator for SegmentScan {
     type Item = Result<RecordBatch>;
 
@@ -455,12 +417,17 @@ impl Iterator for SegmentScan {
                 Some(Some(Ok(others))) => Some(others),
                 Some(Some(Err(error))) => return Some(Err(self.input.failure(error.into()))),
             };
-            let rows = others.as_ref().map_or_else(|| self.next_batch_rows(), |others| others.num_rows());
-            let ranges = take_ranges(&mut self.rows, rows);
-            if ranges.is_empty() {
-                return None;
-            }
-            let (tally, rows) = (Arc::clone(&self.input.tally), ranges.iter().map(|range| range.len()).sum::<usize>());
+            let first_row = self.rows.front()?.start;
+            let ranges = if self.searched.is_some() {
+                match self.search(first_row) {
+                    Ok(found) => found,
+                    Err(error) => return Some(Err(error)),
+                }
+            } else {
+                let rows = others.as_ref().map_or_else(|| self.next_batch_rows(), |others| others.num_rows());
+                take_ranges(&mut self.rows, rows)
+            };
+            let (tally, rows) = (Arc::clone(&self.input.tally), rows_in(&ranges));
             tally.rows_read.add(rows);
             let batch = self.batch(&ranges, others).transpose();
             let shown = batch.as_ref().map_or(0, |batch| batch.as_ref().map_or(0, RecordBatch::num_rows));

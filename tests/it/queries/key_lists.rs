@@ -1,7 +1,9 @@
 //! A key list costs the pages of its keys, however long it is and however large the table.
 
 use super::indexes::until_built;
-use crate::cluster::{Cluster, Session, Shape};
+use super::short_statements::allocations;
+use crate::cluster::{Cluster, Session, Shape, free_addrs};
+use crate::http::Port;
 
 const PAGE_ROWS: u64 = 8192;
 
@@ -43,6 +45,74 @@ async fn key_lists_decode_the_same_pages_of_ten_times_the_rows() {
             assert_eq!(session.number(&query).await, sum, "{condition:.80}");
             let decoded = rows_decoded(&session, &query).await;
             assert!((1..=2 * PAGE_ROWS).contains(&decoded), "{decoded} of {count} rows for {condition:.80}");
+        }
+        session.run("DROP TABLE t").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_foreign_key_costs_little_more_if_its_keys_lie_in_ten_times_the_pages() {
+    let port = Port(free_addrs(1)[0]);
+    let flags = ["--http-addr", &port.0.to_string(), "--write-memory-mib", "16"];
+    let cluster = Cluster::start_with(Shape::Embedded, &flags).await;
+    let session = cluster.connect().await;
+    session.run("CREATE TABLE parents (id int PRIMARY KEY); CREATE TABLE children (id int REFERENCES parents)").await;
+    // The rows are too many to stay in memory.
+    session.run("INSERT INTO parents SELECT generate_series(1, 600000)").await;
+    until_built(&session, "parents_pkey").await;
+    // Each has its first key, and a budget of allocations for a further page. A DELETE looks its keys up again for the check.
+    let statements = [
+        ("INSERT INTO children SELECT unnest('{", "}'::int[])", 1_usize, 18_u64),
+        ("DELETE FROM parents WHERE id IN (", ")", 101, 40),
+    ];
+    for (start, end, first, budget) in statements {
+        let mut least = [u64::MAX; 2];
+        // Background work disturbs some rounds. No key comes twice, so the coordinator has none in its cache.
+        for round in 0..24_usize {
+            let side = round % 2;
+            let keys = (first + round..).step_by([600, 6000][side]).take(100).map(|key| key.to_string());
+            let sql = format!("{start}{}{end}", keys.collect::<Vec<_>>().join(","));
+            let before = allocations(port);
+            assert_eq!(session.run(&sql).await, 100);
+            least[side] = least[side].min(allocations(port) - before);
+        }
+        let further_pages = (600_000 - 60_000) / PAGE_ROWS;
+        assert!(least[1] <= least[0] + further_pages * budget, "{start}: {least:?} allocations");
+    }
+    assert_eq!(session.code("INSERT INTO children VALUES (300000), (306102), (599999)").await, "23503");
+    assert_eq!(session.code("DELETE FROM parents WHERE id IN (5000, 306002, 599999)").await, "23503");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn bisection_finds_the_keys_in_pages_of_every_form() {
+    // Pages of runs, of narrow and wide offsets, and of values that are too far apart for either. Each ends with NULLs.
+    let forms = ["n", "n / 70", "n * 5 + n * n % 5", "n * 5000 + n * n % 4999", "n * 5000000 + n * n % 4999"];
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    for form in forms {
+        let rows = format!("SELECT n, CASE WHEN n < 30000 THEN {form} END id FROM generate_series(0::int8, 30100) n");
+        let sql = format!(
+            "CREATE TABLE t (time int, id bigint, n bigint); SELECT create_hypertable('t', 'time', chunk_time_interval => 10);
+            ALTER TABLE t SET (timescaledb.compress, timescaledb.compress_orderby = 'id');
+            INSERT INTO t SELECT 0, id, n FROM ({rows}) r"
+        );
+        session.run(&sql).await;
+        session.run("SELECT compress_chunk(c) FROM show_chunks('t') c").await;
+        // Few keys in each page, and many in the second.
+        let wanted = "n % 997 = 0 OR n IN (8191, 8192, 29999) OR n BETWEEN 9000 AND 12000";
+        let keys = session.lines(&format!("SELECT id FROM ({rows}) r WHERE id >= 0 AND ({wanted}) ORDER BY 1")).await;
+        let (low, high) = (&keys[8], &keys[keys.len() - 3]);
+        for condition in [
+            format!("id = ANY ('{{{}}}')", keys.join(",")),
+            format!("id BETWEEN {low} AND {high}"),
+            format!("id >= {high}"),
+        ] {
+            let sum = |of: &str| format!("SELECT count(*), sum(n) FROM {of} WHERE {condition}");
+            let expected = session.lines(&sum(&format!("({rows}) r"))).await;
+            // The second scan finds the pages in the cache.
+            for _ in 0..2 {
+                assert_eq!(session.lines(&sum("t")).await, expected, "{condition:.40} for {form}");
+            }
         }
         session.run("DROP TABLE t").await;
     }

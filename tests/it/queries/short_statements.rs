@@ -45,7 +45,7 @@ async fn check(session: &Session, sql: &str, count: impl Fn() -> u64, most: u64)
     panic!("{sql}: {RUNS} runs counted {seen:?}");
 }
 
-fn allocations(port: Port) -> u64 {
+pub(super) fn allocations(port: Port) -> u64 {
     let mut socket = TcpStream::connect(port.0).unwrap();
     socket.write_all(b"GET /allocations HTTP/1.0\r\n\r\n").unwrap();
     let answer = std::io::read_to_string(socket).unwrap();

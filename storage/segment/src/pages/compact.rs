@@ -37,7 +37,11 @@ impl ColumnPages {
     ) -> Option<CompactPage> {
         let ((stored, data_type), rows) = (self.stored(), nulls.map_or(values.len(), NullBuffer::len));
         let decoded_bytes = rows * restored_type(stored, data_type).primitive_width()?;
-        let bytes_max = (decoded_bytes / 2).min(rows.max(DECODED_FACTOR_MAX * packed_bytes));
+        // A plain table's key is worth more memory, because each lookup would decode a packed page as a whole.
+        let (record, id) = (&self.segment.record, self.segment.columns[self.root].id);
+        let is_key = record.time.is_none() && id.is_some_and(|id| record.sort.first() == Some(&id));
+        let worth_bytes = if is_key { decoded_bytes } else { rows.max(DECODED_FACTOR_MAX * packed_bytes) };
+        let bytes_max = (decoded_bytes / 2).min(worth_bytes);
         // The sums of narrow values seldom wrap, and it is quicker to look than to cut them.
         let is_wide = |(min, max): (i64, i64)| i32::try_from(min).is_err() || i32::try_from(max).is_err();
         if self.form == (Form::Packed { narrow: true }) && Kernels::best().bounds_i64(values).is_some_and(is_wide) {

@@ -5,7 +5,6 @@ use super::{ColumnPages, Form, Loaded, Place};
 use crate::columns::{EXACT_MAX, Stored, restored_type, unscale};
 use crate::error::Result;
 use crate::matching::{matches, of_decimals};
-use crate::{PAGE_ROWS, ROW_GROUP_ROWS};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanBufferBuilder, Float64Array};
 use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::DataType;
@@ -40,8 +39,7 @@ impl RangeCheck {
             _ => return None,
         };
         if !range.is_only_use {
-            // The pages of a batch are wanted again when all checks have passed.
-            pages.pages_max = ROW_GROUP_ROWS / PAGE_ROWS;
+            pages.keep_row_group();
         }
         Some(RangeCheck { root: pages.root, range, stored, stand_ins: None })
     }

@@ -1,6 +1,6 @@
 //! Bisection in the pages of the column that a segment is sorted by first. Their NULLs come last, and never qualify.
 
-use super::{ColumnPages, Form};
+use super::{ColumnPages, Form, Loaded};
 use crate::columns::comparable;
 use crate::error::Result;
 use crate::skip_scan::{search, skip_scan};
@@ -16,14 +16,26 @@ impl ColumnPages {
         matches!(self.form, Form::Text | Form::Packed { .. }) && comparable(stored_type)
     }
 
-    /// The rows that a search leaves. They lie in all ranges among `kinds`, but may fail the others.
+    /// The rows that a search leaves. They lie in all ranges among `kinds`, but may fail the others. A compact page is not expanded.
     pub(crate) fn searched(&mut self, rows: &[Range<u32>], kinds: &[PredicateKind]) -> Result<Vec<Range<u32>>> {
         let mut left = Vec::new();
         for range in rows {
             let mut start = range.start;
-            for part in self.parts(std::slice::from_ref(range), |_, part| Ok(part))? {
-                left.extend(search_page(&part, kinds).into_iter().map(|found| start + found.start..start + found.end));
-                start += part.len() as u32;
+            while start < range.end {
+                let at = self.page_of(start)?;
+                let (all, page) = &self.pages[at];
+                let end = range.end.min(all.end);
+                let (offset, length) = ((start - all.start) as usize, (end - start) as usize);
+                let found = match page {
+                    Loaded::Decoded(page) => search_page(&page.slice(offset, length), kinds),
+                    Loaded::Compact(page) => {
+                        let nulls_count = page.nulls.as_ref().map_or(0, |it| it.slice(offset, length).null_count());
+                        let value = |at: u32| ScalarRef::Int(page.values.value(offset + at as usize));
+                        search(kinds, (length - nulls_count) as u32, value)
+                    }
+                };
+                left.extend(found.into_iter().map(|found| start + found.start..start + found.end));
+                start = end;
             }
         }
         Ok(left)
