@@ -69,7 +69,12 @@ pub fn function(def: &FunctionDef) -> Result<Body> {
 pub fn trigger(def: &FunctionDef, inputs: Vec<(&str, PgType)>, row: &PgType, domains: &Domains) -> Result<Body> {
     let trigger_arguments = inputs.len().checked_sub(1);
     let mut compiler = Compiler::new(Some(&def.name), inputs);
-    compiler.body.slots.iter_mut().take(2).for_each(|slot| slot.ty.domains.clone_from(domains));
+    compiler
+        .body
+        .slots
+        .iter_mut()
+        .take(2)
+        .for_each(|slot| slot.ty.domains = Domains { have_fields_passed: true, ..domains.clone() });
     compiler.body.trigger_arguments = trigger_arguments;
     compiler.body.output = Output::Slots(vec![compiler.slot(row.clone())]);
     compiler.returns = Returns::Value;

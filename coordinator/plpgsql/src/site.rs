@@ -84,7 +84,10 @@ impl Site {
             Wanted::Text | Wanted::Own => return self.bind_value(None, body, types, environment),
         };
         let (mut meaning, given) = self.bind_value(Some(&wanted.base), body, types, environment)?;
-        let unmet = if self.is_checked { wanted.domains.unmet_by(&given) } else { Domains::default() };
+        let mut unmet = if self.is_checked { wanted.domains.unmet_by(&given) } else { Domains::default() };
+        if given.whole == unmet.whole && matches!(&meaning, Meaning::Expression(value, _) if has_passed(value, types)) {
+            unmet.whole = None;
+        }
         match &mut meaning {
             Meaning::Expression(value, _) => *value = self.completed(value.clone(), &unmet, types, environment)?,
             Meaning::Query(bound, _) => {
@@ -218,6 +221,17 @@ impl Site {
             },
             VariableType::Record | VariableType::Inferred => Ok(PgType::Record.into()),
         }
+    }
+}
+
+/// Whether the value is read from a variable or a field that was checked when it was set.
+fn has_passed(value: &Expr, types: &[SlotType]) -> bool {
+    match &value.kind {
+        ExprKind::Parameter(_) => true,
+        ExprKind::Field(row, _) => {
+            matches!(row.kind, ExprKind::Parameter(slot) if types[slot].domains.have_fields_passed)
+        }
+        _ => false,
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::assign::{concat, internal, taken};
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::sort_to_indices;
+use binder::BoundWrite;
 use definitions::{ColumnDef, ColumnSource, Demand, TableDef, TriggerDef};
 use proto::{ColumnId, Result};
 
@@ -33,11 +34,13 @@ pub struct Event {
     pub writing: Writing,
     /// Columns that an UPDATE sets, and the generated ones that it computes anew.
     pub set: Vec<ColumnId>,
+    /// Columns whose proposed values have their domains already.
+    pub passed: Vec<ColumnId>,
 }
 
 impl Event {
-    pub const INSERT: Event = Event { writing: Writing::Insert, set: Vec::new() };
-    pub const DELETE: Event = Event { writing: Writing::Delete, set: Vec::new() };
+    pub const INSERT: Event = Event { writing: Writing::Insert, set: Vec::new(), passed: Vec::new() };
+    pub const DELETE: Event = Event { writing: Writing::Delete, set: Vec::new(), passed: Vec::new() };
 
     /// An UPDATE with these columns in its SET list. As in PostgreSQL, a generated column counts as set if it reads one of them,
     /// or if the table has a BEFORE UPDATE row trigger, which may change any.
@@ -50,7 +53,13 @@ impl Event {
                 set.push(column.id);
             }
         }
-        Event { writing: Writing::Update, set }
+        Event { writing: Writing::Update, set, passed: Vec::new() }
+    }
+
+    /// With what the binder knows about the statement's values.
+    pub fn of_statement(self, bound: &BoundWrite) -> Event {
+        let passed = if self.writing == Writing::Insert { &bound.passed.inserted } else { &bound.passed.updated };
+        Event { passed: passed.clone(), ..self }
     }
 
     /// The UPDATE of an upsert or a MERGE. In PostgreSQL 15, it fires the triggers on `UPDATE OF` any generated column.

@@ -68,10 +68,16 @@ impl RowExpressions {
 
     /// Makes them valid for a later statement of the session.
     pub(crate) async fn renew(&mut self, session: &mut Session) -> Result<()> {
+        let scope = session.scope().await?;
+        self.renew_in(session, scope).await
+    }
+
+    /// As `renew`, with that statement's scope.
+    pub(crate) async fn renew_in(&mut self, session: &mut Session, scope: Scope) -> Result<()> {
         let Compiled { exprs, inputs, basis, .. } = &*Arc::clone(&self.compiled);
         match basis {
             Some(basis) if !basis.holds(session).await? => *self = RowExpressions::new(session, exprs, inputs).await?,
-            _ => self.scope = session.scope().await?,
+            _ => self.scope = scope,
         }
         Ok(())
     }

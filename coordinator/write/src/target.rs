@@ -117,7 +117,8 @@ pub(crate) fn system_target(table: &TableDef) -> tree::Target {
 pub(crate) fn system_write(target: tree::Target, action: Action) -> BoundWrite {
     let write = Write { with: Vec::new(), target, action, returning: None };
     let (parameters, origins, warnings) = Default::default();
-    BoundWrite { write, parameters, origins, domains: Vec::new(), warnings, reads_clock: false, reads_zone: false }
+    let (domains, passed) = (Vec::new(), binder::PassedColumns::default());
+    BoundWrite { write, parameters, origins, domains, passed, warnings, reads_clock: false, reads_zone: false }
 }
 
 /// The table a statement changes, under the name it has there.

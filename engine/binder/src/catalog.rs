@@ -185,6 +185,13 @@ pub struct RelationColumn {
     pub hidden: bool,
 }
 
+/// The columns whose new values have their domains already. These may be older than a constraint, and are not checked again.
+#[derive(Debug, Clone, Default)]
+pub struct PassedColumns {
+    pub inserted: Vec<proto::ColumnId>,
+    pub updated: Vec<proto::ColumnId>,
+}
+
 /// Follows values back to the columns, variables, casts and functions that are declared with domains.
 pub trait DomainTrace {
     /// As [`crate::Variables::domains`].
@@ -199,6 +206,12 @@ pub trait DomainTrace {
     fn note_source(&mut self, source: &FromEntry, read: &[Column]);
 
     fn domain(&self, value: &Expr) -> Option<DomainRef>;
+
+    /// Whether the value is certain to have passed the constraints of `domain` and of its fields' domains, as they were then.
+    fn has_passed(&self, value: &Expr, domain: Option<DomainRef>) -> bool;
+
+    /// As [`crate::BoundWrite::passed`].
+    fn passed_columns(&mut self, write: &tree::Write) -> PassedColumns;
 
     /// One for each column of a table or a view.
     fn of_relation(&self, name: &RelationName) -> Vec<Option<DomainRef>>;

@@ -134,6 +134,11 @@ impl Binder<'_> {
         }
     }
 
+    /// Whether a conversion to the domain has nothing to check.
+    pub(crate) fn has_domain(&self, value: &Expr, domain: Option<DomainRef>) -> bool {
+        domain.is_some() && self.trace.as_ref().is_some_and(|trace| trace.borrow().has_passed(value, domain))
+    }
+
     pub(crate) fn note_query(&mut self, query: &Query) {
         self.trace.iter_mut().for_each(|trace| trace.get_mut().note_query(query));
     }

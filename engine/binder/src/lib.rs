@@ -49,7 +49,7 @@ use syntax::ast;
 use tree::{ColumnRef, DomainRef, Expr, Query, RelationName};
 use types::{PgType, TimeContext};
 
-pub use catalog::{Catalog, Domain, DomainTrace, Relation, RelationColumn};
+pub use catalog::{Catalog, Domain, DomainTrace, PassedColumns, Relation, RelationColumn};
 pub use definition::{DefinedTable, Definition, bind_definition};
 pub use domains::{bind_domain_check, constrain, relation_domains, unconstrained};
 pub use locking::{SKIPPED_ROWS_MAX, with_addresses, with_lock_calls};

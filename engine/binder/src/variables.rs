@@ -38,6 +38,8 @@ pub struct Domains {
     pub whole: Option<DomainRef>,
     /// Those of the fields of a [`PgType::Composite`]. It is empty if none has one. A named type knows those of its own fields.
     pub fields: Vec<Option<DomainRef>>,
+    /// The fields are certain to have passed their constraints, as those of NEW and OLD are.
+    pub have_fields_passed: bool,
 }
 
 /// What a name means that both a column and a variable have.
@@ -93,12 +95,12 @@ impl Variables {
 
 impl Domains {
     pub fn of(whole: Option<DomainRef>) -> Domains {
-        Domains { whole, fields: Vec::new() }
+        Domains { whole, ..Domains::default() }
     }
 
     pub fn of_fields(fields: impl Iterator<Item = Option<DomainRef>> + Clone) -> Domains {
         let has_any = fields.clone().any(|domain| domain.is_some());
-        Domains { whole: None, fields: if has_any { fields.collect() } else { Vec::new() } }
+        Domains { fields: if has_any { fields.collect() } else { Vec::new() }, ..Domains::default() }
     }
 
     pub fn field(&self, position: usize) -> Option<DomainRef> {

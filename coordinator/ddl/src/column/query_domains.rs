@@ -1,22 +1,24 @@
 //! The domains of a query's columns, for `pg_typeof`, the choice of a function, and new tables and views. A typed tree has only base
 //! types, so each value is followed back to stored columns, variables, casts and functions. As in PostgreSQL, a choice among values keeps
 //! a domain that all have.
+//!
+//! Such a value is not checked again, but only if each of its origins is certain to have been checked.
 
 use super::column_domain;
 use crate::Context;
 use crate::definition::binding;
-use binder::{DomainTrace, Domains};
+use binder::{DomainTrace, Domains, PassedColumns};
 use catalog::{CatalogState, Relation};
-use definitions::ColumnDomain;
-use proto::{ColumnId, Result};
+use definitions::{ColumnDef, ColumnDomain};
+use proto::{ColumnId, Result, TableId};
 use std::collections::{HashMap, HashSet};
 use syntax::ast;
 use tree::{
-    Body, Column, ColumnRef, CteRef, DomainRef, Expr, ExprKind, FromEntry, Function, Query, RelationName, Rows,
-    StoredRelation, SubqueryKind,
+    Action, Body, Column, ColumnRef, CteRef, DomainRef, Expr, ExprKind, FromEntry, Function, MergeAction, Query,
+    RelationName, Rows, StoredRelation, SubqueryKind, Write,
 };
 
-/// Views over views that have no record of their domains.
+/// Views over views whose queries are followed.
 const DEPTH_MAX: usize = 4;
 
 /// Empty if the database has no domains.
@@ -51,7 +53,13 @@ pub fn trace<'a>(
 /// What decides the domain of a value.
 #[derive(Clone)]
 enum Origin {
+    /// It is declared so, and may not have been checked.
     Known(Option<DomainRef>),
+    Checked(Option<DomainRef>),
+    /// A column of a table or a view.
+    Stored(TableId, ColumnId, Option<DomainRef>),
+    /// A field of a row.
+    Field(Option<DomainRef>, Box<Origin>),
     Column(ColumnRef),
     Choice(Vec<Origin>),
     /// An array of so many dimensions is rebuilt, which keeps only a domain of its elements.
@@ -104,7 +112,10 @@ impl DomainTrace for Trace<'_> {
         let mut rebuilt_dimensions = usize::MAX;
         while let Some(origin) = open.pop() {
             match origin {
-                Origin::Known(domain) => _ = found.insert(domain.as_ref()?.oid),
+                Origin::Known(domain)
+                | Origin::Checked(domain)
+                | Origin::Stored(_, _, domain)
+                | Origin::Field(domain, _) => _ = found.insert(domain.as_ref()?.oid),
                 Origin::Column(id) if seen.insert(*id) => open.push(self.origins.get(id)?),
                 Origin::Column(_) => {}
                 Origin::Choice(all) => open.extend(all),
@@ -117,6 +128,65 @@ impl DomainTrace for Trace<'_> {
         let def = self.catalog.domain(*found.iter().next().filter(|_| found.len() == 1)?)?;
         let domain = DomainRef { oid: def.oid, dimensions: value.ty.innermost().1.checked_sub(def.ty.innermost().1)? };
         (def.ty.innermost().1 < rebuilt_dimensions && domain.over(&def.ty).same_as(&value.ty)).then_some(domain)
+    }
+
+    fn has_passed(&self, value: &Expr, domain: Option<DomainRef>) -> bool {
+        if domain.is_some() && self.domain(value).map(DomainRef::type_oid) != domain.map(DomainRef::type_oid) {
+            return false;
+        }
+        let origin = self.value(value);
+        let (mut open, mut seen) = (vec![&origin], HashSet::new());
+        while let Some(origin) = open.pop() {
+            match origin {
+                Origin::Stored(relation, column, _) if self.is_checked(*relation, *column) => {}
+                Origin::Known(_) | Origin::Stored(..) => return false,
+                Origin::Column(id) if seen.insert(*id) => match self.origins.get(id) {
+                    Some(inner) => open.push(inner),
+                    None => return false,
+                },
+                Origin::Column(_) | Origin::Checked(_) => {}
+                Origin::Choice(all) => open.extend(all),
+                Origin::Elements(_, inner) | Origin::Field(_, inner) => open.push(inner),
+            }
+        }
+        true
+    }
+
+    fn passed_columns(&mut self, write: &Write) -> PassedColumns {
+        let catalog = self.catalog;
+        let table = catalog.table_by_id(write.target.table);
+        let Some(table) = table.filter(|table| table.columns.iter().any(ColumnDef::has_domain_checks)) else {
+            return PassedColumns::default();
+        };
+        let (mut rows, mut lists) = (Vec::<Vec<Expr>>::new(), Vec::new());
+        match &write.action {
+            Action::Insert(insert) => {
+                self.note_query(&insert.rows);
+                rows.push(insert.rows.columns.iter().map(Column::read).collect());
+                lists.extend(insert.conflict.iter().flat_map(|it| &it.update).map(|update| &update.set));
+            }
+            Action::Change(change) => lists.extend(&change.set),
+            Action::Merge(merge) => {
+                for clause in &merge.clauses {
+                    match &clause.action {
+                        MergeAction::Insert(row) => rows.push(row.clone()),
+                        MergeAction::Update(set) => lists.push(set),
+                        MergeAction::Nothing | MergeAction::Delete => {}
+                    }
+                }
+            }
+        }
+        let mut passed = PassedColumns::default();
+        for (at, column) in table.columns.iter().enumerate().filter(|(_, column)| column.has_domain_checks()) {
+            let has_passed = |value: &Expr| self.has_passed(value, column.domain.get());
+            if rows.iter().all(|row| row.get(at).is_some_and(has_passed)) {
+                passed.inserted.push(column.id);
+            }
+            if lists.iter().copied().flatten().all(|(id, value)| *id != column.id || has_passed(value)) {
+                passed.updated.push(column.id);
+            }
+        }
+        passed
     }
 }
 
@@ -158,14 +228,33 @@ impl<'a> Trace<'a> {
         domains.collect()
     }
 
+    /// Whether the column's values have passed its domains. What an earlier release has defined has only copies of some constraints,
+    /// so a view's query is followed to its tables.
+    fn is_checked(&self, relation: TableId, column: ColumnId) -> bool {
+        let (columns, query) = match self.catalog.relation_by_id(relation) {
+            Some(Relation::View(view)) => (&view.columns, &view.query),
+            Some(Relation::Table(table)) if let Some(own) = &table.query => (&table.columns, &own.query),
+            Some(Relation::Table(table)) => {
+                return table.column_by_id(column).is_some_and(|own| !own.domain.is_unrecorded());
+            }
+            Some(Relation::Sequence(_)) | None => return false,
+        };
+        let at = columns.iter().position(|own| own.id == column).filter(|_| self.depth < DEPTH_MAX);
+        let (Some(at), Ok(bound)) = (at, query.bound()) else { return false };
+        let mut inner = Trace { depth: self.depth + 1, ..Trace::new(self.catalog, self.database, self.path) };
+        inner.note_query(&bound.query);
+        bound.query.columns.get(at).is_some_and(|own| inner.has_passed(&own.read(), columns[at].domain.get()))
+    }
+
     fn source(&self, source: &FromEntry) -> Option<Vec<Origin>> {
         Some(match &source.rows {
             Rows::Relation(name) => {
-                self.relation(self.find(name)?).into_iter().map(|(_, it)| Origin::Known(it)).collect()
+                let found = self.find(name)?;
+                self.relation(found).into_iter().map(|(id, it)| Origin::Stored(found.id(), id, it)).collect()
             }
             Rows::Stored { relation: StoredRelation::Id { id, columns }, .. } => {
                 let all = self.relation(self.catalog.relation_by_id(*id)?).into_iter().collect::<HashMap<_, _>>();
-                columns.iter().map(|id| Origin::Known(all.get(id).copied().flatten())).collect()
+                columns.iter().map(|own| Origin::Stored(*id, *own, all.get(own).copied().flatten())).collect()
             }
             Rows::Query(query) => read(&query.columns),
             Rows::Functions { calls, .. } => {
@@ -221,18 +310,26 @@ impl<'a> Trace<'a> {
     fn value(&self, expr: &Expr) -> Origin {
         match &expr.kind {
             ExprKind::Column(id) => Origin::Column(*id),
-            ExprKind::Checked(_, domain) => Origin::Known(*domain),
-            ExprKind::Parameter(at) => Origin::Known(self.parameters.get(*at).and_then(|own| own.whole)),
+            ExprKind::Checked(_, domain) => Origin::Checked(*domain),
+            ExprKind::Parameter(at) => match self.parameters.get(*at).and_then(|own| own.whole) {
+                None => Origin::Known(None),
+                domain => Origin::Checked(domain),
+            },
             ExprKind::Field(row, at) => match (row.ty.as_user_type(), &row.kind) {
-                (Some(own), _) => Origin::Known(own.domain_of(*at)),
-                (None, ExprKind::Parameter(own)) => {
-                    Origin::Known(self.parameters.get(*own).and_then(|it| it.field(*at)))
-                }
+                (Some(own), _) => Origin::Field(own.domain_of(*at), Box::new(self.value(row))),
+                (None, ExprKind::Parameter(own)) => match self.parameters.get(*own) {
+                    Some(it) if it.have_fields_passed && it.field(*at).is_some() => Origin::Checked(it.field(*at)),
+                    other => Origin::Known(other.and_then(|it| it.field(*at))),
+                },
                 (None, ExprKind::Call(call)) if call.function.routine().is_some() => {
                     self.call(&call.function, &[], *at)
                 }
                 (None, _) => Origin::Known(None),
             },
+            // A cast of today is no call.
+            ExprKind::Call(call) if self.depth == 0 && self.catalog.names_domains() => {
+                self.call(&call.function, &call.args, 0)
+            }
             ExprKind::Call(call) => match column_domain::of_cast(self.catalog, self.database, expr) {
                 None => self.call(&call.function, &call.args, 0),
                 domain => Origin::Known(domain),
@@ -241,7 +338,10 @@ impl<'a> Trace<'a> {
                 self.choice(case.branches.iter().map(|(_, value)| value).chain(&case.otherwise))
             }
             ExprKind::Array(elements) => self.choice(elements),
-            ExprKind::Element { array, .. } => self.value(array),
+            ExprKind::Element { array, .. } => {
+                let dimensions = array.ty.innermost().1.min(expr.ty.innermost().1 + 1);
+                Origin::Elements(dimensions, Box::new(self.value(array)))
+            }
             ExprKind::Slice { array, .. } => self.elements(std::slice::from_ref(&**array)),
             ExprKind::Subquery(inner) if matches!(inner.kind, SubqueryKind::Scalar | SubqueryKind::Array) => {
                 Origin::Choice(read(&inner.query.columns))
@@ -252,16 +352,18 @@ impl<'a> Trace<'a> {
 
     /// Of the column of its result at position `at`.
     fn call(&self, function: &Function, args: &[Expr], at: usize) -> Origin {
+        if let Some(routine) = function.routine() {
+            return Origin::Known(self.result(routine.oid, at));
+        }
         match function.name {
             "coalesce" | "greatest" | "least" => self.choice(args),
             "lag" | "lead" => self.choice(args.iter().step_by(2)),
-            "first_value" | "last_value" | "nth_value" | "first" | "last" | "array_agg" | "unnest" => {
-                self.choice(args.first())
-            }
+            "first_value" | "last_value" | "nth_value" | "first" | "last" | "array_agg" => self.choice(args.first()),
+            "unnest" => Origin::Elements(1, Box::new(self.choice(args.get(at)))),
             "||" | "array_append" | "array_prepend" | "array_cat" | "array_remove" | "array_replace" => {
                 self.elements(args)
             }
-            _ => Origin::Known(function.routine().and_then(|routine| self.result(routine.oid, at))),
+            _ => Origin::Known(None),
         }
     }
 
@@ -280,7 +382,8 @@ impl<'a> Trace<'a> {
     }
 
     fn choice<'e>(&self, values: impl IntoIterator<Item = &'e Expr>) -> Origin {
-        Origin::Choice(values.into_iter().map(|value| self.value(value)).collect())
+        let all = values.into_iter().map(|value| self.value(value)).collect::<Vec<_>>();
+        if all.is_empty() { Origin::Known(None) } else { Origin::Choice(all) }
     }
 }
 

@@ -1,6 +1,7 @@
 //! What happens to each row before it is stored: triggers, then generated columns, then domains and `CHECK` constraints. Rows
-//! go through them batch by batch.
+//! go through them batch by batch. A trigger sees only values that have passed their domains.
 
+pub(crate) mod domains;
 mod partitions;
 pub(crate) mod pending_keys;
 
@@ -8,6 +9,7 @@ use crate::assign::RowCoercion;
 use crate::context::Session;
 use crate::event::{Changes, Event, Writing};
 use crate::expressions::RowExpressions;
+use crate::rules::domains::{DomainChecks, Values};
 use crate::rules::partitions::PartitionRules;
 use crate::rules::pending_keys::{KeyEvent, PendingKeys, columns_of};
 use crate::triggers::{Fired, Triggers, needs_session};
@@ -19,7 +21,6 @@ use parking_lot::Mutex;
 use proto::{ColumnId, Error, Result, Shortcut, SqlState};
 use resources::Spool;
 use std::sync::Arc;
-use tree::{Expr, ExprKind, Stored, StoredColumn};
 use types::TimeContext;
 
 /// Of tables and events, whose rules a session keeps.
@@ -36,8 +37,7 @@ pub struct RowRules {
     /// With the places of the columns.
     computed: Option<(Vec<usize>, RowExpressions)>,
     checks: Option<RowExpressions>,
-    /// Each fails for a value that the domain of its column forbids.
-    domains: Option<RowExpressions>,
+    domains: DomainChecks,
     /// The oids of the checks that an earlier release has copied from domains, column by column.
     domain_checks: Vec<u32>,
     /// If there are any, rows pass these, and the table itself has only its statement triggers.
@@ -137,7 +137,7 @@ impl RowRules {
             .collect();
         let mut rules = RowRules {
             table: Arc::clone(table),
-            domains: None,
+            domains: DomainChecks::default(),
             event: event.clone(),
             triggers: Triggers::prepare(session, table, event, &inputs.triggers).await?,
             inputs,
@@ -150,23 +150,8 @@ impl RowRules {
             fired: Arc::clone(&session.state().fired),
             empty: session.spool(),
         };
-        rules.domains = rules.prepare_domains(session).await?;
+        rules.domains = DomainChecks::prepare(session, table, event, |id| rules.may_set(&[id])).await?;
         Ok(rules)
-    }
-
-    /// A value that stays as it is may be older than a constraint, so it is not checked.
-    async fn prepare_domains(&self, session: &mut Session) -> Result<Option<RowExpressions>> {
-        let mut all = Vec::new();
-        for column in self.table.columns.iter().filter(|column| column.has_domain_checks()) {
-            if self.may_set(&[column.id]) || matches!(column.source, ColumnSource::Computed(_)) {
-                let value = Expr::new(column.ty.clone(), ExprKind::Parameter(0)).checked(column.domain.get());
-                all.push(Stored::new(value, &[StoredColumn::of(column.id)])?);
-            }
-        }
-        if all.is_empty() {
-            return Ok(None);
-        }
-        RowExpressions::of_table(session, &self.table, &all.iter().collect::<Vec<_>>()).await.map(Some)
     }
 
     /// The same for a later statement of the session.
@@ -174,9 +159,10 @@ impl RowRules {
         if let Some((_, expressions)) = &mut self.computed {
             expressions.renew(session).await?;
         }
-        for checks in self.checks.iter_mut().chain(&mut self.domains) {
+        if let Some(checks) = &mut self.checks {
             checks.renew(session).await?;
         }
+        self.domains.renew(session).await?;
         self.triggers.renew(session).await?;
         Ok(RowRules { context: session.times()?, empty: session.spool(), ..self })
     }
@@ -185,16 +171,18 @@ impl RowRules {
     fn has_only_keys(&self) -> bool {
         self.computed.is_none()
             && self.checks.is_none()
-            && self.domains.is_none()
+            && self.domains.is_empty()
             && self.inputs.triggers.is_empty()
             && self.partitions.is_none()
     }
 
     /// Whether they may read tables while rows are on their way.
     pub(crate) fn run_queries(&self) -> bool {
-        let mut expressions =
-            self.computed.iter().map(|(_, expressions)| expressions).chain(&self.checks).chain(&self.domains);
-        self.triggers.runs_before_rows() || self.partitions.is_some() || expressions.any(RowExpressions::run_queries)
+        let mut expressions = self.computed.iter().map(|(_, expressions)| expressions).chain(&self.checks);
+        self.triggers.runs_before_rows()
+            || self.partitions.is_some()
+            || self.domains.run_queries()
+            || expressions.any(RowExpressions::run_queries)
     }
 
     pub(crate) fn triggers(&self) -> &Triggers {
@@ -231,11 +219,21 @@ impl RowRules {
 
     /// Rows as triggers leave them, with what is computed of them.
     pub(crate) async fn apply(&self, mut session: Option<&mut Session>, rows: Changes) -> Result<Changes> {
+        if let Some(new) = rows.new.as_ref().filter(|_| self.checks_domains_first()) {
+            Box::pin(self.domains.check(session.as_deref_mut(), new, Values::Proposed))
+                .await
+                .map_err(|(_, error)| error)?;
+        }
         if let Some(partitions) = &self.partitions {
             return Box::pin(partitions.apply(session, rows)).await;
         }
-        let rows = self.triggers.before(session.as_deref_mut(), rows).await?;
+        let rows = self.triggers.before(session.as_deref_mut(), rows, &self.domains).await?;
         self.completed(session, rows).await
+    }
+
+    /// Without BEFORE triggers, domains are checked with the other constraints, so that the first bad row decides the error.
+    fn checks_domains_first(&self) -> bool {
+        self.triggers.has_before() || self.partitions.is_some()
     }
 
     /// Gives the new rows their generated columns and series keys.
@@ -297,23 +295,14 @@ impl RowRules {
     pub(crate) async fn check(&self, session: Option<&mut Session>, rows: &RecordBatch) -> Result<()> {
         match &self.partitions {
             Some(partitions) => Box::pin(partitions.check(session, rows)).await,
-            None => self.check_own(session, rows).await,
+            None if self.checks_domains_first() => self.check_own(session, rows, Values::Computed).await,
+            None => self.check_own(session, rows, Values::All).await,
         }
     }
 
-    async fn check_own(&self, mut session: Option<&mut Session>, rows: &RecordBatch) -> Result<()> {
-        if let Some(domains) = &self.domains
-            && let Err(mut error) = Box::pin(domains.values(session.as_deref_mut(), rows)).await
-        {
-            // PostgreSQL reports the first row that is wrong in any way. Bisection finds the first that a domain forbids.
-            let (mut good_count, mut bad_count) = (0, rows.num_rows());
-            while good_count + 1 < bad_count && !domains.run_queries() {
-                let middle = usize::midpoint(good_count, bad_count);
-                match Box::pin(domains.values(None, &rows.slice(0, middle))).await {
-                    Ok(_) => good_count = middle,
-                    Err(earlier) => (bad_count, error) = (middle, earlier),
-                }
-            }
+    async fn check_own(&self, mut session: Option<&mut Session>, rows: &RecordBatch, values: Values) -> Result<()> {
+        // PostgreSQL reports the first row that is wrong in any way.
+        if let Err((good_count, error)) = Box::pin(self.domains.check(session.as_deref_mut(), rows, values)).await {
             let before = rows.slice(0, good_count);
             Box::pin(self.check_conditions(session, &before)).await?;
             check_nulls(&self.table, |place| before.column(place).logical_null_count() > 0)?;

@@ -7,6 +7,7 @@
 use crate::context::Session;
 use crate::event::{Changes, Event};
 use crate::rules::RowRules;
+use crate::rules::domains::Values;
 use arrow::array::RecordBatch;
 use catalog::CatalogState;
 use definitions::TableDef;
@@ -76,11 +77,11 @@ impl PartitionRules {
         let (leaves, mut start) = (self.cluster.router(&self.catalog, &self.table)?.leaves(rows)?, 0);
         let runs = leaves.chunk_by(|a, b| a == b).collect::<Vec<_>>();
         for run in runs {
-            // A row that has moved was inserted. The checks are the same for both events.
-            let leaf = self.prepared(run[0], &self.event).or_else(|_| self.prepared(run[0], &Event::INSERT))?;
+            // A row that has moved was inserted. The checks of that event include those of an update.
+            let leaf = self.prepared(run[0], &Event::INSERT).or_else(|_| self.prepared(run[0], &self.event))?;
             if let Some(rules) = &leaf.rules {
                 let own = reordered(&rows.slice(start, run.len()), &self.table, &leaf.table)?;
-                rules.check_own(session.as_deref_mut(), &own).await?;
+                rules.check_own(session.as_deref_mut(), &own, Values::Computed).await?;
             }
             start += run.len();
         }
@@ -144,7 +145,7 @@ impl PartitionRules {
         let Leaf { table, rules: Some(rules) } = self.leaf(session.as_deref_mut(), id, on).await? else {
             return Ok(run);
         };
-        let run = rules.triggers().before(session, converted(run, on, &self.table, &table)?).await?;
+        let run = rules.triggers().before(session, converted(run, on, &self.table, &table)?, &rules.domains).await?;
         converted(run, &self.event, &table, &self.table)
     }
 

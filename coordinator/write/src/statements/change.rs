@@ -70,7 +70,7 @@ pub(crate) async fn prepare(
     let (table, row) = (&target.table, &bound.write.target.columns);
     let set = change.set.as_deref().unwrap_or_default();
     let event = match change.set {
-        Some(_) => Event::update(table, set.iter().map(|(column, _)| *column).collect()),
+        Some(_) => Event::update(table, set.iter().map(|(column, _)| *column).collect()).of_statement(bound),
         None => Event::DELETE,
     };
     let (is_update, returning) = (event.writing == Writing::Update, bound.write.returning.as_ref());

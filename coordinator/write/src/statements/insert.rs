@@ -29,6 +29,7 @@ use types::PgType;
 pub struct InsertPlan {
     pub target: Target,
     source: InsertInput,
+    event: Event,
     pub conflict: Option<Conflict>,
 }
 
@@ -49,7 +50,7 @@ pub enum Way {
 
 impl InsertPlan {
     pub fn of_constants(target: Target, constants: Constants) -> InsertPlan {
-        InsertPlan { target, source: InsertInput::Constants(constants), conflict: None }
+        InsertPlan { target, source: InsertInput::Constants(constants), event: Event::INSERT, conflict: None }
     }
 
     pub fn queries(&mut self) -> Vec<&mut QueryPlan> {
@@ -96,7 +97,7 @@ pub(crate) async fn prepare(
         Some(conflict) => Some(Box::pin(Conflict::prepare(session, bound, conflict, &target)).await?),
         None => None,
     };
-    Ok(InsertPlan { target, source, conflict })
+    Ok(InsertPlan { target, source, event: Event::INSERT.of_statement(bound), conflict })
 }
 
 /// The values of a query that has one row, if an evaluator computes them by itself.
@@ -132,7 +133,7 @@ pub async fn run(
     params: &[ScalarValue],
     writer: &mut Writer,
 ) -> Result<()> {
-    writer.begin(session, &plan.target, &[Event::INSERT]).await?;
+    writer.begin(session, &plan.target, std::slice::from_ref(&plan.event)).await?;
     let mut stream = match constants {
         Some(rows) => stream::iter([Ok(rows)]).boxed(),
         None => source_rows(session, plan, params).await?,

@@ -69,7 +69,8 @@ pub(crate) async fn prepare(
         actions.push(action);
         rows.push(row);
     }
-    let events = [Event::INSERT, Event::update(table, set).beside_inserts(table), Event::DELETE].into_iter();
+    let events = [Event::INSERT, Event::update(table, set).beside_inserts(table), Event::DELETE];
+    let events = events.into_iter().map(|event| event.of_statement(bound));
     let events = events.filter(|event| actions.contains(&Some(event.writing))).collect::<Vec<_>>();
     let old_columns = events.iter().map(|event| event.old_columns(table)).max_by_key(Vec::len).unwrap_or_default();
 

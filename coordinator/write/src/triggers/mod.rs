@@ -18,6 +18,7 @@ pub use function::{Records, Selected, TriggerBody};
 use crate::assign::internal;
 use crate::context::{Scope, Session};
 use crate::event::{Changes, Event};
+use crate::rules::domains::DomainChecks;
 use arrow::array::{Array, UInt32Array};
 use arrow::compute::take;
 use catalog::FunctionDef;
@@ -87,6 +88,10 @@ impl Triggers {
         self.after.iter().chain(&self.end).find(|function| function.trigger.has_transition_tables())
     }
 
+    pub fn has_before(&self) -> bool {
+        !self.before.is_empty()
+    }
+
     pub fn has_end(&self) -> bool {
         !self.end.is_empty()
     }
@@ -116,8 +121,13 @@ impl Triggers {
     /// Runs the BEFORE triggers of rows. They may change the new rows, and leave rows out.
     ///
     /// # Errors
-    /// Of the functions; `0A000` for one that needs a session if there is none.
-    pub async fn before(&self, mut session: Option<&mut Session>, mut rows: Changes) -> Result<Changes> {
+    /// Of the functions and of the `domains` of what they change; `0A000` for one that needs a session if there is none.
+    pub async fn before(
+        &self,
+        mut session: Option<&mut Session>,
+        mut rows: Changes,
+        domains: &DomainChecks,
+    ) -> Result<Changes> {
         for function in &self.before {
             let can_batch = !function.body.needs_session();
             // A bulk load has no session to run the function row by row.
@@ -134,8 +144,10 @@ impl Triggers {
                 let kept = nulls.valid_indices().map(|row| row as u32).collect::<UInt32Array>();
                 (records, rows) = (take(&records, &kept, None).map_err(internal)?, rows.chosen(&kept)?);
             }
-            if let [_, Some(new)] = rows.seen() {
-                rows.new = Some(as_rows(&records, new)?);
+            if let [old, Some(new)] = rows.seen() {
+                let returned = as_rows(&records, new)?;
+                Box::pin(domains.check_changed(session.as_deref_mut(), &returned, [Some(new), old])).await?;
+                rows.new = Some(returned);
             }
         }
         if let Some(session) = session {

@@ -107,10 +107,11 @@ impl Binder<'_> {
             && value.ty == PgType::Unknown
             && matches!(ty.innermost(), (PgType::Varchar(Some(_)) | PgType::Bpchar(Some(_)), 1..));
         let value = if is_input { self.assign_through_text(value, &ty)? } else { self.cast(value, &ty)? };
-        if domain.is_none() {
-            return Ok(self.without_domain(value, tree::Coercion::Explicit));
+        match domain {
+            None => Ok(self.without_domain(value, tree::Coercion::Explicit)),
+            Some(domain) if self.has_domain(&value, Some(domain.reference())) => Ok(value),
+            Some(domain) => self.constrained(value, Some(&domain)),
         }
-        self.constrained(value, domain.as_ref())
     }
 
     /// `a AND (b AND c)` is one expression.

@@ -308,8 +308,19 @@ impl Binder<'_> {
             has_ctid: false,
         };
         let item = self.source(name, rows, relation, origins, alias)?;
+        let is_pending = self.reads_pending(&item.from);
         if let (Some(trace), FromItem::Source(source)) = (&mut self.trace, &item.from) {
-            trace.get_mut().note_source(source, columns);
+            let trace = trace.get_mut();
+            if is_pending {
+                // It has the domains of the non-recursive term, but not only its values.
+                for (own, first) in source.columns.iter().zip(columns) {
+                    if let Some(domain) = trace.domain(&first.read()) {
+                        trace.note_column(own.id, domain);
+                    }
+                }
+            } else {
+                trace.note_source(source, columns);
+            }
         }
         Ok(item)
     }

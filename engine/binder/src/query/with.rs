@@ -210,7 +210,7 @@ impl Binder<'_> {
         }
     }
 
-    fn reads_pending(&self, from: &FromItem) -> bool {
+    pub(super) fn reads_pending(&self, from: &FromItem) -> bool {
         match from {
             FromItem::Source(source) => self.ctes.iter().any(|it| it.is_pending && source.rows == Rows::Cte(it.id)),
             FromItem::Join(join) => self.reads_pending(&join.left) || self.reads_pending(&join.right),

@@ -299,6 +299,10 @@ impl Binder<'_> {
                     *field = self.constrained_to(field.clone(), *domain)?;
                 }
             }
+            // A parameter may be the input of an aggregate's or an operator's program, and not the variable of that number.
+            if value.as_column().is_some() && self.has_domain(&value, parameter.domains.whole) {
+                return Ok(value);
+            }
             self.constrained_to(value, parameter.domains.whole)
         });
         checked.collect()

@@ -28,7 +28,7 @@ pub use view::View;
 pub use with::{Part, bind_parts, writes_in_with};
 
 use crate::scope::Level;
-use crate::{Binder, BoundQuery, Environment, Origin};
+use crate::{Binder, BoundQuery, Environment, Origin, PassedColumns};
 use proto::{Error, Result};
 use syntax::ast::{self, Statement};
 use tree::{Body, Query, RelationName, Volatility, Write};
@@ -43,6 +43,7 @@ pub struct BoundWrite {
     pub origins: Vec<Option<Origin>>,
     /// As [`BoundQuery::domains`], for RETURNING.
     pub domains: Vec<Option<tree::DomainRef>>,
+    pub passed: PassedColumns,
     pub warnings: Vec<Error>,
     /// As [`BoundQuery::reads_clock`].
     pub reads_clock: bool,
@@ -141,6 +142,7 @@ impl Binder<'_> {
         let (parameters, warnings) = (self.parameter_types(announced_count)?, self.warnings.clone());
         Ok(BoundWrite {
             domains: write.returning.iter().flat_map(|returning| self.domains_of_columns(&returning.query)).collect(),
+            passed: self.trace.as_ref().map(|trace| trace.borrow_mut().passed_columns(&write)).unwrap_or_default(),
             write,
             parameters,
             origins,

@@ -101,7 +101,7 @@ impl Conflict {
         let own = own(&catalog, target, &keyed, incoming, Vec::new());
         let mut sides = Sides::new(bound, &keyed, update.map_or(&[], |update| &update.excluded));
         let set = update.iter().flat_map(|update| &update.set).map(|(id, _)| *id).collect::<Vec<_>>();
-        let event = Event::update(table, set);
+        let event = Event::update(table, set).of_statement(bound);
         let sets_key = update.is_some() && table.keys.iter().any(|key| event.set.iter().any(|id| key.reads(*id)));
         let event = event.beside_inserts(table);
         let (mut values, mut guarded, mut screened) = (vec![sides.number.read()], None, None);
