@@ -1,6 +1,6 @@
 //! CREATE AGGREGATE.
 
-use super::derived::{Options, argument_types, completed, declared, support};
+use super::derived::{Options, argument_types, completed, declared};
 use super::function::{check_determined, check_replaceable, found_as};
 use super::function_signature::{invalid, type_of};
 use crate::access::type_usage;
@@ -11,11 +11,14 @@ use binder::FoundSupport;
 use catalog::{CatalogChange, CatalogState, FunctionDef};
 use proto::{Error, Result, SqlState};
 use syntax::ast::{
-    ArgClass, CreateAggregateStmt, DefArg, FunctionParameter, ObjectType, ObjectWithArgs, QualifiedName,
+    ArgClass, CreateAggregateStmt, DefArg, FunctionParameter, ObjectType, ObjectWithArgs, QualifiedName, TypeName,
 };
 use tree::derived::{AggregateDef, AggregateHints, Derived, Support, Transition};
 use tree::signatures::resolve_operator;
-use types::PgType;
+use types::{DomainRef, PgType};
+
+/// A base type, with the domain that it is declared as.
+type Declared = (PgType, Option<DomainRef>);
 
 const TAG: &str = "CREATE AGGREGATE";
 const OPTIONS: &str = "basetype sfunc sfunc1 stype stype1 initcond initcond1 finalfunc finalfunc_extra combinefunc \
@@ -49,15 +52,19 @@ pub async fn create(session: &mut dyn Context, create: &CreateAggregateStmt) -> 
     let parallel = letter(&options, "parallel", [("SAFE", 's'), ("RESTRICTED", 'r'), ("UNSAFE", 'u')])?;
     let (mut combine, mut moving) = (None, None);
     if options.get("combinefunc").is_some() {
-        let other = std::slice::from_ref(&plain.state);
-        combine = Some(state_function(session, &options, "combinefunc", &plain.state, other).await?.function);
+        let state = declared_state(session, &options, "stype", &plain.state).await?;
+        combine = Some(
+            state_function(session, &options, "combinefunc", &state, std::slice::from_ref(&state)).await?.function,
+        );
     }
     if ["mstype", "msfunc", "minvfunc", "mfinalfunc", "minitcond", "msspace"]
         .iter()
         .any(|name| options.get(name).is_some())
     {
         let (own, own_result) = transition(session, &def, direct.len(), &options, "m").await?;
-        let inverse = state_function(session, &options, "minvfunc", &own.state, aggregated).await?;
+        let state = declared_state(session, &options, "mstype", &own.state).await?;
+        let inverse =
+            state_function(session, &options, "minvfunc", &state, &declared_arguments(&def)[direct.len()..]).await?;
         if !own_result.same_as(&result) {
             return Err(invalid(format!(
                 "moving-aggregate implementation returns type {own_result}, but plain implementation returns type {result}"
@@ -156,7 +163,7 @@ async fn transition(
     options: &Options<'_>,
     prefix: &str,
 ) -> Result<(Transition, PgType)> {
-    let (option, types) = (|name: &str| format!("{prefix}{name}"), argument_types(def));
+    let (option, types) = (|name: &str| format!("{prefix}{name}"), declared_arguments(def));
     let (direct, arguments) = types.split_at(direct_count);
     let written = options.name(&option("stype"))?.ok_or_else(|| missing(&option("stype")))?;
     if written.name.last().value == "internal" {
@@ -170,9 +177,10 @@ async fn transition(
     catalog.check_type_usage(session.current_user(), &state, declared_domain(session, &catalog, &written))?;
     check_determined(&FunctionDef { columns: vec![(String::new(), state.clone())], ..def.clone() })
         .map_err(|error| Error { message: "cannot determine transition data type".to_owned(), ..error })?;
-    let step = state_function(session, options, &option("sfunc"), &state, arguments).await?;
+    let own = declared_state(session, options, &option("stype"), &state).await?;
+    let step = state_function(session, options, &option("sfunc"), &own, arguments).await?;
     let initial = options.text(&option("initcond"));
-    let is_state = |ty: &PgType| fits(ty, &state) || matches!((ty, &state), (PgType::Varchar(_), PgType::Text));
+    let is_state = |(ty, _): &Declared| fits(ty, &state) || matches!((ty, &state), (PgType::Varchar(_), PgType::Text));
     if let Some(text) = &initial {
         definition::binding(session, |environment| binder::check_initial(text, &state, environment)).await?;
     } else if step.strict && !arguments.first().is_some_and(is_state) {
@@ -182,8 +190,7 @@ async fn transition(
     let finish_takes_arguments = options.is_on(&option("finalfunc_extra"));
     let (mut finish, mut result) = (None, state.clone());
     if let Some(written) = options.name(&option("finalfunc"))? {
-        let types =
-            [std::slice::from_ref(&state), direct, if finish_takes_arguments { arguments } else { &[] }].concat();
+        let types = [std::slice::from_ref(&own), direct, if finish_takes_arguments { arguments } else { &[] }].concat();
         let found = support(session, &written, &types).await?;
         type_usage::check_result_of(&catalog, session.current_user(), &found.function)?;
         if found.strict && finish_takes_arguments {
@@ -206,6 +213,27 @@ async fn transition(
     Ok((Transition { state, initial, step, finish, finish_takes_arguments, finish_modifies, state_bytes }, result))
 }
 
+fn declared_arguments(def: &FunctionDef) -> Vec<Declared> {
+    def.arguments.iter().map(|argument| (argument.ty.clone(), argument.domain)).collect()
+}
+
+/// `state` is the base type of what the option names.
+async fn declared_state(
+    session: &mut dyn Context,
+    options: &Options<'_>,
+    option: &str,
+    state: &PgType,
+) -> Result<Declared> {
+    let catalog = session.catalog().await;
+    let written = options.name(option)?.ok_or_else(|| missing(option))?;
+    Ok((state.clone(), crate::type_names::routine_domain(session, &catalog, &written)))
+}
+
+async fn support(session: &mut dyn Context, written: &TypeName, declared: &[Declared]) -> Result<FoundSupport> {
+    let (types, domains): (Vec<_>, Vec<_>) = declared.iter().cloned().unzip();
+    definition::binding(session, |environment| binder::find_support(&written.name, &types, &domains, environment)).await
+}
+
 /// Functions take and return the row of a table as its fields.
 fn fits(ty: &PgType, state: &PgType) -> bool {
     ty.same_as(state) || matches!(state, PgType::Row(own) if own.is_of_relation() && ty.same_as(&state.unpacked()))
@@ -216,14 +244,22 @@ async fn state_function(
     session: &mut dyn Context,
     options: &Options<'_>,
     option: &str,
-    state: &PgType,
-    others: &[PgType],
+    state: &Declared,
+    others: &[Declared],
 ) -> Result<FoundSupport> {
     let written = options.name(option)?.ok_or_else(|| missing(option))?;
     let found = support(session, &written, &[std::slice::from_ref(state), others].concat()).await?;
-    if fits(&found.result, state) {
+    let ((state, domain), catalog) = (state, session.catalog().await);
+    let function = if let Support::Routine(oid) = found.function { catalog.function(oid) } else { None };
+    let returned =
+        function.filter(|own| own.names_domains && !own.result().is_polymorphic()).map(|own| own.column_domain(0));
+    if fits(&found.result, state)
+        && returned.is_none_or(|own| own.map(DomainRef::type_oid) == domain.map(DomainRef::type_oid))
+    {
         return Ok(found);
     }
+    let state =
+        domain.and_then(|own| catalog.domain(own.oid)).map_or_else(|| state.to_string(), |def| def.name.clone());
     let role = if option == "combinefunc" { "combine" } else { "transition" };
     Err(Error::new(
         SqlState::DATATYPE_MISMATCH,

@@ -137,8 +137,8 @@ fn only_permanent() -> Error {
         .hint("Create it and all that it needs in a permanent schema.")
 }
 
-pub(super) async fn support(session: &mut dyn Context, written: &TypeName, types: &[PgType]) -> Result<FoundSupport> {
-    definition::binding(session, |environment| binder::find_support(&written.name, types, environment)).await
+async fn support(session: &mut dyn Context, written: &TypeName, types: &[PgType]) -> Result<FoundSupport> {
+    definition::binding(session, |environment| binder::find_support(&written.name, types, &[], environment)).await
 }
 
 pub(super) fn argument_types(def: &FunctionDef) -> Vec<PgType> {

@@ -124,7 +124,7 @@ fn range_over(subtype: &PgType) -> Result<RangeType> {
 
 async fn subtype_diff(session: &mut dyn Context, written: &TypeName, subtype: &PgType) -> Result<Support> {
     let bounds = [subtype.clone(), subtype.clone()];
-    let found = binding(session, |environment| binder::find_support(&written.name, &bounds, environment)).await?;
+    let found = binding(session, |environment| binder::find_support(&written.name, &bounds, &[], environment)).await?;
     let demand = |what: &str| {
         invalid_definition(format!("range subtype diff function {}({subtype}, {subtype}) must {what}", written.name))
     };

@@ -9,7 +9,7 @@ use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
 use catalog::FunctionDef;
 use tree::DomainRef;
-use tree::derived::{Derived, Support};
+use tree::derived::{Derived, Support, Transition};
 use types::PgType;
 
 /// Languages.
@@ -217,6 +217,17 @@ fn support(function: Option<&Support>) -> Value {
     int(function.map_or(0, oids::support))
 }
 
+/// A state has the domain that its functions take or return.
+fn state_oid(catalog: &dyn SystemCatalog, transition: &Transition) -> u32 {
+    let routine = |function: &Support| {
+        let Support::Routine(oid) = *function else { return None };
+        crate::lookups::by_oid(catalog, oid).routines(catalog).into_iter().find(|def| def.oid == oid)
+    };
+    let returned = routine(&transition.step).and_then(|def| def.column_domain(0));
+    let taken = || routine(transition.finish.as_ref()?)?.arguments.first()?.domain;
+    returned.or_else(taken).map_or(transition.state.oid(), DomainRef::type_oid)
+}
+
 pub(super) fn aggregates(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let rows = fill.selection.routines(catalog).into_iter().filter_map(|own| {
         let def = own.aggregate()?;
@@ -241,7 +252,7 @@ pub(super) fn aggregates(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
             ("aggfinalextra", Value::Bool(plain.finish_takes_arguments)),
             ("aggfinalmodify", char(plain.finish_modifies.unwrap_or(modifies))),
             ("aggtransspace", int(plain.state_bytes)),
-            ("aggtranstype", int(plain.state.oid())),
+            ("aggtranstype", int(state_oid(catalog, plain))),
             ("agginitval", Value::opt_text(plain.initial.clone())),
             ("aggmtransfn", support(moving.map(|moving| &moving.step))),
             ("aggminvtransfn", support(def.moving.as_ref().map(|(_, inverse)| inverse))),
@@ -249,7 +260,7 @@ pub(super) fn aggregates(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
             ("aggmfinalextra", Value::Bool(moving.is_some_and(|moving| moving.finish_takes_arguments))),
             ("aggmfinalmodify", char(moving.and_then(|moving| moving.finish_modifies).unwrap_or(modifies))),
             ("aggmtransspace", int(moving.map_or(0, |moving| moving.state_bytes))),
-            ("aggmtranstype", int(moving.map_or(0, |moving| moving.state.oid()))),
+            ("aggmtranstype", int(moving.map_or(0, |moving| state_oid(catalog, moving)))),
             ("aggminitval", Value::opt_text(moving.and_then(|moving| moving.initial.clone()))),
         ]))
     });

@@ -1,7 +1,7 @@
 //! The functions that do the work of users' aggregates, operators and casts: which one a definition means, and its call.
 
-use super::RoutineKind;
 use super::substitute::substitute;
+use super::{Routine, RoutineKind, RoutineParameter};
 use crate::errors::{self, no_function};
 use crate::expr::{Given, described, signature_arguments};
 use crate::{Binder, Environment, Variables};
@@ -9,7 +9,7 @@ use proto::{Error, Result};
 use syntax::ast;
 use tree::derived::Support;
 use tree::signatures::{CallForm, Chosen, Formula, Kind, Unresolved, cast_context, formulas, resolve_call};
-use tree::{Coercion, Expr, ExprKind};
+use tree::{Coercion, DomainRef, Expr, ExprKind};
 use types::pg_type::{Partner, RangeType};
 use types::{Category, PgType, Polymorphic, UserType};
 
@@ -19,26 +19,43 @@ pub struct FoundSupport {
     pub strict: bool,
 }
 
-/// The function of this name that takes these types, which may be polymorphic.
+/// The function of this name that takes these types, which may be polymorphic. `domains` are those of the first types.
 ///
 /// # Errors
 /// `42883` if there is none; `42804` if it returns rows or needs its arguments converted; `42501` without the right to execute it.
-pub fn find_support(written: &ast::QualifiedName, types: &[PgType], environment: &Environment) -> Result<FoundSupport> {
+pub fn find_support(
+    written: &ast::QualifiedName,
+    types: &[PgType],
+    domains: &[Option<DomainRef>],
+    environment: &Environment,
+) -> Result<FoundSupport> {
     let mut binder = Binder::new(environment, &[]);
     let (name, given) = (binder.function_name(written)?, |types: &[PgType]| unnamed(slots(types)));
     let call = described(&name, &given(types));
     let examples = types.iter().map(example).collect::<Vec<_>>();
     let (schema, own_name) = written.schema_and_name();
     let mut named = environment.catalog.routines(schema.as_deref(), &own_name)?;
-    named.sort_by_key(|(rank, own)| (*rank, own.parameters.iter().filter(|it| it.domains.whole.is_some()).count()));
+    named.sort_by_key(|(rank, _)| *rank);
+    let domain = |at: usize| domains.get(at).copied().flatten();
+    let has_domain = |at: usize, own: &RoutineParameter| {
+        own.domains.whole.map(DomainRef::type_oid) == domain(at).map(DomainRef::type_oid)
+    };
+    // A value of a domain is one of its base type, but not the other way round.
+    let takes_domains = |own: &Routine| {
+        own.parameters.iter().enumerate().all(|(at, it)| it.domains.whole.is_none() || has_domain(at, it))
+    };
     let exact = named.into_iter().map(|(_, own)| own).find(|own| {
         own.parameters.len() == types.len()
             && own.parameters.iter().zip(types).all(|(own, ty)| own.ty.same_as(ty) || own.ty == *ty)
+            && own.parameters.iter().enumerate().all(|(at, it)| has_domain(at, it))
     });
     let is_exact = exact.is_some();
     let chosen = match exact {
         Some(routine) => Some((routine, Vec::new())),
-        None => binder.chosen_routine(written, &given(&examples))?,
+        None => {
+            let values = slots(&examples).into_iter().enumerate().map(|(at, value)| value.checked(domain(at)));
+            binder.chosen_routine(written, &unnamed(values.collect()))?
+        }
     };
     let function = match chosen {
         None => Support::Builtin(name),
@@ -54,7 +71,9 @@ pub fn find_support(written: &ast::QualifiedName, types: &[PgType], environment:
                 strict: own.strict,
             });
         }
-        Some((own, passed)) if passed.iter().zip(&examples).all(|((_, to), from)| is_alike(from, to)) => {
+        Some((own, passed))
+            if takes_domains(&own) && passed.iter().zip(&examples).all(|((_, to), from)| is_alike(from, to)) =>
+        {
             Support::Routine(own.oid)
         }
         Some(_) => return Err(errors::mismatch(format!("function {call} requires run-time type coercion"))),
