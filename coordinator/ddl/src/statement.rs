@@ -6,6 +6,7 @@ use crate::constraint::index;
 use crate::context::done;
 use crate::errors::wrong_object;
 use crate::removal::drop::{self, Kind};
+use crate::removal::order;
 use crate::routine::{aggregate, derived, function, trigger};
 use crate::table::create_table;
 use crate::table::truncate::truncate;
@@ -131,26 +132,15 @@ async fn alter_relation(session: &mut dyn Context, alter: &AlterTableStmt) -> Re
 
 async fn drop_objects(session: &mut dyn Context, statement: &DropStmt) -> Result<String> {
     let DropStmt { kind, if_exists, cascade, .. } = *statement;
-    let mut objects = statement.objects.iter().collect::<Vec<_>>();
     if kind == ObjectType::Table {
         drop::references_among(session, &statement.objects).await?;
-        // A partition would be gone after its parent.
-        let catalog = session.catalog().await;
-        objects.sort_by_key(|table| {
-            let found = session.find(&catalog, &table.name.schema_and_name());
-            std::cmp::Reverse(found.map_or(0, |it| catalog.ancestors(it.id()).skip(1).count()))
-        });
     }
-    if matches!(kind, ObjectType::Type | ObjectType::Domain) {
-        // A type may be made of older ones.
+    let catalog = session.catalog().await;
+    for (object, oid) in order::dependents_first(session, &catalog, statement) {
         let catalog = session.catalog().await;
-        objects.sort_by_key(|object| {
-            let (name, caller) = (object.name.schema_and_name(), session.caller());
-            let domain = caller.find_domain(&catalog, &name).map(|def| def.oid);
-            std::cmp::Reverse(caller.find_user_type(&catalog, &name).map(|def| def.ty.oid).or(domain))
-        });
-    }
-    for object in objects {
+        if oid.is_some_and(|oid| order::is_gone(&catalog, oid)) {
+            continue;
+        }
         let name = object.name.schema_and_name();
         match (kind, &statement.table) {
             (ObjectType::Table, _) => drop::relation(session, Kind::Table, &name, if_exists, cascade).await,
