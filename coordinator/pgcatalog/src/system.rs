@@ -45,6 +45,14 @@ pub struct View {
 impl View {
     pub fn of(catalog: &CatalogState, view: &ViewDef) -> View {
         let aggregate = catalog.aggregates().get(&view.id);
+        // Its copies of types do not follow ALTER TYPE.
+        let mut columns = view.columns.clone();
+        for column in &mut columns {
+            let named = tree::Dependencies::of_types([(&column.ty, None)]).types;
+            for def in named.into_iter().filter_map(|oid| catalog.any_type(oid)) {
+                tree::replace_type(&mut column.ty, &def.ty);
+            }
+        }
         View {
             oid: view.id.0,
             continuous: aggregate.map(|own| (Arc::clone(own), Arc::clone(catalog.partials_of(own)))),
@@ -55,7 +63,7 @@ impl View {
             schema: view.schema.clone(),
             name: view.name.clone(),
             owner: view.owner.clone(),
-            columns: view.columns.clone(),
+            columns,
         }
     }
 }

@@ -227,11 +227,9 @@ fn column_row(fill: &Filler, catalog: &dyn SystemCatalog, class: &Class, at: usi
         ("is_updatable", yes_or_no(column.updatable)),
     ];
     let mut row = fill.row(values.into_iter().chain(described(&column.ty)));
-    if let Some(base) = domain.and_then(|def| domain_of(catalog, def.base)) {
-        for (name, value) in
-            [("data_type", "USER-DEFINED"), ("udt_schema", base.schema.as_str()), ("udt_name", base.name.as_str())]
-        {
-            fill.set(&mut row, name, Value::text(value));
+    if let Some(values) = named_domain(catalog, domain.map_or(column.domain, |def| def.base)) {
+        for (name, value) in ["data_type", "udt_schema", "udt_name"].into_iter().zip(values) {
+            fill.set(&mut row, name, value);
         }
     }
     row
@@ -254,10 +252,25 @@ fn attributes(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 ("dtd_identifier", Value::text(number.to_string())),
                 ("is_derived_reference_attribute", yes_or_no(false)),
             ];
-            rows.push(fill.row(values.into_iter().chain(described(ty))));
+            let mut row = fill.row(values.into_iter().chain(described(ty)));
+            if let Some(values) = named_domain(catalog, def.ty.domain_of(number as usize - 1)) {
+                for (name, value) in ["data_type", "attribute_udt_schema", "attribute_udt_name"].into_iter().zip(values)
+                {
+                    fill.set(&mut row, name, value);
+                }
+            }
+            rows.push(row);
         }
     }
     rows
+}
+
+/// The `data_type`, the schema and the name of a domain or of an array of one.
+fn named_domain(catalog: &dyn SystemCatalog, declared: Option<types::DomainRef>) -> Option<[Value; 3]> {
+    let declared = declared?;
+    let def = domain_of(catalog, Some(types::DomainRef { dimensions: 0, ..declared }))?;
+    let (kind, prefix) = if declared.dimensions == 0 { ("USER-DEFINED", "") } else { ("ARRAY", "_") };
+    Some([Value::text(kind), Value::text(&def.schema), Value::text(format!("{prefix}{}", def.name))])
 }
 
 /// `None` for an array of a domain.
