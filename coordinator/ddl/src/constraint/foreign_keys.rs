@@ -84,7 +84,14 @@ pub async fn resolved(
     let names = wanted.columns.iter().map(Ident::folded).collect::<Vec<_>>();
     let columns = ids(table, &names)?;
     let others = wanted.referred_columns.iter().map(Ident::folded).collect::<Vec<_>>();
+    let deferrable = |kind: &str| {
+        crate::errors::wrong_state(format!(
+            "cannot use a deferrable {kind} for referenced table \"{}\"",
+            referenced.name
+        ))
+    };
     let referred = match (others.is_empty(), referenced.primary_key()) {
+        (true, None) if referenced.primary_columns().is_some() => return Err(deferrable("primary key")),
         (true, None) => {
             return Err(undefined_object(format!(
                 "there is no primary key for referenced table \"{}\"",
@@ -97,10 +104,12 @@ pub async fn resolved(
     if referred.len() != columns.len() {
         return Err(invalid("number of referencing and referenced columns for foreign key disagree".to_owned()));
     }
-    let is_key = |key: &definitions::KeyDef| {
-        key.columns.len() == referred.len() && key.columns.iter().all(|column| referred.contains(column))
-    };
-    if !referenced.valid_keys().any(is_key) {
+    let is_key = |key: &[ColumnId]| key.len() == referred.len() && key.iter().all(|column| referred.contains(column));
+    if !referenced.valid_keys().any(|key| is_key(&key.columns)) {
+        let mut keys = referenced.constraints().filter(|own| own.is_deferred().is_some());
+        if keys.any(|own| own.key_columns().is_some_and(|key| is_key(&key))) {
+            return Err(deferrable("unique constraint"));
+        }
         let text =
             format!("there is no unique constraint matching given keys for referenced table \"{}\"", referenced.name);
         return Err(invalid(text));

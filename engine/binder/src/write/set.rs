@@ -21,6 +21,8 @@ struct Item {
     value: Expr,
     /// Only single elements were set, so further ones may follow.
     is_partial: bool,
+    /// If it is partial, its values and subscripts. Keeping the rest of the column does not count as reading it.
+    parts: Vec<Expr>,
 }
 
 /// What stands for one column on the right side.
@@ -103,7 +105,11 @@ impl Binder<'_> {
             Ok(())
         })?;
         target.note_written(Right::Update, items.iter().map(|item| item.position));
-        target.note_read(items.iter().map(|item| &item.value));
+        target.note_read(
+            items
+                .iter()
+                .flat_map(|item| if item.is_partial { &item.parts[..] } else { std::slice::from_ref(&item.value) }),
+        );
         Ok(items.into_iter().map(|item| (target.table.columns[item.position].id, item.value)).collect())
     }
 
@@ -123,19 +129,22 @@ impl Binder<'_> {
             check_settable(column)?;
         }
         let is_partial = !part.is_whole();
-        let before = match items.iter().position(|item| item.position == position) {
-            None => target.bound.columns[position].read(),
-            Some(at) if is_partial && items[at].is_partial => items.remove(at).value,
+        let (before, mut parts) = match items.iter().position(|item| item.position == position) {
+            None => (target.bound.columns[position].read(), Vec::new()),
+            Some(at) if is_partial && items[at].is_partial => {
+                let earlier = items.remove(at);
+                (earlier.value, earlier.parts)
+            }
             Some(_) => return Err(errors::syntax(format!("multiple assignments to same column \"{}\"", column.name))),
         };
         let value = match (is_partial, given) {
             (true, Given::Written(value)) if is_default(value) => return Err(default_element()),
-            (true, Given::Written(value)) => {
-                let value = self.assigned(value, &receiver)?;
-                self.with_part(column, before, part, value)?
-            }
-            (true, Given::Bound(value)) => {
-                let value = self.assign_to(value, &receiver)?;
+            (true, given) => {
+                let value = match given {
+                    Given::Written(value) => self.assigned(value, &receiver)?,
+                    Given::Bound(value) => self.assign_to(value, &receiver)?,
+                };
+                parts.push(self.with_part(column, Expr::null(column.ty.clone()), part, value.clone())?);
                 self.with_part(column, before, part, value)?
             }
             (false, Given::Written(written))
@@ -146,7 +155,7 @@ impl Binder<'_> {
             (false, Given::Written(written)) => self.assigned(written, column)?,
             (false, Given::Bound(value)) => self.assign_to(value, column)?,
         };
-        items.push(Item { position, value, is_partial });
+        items.push(Item { position, value, is_partial, parts });
         Ok(())
     }
 
