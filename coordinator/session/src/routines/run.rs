@@ -115,8 +115,17 @@ async fn statements(
     let first = |values: ArrayRef| if def.returns_set { values } else { values.slice(0, 1) };
     let columns = (answer.rows_count > 0).then(|| columns.into_iter().map(first).collect::<Vec<_>>());
     for (at, values) in columns.as_deref().unwrap_or_default().iter().enumerate() {
-        if let domain @ Some(_) = def.column_domain(at) {
-            Scope::of(session).await?.check(session, values, &def.columns[at].1, domain).await?;
+        let (ty, of_field) = (&def.columns[at].1, def.field_domains(def.row_of).get(at).copied().flatten());
+        let is_met = match &answer.columns[..] {
+            all if all.len() == def.columns.len() => {
+                all[at].ty.same_as(ty) && of_field.is_none_or(|own| all[at].domain == Some(own))
+            }
+            [row] => matches!(&row.ty, PgType::Row(own) if def.row_of.is_some_and(|id| id.0 == own.oid)),
+            _ => false,
+        };
+        let domain = def.column_domain(at).or(of_field.filter(|_| !is_met));
+        if domain.is_some() || (!is_met && ty.has_domains()) {
+            Scope::of(session).await?.check(session, values, ty, domain).await?;
         }
     }
     Ok(columns)

@@ -26,9 +26,13 @@ pub fn routine_body(
         let found = environment.catalog.domain_by_oid(domain.oid);
         found.is_none_or(|it| !it.nullable || !it.checks.is_empty() || it.elements.is_some())
     };
+    let fields = def.field_domains(def.row_of);
     let body = match def.language.as_str() {
         _ if def.has_environment() => None,
         "sql" if def.column_domains.iter().flatten().any(is_checked) => None,
+        "sql" if fields.iter().flatten().any(is_checked) => routines::query_of(&def)?
+            .filter(|query| has_domains(routine, query, fields, environment))
+            .map(RoutineBody::Query),
         "sql" => routines::query_of(&def)?.map(RoutineBody::Query),
         _ if def.returns_record() => None,
         // Only the session checks that the result has as many dimensions as the argument has given it.
@@ -39,6 +43,20 @@ pub fn routine_body(
         }
     };
     Ok(body.unwrap_or(RoutineBody::Statements))
+}
+
+/// Whether the rows of the query have these domains already. Otherwise only the session can check them.
+fn has_domains(
+    routine: &binder::Routine,
+    query: &ast::SelectStmt,
+    domains: &[Option<tree::DomainRef>],
+    environment: &Environment,
+) -> bool {
+    let variables = routine.variables();
+    bind_query(query, &[], &Environment { variables: &variables, ..*environment }).is_ok_and(|bound| {
+        bound.domains.len() == domains.len()
+            && domains.iter().zip(&bound.domains).all(|(wanted, given)| wanted.is_none() || wanted == given)
+    })
 }
 
 /// The function as a program, if it is one. It may still call routines and functions of the coordinator, and it may have
