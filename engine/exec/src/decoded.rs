@@ -55,9 +55,10 @@ impl Backoff {
 impl Decoded {
     pub(crate) fn new(plan: Plan, is_light: bool, context: Option<Arc<TaskContext>>) -> Decoded {
         let has_subqueries = matches!(plan.exists(|node| Ok(node.is::<ScalarSubqueryExec>())), Ok(true));
-        let pipeline = is_light.then(|| Pipeline::of(&plan)).flatten();
+        let is_lasting = is_lasting(&plan, is_light);
+        let pipeline = (is_light && is_lasting).then(|| Pipeline::of(&plan)).flatten();
         Decoded {
-            is_lasting: is_lasting(&plan, is_light),
+            is_lasting,
             has_subqueries,
             plan,
             context,
@@ -71,7 +72,7 @@ impl Decoded {
     /// What one run binds.
     pub(crate) fn plan(&self) -> Result<Plan> {
         let plan = Arc::clone(&self.plan);
-        if self.is_lasting && self.has_subqueries { parameter::with_own_results(plan) } else { Ok(plan) }
+        if self.is_lasting && self.has_subqueries { parameter::results::with_own_results(plan) } else { Ok(plan) }
     }
 
     /// Asked once for each brief run.

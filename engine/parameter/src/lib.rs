@@ -1,31 +1,30 @@
 //! Parameters of a physical plan that is used again. A [`Slot`] stands for a value that each run brings, in the coordinator's
 //! templates, on the wire and in the plans that a node keeps. The values travel beside the plan, so its bytes are the same for all.
 //!
-//! In a logical plan, a parameter is a [`placeholder`]. A run may also bring [`rows`].
+//! In a logical plan, a parameter is a [`placeholder`]. A run may also bring [`rows`], and has its own [`results`] of subqueries.
 //!
 //! Invariants
 //! - Only filters, projections and `SeriesExec` have slots; `planner::plan_cache::template` sees to that.
 
 pub mod placeholder;
+pub mod results;
 pub mod rows;
 
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, new_null_array};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, TimeUnit};
 use bytes::Bytes;
 use datafusion::common::metadata::FieldMetadata;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DataFusionError, Result, ScalarValue};
 use datafusion::logical_expr::ColumnarValue;
-use datafusion::logical_expr::physical_planning_context::ScalarSubqueryResults;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{InListExpr, Literal};
-use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
 use datafusion::physical_plan::projection::{ProjectionExec, ProjectionExpr};
-use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
 use functions::error::raise;
 use proto::{Error, Scalar, ipc};
+use results::OwnResults;
 use samples::SeriesExec;
 use semantics::plans::Plan;
 use std::fmt;
@@ -102,9 +101,13 @@ pub fn replaced_in(plan: Plan, with: &Replace<'_>) -> Result<Transformed<Plan>> 
     Ok(Transformed::no(plan))
 }
 
-/// A plan of its own to be executed once: `leaf` replaces leaves, slots get `values`, and operators have fresh state.
+/// A plan of its own to be executed once: `leaf` replaces leaves, slots and subqueries get `values`, and operators have fresh state.
 pub fn instance(plan: &Plan, values: &dyn Values, leaf: &mut Leaf<'_>) -> Result<Plan> {
-    instance_by(plan, &|node| Ok(replaced_in(node, &|part| filled(part, values))?.data), leaf)
+    let own = |node: Plan| -> Result<Plan> {
+        let node = replaced_in(node, &|part| filled(part, values))?.data;
+        Ok(if let Some(results) = values.results() { results.writer(node).data } else { node })
+    };
+    instance_by(plan, &own, leaf)
 }
 
 /// The same, where `own` gives each operator its values.
@@ -120,36 +123,15 @@ pub fn instance_by(plan: &Plan, own: &dyn Fn(Plan) -> Result<Plan>, leaf: &mut L
     own(if is_fresh { copy } else { copy.reset_state()? })
 }
 
-/// Gives the scalar sub-queries of a copy their own place for their results: `reset_state` keeps the original's. Only filters and
-/// projections may read them.
-pub fn with_own_results(plan: Plan) -> Result<Plan> {
-    let own = plan.transform_up(|node| {
-        let Some(level) = node.downcast_ref::<ScalarSubqueryExec>() else { return Ok(Transformed::no(node)) };
-        let results = ScalarSubqueryResults::new(level.subqueries().len());
-        let reader = |part: &Arc<dyn PhysicalExpr>| {
-            let old = part.downcast_ref::<ScalarSubqueryExpr>();
-            let Some(old) = old.filter(|old| ScalarSubqueryResults::ptr_eq(old.results(), level.results())) else {
-                return Ok(None);
-            };
-            let field = part.return_field(&node.schema())?;
-            let (ty, metadata) = (field.data_type().clone(), metadata_of(&field));
-            let new =
-                ScalarSubqueryExpr::new_with_metadata(ty, field.is_nullable(), metadata, old.index(), results.clone());
-            Ok(Some(Arc::new(new) as _))
-        };
-        let input = Arc::clone(level.input()).transform_up(|node| replaced_in(node, &reader)).data()?;
-        Ok(Transformed::yes(Arc::new(ScalarSubqueryExec::new(input, level.subqueries().to_vec(), results)) as Plan))
-    });
-    own.data()
-}
-
-/// `expr` with values in its slots.
+/// `expr` with values in its slots. It reads the results of their run.
 pub fn with_values(expr: &Expr, schema: &Schema, values: &dyn Values) -> Result<Expr> {
     Ok(replaced(expr, schema, &|part| filled(part, values))?.data)
 }
 
 fn filled(part: &Expr, values: &dyn Values) -> Result<Option<Expr>> {
-    let Some(Slot { number, field }) = part.downcast_ref() else { return Ok(None) };
+    let Some(Slot { number, field }) = part.downcast_ref() else {
+        return values.results().map_or(Ok(None), |results| results.reader(part));
+    };
     Ok(Some(Arc::new(Literal::new_with_metadata(values.value(*number, field.data_type())?, metadata_of(field)))))
 }
 
@@ -163,6 +145,11 @@ pub trait Values {
     /// # Errors
     /// When there is none of that number, or it is of another type.
     fn value(&self, number: usize, ty: &DataType) -> Result<ScalarValue>;
+
+    /// Where its subqueries put their results. `None`: where the plan says.
+    fn results(&self) -> Option<&OwnResults> {
+        None
+    }
 }
 
 impl Values for &[ScalarValue] {

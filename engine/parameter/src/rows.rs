@@ -41,14 +41,22 @@ impl RowsSlot {
     /// # Errors
     /// When they have no such rows.
     pub fn filled(&self, values: &Bytes) -> Result<Plan> {
+        let (rows, properties) = (Some(self.rows(values)?), Arc::clone(&self.properties));
+        Ok(Arc::new(RowsSlot { number: self.number, rows, properties }))
+    }
+
+    /// The rows of that leaf.
+    ///
+    /// # Errors
+    /// As [`RowsSlot::filled`].
+    pub fn rows(&self, values: &Bytes) -> Result<RecordBatch> {
         let mut rest = split(values).1;
         loop {
             let (number, length) = (rest.try_get_u32_le().map_err(broken)?, rest.try_get_u32_le().map_err(broken)?);
             let body = rest.split_off(..length as usize).ok_or_else(|| broken("rows are cut short"))?;
             if number == self.number {
                 let (_, columns, _) = ipc::decode_body(values.slice_ref(body)).map_err(raise)?.into_parts();
-                let rows = Some(RecordBatch::try_new(self.schema(), columns)?);
-                return Ok(Arc::new(RowsSlot { number, rows, properties: Arc::clone(&self.properties) }));
+                return Ok(RecordBatch::try_new(self.schema(), columns)?);
             }
         }
     }

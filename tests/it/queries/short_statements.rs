@@ -17,6 +17,11 @@ const EVENTS: &str = "CREATE TABLE events (time timestamptz NOT NULL, id integer
     SELECT create_hypertable('events', 'time', 'id');
     INSERT INTO events SELECT '2024-01-01', id, -id FROM generate_series(1, 2000) id";
 const BROADCAST: &str = "SELECT v FROM counters c JOIN events e ON e.id = c.n WHERE c.id = $1";
+const JOIN: &str = "SELECT b.n FROM counters a JOIN counters b ON b.id = a.n WHERE a.id = $1";
+const GROUPS: &str = "SELECT sum(n)::integer FROM counters WHERE id = $1 GROUP BY name";
+const SUBQUERY: &str = "SELECT n FROM counters WHERE id = (SELECT max(n) FROM counters WHERE id = $1)";
+const SENT_RESULT: &str = "SELECT v FROM events WHERE id = (SELECT n FROM counters WHERE id = $1) AND v < $1";
+const GATHERED_RESULT: &str = "SELECT n FROM counters WHERE id = (SELECT -min(v) FROM events WHERE id <= $1)";
 const SEAL: &str = "SELECT compress_chunk(chunk) FROM show_chunks('readings') chunk";
 /// Until a statement has its cached plan, and is known to read little.
 const FIRST_RUNS: u64 = 8;
@@ -62,7 +67,12 @@ async fn a_short_statement_keeps_its_budget_of_allocations() {
         ("SELECT n FROM counters WHERE id = $1", 300),
         ("SELECT count(*), sum(n) FROM counters WHERE id < $1", 400),
         ("SELECT id FROM counters WHERE id > $1 ORDER BY n DESC, id LIMIT 1", 340),
-        (BROADCAST, 1300),
+        (JOIN, 500),
+        (GROUPS, 500),
+        (SUBQUERY, 700),
+        (BROADCAST, 950),
+        (SENT_RESULT, 1100),
+        (GATHERED_RESULT, 1400),
         ("UPDATE counters SET n = n + 1 WHERE id = $1", 470),
     ] {
         check(&session, sql, || allocations(port), budget * RUNS).await;
@@ -85,7 +95,9 @@ async fn a_short_statement_wakes_only_the_thread_that_reads_it() {
             "SELECT upper(name) || n, n * 1.5 FROM counters WHERE id = $1",
             "SELECT v FROM readings WHERE id = $1",
             "SELECT EXISTS (SELECT FROM counters WHERE id = $1)",
-            "SELECT b.n FROM counters a JOIN counters b ON b.id = a.n WHERE a.id = $1",
+            JOIN,
+            GROUPS,
+            SUBQUERY,
         ] {
             check(&session, sql, || cluster.wake_ups("query"), 0).await;
             if matches!(shape, Shape::Embedded) {
@@ -248,6 +260,87 @@ async fn a_pipeline_answers_for_no_rows_for_few_and_for_too_many() {
         (4..=last.min(5)).collect()
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_pipeline_joins_and_groups_the_rows_of_each_run() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run(TABLE).await;
+    session.run("INSERT INTO counters SELECT id, id FROM generate_series(101, 700) id").await;
+    let check = async |sql, model| compare(&session, sql, (0..12).rev().chain([150, 700, 5]), model).await;
+    check(
+        "SELECT coalesce(b.n, -1) FROM counters a LEFT JOIN counters b ON b.id = a.n - 3 WHERE a.id <= $1 ORDER BY a.id",
+        |last| (1..=last).map(|id| if id > 3 { id - 3 } else { -1 }).collect(),
+    )
+    .await;
+    check(
+        "SELECT count(*)::integer FROM counters a JOIN counters b ON b.n % 2 = a.n % 2 WHERE a.id <= $1 AND b.id <= $1",
+        |last| vec![(last / 2).pow(2) + (last - last / 2).pow(2)],
+    )
+    .await;
+    // The keys of the join must not pass the limit.
+    check(
+        "SELECT b.id FROM counters a JOIN (SELECT id FROM counters WHERE id < 20 ORDER BY n LIMIT 5) b USING (id) WHERE a.n = $1",
+        |id| (1..=5).filter(|first| *first == id).collect(),
+    )
+    .await;
+    check("SELECT sum(n)::integer FROM counters WHERE id <= $1 GROUP BY nullif(n % 3, 0) ORDER BY min(n)", |last| {
+        (1..=last.min(3)).map(|first| (first..=last).step_by(3).sum::<i32>()).collect()
+    })
+    .await;
+    check("SELECT coalesce((SELECT n FROM counters WHERE id = $1 - 2), -1)", |id| {
+        vec![if id > 2 { id - 2 } else { -1 }]
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_kept_subquery_has_the_result_of_each_run() {
+    let cluster = Cluster::start(Shape::Processes).await;
+    let session = cluster.connect().await;
+    for sql in [TABLE, EVENTS, "INSERT INTO counters SELECT id, id FROM generate_series(101, 1100) id"] {
+        session.run(sql).await;
+    }
+    let sessions = (1..4).map(async |first| {
+        let session = cluster.connect().await;
+        // The last results are NULL.
+        let ids = || (first..40).step_by(3).chain([5000, -1]);
+        compare(&session, SENT_RESULT, ids(), |id| Vec::from_iter((1..=1100).contains(&id).then_some(-id))).await;
+        compare(&session, GATHERED_RESULT, ids(), |id| Vec::from_iter((1..=1100).contains(&id).then_some(id))).await;
+        // One run has too many rows to broadcast, and the coordinator reads the result itself.
+        let sql = "SELECT sum(v)::integer FROM counters c JOIN events e ON e.id + c.n = 1101
+            WHERE c.n % 2000 <= $1 AND e.v % 2000 <> (SELECT n - 1101 FROM counters WHERE id = $1)";
+        let lasts = (first + 1..30).step_by(3).chain([1050 + first, 3, 4]);
+        compare(&session, sql, lasts, |last| vec![(1..last).map(|n| n - 1101).sum()]).await;
+    });
+    futures::future::join_all(sessions).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn kept_joins_groups_and_subqueries_have_the_snapshot_and_role_of_each_run() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let (writer, past, other) = (cluster.connect().await, cluster.connect().await, cluster.connect().await);
+    let policy = "CREATE ROLE other; GRANT SELECT ON counters, events TO other;
+        ALTER TABLE counters ENABLE ROW LEVEL SECURITY; CREATE POLICY even ON counters USING (n % 2 = 0)";
+    for sql in [TABLE, EVENTS, policy] {
+        writer.run(sql).await;
+    }
+    other.run("SET ROLE other").await;
+    past.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM counters").await;
+    for (sql, sign) in [(JOIN, 1), (GROUPS, 1), (SUBQUERY, 1), (BROADCAST, -1), (SENT_RESULT, -1)] {
+        let sessions = [&writer, &past, &other];
+        let prepared = futures::future::try_join_all(sessions.map(|it| it.client.prepare(sql))).await.unwrap();
+        let answer = async |at: usize| -> Vec<i32> {
+            let rows = sessions[at].client.query(&prepared[at], &[&7_i32]).await.unwrap();
+            rows.iter().map(|row| sign * row.get::<_, i32>(0)).collect()
+        };
+        for n in 20..32 {
+            writer.run(&format!("UPDATE counters SET n = {n} WHERE id = 7")).await;
+            let answers = futures::join!(answer(0), answer(1), answer(2));
+            assert_eq!(answers, (vec![n], vec![7], Vec::from_iter((n % 2 == 0).then_some(n))), "{sql}");
+        }
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -36,6 +36,7 @@ pub(crate) use filter::in_turn::{in_turn, operands_in_turn};
 pub(crate) use filter::ranges::filter_ranges;
 pub(crate) use filter::scan_predicates::scan_predicates;
 pub(crate) use filter::sieve::{passed, with_schema};
+pub(crate) use join::keyed_scans;
 pub use join::{ColumnBounds, Inequality, JoinDef, hinted_values, with_kept_side};
 pub(crate) use sort::sequence::{SequenceExec, stretches};
 pub(crate) use sort::top_rows::SortBound;

@@ -13,5 +13,5 @@ mod row_by_row;
 mod shared;
 mod shuffles;
 
-pub(crate) use cutter::{fragment, ids_on, recut};
+pub(crate) use cutter::{Cutter, fragment, ids_on, recut};
 pub(crate) use row_by_row::makes_call;

@@ -1,27 +1,40 @@
-//! What the slots and scans of a template stand for in one run.
+//! What the slots, scans and subqueries of a template stand for in one run.
 
 use crate::scans::provider::{Located, narrowed};
+use arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue};
 use exec::fragment::scan::ChunkScan;
+use parameter::Values;
+use parameter::results::OwnResults;
 use semantics::plans::Plan;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// By the number of the scan.
 pub(crate) type Tables = BTreeMap<u32, Located>;
 
-/// The values and chunks of a run, for a fragment that may have to be cut again.
-#[derive(Debug, Clone)]
+/// All that one run has for itself. The plan of a kept fragment is the template's, and means nothing without it.
+#[derive(Debug)]
 pub(crate) struct Bindings {
-    pub values: Arc<[ScalarValue]>,
-    pub tables: Arc<Tables>,
+    pub values: Vec<ScalarValue>,
+    pub tables: Tables,
+    pub results: OwnResults,
 }
 
 impl Bindings {
     /// A fragment's plan as if it had been cut for this run.
     pub fn applied(&self, plan: &Plan) -> Result<Plan> {
         proto::mark!("query: a kept broadcast has too many rows in this run");
-        parameter::instance(plan, &&self.values[..], &mut |leaf| located(leaf, &self.tables))
+        parameter::instance(plan, self, &mut |leaf| located(leaf, &self.tables))
+    }
+}
+
+impl Values for Bindings {
+    fn value(&self, number: usize, ty: &DataType) -> Result<ScalarValue> {
+        Values::value(&self.values.as_slice(), number, ty)
+    }
+
+    fn results(&self) -> Option<&OwnResults> {
+        Some(&self.results)
     }
 }
 

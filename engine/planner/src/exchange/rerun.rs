@@ -1,22 +1,22 @@
 //! One run's copy of a plan that has been cut. The copy shares the plans of the fragments and their bytes. It has its own values,
-//! chunks and collected rows.
+//! chunks, collected rows and results of subqueries.
 
-use super::bindings::{Bindings, Tables};
+use super::bindings::Bindings;
 use super::build_side::{Collected, CollectedExec};
 use super::remote::RemoteExec;
 use super::small_query::Forecast;
 use crate::cut::ids_on;
 use crate::scans::provider::Located;
 use bytes::Bytes;
-use datafusion::common::{Result, ScalarValue};
+use datafusion::common::Result;
 use proto::ScanChunks;
 use semantics::plans::Plan;
 use std::sync::Arc;
 
 pub(crate) struct Rerun<'a> {
-    pub values: &'a [ScalarValue],
+    pub bindings: &'a Arc<Bindings>,
+    /// Its values.
     pub encoded: Bytes,
-    pub tables: Arc<Tables>,
     /// What replaces a scan of rows in memory.
     pub rows: &'a dyn Fn(&Plan) -> Option<Plan>,
     pub forecast: Forecast,
@@ -25,15 +25,15 @@ pub(crate) struct Rerun<'a> {
 }
 
 impl Rerun<'_> {
-    /// Whether the fragment waits for nothing but collected rows.
+    /// Whether the fragment waits for nothing but collected rows and results of subqueries.
     pub fn can_copy(remote: &RemoteExec) -> bool {
         let runtime = &remote.fragment.runtime;
-        runtime.results.is_none() && runtime.inputs.is_empty() && runtime.shared.is_empty()
+        runtime.inputs.is_empty() && runtime.shared.is_empty()
     }
 
     pub fn copy(&mut self, plan: &Plan) -> Result<Plan> {
-        let values = self.values;
-        parameter::instance(plan, &values, &mut |node| {
+        let bindings: &Bindings = self.bindings;
+        parameter::instance(plan, bindings, &mut |node| {
             if let Some(side) = node.downcast_ref::<CollectedExec>() {
                 return Ok(Some(side.again(self.copy(node.children()[0])?, self.own(&side.collected))));
             }
@@ -49,7 +49,7 @@ impl Rerun<'_> {
         fragment.values = self.encoded.clone();
         for part in &mut fragment.parts {
             for scan in &mut part.scans {
-                let Located { source, predicates, .. } = &self.tables[&scan.scan];
+                let Located { source, predicates, .. } = &self.bindings.tables[&scan.scan];
                 let (chunks, predicates) = (ids_on(&source.chunks, &part.node), predicates.clone());
                 *scan = ScanChunks { scan: scan.scan, as_of: source.as_of, chunks, predicates };
             }
@@ -60,7 +60,10 @@ impl Rerun<'_> {
         for filter in &mut fragment.runtime.filters {
             filter.rows = self.own(&filter.rows);
         }
-        fragment.runtime.bindings = Some(Bindings { values: self.values.into(), tables: Arc::clone(&self.tables) });
+        if let Some(own) = remote.fragment.runtime.results.as_ref().and_then(|it| self.bindings.results.of(it)) {
+            fragment.runtime.results = Some(own.clone());
+        }
+        fragment.runtime.bindings = Some(Arc::clone(self.bindings));
         Ok(Arc::new(remote.again(fragment, self.forecast.clone())))
     }
 

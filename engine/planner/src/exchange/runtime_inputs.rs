@@ -61,8 +61,8 @@ pub(crate) struct RuntimeInputs {
     pub shared: Vec<Arc<Publication>>,
     /// How wide the coordinator runs what it has to do itself after all.
     pub parallelism: usize,
-    /// If the plan is that of a template: what its slots and scans stand for in this run.
-    pub bindings: Option<Bindings>,
+    /// If the plan is that of a template: what its slots, scans and subqueries stand for in this run.
+    pub bindings: Option<Arc<Bindings>>,
 }
 
 /// How a fragment leaves.
@@ -230,30 +230,26 @@ async fn completed(
         }
     }
     if runtime.results.is_some() && scope.shortcuts().allows(Shortcut::RuntimeFilters) {
-        for (scanned, predicate) in subquery_results::predicates(plan)? {
+        for (scanned, predicate) in subquery_results::predicates(plan, runtime.bindings.as_deref())? {
             predicates.entry(scanned.scan).or_default().push(predicate);
         }
     }
     let (mut parts, mut learnt) = (fragment.parts.clone(), Vec::new());
     narrow(fragment, &mut parts, &mut learnt, &predicates)?;
-    if let Some(results) = runtime.results.as_ref().filter(|_| runtime.sides.is_empty() && fragment.values.is_empty())
-        && scope.shortcuts().allows(Shortcut::NodeCache)
-        && let Some((bytes, values)) = runtime.with_slots.encoded(&fragment.plan, results)
-    {
-        return Ok((bytes, values, parts, learnt));
-    }
     let rows = |side: u32| match &heads[&side].seen {
         Seen::All(rows) => rows,
         Seen::TooMany => unreachable!("too many rows are refused"),
     };
-    if runtime.results.is_none() && scope.shortcuts().allows(Shortcut::NodeCache) {
-        let values = match heads.is_empty() {
-            true => Some(fragment.values.clone()),
-            false => with_rows(&fragment.values, heads.keys().map(|side| (*side, rows(*side)))),
+    let beside_plan = || -> Option<(Bytes, Bytes)> {
+        let (bytes, values) = match &runtime.results {
+            Some(results) => runtime.with_slots.encoded(plan, runtime, results)?,
+            None => (fragment.bytes.clone(), fragment.values.clone()),
         };
-        if let Some(values) = values {
-            return Ok((fragment.bytes.clone(), values, parts, learnt));
-        }
+        let sides = heads.keys().map(|side| (*side, rows(*side)));
+        Some((bytes, if heads.is_empty() { values } else { with_rows(&values, sides)? }))
+    };
+    if let Some((bytes, values)) = scope.shortcuts().allows(Shortcut::NodeCache).then(beside_plan).flatten() {
+        return Ok((bytes, values, parts, learnt));
     }
     let plan = SentRows::replaced(Arc::clone(plan), |sent| sent.filled(vec![rows(sent.side).clone()]))?;
     let plan = match &runtime.results {

@@ -2,7 +2,10 @@
 //! does takes the result along. If possible it goes as a parameter, so that the plan stays the same and its nodes keep it decoded.
 //! Otherwise an operator above the plan yields it as DataFusion's own subqueries do, from a row that is already there.
 
+use super::bindings::Bindings;
 use super::runtime_filter::{Traced, traced};
+use super::runtime_inputs::RuntimeInputs;
+use crate::cut::Cutter;
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Field, Schema};
 use bytes::Bytes;
@@ -15,7 +18,6 @@ use datafusion::physical_expr::{PhysicalExpr, split_conjunction};
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::scalar_subquery::{ScalarSubqueryExec, ScalarSubqueryLink};
 use datafusion::scalar::ScalarValue;
-use exec::fragment::codec;
 use exec::fragment::comparisons::of_subquery;
 use functions::error::raise;
 use parameter::Slot;
@@ -58,34 +60,41 @@ pub(crate) fn results_used(plan: &Plan) -> Result<Option<ScalarSubqueryResults>>
 pub(crate) struct WithSlots(Arc<OnceLock<(Plan, Option<Bytes>)>>);
 
 impl WithSlots {
-    /// The encoded plan and the values of this run. `plan` has no other parameters.
-    pub fn encoded(&self, plan: &Plan, results: &ScalarSubqueryResults) -> Option<(Bytes, Bytes)> {
-        let values = (0..).map_while(|index| results.get(SubqueryIndex::new(index))).collect::<Vec<_>>();
-        values
-            .iter()
-            .all(|value| value.size() <= VALUE_BYTES_MAX && parameter::scalar(value).is_some())
-            .then_some(())?;
-        let (known, bytes) = self.0.get_or_init(|| (Arc::clone(plan), with_slots(plan, results)));
+    /// The encoded plan and the values of this run, which end with the results.
+    pub fn encoded(
+        &self,
+        plan: &Plan,
+        runtime: &RuntimeInputs,
+        results: &ScalarSubqueryResults,
+    ) -> Option<(Bytes, Bytes)> {
+        let mut values = runtime.bindings.as_ref().map_or_else(Vec::new, |own| own.values.clone());
+        let first = values.len();
+        values.extend((0..).map_while(|index| results.get(SubqueryIndex::new(index))));
+        let fits = |value: &ScalarValue| value.size() <= VALUE_BYTES_MAX && parameter::scalar(value).is_some();
+        values[first..].iter().all(fits).then_some(())?;
+        let (known, bytes) = self.0.get_or_init(|| (Arc::clone(plan), with_slots(plan, runtime, first)));
         Some((bytes.clone().filter(|_| Arc::ptr_eq(known, plan))?, parameter::encode(&values).ok()?))
     }
 }
 
-/// `None` unless only filters read the results. Elsewhere a slot, which is never NULL, would change a schema.
-fn with_slots(plan: &Plan, results: &ScalarSubqueryResults) -> Option<Bytes> {
+/// Numbers the slots from `first` on. `None` unless only filters read the results. Elsewhere a slot, which is never NULL, would change a
+/// schema.
+fn with_slots(plan: &Plan, runtime: &RuntimeInputs, first: usize) -> Option<Bytes> {
+    let results = &results_used(plan).ok()??;
     let slot = |part: &Arc<dyn PhysicalExpr>| -> Result<Option<Arc<dyn PhysicalExpr>>> {
         let read = part.downcast_ref::<ScalarSubqueryExpr>();
         let Some(read) = read.filter(|it| ScalarSubqueryResults::ptr_eq(it.results(), results)) else {
             return Ok(None);
         };
         let field = Arc::unwrap_or_clone(part.return_field(&Schema::empty())?).with_nullable(false);
-        Ok(Some(Arc::new(Slot { number: read.index().as_usize(), field: Arc::new(field) })))
+        Ok(Some(Arc::new(Slot { number: first + read.index().as_usize(), field: Arc::new(field) })))
     };
     let plan = Arc::clone(plan).transform_up(|node| match node.is::<FilterExec>() {
         true => parameter::replaced_in(node, &slot),
         false => Ok(Transformed::no(node)),
     });
     let plan = plan.ok()?.data;
-    results_used(&plan).ok()?.is_none().then(|| codec::encode(&plan).ok())?
+    results_used(&plan).ok()?.is_none().then(|| Cutter::encoded(&plan, runtime).ok())?
 }
 
 /// `plan` with the results it uses, which must be there.
@@ -104,11 +113,15 @@ pub(crate) fn with_results(plan: Plan, results: &ScalarSubqueryResults) -> Resul
 }
 
 /// What comparisons with results say about scans: `time > (SELECT …)`.
-pub(crate) fn predicates(plan: &Plan) -> Result<Vec<(Traced, ColumnPredicate)>> {
+pub(crate) fn predicates(plan: &Plan, bindings: Option<&Bindings>) -> Result<Vec<(Traced, ColumnPredicate)>> {
     let mut found = Vec::new();
     plan.apply(|node| {
         if let Some(filter) = node.downcast_ref::<FilterExec>() {
-            let terms = split_conjunction(filter.predicate());
+            let condition = match bindings {
+                Some(own) => parameter::with_values(filter.predicate(), &filter.input().schema(), own)?,
+                None => Arc::clone(filter.predicate()),
+            };
+            let terms = split_conjunction(&condition);
             terms.into_iter().for_each(|term| found.extend(compared(filter, term)));
         }
         Ok(TreeNodeRecursion::Continue)

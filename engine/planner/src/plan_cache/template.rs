@@ -1,14 +1,14 @@
 //! A template: the physical plan of a generic plan, with slots for its parameters. It is never executed. Each run excludes chunks
 //! with its own values, and gets a copy with these values and with fresh state in each operator.
 //!
-//! The cut and its encoded fragments are kept while the same chunks are left, unless the fragments wait for shuffles or for results of
-//! subqueries. A cut with a broadcast serves only small runs. A large one is cut anew, and so decides again between broadcast and shuffle.
+//! The cut and its encoded fragments are kept while the same chunks are left, unless the fragments wait for shuffles. A cut with a
+//! broadcast serves only small runs. A large one is cut anew, and so decides again between broadcast and shuffle.
 
 use super::Options;
 use crate::context::Scope;
 use crate::cut::placement::can_travel;
 use crate::cut::{fragment, makes_call};
-use crate::exchange::bindings::{Tables, located};
+use crate::exchange::bindings::{Bindings, Tables, located};
 use crate::exchange::build_side::CollectedExec;
 use crate::exchange::remote::RemoteExec;
 use crate::exchange::rerun::Rerun;
@@ -35,7 +35,7 @@ use exec::light::is_light;
 use exec::shuffle::SpoolExec;
 use exec::widening::WideningExec;
 use parameter::placeholder::slot_for;
-use parameter::with_own_results;
+use parameter::results::OwnResults;
 use parking_lot::Mutex;
 use proto::{NodeName, Shortcut};
 use semantics::host::HostFunction;
@@ -198,12 +198,14 @@ impl Template {
             .as_ref()
             .is_some_and(|cut| scope.shortcuts().takes(Shortcut::SmallQueries, self.is_small(cut, &inputs)));
         let cut = cut.filter(|cut| !cut.collects || (small && inputs.rows_count <= FEW_ROWS));
+        let results = if self.has_subqueries { OwnResults::new(&self.plan) } else { OwnResults::default() };
+        let own = Arc::new(Bindings { values: values.to_vec(), tables: std::mem::take(&mut inputs.tables), results });
         let Some((Some(wide), cut)) = cut.as_ref().map(|cut| (&cut.plan, cut)) else {
             let plan = with_large_stack(|| {
-                let leaf = &mut |leaf: &Plan| Ok(located(leaf, &inputs.tables)?.or_else(|| inputs.rows(leaf)));
-                let plan = parameter::instance(&self.plan, &values, leaf)?;
+                let leaf = &mut |leaf: &Plan| Ok(located(leaf, &own.tables)?.or_else(|| inputs.rows(leaf)));
+                let plan = parameter::instance(&self.plan, &*own, leaf)?;
                 let plan = if self.has_locks { with_own_locks(plan, &options())? } else { plan };
-                fragment(if self.has_subqueries { with_own_results(plan)? } else { plan }, scope, &options())
+                fragment(plan, scope, &options())
             });
             return Ok(Some(self.with_forecast(plan?, &inputs, scope)));
         };
@@ -213,16 +215,15 @@ impl Template {
         }
         let plan = cut.narrow.get().filter(|_| small).unwrap_or(wide);
         let mut rerun = Rerun {
-            values,
+            bindings: &own,
             encoded: parameter::encode(values)?,
-            tables: Arc::new(std::mem::take(&mut inputs.tables)),
             rows: &|leaf| inputs.rows(leaf),
             forecast: Forecast { load: Arc::clone(&cut.load), is_small: small },
             collected: Vec::new(),
         };
         let plan = rerun.copy(plan)?;
         let plan = if self.has_locks { with_own_locks(plan, &options())? } else { plan };
-        Ok(Some(Instance { plan: if self.has_subqueries { with_own_results(plan)? } else { plan }, small }))
+        Ok(Some(Instance { plan, small }))
     }
 
     fn is_small(&self, cut: &Cut, inputs: &Inputs) -> bool {
@@ -316,8 +317,7 @@ impl Template {
         };
         let parts = remotes.iter().filter_map(|remote| remote.fragment.parts.first());
         let scans = parts.map(|part| part.scans.iter().map(|chunks| chunks.scan).collect()).collect();
-        // A fragment whose broadcast fails runs here, where it would share the results of its subqueries with other runs.
-        let is_kept = remotes.into_iter().all(Rerun::can_copy) && !(collects && self.has_subqueries);
+        let is_kept = remotes.into_iter().all(Rerun::can_copy);
         let plan = is_kept.then_some(plan);
         // Its first runs are cut anew.
         let load = if collects { Arc::clone(&self.load) } else { Arc::default() };

@@ -18,6 +18,7 @@ pub use bounds::{ColumnBounds, hinted_values};
 pub use joins::definition::JoinDef;
 pub use joins::range::Inequality;
 pub use kept::with_kept_side;
+pub(crate) use probe_keys::keyed_scans;
 
 use super::buckets::{Batches, Block, Input, ROW_BYTES, Workspace, deferred, keeping, listed, with_columns};
 use super::feed::Feed;

@@ -3,48 +3,66 @@
 
 use super::bounds::{ColumnBounds, hinted_values};
 use crate::bind::BoundScan;
+use crate::fragment::scan::ChunkScan;
 use crate::fragment::shards::{copied, outputs};
 use crate::operators::filter::sieve::SieveExec;
 use arrow::array::RecordBatch;
 use datafusion::common::NullEquality;
 use datafusion::physical_expr_common::physical_expr::is_volatile;
+use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::aggregates::AggregateExec;
-use joins::definition::{JoinDef, LEFT, RIGHT};
+use datafusion::physical_plan::filter::FilterExec;
+use joins::definition::{Expr, JoinDef, LEFT, RIGHT};
 use proto::PredicateKind;
 use resources::cooperative;
 use semantics::plans::Plan;
 
 /// `build` has all rows that any stream of `probe` will meet.
 pub(super) fn tell(join: &JoinDef, is_by_range: bool, build: &[RecordBatch], probe: &Plan) {
-    let wants_matches_only =
-        !join.gives_alone(RIGHT, false) && !join.is_not_in && join.null_equality == NullEquality::NullEqualsNothing;
-    if !wants_matches_only {
-        return;
-    }
     let rows_count = build.iter().map(RecordBatch::num_rows).sum();
-    let gaining = |at: usize| source(probe, at).filter(|(scan, at)| scan.gains_by(*at, rows_count));
-    for (own, other) in join.keys[LEFT].iter().zip(&join.keys[RIGHT]).filter(|(own, _)| !is_volatile(own)) {
-        let Some((scan, at)) = copied(other, &probe.schema()).and_then(gaining) else { continue };
-        scan.learn(at, || PredicateKind::covering(&hinted_values(own, build)?, usize::MAX));
+    for (key, scan, at) in keyed_scans(join, probe) {
+        let Some(scan) = gaining(scan, at, rows_count) else { continue };
+        scan.learn(at, || PredicateKind::covering(&hinted_values(key, build)?, usize::MAX));
     }
-    for bounds in ColumnBounds::all(&join.inequalities(), LEFT, &probe.schema()).iter().filter(|_| is_by_range) {
-        gaining(bounds.column).into_iter().for_each(|(scan, at)| scan.learn(at, || bounds.matching(build)));
+    if is_by_range && wants_matches_only(join) {
+        for bounds in ColumnBounds::all(&join.inequalities(), LEFT, &probe.schema()) {
+            let Some((scan, at)) = source(probe, bounds.column) else { continue };
+            gaining(scan, at, rows_count).into_iter().for_each(|scan| scan.learn(at, || bounds.matching(build)));
+        }
     }
 }
 
+/// The keys of the build side that a scan of `probe` may be told, each with that scan and the place of its column.
+pub(crate) fn keyed_scans<'a>(join: &'a JoinDef, probe: &'a Plan) -> impl Iterator<Item = (&'a Expr, &'a Plan, usize)> {
+    let keys = join.keys[LEFT].iter().zip(&join.keys[RIGHT]);
+    keys.filter(move |(own, _)| wants_matches_only(join) && !is_volatile(own)).filter_map(move |(own, other)| {
+        let (scan, at) = source(probe, copied(other, &probe.schema())?)?;
+        Some((own, scan, at))
+    })
+}
+
+fn wants_matches_only(join: &JoinDef) -> bool {
+    !join.gives_alone(RIGHT, false) && !join.is_not_in && join.null_equality == NullEquality::NullEqualsNothing
+}
+
+fn gaining(scan: &Plan, at: usize, keys_count: usize) -> Option<&BoundScan> {
+    scan.downcast_ref::<BoundScan>().filter(|scan| scan.gains_by(at, keys_count))
+}
+
 /// The scan behind a column and its place there, if rows with other values in it make no difference to those with a wanted one.
-fn source(plan: &Plan, at: usize) -> Option<(&BoundScan, usize)> {
-    if let Some(scan) = plan.downcast_ref::<BoundScan>() {
-        return Some((scan, at));
+fn source(plan: &Plan, at: usize) -> Option<(&Plan, usize)> {
+    if plan.is::<BoundScan>() || plan.is::<ChunkScan>() {
+        return Some((plan, at));
     }
     if let Some(join) = JoinDef::of(plan.as_ref()).filter(|join| !join.is_not_in && plan.fetch().is_none()) {
         let (side, at) = join.origin(at).filter(|(side, _)| !join.tracks(1 - side))?;
         return source(plan.children()[side], at);
     }
     let has_all_groups = plan.downcast_ref::<AggregateExec>().is_some_and(|own| own.limit_options().is_none());
+    let has_all_matches = plan.downcast_ref::<FilterExec>().is_some_and(|own| own.fetch().is_none());
     let below = match plan.name() {
         _ if let Some(sieve) = plan.downcast_ref::<SieveExec>() => sieve.source_of(at)?,
-        name if name == "ProjectionExec" || has_all_groups => (*outputs(plan.as_ref()).get(at)?)?,
+        name if name == "ProjectionExec" || has_all_groups || has_all_matches => (*outputs(plan.as_ref()).get(at)?)?,
         "RepartitionExec" | "CooperativeExec" | cooperative::NAME => at,
         _ => return None,
     };

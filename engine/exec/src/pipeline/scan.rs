@@ -1,0 +1,110 @@
+//! The scan of a pipeline: what the store is told, and when it has given too many rows.
+
+use super::step::{Kind, Progress, through};
+use super::{BYTES_MAX, ROWS_MAX, Run, united};
+use crate::bind::scan_columns;
+use crate::cursor::may_wait;
+use crate::fragment::comparisons::of_subquery;
+use crate::fragment::scan::ChunkScan;
+use crate::operators::{filter_ranges, hinted_values, scan_predicates};
+use crate::store::{ChunkRequest, ScanColumn};
+use arrow::array::RecordBatch;
+use datafusion::physical_expr::split_conjunction;
+use proto::{ColumnPredicate, PredicateKind, ReplicaId, ScanChunks, SharedScan, Shortcut};
+use resources::bytes_of;
+use std::sync::Arc;
+
+/// As for operators: the store filters so many rows at a time.
+const BATCH_ROWS: usize = 8 << 10;
+/// If a sort or an aggregate needs more rows of segments, its operator may save pages by their statistics.
+const ROWS_READ_MAX: u64 = 8 << 10;
+
+pub(super) struct Scan {
+    scan: ChunkScan,
+    columns: Vec<ScanColumn>,
+}
+
+impl Scan {
+    pub fn of(scan: &ChunkScan) -> Option<Scan> {
+        let (columns, is_plain) = (scan_columns(scan).ok()?, scan.last_point.is_none() && scan.first_buckets.is_none());
+        is_plain.then(|| Scan { scan: scan.clone(), columns })
+    }
+
+    /// What the `steps` make of its rows. The first is its own. `None`: the run is given up.
+    pub fn rows(&self, steps: &mut [Progress<'_>], run: &mut Run<'_>) -> Option<RecordBatch> {
+        let streaming_count = steps.iter().take_while(|it| !it.step.holds_rows()).count();
+        let (streaming, holding) = steps.split_at_mut(streaming_count);
+        let may_skip_rows = holding.first().is_some_and(|it| it.step.may_skip_rows());
+        let chunks = run.request.scans.iter().find(|chunks| chunks.scan == self.scan.scan);
+        let chunks =
+            chunks.filter(|it| !may_wait(run.store, &self.columns) && (it.chunks.len() <= 1 || !may_skip_rows))?;
+        let wanted = self.chunk_request(chunks, streaming, run);
+        wanted.tally.chunks_wanted.add(chunks.chunks.len());
+
+        let (mut answer, mut room) = (Vec::new(), BYTES_MAX);
+        'chunks: for chunk in &chunks.chunks {
+            run.is_in_time().then_some(())?;
+            for batch in run.store.scan(wanted.of_chunk(*chunk).ok()?, 1).ok()?.into_iter().flatten() {
+                let batch = through(&mut streaming[..1], batch.ok()?)?;
+                (streaming[0].rows_count <= ROWS_MAX && run.is_in_time()).then_some(())?;
+                let batch = through(&mut streaming[1..], batch)?;
+                if batch.num_rows() > 0 {
+                    room = room.checked_sub(bytes_of(&batch))?;
+                    answer.push(batch);
+                }
+                if streaming.iter().any(|it| it.step.fetch == Some(it.rows_count)) {
+                    break 'chunks;
+                }
+            }
+        }
+
+        let totals = wanted.tally.totals();
+        (!may_skip_rows || totals.rows_read <= ROWS_READ_MAX).then_some(())?;
+        run.operators[streaming[0].step.number].scan = Some(totals);
+        through(holding, united(&streaming.last()?.step.schema, answer)?)
+    }
+
+    /// The store learns only of a filter right above the scan. Another might lie above a row-level policy.
+    fn chunk_request(&self, chunks: &ScanChunks, steps: &[Progress<'_>], run: &Run<'_>) -> ChunkRequest {
+        let (request, own) = (run.request, steps[0].step);
+        let allows = |shortcut: Shortcut| self.scan.limit.is_none() && request.shortcuts.allows(shortcut);
+        let predicate = |at: usize, kind: PredicateKind| ColumnPredicate { column: self.columns[at].id, kind };
+        let (mut predicates, mut shared) = (chunks.predicates.clone(), SharedScan::default());
+        if let Some(above) = steps.get(1).filter(|_| allows(Shortcut::ScanPredicates))
+            && let Kind::Filter(output) = &above.step.kind
+        {
+            let condition = &above.exprs[0];
+            predicates.extend(scan_predicates(condition, &self.columns, &chunks.predicates));
+            shared.ranges = filter_ranges(condition, &self.columns, output.as_deref()).into();
+            if run.results.is_some() && allows(Shortcut::RuntimeFilters) {
+                let found = split_conjunction(condition).into_iter().filter_map(|term| of_subquery(term, &own.schema));
+                predicates.extend(found.map(|(at, kind)| predicate(at, kind)));
+            }
+        }
+        for (key, build) in run.learnt.iter().filter(|(key, _)| Arc::ptr_eq(&key.scan, &own.plan)) {
+            let column = self.columns[key.at].id;
+            let has_keys = predicates.iter().any(|known| known.column == column && known.kind.keys().is_some());
+            if allows(Shortcut::RuntimeFilters)
+                && !has_keys
+                && let Some(keys) = hinted_values(&key.expr, std::slice::from_ref(build))
+            {
+                predicates.extend(PredicateKind::covering(&keys, usize::MAX).map(|kind| predicate(key.at, kind)));
+            }
+        }
+        ChunkRequest {
+            chunk: ReplicaId(0),
+            query: request.query,
+            snapshot: chunks.as_of.unwrap_or(request.snapshot),
+            txn: request.txn.filter(|_| chunks.as_of.is_none()),
+            columns: self.columns.clone(),
+            table_oids: Arc::clone(&self.scan.table_oids),
+            node_number: request.node_number,
+            predicates,
+            last_point: None,
+            bound: None,
+            shared: Some(Arc::new(shared)),
+            batch_rows: BATCH_ROWS,
+            tally: Arc::default(),
+        }
+    }
+}
