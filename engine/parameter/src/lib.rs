@@ -249,7 +249,7 @@ pub fn value(scalar: &Scalar, ty: &DataType) -> Option<ScalarValue> {
     })
 }
 
-/// The place of a parameter. Its value is never NULL.
+/// The place of a parameter. Its value is never NULL, but a field may be nullable, so that the schema of a projection stays as it was.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Slot {
     pub number: usize,
@@ -257,9 +257,10 @@ pub struct Slot {
 }
 
 impl Slot {
-    /// A row with a column of its type, named by its number.
+    /// A row with a column of its type, named by its number. A `?` follows if the field is nullable.
     pub fn encode(&self) -> Result<Bytes> {
-        let field = Field::clone(&self.field).with_name(self.number.to_string()).with_nullable(true);
+        let name = format!("{}{}", self.number, if self.field.is_nullable() { "?" } else { "" });
+        let field = Field::clone(&self.field).with_name(name).with_nullable(true);
         row(field, new_null_array(self.field.data_type(), 1))
     }
 
@@ -268,9 +269,10 @@ impl Slot {
     pub fn decode(bytes: &[u8]) -> Result<Arc<dyn PhysicalExpr>> {
         let row = ipc::decode_body(Bytes::copy_from_slice(bytes)).map_err(raise)?;
         let schema = row.schema();
-        let field = schema.fields().first().and_then(|field| Some((field.name().parse().ok()?, field)));
+        let field =
+            schema.fields().first().and_then(|field| Some((field.name().trim_end_matches('?').parse().ok()?, field)));
         let (number, field) = field.ok_or_else(|| raise(Error::internal("damaged parameter in a fragment")))?;
-        Ok(Arc::new(Slot { number, field: Arc::new(Field::clone(field).with_nullable(false)) }))
+        Ok(Arc::new(Slot { number, field: Arc::new(Field::clone(field).with_nullable(field.name().ends_with('?'))) }))
     }
 }
 
@@ -290,7 +292,7 @@ impl PhysicalExpr for Slot {
     }
 
     fn nullable(&self, _: &Schema) -> Result<bool> {
-        Ok(false)
+        Ok(self.field.is_nullable())
     }
 
     fn evaluate(&self, _: &RecordBatch) -> Result<ColumnarValue> {

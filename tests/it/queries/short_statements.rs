@@ -21,6 +21,7 @@ const JOIN: &str = "SELECT b.n FROM counters a JOIN counters b ON b.id = a.n WHE
 const GROUPS: &str = "SELECT sum(n)::integer FROM counters WHERE id = $1 GROUP BY name";
 const SUBQUERY: &str = "SELECT n FROM counters WHERE id = (SELECT max(n) FROM counters WHERE id = $1)";
 const SENT_RESULT: &str = "SELECT v FROM events WHERE id = (SELECT n FROM counters WHERE id = $1) AND v < $1";
+const LISTED_RESULT: &str = "SELECT v * (SELECT n FROM counters WHERE id = $1) FROM events WHERE id <= 1 AND v < $1";
 const GATHERED_RESULT: &str = "SELECT n FROM counters WHERE id = (SELECT -min(v) FROM events WHERE id <= $1)";
 const SEAL: &str = "SELECT compress_chunk(chunk) FROM show_chunks('readings') chunk";
 /// Until a statement has its cached plan, and is known to read little.
@@ -72,6 +73,7 @@ async fn a_short_statement_keeps_its_budget_of_allocations() {
         (SUBQUERY, 700),
         (BROADCAST, 950),
         (SENT_RESULT, 1100),
+        (LISTED_RESULT, 1200),
         (GATHERED_RESULT, 1400),
         ("UPDATE counters SET n = n + 1 WHERE id = $1", 470),
     ] {
@@ -308,6 +310,7 @@ async fn a_kept_subquery_has_the_result_of_each_run() {
         let ids = || (first..40).step_by(3).chain([5000, -1]);
         compare(&session, SENT_RESULT, ids(), |id| Vec::from_iter((1..=1100).contains(&id).then_some(-id))).await;
         compare(&session, GATHERED_RESULT, ids(), |id| Vec::from_iter((1..=1100).contains(&id).then_some(id))).await;
+        compare(&session, LISTED_RESULT, (first..40).step_by(3), |id| vec![-id]).await;
         // One run has too many rows to broadcast, and the coordinator reads the result itself.
         let sql = "SELECT sum(v)::integer FROM counters c JOIN events e ON e.id + c.n = 1101
             WHERE c.n % 2000 <= $1 AND e.v % 2000 <> (SELECT n - 1101 FROM counters WHERE id = $1)";

@@ -11,7 +11,7 @@ use arrow::datatypes::{Field, Schema};
 use bytes::Bytes;
 use datafusion::catalog::memory::MemorySourceConfig;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::physical_planning_context::{ScalarSubqueryResults, SubqueryIndex};
 use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_expr::{PhysicalExpr, split_conjunction};
@@ -77,8 +77,7 @@ impl WithSlots {
     }
 }
 
-/// Numbers the slots from `first` on. `None` unless only filters read the results. Elsewhere a slot, which is never NULL, would change a
-/// schema.
+/// Numbers the slots from `first` on. `None` unless only filters and projections read the results.
 fn with_slots(plan: &Plan, runtime: &RuntimeInputs, first: usize) -> Option<Bytes> {
     let results = &results_used(plan).ok()??;
     let slot = |part: &Arc<dyn PhysicalExpr>| -> Result<Option<Arc<dyn PhysicalExpr>>> {
@@ -86,13 +85,12 @@ fn with_slots(plan: &Plan, runtime: &RuntimeInputs, first: usize) -> Option<Byte
         let Some(read) = read.filter(|it| ScalarSubqueryResults::ptr_eq(it.results(), results)) else {
             return Ok(None);
         };
-        let field = Arc::unwrap_or_clone(part.return_field(&Schema::empty())?).with_nullable(false);
-        Ok(Some(Arc::new(Slot { number: first + read.index().as_usize(), field: Arc::new(field) })))
+        Ok(Some(Arc::new(Slot {
+            number: first + read.index().as_usize(),
+            field: part.return_field(&Schema::empty())?,
+        })))
     };
-    let plan = Arc::clone(plan).transform_up(|node| match node.is::<FilterExec>() {
-        true => parameter::replaced_in(node, &slot),
-        false => Ok(Transformed::no(node)),
-    });
+    let plan = Arc::clone(plan).transform_up(|node| parameter::replaced_in(node, &slot));
     let plan = plan.ok()?.data;
     results_used(&plan).ok()?.is_none().then(|| Cutter::encoded(&plan, runtime).ok())?
 }
