@@ -19,8 +19,8 @@ use proto::statistics::{ChangedSeries, ChangesRequest, Sample, SampleRequest};
 use proto::{
     Changed, ChunkLayout, ChunkStats, ChunkWrite, Clock, ClusterId, CommitMode, CommitSeq, Digest, Error, FetchRequest,
     FragmentRequest, FragmentStream, FrameStream, NodeChunks, NodeControl, NodeIdentity, NodeQueries, NodeReplicas,
-    NodeStatus, NodeTransactions, Offer, Publisher, Publishers, ReplicaId, Result, Rng, Round, SqlState, SubTxn, TxnId,
-    TxnOutcome, TxnStep, WriteStream, in_place,
+    NodeStatus, NodeTransactions, Offer, Publisher, Publishers, ReplicaId, Result, Rng, Round, Shortcut, SqlState,
+    SubTxn, TxnId, TxnOutcome, TxnStep, WriteStream, in_place,
 };
 use resources::Spill;
 use std::ops::Range;
@@ -171,9 +171,10 @@ impl Node {
     }
 
     fn way_of(&self, writes: &[ChunkWrite]) -> Way {
-        match self.store.are_brief(writes) {
+        let shortcuts = writes.first().map(|write| write.shortcuts).unwrap_or_default();
+        match shortcuts.takes(Shortcut::InPlaceWrites, self.store.are_brief(writes)) {
             true => Way::InPlace,
-            false if self.store.may_wait(writes) => Way::Apart,
+            false if !shortcuts.allows(Shortcut::InPlaceWrites) || self.store.may_wait(writes) => Way::Apart,
             false => Way::HandedOver,
         }
     }

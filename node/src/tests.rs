@@ -123,7 +123,7 @@ async fn load<N: DataNode>(nodes: BTreeMap<NodeName, Arc<N>>) -> Arc<World> {
     let mut defs = Vec::new();
     for (chunk, rows) in chunks(&def) {
         let body = ipc::encode_body(&rows).unwrap();
-        let write = ChunkWrite { chunk: chunk.preferred().id, layout: def.layout(), kind: WriteKind::Insert, body };
+        let write = ChunkWrite::new(chunk.preferred().id, def.layout(), WriteKind::Insert, body);
         writes.entry(chunk.preferred().node.clone()).or_default().push(write);
         defs.push(Arc::new(chunk));
     }
@@ -225,12 +225,8 @@ async fn a_snapshot_before_the_commit_sees_nothing_and_the_writer_sees_its_own()
     let Relation::Table { def, chunks } = &world.table else { panic!("a table") };
     let chunk = &chunks.all()[0];
     let rows = self::chunks(def).remove(0).1;
-    let write = ChunkWrite {
-        chunk: chunk.preferred().id,
-        layout: def.layout(),
-        kind: WriteKind::Insert,
-        body: ipc::encode_body(&rows).unwrap(),
-    };
+    let write =
+        ChunkWrite::new(chunk.preferred().id, def.layout(), WriteKind::Insert, ipc::encode_body(&rows).unwrap());
     world.nodes[&chunk.preferred().node].stage(txn(2), SubTxn::FIRST, false, vec![write]).await.unwrap();
     let engine = Engine::new(&EngineOptions::default(), Arc::new(SystemClock::new()));
     let statement = syntax::parse(count).unwrap().remove(0).statement;

@@ -133,6 +133,8 @@ shortcuts! {
     BatchTriggers = "batch_triggers",
     /// Arrow Flight clients fetch large results from the data nodes.
     FlightEndpoints = "flight_endpoints",
+    /// Results and `COPY TO` use special code for common numbers, times and texts. `COPY TO` searches many rows at once for bytes to escape.
+    ColumnFormatting = "column_formatting",
 
     // Writes
     /// An `INSERT` of constants puts them straight into columns.
@@ -151,6 +153,8 @@ shortcuts! {
     TrustedSeriesKeys = "trusted_series_keys",
     /// Statements that want the same row queue for it.
     RowQueues = "row_queues",
+    /// A data node stages a small write on the thread that receives it.
+    InPlaceWrites = "in_place_writes",
     /// A few rows are sent together with their commit.
     RowsWithCommit = "rows_with_commit",
     /// A write by key is sent together with its commit.

@@ -126,7 +126,7 @@ fn write(chunk: ReplicaId, sort: &[ColumnId], columns: Vec<(ColumnId, ArrayRef)>
     let schema = Schema::new(columns.iter().map(|(id, _)| field(*id)).collect::<Vec<_>>());
     let batch = RecordBatch::try_new(Arc::new(schema), columns.into_iter().map(|(_, array)| array).collect()).unwrap();
     let layout = ChunkLayout { table: TableId(16384), sort: sort.to_vec(), time: Some(TIME), keys: Vec::new() };
-    ChunkWrite { chunk, layout, kind: WriteKind::Insert, body: proto::ipc::encode_body(&batch).unwrap() }
+    ChunkWrite::new(chunk, layout, WriteKind::Insert, proto::ipc::encode_body(&batch).unwrap())
 }
 
 fn scan(store: &Store, chunk: ReplicaId, ids: &[ColumnId], predicates: Vec<ColumnPredicate>) -> Vec<RecordBatch> {

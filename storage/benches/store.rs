@@ -59,7 +59,7 @@ fn write() -> ChunkWrite {
     let ids = [TIME, HOST].into_iter().chain((0..METRICS).map(metric));
     let batch = RecordBatch::try_new(Arc::new(Schema::new(ids.map(field).collect::<Vec<_>>())), columns).unwrap();
     let layout = ChunkLayout { table: TableId(16384), sort: vec![HOST, TIME], time: Some(TIME), keys: Vec::new() };
-    ChunkWrite { chunk: CHUNK, layout, kind: WriteKind::Insert, body: proto::ipc::encode_body(&batch).unwrap() }
+    ChunkWrite::new(CHUNK, layout, WriteKind::Insert, proto::ipc::encode_body(&batch).unwrap())
 }
 
 fn open() -> (TempDir, Store) {

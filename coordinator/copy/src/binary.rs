@@ -15,7 +15,7 @@ use crate::parse::malformed;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::{Schema, SchemaRef};
 use proto::budget::Load;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, Shortcuts, SqlState};
 use std::sync::Arc;
 use types::{Cells, ColumnBinary, ColumnBuilder, PgType, TimeContext};
 
@@ -198,11 +198,12 @@ impl BinaryParser {
 
 pub struct BinaryWriter {
     types: Vec<PgType>,
+    shortcuts: Shortcuts,
 }
 
 impl BinaryWriter {
-    pub fn new(types: Vec<PgType>) -> BinaryWriter {
-        BinaryWriter { types }
+    pub fn new(types: Vec<PgType>, shortcuts: Shortcuts) -> BinaryWriter {
+        BinaryWriter { types, shortcuts }
     }
 
     /// What comes before all rows.
@@ -225,7 +226,7 @@ impl BinaryWriter {
         assert_eq!(batch.num_columns(), self.types.len(), "a batch has the columns of its query");
         let columns = batch.columns().iter().zip(&self.types).map(|(array, ty)| ColumnBinary::new(array, ty));
         let columns = columns.collect::<Result<Vec<_>>>()?;
-        in_blocks(&columns, batch.num_rows(), out, Cells::fill_binary, |block, rows_count, out| {
+        in_blocks(&columns, batch.num_rows(), self.shortcuts, out, Cells::fill_binary, |block, rows_count, out| {
             for row in 0..rows_count {
                 out.extend_from_slice(&(block.len() as i16).to_be_bytes());
                 for column in block {
@@ -272,7 +273,7 @@ mod tests {
         for piece in [1, 7, TWO_ROWS.len()] {
             let batches = parse(TWO_ROWS, piece).unwrap();
             let batch = concat_batches(&batches[0].schema(), &batches).unwrap();
-            let writer = BinaryWriter::new(vec![PgType::Int4, PgType::Text]);
+            let writer = BinaryWriter::new(vec![PgType::Int4, PgType::Text], Shortcuts::default());
             let (mut out, mut ends) = (writer.header(), Vec::new());
             writer.write_rows(&batch, &mut out, &mut ends).unwrap();
             out.extend(writer.trailer());

@@ -1,6 +1,6 @@
 //! Formats the rows that are written a column at a time, in blocks that stay in the processor's cache until they are laid out.
 
-use proto::Result;
+use proto::{Result, Shortcuts};
 use std::ops::Range;
 use types::{Cells, Span};
 
@@ -42,11 +42,12 @@ impl Formatted<'_> {
 pub(crate) fn in_blocks<C>(
     columns: &[C],
     rows_count: usize,
+    shortcuts: Shortcuts,
     out: &mut Vec<u8>,
     fill: impl Fn(&mut Cells, &C, Range<usize>) -> Result<()>,
     mut lay_out: impl FnMut(&[Formatted<'_>], usize, &mut Vec<u8>),
 ) -> Result<()> {
-    let mut all = columns.iter().map(|_| Cells::new(COLUMN_BYTES)).collect::<Vec<_>>();
+    let mut all = columns.iter().map(|_| Cells::new(COLUMN_BYTES, shortcuts)).collect::<Vec<_>>();
     let mut start = 0;
     while start < rows_count {
         let mut count = (rows_count - start).min(BLOCK_VALUES.div_ceil(columns.len().max(1)));

@@ -29,7 +29,7 @@ fn copied(with: &CopyOptions, types: &str, data: &[u8], piece: usize) -> Result<
         batches.extend(parser.push(part)?);
     }
     batches.extend(parser.finish()?);
-    let writer = CopyWriter::new(CopyOptions::text(), columns, Formatter::UTC)?;
+    let writer = CopyWriter::new(CopyOptions::text(), columns, Formatter::UTC, proto::Shortcuts::default())?;
     let mut out = Vec::new();
     for batch in &batches {
         writer.write(batch, &mut out)?;
@@ -220,7 +220,13 @@ fn written(with: &str) -> String {
     let mut parser = CopyParser::new(CopyOptions::text(), &columns, TimeContext::UTC, "t").unwrap();
     assert!(parser.push(text).unwrap().is_empty());
     let batch = parser.finish().unwrap().remove(0);
-    let writer = CopyWriter::new(options(&format!("TO STDOUT {with}")).unwrap(), columns, Formatter::UTC).unwrap();
+    let writer = CopyWriter::new(
+        options(&format!("TO STDOUT {with}")).unwrap(),
+        columns,
+        Formatter::UTC,
+        proto::Shortcuts::default(),
+    )
+    .unwrap();
     let mut out = Vec::new();
     writer.write_header(&mut out);
     writer.write(&batch, &mut out).unwrap();
@@ -264,7 +270,7 @@ fn a_rare_value_is_escaped_in_whichever_block_and_column_it_is() {
         ("(DELIMITER '-', FORMAT csv)", lines("1-a-\n", ["\"-1\"-a-\"\"\n", "1-\"a\nb\"-\"\"\"\"\n"])),
     ] {
         let options = options(&format!("TO STDOUT {with}")).unwrap();
-        let writer = CopyWriter::new(options, columns.clone(), Formatter::UTC).unwrap();
+        let writer = CopyWriter::new(options, columns.clone(), Formatter::UTC, proto::Shortcuts::default()).unwrap();
         let (mut out, mut ends) = (Vec::new(), Vec::new());
         batches.iter().for_each(|batch| writer.write_rows(batch, &mut out, &mut ends).unwrap());
         assert_eq!((ends.len(), ends.last()), (2102, Some(&out.len())));

@@ -6,13 +6,14 @@
 use super::{CopyFormat, CopyOptions, Forced, HeaderLine};
 use crate::formatted::{Formatted, in_blocks};
 use arrow::array::RecordBatch;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, Shortcut, Shortcuts, SqlState};
 use types::{Cells, ColumnText, Formatter, PgType};
 
 pub struct CopyWriter {
     options: CopyOptions,
     columns: Vec<(String, PgType)>,
     formatter: Formatter,
+    shortcuts: Shortcuts,
     /// Per column.
     force_quote: Vec<bool>,
 }
@@ -20,7 +21,12 @@ pub struct CopyWriter {
 impl CopyWriter {
     /// # Errors
     /// 42703 for a column that an option names and the result does not have, 0A000 for a header to match.
-    pub fn new(options: CopyOptions, columns: Vec<(String, PgType)>, formatter: Formatter) -> Result<CopyWriter> {
+    pub fn new(
+        options: CopyOptions,
+        columns: Vec<(String, PgType)>,
+        formatter: Formatter,
+        shortcuts: Shortcuts,
+    ) -> Result<CopyWriter> {
         if options.header == HeaderLine::Match {
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot use \"match\" with HEADER in COPY TO")
                 .hint("Write HEADER true."));
@@ -34,7 +40,7 @@ impl CopyWriter {
                 columns.iter().map(|(name, _)| names.contains(name)).collect()
             }
         };
-        Ok(CopyWriter { options, columns, formatter, force_quote })
+        Ok(CopyWriter { options, columns, formatter, shortcuts, force_quote })
     }
 
     /// Appends the header line, if there is to be one; comes before all rows.
@@ -71,8 +77,9 @@ impl CopyWriter {
             .zip(&self.columns)
             .map(|(array, (_, ty))| ColumnText::new(array, ty, &self.formatter))
             .collect::<Result<_>>()?;
-        let mut checked = self.force_quote.clone();
-        in_blocks(&columns, batch.num_rows(), out, Cells::fill_text, |block, rows_count, out| {
+        let checks_all = !self.shortcuts.allows(Shortcut::ColumnFormatting);
+        let mut checked = self.force_quote.iter().map(|is_forced| *is_forced || checks_all).collect::<Vec<_>>();
+        in_blocks(&columns, batch.num_rows(), self.shortcuts, out, Cells::fill_text, |block, rows_count, out| {
             let (start, ends_count) = (out.len(), ends.len());
             let expected = self.lay_out(block, rows_count, &checked, out, ends);
             if self.special_count(&out[start..]) != expected {

@@ -127,10 +127,6 @@ impl PointTables for Checked {
         })
     }
 
-    fn allowed_shortcuts(&mut self) -> Result<Shortcuts> {
-        self.0.points()?.allowed_shortcuts()
-    }
-
     fn new_series_per_hour(&mut self) -> Option<u32> {
         self.0.points().ok()?.new_series_per_hour()
     }
@@ -295,6 +291,10 @@ impl SqlSession for Checked {
 
     fn spool(&self) -> resources::Spool {
         self.0.spool()
+    }
+
+    fn shortcuts(&self) -> Shortcuts {
+        self.0.shortcuts()
     }
 
     fn time_context(&self) -> TimeContext {

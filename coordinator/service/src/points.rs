@@ -3,7 +3,7 @@
 use crate::{OutputColumn, RowStream};
 use arrow::array::ArrayRef;
 use futures::future::BoxFuture;
-use proto::{Result, Shortcuts};
+use proto::Result;
 
 /// Each call runs in the session's transaction, as a statement does. The server has picked these tables by name, so each is
 /// used only if the role trusts its owner.
@@ -43,8 +43,6 @@ pub trait PointTables: Send {
         tables: &'a [Points],
         known: KnownPoints,
     ) -> BoxFuture<'a, Result<Vec<usize>>>;
-
-    fn allowed_shortcuts(&mut self) -> Result<Shortcuts>;
 
     /// The limit of the login role. `None` if it may add any number of series.
     fn new_series_per_hour(&mut self) -> Option<u32>;

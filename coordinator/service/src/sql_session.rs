@@ -10,7 +10,7 @@ use super::{
 use datafusion::scalar::ScalarValue;
 use futures::future::BoxFuture;
 use proto::tls::Origin;
-use proto::{Error, Result};
+use proto::{Error, Result, Shortcuts};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -297,6 +297,9 @@ pub trait SqlSession: Send {
 
     /// The [`REPORTED_PARAMETERS`] that changed since the last call; all of them at the first.
     fn take_parameter_changes(&mut self) -> Vec<(String, String)>;
+
+    /// Those that `seriatim.disable_shortcuts` allows.
+    fn shortcuts(&self) -> Shortcuts;
 
     /// The zone in which text of `timestamptz` is shown and read, and the `now()` of words such as `today`.
     fn time_context(&self) -> TimeContext;

@@ -97,6 +97,15 @@ pub struct ChunkWrite {
     /// See `ipc::encode_body`. Appended to the node's log as it came.
     #[serde(with = "crate::raw_bytes")]
     pub body: Bytes,
+    /// Those that the node may take with it. They are not logged, and do not pass through the leader.
+    #[serde(skip)]
+    pub shortcuts: Shortcuts,
+}
+
+impl ChunkWrite {
+    pub fn new(chunk: ReplicaId, layout: ChunkLayout, kind: WriteKind, body: Bytes) -> ChunkWrite {
+        ChunkWrite { chunk, layout, kind, body, shortcuts: Shortcuts::default() }
+    }
 }
 
 /// Metadata key under which an Arrow field names its `ColumnId`; Parquet readers know it as the field id.

@@ -157,13 +157,15 @@ pub(super) fn round_from(round: v1::Round) -> Result<Round> {
 pub(super) fn write_to(write: ChunkWrite) -> v1::ChunkWrite {
     let layout = layout_to(write.layout);
     let kind = KINDS.iter().position(|kind| *kind == write.kind).expect("all kinds are listed") as u32;
-    v1::ChunkWrite { chunk: write.chunk.0, layout: Some(layout), body: write.body, kind }
+    let disabled_shortcuts = write.shortcuts.disabled;
+    v1::ChunkWrite { chunk: write.chunk.0, layout: Some(layout), body: write.body, kind, disabled_shortcuts }
 }
 
 pub(super) fn write_from(write: v1::ChunkWrite) -> Result<ChunkWrite> {
     let layout = layout_from(write.layout)?;
     let kind = *KINDS.get(write.kind as usize).ok_or_else(|| missing("a known kind of write"))?;
-    Ok(ChunkWrite { chunk: ReplicaId(write.chunk), layout, kind, body: write.body })
+    let shortcuts = crate::Shortcuts { disabled: write.disabled_shortcuts };
+    Ok(ChunkWrite { chunk: ReplicaId(write.chunk), layout, kind, body: write.body, shortcuts })
 }
 
 pub(super) fn layout_to(layout: ChunkLayout) -> v1::ChunkLayout {

@@ -187,7 +187,7 @@ fn decode_writes(cursor: &mut Cursor, count: u32) -> Result<Vec<ChunkWrite>, &'s
         cursor.take(length)?;
         let body = cursor.bytes.slice(start..cursor.at);
         cursor.align()?;
-        Ok(ChunkWrite { chunk, layout, kind, body })
+        Ok(ChunkWrite::new(chunk, layout, kind, body))
     });
     writes.collect()
 }
@@ -233,13 +233,8 @@ mod tests {
         };
         let plain = ChunkLayout { table: TableId(2), sort: vec![], time: None, keys: Vec::new() };
         let writes = vec![
-            ChunkWrite { chunk: ReplicaId(5), layout, kind: WriteKind::Insert, body: Bytes::from_static(b"hello") },
-            ChunkWrite {
-                chunk: ReplicaId(6),
-                layout: plain,
-                kind: WriteKind::Delete,
-                body: Bytes::from_static(b"12345678"),
-            },
+            ChunkWrite::new(ReplicaId(5), layout, WriteKind::Insert, Bytes::from_static(b"hello")),
+            ChunkWrite::new(ReplicaId(6), plain, WriteKind::Delete, Bytes::from_static(b"12345678")),
         ];
         let record = Record { txn, first: Lsn(40), kind: Kind::Stage(SubTxn(3), writes.clone()) };
         let head = encode(&record);

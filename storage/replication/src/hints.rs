@@ -44,12 +44,12 @@ impl HintChunks {
         Ok(match write.kind {
             WriteKind::Insert => {
                 let layout = ChunkLayout { table: HINTED_ROWS, keys: Vec::new(), ..write.layout };
-                Some(ChunkWrite { chunk: self.rows, layout, kind: WriteKind::Insert, body: write.body })
+                Some(ChunkWrite::new(self.rows, layout, WriteKind::Insert, write.body))
             }
             WriteKind::Delete if has_bug("removals-not-hinted") => None,
             WriteKind::Delete => {
                 let layout = ChunkLayout { table: HINTED_REMOVALS, sort: Vec::new(), time: None, keys: Vec::new() };
-                Some(ChunkWrite { chunk: self.removals, layout, kind: WriteKind::Insert, body: as_rows(&write.body)? })
+                Some(ChunkWrite::new(self.removals, layout, WriteKind::Insert, as_rows(&write.body)?))
             }
             WriteKind::Lock | WriteKind::Share => None,
             WriteKind::Change | WriteKind::Upsert => {

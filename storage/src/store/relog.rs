@@ -134,7 +134,7 @@ impl Changes {
         for remaining in self.rows {
             let (rows, layout) = (remaining.rows(), remaining.layout.as_ref().clone());
             let body = proto::ipc::encode_body(&rows.plain()).map_err(|error| StorageError::BadWrite(error.message))?;
-            let write = ChunkWrite { chunk, layout: layout.clone(), kind: WriteKind::Insert, body };
+            let write = ChunkWrite::new(chunk, layout.clone(), WriteKind::Insert, body);
             let lsn = append(Kind::Stage(sub, vec![write]))?;
             staged.add_write(StagedWrite { sub, chunk, layout, rows: Arc::clone(&rows) });
             staged.set_logged(&rows, Part::batch(lsn, 0));

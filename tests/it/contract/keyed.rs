@@ -33,8 +33,7 @@ async fn filled(over_grpc: bool) -> Subject {
     let (subject, table) = (Subject::attached(over_grpc).await, table());
     let numbers: ArrayRef = Arc::new(Int64Array::from(vec![1, 2]));
     let body = ipc::encode_body(&RecordBatch::try_new(table.schema(), vec![numbers; 2]).unwrap()).unwrap();
-    let write =
-        |id| ChunkWrite { chunk: ReplicaId(id), layout: table.layout(), kind: WriteKind::Insert, body: body.clone() };
+    let write = |id| ChunkWrite::new(ReplicaId(id), table.layout(), WriteKind::Insert, body.clone());
     subject.node.stage(txn(1), SubTxn::FIRST, false, vec![write(1), write(2)]).await.unwrap();
     subject.node.commit(txn(1), CommitSeq(1), CommitMode::OnePhase).await.unwrap();
     subject
@@ -58,7 +57,7 @@ fn by_key(id: i64, value: Option<Expr>, own: Option<OwnChanges>) -> ChunkWrite {
     let write = KeyedWrite::of_change(&table, &target, &change).unwrap();
     let options = RunOptions { snapshot: CommitSeq(1), own, wants_identity: true, wants_deleted: true };
     let body = write.with_values(&table, &[], None).unwrap().encode(&Settings::default(), options).unwrap();
-    ChunkWrite { chunk: ReplicaId(1), layout: table.layout(), kind: WriteKind::Change, body }
+    ChunkWrite::new(ReplicaId(1), table.layout(), WriteKind::Change, body)
 }
 
 fn number(value: i64) -> Expr {

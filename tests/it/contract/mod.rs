@@ -96,7 +96,7 @@ fn write(chunk: u32, count: i64) -> ChunkWrite {
     let batch = RecordBatch::try_new(Arc::new(schema), vec![times, values]).unwrap();
     let layout =
         ChunkLayout { table: TableId(16384), sort: vec![ColumnId(1)], time: Some(ColumnId(1)), keys: Vec::new() };
-    ChunkWrite { chunk: ReplicaId(chunk), layout, kind: WriteKind::Insert, body: ipc::encode_body(&batch).unwrap() }
+    ChunkWrite::new(ReplicaId(chunk), layout, WriteKind::Insert, ipc::encode_body(&batch).unwrap())
 }
 
 /// One that is refused or not, but computes nothing.
@@ -389,8 +389,7 @@ async fn an_error_that_quotes_a_megabyte_arrives_whole(over_grpc: bool) {
     let batch = RecordBatch::try_new(Arc::new(Schema::new(vec![field])), vec![twins]).unwrap();
     let keys = vec![UniqueKey { name: long.clone(), columns: vec![ColumnId(3)] }];
     let layout = ChunkLayout { table: TableId(16384), sort: vec![ColumnId(3)], time: None, keys };
-    let write =
-        ChunkWrite { chunk: ReplicaId(1), layout, kind: WriteKind::Insert, body: ipc::encode_body(&batch).unwrap() };
+    let write = ChunkWrite::new(ReplicaId(1), layout, WriteKind::Insert, ipc::encode_body(&batch).unwrap());
     let refused = subject.node.stage(txn(1), SubTxn::FIRST, false, vec![write]).await.unwrap_err();
     assert_eq!((refused.code, refused.reaction), (SqlState::UNIQUE_VIOLATION, Reaction::Report));
     assert!(refused.message.contains(&long) && refused.detail.unwrap().contains(&long));

@@ -70,6 +70,13 @@ impl Server {
         pipeline.read_until('Z');
         assert_eq!(session.number("SELECT count(*) FROM notes WHERE note = 'COPIED'").await, 1);
 
+        for format in ["text", "csv", "binary"] {
+            pipeline.query(&format!(
+                "COPY (SELECT *, E'a\\n,' FROM readings WHERE value < 4 ORDER BY 1, 3) TO STDOUT (FORMAT {format})"
+            ));
+            answers.push((format, vec![format!("{:?}", pipeline.read_until('Z'))]));
+        }
+
         for value in [1.0, 2.0] {
             send(self.http, "/api/v1/write", "", &series("a", &[value])).is(204, "");
         }

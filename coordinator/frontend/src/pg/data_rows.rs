@@ -6,7 +6,7 @@
 //! ```
 
 use super::encode::ColumnWriter;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, Shortcuts, SqlState};
 use std::ops::Range;
 use types::{Cells, Span};
 
@@ -27,8 +27,8 @@ pub(super) struct RowEncoder {
 }
 
 impl RowEncoder {
-    pub(super) fn new(columns_count: usize) -> RowEncoder {
-        let columns = (0..columns_count).map(|_| Cells::new(BLOCK_BYTES / columns_count)).collect();
+    pub(super) fn new(columns_count: usize, shortcuts: Shortcuts) -> RowEncoder {
+        let columns = (0..columns_count).map(|_| Cells::new(BLOCK_BYTES / columns_count, shortcuts)).collect();
         RowEncoder { columns, block_rows: BLOCK_VALUES }
     }
 

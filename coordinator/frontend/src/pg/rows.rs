@@ -63,7 +63,7 @@ impl Connection {
         interrupts: &mut Interrupts,
     ) -> Result<Progress, Failure> {
         let context = self.sql_session.time_context();
-        let mut encoder = RowEncoder::new(source.columns.len());
+        let mut encoder = RowEncoder::new(source.columns.len(), self.sql_session.shortcuts());
         source.sent_count = 0;
         let left = |source: &RowSource| rows_max.map_or(u64::MAX, |max| max - source.sent_count);
         while left(source) > 0 {

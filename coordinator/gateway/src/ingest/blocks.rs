@@ -65,7 +65,7 @@ impl Blocks {
                     None => (WriteKind::Insert, body),
                 };
                 for (rank, replica) in chunk.replicas.iter().enumerate() {
-                    let write = ChunkWrite { chunk: replica.id, layout: layout.clone(), kind, body: body.clone() };
+                    let write = ChunkWrite::new(replica.id, layout.clone(), kind, body.clone());
                     self.add(&chunk, if ranked { rank } else { 0 }, &replica.node, write);
                 }
             }

@@ -101,7 +101,7 @@ impl Addresses {
             let columns: Vec<ArrayRef> = vec![Arc::new(chosen.parts), Arc::new(chosen.rows)];
             let body = RecordBatch::try_new(body_schema(), columns).map_err(|e| Error::internal(e.to_string()))?;
             let body = checked_body(encode_body(&body)?)?;
-            Ok(ChunkWrite { chunk: ReplicaId(chunk), layout: layout.clone(), kind, body })
+            Ok(ChunkWrite::new(ReplicaId(chunk), layout.clone(), kind, body))
         };
         of_chunk.into_iter().map(write).collect()
     }

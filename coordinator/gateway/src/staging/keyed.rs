@@ -33,7 +33,7 @@ impl Staging {
         if self.left_out.contains_key(link.name()) {
             return Ok(None);
         }
-        let (txn, sub) = (self.txn, self.sub);
+        let (txn, sub, write) = (self.txn, self.sub, ChunkWrite { shortcuts: self.shortcuts, ..write });
         let continues = self.lanes.get(link.name()).is_some_and(|lane| lane.started);
         let lane = Lane { is_replicated, ..Lane::new(link.clone()) };
         let answer = async move { link.change(txn, sub, continues, write).await }.boxed();

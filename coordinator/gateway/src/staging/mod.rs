@@ -25,7 +25,8 @@ use cluster::runtime::spawn;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use proto::{
-    ChunkWrite, Error, NodeName, NodeTransactions, Reaction, Result, SqlState, SubTxn, TxnId, WriteKind, failpoint,
+    ChunkWrite, Error, NodeName, NodeTransactions, Reaction, Result, Shortcuts, SqlState, SubTxn, TxnId, WriteKind,
+    failpoint,
 };
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -48,6 +49,8 @@ pub(crate) struct Staging {
     /// The transaction ends with the statement that writes now, or has ended with it.
     is_last_statement: bool,
     change: Option<Box<keyed::ChangeCall>>,
+    /// Those that the transaction's writes and its commit may take.
+    pub(crate) shortcuts: Shortcuts,
 }
 
 /// Nobody else can stand in the way of its rows, so that nothing is to be told of them before the end; or the end comes
@@ -211,6 +214,14 @@ impl Staging {
             waiter,
             is_last_statement: false,
             change: None,
+            shortcuts: Shortcuts::default(),
+        }
+    }
+
+    /// Tells the node which shortcuts it may take with these writes.
+    pub(crate) fn attach_shortcuts(&self, writes: &mut [ChunkWrite]) {
+        for write in writes {
+            write.shortcuts = self.shortcuts;
         }
     }
 
@@ -339,7 +350,8 @@ impl Staging {
         self.lanes.values().map(|lane| lane.link.clone()).collect()
     }
 
-    pub(crate) async fn send(&mut self, link: Link, block: Block) -> Result<()> {
+    pub(crate) async fn send(&mut self, link: Link, mut block: Block) -> Result<()> {
+        self.attach_shortcuts(&mut block.writes);
         let (txn, sub, Block { node, is_replicated, writes, .. }) = (self.txn, self.sub, block);
         if self.left_out.contains_key(&node) {
             return Ok(());

@@ -163,9 +163,10 @@ async fn send_rows(txn: &mut Transaction, rows: Rows) -> Result<bool> {
         txn.staging.arrived().await?;
         return Err(Error::new(SqlState::SERIALIZATION_FAILURE, "the transaction was aborted"));
     }
-    let needs_record = !txn.shortcuts.takes(Shortcut::OnePhaseCommits, txn.changes.is_empty() && txn.key.is_none());
+    let needs_record =
+        !txn.staging.shortcuts.takes(Shortcut::OnePhaseCommits, txn.changes.is_empty() && txn.key.is_none());
     let is_too_large = !needs_record && txn.cluster.is_remote() && txn.staging.sole_unsent_bytes() > RELAYED_BYTES_MAX;
-    if rows == Rows::All || is_too_large || !txn.shortcuts.allows(Shortcut::RowsWithCommit) {
+    if rows == Rows::All || is_too_large || !txn.staging.shortcuts.allows(Shortcut::RowsWithCommit) {
         txn.staging.flush().await?;
     }
     Ok(txn.enter().await?

@@ -25,7 +25,7 @@ pub struct KeyedChange<'a> {
 impl KeyedChange<'_> {
     fn write(&self) -> ChunkWrite {
         let (chunk, layout) = (self.chunk.replicas[0].id, self.table.layout());
-        ChunkWrite { chunk, layout, kind: WriteKind::Change, body: self.body.clone() }
+        ChunkWrite::new(chunk, layout, WriteKind::Change, self.body.clone())
     }
 }
 

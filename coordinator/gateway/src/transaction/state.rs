@@ -71,8 +71,6 @@ pub struct Transaction {
     pub(crate) notifications: Option<Notifications>,
     /// It need not be durable when `commit` returns.
     pub(crate) asynchronous: bool,
-    /// Those that `write_all` and its commit may take.
-    pub shortcuts: Shortcuts,
     /// It has a client's writes, which must not commit during a restore. The cluster's own upkeep may.
     pub(crate) is_client_write: bool,
     /// What it has read; `None` when that may change before it commits.
@@ -120,7 +118,6 @@ impl Transaction {
             watches: Default::default(),
             asynchronous: has_bug("every-commit-asynchronous"),
             is_client_write: false,
-            shortcuts: Shortcuts::default(),
             reads: None,
             key: None,
             ended: false,
@@ -171,6 +168,11 @@ impl Transaction {
     /// How long it waits for another transaction that changes the same rows; `None`: till that ends.
     pub fn set_lock_timeout(&mut self, limit: Option<Duration>) {
         self.staging.set_wait_limit(limit);
+    }
+
+    /// Those that its writes and its commit may take from now on.
+    pub fn set_shortcuts(&mut self, shortcuts: Shortcuts) {
+        self.staging.shortcuts = shortcuts;
     }
 
     /// Its statement has failed: what is on its way waits for nobody any more.

@@ -73,7 +73,7 @@ impl Transaction {
     pub async fn write_all(&mut self, tables: &[TableRows<'_>]) -> Result<()> {
         let is_mixed = tables.windows(2).any(|pair| pair[0].overwrite.is_some() != pair[1].overwrite.is_some());
         let applies = !is_mixed || self.view.cluster_version() >= MIXED_UPSERTS_VERSION;
-        if !self.shortcuts.takes(Shortcut::CombinedWrites, applies) {
+        if !self.staging.shortcuts.takes(Shortcut::CombinedWrites, applies) {
             for one in tables.chunks(1) {
                 self.send_and_check(one, one[0].table.checks_keys()).await?;
             }
@@ -236,7 +236,8 @@ impl Transaction {
             by_node.entry(node).or_default().push(write);
         }
         let (txn, waiter, mut are_unchanged) = (self.id, self.staging.waiter().clone(), true);
-        for (node, writes) in by_node {
+        for (node, mut writes) in by_node {
+            self.staging.attach_shortcuts(&mut writes);
             let link = self.cluster.nodes.link(&node)?;
             let check = || {
                 let (link, writes) = (link.clone(), writes.clone());
@@ -294,7 +295,8 @@ impl Transaction {
                 _ => to_identify.entry(read_at).or_default().extend([(held, write)]),
             }
         }
-        for (node, (chunks, writes)) in to_identify {
+        for (node, (chunks, mut writes)) in to_identify {
+            self.staging.attach_shortcuts(&mut writes);
             let bodies = self.cluster.nodes.link(&node)?.identify(self.id, writes.clone()).await;
             let bodies = bodies.map_err(gone_if_failed)?;
             for ((held, write), identities) in chunks.iter().zip(writes).zip(bodies) {

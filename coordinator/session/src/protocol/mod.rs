@@ -19,7 +19,7 @@ use datafusion::scalar::ScalarValue;
 use execution::placed;
 use futures::future::BoxFuture;
 use planner::{Memory, TextForm};
-use proto::{Result, SqlState};
+use proto::{Result, Shortcuts, SqlState};
 use registry::failover::{explained, is_lease_lost, unless_ended};
 use resources::interrupt;
 use service::{
@@ -234,6 +234,10 @@ impl SqlSession for Session {
 
     fn spool(&self) -> resources::Spool {
         self.txn.spool()
+    }
+
+    fn shortcuts(&self) -> Shortcuts {
+        self.txn.variables.shortcuts()
     }
 
     fn time_context(&self) -> TimeContext {

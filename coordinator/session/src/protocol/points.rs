@@ -11,7 +11,7 @@ use datafusion::common::utils::SingleRowListArrayBuilder;
 use datafusion::scalar::ScalarValue;
 use definitions::TableDef;
 use futures::future::BoxFuture;
-use proto::{Error, Result, Shortcuts, SqlState};
+use proto::{Error, Result, SqlState};
 use registry::failover::{guarded_batches, unless_ended};
 use service::{BatchSink, KnownPoints, OutputColumn, PointTables, Points, RowStream, SeriesQuery};
 use std::sync::Arc;
@@ -82,10 +82,6 @@ impl PointTables for Session {
             }
             Ok((0..counts.len()).filter(|at| counts[*at].is_none()).collect())
         })
-    }
-
-    fn allowed_shortcuts(&mut self) -> Result<Shortcuts> {
-        Ok(self.txn.shortcuts())
     }
 
     fn new_series_per_hour(&mut self) -> Option<u32> {

@@ -15,7 +15,7 @@ impl TransactionState {
         match self.open.take().map(Arc::into_inner) {
             Some(Some(transaction)) => {
                 let mut transaction = transaction.into_inner();
-                transaction.shortcuts = self.variables.shortcuts();
+                transaction.set_shortcuts(self.variables.shortcuts());
                 if self.variables.commits_asynchronously() {
                     transaction.set_asynchronous();
                 }

@@ -112,11 +112,12 @@ impl TransactionState {
     }
 
     /// How long a lock is held that ends with the open transaction, begun now if there is none. What that waits for from
-    /// now on, it waits for as long as `lock_timeout` says.
+    /// now on, it waits for as long as `lock_timeout` says, and its writes take the shortcuts that are allowed now.
     pub async fn term(&mut self) -> Term {
         let (transaction, limit) = (self.handle(), self.lock_timeout());
         let mut transaction = transaction.lock().await;
         transaction.set_lock_timeout(limit);
+        transaction.set_shortcuts(self.variables.shortcuts());
         Term::Transaction(transaction.id().number)
     }
 

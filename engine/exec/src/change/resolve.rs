@@ -78,7 +78,7 @@ impl Resolver {
             });
             values.collect::<Option<Vec<_>>>()
         };
-        let write = |kind, body| ChunkWrite { chunk: change.chunk, layout: change.layout.clone(), kind, body };
+        let write = |kind, body| ChunkWrite::new(change.chunk, change.layout.clone(), kind, body);
 
         evaluate(&compiled.constants, &[])?;
         let mut resolved = Resolved { wants_identity: request.wants_identity, ..Resolved::default() };

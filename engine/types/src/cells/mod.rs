@@ -9,7 +9,7 @@ use crate::calendar::PG_EPOCH_US;
 use crate::values::{Column, Texts, Values};
 use crate::{ColumnBinary, ColumnText, DateStyle, PgType, is_finite};
 use arrow::buffer::Buffer;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, Shortcut, Shortcuts, SqlState};
 use slots::{SLOT_BYTES, Slot, Timestamps, fixed_point, float, integer, put, real};
 use std::ops::Range;
 
@@ -35,6 +35,8 @@ impl Span {
 /// The forms of consecutive rows of one column. Filling it replaces the previous rows and reuses their memory.
 pub struct Cells {
     bytes_max: usize,
+    /// The general code writes all values.
+    is_plain: bool,
     written: Vec<u8>,
     /// The column's own bytes, if the spans point there.
     stored: Option<Buffer>,
@@ -43,8 +45,9 @@ pub struct Cells {
 
 impl Cells {
     /// Filling stops early, but not before the first row, when values of unbounded length have taken `bytes_max`.
-    pub fn new(bytes_max: usize) -> Cells {
-        Cells { bytes_max, written: Vec::new(), stored: None, spans: Vec::new() }
+    pub fn new(bytes_max: usize, shortcuts: Shortcuts) -> Cells {
+        let is_plain = !shortcuts.takes_always(Shortcut::ColumnFormatting);
+        Cells { bytes_max, is_plain, written: Vec::new(), stored: None, spans: Vec::new() }
     }
 
     pub fn bytes(&self) -> &[u8] {
@@ -61,6 +64,7 @@ impl Cells {
     pub fn fill_text(&mut self, text: &ColumnText, rows: Range<usize>) -> Result<()> {
         let (column, styles, at) = (&text.column, &text.formatter.styles, rows.clone());
         let is_complete = match &column.values {
+            _ if self.is_plain => self.leave_pending(rows.len()),
             Values::Int2(all) => self.in_slots(&all.values()[at], |value, slot| integer(i64::from(value), slot)),
             Values::Int4(all) => self.in_slots(&all.values()[at], |value, slot| integer(i64::from(value), slot)),
             Values::Int8(all) => self.in_slots(&all.values()[at], integer),
@@ -106,6 +110,7 @@ impl Cells {
     pub fn fill_binary(&mut self, binary: &ColumnBinary, rows: Range<usize>) -> Result<()> {
         let (column, at) = (&binary.column, rows.clone());
         let is_complete = match &column.values {
+            _ if self.is_plain => self.leave_pending(rows.len()),
             Values::Int4(all) => self.in_slots(&all.values()[at], |n, slot| Some(put(n.to_be_bytes(), 0, slot))),
             Values::Int8(all) => self.in_slots(&all.values()[at], |n, slot| Some(put(n.to_be_bytes(), 0, slot))),
             Values::Float8(all) => self.in_slots(&all.values()[at], |n, slot| Some(put(n.to_be_bytes(), 0, slot))),

@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// `plain` has the same values as `array`.
 fn check(array: &dyn Array, plain: &dyn Array, ty: &PgType, formatter: &Formatter) {
     let (text, binary) = (ColumnText::new(array, ty, formatter).unwrap(), ColumnBinary::new(array, ty).unwrap());
-    let mut cells = Cells::new(40);
+    let mut cells = Cells::new(40, proto::Shortcuts::default());
     for is_text in [true, false] {
         let mut row = 0;
         while row < array.len() {

@@ -131,7 +131,7 @@ impl Core {
             }
             let addresses = replaced.iter().flat_map(|rows| rows.addresses()).collect::<Vec<_>>();
             let (chunk, layout, body) = (write.chunk, write.layout.clone(), Removal::encode(&addresses)?);
-            writes.push(ChunkWrite { chunk, layout, kind: WriteKind::Delete, body });
+            writes.push(ChunkWrite::new(chunk, layout, WriteKind::Delete, body));
             let removal = Arc::new(Removal::of_addresses(addresses));
             staging.bytes += removal.bytes;
             staging.removals.push((chunk, removal));

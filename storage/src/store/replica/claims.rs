@@ -88,9 +88,7 @@ impl Store {
             let layout = history.layout.clone()?;
             match history.identify(&rows) {
                 Ok(groups) if groups.is_empty() => None,
-                groups => {
-                    Some(groups.map(|groups| ChunkWrite { chunk: id, layout, kind, body: identity::encode(&groups) }))
-                }
+                groups => Some(groups.map(|groups| ChunkWrite::new(id, layout, kind, identity::encode(&groups)))),
             }
         });
         let core = Arc::downgrade(&self.core);
@@ -127,12 +125,7 @@ fn insertions(chunk: ReplicaId, layout: &ChunkLayout, batch: &RecordBatch) -> Ve
             Ok(body) if body.len() > MESSAGE_BYTES_MAX / 2 && rows.len() > 1 => {
                 pending.extend(rows.rchunks(rows.len().div_ceil(2)))
             }
-            body => writes.push(body.map(|body| ChunkWrite {
-                chunk,
-                layout: layout.clone(),
-                kind: WriteKind::Insert,
-                body,
-            })),
+            body => writes.push(body.map(|body| ChunkWrite::new(chunk, layout.clone(), WriteKind::Insert, body))),
         }
     }
     writes

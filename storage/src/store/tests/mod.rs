@@ -157,12 +157,7 @@ pub(super) fn write(chunk: u32, rows: &[Row]) -> ChunkWrite {
     let columns: Vec<arrow::array::ArrayRef> =
         vec![Arc::new(times), Arc::new(hosts), Arc::new(values), Arc::new(numbers)];
     let batch = RecordBatch::try_new(Arc::new(schema), columns).unwrap();
-    ChunkWrite {
-        chunk: ReplicaId(chunk),
-        layout: layout(),
-        kind: WriteKind::Insert,
-        body: proto::ipc::encode_body(&batch).unwrap(),
-    }
+    ChunkWrite::new(ReplicaId(chunk), layout(), WriteKind::Insert, proto::ipc::encode_body(&batch).unwrap())
 }
 
 pub(super) fn wanted(id: ColumnId) -> ScanColumn {
@@ -230,7 +225,7 @@ pub(super) fn removal(chunk: u32, addresses: &[Address]) -> ChunkWrite {
     let rows = addresses.iter().map(|(_, row)| *row).collect::<Int64Array>();
     let batch = RecordBatch::try_new(Arc::new(schema), vec![Arc::new(parts), Arc::new(rows)]).unwrap();
     let body = proto::ipc::encode_body(&batch).unwrap();
-    ChunkWrite { chunk: ReplicaId(chunk), layout: layout(), kind: WriteKind::Delete, body }
+    ChunkWrite::new(ReplicaId(chunk), layout(), WriteKind::Delete, body)
 }
 
 /// Stages and commits in one round.

@@ -74,12 +74,7 @@ fn columns_are_matched_by_id_cast_and_filled_in() {
     let times = TimestampMicrosecondArray::from(vec![2]).with_timezone("UTC");
     let batch =
         RecordBatch::try_new(Arc::new(schema), vec![Arc::new(times), Arc::new(Int32Array::from(vec![7]))]).unwrap();
-    let newer = ChunkWrite {
-        chunk: ReplicaId(1),
-        layout: layout(),
-        kind: WriteKind::Insert,
-        body: proto::ipc::encode_body(&batch).unwrap(),
-    };
+    let newer = ChunkWrite::new(ReplicaId(1), layout(), WriteKind::Insert, proto::ipc::encode_body(&batch).unwrap());
     store.stage(txn(2), SubTxn::FIRST, vec![newer]).unwrap();
     store.commit(txn(2), CommitSeq(2), CommitMode::OnePhase).unwrap();
 
@@ -280,19 +275,9 @@ fn a_column_that_cannot_be_sealed_is_refused_at_once() {
     let durations = arrow::array::DurationMicrosecondArray::from(vec![2]);
     let batch =
         RecordBatch::try_new(Arc::new(Schema::new(fields)), vec![Arc::new(times), Arc::new(durations)]).unwrap();
-    let bad = ChunkWrite {
-        chunk: ReplicaId(1),
-        layout: layout(),
-        kind: WriteKind::Insert,
-        body: proto::ipc::encode_body(&batch).unwrap(),
-    };
+    let bad = ChunkWrite::new(ReplicaId(1), layout(), WriteKind::Insert, proto::ipc::encode_body(&batch).unwrap());
     assert!(matches!(store.stage(txn(1), SubTxn::FIRST, vec![bad]), Err(StorageError::Unsupported(_))));
-    let noise = ChunkWrite {
-        chunk: ReplicaId(1),
-        layout: layout(),
-        kind: WriteKind::Insert,
-        body: bytes::Bytes::from_static(b"no batch"),
-    };
+    let noise = ChunkWrite::new(ReplicaId(1), layout(), WriteKind::Insert, bytes::Bytes::from_static(b"no batch"));
     assert!(matches!(store.stage(txn(1), SubTxn::FIRST, vec![noise]), Err(StorageError::BadWrite(_))));
 }
 

@@ -64,7 +64,7 @@ impl Failure {
 pub async fn write(client: &mut Client, context: &WriteContext<'_>, body: &[u8]) -> Result<Response> {
     let media = context.request.header("content-type").unwrap_or_default();
     let message = media.split(';').find_map(|part| part.trim().strip_prefix("proto="));
-    let (shortcuts, empty) = (client.worker.sql_session().points()?.allowed_shortcuts()?, RwLock::default());
+    let (shortcuts, empty) = (client.worker.sql_session().shortcuts(), RwLock::default());
     let cache = if shortcuts.takes_always(Shortcut::LabelCache) { &context.state.series } else { &empty };
     let memory = client.memory.take();
     let (samples, exemplars_count) = tokio::task::block_in_place(|| match message {

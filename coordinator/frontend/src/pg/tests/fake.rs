@@ -5,7 +5,7 @@ use bytes::Bytes;
 use datafusion::scalar::ScalarValue;
 use futures::future::BoxFuture;
 use futures::{Stream, StreamExt, stream};
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, Shortcuts, SqlState};
 use service::scram::Verifier;
 use service::*;
 use std::pin::Pin;
@@ -315,6 +315,10 @@ impl SqlSession for Session {
 
     fn spool(&self) -> service::Spool {
         service::Spool::new(&Default::default())
+    }
+
+    fn shortcuts(&self) -> Shortcuts {
+        Shortcuts::default()
     }
 
     fn time_context(&self) -> TimeContext {

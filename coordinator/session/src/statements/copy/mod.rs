@@ -77,11 +77,11 @@ async fn copy_out(session: &mut Session, source: &CopySource, form: CopyForm) ->
         }
     };
     let context = session.txn.times()?;
-    let columns_count = columns.len();
+    let (columns_count, shortcuts) = (columns.len(), session.txn.shortcuts());
     let (format, stream) = match form {
         CopyForm::Delimited(options) => {
             let typed = columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect();
-            let writer = CopyWriter::new(options, typed, context.formatter())?;
+            let writer = CopyWriter::new(options, typed, context.formatter(), shortcuts)?;
             let mut header = Vec::new();
             writer.write_header(&mut header);
             let header = futures::stream::iter(message(header).map(Ok));
@@ -90,7 +90,7 @@ async fn copy_out(session: &mut Session, source: &CopySource, form: CopyForm) ->
         }
         CopyForm::Parquet => (CopyFormat::Binary, parquet_format::encoded(&columns, stream)?),
         CopyForm::Binary => {
-            let writer = BinaryWriter::new(columns.iter().map(|column| column.ty.clone()).collect());
+            let writer = BinaryWriter::new(columns.iter().map(|column| column.ty.clone()).collect(), shortcuts);
             let (header, trailer) = (writer.header(), writer.trailer());
             let write = move |batch: &RecordBatch, bytes: &mut _, ends: &mut _| writer.write_rows(batch, bytes, ends);
             (CopyFormat::Binary, encoded(header, write, trailer, stream))

@@ -102,7 +102,7 @@ async fn write_first(
         .map(|(table, rows, overwrite)| TableRows { table, rows: rows.clone(), overwrite: overwrite.as_ref() })
         .collect::<Vec<_>>();
     let mut transaction = transaction.lock().await;
-    transaction.shortcuts = shortcuts;
+    transaction.set_shortcuts(shortcuts);
     transaction.write_all(&all).await.map(|()| counts)
 }
 
