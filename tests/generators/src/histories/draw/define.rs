@@ -12,7 +12,7 @@ use crate::histories::step::ROLE;
 const FREE_COLUMN: usize = FIXED_COLUMNS.len();
 
 /// What tables and templates use.
-pub const PRELUDE: [&str; 19] = [
+pub const PRELUDE: [&str; 20] = [
     "CREATE EXTENSION citext",
     "CREATE EXTENSION cube",
     "CREATE EXTENSION pg_trgm",
@@ -20,6 +20,7 @@ pub const PRELUDE: [&str; 19] = [
     "CREATE DOMAIN small AS int DEFAULT 4 CHECK (VALUE NOT IN (6, 11, -2))",
     "CREATE DOMAIN word AS text NOT NULL DEFAULT 'w' CHECK (VALUE <> 'h2')",
     "CREATE TYPE entry AS (n numeric, rank int, note text, at timestamptz)",
+    "CREATE TYPE span AS RANGE (subtype = float8)",
     "CREATE SEQUENCE counter",
     "CREATE TABLE log (event text, id int8, k int8)",
     "GRANT ALL ON counter, log TO PUBLIC",
@@ -167,27 +168,27 @@ impl Draw<'_> {
         let key = self.shape.choose((FREE_COLUMN + 1..table.columns.len()).filter(|at| is_key(&table.columns[*at])));
         match (self.shape.below(18), key) {
             (0..3, Some(at)) if table.layout == Layout::Plain => {
-                let column = &mut table.columns[at];
-                column.is_unique = true;
-                match (&column.name, self.shape.below(3)) {
-                    (key, _) if column.ty.is("range") => {
-                        table.features.push(Feature::Exclusion);
-                        constraint(format!("EXCLUDE USING gist ({key} WITH &&) WHERE (NOT ({spared}))"))
-                    }
-                    (key, 0) => constraint(format!("UNIQUE ({key}, time)")),
-                    (key, 1) => index("UNIQUE ", format!("({key}, upper(tag)) WHERE NOT ({spared})")),
-                    (key, _) => index("UNIQUE ", format!("({key}) WHERE NOT ({spared})")),
+                // With a key of two columns, `refill` needs `ON CONFLICT`, which refuses deferrable constraints.
+                let timing = if table.key.len() > 1 { "" } else { self.timing(table) };
+                table.columns[at].is_unique = true;
+                let (Column { name: key, ty, .. }, rows) = (&table.columns[at], format!("WHERE (NOT ({spared}))"));
+                table.features.extend((ty.is("range") || !timing.is_empty()).then_some(Feature::Exclusion));
+                match self.shape.below(3) {
+                    0 => constraint(format!("UNIQUE ({key}, time){timing}")),
+                    _ if ty.is("range") => constraint(format!("EXCLUDE USING gist ({key} WITH &&) {rows}{timing}")),
+                    _ if !timing.is_empty() => constraint(format!("EXCLUDE ({key} WITH =) {rows}{timing}")),
+                    1 => index("UNIQUE ", format!("({key}, upper(tag)) {rows}")),
+                    _ => index("UNIQUE ", format!("({key}) {rows}")),
                 }
             }
             (3, _) if self.shape.percent(40) => index("", "USING gin (tag gin_trgm_ops)".to_owned()),
             (3, key) => index("", format!("({})", key.map_or("id", |at| &table.columns[at].name))),
             (4..7, _) if on != "t0" && !table.has(Feature::ForeignKey) => {
                 table.features.push(Feature::ForeignKey);
+                let timing = self.timing(table);
                 let nulling =
                     if table.key.contains(&"k") { "CASCADE" } else { self.shape.pick(&["SET NULL", "SET DEFAULT"]) };
                 let action = || self.shape.pick(&["CASCADE", "CASCADE", nulling, "RESTRICT", "NO ACTION", "NO ACTION"]);
-                let timing = self.shape.pick(&["", "", " DEFERRABLE", " INITIALLY DEFERRED"]);
-                table.features.extend((!timing.is_empty()).then_some(Feature::Deferrable));
                 constraint(format!(
                     "FOREIGN KEY (k) REFERENCES t0 ON DELETE {} ON UPDATE {}{timing}",
                     action(),
@@ -226,12 +227,23 @@ impl Draw<'_> {
                     None,
                 )
             }
+            (17, _) if table.columns.iter().any(|column| column.has_domain) && self.shape.percent(50) => (
+                vec![format!("ALTER DOMAIN small ADD CONSTRAINT {name} CHECK (VALUE NOT IN (7, 8, -3))")],
+                Some(format!("ALTER DOMAIN small DROP CONSTRAINT IF EXISTS {name}")),
+            ),
             _ => constraint(format!(
                 "CHECK ({spared} OR {}){}",
                 self.condition(&scope),
                 self.maybe(30, || " NOT VALID".into())
             )),
         }
+    }
+
+    /// When a new constraint of the table is checked.
+    fn timing(&self, table: &mut Table) -> &'static str {
+        let timing = self.shape.pick(&["", "", " DEFERRABLE", " INITIALLY DEFERRED"]);
+        table.features.extend((!timing.is_empty()).then_some(Feature::Deferrable));
+        timing
     }
 
     fn trigger(&self, table: &Table, name: &str) -> Vec<String> {

@@ -47,8 +47,9 @@ pub enum Layout {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Feature {
     ForeignKey,
-    /// Its foreign key is deferrable.
+    /// One of its constraints is deferrable.
     Deferrable,
+    /// Deferrable keys count too, because they are checked in the same way.
     Exclusion,
     Trigger,
     Policy,
