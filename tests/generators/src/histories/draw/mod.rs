@@ -333,7 +333,8 @@ impl History<'_> {
             return;
         }
         let (name, columns) = (self.new_name("copy"), names(&original.writable().collect::<Vec<_>>()));
-        let features = Vec::from_iter(original.has(Feature::Exclusion).then_some(Feature::Exclusion));
+        let features =
+            [Feature::Exclusion, Feature::Deferrable].into_iter().filter(|kept| original.has(*kept)).collect();
         let excluded = self.dice.pick(&["", " EXCLUDING DEFAULTS EXCLUDING CONSTRAINTS"]);
         let copy = Table { name: name.clone(), layout: Layout::Plain, features, ..original.clone() };
         self.commands([

@@ -135,6 +135,11 @@ impl Table {
         self.features.contains(&feature)
     }
 
+    /// If so, an `ON CONFLICT` without a target may be refused.
+    pub fn may_defer_keys(&self) -> bool {
+        self.has(Feature::Deferrable) && self.has(Feature::Exclusion)
+    }
+
     pub fn writable(&self) -> impl Iterator<Item = &Column> {
         self.columns.iter().filter(|column| column.origin != Origin::Generated)
     }

@@ -100,7 +100,8 @@ impl Draw<'_> {
             ["direction"] => self.direction().to_owned(),
             ["column", ty] => self.field(named(ty), &scope.own)?,
             ["stored", ty] => self.shape.choose(scope.own.iter().filter(|f| f.is_stored && f.ty.is(ty)))?.sql.clone(),
-            ["untyped", ty] => self.constant(named(ty), false),
+            // PostgreSQL would take a composite value without a cast for a `record`, which it cannot read.
+            ["untyped", ty] => self.constant(named(ty), named(ty).sql == "entry"),
             ["aggregate", ty] => self.aggregate(named(ty), scope)?,
             ["one", ty] => self.one_value(named(ty), &scope.nested()),
             ["many", types @ ..] => self.query(&types.iter().map(|ty| named(ty)).collect::<Vec<_>>(), &scope.nested()),

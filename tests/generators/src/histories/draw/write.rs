@@ -1,7 +1,7 @@
 //! Random statements that write. What they leave does not depend on the order in which a server finds rows.
 
 use super::expression::{Allowed, Draw, Scope, listed};
-use super::schema::{Column, FIXED_VALUES, Feature, Origin, Table, fixed_value};
+use super::schema::{Column, FIXED_VALUES, Feature, Layout, Origin, Table, fixed_value};
 use super::types::named;
 use crate::histories::markup::{belonging, optional};
 
@@ -45,7 +45,7 @@ impl Draw<'_> {
         let scope = Scope::of(&visible, "a.", if table.is_large() { allowed.min(Allowed::Stable) } else { allowed });
         let (columns, can_nest) = (self.inserted_columns(&visible), scope.allowed == Allowed::Subqueries);
         let values = self.shape.pick(&[Values::Constants, Values::Constants, Values::Computed(allowed)]);
-        let sql = match self.shape.below(40) {
+        let sql = match self.shape.below(44) {
             0..9 if !table.key.is_empty() => {
                 let rows = self.rows(table, &columns, 60, values);
                 format!("INSERT INTO {target} ({}) {rows} ON CONFLICT {}", names(&columns), self.on_conflict(&visible))
@@ -81,9 +81,11 @@ impl Draw<'_> {
             29..32 if !is_through_view && !table.has(Feature::Policy) => {
                 return self.merge(table, &columns, &scope.without_subqueries());
             }
+            32..36 if !is_through_view => self.by_ctid(table, &scope.without_subqueries()),
             _ => {
-                let (rows, conflict) =
-                    (self.rows(table, &columns, 2, values), self.maybe(10, || " ON CONFLICT DO NOTHING".into()));
+                let rows = self.rows(table, &columns, 2, values);
+                let conflict =
+                    self.maybe(if table.may_defer_keys() { 0 } else { 10 }, || " ON CONFLICT DO NOTHING".into());
                 // The alias would keep the statement from the quickest path.
                 return format!(
                     "INSERT INTO {} ({}) {rows}{conflict}",
@@ -204,6 +206,47 @@ impl Draw<'_> {
         format!(" WHERE {part}{}", self.condition(scope))
     }
 
+    /// Finds rows by their `ctid`. Servers number rows differently, so a `ctid` only ever chooses among rows that look the same.
+    fn by_ctid(&self, table: &Table, scope: &Scope) -> String {
+        let target = format!("{} AS a", table.name);
+        // In PostgreSQL, each partition has its own.
+        let partition = if table.layout == Layout::Partitioned { "a.tableoid, " } else { "" };
+        let key = if table.key.is_empty() { "id, a::text".to_owned() } else { table.key.join(", ") };
+        let among = |query: String| match partition.is_empty() && self.shape.percent(30) {
+            // The twin runs the subqueries of the other forms for each row.
+            _ if table.is_large() => format!("a.ctid = ANY ((SELECT ARRAY({query}))::tid[])"),
+            true => format!("a.ctid = ANY (ARRAY({query}))"),
+            false => format!("({partition}a.ctid) IN ({query})"),
+        };
+        let first = |count: usize| {
+            let (rows, direction) = (self.some_rows(table, scope), self.direction());
+            let query = format!("SELECT {partition}a.ctid FROM {target}{rows} ORDER BY {key}{direction} LIMIT {count}");
+            // PostgreSQL may repeat a subquery after `IN`, and with a lock it would then find further rows.
+            let lock = self.maybe(30, || " FOR UPDATE SKIP LOCKED".into());
+            match count {
+                1 => format!("WHERE ({partition}a.ctid) = ({query}{lock})"),
+                _ => format!("WHERE {}", among(query)),
+            }
+        };
+        match self.shape.below(8) {
+            0..2 => self.delete(table, &format!("{target} {}", first(self.shape.pick(&[1, 2, 3])))),
+            2..4 if !table.is_large() => {
+                let kept = format!("SELECT {partition}min(a.ctid) FROM {target} GROUP BY {partition}{key}");
+                format!("DELETE FROM {target} WHERE NOT {}", among(kept))
+            }
+            // Otherwise there would hardly be a duplicate to remove.
+            4..6 if table.key.is_empty() => {
+                let columns = names(&table.writable().collect::<Vec<_>>());
+                table.changes.update(|changes| changes + 1);
+                format!("INSERT INTO {target} ({columns}) SELECT {columns} FROM {target} {}", first(1))
+            }
+            _ => {
+                let set = self.assignments(table, scope, 10);
+                format!("UPDATE {target} SET {set} {}", first(self.shape.pick(&[1, 1, 3])))
+            }
+        }
+    }
+
     fn delete(&self, table: &Table, rest: &str) -> String {
         // The other tables need the rows that their foreign keys refer to.
         let is_referred_to = table.name == self.schema.tables[0].name;
@@ -241,8 +284,8 @@ impl Draw<'_> {
         let scope =
             Scope::of(table, "a.", Allowed::Immutable).with(&Scope::of(table, "excluded.", Allowed::Immutable).own);
         let set = match self.shape.below(10) {
-            0 => return "DO NOTHING".to_owned(),
-            1 => return format!("({key}) DO NOTHING"),
+            0 if !table.may_defer_keys() => return "DO NOTHING".to_owned(),
+            0..2 => return format!("({key}) DO NOTHING"),
             2..5 => self.set_list(table, |column| format!("excluded.{}", column.name)),
             5 => self.set_list(table, |column| format!("coalesce(excluded.{0}, a.{0})", column.name)),
             _ => self.assignments(table, &scope, 0),
