@@ -259,7 +259,8 @@ impl Fold for Statistic {
 
     fn read(self, state: &[ArrayRef]) -> Result<Vec<Pairs>> {
         let counts = as_uint64_array(&state[0])?.iter();
-        let mut all = counts.map(|count| Pairs { count: count.unwrap_or(0), parts: [0.0; 5] }).collect::<Vec<_>>();
+        // A sum that the state lacks is unknown. Counted from zero, it would take an infinite mean for an overflow.
+        let mut all = counts.map(|count| Pairs { count: count.unwrap_or(0), parts: [f64::NAN; 5] }).collect::<Vec<_>>();
         for (at, field) in self.parts().iter().zip(&state[1..]) {
             for (pairs, value) in all.iter_mut().zip(as_float64_array(field)?.values().iter()) {
                 pairs.parts[*at] = *value;
