@@ -75,12 +75,16 @@ pub(crate) fn expand(value: Expr, domain: Option<DomainRef>, environment: &Envir
 
 /// The value that was given to [`constrain`].
 pub fn unconstrained(mut value: &Expr) -> &Expr {
-    while let ExprKind::Call(call) = &value.kind
-        && matches!(call.function.implementation, "domain_value" | "domain_check")
-    {
-        value = &call.args[0];
+    while let Some(inner) = checked_value(value) {
+        value = inner;
     }
     value
+}
+
+/// The value whose constraint `expr` checks.
+fn checked_value(expr: &Expr) -> Option<&Expr> {
+    let ExprKind::Call(call) = &expr.kind else { return None };
+    matches!(call.function.implementation, "domain_value" | "domain_check").then(|| &call.args[0])
 }
 
 impl DomainType {
@@ -210,9 +214,15 @@ impl Binder<'_> {
         name: &str,
         conditions: impl FnOnce(&mut Self, &Expr) -> Result<Vec<(Expr, Expr)>>,
     ) -> Result<Expr> {
-        let ((innermost, given), mut parts_count) = (value.ty.innermost(), 0);
-        value.visit(&mut |_| parts_count += 1);
-        let is_copied = depth == 0 && parts_count <= COPIED_PARTS_MAX && value.volatility() != Volatility::Volatile;
+        let ((innermost, given), mut parts_count, mut will_grow) = (value.ty.innermost(), 0, false);
+        value.visit(&mut |part| {
+            parts_count += 1;
+            // A row's checks copy it for each field, so they would multiply.
+            let is_checked = matches!(part.kind, ExprKind::Checked(..)) || checked_value(part).is_some();
+            will_grow |= is_checked && matches!(part.ty, PgType::Row(_));
+        });
+        let is_small = parts_count <= COPIED_PARTS_MAX && !will_grow;
+        let is_copied = depth == 0 && is_small && value.volatility() != Volatility::Volatile;
         let subject = match is_copied {
             true => value.clone(),
             false => self.passed_through("domain_subject", vec![Expr::null(array_of(innermost, given - depth))])?,

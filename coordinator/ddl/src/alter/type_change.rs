@@ -77,6 +77,10 @@ pub async fn change_types(session: &mut dyn Context, table: &TableDef, changes: 
     let (catalog, mut domains) = (session.catalog().await, Vec::new());
     for TypeChange { column, domain, using, .. } in &changes {
         catalog.check_column_in_tree(table.id, column.id, "alter")?;
+        // Its readers rely on the domain's constraints, even if the base type stays.
+        if column.domain.get().is_some_and(|old| Some(old) != *domain) {
+            catalog.tree(table.id).into_iter().try_for_each(|table| check_readers(&catalog, table, column))?;
+        }
         // A USING gives new values, which must be checked.
         if *domain != column_domain::of(&catalog, table, column)
             || (catalog.names_domains() && (column.domain.is_unrecorded() || using.is_some()))

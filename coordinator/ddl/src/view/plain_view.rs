@@ -47,7 +47,7 @@ pub async fn define(session: &mut dyn Context, create: &ViewStmt) -> Result<Tabl
     };
     if let Some(replaced) = &replaced {
         session.check_owner_of("view", &name, &replaced.owner).await?;
-        check_replacement(&replaced.columns, &columns)?;
+        check_replacement(&catalog, &replaced.columns, &columns)?;
         check_not_circular(&catalog, replaced, query.reads().into_iter().collect())?;
     }
     let replaces = replaced.is_some();
@@ -194,7 +194,7 @@ fn is_same_type(old: &PgType, new: &PgType) -> bool {
 }
 
 /// What uses the view keeps working: the columns there were stay as they are, and new ones come behind them.
-fn check_replacement(before: &[ColumnDef], after: &[ColumnDef]) -> Result<()> {
+fn check_replacement(catalog: &CatalogState, before: &[ColumnDef], after: &[ColumnDef]) -> Result<()> {
     let refused = |message: String| Err(invalid_table(message));
     if after.len() < before.len() {
         return refused("cannot drop columns from view".to_owned());
@@ -203,8 +203,13 @@ fn check_replacement(before: &[ColumnDef], after: &[ColumnDef]) -> Result<()> {
         if old.name != new.name {
             return refused(format!("cannot change name of view column \"{}\" to \"{}\"", old.name, new.name));
         }
-        if !is_same_type(&old.ty, &new.ty) {
-            let (column, from, to) = (&old.name, &old.ty, &new.ty);
+        // The views above it rely on the domain's constraints.
+        let domain = |column: &ColumnDef| column.domain.get().and_then(|own| catalog.domain(own.oid));
+        let loses_domain = domain(old).is_some_and(|own| domain(new).is_none_or(|other| other.oid != own.oid));
+        if loses_domain || !is_same_type(&old.ty, &new.ty) {
+            let name =
+                |column: &ColumnDef| domain(column).map_or_else(|| column.ty.to_string(), |own| own.name.clone());
+            let (column, from, to) = (&old.name, name(old), name(new));
             return refused(format!("cannot change data type of view column \"{column}\" from {from} to {to}"));
         }
     }
