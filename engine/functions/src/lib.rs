@@ -47,5 +47,6 @@ pub use registry::{call, exists};
 pub use scalar::output::LARGE_BYTES;
 pub use text::catalog_forms::{size_pretty, split_ident};
 pub use text::formatting::quote_ident;
-pub use time::date_parts::{field_resolution_us, finite_field_type};
+pub use time::date_parts::finite_field_type;
 pub use time::to_char::template_resolution_us;
+pub use time::units::field_resolution_us;

@@ -1,7 +1,7 @@
 //! Fields of times: `extract`, `date_part`, `isfinite`. The way back is in `date_makers`.
 
+use super::units::{Unit, canonical, unknown_field, unsupported_field};
 use crate::columns::LastParsed;
-use crate::error::invalid;
 use crate::options::shortcuts;
 use crate::raise;
 use crate::scalar::{Call, Function, Overload};
@@ -10,14 +10,14 @@ use arrow::array::{
     Array, ArrayRef, ArrowPrimitiveType, AsArray, BooleanArray, Decimal128Array, Float64Array, Int64Array,
 };
 use arrow::datatypes::{
-    DataType, Date32Type, Field, FieldRef, IntervalMonthDayNano, IntervalMonthDayNanoType, Time64MicrosecondType,
-    TimestampMicrosecondType,
+    DataType, Date32Type, Field, FieldRef, Float64Type, IntervalMonthDayNano, IntervalMonthDayNanoType,
+    Time64MicrosecondType, TimestampMicrosecondType,
 };
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::ReturnFieldArgs;
-use proto::{Error, Shortcut, SqlState};
+use proto::{Error, Shortcut};
 use std::sync::Arc;
-use types::calendar::{US_PER_DAY, US_PER_HOUR, US_PER_MINUTE, civil_from_days, day_of_year, iso_week, weekday};
+use types::calendar::{US_PER_DAY, civil_from_days, day_of_year, iso_week, weekday};
 use types::numeric::{Numeric, computed, to_free};
 use types::{Zone, is_finite};
 
@@ -42,120 +42,6 @@ fn part_types(types: &[DataType], result: DataType) -> Option<Overload> {
         _ => return None,
     };
     Some(Overload::new([DataType::Utf8, value], result))
-}
-
-/// Fields that PostgreSQL knows, if not for every type.
-#[rustfmt::skip]
-const UNITS: &[&str] = &[
-    "day", "week", "month", "quarter", "year", "decade", "century", "millennium", "timezone", "timezone_hour",
-    "timezone_minute",
-];
-
-pub(super) fn unknown_field(field: &str, ty: &DataType) -> Error {
-    if UNITS.contains(&field) {
-        return unsupported_field(field, ty);
-    }
-    let ty = crate::scalar::type_name(ty);
-    invalid(format!("unit \"{field}\" not recognized for type {ty}"))
-}
-
-pub(super) fn unsupported_field(field: &str, ty: &DataType) -> Error {
-    let ty = crate::scalar::type_name(ty);
-    Error::new(SqlState::FEATURE_NOT_SUPPORTED, format!("unit \"{field}\" not supported for type {ty}"))
-        .hint("Cast the value to a type that has this unit, such as timestamptz.")
-}
-
-/// One spelling for each field.
-pub(super) fn canonical(field: &str) -> String {
-    let lower = field.trim().to_ascii_lowercase();
-    match lower.as_str() {
-        "years" | "y" | "yr" | "yrs" => "year",
-        "months" | "mon" | "mons" => "month",
-        "days" | "d" => "day",
-        "hours" | "h" | "hr" | "hrs" => "hour",
-        "minutes" | "m" | "min" | "mins" => "minute",
-        "seconds" | "s" | "sec" | "secs" => "second",
-        "milliseconds" | "ms" | "msec" | "msecs" => "milliseconds",
-        "millisecond" => "milliseconds",
-        "microsecond" | "us" | "usec" | "usecs" => "microseconds",
-        "weeks" | "w" => "week",
-        "qtr" => "quarter",
-        "decades" | "dec" | "decs" => "decade",
-        "centuries" | "cent" | "c" => "century",
-        "millennia" | "mil" | "mils" => "millennium",
-        "timezone_h" => "timezone_hour",
-        "timezone_m" => "timezone_minute",
-        other => return other.to_owned(),
-    }
-    .to_owned()
-}
-
-/// A field of `extract` or `date_trunc` changes only at multiples of this on the local clock. `None` below a minute.
-pub fn field_resolution_us(field: &str) -> Option<i64> {
-    match canonical(field).as_str() {
-        "minute" => Some(US_PER_MINUTE),
-        "hour" => Some(US_PER_HOUR),
-        "dow" | "isodow" | "doy" | "isoyear" => Some(US_PER_DAY),
-        other => UNITS.contains(&other).then_some(US_PER_DAY),
-    }
-}
-
-/// A field, in a form that is quick to tell from the others in each row.
-#[derive(Debug, Clone, Copy, PartialEq)]
-enum Unit {
-    Year,
-    Month,
-    Day,
-    Hour,
-    Minute,
-    Second,
-    Milliseconds,
-    Microseconds,
-    Week,
-    Quarter,
-    Decade,
-    Century,
-    Millennium,
-    Dow,
-    Isodow,
-    Doy,
-    Isoyear,
-    Julian,
-    Epoch,
-    Timezone,
-    TimezoneHour,
-    TimezoneMinute,
-    Unknown,
-}
-
-impl Unit {
-    fn named(field: &str) -> Unit {
-        match canonical(field).as_str() {
-            "year" => Unit::Year,
-            "month" => Unit::Month,
-            "day" => Unit::Day,
-            "hour" => Unit::Hour,
-            "minute" => Unit::Minute,
-            "second" => Unit::Second,
-            "milliseconds" => Unit::Milliseconds,
-            "microseconds" => Unit::Microseconds,
-            "week" => Unit::Week,
-            "quarter" => Unit::Quarter,
-            "decade" => Unit::Decade,
-            "century" => Unit::Century,
-            "millennium" => Unit::Millennium,
-            "dow" => Unit::Dow,
-            "isodow" => Unit::Isodow,
-            "doy" => Unit::Doy,
-            "isoyear" => Unit::Isoyear,
-            "julian" => Unit::Julian,
-            "epoch" => Unit::Epoch,
-            "timezone" => Unit::Timezone,
-            "timezone_hour" => Unit::TimezoneHour,
-            "timezone_minute" => Unit::TimezoneMinute,
-            _ => Unit::Unknown,
-        }
-    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -300,17 +186,46 @@ fn extract(call: &Call) -> Result<ArrayRef> {
 }
 
 fn date_part(call: &Call) -> Result<ArrayRef> {
-    if let Some((parts, _)) = finite_parts(call) {
-        let floats: Float64Array = parts.unary(|part| part as f64 / 1e6);
-        return Ok(Arc::new(floats));
+    let constant = call.scalar(0).and_then(|field| field.try_as_str()?).map(Unit::named);
+    let values = call.array(1)?;
+    let intervals = values.as_primitive_opt::<IntervalMonthDayNanoType>();
+    if let Some((Unit::Epoch, intervals)) = constant.zip(intervals) {
+        return Ok(Arc::new(intervals.unary::<_, Float64Type>(float_epoch)));
     }
-    let float = |part: Part| match part {
-        Part::Millionths(value, _) => value as f64 / 1e6,
-        Part::Days(us) => us as f64 / US_PER_DAY as f64,
-        Part::Infinity => f64::INFINITY,
-        Part::MinusInfinity => f64::NEG_INFINITY,
+    if let Some((unit, (parts, _))) = constant.zip(finite_parts(call)) {
+        return Ok(Arc::new(parts.unary::<_, Float64Type>(|part| float_part(unit, part as f64))));
+    }
+    let fields = call.array(0)?;
+    let float = |(row, part): (usize, Option<Part>)| {
+        let unit = constant.unwrap_or_else(|| Unit::named(fields.as_string::<i32>().value(row)));
+        Some(match (part?, intervals) {
+            (_, Some(intervals)) if unit == Unit::Epoch => float_epoch(intervals.value(row)),
+            (Part::Millionths(value, _), _) => float_part(unit, value as f64),
+            (Part::Days(us), _) => {
+                let day = i128::from(US_PER_DAY);
+                (us / day) as f64 + float_part(Unit::Second, (us % day) as f64) / 86_400.0
+            }
+            (Part::Infinity, _) => f64::INFINITY,
+            (Part::MinusInfinity, _) => f64::NEG_INFINITY,
+        })
     };
-    Ok(Arc::new(parts(call)?.into_iter().map(|part| part.map(float)).collect::<Float64Array>()))
+    Ok(Arc::new(parts(call)?.into_iter().enumerate().map(float).collect::<Float64Array>()))
+}
+
+/// PostgreSQL rounds the fraction of a second before it adds the whole seconds.
+fn float_part(unit: Unit, millionths: f64) -> f64 {
+    let fraction = match unit {
+        Unit::Second => millionths as i64 % 1_000_000,
+        Unit::Milliseconds => millionths as i64 % 1_000_000_000,
+        _ => return millionths / 1e6,
+    } as f64;
+    (millionths - fraction) / 1e6 + fraction / 1e6
+}
+
+/// The terms are added in PostgreSQL's order, which decides the last digit.
+fn float_epoch(IntervalMonthDayNano { months, days, nanoseconds }: IntervalMonthDayNano) -> f64 {
+    let [years, months, days] = [months / 12, months % 12, days].map(f64::from);
+    (nanoseconds / 1000) as f64 / 1e6 + years * 31_557_600.0 + months * 2_592_000.0 + days * 86_400.0
 }
 
 /// The field in millionths; for an infinite time whether it is in the future, and a number that says nothing.
@@ -325,7 +240,7 @@ fn part(field: &str, unit: Unit, values: &ArrayRef, row: usize, zone: Zone) -> R
             .map(|part| (part, None)),
         Class::Time => clock_part(unit, values.as_primitive::<Time64MicrosecondType>().value(row))
             .map(|part| (part, None))
-            .ok_or_else(|| unknown_field(field, ty)),
+            .ok_or_else(|| if unit == Unit::Unknown { unknown_field(field, ty) } else { unsupported_field(field, ty) }),
         Class::Date => {
             let days = values.as_primitive::<Date32Type>().value(row);
             let infinite = matches!(days, i32::MIN | i32::MAX).then_some(days > 0);

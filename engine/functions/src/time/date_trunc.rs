@@ -1,7 +1,7 @@
 //! `date_trunc` and `date_bin`: the start of the unit or of the stride that holds a time.
 
 use super::date_arithmetic::timestamp_out_of_range;
-use super::date_parts::{canonical, unknown_field, unsupported_field};
+use super::units::{canonical, unknown_field, unsupported_field};
 use crate::columns::LastParsed;
 use crate::raise;
 use crate::scalar::order::Order;

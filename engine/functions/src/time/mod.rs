@@ -14,6 +14,7 @@ pub mod series;
 mod time_bucket;
 mod time_with_zone;
 pub(crate) mod to_char;
+pub(crate) mod units;
 mod unix_microseconds;
 pub mod uuid_v7;
 
