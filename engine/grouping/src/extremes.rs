@@ -1,5 +1,6 @@
-//! `min` and `max` of intervals and numerics, for all groups at once. The state is the result so far.
+//! `min` and `max` of intervals, numerics and texts, for all groups at once. The state is the result so far.
 
+use crate::best_texts::BestTexts;
 use aggregates::passes;
 use arrow::array::{Array, ArrayRef, AsArray, BinaryViewBuilder, BooleanArray, IntervalMonthDayNanoArray};
 use arrow::compute::nullif;
@@ -22,6 +23,7 @@ pub(crate) struct Extremes {
 }
 
 enum Best {
+    Texts(BestTexts),
     Intervals(Vec<Option<IntervalMonthDayNano>>),
     /// A view is zero while its group has no value. `long` has the bytes that do not lie within theirs.
     Numerics {
@@ -40,6 +42,7 @@ impl Extremes {
         };
         let best = match function.field().data_type() {
             DataType::Interval(IntervalUnit::MonthDayNano) => Best::Intervals(Vec::new()),
+            DataType::Utf8 => Best::Texts(BestTexts::default()),
             DataType::BinaryView => Best::Numerics { views: Vec::new(), long: HashMap::default(), long_bytes: 0 },
             _ => return None,
         };
@@ -72,6 +75,7 @@ impl GroupsAccumulator for Extremes {
         let rows = groups.iter().copied().enumerate();
         let rows = rows.filter(|(row, _)| passes(filter, *row) && nulls.is_none_or(|nulls| nulls.is_valid(*row)));
         match &mut self.best {
+            Best::Texts(best) => best.update(values[0].as_string(), rows, groups_count, self.loses),
             Best::Intervals(best) => {
                 best.resize(groups_count, None);
                 let values = values[0].as_primitive::<IntervalMonthDayNanoType>().values();
@@ -111,6 +115,7 @@ impl GroupsAccumulator for Extremes {
     fn evaluate(&mut self, emit_to: EmitTo) -> Result<ArrayRef> {
         assert!(matches!(emit_to, EmitTo::All), "our aggregation emits all groups together");
         match &mut self.best {
+            Best::Texts(best) => std::mem::take(best).finish(),
             Best::Intervals(best) => Ok(Arc::new(IntervalMonthDayNanoArray::from_iter(std::mem::take(best)))),
             Best::Numerics { views, long, long_bytes } => {
                 let mut results = BinaryViewBuilder::with_capacity(views.len());
@@ -134,6 +139,7 @@ impl GroupsAccumulator for Extremes {
 
     fn size(&self) -> usize {
         match &self.best {
+            Best::Texts(best) => best.size(),
             Best::Intervals(best) => best.capacity() * size_of::<Option<IntervalMonthDayNano>>(),
             Best::Numerics { views, long, long_bytes } => {
                 views.capacity() * size_of::<u128>() + long.capacity() * size_of::<(usize, Vec<u8>)>() + long_bytes

@@ -2,7 +2,7 @@
 //!
 //! `groups` numbers the groups of rows, whose texts may have a `dictionary`. `case` chooses among columns.
 //! `formula` computes numerics as integers, which `batch_sums` adds up.
-//! `lists`, `extremes`, `first_values` and `first_in_order` are accumulators for all groups at once.
+//! `lists`, `extremes` with `best_texts`, `first_values` and `first_in_order` are accumulators for all groups at once.
 //! `runs` makes the state of consecutive rows at once, and `sort` orders rows.
 //! Window functions depend on `frames` or on `positions`. `first_keys` drops the rows of groups that a limit cuts off.
 //!
@@ -10,6 +10,7 @@
 //! - An accumulator has the states of the function's own, so either can merge what the other has made.
 
 pub mod batch_sums;
+mod best_texts;
 pub mod case;
 pub mod dictionary;
 mod extremes;
