@@ -20,7 +20,7 @@ use crate::tables::{TableOf, unique_keys};
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Column, JoinType, Result, ScalarValue, TableReference};
 use datafusion::logical_expr::expr::{AggregateFunction, Case, Sort as SortExpr};
-use datafusion::logical_expr::{Aggregate, EmptyRelation, Expr, LogicalPlan, SubqueryAlias, lit};
+use datafusion::logical_expr::{Aggregate, EmptyRelation, Expr, LogicalPlan, SubqueryAlias, lit, when};
 use functions::call as scalar;
 use functions::effects::Rewrite;
 use functions::internal::column_type::typed_like;
@@ -74,9 +74,14 @@ pub fn looked_up(asking: &Asking, inner: &LogicalPlan, kind: Kind) -> Result<Opt
     let joined = asking.join(side.plan.clone(), conditions.collect(), kind)?;
     let values = query.outputs.into_iter().zip(inner.schema().fields()).map(|(output, field)| {
         let own = matches!(output, Expr::Column(_));
+        if let Rows::Aggregated(aggregate) = &query.rows
+            && let Some(value) = side.with_empty_groups(&output, aggregate)?
+        {
+            return Ok(if own && value.try_as_col().is_some() { value } else { typed_like(value, field) });
+        }
         let value = from_outside(exchanged(output.clone(), |column| Ok(side.column(column)))?, outer)?;
         let missing = match &query.rows {
-            Rows::Aggregated(aggregate) => over_no_rows(aggregate, &plan, output, numbers)?,
+            Rows::Aggregated(aggregate) => Some(over_no_rows(aggregate, &plan, output, numbers)?),
             _ => None,
         };
         Ok(match (missing, &side.found) {
@@ -203,6 +208,22 @@ impl Side {
         Column::new(Some(self.relation.clone()), name)
     }
 
+    /// `output` for outer rows with and without a group. `None` unless each aggregate that it reads has a known value over no rows.
+    fn with_empty_groups(&self, output: &Expr, aggregate: &Aggregate) -> Result<Option<Expr>> {
+        let mut is_known = true;
+        let value = output.clone().transform_up(|part| {
+            let Expr::Column(column) = &part else { return Ok(Transformed::no(part)) };
+            let own = Expr::Column(self.column(column));
+            let empty = answer::over_no_rows(&aggregate.aggr_expr[aggregate.schema.index_of_column(column)?]);
+            is_known &= empty.is_some();
+            Ok(Transformed::yes(match empty.flatten() {
+                Some(empty) => when(Expr::Column(self.keys[0].clone()).is_not_null(), own).otherwise(empty)?,
+                None => own,
+            }))
+        })?;
+        Ok(is_known.then_some(value.data))
+    }
+
     /// `exprs` are the columns; keys come first.
     fn new(
         plan: LogicalPlan,
@@ -302,15 +323,10 @@ fn is_unique(plan: &LogicalPlan, keys: &[(Column, Expr)], table_of: TableOf) -> 
     }
 }
 
-/// What an output is over no rows; `None` when that is NULL.
-fn over_no_rows(aggregate: &Aggregate, input: &LogicalPlan, output: Expr, numbers: &Numbers) -> Result<Option<Expr>> {
-    if let Expr::Column(column) = &output
-        && let Some(value) = answer::over_no_rows(&aggregate.aggr_expr[aggregate.schema.index_of_column(column)?])
-    {
-        return Ok(value);
-    }
+/// A sub-query for what an output is over no rows.
+fn over_no_rows(aggregate: &Aggregate, input: &LogicalPlan, output: Expr, numbers: &Numbers) -> Result<Expr> {
     let none = filtered(input.clone(), vec![lit(false)])?;
     let grouped = Aggregate::try_new(Arc::new(none), Vec::new(), aggregate.aggr_expr.clone())?;
     let value = projected(LogicalPlan::Aggregate(grouped), vec![output.alias(format!("{MARK}none"))])?;
-    once_if_read(value, numbers.next()).map(Some)
+    once_if_read(value, numbers.next())
 }
