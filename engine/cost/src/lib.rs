@@ -7,6 +7,8 @@
 //!    partitions may become joins. Before all that, [`widened`] finds the parts that need only their first rows.
 //! 4. [`choose_build_sides`] chooses the input of each join that becomes its hash table.
 //!
+//! `lookups` is asked earlier, while subqueries are turned into joins.
+//!
 //! Invariants
 //! - No answer depends on an estimate, but for the order of rows and the rounding of sums of floats.
 //! - No aggregate's argument that can fail is computed for a row that a join would have dropped.
@@ -20,6 +22,7 @@ mod formulas;
 mod join_order;
 mod joins;
 mod logical;
+mod lookups;
 mod physical;
 mod restrictions;
 mod table;
@@ -29,6 +32,7 @@ mod windows;
 pub use build_sides::{build_weight, choose_build_sides};
 pub use cache::{Connect, Demand, Freshness, StatisticsCache};
 pub use logical::{Estimator, Scans};
+pub use lookups::{for_estimates, join_is_cheaper};
 pub use physical::{OwnOperators, estimate};
 pub use table::TableStatistics;
 pub use widening::{NewParameter, Sources, widened};

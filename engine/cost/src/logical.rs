@@ -5,7 +5,9 @@ use crate::joins::{JoinInputs, Key, passing_share};
 use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::utils::{grouping_set_to_exprlist, split_conjunction};
-use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, FetchType, Join, LogicalPlan, Operator, TableScan};
+use datafusion::logical_expr::{
+    BinaryExpr, Distinct, Expr, ExprSchemable, FetchType, Join, LogicalPlan, Operator, TableScan,
+};
 use exec::fragment::estimate::{ColumnEstimate, Confidence, Estimate};
 use exec::widening::{FirstRows, Widening};
 use semantics::security::is_barrier;
@@ -79,6 +81,10 @@ impl<'a> Estimator<'a> {
                 let keys = grouping_set_to_exprlist(&groups.group_expr).ok()?;
                 let keys = columns_of(&keys.into_iter().cloned().collect::<Vec<_>>(), groups.input.schema(), &input);
                 formulas::grouped(input, keys)
+            }
+            LogicalPlan::Distinct(Distinct::All(input)) => {
+                let input = self.of(input);
+                formulas::grouped(input.clone(), input.columns)
             }
             LogicalPlan::Union(union) => union.inputs.iter().map(|input| self.of(input)).reduce(formulas::united)?,
             LogicalPlan::Join(join) => {

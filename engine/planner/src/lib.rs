@@ -5,7 +5,7 @@
 //!    and views are planned in place. A long statement first reserves memory, by the size that `expansion` estimates.
 //! 2. Values replace `parameters`, and DataFusion optimizes with the rules that `state` lists. A GROUP BY may be answered from a
 //!    `continuous` aggregate. A statement that runs again takes its plan from the `plan_cache`, and [`constant_exchange`] says which
-//!    statements can share one.
+//!    statements can share one. Statistics make some `choices` before the optimizer runs.
 //! 3. The `physical_planner` has the crate `sharing` find repeated subplans and `cost` order the joins, and makes operators. `scans`
 //!    exclude chunks, and `rules` tell them which rows they may leave out.
 //! 4. `cut` divides the plan, as each `join` allows. What can run where the rows are becomes a fragment.
@@ -26,6 +26,7 @@
 //! - No statement can reach a file or an address from here. Nodes are reached through `proto::NodeQueries`.
 
 mod bindable;
+mod choices;
 pub mod constant_exchange;
 mod context;
 mod continuous;

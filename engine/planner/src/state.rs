@@ -31,7 +31,7 @@ use semantics::rules::optimizer::optimizer_rules;
 use semantics::rules::order::visible_order;
 use semantics::rules::windows::window_calls;
 use std::sync::{Arc, LazyLock};
-use subqueries::{Tables, lift_subqueries, seal_subqueries};
+use subqueries::{JoinIsCheaper, Tables, lift_subqueries, seal_subqueries};
 
 const LIFT_RULE: &str = "lift_subqueries";
 const SEAL_RULE: &str = "seal_subqueries";
@@ -94,23 +94,27 @@ pub fn with_session(state: &mut SessionState, sequences: Option<Arc<dyn Sequence
     props.query_execution_start_time = started;
 }
 
-/// Analyzed, and with the inner plans of sub-queries still in sight. `aggregated` is that of [`Tables`].
-pub fn unsealed(plan: LogicalPlan, state: &SessionState, aggregated: Vec<TableReference>) -> Result<LogicalPlan> {
-    let lift = lift_rule(aggregated);
+/// Analyzed, and with the inner plans of sub-queries still in sight. The last arguments are those of [`Tables`].
+pub fn unsealed(
+    plan: LogicalPlan,
+    state: &SessionState,
+    aggregated: Vec<TableReference>,
+    join_is_cheaper: Option<JoinIsCheaper>,
+) -> Result<LogicalPlan> {
+    let lift = lift_rule(Tables { table_of: scanned_table, aggregated, join_is_cheaper });
     let rules = state.analyzer().rules.iter().filter(|rule| rule.name() != SEAL_RULE);
     let rules = rules.map(|rule| if rule.name() == LIFT_RULE { &lift } else { rule });
     Analyzer::with_rules(rules.cloned().collect()).execute_and_check(plan, state.config_options(), |_, _| {})
 }
 
-fn lift_rule(aggregated: Vec<TableReference>) -> Arc<dyn AnalyzerRule + Send + Sync> {
-    let tables = Tables { table_of: scanned_table, aggregated };
+fn lift_rule(tables: Tables) -> Arc<dyn AnalyzerRule + Send + Sync> {
     rule::analyzer(LIFT_RULE, move |plan, config| lift_subqueries(plan, config, &tables))
 }
 
 fn base(omitted_rules: &[&str]) -> SessionState {
     let analyzer = vec![
         rule::analyzer("place_host_calls", place_calls),
-        lift_rule(Vec::new()),
+        lift_rule(Tables { table_of: scanned_table, aggregated: Vec::new(), join_is_cheaper: None }),
         rule::analyzer("window_calls", window_calls),
         rule::analyzer("equal_values", equal_values),
         rule::analyzer("type_coercion", |plan, config| TypeCoercion::new().analyze(plan, config)),

@@ -48,5 +48,5 @@ pub use outer::{OuterRowExec, outer_row_number};
 pub use planner::physical;
 pub use runs::InnerPlans;
 pub use shared::with_buffers;
-pub use tables::{TableOf, Tables, unique_keys};
-pub use unnest::PROMQL_NODE;
+pub use tables::{JoinIsCheaper, TableOf, Tables, unique_keys};
+pub use unnest::{PROMQL_NODE, needs_statistics};

@@ -9,8 +9,13 @@ use std::sync::Arc;
 /// Finds the stored table that a scan reads.
 pub type TableOf = fn(&TableScan) -> Option<Arc<TableDef>>;
 
+/// Whether a join costs less than an `Apply`, if that is known. It gets the outer values, and the inner rows with only the keys by which
+/// the join would drop some.
+pub type JoinIsCheaper = Box<dyn Fn([LogicalPlan; 2]) -> Option<bool> + Send + Sync>;
+
 pub struct Tables {
     pub table_of: TableOf,
+    pub join_is_cheaper: Option<JoinIsCheaper>,
     /// The names under which the views of continuous aggregates read their sources.
     pub aggregated: Vec<TableReference>,
 }

@@ -362,3 +362,29 @@ async fn fragments_that_arrive_together_wake_no_query_thread() {
     }
     panic!("each round woke a query thread");
 }
+
+/// Batches are planned for each run, so they allocate many times as often as a cached join.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_plan_for_one_outer_row_is_not_kept_for_many() {
+    let (_cluster, session, port) = started().await;
+    session.run(TABLE).await;
+    session.run(EVENTS).await;
+    let sql =
+        "SELECT sum(v) FROM counters c, LATERAL (SELECT v FROM events WHERE id = c.n ORDER BY time DESC LIMIT 2) e
+        WHERE c.id >= $1";
+    let statement = session.client.prepare(sql).await.unwrap();
+    let plan = session.lines(&format!("EXPLAIN {}", sql.replace("$1", "100"))).await.join("\n");
+    assert!(plan.contains("(Apply)"), "{plan}");
+    let fewest_allocations = async |first_id: i32| {
+        let mut fewest = u64::MAX;
+        for _ in 0..FIRST_RUNS {
+            let before = allocations(port);
+            let sum: i64 = session.client.query_one(&statement, &[&first_id]).await.unwrap().get(0);
+            assert_eq!(sum, -(i64::from(first_id)..=100).sum::<i64>());
+            fewest = fewest.min(allocations(port) - before);
+        }
+        fewest
+    };
+    let (for_one, for_all) = (fewest_allocations(100).await, fewest_allocations(1).await);
+    assert!(for_all < for_one, "{for_all} allocations for all rows, and {for_one} for one");
+}

@@ -245,3 +245,29 @@ async fn groups_that_are_joined_with_themselves_are_computed_once() {
         assert_same_answer(&session, query).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn subqueries_become_joins_where_that_costs_less() {
+    let (_cluster, session) = with_visits().await;
+    let latest = "SELECT id FROM visits WHERE coupon = o.key ORDER BY at DESC LIMIT 2";
+    let previous = "SELECT id FROM visits WHERE shop = o.key AND at < o.at ORDER BY at DESC LIMIT 1";
+    let multiple = "SELECT coalesce(2 * max(id), count(*) - 1) id FROM visits WHERE shop = o.key";
+    for (outer, inner, is_join) in [
+        ("SELECT item AS key FROM items", latest, true),
+        ("SELECT coupon AS key FROM visits WHERE id = 70", latest, false),
+        ("SELECT DISTINCT shop AS key, at FROM visits WHERE id < 2000", previous, true),
+        ("SELECT shop AS key, at FROM visits WHERE id = 70", previous, false),
+        ("SELECT item AS key FROM items", multiple, true),
+        ("SELECT DISTINCT ON (item) item AS key FROM items", latest, false),
+        ("SELECT item AS key FROM items ORDER BY item DESC LIMIT 290", latest, false),
+        ("SELECT item AS key FROM items", &latest.replace("SELECT id", "SELECT 900 / (id + 1) id"), false),
+    ] {
+        let query = format!("SELECT count(*), sum(l.id) FROM ({outer}) o, LATERAL ({inner}) l");
+        let plan = session.lines(&format!("EXPLAIN {query}")).await.join("\n");
+        assert_eq!(!plan.contains("(Apply)"), is_join, "{query}\n{plan}");
+        let answer = session.lines(&query).await;
+        session.run("SET seriatim.unnest = off").await;
+        assert_eq!(answer, session.lines(&query).await, "{query}");
+        session.run("RESET seriatim.unnest").await;
+    }
+}

@@ -109,7 +109,7 @@ pub(super) fn derive_in(
         return Err(invalid("Its view is gone."));
     };
     let plan = Planner::new(state, scope).and_then(|planner| planner.view(view, &query));
-    let plan = unsealed(plan.map_err(raise)?, state, Vec::new())?;
+    let plan = unsealed(plan.map_err(raise)?, state, Vec::new(), None)?;
     let (mut found, mut has_groups) = (None, false);
     plan.apply_with_subqueries(|node| {
         if let LogicalPlan::Aggregate(groups) = node {

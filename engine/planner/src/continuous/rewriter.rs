@@ -50,7 +50,7 @@ pub(crate) fn rewritten(
     let source =
         |it: &Arc<ContinuousDef>| reference(&RelationName::Id { id: it.source, reader: Reader::OwnerOf(it.view) });
     let sources = candidates(scope).map(source).collect();
-    let plan = rewriter.rewritten(unsealed(plan.clone(), state, sources)?, Freshness::AsDeclared)?;
+    let plan = rewriter.rewritten(unsealed(plan.clone(), state, sources, None)?, Freshness::AsDeclared)?;
     let windows = rewriter.windows.take();
     let sealed =
         (!windows.is_empty() || rewriter.reads_view.get()).then(|| seal_subqueries(plan, state.config_options()));

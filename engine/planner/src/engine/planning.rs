@@ -3,7 +3,6 @@
 use super::attempts::Attempts;
 use super::{Engine, Prepared};
 use crate::context::{Dependencies, QueryContext, Relation, Scope};
-use crate::continuous;
 use crate::cut::fragment;
 use crate::exchange::remote::RemoteExec;
 use crate::parameters::TemplateValues;
@@ -13,6 +12,7 @@ use crate::prepare::{OutputColumn, Planner};
 use crate::prometheus::{BareRequest, Scan, ScanRunner, computes_series};
 use crate::rules::{first_buckets, last_point, newest_samples, ranked_rows};
 use crate::state::{session_state, with_session};
+use crate::{choices, continuous};
 use arrow::array::RecordBatch;
 use datafusion::common::metadata::ScalarAndMetadata;
 use datafusion::common::{ParamValues, ScalarValue};
@@ -171,10 +171,13 @@ impl Engine {
         if !params.is_empty() {
             plan = crate::parameters::with_literals(plan, &ParamValues::List(params)).map_err(from_datafusion)?;
         }
-        match continuous::rewritten(&plan, &[], &state, &scope).map_err(from_datafusion)? {
-            Some(rewritten) => self.over_partials(rewritten.plan, &state, &scope).await,
-            None => self.cut(state.create_physical_plan(&plan).await.map_err(from_datafusion)?, &state, &scope),
+        if let Some(rewritten) = continuous::rewritten(&plan, &[], &state, &scope).map_err(from_datafusion)? {
+            return self.over_partials(rewritten.plan, &state, &scope).await;
         }
+        choices::gather_statistics(&plan, &state).await;
+        let (plan, _) = choices::analyzed(plan, Vec::new(), &state).map_err(from_datafusion)?;
+        let optimized = state.optimizer().optimize(plan, &state, |_, _| {}).map_err(from_datafusion)?;
+        self.cut(physical(&optimized, false, &state).await?, &state, &scope)
     }
 
     pub(super) async fn over_partials(
@@ -200,6 +203,7 @@ impl Engine {
         if reads_clock {
             return Err(Error::internal("its plan holds the current time"));
         }
+        choices::gather_statistics(&plan, &state).await;
         let evaluator = Evaluator { params, config: &|| Arc::clone(state.config_options()) };
         let generic =
             GenericPlan::new(&plan, dependencies, pinned, &evaluator, &state, &scope).map_err(from_datafusion)?;

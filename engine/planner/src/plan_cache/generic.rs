@@ -3,6 +3,7 @@
 use super::constants::{Constant, Evaluator, Keys, is_stable_call, lift, released};
 use super::join_conditions::across_joins;
 use super::template::{Template, locks_row};
+use crate::choices::{self, Choice};
 use crate::context::{Dependencies, Scope};
 use crate::continuous::{self, Basis, Rewritten, Window};
 use crate::parameters::{filled_in, map_expressions, map_inner, with_opaque_calls};
@@ -31,6 +32,7 @@ pub(crate) struct GenericPlan {
     params: Option<Vec<ScalarValue>>,
     constants: Vec<Constant>,
     windows: Vec<Window>,
+    pub(super) choices: Vec<Choice>,
     plan: LogicalPlan,
     physical: Mutex<Physical>,
 }
@@ -59,7 +61,7 @@ impl GenericPlan {
         if any_part(lowered, |_, part, _| host::calls_session(part)) && any_part(lowered, is_stable_host_call) {
             return Err(raise(Error::internal("it calls the session, and reads its settings or catalog")));
         }
-        let (Analyzed { plan, constants, windows }, aggregates) =
+        let (Analyzed { plan, constants, windows, choices }, aggregates) =
             Basis::of(scope, || analyzed(lowered, evaluator, state, scope))?;
         let rules = state.optimizers().iter().cloned().map(|rule| match rule.name() {
             "push_down_filter" => around(&rule, across_joins),
@@ -69,7 +71,7 @@ impl GenericPlan {
         let has_template = scope.shortcuts().takes(Shortcut::PlanTemplates, !needs_its_run(&plan));
         let physical = Mutex::new(if has_template { Physical::Untried } else { Physical::EachRun });
         let settings = scope.context.settings.key(Stage::Planning);
-        Ok(GenericPlan { settings, dependencies, aggregates, params, constants, windows, plan, physical })
+        Ok(GenericPlan { settings, dependencies, aggregates, params, constants, windows, choices, plan, physical })
     }
 
     pub(super) fn is_for(&self, settings: &Settings) -> bool {
@@ -120,6 +122,7 @@ struct Analyzed {
     plan: LogicalPlan,
     constants: Vec<Constant>,
     windows: Vec<Window>,
+    choices: Vec<Choice>,
 }
 
 /// Also returns whether continuous aggregates answer it.
@@ -131,18 +134,18 @@ fn analyzed(
 ) -> Result<(Analyzed, bool)> {
     let (plan, constants) = lift(lowered.clone(), Keys::Deciding, evaluator)?;
     let (literal, keys) = lift(lowered.clone(), Keys::All, evaluator)?;
-    let Some(by_literals) = continuous::rewritten(&literal, &[], state, scope)? else {
-        let plan = state.analyzer().execute_and_check(plan, state.config_options(), |_, _| {})?;
-        return Ok((Analyzed { plan, constants, windows: Vec::new() }, false));
-    };
     let values = evaluator.values(&constants).filter(|values| !values.is_empty());
+    let Some(by_literals) = continuous::rewritten(&literal, &[], state, scope)? else {
+        let (plan, choices) = choices::analyzed(plan, values.unwrap_or_default(), state)?;
+        return Ok((Analyzed { plan, constants, windows: Vec::new(), choices }, false));
+    };
     let by_parameters = values.map(|values| continuous::rewritten(&plan, &values, state, scope)).transpose()?.flatten();
     // A condition in the definition of an aggregate matches only the same literal in the query.
     let (Rewritten { plan, windows }, constants) = match by_parameters {
         Some(rewritten) if rewritten.windows.len() == by_literals.windows.len() => (rewritten, constants),
         _ => (by_literals, keys),
     };
-    Ok((Analyzed { plan, constants, windows }, true))
+    Ok((Analyzed { plan, constants, windows, choices: Vec::new() }, true))
 }
 
 fn optimized(analyzed: LogicalPlan, optimizer: &Optimizer, state: &SessionState) -> Result<LogicalPlan> {

@@ -61,12 +61,13 @@ impl PlanCache {
         let plans = Arc::clone(&self.0.lock().plans);
         for plan in plans.iter().filter(|plan| plan.is_for(&scope.context.settings)) {
             let Some(values) = plan.values(evaluator) else { continue };
-            if plan.holds_in(scope) {
+            if !plan.holds_in(scope) {
+                let mut cached = self.0.lock();
+                cached.plans = cached.plans.iter().filter(|other| !Arc::ptr_eq(other, plan)).cloned().collect();
+            } else if plan.choices.iter().all(|choice| choice.holds_for(&values, scope)) {
                 self.0.lock().misses = 0;
                 return Some((Arc::clone(plan), values));
             }
-            let mut cached = self.0.lock();
-            cached.plans = cached.plans.iter().filter(|other| !Arc::ptr_eq(other, plan)).cloned().collect();
         }
         None
     }

@@ -9,8 +9,8 @@ use crate::context::{Relation, Scope, StatisticsAccess};
 use crate::parameters::TemplateValues;
 use cost::{Demand, Freshness, partition_keys};
 use datafusion::catalog::Session;
-use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, TableScan};
 use exec::fragment::estimate::Estimate;
 use proto::NodeName;
@@ -28,12 +28,12 @@ pub(crate) struct Needs {
 }
 
 impl Needs {
-    /// `plan` is optimized. `None` if it gets no statistics.
-    pub fn of(plan: &LogicalPlan, has_repeats: bool, session: &dyn Session) -> Result<Option<Needs>> {
+    /// `None` if it gets no statistics. `is_wanted` asks for them even without a join.
+    pub fn of(plan: &LogicalPlan, is_wanted: bool, session: &dyn Session) -> Result<Option<Needs>> {
         let Some(scope) = session.config().get_extension::<Scope>() else { return Ok(None) };
         let Some(access) = access_of(&scope).cloned() else { return Ok(None) };
         let may_join = |node: &LogicalPlan| matches!(node, LogicalPlan::Join(_)) || !partition_keys(node).is_empty();
-        if !any_node(plan, may_join) && !has_repeats && !access.is_for_explain {
+        if !any_node(plan, may_join) && !is_wanted && !access.is_for_explain {
             return Ok(None);
         }
         let (mut names, mut relations, mut has_lookup) = (HashSet::new(), Vec::new(), false);
@@ -87,7 +87,10 @@ pub(crate) fn estimate(scan: &TableScan, session: &dyn Session, scope: &Scope) -
         return Some(shared);
     }
     let template = TemplateValues::of(session);
-    let values = template.as_ref().map_or(&[][..], |template| &template.0);
+    estimate_with(scan, template.as_ref().map_or(&[], |template| &template.0), scope)
+}
+
+pub(crate) fn estimate_with(scan: &TableScan, values: &[ScalarValue], scope: &Scope) -> Option<Estimate> {
     let (name, schema) = (scanned_relation(scan)?, scan.projected_schema.as_arrow());
     Located::of(&name, schema, &scan.filters, None, values, scope).ok()?.source.estimate.map(Arc::unwrap_or_clone)
 }

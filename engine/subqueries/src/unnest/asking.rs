@@ -139,9 +139,14 @@ impl<'a> Asking<'a> {
         Ok(Some(with_barrier(joined(inner, outer, vec![condition], JoinType::LeftSemi)?)))
     }
 
+    /// The conditions that will drop outer rows whatever the sub-query yields.
+    pub(super) fn own_conditions(&self) -> Vec<Expr> {
+        self.wanted.iter().filter(|it| reads_only(it, self.schema())).cloned().collect()
+    }
+
     /// The wanted outer rows for a second reader, which computes `keys` and the guard.
     fn again(&self, keys: &[Expr]) -> Result<Option<LogicalPlan>> {
-        let wanted = self.wanted.iter().filter(|it| reads_only(it, self.schema())).cloned().collect::<Vec<_>>();
+        let wanted = self.own_conditions();
         let read = keys.iter().chain(self.guard).chain(&wanted).flat_map(Expr::column_refs).collect::<Vec<_>>();
         let source = source_of(self.rows, &read);
         if can_be_copied(source) {

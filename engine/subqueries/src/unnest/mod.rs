@@ -1,5 +1,5 @@
 //! Sub-queries as ordinary joins, where both are provably the same. A way that cannot prove its case leaves the sub-query
-//! alone, and an `Apply` does it.
+//! alone, and an `Apply` does it. Where that may be quicker, there is a `choice`.
 //!
 //! All of them begin with [`pulled`]: the conditions of the inner WHERE that speak of outer columns leave the inner plan and
 //! become conditions of the join. That is right as long as nothing between them and the top of the inner plan counts,
@@ -7,6 +7,7 @@
 //! between them all the same, and `asking` keeps what can fail from the rows that the conditions would have dropped.
 
 mod asking;
+mod choice;
 mod listed;
 mod matching;
 mod nearest;
@@ -15,6 +16,7 @@ mod rows;
 mod value;
 
 pub use asking::{Asking, Reach};
+pub use choice::needs_statistics;
 pub use listed::repeated;
 pub use matching::{mark, semi};
 pub use rows::{computed, join};
@@ -227,7 +229,7 @@ pub fn obstacle(plan: &LogicalPlan, outer: &DFSchema) -> Result<&'static str> {
     loop {
         let what = match node {
             LogicalPlan::Limit(_) => {
-                "the sub-query has a LIMIT or OFFSET over rows that are sorted by time or found by more than equations"
+                "the sub-query has a LIMIT or OFFSET, and a join would read more rows or need more than equations"
             }
             LogicalPlan::Aggregate(_) if fills_gaps(node) => "the sub-query fills gaps",
             LogicalPlan::Aggregate(aggregate) if sees_order(aggregate)? => "the sub-query collects sorted rows",

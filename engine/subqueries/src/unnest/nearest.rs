@@ -5,8 +5,9 @@
 //! ```
 //! A bound on the far side is a tolerance: if the nearest row is beyond it, all are.
 
+use super::Asking;
+use super::choice::{Sorted, prefers_join};
 use crate::outer::{refers, used};
-use crate::tables::TableOf;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Column, DFSchema};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
@@ -26,19 +27,10 @@ enum Above {
     Order(Column, bool),
 }
 
-/// `right` without its order and limit, and with a marker in their place. `None`: it has another form, or `left` has so few rows
-/// that their batches are quicker than reading all of `right`.
-pub fn marked(left: &LogicalPlan, right: &LogicalPlan, table_of: TableOf) -> Option<LogicalPlan> {
-    (has_many_rows(left, table_of) && plan_may(Rewrite::Repeat, right))
-        .then(|| unlimited(right, Above::Nothing, left.schema()))?
-}
-
-pub(super) fn has_many_rows(plan: &LogicalPlan, table_of: TableOf) -> bool {
-    match plan {
-        LogicalPlan::TableScan(scan) => table_of(scan).is_some_and(|table| table.hypertable.is_some()),
-        LogicalPlan::Limit(_) | LogicalPlan::Aggregate(_) | LogicalPlan::Distinct(_) => false,
-        other => other.inputs().into_iter().any(|input| has_many_rows(input, table_of)),
-    }
+/// `right` without its order and limit, and with a marker in their place. `None`: it has another form, or batches are quicker.
+pub fn marked(asking: &Asking, right: &LogicalPlan) -> Option<LogicalPlan> {
+    let marked = unlimited(right, Above::Nothing, asking.schema())?;
+    (plan_may(Rewrite::Repeat, right) && prefers_join(asking, right, Sorted::All)).then_some(marked)
 }
 
 fn unlimited(plan: &LogicalPlan, above: Above, outer: &DFSchema) -> Option<LogicalPlan> {

@@ -5,7 +5,7 @@
 //! key: LIMIT and OFFSET number them, DISTINCT and GROUP BY take the key along. An aggregate without GROUP BY is not here: it
 //! has a row for keys that no row has (`value`).
 
-use super::nearest::has_many_rows;
+use super::choice::{Sorted, prefers_join};
 use super::{Asking, Numbers, Pulled, Reach, Wanted, pulled};
 use crate::outer::{from_outside, has_nested_use};
 use crate::tables::is_stored_time;
@@ -75,9 +75,8 @@ pub(super) fn limited(limit: Limit, asking: &Asking, wanted: Wanted) -> Result<O
         LogicalPlan::Sort(sort) if sort.fetch.is_none() => (sort.expr, Arc::unwrap_or_clone(sort.input)),
         input => (Vec::new(), input),
     };
-    // A join would read the whole history for the latest rows of each device. Batches read only its end.
     let is_by_time = order.first().is_some_and(|key| is_stored_time(&key.expr, &input, asking.tables.table_of));
-    if (is_by_time && fetch.is_some() && !has_many_rows(asking.rows, asking.tables.table_of))
+    if (is_by_time && fetch.is_some() && !prefers_join(asking, &input, Sorted::OfOuterKeys))
         || order.iter().any(|key| key.expr.contains_outer())
         || has_nested_use(order.iter().map(|key| &key.expr), asking.schema())?
         || (order.is_empty() && is_sorted(&input)?)

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 /// `None`: not this way.
 pub fn join(asking: &Asking, right: &LogicalPlan, kind: JoinType) -> Result<Option<LogicalPlan>> {
-    let right = super::nearest::marked(asking.rows, right, asking.tables.table_of).unwrap_or_else(|| right.clone());
+    let right = super::nearest::marked(asking, right).unwrap_or_else(|| right.clone());
     let (values, rows) = select_list(&right);
     let may_stay = |value: &Expr| !value.contains_outer() && expr_may(Rewrite::Move, value, rows.schema());
     if !values.iter().all(may_stay) && !used(&right, asking.schema())?.is_empty() {
