@@ -62,6 +62,8 @@ fn takes_any_rows(plan: &LogicalPlan) -> bool {
         // An aggregate can overflow, and our own nodes hide expressions and plans.
         LogicalPlan::Aggregate(groups) if !groups.aggr_expr.is_empty() => false,
         LogicalPlan::Window(_) | LogicalPlan::AsOfJoin(_) | LogicalPlan::Extension(_) => false,
+        // The scan fails if it is asked for a row that has moved.
+        LogicalPlan::TableScan(scan) if scan.projected_schema.has_column_with_unqualified_name("ctid") => false,
         _ => node_may(Rewrite::Speculate, node),
     })
 }
