@@ -315,6 +315,7 @@ async fn run(script: &Path, address: SocketAddr) -> Vec<slt::Differing> {
         Ok(Scripted(client))
     });
     runner.with_normalizer(slt::normalize);
+    runner.add_label("flight");
     slt::run_with(script, runner).await
 }
 
