@@ -19,6 +19,8 @@ enum Mishap {
     DecisionLost,
     /// And then the leader fails.
     LeaderLost,
+    /// Or the leader does not hear that the hints were replayed.
+    ReplayUnheard,
     /// The survivor dies between its vote and the hints.
     SurvivorLost,
     /// The survivor's replica moves to the third node.
@@ -31,7 +33,7 @@ enum Mishap {
 
 pub async fn life(seed: u64) {
     use Mishap::*;
-    for mishap in [DecisionLost, LeaderLost, SurvivorLost, Move, FullDisk, NewDisk, OldCopy] {
+    for mishap in [DecisionLost, LeaderLost, ReplayUnheard, SurvivorLost, Move, FullDisk, NewDisk, OldCopy] {
         println!("{mishap:?}");
         let world = World::new(seed, &TABLE).await;
         world.network.machines[0].crash(None);
@@ -44,6 +46,7 @@ pub async fn life(seed: u64) {
             write_last(&world, &mut client, mishap).await;
             world.lose_for_good(&world.network.machines[1]);
         }
+        *world.network.machines[0].loses_answer.lock().unwrap() = (mishap == ReplayUnheard).then_some("import");
         world.mend();
         world.until("the chunk had two replicas again", || world.is_whole()).await;
         let expected = if mishap == SurvivorLost { ["2", "2", "4"] } else { ["20", "20", "40"] };

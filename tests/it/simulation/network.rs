@@ -40,6 +40,8 @@ pub struct Machine {
     pub line: Mutex<Line>,
     /// The next call of this name never arrives, and is never answered.
     pub swallows: Mutex<Option<&'static str>>,
+    /// The next call of this name has its effect, but its answer is lost.
+    pub loses_answer: Mutex<Option<&'static str>>,
     dice: Dice,
     disk: Mutex<SimVfs>,
     process: Mutex<Option<Arc<Node>>>,
@@ -51,6 +53,7 @@ impl Machine {
             name: name.into(),
             line: Mutex::default(),
             swallows: Mutex::default(),
+            loses_answer: Mutex::default(),
             dice: Dice::new(seed),
             disk: Mutex::new(SimVfs::new(seed)),
             process: Mutex::default(),
@@ -213,7 +216,9 @@ macro_rules! calls {
         impl $role for Wire {
             $(async fn $name(&self, $($argument: $ty),*) -> Result<$answer> {
                 self.unless_swallowed(stringify!($name)).await;
-                self.call(Reaction::$on_loss, move |node| async move { node.$name($($argument),*).await }).await
+                let answer = self.call(Reaction::$on_loss, move |node| async move { node.$name($($argument),*).await }).await?;
+                let is_lost = self.machine.loses_answer.lock().unwrap().take_if(|name| *name == stringify!($name)).is_some();
+                if is_lost { Err(lost(Reaction::$on_loss)) } else { Ok(answer) }
             })*
 
             $($others)*

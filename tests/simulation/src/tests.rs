@@ -150,7 +150,7 @@ const NAMED_BUGS: &[(&str, Workload, Scenario)] = &[
     ("confirmation-rounded-up", Workload::Slots, Scenario::Delays),
     ("keepalive-shows-snapshot", Workload::Slots, Scenario::Delays),
     ("idle-hold-passes-unconfirmed", Workload::Slots, Scenario::Delays),
-    ("window-without-sync", Workload::Slots, Scenario::Nodes),
+    ("window-without-sync", Workload::Slots, Scenario::PowerCuts),
     ("replica-behind-is-read", Workload::Slots, Scenario::Nodes),
     ("unknown-chunk-skipped", Workload::Slots, Scenario::Leaders),
     ("released-before-durable", Workload::Slots, Scenario::Leaders),
