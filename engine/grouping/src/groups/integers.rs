@@ -32,14 +32,14 @@ impl Integers {
     }
 
     pub fn numbers(&mut self, values: &ArrayRef) -> Vec<u32> {
-        let (keys, nulls) = (keys_of(values), values.nulls().filter(|nulls| nulls.null_count() > 0));
-        let widened = |(least, greatest): (u64, u64), key: u64| (least.min(key), greatest.max(key));
-        let before = self.range.unwrap_or((u64::MAX, 0));
-        let range = match nulls {
-            None => keys.iter().copied().fold(before, widened),
-            Some(nulls) => nulls.valid_indices().map(|row| keys[row]).fold(before, widened),
+        let (words, nulls) = (words_of(values), values.nulls().filter(|nulls| nulls.null_count() > 0));
+        let bounds = match nulls {
+            None => Kernels::best().bounds_i64(&words),
+            Some(nulls) => nulls.valid_indices().map(|row| (words[row], words[row])).reduce(hull),
         };
-        self.range = Some(range).filter(|(least, greatest)| least <= greatest);
+        let key = |word: i64| word as u64 ^ SIGN;
+        self.range = bounds.map(|(min, max)| (key(min), key(max))).into_iter().chain(self.range).reduce(hull);
+        let keys = words.into_iter().map(key).collect::<Vec<_>>();
         let (least, greatest) = self.range.unwrap_or((0, 0));
         let covers = |layout: &Layout| layout.least <= least && greatest - layout.least < layout.cells as u64;
         let layout = self.table.layout().filter(covers).or_else(|| {
@@ -78,19 +78,22 @@ impl Integers {
     }
 }
 
-/// Equal values have equal keys: -0 is 0.
-fn keys_of(values: &ArrayRef) -> Vec<u64> {
-    let key = |value: i64| value as u64 ^ SIGN;
+fn hull<T: Ord>(a: (T, T), b: (T, T)) -> (T, T) {
+    (a.0.min(b.0), a.1.max(b.1))
+}
+
+/// Equal values have equal words: -0 is 0.
+fn words_of(values: &ArrayRef) -> Vec<i64> {
     let Some(width) = values.data_type().primitive_width() else {
-        return values.as_boolean().values().iter().map(|value| key(value.into())).collect();
+        return values.as_boolean().values().iter().map(i64::from).collect();
     };
     let data = normalize_floats(values).to_data();
     let rows = data.len();
     match width {
-        1 => data.buffer::<i8>(0)[..rows].iter().map(|value| key((*value).into())).collect(),
-        2 => data.buffer::<i16>(0)[..rows].iter().map(|value| key((*value).into())).collect(),
-        4 => data.buffer::<i32>(0)[..rows].iter().map(|value| key((*value).into())).collect(),
-        _ => data.buffer::<i64>(0)[..rows].iter().map(|value| key(*value)).collect(),
+        1 => data.buffer::<i8>(0)[..rows].iter().copied().map(i64::from).collect(),
+        2 => data.buffer::<i16>(0)[..rows].iter().copied().map(i64::from).collect(),
+        4 => data.buffer::<i32>(0)[..rows].iter().copied().map(i64::from).collect(),
+        _ => data.buffer::<i64>(0)[..rows].to_vec(),
     }
 }
 
@@ -147,6 +150,11 @@ impl Table {
         }
     }
 
+    /// The next lookup makes a new one, so until then the caller may append to `keys`.
+    pub fn drop_index(&mut self) {
+        self.index = Index::default();
+    }
+
     pub fn size_bytes(&self) -> usize {
         let index = match &self.index {
             Index::Array(_, cells) => size_of_val(&cells[..]),
@@ -161,7 +169,7 @@ impl Table {
         let cells_max = self.rows_count.saturating_mul(CELLS_PER_ROW).clamp(CELLS_MIN, CELLS_MAX);
         match layout.filter(|layout| layout.cells <= cells_max) {
             Some(layout) if self.layout() != Some(layout) => self.index = self.array(layout),
-            None if self.layout().is_some() => self.index = Index::default(),
+            None if self.layout().is_some() => self.drop_index(),
             _ => {}
         }
         let mut numbers = vec![0; keys.len()];

@@ -35,9 +35,10 @@ pub struct Lists {
 }
 
 impl Lists {
-    /// `None` for any other function, and for one that has its own accumulator for all groups.
+    /// `None` for any other function, and for one that has its own accumulator for all groups, except for `count(DISTINCT x)`.
     pub fn of(function: &Arc<AggregateFunctionExpr>) -> Option<Lists> {
-        if function.groups_accumulator_supported() || function.is_reversed() {
+        let counts_values = function.is_distinct() && function.fun().name() == "count";
+        if (function.groups_accumulator_supported() && !counts_values) || function.is_reversed() {
             return None;
         }
         let states = function.state_fields().ok()?;
@@ -66,7 +67,10 @@ impl Lists {
     fn selected(&self, arguments: &[ArrayRef], filter: Option<&BooleanArray>) -> Result<(UInt32Array, Vec<ArrayRef>)> {
         let nulls = arguments[0].logical_nulls().filter(|_| !self.keeps_nulls());
         let counts = |row: &usize| passes(filter, *row) && nulls.as_ref().is_none_or(|nulls| nulls.is_valid(*row));
-        let rows = UInt32Array::from((0..arguments[0].len()).filter(counts).map(|row| row as u32).collect::<Vec<_>>());
+        let rows = UInt32Array::from(match filter.is_none() && nulls.is_none() {
+            true => Vec::from_iter(0..arguments[0].len() as u32),
+            false => (0..arguments[0].len()).filter(counts).map(|row| row as u32).collect(),
+        });
         let mut columns = vec![take(&arguments[0], &rows, None)?];
         if matches!(self.finish, Finish::Measure) {
             columns[0] = rows::as_type(Arc::clone(&columns[0]), self.items[0].data_type())?;
