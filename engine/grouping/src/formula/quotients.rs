@@ -3,7 +3,11 @@
 //! Apart from zero, a larger dividend never has a quotient of a larger scale. So the dividends fall into a few ranges, and within each
 //! the same power of ten is divided by the constant, which is done beforehand.
 
-use types::numeric::Word;
+use super::narrow::Narrow;
+use types::numeric::{Rounding, Word};
+
+/// PostgreSQL first rounds a quotient to about 16 digits. Below this dividend, that cannot change how it is rounded afterwards.
+const ROUNDED_DIVIDEND_MAX: u64 = 1 << 40;
 
 /// The dividends whose quotients have one scale.
 struct Range {
@@ -32,6 +36,28 @@ pub(super) fn by_constant(dividends: &[i64], scale: u16, divisor: Word) -> Optio
     Some((quotients.collect(), scales))
 }
 
+/// The quotients rounded to so many places, as in `floor(seconds / 60.0)`, without their further digits. `None` as for [`by_constant`].
+pub(super) fn rounded_quotients(dividends: &Narrow, divisor: Word, places: u16, rounding: Rounding) -> Option<Narrow> {
+    let power = |exponent: u16| 10_u64.checked_pow(exponent.into());
+    let unit = power((places + divisor.scale).saturating_sub(dividends.scale))?;
+    let by =
+        power(dividends.scale.saturating_sub(places + divisor.scale))?.checked_mul(divisor.digits.unsigned_abs())?;
+    if unit.checked_mul(1 << dividends.magnitude())? > ROUNDED_DIVIDEND_MAX || !(1..1 << 62).contains(&by) {
+        return None;
+    }
+    let (if_positive, if_negative) = match rounding {
+        Rounding::HalfAway => (by / 2, by / 2),
+        Rounding::Zero => (0, 0),
+        Rounding::Up => (by - 1, 0),
+        Rounding::Down => (0, by - 1),
+    };
+    let quotients = dividends.values.iter().map(|digits| {
+        let (sign, added) = if digits ^ divisor.digits < 0 { (-1, if_negative) } else { (1, if_positive) };
+        sign * ((digits.unsigned_abs() * unit + added) / by) as i64
+    });
+    Some(Narrow::new(quotients.collect(), places, dividends.nulls.clone()))
+}
+
 /// Finds the end of each range by bisection. The quotient there fits, and so do the others.
 fn ranges(largest: i64, dividend_scale: u16, divisor: Word) -> Option<Vec<Range>> {
     let scale_of = |digits: i64| Some(Word { digits, scale: dividend_scale }.divided_by(divisor)?.1);
@@ -54,6 +80,7 @@ fn ranges(largest: i64, dividend_scale: u16, divisor: Word) -> Option<Vec<Range>
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::formula::wide::Wide;
     use proptest::prelude::*;
 
     fn digits() -> impl Strategy<Value = i64> {
@@ -61,6 +88,19 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn one_rounding_gives_what_two_do(halves in digits(), by in digits(), scales in (0..5_u16, 0..3_u16), places in 0..4_u16) {
+            // They lie around a whole or a half.
+            let near = halves.checked_mul(by).map_or(halves, |product| product / 2);
+            let (dividends, divisor) = (Narrow::new(vec![near - 1, near, near + 1, 0], scales.0, None), Word { digits: by, scale: scales.1 });
+            for rounding in [Rounding::HalfAway, Rounding::Zero, Rounding::Up, Rounding::Down] {
+                if let Some(once) = rounded_quotients(&dividends, divisor, places, rounding) {
+                    let (values, scales) = dividends.values.iter().map(|digits| Word { digits: *digits, scale: scales.0 }.divided_by(divisor).unwrap()).unzip();
+                    prop_assert_eq!(once.values, Wide::new(values, scales, None).unwrap().rounded(places, rounding).unwrap().values);
+                }
+            }
+        }
+
         #[test]
         fn ranges_divide_as_single_words_do(all in prop::collection::vec(digits(), 0..80), by in digits(), scales in (0..9_u16, 0..9_u16)) {
             let divisor = Word { digits: by, scale: scales.1 };

@@ -1,7 +1,7 @@
 //! The operations of a formula: how they are read from an expression, and which loop computes each.
 
 use super::narrow::Narrow;
-use super::quotients::by_constant;
+use super::quotients::{by_constant, rounded_quotients};
 use super::wide::Wide;
 use crate::case::{Branches, Expr, Operand, Operands};
 use arrow::array::{Array, ArrayRef, RecordBatch};
@@ -133,17 +133,18 @@ impl Term {
     /// Rows that are not `wanted` become NULL, so a zero among them is no divisor.
     pub fn evaluate(&self, batch: &RecordBatch, wanted: Option<&NullBuffer>) -> Option<Digits> {
         let of = |term: &Term| term.evaluate(batch, wanted);
+        let divided = |left: Digits, right: &Term| match (left, right) {
+            (Digits::Narrow(left), Term::Constant(divisor))
+                if let Some((values, scales)) = by_constant(&left.values, left.scale, *divisor) =>
+            {
+                Wide::new(values, scales, left.nulls)
+            }
+            (left, right) => left.wide().combined(Operator::Divide, &of(right)?.wide()),
+        };
         Some(match self {
             Term::Operand(operand) => Digits::of(&operand.column(batch)?, wanted)?,
             Term::Constant(word) => Digits::Narrow(Narrow::repeated(*word, batch.num_rows(), wanted.cloned())),
-            Term::Binary(Operator::Divide, sides) => Digits::Wide(match (of(&sides[0])?, &sides[1]) {
-                (Digits::Narrow(left), Term::Constant(divisor))
-                    if let Some((values, scales)) = by_constant(&left.values, left.scale, *divisor) =>
-                {
-                    Wide::new(values, scales, left.nulls)?
-                }
-                (left, right) => left.wide().combined(Operator::Divide, &of(right)?.wide())?,
-            }),
+            Term::Binary(Operator::Divide, sides) => Digits::Wide(divided(of(&sides[0])?, &sides[1])?),
             Term::Binary(op, sides) => match (of(&sides[0])?, of(&sides[1])?) {
                 (Digits::Narrow(left), Digits::Narrow(right)) if left.has_room(*op, &right) => {
                     Digits::Narrow(left.combined(*op, right))
@@ -156,7 +157,18 @@ impl Term {
             Term::Absolute(term) => of(term)?.absolute(),
             Term::Rounded(term, places, rounding, precision) => {
                 let fits = |digits: &Narrow| precision.is_none_or(|precision| digits.has_precision(precision));
-                Digits::Narrow(of(term)?.rounded(*places, *rounding).filter(fits)?)
+                let rounded = match &**term {
+                    Term::Binary(Operator::Divide, sides) => match (of(&sides[0])?, &sides[1]) {
+                        (Digits::Narrow(left), Term::Constant(divisor))
+                            if let Some(quotients) = rounded_quotients(&left, *divisor, *places, *rounding) =>
+                        {
+                            Some(quotients)
+                        }
+                        (left, right) => divided(left, right)?.rounded(*places, *rounding),
+                    },
+                    term => of(term)?.rounded(*places, *rounding),
+                };
+                Digits::Narrow(rounded.filter(fits)?)
             }
             Term::RoundedFloats(operand, places) => {
                 Digits::Narrow(Narrow::of_floats(&operand.column(batch)?, *places, wanted)?)
