@@ -285,7 +285,7 @@ impl ColumnPages {
             }
             let (kind, bytes) = self.page_at(number, start, column.data_page_offset() - start)?;
             let Kind::Dictionary { values } = kind else { return Err(self.damaged("a dictionary is missing")) };
-            let texts = plain_texts(&bytes, values).map_err(|reason| self.damaged(reason))?;
+            let texts = plain_texts(&bytes, values, None).map_err(|reason| self.damaged(reason))?;
             let texts: ArrayRef = Arc::new(texts);
             if let Some(cache) = cache {
                 if self.is_cached {

@@ -2,7 +2,9 @@
 //! are wanted only.
 
 use crate::error::Result;
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, StringArray, UInt32Array, make_array};
+use arrow::array::{
+    Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, StringArray, StringBuilder, UInt32Array, make_array,
+};
 use arrow::buffer::{Buffer, NullBuffer, OffsetBuffer};
 use arrow::compute::{concat, take};
 use encodings::hybrid;
@@ -125,16 +127,7 @@ pub(super) fn texts_of(
         let codes = spread(codes_of(bytes, texts.len(), there)?, nulls.as_ref());
         return Ok(Page::Codes { codes: UInt32Array::new(codes.into(), nulls), texts: Arc::clone(texts) });
     }
-    let dense = plain_texts(bytes, there)?;
-    let Some(nulls) = nulls else { return Ok(Page::Values(Arc::new(dense))) };
-    let (ends, bytes, _) = dense.into_parts();
-    let mut texts_before = 0;
-    let spread = [false].into_iter().chain(&nulls).map(|there| {
-        texts_before += usize::from(there);
-        ends[texts_before]
-    });
-    let spread = StringArray::try_new(OffsetBuffer::new(spread.collect()), bytes, Some(nulls));
-    Ok(Page::Values(Arc::new(spread.map_err(|error| error.to_string())?)))
+    Ok(Page::Values(Arc::new(plain_texts(bytes, there, nulls)?)))
 }
 
 /// The values in the places of their rows, with zeros for NULLs.
@@ -171,7 +164,8 @@ fn codes_of(bytes: &[u8], entries: usize, count: usize) -> Decoded<Vec<u32>> {
     Ok(codes)
 }
 
-pub(super) fn plain_texts(bytes: &[u8], count: usize) -> Decoded<StringArray> {
+/// `bytes` have `count` texts, which are those of the rows that are not NULL.
+pub(super) fn plain_texts(bytes: &[u8], count: usize, nulls: Option<NullBuffer>) -> Decoded<StringArray> {
     let (mut rest, mut texts) =
         (bytes, Vec::<u8>::with_capacity(bytes.len().saturating_sub(count.saturating_mul(4)) + SHORT_BYTES));
     let mut offsets = Vec::with_capacity(count.min(bytes.len()) + 1);
@@ -192,8 +186,15 @@ pub(super) fn plain_texts(bytes: &[u8], count: usize) -> Decoded<StringArray> {
         offsets.push(texts.len() as i32);
         rest = after;
     }
-    // All texts are checked to be UTF-8 in one go.
-    StringArray::try_new(OffsetBuffer::new(offsets.into()), texts.into(), None).map_err(|error| error.to_string())
+    if let Some(nulls) = &nulls {
+        let mut texts_before = 0;
+        let spread = [false].into_iter().chain(nulls).map(|there| {
+            texts_before += usize::from(there);
+            offsets[texts_before]
+        });
+        offsets = spread.collect();
+    }
+    Texts { bytes: texts, offsets }.checked(nulls).ok_or_else(|| "a text is not UTF-8".to_owned())
 }
 
 /// The texts of codes that come in long runs and without NULLs.
@@ -208,7 +209,7 @@ fn of_runs(codes: &UInt32Array, dictionary: &StringArray) -> Option<StringArray>
     for run in codes.values().chunk_by(|a, b| a == b) {
         texts.repeat(dictionary.value(run[0] as usize), run.len())?;
     }
-    StringArray::try_new(OffsetBuffer::new(texts.offsets.into()), texts.bytes.into(), None).ok()
+    texts.checked(None)
 }
 
 /// The parts of an array of texts. In a sorted segment one follows itself thousands of times.
@@ -218,6 +219,20 @@ struct Texts {
 }
 
 impl Texts {
+    /// `None` unless each text is UTF-8. Beyond ASCII, Arrow's check takes longer than a vectorized one and a copy together.
+    fn checked(self, nulls: Option<NullBuffer>) -> Option<StringArray> {
+        if self.bytes.is_ascii() {
+            return StringArray::try_new(OffsetBuffer::new(self.offsets.into()), self.bytes.into(), nulls).ok();
+        }
+        let all = encoding_rs::UTF_8.decode_without_bom_handling_and_without_replacement(&self.bytes)?;
+        let mut texts = StringBuilder::with_capacity(self.offsets.len() - 1, all.len());
+        for (row, ends) in self.offsets.windows(2).enumerate() {
+            let text = all.get(ends[0] as usize..ends[1] as usize)?;
+            texts.append_option(nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row)).then_some(text));
+        }
+        Some(texts.finish())
+    }
+
     /// `None` when it is more than an array holds.
     fn repeat(&mut self, text: &str, count: usize) -> Option<()> {
         let (start, length) = (self.bytes.len(), text.len());
@@ -230,5 +245,26 @@ impl Texts {
         }
         self.offsets.extend((1..=count).map(|n| (start + n * length) as i32));
         Some(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(texts: &[Option<&[u8]>]) -> Decoded<StringArray> {
+        let page = texts.iter().flatten().flat_map(|text| [&(text.len() as u32).to_le_bytes()[..], text].concat());
+        let nulls = texts.iter().map(Option::is_some).collect();
+        plain_texts(&page.collect::<Vec<_>>(), texts.iter().flatten().count(), Some(nulls))
+    }
+
+    #[test]
+    fn texts_of_any_script_are_read_and_broken_characters_are_refused() {
+        let long = "погода ".repeat(30);
+        let texts = [None, Some("\u{feff}a"), Some(""), None, Some(long.as_str()), Some("🌧"), None];
+        assert_eq!(read(&texts.map(|text| text.map(str::as_bytes))), Ok(StringArray::from(texts.to_vec())));
+        let (first, rest) = long.as_bytes().split_at(1);
+        assert!(read(&[Some(rest)]).is_err());
+        assert!(read(&[Some(first), Some(rest)]).is_err());
     }
 }
