@@ -68,7 +68,7 @@ const OPTIONAL_RULES: &[&str] = &[
     "WindowTopN",
 ];
 
-/// A state with all functions and rules, for one statement under `settings`.
+/// A state with all rules, for one statement under `settings`.
 pub fn session_state(settings: &Settings, memory: QueryMemory) -> SessionState {
     let mut state = if settings.shortcuts.allows(Shortcut::OptimizerRules) { BASE.clone() } else { PLAIN.clone() };
     *state.config_mut() = config(settings);
@@ -142,6 +142,7 @@ fn base(omitted_rules: &[&str]) -> SessionState {
     logical.retain(|rule| !omitted_rules.contains(&rule.name()));
     physical.retain(|rule| !omitted_rules.contains(&rule.name()));
     debug_assert_eq!(logical.len() + physical.len() + omitted_rules.len(), rules_count, "a rule has been renamed");
+    let named = ["count", "first_value", "sum"].map(|name| FUNCTIONS.aggregate(name).cloned());
     SessionStateBuilder::new()
         .with_config(base_config())
         .with_runtime_env(runtime())
@@ -149,9 +150,8 @@ fn base(omitted_rules: &[&str]) -> SessionState {
         .with_optimizer_rules(logical)
         .with_physical_optimizer_rules(physical)
         .with_query_planner(Arc::new(OperatorPlanner))
-        .with_scalar_functions(FUNCTIONS.scalars.in_order.clone())
-        .with_aggregate_functions(FUNCTIONS.aggregates.in_order.clone())
-        .with_window_functions(FUNCTIONS.windows.in_order.clone())
+        // Each statement copies the state's functions, and DataFusion's rules look up no others by name.
+        .with_aggregate_functions(named.into_iter().flatten().collect())
         .build()
 }
 
