@@ -1,12 +1,15 @@
 //! Processes of the release binary: a coordinator and its nodes, or all in one. Killed when dropped.
 
 use anyhow::{Context, Result, bail, ensure};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 use tokio_postgres::tls::NoTlsStream;
 use tokio_postgres::{Client, Connection, NoTls, Socket};
 
@@ -46,8 +49,8 @@ pub struct Cluster {
     processes: Vec<(String, Child)>,
     node_addrs: Vec<SocketAddr>,
     sql_addrs: Vec<SocketAddr>,
-    /// Of the coordinator that was started last.
-    http_addr: Option<SocketAddr>,
+    /// By the name of the process.
+    http_addrs: BTreeMap<String, SocketAddr>,
     /// Where the coordinators of a group reach each other.
     peers: String,
     /// Where the processes have certificates, by their names.
@@ -92,7 +95,7 @@ impl Cluster {
             processes: Vec::new(),
             node_addrs: Vec::new(),
             sql_addrs: Vec::new(),
-            http_addr: None,
+            http_addrs: BTreeMap::new(),
             peers: String::new(),
             certificates: tls.then(|| scratch.join("certificates")),
         };
@@ -205,15 +208,13 @@ impl Cluster {
         Ok(())
     }
 
-    /// Kills the coordinator that lets clients in, and tells which it was.
+    /// Kills the coordinator that leads, and tells which it was.
     ///
     /// # Errors
     /// When there is none.
     pub async fn kill_leader(&mut self) -> Result<usize> {
-        let (client, connection) = self.connect().await?;
-        tokio::spawn(connection);
-        let port: String = client.query_one("SELECT current_setting('port')", &[]).await?.get(0);
-        let leader = self.sql_addrs.iter().position(|addr| addr.port().to_string() == port).context("not ours")?;
+        let all = (0..self.sql_addrs.len()).map(|coordinator| self.http_addrs[&coordinator_name(coordinator)]);
+        let leader = leader_among(all.collect()).await?;
         self.kill_process(&coordinator_name(leader))?;
         Ok(leader)
     }
@@ -274,8 +275,9 @@ impl Cluster {
         self.sql_addrs[0]
     }
 
+    /// Of the first coordinator.
     pub fn http_addr(&self) -> SocketAddr {
-        self.http_addr.expect("a coordinator was started")
+        *self.http_addrs.values().next().expect("a coordinator was started")
     }
 
     pub fn url(&self) -> String {
@@ -295,12 +297,12 @@ impl Cluster {
         let mut child = command.spawn().with_context(|| self.binary.display().to_string())?;
         let stdout = child.stdout.take().expect("stdout is piped");
         let name = dir.file_name().map_or_else(String::new, |name| name.to_string_lossy().into_owned());
-        self.processes.push((name, child));
+        self.processes.push((name.clone(), child));
         let mut lines = BufReader::new(stdout).lines();
         let ready =
             lines.by_ref().map_while(|line| line.ok()).find_map(|line| match line.split_once(" listening on ")? {
                 ("http", address) => {
-                    self.http_addr = address.trim().parse().ok();
+                    self.http_addrs.insert(name.clone(), address.trim().parse().ok()?);
                     None
                 }
                 (_, address) => address.trim().parse().ok(),
@@ -316,6 +318,19 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         self.kill();
     }
+}
+
+/// The position of the leader's HTTP address.
+pub async fn leader_among(http_addrs: Vec<SocketAddr>) -> Result<usize> {
+    for (index, addr) in http_addrs.into_iter().enumerate() {
+        let (mut socket, mut status) = (TcpStream::connect(addr).await?, [0; 12]);
+        socket.write_all(b"GET /leader HTTP/1.0\r\n\r\n").await?;
+        socket.read_exact(&mut status).await?;
+        if status.ends_with(b"200") {
+            return Ok(index);
+        }
+    }
+    bail!("no server leads")
 }
 
 /// The user and system time of a process so far, in steps of 10 ms.

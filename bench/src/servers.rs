@@ -1,6 +1,6 @@
 //! Processes of `seriatim server` on loopback, and their processor time. They are killed when dropped.
 
-use crate::cluster::processor_time;
+use crate::cluster::{leader_among, processor_time};
 use crate::load::{connect, value};
 use anyhow::{Context, Result, bail, ensure};
 use std::net::{SocketAddr, TcpListener};
@@ -9,8 +9,6 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 pub const VOTERS: usize = 3;
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -95,15 +93,7 @@ impl Servers {
 
     /// The leader's index in `all`.
     pub async fn leader(&self) -> Result<usize> {
-        for (index, server) in self.all.iter().enumerate() {
-            let (mut socket, mut status) = (TcpStream::connect(server.http_addr).await?, [0; 12]);
-            socket.write_all(b"GET /leader HTTP/1.0\r\n\r\n").await?;
-            socket.read_exact(&mut status).await?;
-            if status.ends_with(b"200") {
-                return Ok(index);
-            }
-        }
-        bail!("no server leads")
+        leader_among(self.all.iter().map(|server| server.http_addr).collect()).await
     }
 
     pub fn ids(&self) -> Vec<u32> {
