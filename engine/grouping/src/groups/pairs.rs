@@ -7,6 +7,9 @@ use super::integers::{Layout, Table};
 
 /// An array of so many cells stays in the cache, and nothing is quicker.
 const CACHED_CELLS: usize = if cfg!(test) { 16 } else { 1 << 16 };
+/// With so few values on one side, an array is quicker than chains up to a larger size.
+const FEW_VALUES: usize = 8;
+const FEW_VALUES_CELLS: usize = 16 * CACHED_CELLS;
 /// Chains are given up once a row passes more pairs than this on average.
 const STEPS_PER_ROW: usize = 2;
 
@@ -37,7 +40,8 @@ impl Pairs {
     pub fn numbers(&mut self, (left, lefts): (&[u32], usize), (right, rights): (&[u32], usize)) -> Vec<u32> {
         let keys = left.iter().zip(right).map(|(left, right)| u64::from(*left) << 32 | u64::from(*right));
         let keys = keys.collect::<Vec<_>>();
-        if !self.was_tried && lefts.saturating_mul(rights) > CACHED_CELLS {
+        let cells_max = if lefts.min(rights) <= FEW_VALUES { FEW_VALUES_CELLS } else { CACHED_CELLS };
+        if !self.was_tried && lefts.saturating_mul(rights) > cells_max {
             self.table.drop_index();
             (self.chains, self.was_tried) = (Some(Chains::of(&self.table.keys, lefts, rights)), true);
         }

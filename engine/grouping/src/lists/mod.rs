@@ -35,10 +35,9 @@ pub struct Lists {
 }
 
 impl Lists {
-    /// `None` for any other function, and for one that has its own accumulator for all groups, except for `count(DISTINCT x)`.
+    /// `None` for any other function, and for one that has its own accumulator for all groups.
     pub fn of(function: &Arc<AggregateFunctionExpr>) -> Option<Lists> {
-        let counts_values = function.is_distinct() && function.fun().name() == "count";
-        if (function.groups_accumulator_supported() && !counts_values) || function.is_reversed() {
+        if function.groups_accumulator_supported() || function.is_reversed() {
             return None;
         }
         let states = function.state_fields().ok()?;
