@@ -5,7 +5,10 @@
 use crate::build_sides::build_weight;
 use crate::formulas::{RANGE, ROWS_MAX, combinations, narrow_along};
 use datafusion::common::JoinType;
+use datafusion::logical_expr::Operator;
 use exec::fragment::estimate::{ColumnEstimate, Confidence, Estimate, FEW_KEYS, KEY_ROWS};
+use std::collections::HashSet;
+use std::hash::Hash;
 
 /// The least share of rows without a match. Whoever asks for them expects some.
 const UNMATCHED_MIN: f64 = 0.05;
@@ -13,6 +16,8 @@ const UNMATCHED_MIN: f64 = 0.05;
 const OVERLAP_MIN: f64 = 0.05;
 /// The share of pairs that pass `<>`.
 const UNEQUAL: f64 = 0.9;
+/// The share of pairs in which one column is near another, as in `a.time >= b.time AND a.time < b.time + b.length`.
+const BAND: f64 = 0.02;
 /// The costs of a row, where looking it up in a hash table costs 1.
 const BUILD_COST: f64 = 3.0;
 const SKIP_COST: f64 = 0.25;
@@ -38,9 +43,22 @@ pub(crate) struct JoinInputs<'a> {
     pub share: f64,
 }
 
-/// [`JoinInputs::share`], given for each further condition whether it is a `<>`.
-pub(crate) fn passing_share(conditions: impl Iterator<Item = bool>) -> f64 {
-    conditions.map(|is_unequal| if is_unequal { UNEQUAL } else { RANGE }).fold(1.0, f64::min)
+/// [`JoinInputs::share`], given the further conditions with their operators.
+pub(crate) fn passing_share<E: Copy, C: Eq + Hash>(
+    conditions: impl Iterator<Item = (E, Option<Operator>)>,
+    columns_of: impl Fn(E) -> HashSet<C>,
+) -> f64 {
+    let (mut share, mut last_bound) = (1.0_f64, None);
+    for (condition, operator) in conditions {
+        let has_same_columns = |other| columns_of(condition).intersection(&columns_of(other)).count() >= 2;
+        let is_bound = matches!(operator, Some(Operator::Lt | Operator::LtEq | Operator::Gt | Operator::GtEq));
+        share = share.min(match operator {
+            Some(Operator::NotEq) => UNEQUAL,
+            _ if is_bound && last_bound.replace(condition).is_some_and(has_same_columns) => BAND,
+            _ => RANGE,
+        });
+    }
+    share
 }
 
 impl JoinInputs<'_> {
@@ -70,15 +88,17 @@ impl JoinInputs<'_> {
         };
         let pairs = left.rows * right.rows / domain * self.share;
         let found = [1, 0].map(|other| (self.combinations(other).min(self.sides[other].rows) / domain).min(1.0));
+        // A row has many candidates, so it has a match in a band far more often than one pair does.
+        let matched = found.map(|found| found * self.share.max(RANGE));
         let rows = match self.kind {
             JoinType::Inner => pairs,
             JoinType::Left => pairs.max(left.rows),
             JoinType::Right => pairs.max(right.rows),
             JoinType::Full => pairs.max(left.rows).max(right.rows),
-            JoinType::LeftSemi => left.rows * found[0] * self.share,
-            JoinType::RightSemi => right.rows * found[1] * self.share,
-            JoinType::LeftAnti => left.rows * (1.0 - found[0] * self.share).max(UNMATCHED_MIN),
-            JoinType::RightAnti => right.rows * (1.0 - found[1] * self.share).max(UNMATCHED_MIN),
+            JoinType::LeftSemi => left.rows * matched[0],
+            JoinType::RightSemi => right.rows * matched[1],
+            JoinType::LeftAnti => left.rows * (1.0 - matched[0]).max(UNMATCHED_MIN),
+            JoinType::RightAnti => right.rows * (1.0 - matched[1]).max(UNMATCHED_MIN),
             JoinType::LeftMark => left.rows,
             JoinType::RightMark => right.rows,
         };

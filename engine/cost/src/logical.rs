@@ -138,11 +138,13 @@ pub(crate) fn keys_of(join: &Join, [left, right]: [&Estimate; 2]) -> Vec<[Key; 2
 }
 
 pub(crate) fn share_of(join: &Join) -> f64 {
-    passing_share(join.filter.iter().flat_map(split_conjunction).map(is_unequal))
+    share_under(join.filter.iter().flat_map(split_conjunction))
 }
 
-pub(crate) fn is_unequal(condition: &Expr) -> bool {
-    matches!(condition, Expr::BinaryExpr(BinaryExpr { op: Operator::NotEq, .. }))
+/// The share of a join's pairs that pass these conditions.
+pub(crate) fn share_under<'a>(conditions: impl Iterator<Item = &'a Expr>) -> f64 {
+    let operator = |condition: &Expr| if let Expr::BinaryExpr(both) = condition { Some(both.op) } else { None };
+    passing_share(conditions.map(|condition| (condition, operator(condition))), Expr::column_refs)
 }
 
 pub(crate) fn columns_of(exprs: &[Expr], schema: &DFSchema, input: &Estimate) -> Vec<ColumnEstimate> {

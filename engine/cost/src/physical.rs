@@ -20,6 +20,7 @@ use datafusion::physical_plan::union::UnionExec;
 use exec::fragment::estimate::{ColumnEstimate, Confidence, Estimate};
 use exec::fragment::scan::ChunkScan;
 use exec::shuffle::SpoolScan;
+use std::collections::HashSet;
 use std::sync::Arc;
 
 /// Gives the estimates of operators that this crate does not know.
@@ -97,8 +98,8 @@ fn is_filtered_scan(plan: &dyn ExecutionPlan) -> bool {
 fn of_join(plan: &dyn ExecutionPlan, left: &Estimate, right: &Estimate) -> Option<Estimate> {
     let joined = |kind: JoinType, keys: &[[Key; 2]], filter: Option<&JoinFilter>| {
         let conditions = filter.into_iter().flat_map(|filter| split_conjunction(filter.expression()));
-        let operators = conditions.map(|condition| condition.downcast_ref::<BinaryExpr>().map(BinaryExpr::op));
-        let share = passing_share(operators.map(|operator| operator == Some(&Operator::NotEq)));
+        let conditions = conditions.map(|it| (it, it.downcast_ref::<BinaryExpr>().map(|both| *both.op())));
+        let share = passing_share(conditions, |condition| HashSet::from_iter(collect_columns(condition)));
         JoinInputs { kind, sides: [left, right], keys, share }.joined()
     };
     if let Some(join) = plan.downcast_ref::<HashJoinExec>() {

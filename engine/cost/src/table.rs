@@ -3,10 +3,10 @@
 
 use crate::column::{ColumnStatistics, hull};
 use crate::formulas::{PATTERN, RANGE, filtered};
-use crate::logical::{is_unequal, selectivity};
+use crate::logical::selectivity;
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::{DFSchema, ScalarValue};
-use datafusion::logical_expr::Expr;
+use datafusion::logical_expr::{Expr, Operator};
 use definitions::{ChunkDef, SharedMap, TableDef};
 use exec::fragment::comparisons::{compared, scalar};
 use exec::fragment::estimate::{ColumnEstimate, Confidence, Estimate, Origin};
@@ -205,7 +205,7 @@ impl TableStatistics {
         let share = match condition {
             Expr::IsNull(tested) => 1.0 - known(tested)?.valid,
             Expr::IsNotNull(tested) => known(tested)?.valid,
-            Expr::BinaryExpr(both) if is_unequal(condition) => {
+            Expr::BinaryExpr(both) if both.op == Operator::NotEq => {
                 let (known, value) = (known(&both.left)?, both.right.as_literal()?);
                 known.valid * (1.0 - known.share_of(&scalar(value, &value.data_type())?))
             }

@@ -271,3 +271,12 @@ async fn subqueries_become_joins_where_that_costs_less() {
         session.run("RESET seriatim.unnest").await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_band_of_time_is_estimated_to_keep_few_pairs() {
+    let (_cluster, session) = with_visits().await;
+    let query = "SELECT b.id FROM visits a JOIN visits b ON a.shop = b.shop AND b.at >= a.at AND b.at < a.at + interval '1 day'";
+    let plan = session.lines(&format!("EXPLAIN ANALYZE {query}")).await;
+    let [estimated, actual] = rows(&plan[0])[..] else { panic!("{plan:#?}") };
+    assert!((0.2..5.0).contains(&(estimated / actual)), "{plan:#?}");
+}

@@ -4,8 +4,8 @@
 //! With up to seven inputs, all connected sets are kept. The search works on estimates alone, and makes no plans.
 
 use super::graph::{Graph, Order, Set, is_due};
-use crate::joins::{JoinInputs, Key, passing_share};
-use crate::logical::{column_of, is_unequal, share_of};
+use crate::joins::{JoinInputs, Key};
+use crate::logical::{column_of, share_of, share_under};
 use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, JoinType};
 use exec::fragment::estimate::{ColumnEstimate, Estimate};
@@ -151,7 +151,7 @@ impl<'a> Search<'a> {
             None => {
                 let keys = graph.classes.iter().filter_map(|class| pair(graph.key(class, sets)?)).collect();
                 let due = graph.conditions.iter().filter(|condition| is_due(condition.reads, sets));
-                (JoinType::Inner, keys, passing_share(due.map(|condition| is_unequal(&condition.expr))))
+                (JoinType::Inner, keys, share_under(due.map(|condition| &condition.expr)))
             }
         };
         Some(estimate(&JoinInputs { kind, sides: sides.map(|side| &side.estimate), keys: &keys, share }))
