@@ -18,7 +18,7 @@ use std::process::Command;
 use tokio_postgres::config::Host;
 
 #[test]
-#[ignore = "needs clients: Chromium, and Python with psycopg and playwright"]
+#[ignore = "slow: it needs Chromium, and Python with psycopg and playwright"]
 fn the_demo_opens_a_console_that_queries_imports_and_cancels() {
     run("console_demo.py", &[crate::cluster::binary().get_program().to_string_lossy().into_owned()]);
 }
@@ -50,7 +50,7 @@ async fn alembic_finds_what_sqlalchemy_defined_and_changes_it() {
 }
 
 #[test]
-#[ignore = "needs clients: Python with the agents' libraries"]
+#[ignore = "slow: it needs Python with the agents' libraries"]
 fn the_examples_work_with_agents_prometheus_and_a_browser() {
     let ports = crate::cluster::free_addrs(14).into_iter().map(|addr| addr.port().to_string());
     run("examples.py", &[crate::cluster::binary_path()].into_iter().chain(ports).collect::<Vec<_>>());
@@ -79,7 +79,7 @@ fn the_alert_rules_pass_promtool() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-#[ignore = "needs clients: Prometheus"]
+#[ignore = "slow: it needs Prometheus"]
 async fn promql_answers_as_prometheus_does() {
     compare_promql(1).await;
 }
@@ -113,7 +113,7 @@ async fn promqltest_scripts_pass() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-#[ignore = "needs clients: VictoriaMetrics"]
+#[ignore = "slow: it needs VictoriaMetrics"]
 async fn line_protocol_has_the_series_of_victoria_metrics() {
     let (_cluster, _session, port) = crate::http::started().await;
     run("line_protocol_comparison.py", &[port.0, crate::cluster::free_addrs(1)[0]].map(|addr| addr.to_string()));

@@ -5,6 +5,7 @@ use generators::connection::Server;
 use generators::histories::{Search, Servers};
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
 async fn random_histories_answer_as_without_shortcuts() {
     search(Shape::Embedded, None).await;
 }

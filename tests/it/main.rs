@@ -22,7 +22,7 @@
 //! - `SERIATIM_S3`: the loopback address of an S3 server that `tiers` uses instead of moto.
 //! - `SERIATIM_PREVIOUS_BINARY`: the binary of the previous release, for `upgrades`.
 //!
-//! A test that needs another program or root, or that takes minutes, is ignored with the reason, and `--include-ignored` runs it.
+//! A test that needs another program or root, or that is slow, is ignored with the reason, and `--include-ignored` runs it.
 //! The reason's words before the colon decide which part of CI runs it: see `.ci/stages.sh`.
 //!
 //! A binary with debug assertions dies where `killpoints` says (`SERIATIM_FAILPOINT=point:passage`).

@@ -38,7 +38,7 @@ async fn balances_agree_after_all_scripts(cluster: &Cluster, addr: SocketAddr, i
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-#[ignore = "needs clients: pgbench"]
+#[ignore = "slow: it needs pgbench"]
 async fn pgbench_makes_its_tables_and_keeps_its_balances() {
     let cluster = Cluster::start(Shape::Processes).await;
     balances_agree_after_all_scripts(&cluster, cluster.sql_addr(), "-i", &["simple", "extended", "prepared"]).await;
@@ -54,7 +54,7 @@ impl Drop for PgBouncer {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-#[ignore = "needs clients: pgbench and PgBouncer"]
+#[ignore = "slow: it needs pgbench and PgBouncer"]
 async fn clients_of_pgbouncer_share_sessions_between_transactions() {
     let (cluster, dir, pool) = (Cluster::start(Shape::Processes).await, scratch_dir(), free_addrs(1)[0]);
     let (server, file) = (cluster.sql_addr(), dir.path().join("pgbouncer.ini"));

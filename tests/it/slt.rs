@@ -1,4 +1,4 @@
-//! The scripts of `tests/slt`, each on a fresh cluster: on three processes, and in one process with replicas. Those with
+//! The scripts of `tests/slt`, each on a fresh cluster: in one process, also with replicas, and on three processes. Those with
 //! groups also run without push-down, and those with joins with shuffles between the nodes, through a coordinator that does not lead.
 //! All also run without any shortcut, and with every chunk tiered. A statement must answer the same in each mode. Expected values come from
 //! PostgreSQL 15 or from TimescaleDB, as the head of each script says; `ts_*.slt` are about what PostgreSQL does not
@@ -24,10 +24,15 @@ const NO_PUSH_DOWN: &str = "enable_partitionwise_aggregate=off";
 const SHUFFLES: &str = "seriatim.shuffle=on";
 const NO_SHORTCUTS: &str = "seriatim.disable_shortcuts=all";
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn scripts_embedded_with_push_down() {
+    report_against_known(run_each(scripts(), Shape::Embedded, PUSH_DOWN).await);
+}
+
 /// Every type and every kind of write goes to two replicas, which must have the same rows in the end.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow: it runs the SQL scripts once more"]
-async fn scripts_embedded_with_push_down() {
+async fn scripts_embedded_with_replicas() {
     let mut failures = Vec::new();
     for script in scripts() {
         let cluster = Cluster::start(Shape::Embedded).await;
@@ -46,6 +51,7 @@ async fn scripts_embedded_with_push_down() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it runs the SQL scripts once more"]
 async fn scripts_on_three_processes_with_push_down() {
     report_against_known(run_each(scripts(), Shape::Processes, PUSH_DOWN).await);
 }
@@ -85,6 +91,7 @@ async fn scripts_with_every_chunk_tiered() {
 
 /// Nodes in one process plan a shuffle as others do, and only hand over its rows differently.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it runs the SQL scripts once more"]
 async fn scripts_about_joins_embedded_with_shuffles() {
     let about_joins = |script: &PathBuf| ["join", "subqueries", "as_of"].iter().any(|word| stem(script).contains(word));
     let scripts = scripts().into_iter().filter(about_joins);
@@ -93,7 +100,7 @@ async fn scripts_about_joins_embedded_with_shuffles() {
 
 /// That the expected values are PostgreSQL's own, whenever a server is at hand.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-#[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
+#[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
 async fn scripts_on_postgres() {
     let config = postgres();
     let mut failures = Vec::new();

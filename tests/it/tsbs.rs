@@ -30,6 +30,7 @@ async fn tsbs_in_one_process() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
 async fn tsbs_on_three_processes() {
     on_cluster(Shape::Processes).await;
 }

@@ -30,7 +30,7 @@ async fn sides(cluster: &Cluster) -> (Session, Session) {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-#[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
+#[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
 async fn a_foreign_table_is_changed_as_a_local_one() {
     let cluster = Cluster::start(Shape::Processes).await;
     let (ours, theirs) = sides(&cluster).await;

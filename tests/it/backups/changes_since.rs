@@ -81,6 +81,7 @@ async fn changes_from_now(session: &Session, table: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
 async fn changes_are_the_differences_between_the_states_of_a_model() {
     let cluster = Cluster::start(Shape::Processes).await;
     let session = cluster.connect().await;

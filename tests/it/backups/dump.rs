@@ -135,7 +135,7 @@ async fn program(cluster: &Cluster, name: &str, arguments: &[&str]) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-#[ignore = "needs clients: psql and pg_dump"]
+#[ignore = "slow: it needs psql and pg_dump"]
 async fn parts_of_a_database_without_the_extension_are_dumped() {
     let cluster = Cluster::start(Shape::Embedded).await;
     cluster.connect().await.run("CREATE ROLE app").await;
@@ -171,7 +171,7 @@ async fn parts_of_a_database_without_the_extension_are_dumped() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-#[ignore = "needs clients: psql and pg_dump"]
+#[ignore = "slow: it needs psql and pg_dump"]
 async fn several_jobs_restore_a_dump() {
     let (cluster, folder) = (Cluster::start(Shape::Embedded).await, tempfile::tempdir().unwrap());
     let file = folder.path().join("dump").display().to_string();

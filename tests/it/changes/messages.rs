@@ -98,6 +98,7 @@ async fn a_commit_arrives_as_its_net_effect_and_maintenance_sends_nothing() {
 
 /// The sender has neither the memory for one of these commits, nor the temporary space for all of them.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
 async fn a_backlog_that_is_larger_than_memory_and_temporary_space_arrives_in_order() {
     let cluster = Cluster::start_with(Shape::Processes, &["--query-memory-mib", "16", "--spill-mib", "8"]).await;
     let (session, mut consumer) = (cluster.connect().await, Consumer::superuser(cluster.sql_addr()));

@@ -87,6 +87,7 @@ async fn a_group_outlives_any_of_its_coordinators() {
 
 /// The commit may be durable when the leader dies and the answer with it: the client cannot know, and tries again.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
 async fn a_retry_with_its_key_is_applied_once_whoever_dies() {
     let mut cluster = with_accounts().await;
     let attempt = |number: usize| format!("SET seriatim.idempotency_key = 'transfer {number}'; {}", transfer(number));

@@ -20,6 +20,7 @@ async fn every_read_is_a_point_of_one_history_on_three_processes() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
 async fn every_read_is_a_point_of_one_history_in_a_group() {
     history(Shape::Group, 5).await;
 }

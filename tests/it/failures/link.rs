@@ -109,6 +109,7 @@ async fn cluster() -> (Cluster, Session) {
 
 /// Rows on their way to somebody who has gone count as a fault of the node's in HTTP/2, and it has a limit for those too.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
 async fn a_limit_in_a_loop_disturbs_no_query() {
     const CLIENTS: usize = 8;
     const QUERIES: usize = 200;

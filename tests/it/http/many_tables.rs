@@ -17,6 +17,7 @@ fn metric(machines: &Machines, machine: usize, name: &str) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
 async fn a_request_calls_each_node_once_however_many_tables_it_has() {
     let (mut machines, [leader, gateway, third]) = Machines::three(&["--replace-behind-after", "1h"]).await;
     let port = Port(machines.http_addr(gateway));

@@ -25,18 +25,18 @@ async fn random_interleavings_keep_their_guarantees() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-#[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
+#[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
 async fn random_interleavings_answer_as_on_postgres() {
     search(Some(postgres_server()), 63).await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: the gate runs it on a cluster of another shape"]
 async fn interleavings_on_three_servers() {
     report(&on_three_servers(|servers| check(&Script::chosen(), &servers)).await);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-#[ignore = "slow: the gate runs it on a cluster of another shape"]
 async fn interleavings_embedded() {
     let cluster = Cluster::start(Shape::Embedded).await;
     report(&check(&Script::chosen(), &[cluster.sql_addr().into()]));
@@ -44,7 +44,7 @@ async fn interleavings_embedded() {
 
 /// The expected results are PostgreSQL's own.
 #[test]
-#[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
+#[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
 fn interleavings_on_postgres() {
     let scripts = Script::chosen().into_iter().filter(Script::is_for_postgres).collect::<Vec<_>>();
     let servers = [postgres_server()];

@@ -48,7 +48,7 @@ impl Drop for Group {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-#[ignore = "needs root: it makes a control group"]
+#[ignore = "slow: it needs root, because it makes a control group"]
 async fn one_gibibyte_is_enough_for_large_queries_and_two_hundred_clients() {
     let group = Group::with_memory(1 << 30);
     let dir = scratch_dir();

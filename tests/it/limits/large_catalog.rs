@@ -7,6 +7,7 @@ use std::io::Write;
 const STEPS_TOLERANCE: u64 = 8;
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
 async fn no_statement_walks_all_tables_chunks_roles_or_jobs() {
     let (_cluster, session, port) = started().await;
     let steps = || {

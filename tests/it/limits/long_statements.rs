@@ -77,6 +77,7 @@ async fn statements_that_would_take_all_memory_are_refused() {
 
 /// Planning this to its end takes many minutes, which is longer than a test may take.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
 async fn a_timeout_stops_planning() {
     let cluster = Cluster::start(Shape::Embedded).await;
     let session = table(&cluster).await;

@@ -17,6 +17,7 @@ async fn explain_analyze_tells_the_truth_embedded() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
 async fn explain_analyze_tells_the_truth_on_three_processes() {
     tells_the_truth(Shape::Processes).await;
 }

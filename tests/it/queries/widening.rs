@@ -25,6 +25,7 @@ async fn counted(session: &Session, sql: &str, part: &str, label: &str) -> usize
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
 async fn first_rows_cost_the_same_in_ten_times_the_table() {
     let cluster = Cluster::start(Shape::Embedded).await;
     let session = cluster.connect().await;

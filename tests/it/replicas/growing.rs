@@ -139,6 +139,7 @@ async fn a_new_server_takes_chunks_and_the_vote_of_a_dead_one_that_cannot_return
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
 async fn servers_without_data_vote_when_chosen_and_the_leader_can_leave() {
     let mut machines = Machines::on_loopback(&BRISK);
     machines.start_as(0, &format!("server --no-data --advertise {}", machines.peer(0)));

@@ -14,6 +14,7 @@ pub(super) async fn move_over(session: &Session, table: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
 async fn nodes_come_and_go_under_the_bank_and_no_client_sees_an_error() {
     let mut cluster = Cluster::start(Shape::Processes).await;
     let session = cluster.connect().await;

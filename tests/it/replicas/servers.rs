@@ -83,6 +83,7 @@ fn mend(machines: &mut Machines, victim: usize, fault: Fault) {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
 async fn any_one_of_three_machines_may_die() {
     bank_outlives(&DEATHS, Machines::on_loopback(&["--insecure"])).await;
 }

@@ -43,6 +43,7 @@ async fn check_recorded(session: &Session, step: &str) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
 async fn ticks_that_a_restart_has_missed_are_made_up_for_an_hour() {
     let dir = scratch_dir();
     let clock = dir.path().join("clock");

@@ -96,6 +96,7 @@ impl Server {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
 async fn a_server_without_shortcuts_takes_none_and_answers_the_same() {
     let (fast, plain) = (Server::start(""), Server::start("all"));
     for (fast, plain) in fast.answers().await.into_iter().zip(plain.answers().await) {

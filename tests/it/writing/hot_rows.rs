@@ -19,6 +19,7 @@ async fn start() -> (Machines, Vec<Session>) {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
 async fn writers_of_one_row_take_turns_instead_of_running_again() {
     const FEWER: i64 = 18;
     let (_machines, sessions) = start().await;

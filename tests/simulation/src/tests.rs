@@ -254,6 +254,7 @@ fn the_runs_reach_their_rare_events() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_same_seed_gives_the_same_history() {
     let report =
         |world: &World| (world.counts.lock().clone(), format!("{:?}", (executor::now(), &world.history, &world.model)));

@@ -339,6 +339,7 @@ async fn statements_of_all_shapes_come_out_the_same_both_ways() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn parameters_come_out_the_same_both_ways() {
     use PgType::{Date, Float4, Float8, Int2, Int4, Int8, Numeric, Text, Timestamp, Timestamptz, Varchar};
     let (_world, mut session) = session().await;

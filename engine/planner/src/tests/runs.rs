@@ -209,6 +209,7 @@ fn alike(left: &[String], right: &[String]) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn runs_change_no_answer() {
     let mut wrong = Vec::new();
     for (order, count) in

@@ -142,6 +142,7 @@ fn a_replica_and_its_hints_show_the_rows_of_every_snapshot() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replicas_show_the_same_rows_at_every_snapshot_whatever_one_has_missed() {
     let mut counts = Counts::new("catch-ups");
     for seed in 0..60 * rounds() {

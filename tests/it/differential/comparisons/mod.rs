@@ -17,7 +17,7 @@ const UNIQUE_KEY: &str = "CREATE TABLE k (LIKE s, UNIQUE (c));
     DROP TABLE k";
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-#[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
+#[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
 async fn every_operator_compares_every_type_as_postgres_does() {
     let config = scratch_database(&postgres()).await;
     let [Host::Tcp(host)] = config.get_hosts() else { panic!("SERIATIM_REFERENCE names one host, by TCP") };

@@ -164,7 +164,7 @@ async fn run(script: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-#[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
+#[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
 async fn all_tables_are_equal_after_two_kills_under_pgbench() {
     let mut it = Move::start().await;
     assert!(it.pgbench("-i --foreign-keys --partitions 4").0.wait().unwrap().success());
@@ -204,19 +204,19 @@ async fn all_tables_are_equal_after_two_kills_under_pgbench() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-#[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
+#[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
 async fn changes_with_keys_are_applied_without_a_copy() {
     run("values.sql").await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-#[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
+#[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
 async fn what_cannot_be_applied_is_copied_again() {
     run("copies.sql").await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-#[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
+#[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
 async fn it_stops_with_the_cause_and_continues_afterwards() {
     run("stops.sql").await;
 }

@@ -109,7 +109,7 @@ async fn a_cached_plan_looks_up_the_keys_of_each_run() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-#[ignore = "needs clients: psql"]
+#[ignore = "slow: it needs psql"]
 async fn psql_describes_a_relation_without_reading_others() {
     let mut outcomes = Vec::new();
     for has_more in [false, true] {

@@ -187,6 +187,7 @@ async fn each_value_finds_all_its_rows() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
 async fn random_queries_answer_as_without_lookups() {
     let (_cluster, session, _) = filled().await;
     for seed in Budget::from_environment(1).seeds() {

@@ -81,6 +81,7 @@ fn any_subset_of_unsynced_sectors_may_vanish() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn power_cut_at_every_step_of_work_and_of_recovery() {
     let mut counts = Counts::new("power cuts");
     let mut recoveries = Counts::new("power cuts in a row, in recovery");
