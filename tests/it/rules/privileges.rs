@@ -79,6 +79,10 @@ async fn a_rule_runs_as_its_owner_and_strangers_learn_nothing_of_it() {
 
     // Recorded series count against the owner's limit.
     admin.run("ALTER ROLE ann SET seriatim.new_series_per_hour = 1; GRANT INSERT ON prometheus TO ann").await;
+    // The grant may arrive between the two rules, so either may get the one series. Two more exceed the limit in any case.
+    for room in ["hall", "cellar"] {
+        admin.run(&sample("temp", room, "20")).await;
+    }
     let limited =
         "SELECT last_error LIKE '%limit of 1 new series%' FROM seriatim_information.rules WHERE name = 'copy'";
     until(&ann, limited, &["t"]).await;
