@@ -69,6 +69,6 @@ async fn a_stranger_on_the_network_cannot_read_write_or_disturb() {
     let member = Encryption::new(Some(Arc::new(Tls::new(Some(&identity), None).unwrap())), false);
     GrpcNode::new(&here(node.port()), &member).unwrap().hello().await.unwrap();
     assert!(started.elapsed() < AT_ONCE, "{:?}", started.elapsed());
-    flooding.kill().unwrap();
+    // Killing `timeout` would leave its shell running.
     flooding.wait().unwrap();
 }
