@@ -1,10 +1,9 @@
 # Runs stages, counts their results and reports them, for `.ci/run` and `.ci/long`. Compiled dependencies stay outside the clone,
 # so that only the first run compiles them.
 
-export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$HOME/.cache/seriatim-target}"
+CARGO_TARGET_DIR="$(realpath -m "${CARGO_TARGET_DIR:-$HOME/.cache/seriatim-target}")"
+export CARGO_TARGET_DIR
 export CARGO_TERM_COLOR=never
-# Incremental files would only fill the cache.
-export CARGO_INCREMENTAL="${CARGO_INCREMENTAL:-0}"
 export RUST_TEST_THREADS="${RUST_TEST_THREADS:-4}"
 mkdir -p "$CARGO_TARGET_DIR"
 scratch="$(mktemp -d)"
