@@ -67,3 +67,21 @@ async fn nodes_send_each_other_what_they_join_and_stop_when_nobody_wants_it() {
     session.run("SET seriatim.shuffle = on").await;
     assert_eq!(session.rows(JOIN).await, expected);
 }
+
+/// `m` is broadcast only if it has one row. It has begun to run when its second row makes the coordinator cut the plan again.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_side_may_turn_out_too_large_below_a_shuffle() {
+    let (_cluster, session) = cluster().await;
+    session.run(&format!("INSERT INTO b SELECT time, device, k + {ROWS} * n FROM b, generate_series(1, 2) n")).await;
+    let expected = [format!("{}|{}", 3 * ROWS, (0..3 * ROWS).sum::<u64>())];
+    for shuffle in ["auto", "on"] {
+        session.run(&format!("SET seriatim.shuffle = {shuffle}")).await;
+        for side in [
+            "SELECT k FROM a WHERE k < 3 GROUP BY k HAVING min(heavy) = max(heavy)",
+            "SELECT k FROM a x JOIN a y USING (k) WHERE k < 3 AND x.heavy - y.heavy = 0",
+        ] {
+            let query = format!("SELECT count(*), sum(b.k) FROM a CROSS JOIN ({side}) m JOIN b ON b.k = a.k * 3 + m.k");
+            assert_eq!(session.lines(&query).await, expected, "{shuffle}: {query}");
+        }
+    }
+}

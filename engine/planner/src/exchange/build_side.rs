@@ -3,7 +3,8 @@
 //! is the ordinary beginning of a stream.
 //!
 //! As an operator it yields its input's rows, in one stream. Whoever else wants the rows awaits [`CollectedExec::head`];
-//! whoever only wants to learn them, and must not start the work, [`Collected::seen`].
+//! whoever only wants to learn them, and must not start the work, [`Collected::seen`]. If they are too many, their first reader
+//! continues the stream. That may be a plan which is then given up, so a later reader runs the input again.
 
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
@@ -11,18 +12,16 @@ use datafusion::common::{DataFusionError, Result, Statistics};
 use datafusion::execution::TaskContext;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryLimit, MemoryReservation};
 use datafusion::physical_expr::EquivalenceProperties;
-use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
+use datafusion::physical_plan::execution_plan::{ReplaceChildrenOptions, reset_plan_states};
 use datafusion::physical_plan::statistics::StatisticsArgs;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties, SendableRecordBatchStream,
     execute_stream,
 };
-use functions::error::raise;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
-use proto::Error;
 use resources::bytes_of;
 use resources::shared::{Shared, WeakShared};
 use semantics::operator_methods;
@@ -80,6 +79,12 @@ impl Collected {
         self.seen.send_replace(Some(Seen::TooMany));
     }
 
+    /// Whether `plan` takes these rows.
+    pub fn is_in(self: &Arc<Self>, plan: &Plan) -> bool {
+        plan.downcast_ref::<CollectedExec>().is_some_and(|other| Arc::ptr_eq(&other.collected, self))
+            || plan.children().into_iter().any(|child| self.is_in(child))
+    }
+
     /// Waits until somebody has collected the rows. Does not do it.
     pub async fn seen(&self) -> Seen {
         let mut seen = self.seen.subscribe();
@@ -135,12 +140,6 @@ impl CollectedExec {
         matches!(self.collected.known(), Some(Seen::TooMany))
     }
 
-    /// Whether `plan` takes its rows.
-    pub fn is_in(&self, plan: &Plan) -> bool {
-        plan.downcast_ref::<CollectedExec>().is_some_and(|other| Arc::ptr_eq(&other.collected, &self.collected))
-            || plan.children().into_iter().any(|child| self.is_in(child))
-    }
-
     /// Collects the first rows, or joins those who do.
     pub fn head(&self, context: Arc<TaskContext>) -> Shared<Work> {
         let mut work = self.collected.work.lock();
@@ -151,8 +150,8 @@ impl CollectedExec {
         let collecting = async move {
             let head = match collected.known() {
                 // Done, and those who waited are gone.
-                Some(Seen::All(rows)) => Ok(Head::of(Seen::All(rows), None, &context)),
-                _ => head(input, rows_max, &context).await,
+                Some(seen) => Ok(Head::of(seen, None, &context)),
+                None => head(input, rows_max, &context).await,
             };
             let seen = head.as_ref().map_or(Seen::TooMany, |head| head.seen.clone());
             collected.seen.send_replace(Some(seen));
@@ -231,15 +230,16 @@ impl ExecutionPlan for CollectedExec {
     }
 
     fn execute(&self, _: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        let head = self.head(context);
+        let (head, input) = (self.head(Arc::clone(&context)), Arc::clone(&self.input));
         let rows = async move {
             let head = head.await.map_err(DataFusionError::Shared)?;
-            let rows = match &head.seen {
-                Seen::All(rows) => stream::iter([Ok(rows.clone())]).boxed(),
-                Seen::TooMany => {
-                    let begun = head.begun.lock().take();
-                    let begun = begun.ok_or_else(|| raise(Error::internal("a join's side was read twice")))?;
-                    stream::iter(begun.batches.into_iter().map(Ok)).chain(begun.rest).boxed()
+            let begun = head.begun.lock().take();
+            let rows = match (&head.seen, begun) {
+                (Seen::All(rows), _) => stream::iter([Ok(rows.clone())]).boxed(),
+                (Seen::TooMany, Some(Begun { batches, rest })) => stream::iter(batches).map(Ok).chain(rest).boxed(),
+                (Seen::TooMany, None) => {
+                    proto::mark!("query: a side of a join runs again");
+                    execute_stream(reset_plan_states(input)?, context)?.boxed()
                 }
             };
             // The rows count as memory in use until the last is handed on.

@@ -72,7 +72,7 @@ pub(crate) enum Dispatch {
     /// Not at all: a side has too many rows, of this fragment or of one that was to publish for it, or rows that were to be
     /// shuffled are few; and the coordinator runs this in one stream instead. Where the plan still takes the rows that are in hand, they are kept here until
     /// then.
-    Instead { plan: Plan, _in_hand: Vec<Shared<Work>> },
+    Instead { plan: Plan, in_hand: Vec<(Arc<Collected>, Shared<Work>)> },
 }
 
 /// How a fragment left, without what it took along: for EXPLAIN.
@@ -156,15 +156,20 @@ pub(crate) async fn resolve_inputs(fragment: &Fragment, context: &Arc<TaskContex
         .collect::<Vec<_>>();
     let shared = futures::future::try_join_all(shared).await?;
     if stays || shared.iter().any(Option::is_none) {
-        drop(below);
+        let sides = runtime.sides.iter().map(|(number, _)| Arc::clone(&runtime.side(*number).collected));
+        let mut in_hand = sides.zip(in_hand).collect::<Vec<_>>();
+        for dispatch in below {
+            if let Dispatch::Instead { in_hand: of_producer, .. } = &*dispatch {
+                in_hand.extend_from_slice(of_producer);
+            }
+        }
         let plan = fragment.plan.downcast_ref::<SpoolExec>().map_or(&fragment.plan, |spool| &spool.input);
         let plan = whole(Arc::clone(plan), runtime)?;
         let plan = conditions_in_turn(crate::cut::recut(plan, runtime.parallelism, &scope)?)?;
         let plan = on_coordinator_above(plan, |side| side.is::<CollectedExec>(), scope.shortcuts())?;
         let plan = runnable(plan, scope.shortcuts())?;
-        let sides = runtime.sides.iter().map(|(number, _)| runtime.side(*number));
-        let _in_hand = sides.zip(in_hand).filter(|(side, _)| side.is_in(&plan)).map(|(_, rows)| rows).collect();
-        return Ok(Dispatch::Instead { plan, _in_hand });
+        in_hand.retain(|(side, _)| side.is_in(&plan));
+        return Ok(Dispatch::Instead { plan, in_hand });
     }
     let (bytes, values, parts, learnt) = match runtime.is_known() {
         true => (fragment.bytes.clone(), fragment.values.clone(), fragment.parts.clone(), Vec::new()),
