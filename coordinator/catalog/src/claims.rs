@@ -140,10 +140,10 @@ impl Claims {
                 match (*object, grant.column) {
                     (Securable::Relation(id), Some(_)) => self.claim(Relation(id), Use, &[Columns]),
                     (Securable::Relation(id), None) => self.assume(Relation(id), &[]),
-                    (Securable::Function(oid), _) => self.assume(Routine(oid), &[]),
+                    (Securable::Function(oid), _) => self.claim(Routine(oid), Use, &[]),
                     (Securable::Type(oid), _) => match catalog.relation_by_id(TableId(oid)) {
                         Some(found) => self.assume(Relation(found.id()), &[]),
-                        None => self.assume(Type(oid), &[]),
+                        None => self.claim(Type(oid), Use, &[]),
                     },
                 }
                 self.grantee(&grant.grantee);
