@@ -31,7 +31,9 @@ const QUERIES: &[&str] = &[
     "SELECT * FROM (%q) x WHERE %w",
     "SELECT * FROM (%q) x WHERE %w",
     "SELECT x.%c a, y.%c b, y.n FROM (%q) x %j JOIN (%q) y ON x.%c = y.%c",
-    "SELECT y.%c a, x.%c b, x.n FROM (%q) x %j JOIN (%q) y ON x.%c = y.%c AND %w",
+    "SELECT y.%c a, x.%c b, x.n FROM (%q) x %k JOIN (%q) y ON x.%c = y.%c AND %w",
+    // The condition of a full join cannot have a subquery.
+    "SELECT y.%c a, x.%c b, x.n FROM (%q) x FULL JOIN (%q) y ON x.%c = y.%c AND x.%c %! IN (%o, %o, %o)",
     "SELECT x.a, y.b, y.n FROM (%q) y LEFT JOIN (%q) x ON %e",
     "SELECT * FROM (%q) x WHERE %! EXISTS (SELECT FROM (%q) y WHERE %e)",
     "SELECT * FROM (%q) x WHERE %c %! IN (SELECT %c FROM (%q) y)",
@@ -121,6 +123,7 @@ impl Grammar {
                 "n" => format!("'{}'::name", self.dice.pick(&self.names)),
                 "c" => word(&["a", "a", "b"]),
                 "j" => word(&["INNER", "LEFT", "RIGHT", "FULL"]),
+                "k" => word(&["INNER", "LEFT", "RIGHT"]),
                 "s" => word(&["UNION ALL", "UNION", "INTERSECT", "EXCEPT"]),
                 "r" => word(&["", "", ".*", "|sites", ".....", "z?", "z*.", "[a-z_]+"]),
                 "l" => word(&["1", "3", "5", "9", "11"]),
