@@ -34,7 +34,7 @@
 //! `SERIATIM_COMPAT=COMMIT cargo test --test it -- --ignored compat::record` makes it, with the binary that is built. It asks what the
 //! directory before it was asked, and the queries behind `-- > ` in `filled.sql`.
 //!
-//! The releases `ab3e325` and `d63bcdb` were recorded from outside, each with its own `filled.sql`. They also have `servers.tar.gz`
+//! The releases `ab3e325`, `d63bcdb` and `aa2d92c` were recorded from outside, each with its own `filled.sql`. They also have `servers.tar.gz`
 //! (three processes of `seriatim server`), and their queries include some that must fail, whose answer is `ERROR` and the message.
 
 use crate::backups::backup;
@@ -63,7 +63,7 @@ const NEWEST: usize = FORMATS.len() - 1;
 
 const SECOND_RELEASE: &str = "ab3e325";
 /// They are not among `FORMATS`, because `record` cannot continue from their queries.
-const LATER_RELEASES: [&str; 2] = [SECOND_RELEASE, "d63bcdb"];
+const LATER_RELEASES: [&str; 3] = [SECOND_RELEASE, "d63bcdb", "aa2d92c"];
 /// Their archives name the folders of coordinators differently from `Cluster`.
 const RENAMED: [(&str, &str); 5] = [
     ("data", "coordinator1"),
