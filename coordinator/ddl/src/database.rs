@@ -188,7 +188,7 @@ pub async fn alter_schema(session: &mut dyn Context, alter: &AlterObjectStmt) ->
     session.check_owner_of("schema", &name, &schema.owner).await?;
     let change = match &alter.change {
         ObjectChange::Rename(to) => {
-            CatalogChange::RenameSchema { database, name, to: checked_schema_name(to.folded())? }
+            CatalogChange::RenameSchema { database, name, to: checked_schema_name(to.last().folded())? }
         }
         ObjectChange::SetOwner(owner) => {
             let owner = checked_owner(session, owner).await?;

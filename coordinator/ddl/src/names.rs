@@ -30,6 +30,19 @@ fn shortened(first: &str, second: &str, label: &str) -> String {
     }
 }
 
+/// The name after `RENAME TO`, for an object in `schema`.
+///
+/// # Errors
+/// `42601` if it names another schema; those of [`checked_name`].
+pub fn new_name(written: &syntax::ast::QualifiedName, schema: &str) -> Result<String> {
+    match written.schema_and_name() {
+        (Some(other), _) if other != schema => {
+            Err(syntax_error(format!("RENAME cannot move an object to schema \"{other}\"")).hint("Use SET SCHEMA."))
+        }
+        (_, name) => checked_name(name),
+    }
+}
+
 /// The parser cuts identifiers, but a name may also be given as a string.
 ///
 /// # Errors

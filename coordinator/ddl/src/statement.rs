@@ -150,7 +150,8 @@ async fn drop_objects(session: &mut dyn Context, statement: &DropStmt) -> Result
             (ObjectType::MaterializedView, _) => {
                 drop::relation(session, Kind::MaterializedView, &name, if_exists, cascade).await
             }
-            (ObjectType::Index, _) => index::drop(session, &name, if_exists, cascade).await,
+            (ObjectType::Index, Some(table)) => index::drop_on(session, name.1, table, if_exists, cascade).await,
+            (ObjectType::Index, None) => index::drop(session, &name, if_exists, cascade).await,
             (ObjectType::Sequence, _) => sequence::drop(session, &name, if_exists, cascade).await,
             (ObjectType::Trigger, Some(table)) => trigger::drop(session, name.1, table, if_exists).await,
             (ObjectType::Policy, Some(table)) => policy::drop(session, object.name.last(), table, if_exists).await,

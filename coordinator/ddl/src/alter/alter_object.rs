@@ -28,7 +28,7 @@ pub async fn alter(session: &mut dyn Context, alter: &AlterObjectStmt) -> Result
         (ObjectType::Type, _) => user_type::move_to(session, name, wanted).await?,
         (ObjectType::Domain, _) => domain::alter(session, name, wanted).await?,
         (ObjectType::Index, ObjectChange::Rename(new)) => {
-            index::rename(session, name, if_exists, &new.folded()).await?
+            index::rename(session, name, if_exists, &new.last().folded()).await?
         }
         (ObjectType::Index, _) => {
             return Err(Error::unsupported("changing the owner or schema of an index")

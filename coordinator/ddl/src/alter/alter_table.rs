@@ -8,7 +8,7 @@ use crate::constraint::any_kind::{add_constraint, renamed_part, validate_constra
 use crate::constraint::foreign_keys;
 use crate::errors::{undefined_object, wrong_object};
 use crate::lookup::{check_exist, check_has_index, column_of, owned, role_name, skip_or};
-use crate::names::checked_name;
+use crate::names::{checked_name, new_name};
 use crate::removal::dependents;
 use crate::routine::trigger;
 use crate::view::plain_view;
@@ -117,7 +117,9 @@ pub async fn change_object(session: &mut dyn Context, relation: TableId, wanted:
     let change = match wanted {
         ObjectChange::Rename(name) => {
             crate::constraint::index::store_defaults(session, relation).await?;
-            CatalogChange::RenameRelation { relation, name: checked_name(name.folded())? }
+            let catalog = session.catalog().await;
+            let schema = catalog.relation_by_id(relation).map_or("", |found| found.place().1);
+            CatalogChange::RenameRelation { relation, name: new_name(name, schema)? }
         }
         ObjectChange::SetSchema(schema) => CatalogChange::SetSchema { relation, schema: schema.folded() },
         ObjectChange::SetOwner(owner) => CatalogChange::SetOwner { relation, owner: role_name(session, owner) },

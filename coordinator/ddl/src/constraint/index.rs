@@ -16,7 +16,7 @@ use definitions::{IndexDef, IndexItem, KeyKind, TableDef};
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use std::sync::Arc;
-use syntax::ast::{Expr, IndexStmt, Location, SortBy, SortByDir};
+use syntax::ast::{Expr, IndexStmt, Location, QualifiedName, SortBy, SortByDir};
 use tree::{ExprKind, Stored};
 use types::PgType;
 
@@ -238,4 +238,21 @@ pub async fn drop(session: &mut dyn Context, name: &Name, if_exists: bool, casca
     };
     foreign_keys::dropping_key(session, table, key, &format!("index {}", key.name), cascade).await?;
     session.change(CatalogChange::DropKey { table: table.id, key: key.name.clone() }).await
+}
+
+/// MySQL's `DROP INDEX … ON table`, which never drops the index of another table.
+pub async fn drop_on(
+    session: &mut dyn Context,
+    index: String,
+    table: &QualifiedName,
+    if_exists: bool,
+    cascade: bool,
+) -> Result<()> {
+    let Some(table) = owned(session, &table.schema_and_name(), if_exists).await? else { return Ok(()) };
+    let (catalog, name) = (session.catalog().await, (Some(table.schema.clone()), index));
+    if table_with(session, &catalog, &name).is_some_and(|found| found.id == table.id) {
+        return drop(session, &name, if_exists, cascade).await;
+    }
+    let text = format!("index \"{}\" for table \"{}\" does not exist", name.1, table.name);
+    skip_or(session, if_exists, undefined_object(text))
 }

@@ -55,7 +55,7 @@ pub async fn alter(session: &mut dyn Context, name: &Ident, wanted: &Publication
 pub async fn change_object(session: &mut dyn Context, name: &str, wanted: &ObjectChange) -> Result<()> {
     let mut publication = owned(session, name).await?;
     match wanted {
-        ObjectChange::Rename(new) => publication.name = checked_name(new.folded())?,
+        ObjectChange::Rename(new) => publication.name = checked_name(new.last().folded())?,
         ObjectChange::SetOwner(owner) => {
             let owner = role_name(session, owner);
             return set_owner(session, publication, owner).await;

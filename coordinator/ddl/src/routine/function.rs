@@ -5,7 +5,7 @@ use super::{derived, routines};
 use crate::access::type_usage;
 use crate::errors::{no_privilege, wrong_object};
 use crate::lookup::{checked_owner, skip_or};
-use crate::names::checked_name;
+use crate::names::{checked_name, new_name};
 use crate::removal::dependents;
 use crate::type_names::{bare_name, routine_domain};
 use crate::{Context, definition};
@@ -307,7 +307,7 @@ pub async fn alter(
     check_owner(session, &def).await?;
     let (old, mut def) = (Arc::clone(&def), FunctionDef::clone(&def));
     match change {
-        Some(ObjectChange::Rename(name)) => def.name = checked_name(name.folded())?,
+        Some(ObjectChange::Rename(name)) => def.name = new_name(name, &def.schema)?,
         Some(ObjectChange::SetOwner(owner)) => def.owner = checked_owner(session, owner).await?,
         Some(ObjectChange::SetSchema(schema)) => def.schema = session.target_schema(Some(&schema.folded())).await?,
         None if def.derived.is_some() => return Err(is_aggregate(&def)),

@@ -7,7 +7,7 @@ use crate::constraint::checks;
 use crate::definition::of_domain;
 use crate::errors::{duplicate_object, no_type, syntax_error};
 use crate::lookup::{checked_owner, skip_or};
-use crate::names::{checked_name, free_name};
+use crate::names::{checked_name, free_name, new_name};
 use crate::removal::dependents::drop_dependents;
 use crate::type_names::{domain_of, usable_type};
 use binder::DefinedTable;
@@ -98,7 +98,7 @@ pub(crate) async fn found(session: &mut dyn Context, name: &Name) -> Result<Arc<
 pub async fn alter(session: &mut dyn Context, name: &Name, wanted: &ObjectChange) -> Result<()> {
     let mut altered = DomainDef::clone(&*found(session, name).await?);
     match wanted {
-        ObjectChange::Rename(name) => altered.name = checked_name(name.folded())?,
+        ObjectChange::Rename(name) => altered.name = new_name(name, &altered.schema)?,
         ObjectChange::SetOwner(owner) => altered.owner = checked_owner(session, owner).await?,
         ObjectChange::SetSchema(schema) => altered.schema = session.target_schema(Some(&schema.folded())).await?,
     }

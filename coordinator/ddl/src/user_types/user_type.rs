@@ -4,7 +4,7 @@ use crate::Context;
 use crate::caller::Name;
 use crate::errors::{duplicate_object, invalid_value, no_type, wrong_object};
 use crate::lookup::{checked_owner, skip_or};
-use crate::names::checked_name;
+use crate::names::{checked_name, new_name};
 use crate::removal::dependents;
 use catalog::{CatalogChange, Object, TypeDef};
 use proto::{Error, Result, SqlState};
@@ -76,7 +76,7 @@ pub async fn move_to(session: &mut dyn Context, name: &Name, wanted: &ObjectChan
     }
     let mut altered = TypeDef::clone(&*found(session, name).await?);
     match wanted {
-        ObjectChange::Rename(name) => altered.ty.name = checked_name(name.folded())?,
+        ObjectChange::Rename(name) => altered.ty.name = new_name(name, &altered.schema)?,
         ObjectChange::SetOwner(owner) => altered.owner = checked_owner(session, owner).await?,
         ObjectChange::SetSchema(schema) => {
             session.catalog().await.check_version(super::composite::VERSION, "ALTER TYPE … SET SCHEMA")?;

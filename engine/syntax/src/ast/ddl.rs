@@ -108,7 +108,8 @@ pub struct AlterObjectStmt {
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum ObjectChange {
-    Rename(Ident),
+    /// As an extension, the new name may repeat the schema.
+    Rename(QualifiedName),
     SetSchema(Ident),
     SetOwner(Ident),
 }
@@ -129,7 +130,7 @@ pub struct CommentStmt {
 pub struct DropStmt {
     pub kind: ObjectType,
     pub objects: Vec<ObjectWithArgs>,
-    /// That of a trigger or a policy.
+    /// The table of a trigger or a policy. As an extension, an index may name its table too.
     pub table: Option<QualifiedName>,
     pub if_exists: bool,
     pub concurrently: bool,

@@ -1,5 +1,7 @@
 //! The clauses of other databases that definitions and utility statements accept, and skip with a warning. Earlier releases
 //! accepted them, so they must keep working. The lists are not meant to grow.
+//!
+//! A clause that narrows or redirects a statement is never skipped, because the statement would then change more than it says.
 
 use super::Parser;
 use proto::Result;
@@ -20,8 +22,8 @@ pub(super) enum Argument {
 pub(super) type Clauses = &'static [(Argument, &'static [&'static str])];
 
 pub(super) const AFTER_CREATE: Clauses = &[
-    (Argument::None, &["OR ALTER", "MULTISET", "SET", "TRANSIENT", "VOLATILE", "SECURE"]),
-    (Argument::Value, &["ALGORITHM", "DEFINER", "SQL SECURITY"]),
+    (Argument::None, &["OR ALTER", "MULTISET", "SET", "TRANSIENT", "VOLATILE", "SECURE", "SQL SECURITY DEFINER"]),
+    (Argument::Value, &["ALGORITHM", "DEFINER"]),
 ];
 pub(super) const ON_CLUSTER: Clauses = &[(Argument::Value, &["ON CLUSTER"])];
 /// MySQL's ENCRYPTION, PASSWORD, CONNECTION and UNION are missing, because they promise protection or rows from elsewhere.
@@ -47,9 +49,8 @@ pub(super) const AFTER_ALTER_TABLE: Clauses = &[(Argument::Value, &["LOCATION", 
 pub(super) const OF_INDEX: Clauses = &[(Argument::Value, &["USING", "COMMENT", "ALGORITHM", "LOCK"])];
 pub(super) const OF_VIEW: Clauses = &[(Argument::None, &["COPY GRANTS"]), (Argument::Expression, &["CLUSTER BY"])];
 pub(super) const OF_SCHEMA: Clauses =
-    &[(Argument::Value, &["DEFAULT COLLATE", "CLONE"]), (Argument::List, &["WITH", "OPTIONS"])];
-pub(super) const OF_TRUNCATE: Clauses = &[(Argument::List, &["PARTITION"])];
-pub(super) const AFTER_DROP: Clauses = &[(Argument::None, &["PURGE"]), (Argument::Value, &["ON"])];
+    &[(Argument::Value, &["DEFAULT COLLATE"]), (Argument::List, &["WITH", "OPTIONS"])];
+pub(super) const AFTER_DROP: Clauses = &[(Argument::None, &["PURGE"])];
 
 impl Parser<'_> {
     /// Reads the phrase if it comes next, and warns that it is ignored.
@@ -59,6 +60,16 @@ impl Parser<'_> {
             self.ignored(phrase);
         }
         is_next
+    }
+
+    /// Fails with PostgreSQL's syntax error if one of the phrases comes next, and adds the way round.
+    pub(super) fn refuse_clause(&self, phrases: &[&str], hint: &str) -> Result<()> {
+        if self.sees_any(phrases) { self.stop().map_err(|error| error.hint(hint)) } else { Ok(()) }
+    }
+
+    pub(super) fn refuse_partition_list(&self) -> Result<()> {
+        let hint = "Name the partition in the place of its table, or choose the rows with WHERE.";
+        self.refuse_clause(&["PARTITION (", "SUBPARTITION ("], hint)
     }
 
     /// Skips any number of the clauses, in any order.

@@ -55,6 +55,14 @@ impl Parser<'_> {
         }
     }
 
+    /// As an extension, the database may stand before the name of a schema. It is noted.
+    pub(super) fn schema_name(&mut self) -> Result<Ident> {
+        let first = self.ident()?;
+        let Some(schema) = self.after(".", Self::ident)? else { return Ok(first) };
+        self.databases.push(first.folded());
+        Ok(schema)
+    }
+
     /// A name that has no schema of its own. As an extension, one may be written.
     pub(super) fn unqualified_name(&mut self) -> Result<Ident> {
         let name = self.object_name()?;
@@ -179,7 +187,6 @@ mod tests {
             ("CREATE {} INDEX ON t (a)", "TEMPORARY"),
             ("CREATE TEMP {} VIEW v AS SELECT 1", "MATERIALIZED"),
             ("CREATE TABLE t (a int {})", "GENERATED"),
-            ("TRUNCATE t {} CASCADE", "PARTITION (a = 1)"),
         ] {
             let (with, without) = (one(&sql.replace("{}", clause)), one(&sql.replace("{}", "")));
             let [warning] = &with.warnings[..] else { panic!("{clause}: {:?}", with.warnings) };

@@ -59,7 +59,7 @@ impl Parser<'_> {
                 .hint("Create a new role, and move the objects to it with REASSIGN OWNED."));
         }
         if database.is_some() {
-            self.ignored("IN DATABASE");
+            return self.stop().map_err(|error| error.hint("The attributes of a role apply to all databases."));
         }
         self.eat("WITH");
         let mut options = RoleOptions::default();

@@ -23,9 +23,10 @@ impl Parser<'_> {
         let if_not_exists = self.eat("IF NOT EXISTS");
         let (name, owner) = match self.after("AUTHORIZATION", Self::ident)? {
             Some(owner) => (owner.clone(), Some(owner)),
-            None => (self.unqualified_name()?, self.after("AUTHORIZATION", Self::ident)?),
+            None => (self.schema_name()?, self.after("AUTHORIZATION", Self::ident)?),
         };
         self.skip_clauses(ignored::OF_SCHEMA)?;
+        self.refuse_clause(&["CLONE"], "Copy each table with CREATE TABLE … AS.")?;
         let mut elements = Vec::new();
         while self.sees_schema_element() {
             let element = self.nested(Self::ddl)?;

@@ -100,6 +100,7 @@ impl Parser<'_> {
             self.ignored("GLOBAL or LOCAL without TEMPORARY");
         }
         self.skip_clauses(ignored::AFTER_CREATE)?;
+        self.refuse_clause(&["SQL SECURITY"], "Create the view WITH (security_invoker).")?;
         self.next += usize::from(self.sees_any(&["UNLOGGED TABLE", "UNLOGGED SEQUENCE"]));
         Ok(temporary)
     }
@@ -152,8 +153,8 @@ impl Parser<'_> {
 
     fn object_change(&mut self) -> Result<Option<ObjectChange>> {
         Ok(Some(match () {
-            () if self.eat_any(&["RENAME TO", "RENAME AS"]) => ObjectChange::Rename(self.unqualified_name()?),
-            () if self.eat("SET SCHEMA") => ObjectChange::SetSchema(self.unqualified_name()?),
+            () if self.eat_any(&["RENAME TO", "RENAME AS"]) => ObjectChange::Rename(self.object_name()?),
+            () if self.eat("SET SCHEMA") => ObjectChange::SetSchema(self.schema_name()?),
             () if self.eat("OWNER TO") => ObjectChange::SetOwner(self.ident()?),
             () => return Ok(None),
         }))
@@ -163,7 +164,7 @@ impl Parser<'_> {
         let is_user = self.sees("USER");
         let kind = self.object_type(&[ObjectType::Column, ObjectType::Constraint])?;
         let (concurrently, if_exists) = (kind == ObjectType::Index && self.eat("CONCURRENTLY"), self.eat("IF EXISTS"));
-        let (objects, table) = match kind {
+        let (objects, mut table) = match kind {
             ObjectType::Trigger | ObjectType::Policy => {
                 (vec![self.object(kind)?], Some(self.expect("ON", Self::object_name)?))
             }
@@ -174,6 +175,9 @@ impl Parser<'_> {
             self.ignored("CASCADE");
         }
         self.skip_clauses(ignored::AFTER_DROP)?;
+        if kind == ObjectType::Index {
+            table = self.after("ON", Self::object_name)?;
+        }
         Ok(DropStmt { kind, objects, table, if_exists, concurrently, cascade })
     }
 
@@ -219,7 +223,8 @@ impl Parser<'_> {
         let name = match kind {
             ObjectType::Operator => return self.operator_signature(),
             ObjectType::Cast => return self.cast_types(),
-            ObjectType::Publication => QualifiedName(vec![self.ident()?]),
+            ObjectType::Publication | ObjectType::Database => QualifiedName(vec![self.ident()?]),
+            ObjectType::Schema => QualifiedName(vec![self.schema_name()?]),
             _ => self.object_name()?,
         };
         let args = match kind {

@@ -200,7 +200,7 @@ impl Parser<'_> {
     pub(super) fn truncate(&mut self) -> Result<TruncateStmt> {
         self.eat("TABLE");
         let (if_exists, relations) = (self.eat("IF EXISTS"), self.list(Self::table_with_descendants)?);
-        self.skip_clauses(ignored::OF_TRUNCATE)?;
+        self.refuse_partition_list()?;
         let restarts_identity = !self.eat("CONTINUE IDENTITY") && self.eat("RESTART IDENTITY");
         let cascade = self.cascade();
         self.skip_clauses(ignored::ON_CLUSTER)?;

@@ -96,10 +96,10 @@ impl Parser<'_> {
     pub(super) fn create_domain(&mut self) -> Result<DdlStmt> {
         let name = self.object_name()?;
         self.eat("AS");
-        let (type_name, constraints) = (self.type_name()?, self.column_constraints(name.last())?);
+        let (type_name, mut constraints) = (self.type_name()?, self.column_constraints(name.last())?);
+        // As an extension, commas may separate the constraints.
         while self.eat(",") {
-            self.table_constraint()?;
-            self.ignored("a constraint after a comma");
+            constraints.extend(self.column_constraints(name.last())?);
         }
         Ok(DdlStmt::CreateDomain(CreateDomainStmt { name, type_name, constraints }))
     }

@@ -183,7 +183,7 @@ impl Parser<'_> {
     }
 
     /// The percentage of TABLESAMPLE. All methods choose each row by itself.
-    pub(super) fn table_sample(&mut self) -> Result<Option<Expr>> {
+    fn table_sample(&mut self) -> Result<Option<Expr>> {
         if !self.eat_any(&["TABLESAMPLE", "SAMPLE"]) {
             return Ok(None);
         }

@@ -96,13 +96,12 @@ impl Parser<'_> {
     /// The table of an UPDATE, DELETE or MERGE. `clause` is the word that follows it, and so is no alias.
     fn changed_relation(&mut self, clause: &str) -> Result<RangeVar> {
         let mut relation = self.relation_expr()?;
+        self.refuse_partition_list()?;
         if !self.sees(clause) {
             relation.alias = self.alias()?;
         }
         self.skip_table_hints()?;
-        if clause == "USING" && self.table_sample()?.is_some() {
-            self.ignored("TABLESAMPLE");
-        }
+        self.refuse_clause(&["TABLESAMPLE", "SAMPLE"], "Choose the rows with a condition such as random() < 0.1.")?;
         Ok(relation)
     }
 
