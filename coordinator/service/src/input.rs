@@ -110,6 +110,10 @@ impl PointTables for Checked {
         })
     }
 
+    fn is_trusted_schema<'a>(&'a mut self, schema: &'a str) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move { self.0.points()?.is_trusted_schema(schema).await })
+    }
+
     fn begin_adding_columns(&mut self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move { self.0.points()?.begin_adding_columns().await })
     }

@@ -28,6 +28,9 @@ pub trait PointTables: Send {
     /// `42501` if the table exists, and the role does not trust its owner.
     fn check_owner<'a>(&'a mut self, schema: &'a str, table: &'a str) -> BoxFuture<'a, Result<()>>;
 
+    /// Whether the schema exists, and has an owner that the role trusts with its points.
+    fn is_trusted_schema<'a>(&'a mut self, schema: &'a str) -> BoxFuture<'a, Result<bool>>;
+
     /// Comes before an `ALTER TABLE` of our own that only adds nullable columns. It then waits for other DDL, but not for writers
     /// or a dump, so that one new field cannot stop all agents.
     fn begin_adding_columns(&mut self) -> BoxFuture<'_, Result<()>>;
@@ -81,7 +84,7 @@ pub struct Points {
 }
 
 pub struct SeriesQuery {
-    pub schema: &'static str,
+    pub schema: String,
     pub table: String,
     pub series_column: &'static str,
     pub time_column: &'static str,

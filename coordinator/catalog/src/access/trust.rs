@@ -60,6 +60,13 @@ impl CatalogState {
         })
     }
 
+    /// Whether the schema is permanent, and an administrator has meant its owner to keep this role's data.
+    pub fn trusts_schema(&self, role: &str, database: &str, schema: &str) -> bool {
+        let found = self.database(database).ok().and_then(|database| database.schemas.get(schema));
+        !crate::temporary::is_temporary(schema)
+            && found.is_some_and(|found| role == found.owner || self.is_known(role, &found.owner, database))
+    }
+
     /// Whether nothing shows that an administrator has meant the relation's owner to keep this role's data.
     pub fn belongs_to_stranger(&self, role: &str, relation: Relation<'_>) -> bool {
         let (owner, (database, ..)) = (relation.owner(), relation.place());

@@ -8,6 +8,7 @@ use exec::client::incoming;
 use futures::TryStreamExt;
 use proto::{Error, Result, SqlState};
 use service::{Outcome, OutputColumn, Statement};
+use std::borrow::Cow;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 use types::{PgType, TimeContext};
@@ -18,6 +19,8 @@ pub struct Client {
     pub gone: CancellationToken,
     /// All that the request holds outside of its statements, beginning with its body.
     pub memory: Memory,
+    /// The schema of the tables that take the request's points.
+    pub schema: Cow<'static, str>,
 }
 
 /// Takes rows; says whether it wants more.

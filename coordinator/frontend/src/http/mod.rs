@@ -178,6 +178,9 @@ impl Http {
             login.check_role(&*self.options.front)?;
             let work = async {
                 let body = request.body(body, &mut client.memory).await?;
+                if matches!(endpoint.class(), Class::Write) {
+                    request.check_write_parameters()?;
+                }
                 let _room = self.seats.room(endpoint.class(), login.user(), body.len()).await?;
                 let (state, clock) = (&*self.options.writes, &*self.options.clock);
                 let context = WriteContext { request: &request, role: login.user(), database: &database, state, clock };
@@ -282,6 +285,6 @@ impl Http {
         let sql_session =
             front.connect(Startup { user, database, options: options.into(), origin, pid: registration.pid }).await?;
         let worker = Worker::new(sql_session, registration, terminated, seats);
-        Ok(Client { worker, gone, memory })
+        Ok(Client { worker, gone, memory, schema: points::SCHEMA.into() })
     }
 }

@@ -11,9 +11,10 @@ use arrow::array::ArrayRef;
 use datafusion::common::utils::SingleRowListArrayBuilder;
 use exec::client::incoming;
 pub use lineprotocol::{KEY, NANOS, SERIES, TIME};
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use proto::{Clock, Error, Result, SqlState};
 use service::{KnownPoints, OutputColumn, Points};
+use std::collections::BTreeSet;
 use types::PgType;
 
 pub const SCHEMA: &str = "public";
@@ -35,6 +36,8 @@ pub struct WriteState {
     pub descriptions: RecentDescriptions,
     pub senders: RecentVerdicts,
     pub limits: SeriesLimits,
+    /// The databases and retention policies about which the log has a warning.
+    pub unknown_policies: Mutex<BTreeSet<(String, String)>>,
 }
 
 /// A request that writes points, and who has sent it.
@@ -47,7 +50,11 @@ pub struct WriteContext<'a> {
 }
 
 pub fn qualified(table: &str) -> String {
-    format!("{SCHEMA}.{}", quoted(table))
+    qualified_in(SCHEMA, table)
+}
+
+fn qualified_in(schema: &str, table: &str) -> String {
+    format!("{}.{}", types::quote_ident(schema), quoted(table))
 }
 
 pub fn literal(text: &str) -> String {
@@ -69,7 +76,7 @@ fn busy(table: &str) -> Error {
 }
 
 pub async fn column_names(client: &mut Client, table: &str) -> Result<Vec<String>> {
-    let names = client.worker.sql_session().points()?.column_names(SCHEMA, table).await;
+    let names = client.worker.sql_session().points()?.column_names(&client.schema, table).await;
     client.end(names).await
 }
 
@@ -89,7 +96,7 @@ async fn locked_columns(client: &mut Client, tables: &[&str]) -> Result<Vec<Resu
     let mut tries = 1..TRIES_MAX;
     loop {
         let (mut watch, sql_session) = (client.worker.watch(&client.gone), client.worker.sql_session());
-        let error = match watch.guard(sql_session.points()?.writable_columns(SCHEMA, tables)).await {
+        let error = match watch.guard(sql_session.points()?.writable_columns(&client.schema, tables)).await {
             Err(error) => error,
             found => return found,
         };
@@ -111,8 +118,10 @@ pub async fn all_defined(
     let (mut creations, mut additions) = (Vec::new(), Vec::new());
     for ((table, wanted), found) in tables.iter().zip(wanted).zip(&found) {
         match found {
-            Ok(columns) => additions.extend(addition(table, &lacking(wanted, columns))),
-            Err(error) if error.code == SqlState::UNDEFINED_TABLE => creations.push(creation(table, wanted, None)),
+            Ok(columns) => additions.extend(addition(&client.schema, table, &lacking(wanted, columns))),
+            Err(error) if error.code == SqlState::UNDEFINED_TABLE => {
+                creations.push(creation(&client.schema, table, wanted, None))
+            }
             Err(_) => {}
         }
     }
@@ -166,11 +175,13 @@ pub async fn defined(
                 if let Some((name, _)) = lacking.iter().find(|(name, _)| existing.iter().any(|own| own == *name)) {
                     return Err(Error::new(SqlState::new("428C9"), format!("column \"{name}\" is a generated column")));
                 }
-                let Some(statement) = addition(table, &lacking) else { return Ok(columns) };
+                let Some(statement) = addition(&client.schema, table, &lacking) else { return Ok(columns) };
                 client.worker.sql_session().points()?.begin_adding_columns().await?;
                 statement
             }
-            Err(error) if error.code == SqlState::UNDEFINED_TABLE => creation(table, wanted, constraint.clone()),
+            Err(error) if error.code == SqlState::UNDEFINED_TABLE => {
+                creation(&client.schema, table, wanted, constraint.clone())
+            }
             Err(error) => return Err(error),
         };
         let done = client.run(&statements, Vec::new()).await;
@@ -198,8 +209,8 @@ fn lacking<'a>(wanted: &Wanted<'a>, columns: &[OutputColumn]) -> Vec<(&'a str, P
     wanted.iter().filter(|(name, _)| ![SERIES, NANOS].contains(name) && !has(name)).cloned().collect()
 }
 
-fn creation(table: &str, wanted: &Wanted<'_>, constraint: Option<String>) -> String {
-    let name = qualified(table);
+fn creation(schema: &str, table: &str, wanted: &Wanted<'_>, constraint: Option<String>) -> String {
+    let name = qualified_in(schema, table);
     format!(
         "CREATE TABLE {name} ({}, PRIMARY KEY ({})); SELECT pg_catalog.create_distributed_hypertable({}, '{TIME}', '{SERIES}')",
         wanted.iter().map(declaration).chain(constraint).collect::<Vec<_>>().join(", "),
@@ -208,9 +219,9 @@ fn creation(table: &str, wanted: &Wanted<'_>, constraint: Option<String>) -> Str
     )
 }
 
-fn addition(table: &str, lacking: &Wanted<'_>) -> Option<String> {
+fn addition(schema: &str, table: &str, lacking: &Wanted<'_>) -> Option<String> {
     let actions = lacking.iter().map(|column| format!("ADD COLUMN {}", declaration(column))).collect::<Vec<_>>();
-    (!actions.is_empty()).then(|| format!("ALTER TABLE {} {}", qualified(table), actions.join(", ")))
+    (!actions.is_empty()).then(|| format!("ALTER TABLE {} {}", qualified_in(schema, table), actions.join(", ")))
 }
 
 fn declaration((name, ty): &(&str, PgType)) -> String {
@@ -222,7 +233,7 @@ fn declaration((name, ty): &(&str, PgType)) -> String {
 /// # Errors
 /// Those of the session.
 pub async fn is_distrusted(client: &mut Client, table: &str) -> Result<bool> {
-    let checked = client.worker.sql_session().points()?.check_owner(SCHEMA, table).await;
+    let checked = client.worker.sql_session().points()?.check_owner(&client.schema, table).await;
     match client.end(checked).await {
         Err(error) if error.code == SqlState::INSUFFICIENT_PRIVILEGE => Ok(true),
         checked => checked.map(|()| false),
@@ -252,7 +263,7 @@ pub async fn store(client: &mut Client, tables: &[Points], idempotency_key: Opti
                 client.run(&format!("SET seriatim.idempotency_key = {}", literal(key)), Vec::new()).await?;
             }
             let (mut watch, sql_session) = (client.worker.watch(&client.gone), client.worker.sql_session());
-            let left_out = watch.guard(sql_session.points()?.write_points(SCHEMA, tables, known)).await?;
+            let left_out = watch.guard(sql_session.points()?.write_points(&client.schema, tables, known)).await?;
             drop(watch);
             for at in left_out {
                 upsert(client, &tables[at]).await?;
@@ -277,7 +288,7 @@ pub async fn store(client: &mut Client, tables: &[Points], idempotency_key: Opti
 }
 
 async fn upsert(client: &mut Client, points: &Points) -> Result<()> {
-    client.worker.sql_session().points()?.check_owner(SCHEMA, &points.table).await?;
+    client.worker.sql_session().points()?.check_owner(&client.schema, &points.table).await?;
     let rows_count = points.columns.first().map_or(0, |(_, values)| values.len());
     for first in (0..rows_count).step_by(UPSERT_ROWS_MAX) {
         upsert_rows(client, points, first, UPSERT_ROWS_MAX.min(rows_count - first)).await?;
@@ -306,8 +317,10 @@ async fn upsert_rows(client: &mut Client, points: &Points, first: usize, count: 
         );
         names.push(name);
     }
-    let (table, key) =
-        (qualified(&points.table), key_among(points.columns.iter().map(|(column, _)| column.name.as_str())));
+    let (table, key) = (
+        qualified_in(&client.schema, &points.table),
+        key_among(points.columns.iter().map(|(column, _)| column.name.as_str())),
+    );
     let [names, sources, updates] = [names, sources, updates].map(|list| list.join(", "));
     client
         .run(

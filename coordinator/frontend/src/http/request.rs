@@ -58,6 +58,26 @@ impl Request {
         self.parameter("db").or_else(|| self.parameter("bucket")?.split('/').next().map(str::to_owned))
     }
 
+    /// InfluxDB's retention policy, from `rp` or from `bucket=DATABASE/POLICY`.
+    pub fn retention_policy(&self) -> Option<String> {
+        let of_bucket = || Some(self.parameter("bucket")?.split_once('/')?.1.to_owned());
+        self.parameter("rp").or_else(of_bucket).filter(|policy| !policy.is_empty())
+    }
+
+    /// # Errors
+    /// `22P02` for a parameter that keeps points apart on other servers. Without it, they would overwrite each other here.
+    pub fn check_write_parameters(&self) -> Result<()> {
+        if self.parameter("extra_label").is_some() {
+            return Err(invalid("the parameter extra_label is not supported: add the label in the agent"));
+        }
+        match (self.parameter("db"), self.parameter("bucket")) {
+            (Some(database), Some(bucket)) if bucket.split('/').next() != Some(&database) => {
+                Err(invalid("the parameters db and bucket name different databases"))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// The role and its password.
     ///
     /// # Errors

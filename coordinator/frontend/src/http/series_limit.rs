@@ -6,7 +6,7 @@
 //! never seen, may cost allowance, but never the points of a known series.
 
 use super::client::Client;
-use super::points::{self, SCHEMA, SERIES, TIME, WriteContext};
+use super::points::{self, SERIES, TIME, WriteContext};
 use arrow::array::AsArray;
 use exec::client::incoming;
 use foldhash::quality::RandomState;
@@ -33,7 +33,7 @@ pub type PointKey<'a> = (&'a str, i64);
 pub struct SeriesLimits {
     hasher: RandomState,
     known: Mutex<KnownSeries>,
-    /// By a hash of the database and the table.
+    /// By a hash of the database, the schema and the table.
     loaded: Mutex<HashMap<u64, Arc<OnceCell<()>>>>,
     /// By role.
     allowances: Mutex<HashMap<String, Allowance>>,
@@ -66,7 +66,7 @@ pub async fn admit<'a>(
 ) -> Result<Option<Refusal<'a>>> {
     let Some(per_hour) = client.worker.sql_session().points()?.new_series_per_hour() else { return Ok(None) };
     let (keys, limits) = (keys(), &context.state.limits);
-    let table = Table { limits, name: table, hash: limits.hasher.hash_one((context.database, table)) };
+    let table = Table { limits, name: table, hash: limits.hasher.hash_one((context.database, &client.schema, table)) };
     if table.unknown(&keys).is_empty() {
         return Ok(None);
     }
@@ -153,7 +153,14 @@ impl Table<'_> {
     async fn read(&self, client: &mut Client, since_us: i64, among: Option<Vec<String>>) -> Result<HashSet<u64>> {
         let (mut watch, sql_session) = (client.worker.watch(&client.gone), client.worker.sql_session());
         let (table, context, is_listed) = (self.name.to_owned(), sql_session.time_context(), among.is_some());
-        let wanted = SeriesQuery { schema: SCHEMA, table, series_column: SERIES, time_column: TIME, since_us, among };
+        let wanted = SeriesQuery {
+            schema: client.schema.to_string(),
+            table,
+            series_column: SERIES,
+            time_column: TIME,
+            since_us,
+            among,
+        };
         let read = async {
             let mut rows = sql_session.points()?.stored_series(wanted).await?;
             let mut found = HashSet::<u64>::default();

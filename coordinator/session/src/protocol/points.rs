@@ -54,6 +54,14 @@ impl PointTables for Session {
         })
     }
 
+    fn is_trusted_schema<'a>(&'a mut self, schema: &'a str) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            self.begin_call().await?;
+            let catalog = self.txn.catalog().await;
+            Ok(catalog.trusts_schema(self.txn.current_user(), &self.txn.database, schema))
+        })
+    }
+
     fn begin_adding_columns(&mut self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             self.begin_call().await?;
@@ -95,7 +103,7 @@ impl PointTables for Session {
     fn stored_series(&mut self, wanted: SeriesQuery) -> BoxFuture<'_, Result<RowStream>> {
         Box::pin(async move {
             self.begin_call().await?;
-            let name = (Some(wanted.schema.to_owned()), wanted.table.clone());
+            let name = (Some(wanted.schema.clone()), wanted.table.clone());
             let table = write::Target::of_copy(self, &name).await?.table;
             let (bound, params) = series_query(&table, wanted)?;
             query::rows_of_bindable(self, Arc::new(bound), &params).await

@@ -27,6 +27,28 @@ const NO_TIME: i64 = i64::MIN;
 /// Names, and values as JSON.
 type Members = Vec<(String, String)>;
 
+/// The database and the retention policy that the comments of an export give to the lines after them.
+#[derive(Clone, Default, PartialEq)]
+struct Section {
+    database: String,
+    policy: String,
+}
+
+impl Section {
+    fn read_comment(&mut self, line: &[u8]) {
+        let parts = [("# CONTEXT-DATABASE:", &mut self.database), ("# CONTEXT-RETENTION-POLICY:", &mut self.policy)];
+        for (prefix, part) in parts {
+            if let Some(name) = line.trim_ascii().strip_prefix(prefix.as_bytes()) {
+                *part = String::from_utf8_lossy(name.trim_ascii()).into_owned();
+            }
+        }
+    }
+
+    fn name(&self) -> String {
+        format!("{}/{}", self.database, self.policy)
+    }
+}
+
 /// Whether most of its first lines are points.
 pub(super) fn begins(sample: &str) -> bool {
     let start =
@@ -58,13 +80,21 @@ pub(super) fn rows_of(file: &InputFile, options: &ReadOptions) -> anyhow::Result
     let mut partitions = (0..count).map(|_| tempfile::tempfile().map(BufWriter::new)).collect::<Result<Vec<_>, _>>()?;
     let (mut counts, mut types) = (BTreeMap::<String, u64>::new(), BTreeMap::new());
     let is_wanted = |name: &str| options.rows_in.as_deref().is_none_or(|wanted| wanted == name || wanted == ".");
-    let mut has_nanos = false;
-    let left_out = visit_points(file, options, |line| {
+    let (mut has_nanos, mut first_section) = (false, None);
+    let left_out = visit_points(file, options, |line, section| {
         *counts.entry(line.measurement.to_string()).or_default() += 1;
         ensure!(counts.len() <= MEASUREMENTS_MAX, "it has more than {MEASUREMENTS_MAX} measurements");
         if !is_wanted(&line.measurement) || options.rows_in.is_none() && counts.len() > 1 {
             return Ok(());
         }
+        let first = first_section.get_or_insert_with(|| section.clone());
+        ensure!(
+            first == section,
+            "line {}: the points of the databases or retention policies {} would overwrite each other. \
+             Export each by itself, or choose one with --first-row and --last-row",
+            line.number,
+            listed(&[first.name(), section.name()])
+        );
         has_nanos |= line.time_ns != NO_TIME && line.time_ns % 1000 != 0;
         // Lines without a time are never merged.
         let mut key = format!(
@@ -108,7 +138,7 @@ pub(super) fn rows_of(file: &InputFile, options: &ReadOptions) -> anyhow::Result
 fn visit_points(
     file: &InputFile,
     options: &ReadOptions,
-    mut visit: impl FnMut(&Line<'_>) -> anyhow::Result<()>,
+    mut visit: impl FnMut(&Line<'_>, &Section) -> anyhow::Result<()>,
 ) -> anyhow::Result<LeftOut> {
     let unit_ns = match options.time_format {
         None => None,
@@ -116,6 +146,7 @@ fn visit_points(
         Some(_) => bail!("for line protocol, --time-format takes unix, unix-ms, unix-us or unix-ns"),
     };
     let (mut input, mut text, mut left_out, mut first) = (file.text()?, Vec::new(), LeftOut::default(), 1);
+    let mut section = Section::default();
     for last in 1..=options.last_row.unwrap_or(u64::MAX) {
         if Read::take(&mut input, POINT_BYTES_MAX as u64).read_until(b'\n', &mut text)? == 0 {
             break;
@@ -126,8 +157,8 @@ fn visit_points(
             .read(&mut line)
             .filter(|_| options.first_row.is_none_or(|row| row <= first));
         match read.map(|read| read.and_then(|()| line.name_columns())) {
-            None => {}
-            Some(Ok(())) => visit(&Line { number: first as usize, ..line })?,
+            None => section.read_comment(&text),
+            Some(Ok(())) => visit(&Line { number: first as usize, ..line }, &section)?,
             Some(Err(OPEN_STRING)) if last - first < POINT_LINES_MAX => continue,
             Some(Err(why)) if first < last => bail!("line {first}: {why}"),
             Some(Err(_)) if is_statement(&text) || options.odd_lines == Some(OddLines::Skip) => {

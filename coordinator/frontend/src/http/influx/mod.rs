@@ -2,6 +2,7 @@
 //! are reported by their numbers, and the others are stored.
 
 mod measurement;
+mod retention_policy;
 
 use super::answer::{failure, in_json, invalid, too_large};
 use super::client::Client;
@@ -101,6 +102,7 @@ pub async fn write(client: &mut Client, api: Api, context: &WriteContext<'_>, bo
     let (names, wanted): (Vec<_>, Vec<_>) =
         all.iter().map(|(name, measurement)| (&**name, measurement.wanted())).unzip();
     let wanted = wanted.iter().map(Vec::as_slice).collect::<Vec<_>>();
+    retention_policy::choose_schema(client, context).await?;
     let defined = points::all_defined(client, &names, &wanted).await?;
     for ((name, measurement), columns) in all.iter().zip(defined) {
         let columns = match columns {

@@ -90,7 +90,12 @@ impl OwnSessions {
             pid: registration.pid,
         })?;
         let worker = Worker::new(sql_session, registration, terminated, Vec::new());
-        let client = Client { worker, gone: CancellationToken::new(), memory: Memory::new(Account::new(&READS)) };
+        let client = Client {
+            worker,
+            gone: CancellationToken::new(),
+            memory: Memory::new(Account::new(&READS)),
+            schema: SCHEMA.into(),
+        };
         Ok(OwnSession { client, shared: Arc::clone(self), role, database })
     }
 }
