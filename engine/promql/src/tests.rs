@@ -154,6 +154,23 @@ fn literals_are_read_as_by_prometheus() {
 }
 
 #[test]
+fn a_computed_duration_equals_its_result() {
+    for (query, computed, result) in [
+        ("count_over_time(load[@])", "5s + 5s * 3", "20s"),
+        ("count_over_time(load[@])", "1m - 20 - 10s", "30s"),
+        ("count_over_time(load[@])", "-2 ^ 2 + 2 ^ 3 ^ 2 % 500", "8s"),
+        ("count_over_time(load[@])", "range() - 34s", "11s"),
+        ("count_over_time(load[@])", "1m/2:min_of(STEP(), 1h) / 2", "30s:5s"),
+        ("load offset @", "(step() - 30s)", "-20s"),
+        ("load offset @ ^ 2", "-(5s - 15s)", "10s"),
+        ("load offset @ * 2", "max_of(step(), 20s)", "20s"),
+    ] {
+        let [computed, result] = [computed, result].map(|duration| query.replace('@', duration));
+        assert_answers(&[(&computed, &shown(&result, &unlimited()).unwrap())]);
+    }
+}
+
+#[test]
 fn errors_name_their_cause() {
     let (nested, chained) = ("(".repeat(100_000), format!("1{}", "+1".repeat(100_000)));
     for (text, cause) in [
@@ -170,7 +187,11 @@ fn errors_name_their_cause() {
         ("limitk(1, load)", "limitk"),
         ("load + fill(0) load", "fill"),
         ("rate(load[1m] anchored)", "anchored"),
-        ("rate(load[2 * 1m])", "arithmetic in a duration"),
+        ("rate(load[1m - 2m])", "greater than 0"),
+        ("rate(load[1m / (1 - 1)])", "division by zero"),
+        ("rate(load[1y ^ 9])", "out of range"),
+        ("rate(load[1m * load])", "bad number or duration"),
+        ("load offset (1m) * 2", "ambiguous"),
         ("build + on () load", "found duplicate series"),
         ("load + on () build", "must be explicit"),
         ("-{host='b'}", "same labelset"),

@@ -2,6 +2,7 @@
 //! selectors and subqueries, and leaves the rest to `operators` and `calls`.
 
 mod calls;
+mod duration;
 mod operators;
 mod program;
 mod scan;
@@ -33,7 +34,7 @@ pub(crate) fn program(text: &str, when: When, lookback_ms: i64) -> Result<Progra
         When::Range(grid) => grid,
     };
     let lookback_ms = checked_time(lookback_ms)?.max(1);
-    with_tree(text, |expr, scanned| {
+    with_tree(text, when, |expr, scanned| {
         let mut planner =
             Planner { scanned, whole, lookback_ms, leaves: Vec::new(), instructions: Vec::new(), reads_name: false };
         let output = planner.root(expr, when)?;
@@ -46,7 +47,7 @@ pub(crate) fn program(text: &str, when: When, lookback_ms: i64) -> Result<Progra
 /// # Errors
 /// The text is anything else, or has no matcher that needs a label to be there.
 pub fn parse_selector(text: &str) -> Result<Vec<Matcher>> {
-    with_tree(text, |expr, scanned| match expr {
+    with_tree(text, When::Instant(0), |expr, scanned| match expr {
         Expr::VectorSelector(selector) if selector.at.is_none() && selector.offset.is_none() => {
             matchers(selector, scanned)
         }
@@ -55,8 +56,8 @@ pub fn parse_selector(text: &str) -> Result<Vec<Matcher>> {
 }
 
 /// The tree is built, read and dropped on a stack that is deep enough for it.
-fn with_tree<T>(text: &str, read: impl FnOnce(&Expr, &Scanned) -> Result<T>) -> Result<T> {
-    let scanned = scan::scan(text)?;
+fn with_tree<T>(text: &str, when: When, read: impl FnOnce(&Expr, &Scanned) -> Result<T>) -> Result<T> {
+    let scanned = scan::scan(text, when)?;
     let stack_bytes = (scanned.depth + 16) * LEVEL_STACK_BYTES;
     stacker::maybe_grow(stack_bytes, 2 * stack_bytes, || {
         let mut expr = promql_parser::parser::parse(&scanned.text).map_err(syntax_error)?;

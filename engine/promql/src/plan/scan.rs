@@ -1,4 +1,4 @@
-//! One pass over the text of a query, before `promql-parser` sees it.
+//! Prepares the text of a query before `promql-parser` sees it.
 //!
 //! It enforces the limits that keep the parser's time and stack small. It also respells the literals that the parser reads
 //! differently from Prometheus:
@@ -6,10 +6,13 @@
 //! - Braces get a first matcher that means nothing, because without the patterns the parser cannot tell an empty selector.
 //! - A raw string becomes a quoted one, because the parser looks for escapes in it.
 //! - A duration becomes seconds, because the parser refuses `0s` and ignores a count of more than 32 bits.
+//! - Arithmetic in a `duration` becomes its result.
 //! - The operators `</` and `>/`, which the parser lacks, become `<` and `>`, which bind as tightly.
 
+use super::duration::{Arithmetic, OPENERS};
 use super::{experimental, syntax_error};
 use crate::leaf::TIME_MS_MAX;
+use crate::query::When;
 use crate::text::parse_duration_ms;
 use crate::window::seconds;
 use promql_parser::util::{escape_string, parse_str_radix, unquote_string};
@@ -40,51 +43,86 @@ enum Place {
     Offset,
 }
 
-pub(super) fn scan(text: &str) -> Result<Scanned> {
-    check_limit(text.len(), TEXT_BYTES_MAX, "bytes")?;
-    let (mut scanned, mut rest, mut previous, mut place) = (Scanned::default(), text, "", Place::Expression);
-    let (mut tokens_count, mut operators_count, mut nesting, mut deepest) = (0, 0, 0_usize, 0);
-    while let Some(first) = rest.chars().next() {
-        let (token, after) = rest.split_at(token_bytes(first, rest, place)?);
-        rest = after;
-        if first == '#' || first.is_ascii_whitespace() {
-            scanned.text.push(' ');
-            continue;
-        }
-        refuse_experimental(token, previous, place)?;
-        scanned.push(token, previous, place)?;
-        match token {
-            "(" => nesting += 1,
-            ")" => nesting = nesting.saturating_sub(1),
-            _ => operators_count += usize::from(place != Place::Braces && is_operator(token)),
-        }
-        place = match (place, token) {
+impl Place {
+    fn after(self, token: &str) -> Place {
+        match (self, token) {
             (_, "{") => Place::Braces,
             (_, "[") => Place::Brackets,
             (Place::Offset, "+" | "-") => Place::Offset,
             (Place::Expression | Place::Offset, _) if token.eq_ignore_ascii_case("offset") => Place::Offset,
             (_, "}" | "]") | (Place::Offset, _) => Place::Expression,
-            _ => place,
-        };
-        (previous, deepest, tokens_count) = (token, deepest.max(nesting), tokens_count + 1);
+            _ => self,
+        }
+    }
+}
+
+pub(super) fn scan(text: &str, when: When) -> Result<Scanned> {
+    let (tokens, depth) = split(text)?;
+    let mut scanned = Scanned { depth, ..Scanned::default() };
+    let (mut rest, mut previous, mut place) = (&tokens[..], "", Place::Expression);
+    while let Some(&token) = rest.split_off_first() {
+        let is_modifier = place == Place::Expression && may_end_selector(previous);
+        if is_modifier && is_one_of(token, &["anchored", "smoothed"]) {
+            return Err(experimental(format!("the modifier \"{token}\"")));
+        }
+        scanned.push(token, previous, place)?;
+        let is_offset = token.eq_ignore_ascii_case("offset") && (is_modifier || previous == ")");
+        (previous, place) = (token, place.after(token));
+        let mut arithmetic = Arithmetic { rest, when };
+        match rest {
+            ["]", ..] | [_, ":" | "]", ..] => {}
+            _ if place == Place::Brackets && matches!(token, "[" | ":") => {
+                scanned.push_duration(arithmetic.length_ms()?)
+            }
+            ["+" | "-", first, ..] | [first, ..] if is_offset && is_one_of(first, &OPENERS) => {
+                scanned.push_duration(arithmetic.offset_ms()?);
+                place = Place::Expression;
+            }
+            _ => {}
+        }
+        rest = arithmetic.rest;
+    }
+    Ok(scanned)
+}
+
+/// Returns the tokens, and about how deep their tree is.
+fn split(text: &str) -> Result<(Vec<&str>, usize)> {
+    check_limit(text.len(), TEXT_BYTES_MAX, "bytes")?;
+    let (mut tokens, mut rest, mut place) = (Vec::new(), text, Place::Expression);
+    let (mut operators_count, mut nesting, mut deepest) = (0, 0_usize, 0);
+    while let Some(first) = rest.chars().next() {
+        let (token, after) = rest.split_at(token_bytes(first, rest, place)?);
+        rest = after;
+        match token {
+            _ if first == '#' || first.is_ascii_whitespace() => continue,
+            "(" => nesting += 1,
+            ")" => nesting = nesting.saturating_sub(1),
+            _ => operators_count += usize::from(place != Place::Braces && is_operator(token)),
+        }
+        tokens.push(token);
+        (place, deepest) = (place.after(token), deepest.max(nesting));
         check_limit(nesting, NESTING_MAX, "levels of parentheses")?;
         check_limit(operators_count, OPERATORS_MAX, "operators")?;
-        check_limit(tokens_count, TOKENS_MAX, "tokens")?;
+        check_limit(tokens.len(), TOKENS_MAX, "tokens")?;
     }
-    Ok(Scanned { depth: 2 * deepest + operators_count, ..scanned })
+    Ok((tokens, 2 * deepest + operators_count))
 }
 
 impl Scanned {
+    fn push_duration(&mut self, ms: i64) {
+        self.text += &format!("{}{}.{:03} ", if ms < 0 { "-" } else { "" }, ms.abs() / 1000, ms.abs() % 1000);
+    }
+
     fn push(&mut self, token: &str, previous: &str, place: Place) -> Result<()> {
         if token.starts_with(['"', '\'', '`']) {
             let mut value = unquote_string(token).map_err(|_| syntax_error(format!("invalid string {token}")))?;
-            if previous == "~" {
+            if matches!(previous, "=~" | "!~") {
                 self.patterns.push(value);
                 value = (self.patterns.len() - 1).to_string();
             }
             self.text += &format!("\"{}\"", escape_string(&value));
         } else if let Some(ms) = parse_duration_ms(token) {
-            self.text += &format!("{}.{:03}", ms / 1000, ms % 1000);
+            self.push_duration(ms);
         } else if token.starts_with(starts_number) || is_one_of(token, &["inf", "nan"]) {
             let number = token.replace('_', "");
             // The parser panics at a number of seconds that is too large for a duration.
@@ -99,6 +137,7 @@ impl Scanned {
         } else {
             self.text += if token == "{" { "{_=\"_\"," } else { token };
         }
+        self.text.push(' ');
         Ok(())
     }
 }
@@ -119,6 +158,7 @@ fn token_bytes(first: char, text: &str, place: Place) -> Result<usize> {
             Some(length.ok_or_else(|| syntax_error("unterminated quoted string"))? + 2)
         }
         '=' | '!' | '<' | '>' if text[1..].starts_with('=') => Some(2),
+        '=' | '!' if text[1..].starts_with('~') => Some(2),
         '<' | '>' if text[1..].starts_with('/') => Some(2),
         _ if starts_number(first) => {
             let (is_hex, mut before) = (text.starts_with("0x") || text.starts_with("0X"), first);
@@ -134,20 +174,10 @@ fn token_bytes(first: char, text: &str, place: Place) -> Result<usize> {
     Ok(end.unwrap_or(text.len()))
 }
 
-/// Names the syntax that the parser would only call invalid.
-fn refuse_experimental(token: &str, previous: &str, place: Place) -> Result<()> {
-    let computes = is_one_of(token, &["(", "step", "range", "min_of", "max_of"]);
-    let is_name = previous.ends_with(|last: char| last.is_ascii_alphanumeric()) && !is_operator(previous);
-    let follows_selector =
-        matches!(previous, "]" | "}") || (is_name && !is_one_of(previous, &["bool", "group_left", "group_right"]));
-    match place {
-        Place::Brackets if computes || is_operator(token) => Err(experimental("arithmetic in a duration")),
-        Place::Offset if computes => Err(experimental("arithmetic in a duration")),
-        Place::Expression if follows_selector && is_one_of(token, &["anchored", "smoothed"]) => {
-            Err(experimental(format!("the modifier \"{token}\"")))
-        }
-        _ => Ok(()),
-    }
+fn may_end_selector(token: &str) -> bool {
+    let is_name =
+        token.ends_with(|last: char| last.is_ascii_alphanumeric() || "_:".contains(last)) && !is_operator(token);
+    matches!(token, "]" | "}") || (is_name && !is_one_of(token, &["bool", "group_left", "group_right"]))
 }
 
 fn starts_number(first: char) -> bool {
