@@ -36,7 +36,7 @@ pub(crate) fn samples(columns: &[String], rows: &[TextRow]) -> Result<Vec<Sample
                 )
             })?,
         };
-        Ok(Sample { labels, value })
+        Ok(Sample::float(labels, value))
     };
     rows.iter().map(sample).collect()
 }

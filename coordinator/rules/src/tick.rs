@@ -10,7 +10,7 @@ use crate::selectors::{self, Check};
 use crate::state::{GroupState, RecordedSeries, RuleState};
 use crate::{events, sql, table};
 use alerting::{ALERTS_MAX, Alerts, Answers, Kind, Outcome, Progress, Sample};
-use frontend::http::{InstantSample, OwnSession, TextRow};
+use frontend::http::{OwnSession, TextRow};
 use promql::{Comparison, Labels, Matcher, NAME, STALE, Samples, Value};
 use proto::{Error, Result, SqlState};
 use std::collections::{BTreeSet, HashSet};
@@ -151,11 +151,7 @@ impl<'a> Tick<'a> {
         let named = self.result(rule, own).await?.and_then(|result| {
             let labels =
                 alerting::recorded_labels(&rule.def, group.def.limit, result.iter().map(|sample| &sample.labels))?;
-            Ok(labels
-                .into_iter()
-                .zip(result)
-                .map(|(labels, sample)| InstantSample { labels, ..sample })
-                .collect::<Vec<_>>())
+            Ok(labels.into_iter().zip(result).map(|(labels, sample)| Sample { labels, ..sample }).collect::<Vec<_>>())
         });
         let mut samples = match named {
             Ok(samples) => samples,
@@ -189,7 +185,7 @@ impl<'a> Tick<'a> {
             Arc::make_mut(&mut own.alerts).restart_pending(next.tick_ms);
         }
         let advanced = match self.result(rule, own).await? {
-            Ok(result) => self.advance(rule, Arc::make_mut(&mut own.alerts), &floats(result)).await?,
+            Ok(result) => self.advance(rule, Arc::make_mut(&mut own.alerts), &result).await?,
             Err(error) => Err(error),
         };
         let Outcome { samples, changed } = match advanced {
@@ -200,7 +196,7 @@ impl<'a> Tick<'a> {
             .extend(changed.iter().map(|alert| Some(events::payload(group, &rule.def.name, alert, next.tick_ms))));
         // Everybody who may read samples would see the rows of a SQL rule.
         if !group.def.is_sql
-            && let Some(reason) = self.write(instants(samples)).await?.unwrap_or_else(|error| Some(error.message))
+            && let Some(reason) = self.write(samples).await?.unwrap_or_else(|error| Some(error.message))
         {
             own.warning = Some(format!("ALERTS was not stored: {reason}"));
         }
@@ -221,16 +217,16 @@ impl<'a> Tick<'a> {
             };
             for query in queries {
                 let answer = self.promql(&query).await?;
-                answers.insert(query, answer.map(|(samples, _)| floats(samples)).map_err(|error| error.message));
+                answers.insert(query, answer.map(|(samples, _)| samples).map_err(|error| error.message));
             }
         }
     }
 
     /// Runs the rule's expression, and sets its warning.
-    async fn result(&mut self, rule: &Rule, own: &mut RuleState) -> Step<Vec<InstantSample>> {
+    async fn result(&mut self, rule: &Rule, own: &mut RuleState) -> Step<Vec<Sample>> {
         let group = self.attempt.group;
         if group.def.is_sql {
-            return Ok(self.sql(&rule.def.expr).await?.map(instants));
+            return self.sql(&rule.def.expr).await;
         }
         let (samples, warning) = match self.promql(&rule.def.expr).await? {
             Ok(answer) => answer,
@@ -250,7 +246,7 @@ impl<'a> Tick<'a> {
     }
 
     /// Also returns the first warning.
-    async fn promql(&mut self, text: &str) -> Step<(Vec<InstantSample>, Option<String>)> {
+    async fn promql(&mut self, text: &str) -> Step<(Vec<Sample>, Option<String>)> {
         let answer = self.session.evaluate(text, self.sampled_ms).await;
         Ok(self
             .settled(answer)
@@ -275,7 +271,7 @@ impl<'a> Tick<'a> {
     }
 
     /// Returns why some series were left out. An error of the cluster ends the attempt, because each later rule would meet it too.
-    async fn write(&mut self, mut samples: Vec<InstantSample>) -> Step<Option<String>> {
+    async fn write(&mut self, mut samples: Vec<Sample>) -> Step<Option<String>> {
         let Attempt { context, group, writes, .. } = *self.attempt;
         samples.retain(|sample| !self.written.contains(&sample.labels));
         if samples.is_empty() {
@@ -342,27 +338,18 @@ impl<'a> Tick<'a> {
     }
 }
 
-fn stale(labels: Labels) -> InstantSample {
-    InstantSample { labels, value: STALE, histogram: None }
+fn stale(labels: Labels) -> Sample {
+    Sample::float(labels, STALE)
 }
 
-fn instants(samples: Vec<Sample>) -> Vec<InstantSample> {
-    samples.into_iter().map(|Sample { labels, value }| InstantSample { labels, value, histogram: None }).collect()
-}
-
-/// As in Prometheus, a histogram raises an alert with the value 0.
-fn floats(samples: Vec<InstantSample>) -> Vec<Sample> {
-    samples.into_iter().map(|InstantSample { labels, value, .. }| Sample { labels, value }).collect()
-}
-
-fn samples_of(value: Value) -> Result<Vec<InstantSample>> {
-    let instant = |mut one: Samples| InstantSample {
+fn samples_of(value: Value) -> Result<Vec<Sample>> {
+    let instant = |mut one: Samples| Sample {
         value: one.values.first().copied().unwrap_or_default(),
-        histogram: one.histograms.pop().map(|(_, histogram)| histogram),
+        histogram: one.histograms.pop().map(|(_, histogram)| Arc::new(histogram)),
         labels: one.labels,
     };
     match value {
-        Value::Scalar(_, value) => Ok(vec![InstantSample { labels: Labels::default(), value, histogram: None }]),
+        Value::Scalar(_, value) => Ok(vec![Sample::float(Labels::default(), value)]),
         Value::Vector(all) => Ok(all.into_iter().map(instant).collect()),
         Value::Text(..) | Value::Matrix(_) => {
             Err(Error::new(SqlState::DATATYPE_MISMATCH, "the result of a rule must be an instant vector or a scalar"))

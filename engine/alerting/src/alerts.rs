@@ -1,6 +1,7 @@
 //! The alerts of one rule, and how a tick changes them.
 
-use crate::rule::{Rule, Sample};
+use crate::Sample;
+use crate::rule::Rule;
 use crate::template::{Answers, Context, External, Template, expand};
 use promql::{Labels, NAME, STALE};
 use proto::{Error, Result, SqlState};
@@ -102,8 +103,8 @@ impl Alerts {
         let changed = self.apply(rule, found, tick.time_ms, room);
         let after = self.series();
         let ended = before.into_iter().filter(|labels| after.binary_search(labels).is_err());
-        let samples = after.iter().map(|labels| Sample { labels: labels.clone(), value: 1.0 });
-        let samples = samples.chain(ended.map(|labels| Sample { labels, value: STALE })).collect();
+        let samples = after.iter().map(|labels| Sample::float(labels.clone(), 1.0));
+        let samples = samples.chain(ended.map(|labels| Sample::float(labels, STALE))).collect();
         Ok(Progress::Done(Outcome { samples, changed }))
     }
 

@@ -25,6 +25,7 @@ mod tests;
 
 pub use alerts::{ALERTS_MAX, Alert, Alerts, Outcome, Progress, RESOLVED_KEPT_MS, State, Tick};
 pub use file::{FILE_BYTES_MAX, parse_file};
+pub use promql::InstantSample as Sample;
 pub use recording::recorded_labels;
-pub use rule::{Group, Kind, Language, Rule, Sample};
+pub use rule::{Group, Kind, Language, Rule};
 pub use template::{Answers, External};

@@ -1,6 +1,5 @@
 //! Groups and rules, as a checked file defines them.
 
-use promql::Labels;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -52,11 +51,4 @@ pub enum Kind {
     Alerting,
     /// Only PromQL groups have such rules.
     Recording,
-}
-
-/// An element of an instant vector, or a row of a SQL rule. A scalar is one sample without labels.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Sample {
-    pub labels: Labels,
-    pub value: f64,
 }

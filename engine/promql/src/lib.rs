@@ -42,5 +42,5 @@ pub use matcher::{Comparison, Filter, Matcher};
 pub use partial::Partial;
 pub use pattern::unanchored_pattern;
 pub use plan::parse_selector;
-pub use query::{Answer, LOOKBACK_MS, Query, Samples, Value, When, is_quickly_read};
+pub use query::{Answer, InstantSample, LOOKBACK_MS, Query, Samples, Value, When, is_quickly_read};
 pub use text::{decimal, parse_duration_ms, write_value};

@@ -113,3 +113,18 @@ pub struct Samples {
     /// The native histograms with their times, which ascend too.
     pub histograms: Vec<(i64, Histogram)>,
 }
+
+/// An element of an instant vector, or a stale marker. A scalar is one sample without labels.
+#[derive(Debug, Clone, PartialEq)]
+pub struct InstantSample {
+    pub labels: Labels,
+    /// It is 0 beside a histogram.
+    pub value: f64,
+    pub histogram: Option<Arc<Histogram>>,
+}
+
+impl InstantSample {
+    pub fn float(labels: Labels, value: f64) -> InstantSample {
+        InstantSample { labels, value, histogram: None }
+    }
+}

@@ -25,7 +25,7 @@ mod server;
 
 pub use console::{Imported, Importer, Process, Upload, UploadSession};
 pub use points::WriteState;
-pub use prometheus::{AdmittedSamples, InstantSample, OwnSession, OwnSessions, TextRow};
+pub use prometheus::{AdmittedSamples, OwnSession, OwnSessions, TextRow};
 pub use server::serve;
 
 use super::worker::Worker;

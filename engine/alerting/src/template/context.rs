@@ -4,7 +4,7 @@
 //! loop, or 16 bytes of text.
 
 use super::value::{Result, Value};
-use crate::rule::Sample;
+use crate::Sample;
 use patterns::automaton::{Automaton, Refusal};
 use promql::Labels;
 use std::collections::{BTreeMap, BTreeSet};

@@ -172,8 +172,9 @@ impl Verb {
             (Value::Text(text), 'v' | 's' | 'q' | 'x' | 'X') => self.text(text),
             (Value::Time(time_ns), 'v' | 's' | 'q') => self.text(&time::time_text(*time_ns)),
             (Value::Duration(duration_ns), 'v' | 's' | 'q') => self.text(&time::duration_text(*duration_ns)),
+            (Value::Histogram(histogram), 'v' | 's' | 'q') => self.text(&histogram.to_string()),
             (Value::Int(_), 'q' | 'O' | 'U') | (Value::Float(_), 'b' | 'x' | 'X') => return unknown(),
-            (Value::Time(_) | Value::Duration(_), _) => return unknown(),
+            (Value::Time(_) | Value::Duration(_) | Value::Histogram(_), _) => return unknown(),
             (Value::Labels(_) | Value::Arguments(_), _) => {
                 output.push("map[")?;
                 for (at, (key, element)) in value.elements().into_iter().flatten().enumerate() {
@@ -185,7 +186,7 @@ impl Verb {
                 return output.push("]");
             }
             (Value::Sample(sample), _) => {
-                let fields = [Value::Labels(sample.labels.clone()), Value::Float(sample.value)];
+                let fields = [Value::Labels(sample.labels.clone()), Value::measured(sample)];
                 return self.write_all("{", fields.into_iter(), "}", output);
             }
             (Value::Samples(samples), _) => {

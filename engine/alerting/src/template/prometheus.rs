@@ -51,7 +51,7 @@ pub(super) fn call(name: &str, arguments: &[Value], context: &mut Context<'_>) -
             Value::Sample(samples.first().ok_or("first needs a result with at least one sample")?.clone())
         }
         ("label", [Value::Text(label), Value::Sample(sample)]) => Value::text(sample.labels.get(label)),
-        ("value", [Value::Sample(sample)]) => Value::Float(sample.value),
+        ("value", [Value::Sample(sample)]) => Value::measured(sample),
         ("strvalue", [Value::Sample(sample)]) => Value::text(sample.labels.get("__value__")),
         ("sortByLabel", [Value::Text(label), Value::Samples(samples)]) => {
             context.spend(samples.len())?;

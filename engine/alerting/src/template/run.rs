@@ -4,7 +4,7 @@ use super::context::Context;
 use super::parse::{Command, Node, Operand, Pipeline, Template, Term};
 use super::value::{Output, Result, TEXT_BYTES_MAX, Value, wrong_arguments};
 use super::{format, functions, prometheus, time};
-use crate::rule::Sample;
+use crate::Sample;
 use std::rc::Rc;
 
 /// Of blocks and calls of templates.
@@ -23,7 +23,7 @@ pub(crate) fn expand(template: &Template<'_>, sample: &Sample, context: &mut Con
         Value::Labels(sample.labels.clone()),
         Value::Labels(context.external.labels.clone()),
         Value::text(&context.external.url),
-        Value::Float(sample.value),
+        Value::measured(sample),
     ];
     let dot = Value::Alert(Rc::new(fields.clone()));
     let frame = std::iter::once(dot.clone()).chain(fields).collect();

@@ -1,9 +1,10 @@
 //! The values that a template computes with, and the bounded buffer in which all its texts are made.
 
-use crate::rule::Sample;
-use promql::Labels;
+use crate::Sample;
+use promql::{Histogram, Labels};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 
 /// The limit of a template, of its result, and of each text on the way.
 pub(super) const TEXT_BYTES_MAX: usize = 64 << 10;
@@ -17,6 +18,7 @@ pub(super) enum Value {
     Bool(bool),
     Int(i64),
     Float(f64),
+    Histogram(Arc<Histogram>),
     Text(Rc<str>),
     Labels(Labels),
     Sample(Sample),
@@ -42,6 +44,11 @@ pub(super) const ALERT_FIELDS: [(&str, &str); 4] = [
 impl Value {
     pub(super) fn text(text: impl AsRef<str>) -> Value {
         Value::Text(text.as_ref().into())
+    }
+
+    /// The float or the histogram of a sample.
+    pub(super) fn measured(sample: &Sample) -> Value {
+        sample.histogram.clone().map_or(Value::Float(sample.value), Value::Histogram)
     }
 
     pub(super) fn is_true(&self) -> bool {
@@ -70,7 +77,12 @@ impl Value {
             (Value::Labels(labels), _) => Some(Value::text(labels.get(name))),
             (Value::Arguments(arguments), _) => Some(arguments.get(name).cloned().unwrap_or(Value::Nil)),
             (Value::Sample(sample), "Labels") => Some(Value::Labels(sample.labels.clone())),
-            (Value::Sample(sample), "Value") => Some(Value::Float(sample.value)),
+            (Value::Sample(sample), "Value") => Some(Value::measured(sample)),
+            (Value::Histogram(histogram), "Count") => Some(Value::Float(histogram.count)),
+            (Value::Histogram(histogram), "Sum") => Some(Value::Float(histogram.sum)),
+            (Value::Histogram(histogram), "ZeroCount") => Some(Value::Float(histogram.zero_count)),
+            (Value::Histogram(histogram), "ZeroThreshold") => Some(Value::Float(histogram.zero_threshold)),
+            (Value::Histogram(histogram), "Schema") => Some(Value::Int(histogram.schema.into())),
             (Value::Alert(fields), _) => {
                 ALERT_FIELDS.iter().position(|field| field.0 == name).map(|at| fields[at].clone())
             }
@@ -100,6 +112,7 @@ impl Value {
     pub(super) fn bytes(&self) -> usize {
         match self {
             Value::Text(text) => text.len(),
+            Value::Histogram(histogram) => size_of_val(&*histogram.positive) + size_of_val(&*histogram.negative),
             Value::Labels(labels) | Value::Sample(Sample { labels, .. }) => labels.encoded().len(),
             _ => 0,
         }
@@ -112,6 +125,7 @@ impl Value {
             Value::Bool(_) => "bool",
             Value::Int(_) => "int",
             Value::Float(_) => "float64",
+            Value::Histogram(_) => "*histogram.FloatHistogram",
             Value::Text(_) => "string",
             Value::Labels(_) => "map[string]string",
             Value::Sample(_) => "*template.sample",

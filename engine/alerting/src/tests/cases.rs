@@ -153,9 +153,9 @@ impl Store {
             partials.push(partial);
         }
         Ok(match query.evaluate(partials, self)?.value {
-            Value::Scalar(_, value) => vec![Sample { labels: Labels::default(), value }],
+            Value::Scalar(_, value) => vec![Sample::float(Labels::default(), value)],
             Value::Vector(all) => {
-                all.into_iter().map(|series| Sample { value: series.values[0], labels: series.labels }).collect()
+                all.into_iter().map(|series| Sample::float(series.labels, series.values[0])).collect()
             }
             other => panic!("{text} returns {other:?}"),
         })

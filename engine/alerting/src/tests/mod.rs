@@ -15,7 +15,7 @@ fn rule(keys: &str) -> Rule {
 }
 
 fn sample(host: &str, value: f64) -> Sample {
-    Sample { labels: Labels::new([("host", host)]), value }
+    Sample::float(Labels::new([("host", host)]), value)
 }
 
 /// Runs a tick as the evaluator does, with `query` for the queries of templates.

@@ -19,6 +19,15 @@ fn a_label_is_never_read_as_a_template() {
     assert_eq!(expanded(r#"{{ $labels.host | printf "%s" | reReplaceAll "(.*)" "$1" }}"#, host), host);
 }
 
+/// The text is that of Prometheus 3.14.
+#[test]
+fn the_value_of_a_histogram_is_the_histogram() {
+    let histogram = promql::Histogram { count: 4.0, sum: 10.0, positive: vec![(2, 4.0)], ..Default::default() };
+    let result = [Sample { histogram: Some(histogram.into()), ..sample("a", 0.0) }];
+    let outcome = tick(&mut Alerts::default(), &annotated("{{ $value }} {{ $value.Sum }}"), &result, 0, 0).unwrap();
+    assert_eq!(outcome.changed[0].annotations["a"], "{count:4, sum:10, (2,4]:4} 10");
+}
+
 /// These two functions fail in `promtool`.
 #[test]
 fn the_external_url_has_its_functions() {

@@ -30,7 +30,7 @@ pub use api::{Api, query};
 pub use json::failure;
 pub use metadata::RecentDescriptions;
 pub use otlp::{export, export_failure};
-pub use own_session::{AdmittedSamples, InstantSample, OwnSession, OwnSessions, TextRow};
+pub use own_session::{AdmittedSamples, OwnSession, OwnSessions, TextRow};
 pub use read::read;
 pub use senders::RecentVerdicts;
 pub use series_texts::SeriesCache;

@@ -16,7 +16,7 @@ use arrow::array::{
 use arrow::compute::filter;
 use datafusion::common::utils::SingleRowListArrayBuilder;
 use datafusion::scalar::ScalarValue;
-use promql::{Answer, Histogram, LOOKBACK_MS, Labels, Matcher, NAME, When};
+use promql::{Answer, InstantSample, LOOKBACK_MS, Labels, Matcher, NAME, When};
 use proto::budget::{READS, WRITES};
 use proto::metrics::METRICS;
 use proto::{Clock, Error, Result, SqlState};
@@ -54,14 +54,6 @@ pub struct OwnSession {
 
 /// A row as the texts of its values.
 pub type TextRow = Vec<Option<String>>;
-
-/// An element of an instant vector, or a stale marker.
-pub struct InstantSample {
-    pub labels: Labels,
-    /// It is 0 beside a histogram.
-    pub value: f64,
-    pub histogram: Option<Histogram>,
-}
 
 /// Samples whose table exists.
 pub struct AdmittedSamples {
