@@ -45,9 +45,11 @@ ALTER TABLE devices ENABLE ROW LEVEL SECURITY;
 GRANT SELECT (id, name), UPDATE (ip) ON devices TO pg_monitor WITH GRANT OPTION;
 REVOKE ALL ON FUNCTION name_of(int) FROM PUBLIC; GRANT EXECUTE ON FUNCTION name_of(int) TO pg_monitor;
 REVOKE ALL ON TYPE state, percent, band, usage FROM PUBLIC; GRANT USAGE ON TYPE state, percent TO pg_monitor WITH GRANT OPTION;
+CREATE TABLE watched (relation regclass, types regtype[], routine regprocedure, space regnamespace);
+INSERT INTO watched VALUES ('\"Plant\".readings', '{state,NULL,int}', 'name_of(int)', '\"Plant\"'), (NULL, NULL, NULL, NULL);
 ";
 
-pub const QUESTIONS: [&str; 14] = [
+pub const QUESTIONS: [&str; 15] = [
     "SELECT *, pg_typeof(floor), pg_typeof(next) FROM shifts, loads",
     "SELECT tablename, policyname, permissive, roles, cmd, with_check IS NULL, rowsecurity FROM pg_policies JOIN pg_tables USING (tablename) ORDER BY 2",
     "SELECT attname, attacl FROM pg_attribute WHERE attrelid = 'devices'::regclass AND attacl IS NOT NULL ORDER BY attnum",
@@ -62,6 +64,7 @@ pub const QUESTIONS: [&str; 14] = [
     "SELECT nextval('devices_id_seq'), nextval('tickets')",
     "SELECT conname, contype FROM pg_constraint WHERE conrelid IN ('devices'::regclass, '\"Plant\".readings'::regclass) ORDER BY conname",
     "SELECT *, pg_typeof(passed) FROM filters",
+    "SELECT relation::text, types::text, routine::text, space::text FROM watched ORDER BY 1",
 ];
 
 async fn dumped(host: &str, port: u16, database: &str) -> String {

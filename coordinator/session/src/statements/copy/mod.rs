@@ -1,6 +1,7 @@
 //! COPY FROM and COPY TO, between a table or a query and bytes.
 
 mod file;
+mod object_names;
 mod parquet_format;
 pub mod points;
 
@@ -19,6 +20,7 @@ use file::CopyFile;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use gateway::ingest::ScatteredRows;
+use object_names::ObjectNames;
 use parquet_format::Upload;
 use pgcatalog::privileges::HiddenKeys;
 use planner::{Bindable, ForClient};
@@ -29,8 +31,8 @@ use state::TransactionState;
 use std::sync::Arc;
 use std::time::Duration;
 use syntax::ast::{CopySource, CopyStmt, Expr, Ident};
-use tree::{Builder, Coercion, Column, ExprKind, FromItem, RelationName};
-use types::{PgType, TimeContext};
+use tree::{Builder, Column, FromItem, RelationName};
+use types::TimeContext;
 use write::{
     Changes, LocalRelations, Progress, RowCoercion, RowExpressions, Writer, fitted, for_binder, target_columns,
 };
@@ -71,7 +73,8 @@ async fn copy_out(session: &mut Session, source: &CopySource, form: CopyForm) ->
             if columns.is_empty() {
                 columns = given_columns(&mut session.txn, &name).await;
             }
-            let query = Arc::new(ForClient(WholeRelation { name, columns }));
+            let names_objects = matches!(form, CopyForm::Delimited(_));
+            let query = Arc::new(ForClient(WholeRelation { name, columns, names_objects }));
             let plan = query::prepare_bindable(session, query, &LocalRelations::default()).await?;
             query::rows(session, &plan, &[]).await?
         }
@@ -110,6 +113,8 @@ async fn given_columns(txn: &mut TransactionState, name: &(Option<String>, Strin
 struct WholeRelation {
     name: (Option<String>, String),
     columns: Vec<String>,
+    /// Whether a `regclass` and its like are written as names.
+    names_objects: bool,
 }
 
 impl Bindable for WholeRelation {
@@ -120,20 +125,11 @@ impl Bindable for WholeRelation {
         let columns = relation.columns.iter().map(|own| builder.column(&own.name, own.ty.clone())).collect::<Vec<_>>();
         let shown = relation.columns.iter().take_while(|own| !own.hidden).map(|own| own.name.as_str());
         let positions = binder::column_positions(&self.name.1, &shown.collect::<Vec<_>>(), &self.columns)?;
+        let copied = if self.names_objects { Column::read } else { object_names::as_oid };
         let values = positions.iter().map(|at| copied(&columns[*at])).collect();
         let mut query = builder.select(values, Some(FromItem::relation(&self.name.1, name, columns.clone())), None);
         query.columns.iter_mut().zip(positions).for_each(|(shown, at)| shown.name.clone_from(&columns[at].name));
         Ok(BoundQuery::of(query))
-    }
-}
-
-/// A `regclass` and its like are written as numbers, because COPY FROM cannot look names up.
-fn copied(column: &Column) -> tree::Expr {
-    let (element, dimensions) = column.ty.innermost();
-    let ty = (0..dimensions).fold(PgType::Oid, |ty, _| PgType::Array(Box::new(ty)));
-    match element.is_object() {
-        true => tree::Expr::new(ty, ExprKind::Cast(Box::new(column.read()), Coercion::Explicit)),
-        false => column.read(),
     }
 }
 
@@ -192,9 +188,11 @@ async fn copy_in(
     let is_listed = !names.is_empty();
     let target = Target::open(session, name, names, condition).await?;
     let context = session.txn.times()?;
-    let typed = target.columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect::<Vec<_>>();
+    let mut typed = target.columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect::<Vec<_>>();
+    let mut object_names = None;
     let parser = Some(match form {
         CopyForm::Delimited(options) => {
+            object_names = ObjectNames::prepare(session, &mut typed).await?;
             let workers_max = std::thread::available_parallelism().map_or(1, usize::from);
             Input::Delimited(ParallelParser::new(options, typed, context, &target.table.name, workers_max)?)
         }
@@ -206,7 +204,7 @@ async fn copy_in(
         }
         CopyForm::Binary => Input::Binary(BinaryParser::new(&typed, context, &target.table.name)),
     });
-    Ok(Outcome::CopyIn(Box::new(Sink { target, parser })))
+    Ok(Outcome::CopyIn(Box::new(Sink { target, parser, object_names })))
 }
 
 /// The defaults of the columns that the COPY does not name, with their places in the table.
@@ -359,11 +357,15 @@ struct Sink {
     target: Target,
     /// `None` once the end has been read.
     parser: Option<Input>,
+    object_names: Option<ObjectNames>,
 }
 
 impl Sink {
     async fn store(&mut self, batches: Vec<RecordBatch>) -> Result<()> {
-        for batch in batches {
+        for mut batch in batches {
+            if let Some(names) = &self.object_names {
+                batch = names.resolve(&batch).await?;
+            }
             self.target.store(&batch).await?;
         }
         Ok(())
