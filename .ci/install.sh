@@ -121,7 +121,7 @@ ensure_clients() {
 }
 
 # The binary of the previous release. It is built once from this repository's history, and outlives `cargo clean`.
-previous_release=d63bcdb
+previous_release=aa2d92c
 previous_binary="$HOME/.cache/seriatim-releases/$previous_release/seriatim"
 ensure_previous_release() {
     [ ! -x "$previous_binary" ] || return 0

@@ -9,8 +9,8 @@ use std::cell::RefCell;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Version 23 is that of `d63bcdb`. From 24 on, ids are reserved in the log, and sequences and referenced keys are locked.
-pub const WIRE: Window = Window { previous: 23, current: 24 };
+/// Version 24 is that of release 0.4.0.
+pub const WIRE: Window = Window { previous: 24, current: 25 };
 /// The first cluster version in which `NodeTransactions::staged` may name several replicas.
 pub const SEVERAL_STAGED_VERSION: u32 = 24;
 

@@ -65,26 +65,19 @@ async fn the_domain_of_a_column_is_known_by_its_checks() {
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_domain_changes_only_when_no_column_has_copies_of_its_checks() {
-    let ((_cluster, session), alter) = (opened().await, "ALTER DOMAIN digit DROP CONSTRAINT digit_check");
-    session.run("CREATE DOMAIN digit AS int DEFAULT 1 CHECK (VALUE < 10)").await;
+    let ((_cluster, session), alter) = (opened().await, "ALTER DOMAIN small DROP CONSTRAINT small_check");
     fails(&session, "55000", alter).await;
-    session.run("CREATE TABLE dials (a digit, alike int CHECK (alike < 10))").await;
-    session.run(FINALIZE).await;
-    fails(&session, "23514", "INSERT INTO dials VALUES (10)").await;
-    fails(&session, "55000", alter).await;
-    session.run("ALTER TABLE dials ALTER a TYPE digit, ALTER alike TYPE int").await;
-    fails(&session, "23514", "INSERT INTO dials VALUES (10)").await;
-    session.run(&format!("{alter}; ALTER DOMAIN digit SET DEFAULT 10")).await;
-    assert_eq!(session.lines("INSERT INTO dials DEFAULT VALUES RETURNING a, pg_typeof(a)").await, ["10|digit"]);
-    fails(&session, "23514", "UPDATE dials SET alike = 10").await;
+    session.run("DROP VIEW v; ALTER TABLE t ALTER b TYPE small").await;
+    fails(&session, "23514", "INSERT INTO t (b) VALUES (100)").await;
+    session.run(&format!("{alter}; ALTER DOMAIN small SET DEFAULT 100")).await;
+    assert_eq!(session.lines("INSERT INTO t DEFAULT VALUES RETURNING b, pg_typeof(b)").await, ["100|small"]);
+    fails(&session, "23514", "UPDATE t SET id = 0").await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn arrays_of_intervals_are_stored_only_when_the_release_cannot_return() {
-    let ((_cluster, session), insert) = (opened().await, "INSERT INTO waits VALUES ('{1 day}')");
-    fails(&session, "55000", insert).await;
-    session.run(FINALIZE).await;
-    session.run(insert).await;
+async fn a_column_for_arrays_of_intervals_takes_rows() {
+    let (_cluster, session) = opened().await;
+    assert_eq!(session.lines("INSERT INTO waits VALUES ('{1 day}'); TABLE waits").await, [r#"{"1 day"}"#]);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -1,7 +1,7 @@
 //! Rolling upgrades, and the clean stop that they rest on. Each case runs from this build to one that poses as the next
 //! release, and from the binary of the previous release to this build.
 
-use crate::cluster::{Machines, Process, Session, binary_path, command_of, connect, required, scratch_dir};
+use crate::cluster::{Machines, Process, Session, binary_path, command_of, connect, required};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -58,94 +58,17 @@ async fn this_release_runs_the_scripts_in_one_cluster_with_the_previous_one() {
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "needs the previous release: set SERIATIM_PREVIOUS_BINARY"]
-async fn new_types_and_functions_are_stored_only_once_the_upgrade_is_finalized() {
-    let (mut machines, session) = three_servers(&Release::previous()).await;
-    session.run("CREATE VIEW standbys AS SELECT sent_lsn FROM pg_stat_replication").await;
-    for machine in 0..3 {
-        restart(&mut machines, machine, &Release::this()).await;
-    }
-    let session = machines.until(0, "SELECT count(sent_lsn) = 0 FROM standbys").await;
-    session.run("CREATE VIEW slots AS TABLE pg_replication_slots; ALTER TABLE log REPLICA IDENTITY FULL").await;
-    assert_eq!(session.value("SELECT relreplident FROM pg_class WHERE relname = 'log'").await, "d");
-    let definitions = [
-        "CREATE TABLE flags (bits bit(3)[])",
-        "CREATE TABLE notes (note text CHECK (pg_column_size(note) < 99))",
-        "CREATE VIEW gaps AS SELECT isempty(range_agg(int8range(n, n + 1))) FROM log",
-        "CREATE FUNCTION lag_of(pg_lsn) RETURNS int LANGUAGE sql AS 'SELECT 0'",
-        "CREATE TABLE places (place point)",
-        "SELECT * FROM log FOR SYSTEM_TIME CHANGES SINCE 'now'",
-        "CREATE EXTENSION citext",
-        "CREATE TABLE names (name text CHECK (name % 'a'))",
-        "CREATE TABLE entries (entry log)",
-        "CREATE TYPE pair AS (a int, b int)",
-        "CREATE TABLE seats (place int UNIQUE DEFERRABLE)",
-        "CREATE TABLE series (labels jsonb PRIMARY KEY)",
-        "CREATE AGGREGATE first_text(text) (SFUNC = btrim, STYPE = text)",
-        "CREATE PUBLICATION everything FOR ALL TABLES",
-        "SELECT pg_create_logical_replication_slot('office', 'pgoutput')",
-    ];
-    for sql in definitions {
-        assert_eq!(session.code(sql).await, "55000", "{sql}");
-    }
-    session.run(FINALIZE).await;
-    session.run(&definitions.join("; ")).await;
-    assert_eq!(session.number("SELECT count(sent_lsn) FROM standbys").await, 0);
-    assert_eq!(session.value("SELECT slot_name FROM slots WHERE restart_lsn LIKE '%/%'").await, "office");
-}
-
-#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-#[ignore = "needs the previous release: set SERIATIM_PREVIOUS_BINARY"]
-async fn chunks_are_tiered_and_removals_packed_only_once_the_upgrade_is_finalized() {
-    let (mut machines, session) = three_servers(&Release::previous()).await;
-    session.run("SELECT create_hypertable('log', 'time'); INSERT INTO log (n) SELECT generate_series(1, 2000)").await;
-    let bucket = scratch_dir();
-    machines.variables.push(("SERIATIM_TIER_TO", format!("file://{}", bucket.path().display())));
-    for machine in 0..3 {
-        restart(&mut machines, machine, &Release::this()).await;
-    }
-    let session = machines.until(0, "SELECT true").await;
-    let statements = [
-        "SELECT seriatim.claim_tier()",
-        "SELECT tier_chunk(c) FROM show_chunks('log') c",
-        "SELECT add_tiering_policy('log', interval '30 days')",
-    ];
-    for sql in statements {
-        let refusal = format!("{:?}", session.error(sql).await);
-        assert!(refusal.contains("finalize_upgrade"), "{sql}: {refusal}");
-    }
-    for n in 1..=10 {
-        session.run(&format!("DELETE FROM log WHERE n = {n}")).await;
-    }
-    session.run("SELECT reorder_chunk(c) FROM show_chunks('log') c").await;
-    restart(&mut machines, 1, &Release::previous()).await;
-    assert!(!machines.log(1).contains("a chunk is closed"));
-    restart(&mut machines, 1, &Release::this()).await;
-    let session = machines.until(0, &format!("{FINALIZE} > 0")).await;
-    for sql in statements {
-        session.run(sql).await;
-    }
-    let session = machines.until(0, "SELECT count(*) = 1 FROM timescaledb_osm.tiered_chunks").await;
-    assert_eq!(session.value("SELECT count(*), min(n) FROM log").await, "1990|11");
-}
-
-/// The previous release would read a histogram as a stale marker.
-#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-#[ignore = "needs the previous release: set SERIATIM_PREVIOUS_BINARY"]
-async fn native_histograms_are_stored_only_once_the_upgrade_is_finalized() {
-    use crate::http::{Port, histogram_writes::float_and_histogram, prometheus::send};
+async fn the_features_of_the_previous_release_need_no_finalized_upgrade() {
     let (mut machines, _) = three_servers(&Release::previous()).await;
-    for machine in 0..3 {
-        restart(&mut machines, machine, &Release::this()).await;
-    }
-    let (port, path) = (Port(machines.http_addr(0)), format!("/api/v1/write?p={}", Machines::PASSWORD));
-    send(port, &path, "", &float_and_histogram(1)).is(400, "1 samples were stored").is(400, "finalize_upgrade");
+    restart(&mut machines, 0, &Release::this()).await;
+    let definitions =
+        "CREATE EXTENSION citext; CREATE TYPE pair AS (a int, b bit(3)); CREATE PUBLICATION everything FOR ALL TABLES;
+        CREATE TABLE notes (note citext PRIMARY KEY CHECK (pg_column_size(note) < 99), place point, pair pair);
+        INSERT INTO notes VALUES ('A', '(1,2)', '(3,101)')";
+    machines.until(0, "SELECT true").await.run(definitions).await;
+    restart(&mut machines, 0, &Release::previous()).await;
     let session = machines.until(0, "SELECT true").await;
-    let tiering = session.error("SELECT add_tiering_policy('prometheus', interval '1 day')").await;
-    assert_eq!(tiering.message(), "tiering is not possible before the upgrade is finalized");
-    assert_eq!(session.code("SELECT histogram FROM prometheus").await, "42703");
-    session.run(FINALIZE).await;
-    send(port, &path, "", &float_and_histogram(2)).is(204, "");
-    assert_eq!(session.value("SELECT count(value), count(histogram) FROM prometheus").await, "2|1");
+    assert_eq!(session.value("SELECT * FROM notes WHERE note = 'a'").await, "A|(1,2)|(3,101)");
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

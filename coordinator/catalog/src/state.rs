@@ -101,7 +101,6 @@ pub struct CatalogState {
     #[serde(default)]
     pub(crate) servers: Arc<Servers>,
     #[serde(default, skip_serializing_if = "SharedMap::is_empty")]
-    #[serde(deserialize_with = "definitions::publishing::read_addition")]
     pub(crate) publications: Indexed<u32, Arc<Publication>>,
     /// In a catalog of the past: the tables that have got another owner or other row security since.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -288,6 +287,8 @@ impl CatalogState {
     pub fn raise_cluster_version(&mut self, version: u32) -> Result<()> {
         if version > self.cluster_version() {
             proto::version::check("this server", proto::version::protocol(), Some(version))?;
+        }
+        if version >= crate::schema::SIMPLE_CASE_VERSION {
             self.forget_former_partials();
         }
         self.cluster_version = self.cluster_version.max(version);

@@ -1,7 +1,7 @@
 //! What a table's own definition says about logical replication: its replica identity, and the publications that name it.
 
 use proto::ColumnId;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 use tree::Stored;
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -61,13 +61,4 @@ impl Membership {
     pub fn names(&self, column: ColumnId) -> bool {
         self.columns.contains(&column) || self.filter.iter().any(|filter| filter.names(column))
     }
-}
-
-/// Reads a field that the previous release would lose, so that no restore stores it before an upgrade is finalized.
-///
-/// # Errors
-/// Those of the field's type.
-pub fn read_addition<'de, T: Deserialize<'de>, D: Deserializer<'de>>(from: D) -> Result<T, D::Error> {
-    proto::version::note_addition(format_args!("logical replication"));
-    T::deserialize(from)
 }

@@ -333,7 +333,6 @@ pub struct TableDef {
     #[serde(default, skip_serializing_if = "crate::partition::PartitionDef::is_empty")]
     pub partition: crate::partition::PartitionDef,
     #[serde(default, skip_serializing_if = "crate::Publishing::is_default")]
-    #[serde(deserialize_with = "crate::publishing::read_addition")]
     pub publishing: crate::Publishing,
     pub comment: Option<String>,
     #[serde(skip)]

@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 
 /// Covers the manifest, the log and the segments. Up to 5 the versions are those of the manifest.
 /// 6: segments may be in a tier, chunks have the version of their last move, and deletes files have packs.
-const FORMAT: Window = Window { previous: 5, current: 6 };
+const FORMAT: Window = Window { previous: 6, current: 6 };
 const PACKS_FORMAT: u32 = 6;
 const TIERS_FORMAT: u32 = 6;
 const FILE: &str = "FORMAT";

@@ -142,7 +142,7 @@ mod tests {
         Arc::clone(catalog.all_chunks().next().unwrap())
     }
 
-    fn not_finalized() -> CatalogState {
+    fn with_one_chunk() -> CatalogState {
         let mut catalog = CatalogState::new(ClusterId::NONE);
         for change in
             [C::AddNode(node("dn1")), C::CreateTable(conditions(20_000, &["dn1"])), C::AddChunk(chunk(1, 0, 0))]
@@ -154,8 +154,7 @@ mod tests {
 
     /// Its chunk has had set 1 as its goal, and now has set 2.
     fn with_two_sets() -> CatalogState {
-        let (mut catalog, chunk) = (not_finalized(), chunk(1, 0, 0));
-        catalog.cluster_version = TIER_VERSION;
+        let (mut catalog, chunk) = (with_one_chunk(), chunk(1, 0, 0));
         commit(&mut catalog, ChunkMove::Queue.of(&chunk)).unwrap();
         for id in [1, 2] {
             let place = Place::Set(ObjectSet { cluster: ClusterId::NONE, table: chunk.table, chunk: chunk.id, id });
@@ -163,15 +162,6 @@ mod tests {
             commit(&mut catalog, ChunkMove::SetGoal { former, place, is_former_unused: false }.of(&chunk)).unwrap();
         }
         catalog
-    }
-
-    #[test]
-    fn nothing_of_the_tier_is_stored_before_the_upgrade_is_finalized() {
-        let mut catalog = not_finalized();
-        let error = commit(&mut catalog, ChunkMove::Queue.of(&chunk(1, 0, 0))).unwrap_err();
-        assert_eq!(error.code, SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE);
-        let json = serde_json::to_string(&catalog).unwrap();
-        assert!(!json.contains("tier") && !json.contains("bucket"), "{json}");
     }
 
     #[test]
@@ -184,7 +174,7 @@ mod tests {
             C::Truncate(table),
             C::DropTable(table),
             C::DropDatabase("postgres".to_owned()),
-            C::BeginRestore(Box::new(not_finalized())),
+            C::BeginRestore(Box::new(with_one_chunk())),
         ];
         for loss in losses {
             let mut catalog = base.clone();

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use tree::ExprKind;
 
 /// The first cluster version whose servers all change the case of letters one by one.
-pub const SIMPLE_CASE_VERSION: u32 = 24;
+const SIMPLE_CASE_VERSION: u32 = 24;
 /// The functions and operators to which earlier releases gave other results for a few values.
 const CHANGED_FUNCTIONS: [&str; 6] = ["upper", "lower", "initcap", "~~*", "!~~*", "sign"];
 
@@ -62,10 +62,16 @@ impl CatalogState {
         })
     }
 
+    /// Whether the values that release 0.3 computed have been replaced. After a full stop, that still waits until the upgrade is
+    /// finalized, so this reads the version that was last raised.
+    pub fn has_simple_case(&self) -> bool {
+        self.cluster_version >= SIMPLE_CASE_VERSION
+    }
+
     /// Whether an earlier release may have stored other partials than this one would, and may still do so. Real-time readers then
     /// take all live partials as dirty. A user-defined function may call anything.
     pub fn has_former_partials(&self, aggregate: &ContinuousDef) -> bool {
-        if self.cluster_version() >= SIMPLE_CASE_VERSION {
+        if self.has_simple_case() {
             return false;
         }
         let mut found = self.aggregates.get(&aggregate.source).is_some_and(|lower| self.has_former_partials(lower));
@@ -81,7 +87,10 @@ impl CatalogState {
     }
 
     /// Before the cluster version is raised: the next refresh computes such partials again.
-    pub(crate) fn forget_former_partials(&mut self) {
+    pub(crate) fn forget_former_partials(&mut self, raised_to: u32) {
+        if raised_to < SIMPLE_CASE_VERSION {
+            return;
+        }
         let views =
             self.aggregates.values().filter(|it| self.has_former_partials(it)).map(|it| it.view).collect::<Vec<_>>();
         self.edit_coverages(views, |aggregate| Coverage { refreshed: CommitSeq::ZERO, ..aggregate.coverage.clone() });

@@ -6,7 +6,7 @@ use crate::definition::{binding, depends_on_settings, is_mutable};
 use crate::errors::invalid_definition;
 use crate::names::default_name;
 use binder::Environment;
-use catalog::{CatalogChange, CatalogState, SIMPLE_CASE_VERSION};
+use catalog::{CatalogChange, CatalogState};
 use cluster::locks::Mode;
 use definitions::computed_key::ComputedKey;
 use definitions::{IndexDef, IndexItem, KeyDef, KeyKind, TableDef};
@@ -75,7 +75,7 @@ async fn key_of(session: &mut dyn Context, table: &TableDef, index: IndexDef) ->
     let types = types.into_iter().map(|ty| ty.key_column().unwrap_or(ty));
     key.stored = (table.next_column.0..).map(ColumnId).zip(types).collect();
     key.inlined = bodies;
-    key.has_simple_case = key.has_former_case() && session.catalog().await.cluster_version() >= SIMPLE_CASE_VERSION;
+    key.has_simple_case = key.has_former_case() && session.catalog().await.has_simple_case();
     KeyPlan::new(table, &key)?;
     for (_, ty) in &key.stored {
         // Its values would be stored otherwise once it has further labels.

@@ -5,7 +5,7 @@ use crate::constraint::keys;
 use crate::definition::depends_on_settings;
 use crate::{Context, validation};
 use binder::Violation;
-use catalog::{CatalogChange, CatalogState, SIMPLE_CASE_VERSION, temporary};
+use catalog::{CatalogChange, CatalogState, temporary};
 use cluster::locks::Mode;
 use definitions::computed_key::{ComputedKey, use_former_case};
 use definitions::{ColumnDef, ColumnSource, KeyDef, TableDef};
@@ -15,7 +15,7 @@ use tree::{Comparison, Expr, ExprKind, Stored, StoredColumn};
 
 /// The tables that have such keys or columns, themselves or in a partition.
 pub fn tables(catalog: &CatalogState) -> BTreeSet<TableId> {
-    if catalog.cluster_version() < SIMPLE_CASE_VERSION {
+    if !catalog.has_simple_case() {
         return BTreeSet::new();
     }
     let permanent = catalog.tables().filter(|table| !temporary::is_temporary(&table.schema));

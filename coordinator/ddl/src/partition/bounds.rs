@@ -5,7 +5,6 @@ use crate::definition::{bind, depends_on_settings, is_mutable, of_table};
 use crate::errors::{invalid_definition, invalid_table, invalid_value, undefined_column};
 use crate::{Context, validation};
 use binder::Definition;
-use catalog::SIMPLE_CASE_VERSION;
 use definitions::partition::{Bound, KeyItem, Literal, Scheme, Strategy, Value};
 use definitions::{ColumnSource, TableDef};
 use proto::{Error, Result, SqlState};
@@ -45,7 +44,7 @@ pub async fn divide(session: &mut dyn Context, table: &mut TableDef, written: &P
         }
         key.push(item);
     }
-    let scheme = Scheme::new(strategy, key, session.catalog().await.cluster_version() >= SIMPLE_CASE_VERSION);
+    let scheme = Scheme::new(strategy, key, session.catalog().await.has_simple_case());
     if table.columns.iter().any(|column| matches!(column.source, ColumnSource::Computed(_)) && scheme.reads(column.id))
     {
         return Err(invalid_definition("cannot use generated column in partition key"));

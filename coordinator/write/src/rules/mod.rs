@@ -88,7 +88,7 @@ impl RowRules {
                 triggers.push((at, ddl::routines::existing(&*session.catalog().await, trigger.function)?));
             }
         }
-        let has_former_case = session.cluster().catalog().cluster_version() < catalog::SIMPLE_CASE_VERSION;
+        let has_former_case = !session.cluster().catalog().has_simple_case();
         let inputs = Inputs { settings: session.settings().key(Stage::Binding), has_former_case, triggers };
         let is_same = |known: &&Arc<RowRules>| {
             (Arc::ptr_eq(&known.table, table) || known.table == *table)

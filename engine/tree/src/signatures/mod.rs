@@ -24,7 +24,7 @@
 //! `fallback` is a form that PostgreSQL lacks: it is tried only if the other signatures give no match, or several. A parameter
 //! may have further names, as in `relation/hypertable regclass`. `coordinator` and `session` give the function's [`Place`].
 //! The implementation of a `swapped` operator takes the right operand first. A `new` function is one that the previous release
-//! lacks; one that takes or returns a new type needs no such mark. `of` names the extension that brings it.
+//! lacks. `of` names the extension that brings it.
 //!
 //! The number of an array's dimensions is part of its type. An array parameter takes any number of them, and the argument
 //! keeps its own. `anyelement` is the innermost type of an `anyarray`. An `anyarray` result has the dimensions of the deepest

@@ -12,7 +12,6 @@ mod limits;
 mod properties;
 mod range_type;
 mod spelling;
-mod stored;
 mod user_type;
 
 pub mod bits;
@@ -38,7 +37,6 @@ use serde::{Deserialize, Serialize};
 
 /// Variants are stored, so a new one goes last.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(remote = "Self")]
 pub enum PgType {
     Bool,
     Int2,
