@@ -174,6 +174,10 @@ impl Vfs for WatchedDisk {
         self.timer.time(0, || self.vfs.sync_dir(dir))
     }
 
+    fn rewrite(&self, path: &Path, offset: u64) -> io::Result<()> {
+        blocking(|| self.vfs.rewrite(path, offset))
+    }
+
     fn space(&self, dir: &Path) -> io::Result<(u64, u64)> {
         blocking(|| self.vfs.space(dir))
     }

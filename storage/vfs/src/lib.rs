@@ -1,7 +1,7 @@
 //! The one door to the disk. Everything that touches a file goes through [`Vfs`], so that the same code runs on the real
 //! file system and on [`SimVfs`], which loses, tears and damages what was written.
 //!
-//! Files only grow: bytes are appended, read back at an offset, and cut off at the end; nothing is overwritten in place.
+//! Files only grow: bytes are appended, read back at an offset, and cut off at the end; no byte is changed in place.
 //!
 //! Invariants of the medium, which are all that callers may rely on:
 //! - appended bytes survive a crash only after `VfsFile::sync`; before it any subset of their sectors may be lost,
@@ -54,6 +54,12 @@ pub trait Vfs: Send + Sync + 'static {
     /// # Errors
     /// `WouldBlock` when another holds the lock.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DirLock>>;
+
+    /// Writes the file's bytes from `offset` on again where they are, so that the next `sync` covers them even if an earlier one has
+    /// failed. That takes no room unless the file system copies on write. A crash meanwhile harms no durable byte.
+    fn rewrite(&self, _path: &Path, _offset: u64) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 
     /// The size of the file system that holds the directory, and the bytes that are free for this process.
     fn space(&self, _dir: &Path) -> io::Result<(u64, u64)> {

@@ -77,6 +77,14 @@ impl Vfs for RealVfs {
         File::open(dir)?.sync_all()
     }
 
+    fn rewrite(&self, path: &Path, offset: u64) -> io::Result<()> {
+        // Linux ignores the offset of a write to a file that was opened for appending.
+        let file = OpenOptions::new().read(true).write(true).open(path)?;
+        let mut bytes = vec![0; file.metadata()?.len().saturating_sub(offset) as usize];
+        file.read_exact_at(&mut bytes, offset)?;
+        file.write_all_at(&bytes, offset)
+    }
+
     fn space(&self, dir: &Path) -> io::Result<(u64, u64)> {
         fs4::statvfs(dir).map(|stats| (stats.total_space(), stats.available_space()))
     }

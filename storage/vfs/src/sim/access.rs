@@ -99,6 +99,20 @@ impl Vfs for SimVfs {
         Ok(())
     }
 
+    fn rewrite(&self, path: &Path, offset: u64) -> io::Result<()> {
+        let mut disk = self.0.lock();
+        disk.alive()?;
+        let inode = disk.inode(path).ok_or(io::ErrorKind::NotFound)?;
+        let inode = disk.inodes.get_mut(&inode).expect("a name has an inode");
+        // Doomed bytes become ordinary unsynced ones.
+        for range in inode.doomed.iter_mut().filter(|range| range.end > offset as usize) {
+            range.end = range.start.max(offset as usize);
+            inode.durable_len = inode.durable_len.min(range.end);
+        }
+        inode.doomed.retain(|range| range.start < range.end);
+        Ok(())
+    }
+
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DirLock>> {
         let mut disk = self.0.lock();
         disk.alive()?;

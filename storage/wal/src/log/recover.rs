@@ -36,14 +36,15 @@ type Visit<'a> = &'a mut dyn FnMut(Lsn, Bytes) -> Result<()>;
 pub(super) fn open(vfs: Arc<dyn Vfs>, dir: &Path, options: LogOptions, visit: Visit) -> Result<Log> {
     vfs.create_dir(dir).map_err(StorageError::io("create", dir))?;
     remove_scratch(vfs.as_ref(), dir)?;
-    let Walked { mut files, last, mut end, chain } = walk(vfs.as_ref(), dir, options.durable_end, visit)?;
+    let Walked { mut files, last, mut end, chain, durable_bytes } =
+        walk(vfs.as_ref(), dir, options.durable_end, visit)?;
     let file = match last {
-        Last::Whole { path, file } => written_anew(vfs.as_ref(), &path, file)?,
+        Last::Whole { path, file } => written_anew(vfs.as_ref(), &path, file, durable_bytes)?,
         Last::Torn { path, file, offset } => {
             proto::mark!("recovery: a log has a torn tail");
             tracing::info!(file = %path.display(), offset, "cut the torn tail of the log");
             file.truncate(offset).map_err(StorageError::io("cut", &path))?;
-            written_anew(vfs.as_ref(), &path, file)?
+            written_anew(vfs.as_ref(), &path, file, durable_bytes)?
         }
         Last::HalfMade { path } => {
             proto::mark!("recovery: a log file is half made");
@@ -73,13 +74,29 @@ pub(super) fn open(vfs: Arc<dyn Vfs>, dir: &Path, options: LogOptions, visit: Vi
     })
 }
 
-/// The last file as a durable copy of itself. What was read may be in the page cache only, and after a failed fsync of the
+/// Makes the last file durable by writing it again. What was read may be in the page cache only, and after a failed fsync of the
 /// process before, another fsync would say that it is on disk when it is not. Files before the last were durable when the
 /// next was begun.
-fn written_anew(vfs: &dyn Vfs, path: &Path, file: Arc<dyn VfsFile>) -> Result<Arc<dyn VfsFile>> {
+///
+/// A copy is preferred, because it leaves behind the blocks on which a write may have failed. Without room for one, all but the first
+/// `durable_bytes` are written again in place.
+fn written_anew(vfs: &dyn Vfs, path: &Path, file: Arc<dyn VfsFile>, durable_bytes: u64) -> Result<Arc<dyn VfsFile>> {
     let dir = path.parent().expect("a log file lies in its directory");
+    match replace_with_copy(vfs, dir, path, file.as_ref()) {
+        Err(error) if error.is_disk_full() => {
+            proto::mark!("recovery: a log is opened on a full disk");
+            remove_scratch(vfs, dir)?;
+            vfs.rewrite(path, durable_bytes).map_err(StorageError::io("write", path))?;
+            file.sync().map_err(StorageError::io(SYNC, path))?;
+            Ok(file)
+        }
+        copied => copied,
+    }
+}
+
+fn replace_with_copy(vfs: &dyn Vfs, dir: &Path, path: &Path, file: &dyn VfsFile) -> Result<Arc<dyn VfsFile>> {
     let scratch = dir.join(SCRATCH);
-    let bytes = read_all(file.as_ref()).map_err(StorageError::io("read", path))?;
+    let bytes = read_all(file).map_err(StorageError::io("read", path))?;
     let copy = vfs.create(&scratch).map_err(StorageError::io("create", &scratch))?;
     copy.append(&[&bytes]).map_err(StorageError::io("write", &scratch))?;
     copy.sync().map_err(StorageError::io(SYNC, &scratch))?;
@@ -111,6 +128,8 @@ struct Walked {
     /// Behind the last intact record.
     end: u64,
     chain: u32,
+    /// The records of the last file prove that so many of its bytes are durable.
+    durable_bytes: u64,
 }
 
 /// In what state the last file was found.
@@ -136,7 +155,7 @@ fn walk(vfs: &dyn Vfs, dir: &Path, durable_end: Lsn, visit: Visit) -> Result<Wal
     let names = vfs.list(dir).map_err(StorageError::io("list", dir))?;
     let files = names.iter().filter_map(|name| parse_file_name(name)).collect::<VecDeque<u64>>();
     let mut end = files.front().copied().unwrap_or(0);
-    let (mut last, mut chain) = (Last::None, None);
+    let (mut last, mut chain, mut durable_bytes) = (Last::None, None, 0);
     for (index, &start) in files.iter().enumerate() {
         let is_last = index + 1 == files.len();
         let path = dir.join(file_name(start));
@@ -154,6 +173,7 @@ fn walk(vfs: &dyn Vfs, dir: &Path, durable_end: Lsn, visit: Visit) -> Result<Wal
         let scanned = scan(&path, &bytes, header, torn_from, visit)?;
         end += scanned.end as u64;
         chain = Some(scanned.chain);
+        durable_bytes = scanned.synced.saturating_sub(start);
         last = match scanned.end < bytes.len() {
             true => Last::Torn { path, file, offset: scanned.end as u64 },
             false => Last::Whole { path, file },
@@ -165,7 +185,7 @@ fn walk(vfs: &dyn Vfs, dir: &Path, durable_end: Lsn, visit: Visit) -> Result<Wal
         let reason = format!("the log ends at {end}, but was durable up to {} once", durable_end.0);
         return Err(StorageError::damaged(&path, offset, reason));
     }
-    Ok(Walked { files, last, end, chain: chain.unwrap_or(0) })
+    Ok(Walked { files, last, end, chain: chain.unwrap_or(0), durable_bytes })
 }
 
 /// `None` for a last file whose making was interrupted.
@@ -195,12 +215,14 @@ struct Scanned {
     /// Offset behind the last intact record.
     end: usize,
     chain: u32,
+    /// The log was durable up to here when that record was written.
+    synced: u64,
 }
 
 /// `torn_from`: a tail that begins there or later may be torn; `None` in a file that cannot have one.
 fn scan(path: &Path, bytes: &Bytes, header: FileHeader, torn_from: Option<u64>, visit: Visit) -> Result<Scanned> {
     let may_be_torn = |offset: usize| torn_from.is_some_and(|from| header.start + offset as u64 >= from);
-    let mut scanned = Scanned { end: FILE_HEADER_BYTES as usize, chain: header.chain };
+    let mut scanned = Scanned { end: FILE_HEADER_BYTES as usize, chain: header.chain, synced: 0 };
     while scanned.end < bytes.len() {
         let found = record::check(bytes, scanned.end, header.start).and_then(|record| {
             let continues = record.previous == scanned.chain;
@@ -211,7 +233,7 @@ fn scan(path: &Path, bytes: &Bytes, header: FileHeader, torn_from: Option<u64>, 
                 if !record.payload.is_empty() {
                     visit(Lsn(header.start + scanned.end as u64), bytes.slice(record.payload))?;
                 }
-                scanned = Scanned { end: record.end, chain: record.header_crc };
+                scanned = Scanned { end: record.end, chain: record.header_crc, synced: record.synced };
             }
             Err(_) if may_be_torn(scanned.end) && !was_durable(bytes, scanned.end, header.start) => break,
             Err(reason) => return Err(StorageError::damaged(path, scanned.end as u64, reason)),

@@ -211,6 +211,30 @@ fn what_a_failed_fsync_left_in_the_cache_does_not_vanish_under_later_records() {
 }
 
 #[test]
+fn a_log_opens_on_a_full_disk_and_all_that_it_has_read_is_durable() {
+    for (has_failed, is_torn, step) in (0..8_u64).map(|case| (case & 1 == 1, case & 2 == 2, case / 4)) {
+        let vfs = SimVfs::new(8);
+        let (log, _) = open(&vfs, 1 << 20).unwrap();
+        log.sync(log.append(&[&payload(0)]).unwrap()).unwrap();
+        let [_, last] = [1, 2].map(|number| log.append(&[&payload(number)]).unwrap());
+        if has_failed {
+            vfs.set_fault(Fault::SyncFails(0));
+            log.sync(last).unwrap_err();
+        }
+        if is_torn {
+            vfs.open(&last_file(&vfs)).unwrap().append(&[b"torn"]).unwrap();
+        }
+        vfs.kill_process();
+        for _ in 0..2 {
+            vfs.set_fault(Fault::Full(step));
+            assert_eq!(open(&vfs, 1 << 20).unwrap().1, [0, 1, 2].map(payload));
+            assert_eq!((vfs.list(Path::new(DIR)).unwrap().len(), vfs.syncs_repeated()), (1, 0));
+            vfs.restart_with(vfs::Loss::Behind(0));
+        }
+    }
+}
+
+#[test]
 fn a_full_disk_adds_nothing_and_the_log_goes_on_when_space_returns() {
     for step in 0..30 {
         let vfs = SimVfs::new(step);
