@@ -52,4 +52,4 @@ pub use segment::projection::ScanColumn;
 pub use store::{BestFirst, ChunkScan, Frames, Import, ScanRequest, Store, StoreOptions};
 pub use verify::{Problem, verify};
 pub use vfs::{self, Fault, RealVfs, SimVfs, Vfs};
-pub use wal::{RESERVE_BYTES, StorageError, error};
+pub use wal::{DiskSpace, StorageError, error};

@@ -13,15 +13,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use storage::vfs::{DirLock, VfsFile};
-use storage::{RESERVE_BYTES, Vfs};
+use storage::{DiskSpace, Vfs};
 use timings::Timings;
 
 const PROBE_FILE: &str = "PROBE";
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// The file stays within one block.
 const PROBE_BYTES_MAX: u64 = 512;
-/// A disk with less room is full. A store that has given up its reserve has freed that much, and still refuses rows.
-const FREE_BYTES_MIN: u64 = RESERVE_BYTES as u64 + (1 << 20);
 /// A disk that lags for longer is named in the log.
 const LOGGED_LAG: Duration = Duration::from_millis(1500);
 /// After so long without a slow fsync, the log says that it has recovered.
@@ -97,7 +95,7 @@ impl WatchedDisk {
 
     /// The file is kept open, so that a lack of file descriptors is not taken for a fault of the disk.
     fn probe(&self, kept: &mut Option<Arc<dyn VfsFile>>) -> io::Result<()> {
-        if self.vfs.space(&self.dir).is_ok_and(|(total, free)| total > 0 && free < FREE_BYTES_MIN) {
+        if DiskSpace::of(self.vfs.as_ref(), &self.dir).is_some_and(DiskSpace::is_full) {
             return Err(io::ErrorKind::StorageFull.into());
         }
         let path = self.dir.join(PROBE_FILE);

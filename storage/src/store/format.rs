@@ -42,7 +42,8 @@ impl Core {
         // Every handshake comes here, and must neither wait for an edit of the manifest nor fail on a full disk.
         if self.format.load(Ordering::SeqCst) < format {
             let _only_writer = self.durable.lock();
-            self.format.store(self.with_reserve(|| raise(self.vfs.as_ref(), &self.dir, format))?, Ordering::SeqCst);
+            self.format
+                .store(self.with_reserve(|| raise(self.unlimited_vfs.as_ref(), &self.dir, format))?, Ordering::SeqCst);
         }
         Ok(())
     }

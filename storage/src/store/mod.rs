@@ -30,6 +30,7 @@ mod commit;
 mod conflicts;
 mod discard;
 mod format;
+mod headroom;
 pub(crate) mod indexes;
 mod key_index;
 mod keys;
@@ -65,16 +66,21 @@ use crate::error::{Result, StorageError};
 use crate::manifest::{Edit, ManifestFile};
 use crate::vfs::{DirLock, Vfs};
 use agenda::Sizes;
+use headroom::{Allowance, Writer};
 use parking_lot::{Condvar, Mutex};
 use proto::{Clock, CommitSeq, NodeIdentity, NodeStatus, ReplicaId, Rng, ScanTally, TxnId, in_place};
 use segment::{OpenFiles, OpenSegment, Segment};
 use state::State;
+use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
-use wal::{Log, Lsn, RESERVE_BYTES, Reserve};
+use wal::{Log, Lsn, RESERVE_BYTES, RESERVE_STEP_BYTES, Reserve};
+
+/// So many of the latest calls of `grant_reserve` hold.
+const GRANTS_MAX: usize = 64;
 
 #[derive(Debug, Clone)]
 pub struct StoreOptions {
@@ -161,7 +167,9 @@ pub struct Store {
 
 /// What the store and its sealing thread share.
 struct Core {
+    /// Its new files leave the `headroom` alone.
     vfs: Arc<dyn Vfs>,
+    unlimited_vfs: Arc<dyn Vfs>,
     clock: Arc<dyn Clock>,
     dir: PathBuf,
     options: StoreOptions,
@@ -172,6 +180,9 @@ struct Core {
     /// One move between tiers at a time. It is the only lock of the store that is held while a move waits for the bucket.
     tiering: Mutex<()>,
     reserve: Mutex<Reserve>,
+    rows_allowance: Allowance,
+    /// The transactions whose rows may use the headroom and the reserve, the newest first.
+    grants: Mutex<VecDeque<TxnId>>,
     files: OpenFiles,
     sealed_keys: Mutex<keys::sealed_keys::SealedKeys>,
     intakes: Intakes,
@@ -293,6 +304,13 @@ impl Store {
         }
     }
 
+    /// Lets the transaction write rows on a full disk, because it is going to drop chunks. Never waits.
+    pub fn grant_reserve(&self, txn: TxnId) {
+        let mut grants = self.core.grants.lock();
+        grants.push_front(txn);
+        grants.truncate(GRANTS_MAX);
+    }
+
     /// The reason why the store has stopped, if it has.
     pub fn poisoned(&self) -> Option<&str> {
         self.core.poison.get().map(|reason| reason.as_str())
@@ -335,13 +353,21 @@ impl Core {
         })
     }
 
-    /// Appends rows to the log. They are refused while no room can be kept for the ends of transactions.
-    fn append_rows(&self, parts: &[&[u8]]) -> Result<Lsn> {
-        let has_room = in_place::lock(&self.reserve).restore();
-        match has_room {
-            true => self.try_append(parts, self.options.log_buffer_bytes),
-            false => Err(StorageError::io("write", &self.dir.join(LOG_DIR))(std::io::ErrorKind::StorageFull.into())),
+    /// Appends rows to the log. Without a grant, they are refused unless the reserve and the headroom are whole.
+    fn append_rows(&self, txn: TxnId, parts: &[&[u8]]) -> Result<Lsn> {
+        let full = |source: std::io::Error| StorageError::Io { action: "write", path: self.dir.join(LOG_DIR), source };
+        let append = |allowance: &Allowance, buffer_bytes: usize| {
+            allowance.admit(parts).map_err(full).and_then(|()| self.try_append(parts, buffer_bytes))
+        };
+        let has_reserve = in_place::lock(&self.reserve).restore();
+        let appended = match has_reserve {
+            true => append(&self.rows_allowance, self.options.log_buffer_bytes),
+            false => Err(full(std::io::ErrorKind::StorageFull.into())),
+        };
+        if appended.as_ref().is_err_and(StorageError::is_disk_full) && self.grants.lock().contains(&txn) {
+            return self.with_reserve(|| append(&Allowance::new(&self.vfs, &self.dir, Writer::RowsOfDrop), 0));
         }
+        appended
     }
 
     /// Appends to the log what must be written on a full disk too.
@@ -352,13 +378,13 @@ impl Core {
     /// Does what must be done on a full disk too, then with the room that is kept for it. There may be some now even if none was
     /// kept: somebody was just trying to.
     fn with_reserve<T>(&self, mut work: impl FnMut() -> Result<T>) -> Result<T> {
-        match work() {
-            Err(error) if error.is_disk_full() => {
-                in_place::lock(&self.reserve).give_up();
-                work()
+        for _ in 0..=self.options.reserve_bytes as u64 / RESERVE_STEP_BYTES {
+            match work() {
+                Err(error) if error.is_disk_full() => _ = in_place::lock(&self.reserve).give_up(),
+                done => return done,
             }
-            done => done,
         }
+        work()
     }
 
     /// Any failure but a full disk is the end of the store.

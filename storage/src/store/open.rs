@@ -1,6 +1,7 @@
 //! Opening: lock, format, manifest, log, unlisted files. In this order, so that each rests on what came before. Damage to
 //! one of these is an error; damage to a file of one chunk closes that chunk (`Damage`), and the others serve.
 
+use super::headroom::{Allowance, LimitedVfs, Writer};
 use super::maintenance::background;
 use super::places::{Places, lock};
 use super::private_segment::PrivateSegment;
@@ -20,22 +21,33 @@ use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock};
-use wal::{Log, LogOptions, Lsn, Reserve};
+use wal::{DiskSpace, Log, LogOptions, Lsn, Reserve};
 
 /// Between checkpoints of the manifest. Tests make few edits, and should meet checkpoints.
 const EDITS_BYTES_MIN: u64 = if cfg!(test) { 3 << 10 } else { 1 << 20 };
+/// A file of the log takes at most this part of the disk, because only whole files are freed.
+const LOG_FILE_PART: u64 = 32;
 
 pub(super) fn open(
     vfs: Arc<dyn Vfs>,
     clock: Arc<dyn Clock>,
     rng: &dyn Rng,
     dir: &Path,
-    options: StoreOptions,
+    mut options: StoreOptions,
 ) -> Result<Store> {
     let lock = lock(vfs.as_ref(), dir)?;
-    let stored = load_or_make(vfs.as_ref(), rng, dir)?;
-    let format = format::open(vfs.as_ref(), dir)?;
-    let manifest = ManifestFile::open(Arc::clone(&vfs), dir, stored, EDITS_BYTES_MIN)?;
+    let mut reserve = Reserve::new(Arc::clone(&vfs), dir, options.reserve_bytes);
+    let (format, manifest) = loop {
+        let stored = load_or_make(vfs.as_ref(), rng, dir)?;
+        let format = format::open(vfs.as_ref(), dir)?;
+        match ManifestFile::open(Arc::clone(&vfs), dir, stored, EDITS_BYTES_MIN) {
+            Err(error) if error.is_disk_full() && reserve.give_up() => {}
+            opened => break (format, opened?),
+        }
+    };
+    if let Some(space) = DiskSpace::of(vfs.as_ref(), dir) {
+        options.log_segment_bytes_max = options.log_segment_bytes_max.min(space.total_bytes / LOG_FILE_PART);
+    }
     let places = Places::open(vfs.as_ref(), dir, &options, &manifest)?;
     let there = places.list(vfs.as_ref())?;
 
@@ -61,12 +73,15 @@ pub(super) fn open(
 
     let (wake, woken) = crossbeam::channel::bounded(1);
     let (stopping, stopped) = crossbeam::channel::bounded(1);
-    let reserve = Reserve::new(Arc::clone(&vfs), dir, options.reserve_bytes);
+    reserve.restore();
     let core = Arc::new(Core {
         series: crate::series_index::SeriesCache::new(options.open_bytes_max as usize / 2),
         files: OpenFiles::new(options.open_files_max, options.open_bytes_max, options.page_bytes_max),
         ctids: Mutex::new(segment::address::CtidMap::new(state.incarnation ^ clock.now_us() as u64)),
-        vfs,
+        rows_allowance: Allowance::new(&vfs, dir, Writer::Rows),
+        grants: Mutex::default(),
+        vfs: Arc::new(LimitedVfs(Arc::clone(&vfs))),
+        unlimited_vfs: vfs,
         clock,
         dir: dir.to_owned(),
         options,

@@ -91,8 +91,8 @@ impl Core {
             let record = Record { txn, first, kind };
             let head = encode(&record);
             match &record.kind {
-                Kind::Stage(_, writes) => self.append_rows(&stage_parts(&head, writes)),
-                _ => self.append_rows(&[&head]),
+                Kind::Stage(_, writes) => self.append_rows(txn, &stage_parts(&head, writes)),
+                _ => self.append_rows(txn, &[&head]),
             }
         };
         {

@@ -177,7 +177,7 @@ impl Store {
         let record = Record { txn, first, kind: Kind::Stage(sub, writes) };
         let head = encode(&record);
         let Kind::Stage(_, writes) = &record.kind else { unreachable!("it was made a stage record above") };
-        let appended = core.append_rows(&stage_parts(&head, writes));
+        let appended = core.append_rows(txn, &stage_parts(&head, writes));
         let mut state = core.state.lock();
         let State { txns, bytes, unlogged_count, .. } = &mut *state;
         let entry = txns.get_mut(&txn).ok_or(StorageError::TxnLost(txn))?;

@@ -15,7 +15,7 @@ mod reserve;
 
 pub use error::{SYNC, StorageError};
 pub use log::{Log, LogOptions};
-pub use reserve::{RESERVE_BYTES, Reserve};
+pub use reserve::{DiskSpace, RESERVE_BYTES, RESERVE_STEP_BYTES, Reserve};
 
 /// Where a record begins: its byte position in the log since the beginning of time.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]

@@ -94,7 +94,7 @@ pub struct DriverOptions {
     pub segment_bytes_max: u64,
     /// See [`Options`]; who is alone needs none.
     pub tick: Duration,
-    /// Room that who is alone keeps on the disk for when it is full.
+    /// Room that is kept on the disk for when it is full.
     pub reserve_bytes: usize,
 }
 
@@ -206,8 +206,8 @@ impl<M: StateMachine> Driver<M> {
         let mut rounds = Rounds::new(core, disk, applied, rounds::Ticks::new(Arc::clone(&clock), options.tick), parts);
         rounds.log_bytes_max = options.log_bytes_max;
         rounds.outbox = Some(outbox);
-        rounds.reserve = rounds.is_alone().then(|| Reserve::new(vfs, dir, options.reserve_bytes));
-        shared.waiting.lock().disk_full = rounds.reserve.as_mut().is_some_and(|reserve| !reserve.restore());
+        let has_reserve = rounds.reserve.insert(Reserve::new(vfs, dir, options.reserve_bytes)).restore();
+        shared.waiting.lock().disk_full = !has_reserve && rounds.is_alone();
         rounds.begin()?;
         let mut driver = Driver { shared, machine, standing: seen, member, incarnation, thread: None, watchdog: None };
         #[cfg(feature = "testing")]

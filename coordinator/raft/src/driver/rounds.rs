@@ -42,7 +42,7 @@ pub(super) struct Rounds<M> {
     heard: Heard,
     pub(super) outbox: Option<Arc<dyn Outbox>>,
     ticks: Ticks,
-    /// Of who is alone.
+    /// A member that is alone refuses most proposals until it is whole. In a group, another member takes over when it is used up.
     pub(super) reserve: Option<Reserve>,
 }
 
@@ -273,11 +273,6 @@ impl<M: StateMachine> Rounds<M> {
                     if is_sole_voter { SOLE_ASSURANCE_END } else { progress.assured_until.min(longest) };
             });
         }
-        if !self.is_alone()
-            && let Some(mut reserve) = self.reserve.take()
-        {
-            reserve.give_up();
-        }
     }
 
     /// Lets other threads see how far the log has come, and which members contradict it.
@@ -305,16 +300,14 @@ impl<M: StateMachine> Rounds<M> {
         loop {
             match self.disk.write(persist) {
                 Ok(durable) => {
-                    let mut waiting = self.shared.waiting.lock();
-                    if waiting.disk_full {
-                        waiting.disk_full = !self.reserve.as_mut().is_none_or(Reserve::restore);
-                    }
+                    let has_reserve = self.reserve.as_mut().is_none_or(Reserve::restore);
+                    self.shared.waiting.lock().disk_full = !has_reserve && self.is_alone();
                     return Ok(durable);
                 }
                 Err(error) if error.is_disk_full() => {
                     self.shared.waiting.lock().disk_full = true;
                     if self.reserve.as_mut().is_some_and(Reserve::give_up) {
-                        tracing::error!(%error, "commits over several nodes, and definitions, are refused until there is room");
+                        tracing::error!(%error, "the coordinator's log is using its reserve, and commits may be refused until there is room");
                         continue;
                     }
                     tracing::error!(%error, "a commit waits for room on the disk of the coordinator's log");

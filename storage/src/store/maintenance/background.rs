@@ -3,6 +3,7 @@
 
 use crate::error::{Result, StorageError};
 use crate::manifest::Edit;
+use crate::store::seal::Cause;
 use crate::store::state::State;
 use crate::store::{Core, Store};
 use agenda::{Point, Watch};
@@ -13,7 +14,7 @@ use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::Duration;
 use thread_priority::{ThreadPriority, ThreadPriorityValue};
-use wal::Lsn;
+use wal::{DiskSpace, Lsn};
 
 /// How often the thread looks for chunks that have come of age.
 const TICK: Duration = Duration::from_secs(1);
@@ -24,6 +25,8 @@ const LOW_PRIORITY: u8 = 35;
 const SYNC_THREAD: &str = "seriatim-sync";
 /// Beyond this part of the memory unsealed rows count as much, however little is left.
 const PRESSED_PART_MIN: usize = 16;
+/// On a full disk, a smaller log is not worth a new file and an edit of the manifest.
+const FREED_LOG_BYTES_MIN: u64 = 256 << 10;
 
 impl Store {
     /// Seals the chunks that are due by size, by age, or because memory runs short. How many there were. Also spills one
@@ -140,6 +143,8 @@ impl Core {
         self.remove_garbage();
         self.intakes.expire(self.clock.elapsed());
         self.sealed_keys.lock().forget_idle(self.clock.elapsed());
+        self.free_log()?;
+        self.reserve.lock().restore();
         // A spill that finds the disk full must not keep seals from freeing the log.
         let spilled = self.release_log().and_then(|()| self.spill(|state| self.over_share(state)));
         if matches!(spilled, Ok(true)) {
@@ -159,10 +164,31 @@ impl Core {
         spilled.map(|_| sealed)
     }
 
+    /// Frees the log while the disk is full. Dropped rows may be nowhere else, and a few unsealed rows would keep them there.
+    fn free_log(&self) -> Result<()> {
+        let is_full = || DiskSpace::of(self.vfs.as_ref(), &self.dir).is_some_and(DiskSpace::is_full);
+        while is_full() && self.alive() && self.log.bytes() > FREED_LOG_BYTES_MIN {
+            let needed = self.state.lock().log_needed(&Edit::default());
+            if needed.is_none() {
+                self.with_reserve(|| self.log.begin_file())?;
+            }
+            if needed.is_none_or(|needed| self.log.has_file_before(needed)) {
+                return self.with_reserve(|| self.edit_manifest(&mut self.durable.lock(), Edit::default()));
+            }
+            // No seal helps while an open transaction keeps the log. One that does not fit is tried again in the next round.
+            let oldest = self.state.lock().log_starts.iter().next().filter(|(start, _)| Some(*start) == needed);
+            if !oldest.is_some_and(|(_, chunk)| matches!(self.seal(chunk, Cause::Due), Ok(true))) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// Cuts off the log's first files when all that needed them was vacuumed: no seal comes to do it.
     fn trim_log(&self) -> Result<()> {
         let needed = self.state.lock().log_needed(&Edit::default()).unwrap_or_else(|| self.log.end());
-        match needed.0.saturating_sub(self.log.start().0) > self.options.log_segment_bytes_max {
+        let is_long = needed.0.saturating_sub(self.log.start().0) > self.options.log_segment_bytes_max;
+        match is_long && self.log.has_file_before(needed) {
             true => self.edit_manifest(&mut self.durable.lock(), Edit::default()),
             false => Ok(()),
         }

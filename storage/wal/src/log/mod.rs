@@ -183,6 +183,22 @@ impl Log {
         Lsn(*self.state.lock().files.front().expect("a log has a file"))
     }
 
+    /// Begins a new file, so that `truncate_before` can remove all records so far.
+    ///
+    /// # Errors
+    /// As `append`.
+    pub fn begin_file(&self) -> Result<(), StorageError> {
+        let mut state = self.state.lock();
+        self.sync_ended.wait_while(&mut state, |state| state.syncing);
+        state.check()?;
+        self.rotate(&mut state)
+    }
+
+    /// Whether `truncate_before` would remove a file.
+    pub fn has_file_before(&self, lsn: Lsn) -> bool {
+        self.state.lock().files.get(1).is_some_and(|second| *second <= lsn.0)
+    }
+
     /// Removes the files that hold only records before `lsn`; never the last file. Appends and syncs go on meanwhile, because
     /// removing a large file can take tens of milliseconds.
     pub fn truncate_before(&self, lsn: Lsn) -> Result<(), StorageError> {
