@@ -74,6 +74,8 @@ pub(super) fn write(
     let written = vfs.create(&scratch).map_err(StorageError::io("create", &scratch))?;
     written
         .append(&[MAGIC, &format.to_le_bytes(), &crc.to_le_bytes(), &head, body])
+        // A part of it would take the last room from the log.
+        .inspect_err(|_| drop(vfs.remove(&scratch)))
         .map_err(StorageError::io("write", &scratch))?;
     written.sync().map_err(StorageError::io(SYNC, &scratch))?;
     vfs.rename(&scratch, &path).map_err(StorageError::io("rename", &path))?;

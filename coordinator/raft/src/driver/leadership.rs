@@ -59,6 +59,18 @@ impl Leadership {
     /// # Errors
     /// Nothing was proposed: 53100 while the disk is full, 53000 when too much waits for it, or what ended the leadership.
     pub fn propose(&self, entry: Vec<u8>, hurried: bool) -> Result<u64> {
+        self.enqueue(entry, hurried, false)
+    }
+
+    /// As a hurried `propose`, for an entry that frees space. A full disk does not refuse it: it uses the reserve, or waits.
+    ///
+    /// # Errors
+    /// The others of `propose`.
+    pub fn propose_from_reserve(&self, entry: Vec<u8>) -> Result<u64> {
+        self.enqueue(entry, true, true)
+    }
+
+    fn enqueue(&self, entry: Vec<u8>, hurried: bool, may_use_reserve: bool) -> Result<u64> {
         if let Some(end) = &self.progress.borrow().end {
             return Err(end.clone());
         }
@@ -67,7 +79,7 @@ impl Leadership {
         if waiting.leadership.as_ref().is_none_or(|leadership| leadership.term != self.term) {
             return Err(leadership_lost());
         }
-        if waiting.disk_full {
+        if waiting.disk_full && !may_use_reserve {
             return refuse(SqlState::DISK_FULL, "the disk of the coordinator's log is full");
         }
         if waiting.undecided_bytes > 0 && waiting.undecided_bytes + entry.len() > UNDECIDED_BYTES_MAX {

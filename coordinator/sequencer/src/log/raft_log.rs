@@ -89,7 +89,10 @@ impl RaftLog {
 #[async_trait]
 impl DecisionLog for RaftLog {
     fn append(&self, record: &Record) -> Result<Position> {
-        self.leadership.propose(record.encode()?, true).map(Position)
+        match record.frees_space() {
+            true => self.leadership.propose_from_reserve(record.encode()?).map(Position),
+            false => self.leadership.propose(record.encode()?, true).map(Position),
+        }
     }
 
     fn note(&self, record: &Record) -> Result<()> {

@@ -59,6 +59,20 @@ pub enum Record {
     ReservePositions { epoch: u64, count: u64 },
 }
 
+impl Record {
+    /// Whether it is a commit that drops chunks.
+    pub(crate) fn frees_space(&self) -> bool {
+        use CatalogChange::{DropChunk, DropDatabase, DropSchema, DropTable, Truncate};
+        match self {
+            Record::Hinted { commit, .. } => commit.frees_space(),
+            Record::Commit { changes, .. } => changes.iter().any(|change| {
+                matches!(change, DropChunk { .. } | DropTable(_) | Truncate(_) | DropSchema { .. } | DropDatabase(_))
+            }),
+            _ => false,
+        }
+    }
+}
+
 /// For each kind, the lowest id that nobody has got.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NextIds {
