@@ -278,6 +278,11 @@ impl NodeControl for Node {
         Ok(())
     }
 
+    async fn grant_reserve(&self, txn: TxnId) -> Result<()> {
+        self.store.grant_reserve(txn);
+        Ok(())
+    }
+
     async fn adopt_version(&self, cluster_version: u32) -> Result<()> {
         self.stored(move |store| store.adopt_version(cluster_version)).await
     }

@@ -6,9 +6,12 @@ use catalog::CatalogState;
 use definitions::{ChunkDef, Replica};
 use futures::future::join_all;
 use parking_lot::RwLock;
-use proto::{ChunkLayout, ChunkStats, DataNode, NodeChunks, NodeControl, NodeName, ReplicaId, Result};
+use proto::{ChunkLayout, ChunkStats, DataNode, NodeChunks, NodeControl, NodeName, ReplicaId, Result, TxnId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// The first wire version with `NodeControl::grant_reserve`.
+const GRANT_VERSION: u32 = 25;
 
 /// Supplied by the binary: gRPC to another process, or the node itself in this one.
 pub trait NodeConnector: Send + Sync + 'static {
@@ -76,6 +79,18 @@ impl Nodes {
     /// Whether its node is up and has not found it damaged.
     pub fn is_sound(&self, replica: &Replica) -> bool {
         self.links.read().get(&replica.node).is_some_and(|link| link.is_up() && !link.is_damaged(replica.id))
+    }
+
+    /// Whether its node is up and has found it damaged.
+    pub fn is_damaged(&self, replica: &Replica) -> bool {
+        self.links.read().get(&replica.node).is_some_and(|link| link.is_up() && link.is_damaged(replica.id))
+    }
+
+    /// See `NodeControl::grant_reserve`. A node that misses it treats the transaction like any other.
+    pub async fn grant_reserve(&self, txn: TxnId) {
+        let mut links = self.all();
+        links.retain(|link| link.protocol() >= GRANT_VERSION);
+        join_all(links.iter().map(|link| link.grant_reserve(txn))).await;
     }
 
     /// Asks all that are up how they are, without waiting for the next check.

@@ -59,6 +59,9 @@ pub trait NodeControl: Send + Sync + 'static {
 
     /// Moves the node's files to the format of this cluster version. Durable on return; the format never goes back.
     async fn adopt_version(&self, cluster_version: u32) -> Result<()>;
+
+    /// Lets the transaction write rows into the room that is kept on a full disk, because it is going to drop chunks.
+    async fn grant_reserve(&self, txn: TxnId) -> Result<()>;
 }
 
 /// The node as a participant of transactions.

@@ -220,6 +220,12 @@ impl NodeControl for GrpcNode {
         Ok(())
     }
 
+    async fn grant_reserve(&self, txn: TxnId) -> Result<()> {
+        let request = v1::TxnRequest { txn: Some(convert::txn_to(txn)) };
+        self.client().grant_reserve(request).await.map_err(retry)?;
+        Ok(())
+    }
+
     async fn adopt_version(&self, version: u32) -> Result<()> {
         self.client().adopt_version(v1::ClusterVersion { version }).await.map_err(retry)?;
         Ok(())

@@ -122,6 +122,11 @@ impl Service for Adapter<dyn DataNode> {
         empty(self.node.fence(cluster, request.epoch).await)
     }
 
+    async fn grant_reserve(&self, request: Request<v1::TxnRequest>) -> Reply<v1::Empty> {
+        let txn = convert::txn_from(request.into_inner().txn).map_err(error::to_status)?;
+        empty(self.node.grant_reserve(txn).await)
+    }
+
     async fn adopt_version(&self, request: Request<v1::ClusterVersion>) -> Reply<v1::Empty> {
         empty(self.node.adopt_version(request.into_inner().version).await)
     }

@@ -233,6 +233,7 @@ calls! {
         Retry attach(identity: NodeIdentity) -> ();
         Retry fence(cluster: ClusterId, epoch: u64) -> ();
         Retry adopt_time_zones(rules: Bytes) -> ();
+        Retry grant_reserve(txn: TxnId) -> ();
         Retry adopt_version(version: u32) -> ();
     ]
 

@@ -249,6 +249,14 @@ impl NodeControl for Connection {
         Ok(())
     }
 
+    async fn grant_reserve(&self, txn: TxnId) -> Result<()> {
+        self.call(Reaction::Retry, move |node| {
+            node.store.grant_reserve(txn);
+            Ok(())
+        })
+        .await
+    }
+
     async fn adopt_version(&self, version: u32) -> Result<()> {
         self.call(Reaction::Retry, move |node| node.store.adopt_version(version)).await
     }

@@ -49,6 +49,10 @@ impl NodeControl for Link {
         self.ask(|node| async move { node.adopt_time_zones(rules).await }).await
     }
 
+    async fn grant_reserve(&self, txn: TxnId) -> Result<()> {
+        self.ask(|node| async move { node.grant_reserve(txn).await }).await
+    }
+
     async fn adopt_version(&self, version: u32) -> Result<()> {
         self.ask(|node| async move { node.adopt_version(version).await }).await
     }

@@ -296,6 +296,10 @@ impl NodeControl for FakeNode {
         Ok(())
     }
 
+    async fn grant_reserve(&self, _: TxnId) -> Result<()> {
+        Ok(())
+    }
+
     async fn adopt_version(&self, _: u32) -> Result<()> {
         Ok(())
     }
