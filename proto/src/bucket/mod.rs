@@ -23,6 +23,11 @@ pub trait Bucket: Debug + Send + Sync {
     /// Such as `s3://BUCKET/PREFIX`, without a slash at the end.
     fn url(&self) -> &str;
 
+    /// The URL under which other programs find the objects. Some characters of the prefix are escaped in it.
+    fn objects_url(&self) -> String {
+        self.url().to_owned()
+    }
+
     async fn put(&self, key: &str, bytes: Bytes) -> Result<()>;
 
     async fn get(&self, key: &str) -> Result<Option<Bytes>>;

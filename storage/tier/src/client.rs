@@ -1,10 +1,10 @@
 //! Requests with their time limits and retries. Each of them may be repeated, because an object is written with the same bytes.
 
-use crate::s3::{Failure, open_s3};
+use crate::s3::{Failure, open_s3, stored_place};
 use anyhow::{Context, bail, ensure};
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{GetOptions, GetResultPayload, ObjectStore, ObjectStoreExt, RetryConfig};
@@ -18,9 +18,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// A try ends after this long without a byte. Three tries and their pauses take less than 30 s.
+/// A try ends after this long without a byte. With `RETRY_TIME_MAX`, that is less than 30 s.
 const SILENCE_MAX: Duration = Duration::from_secs(9);
 const PAUSES: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(1)];
+/// While the bucket throttles, the pause doubles up to this.
+const BACKOFF_MAX: Duration = Duration::from_secs(3);
 /// No request is tried again after this long.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(20);
 /// A transfer that is slower than this fails even if it is never silent.
@@ -50,7 +52,11 @@ impl Client {
             }
             _ => bail!("the address is neither s3://BUCKET/PREFIX nor file:///DIR"),
         };
-        Ok(Client { url: url.trim_end_matches('/').to_owned(), store })
+        let client = Client { url: url.trim_end_matches('/').to_owned(), store };
+        if client.objects_url() != client.url {
+            tracing::warn!(objects = %client.objects_url(), "the prefix of --tier-to is escaped in the keys of objects");
+        }
+        Ok(client)
     }
 
     /// The bytes, and the size of the whole object.
@@ -86,6 +92,8 @@ impl Client {
         while let Some(object) = in_time(0, listing.try_next()).await? {
             all.push((object.location.to_string(), object.size));
         }
+        // Consoles and tools mark a folder with an empty object, which is listed under the name of the folder itself.
+        all.retain(|(key, _)| key != folder);
         all.sort_unstable();
         Ok(all)
     }
@@ -106,6 +114,10 @@ impl Client {
 impl Bucket for Client {
     fn url(&self) -> &str {
         &self.url
+    }
+
+    fn objects_url(&self) -> String {
+        self.url.strip_prefix("s3://").map_or_else(|| self.url.clone(), |place| format!("s3://{}", stored_place(place)))
     }
 
     async fn put(&self, key: &str, bytes: Bytes) -> Result<()> {
@@ -146,13 +158,14 @@ impl From<Failure> for Error {
         match failure {
             Failure::Missing => unavailable("it answers 404"),
             Failure::TooShort => unavailable("it answers 416"),
-            Failure::Refused(reason) | Failure::Transient(reason) => unavailable(reason),
+            Failure::Refused(reason) | Failure::Transient(reason) | Failure::Throttled(reason) => unavailable(reason),
         }
     }
 }
 
-async fn retried<T, F: Future<Output = Result<T, Failure>>>(request: impl Fn() -> F) -> Result<T, Failure> {
+pub(crate) async fn retried<T, F: Future<Output = Result<T, Failure>>>(request: impl Fn() -> F) -> Result<T, Failure> {
     let (mut too_late, mut pauses) = (pin!(sleep(RETRY_TIME_MAX)), PAUSES.into_iter());
+    let mut backoff = std::iter::successors(Some(PAUSES[0]), |pause| Some(BACKOFF_MAX.min(*pause * 2)));
     loop {
         METRICS.tier_requests.add(1);
         let failure = match request().await {
@@ -160,10 +173,16 @@ async fn retried<T, F: Future<Output = Result<T, Failure>>>(request: impl Fn() -
             Err(failure) => failure,
         };
         METRICS.tier_failures.add(u64::from(failure != Failure::Missing));
-        let may_retry = matches!(failure, Failure::Transient(_)) && too_late.as_mut().now_or_never().is_none();
-        let Some(pause) = pauses.next().filter(|_| may_retry) else { return Err(failure) };
+        let pause = match failure {
+            Failure::Transient(_) => pauses.next(),
+            Failure::Throttled(_) => backoff.next(),
+            _ => None,
+        };
+        let Some(pause) = pause else { return Err(failure) };
         proto::mark!("retry: a request to the bucket has failed");
-        sleep(pause).await;
+        if timeout(pause, too_late.as_mut()).await.is_ok() {
+            return Err(failure);
+        }
     }
 }
 

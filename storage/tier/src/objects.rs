@@ -174,7 +174,7 @@ impl Requests {
         let mut health = self.health.lock();
         match &outcome {
             _ if matches!(*health, Health::Absent(_)) => {}
-            Err(Failure::Transient(reason)) => {
+            Err(Failure::Transient(reason) | Failure::Throttled(reason)) => {
                 tracing::warn!(%reason, "the bucket is not available; reads that miss the cache fail until it answers");
                 *health = Health::Absent(reason.clone());
                 self.runtime.spawn(Arc::clone(self).probe());
@@ -188,7 +188,8 @@ impl Requests {
     async fn probe(self: Arc<Self>) {
         loop {
             tokio::time::sleep(PROBE_INTERVAL).await;
-            if !matches!(self.client.read_once(PROBE_KEY, Some(0..1)).await, Err(Failure::Transient(_))) {
+            let answer = self.client.read_once(PROBE_KEY, Some(0..1)).await;
+            if !matches!(answer, Err(Failure::Transient(_) | Failure::Throttled(_))) {
                 break;
             }
         }

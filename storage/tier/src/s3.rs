@@ -4,6 +4,7 @@ use crate::redaction::{RedactingConnector, word_after};
 use anyhow::ensure;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::client::HttpError;
+use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{ClientConfigKey, ObjectStore, RetryConfig};
 use std::error::Error;
@@ -39,6 +40,13 @@ pub fn open_s3(place: &str, retry: RetryConfig) -> anyhow::Result<Arc<dyn Object
     Ok(Arc::new(PrefixStore::new(s3, prefix)))
 }
 
+/// Where the objects of `place` really are. `object_store` percent-encodes the characters of a prefix that S3 advises against, such as `~`.
+/// Existing objects have those keys, and so do the ones that servers of the previous release write and expect.
+pub(crate) fn stored_place(place: &str) -> String {
+    let (bucket, prefix) = place.split_once('/').unwrap_or((place, ""));
+    format!("{bucket}/{}", Path::from(prefix)).trim_end_matches('/').to_owned()
+}
+
 /// How a request has failed.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Failure {
@@ -48,6 +56,8 @@ pub(crate) enum Failure {
     /// Another try would get the same answer.
     Refused(String),
     Transient(String),
+    /// The bucket is there, and asks for fewer requests.
+    Throttled(String),
 }
 
 impl From<object_store::Error> for Failure {
@@ -58,9 +68,14 @@ impl From<object_store::Error> for Failure {
         let code = word_after(&text, "<Code>").or_else(|| word_after(&text, "(code: ")).unwrap_or_default();
         let answer = |status: u16| format!("it answers {status} {code}").trim_end().to_owned();
         match status {
-            _ if matches!(error, object_store::Error::NotFound { .. }) && code != "NoSuchBucket" => Failure::Missing,
+            // A folder has no status.
+            None if matches!(error, object_store::Error::NotFound { .. }) => Failure::Missing,
+            Some(404) if code == "NoSuchKey" => Failure::Missing,
+            // A proxy that has no route to the bucket knows nothing about the object.
+            Some(404) if code.is_empty() => Failure::Transient(answer(404)),
+            Some(status @ (429 | 503)) => Failure::Throttled(answer(status)),
             Some(416) => Failure::TooShort,
-            Some(status) if status >= 500 || [408, 409, 429].contains(&status) || code == "RequestTimeout" => {
+            Some(status) if status >= 500 || [408, 409].contains(&status) || code == "RequestTimeout" => {
                 Failure::Transient(answer(status))
             }
             Some(status) => Failure::Refused(answer(status)),

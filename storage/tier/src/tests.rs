@@ -1,7 +1,8 @@
 //! The cache and the readers over a folder. `tests/it/tiers` has S3 and its faults.
 
+use crate::client::retried;
 use crate::reader::PIECE_BYTES as MIB;
-use crate::s3::Failure;
+use crate::s3::{Failure, stored_place};
 use crate::{Client, NodeObjects};
 use bytes::Bytes;
 use proto::bucket::{Bucket, MemoryBucket, ObjectReader, Objects, is_bucket_failure};
@@ -152,6 +153,25 @@ fn a_missing_bucket_is_not_a_missing_object() {
     };
     assert_eq!(answer("NoSuchKey"), Failure::Missing);
     assert_eq!(answer("NoSuchBucket"), Failure::Refused("it answers 404 NoSuchBucket".to_owned()));
+    assert_eq!(answer(""), Failure::Transient("it answers 404".to_owned()), "a proxy has answered");
+}
+
+#[tokio::test]
+async fn a_throttled_request_gets_more_than_three_tries() {
+    let tries_count = std::cell::Cell::new(0);
+    let request = || {
+        tries_count.set(tries_count.get() + 1);
+        let source = "Server returned non-2xx status code: 503 Service Unavailable: <Code>SlowDown</Code>".into();
+        let refusal = Failure::from(object_store::Error::Generic { store: "S3", source });
+        std::future::ready(if tries_count.get() <= 3 { Err(refusal) } else { Ok(()) })
+    };
+    assert_eq!(retried(request).await, Ok(()));
+}
+
+#[test]
+fn the_stored_place_has_the_keys_of_the_previous_release() {
+    let stored = ["b", "b/", "b/lab/rows", "b/lab~1", "b//50%/ü"].map(stored_place);
+    assert_eq!(stored, ["b", "b", "b/lab/rows", "b/lab%7E1", "b/50%25/%C3%BC"]);
 }
 
 #[test]

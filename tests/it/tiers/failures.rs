@@ -36,6 +36,31 @@ async fn every_other_fault_of_the_bucket_fails_only_reads_of_tiered_rows() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs clients: Python with moto"]
+async fn listed_files_exist_under_an_escaped_prefix_and_a_folder_marker_is_no_claim() {
+    let mut bucket = Bucket::start();
+    let root = format!("{}/", bucket.url);
+    bucket.url += "/lab~1";
+    let mut machines = bucket.machines(&[]);
+    let session = start_embedded(&mut machines).await;
+    fill(&session, 1).await;
+    tier_all(&session).await;
+    let path = session.value("SELECT path FROM seriatim_information.tiered_files").await;
+    let key = path.strip_prefix(&root).unwrap();
+    assert!(bucket.segments().await.contains(key), "{path}");
+
+    // Our own client cannot write a key that ends with a slash.
+    let marker = format!("lab%7E1/{}/claims/", key.split('/').nth(1).unwrap());
+    let script = "import boto3, os, sys\n\
+        s3 = boto3.client('s3', endpoint_url=os.environ['AWS_ENDPOINT'], region_name='us-east-1')\n\
+        s3.put_object(Bucket='tiers', Key=sys.argv[1].removeprefix('s3://tiers/'))";
+    let mut command = Command::new(crate::cluster::required("SERIATIM_PYTHON"));
+    command.envs(bucket.proxy.variables()).args(["-c", script]).arg(format!("{root}{marker}"));
+    assert!(command.status().unwrap().success());
+    assert_eq!(session.value("SELECT seriatim.claim_tier()").await, "0");
+}
+
 #[test]
 fn a_refused_backup_reveals_no_credentials() {
     let unused = std::net::TcpListener::bind("127.0.0.1:0").unwrap();

@@ -182,7 +182,7 @@ async fn a_scan_takes_two_requests_for_8_mib_and_an_absent_bucket_is_not_asked_a
     tier_all(&session).await;
     let objects_count = bucket.segments().await.len();
     bucket.proxy.take_requests();
-    bucket.proxy.set_rule(|_| Some(Fault::Throttled));
+    bucket.proxy.set_rule(|_| Some(Fault::Absent));
     for tries in [3, 0] {
         assert_eq!(session.code(query).await, "58030");
         assert_eq!(bucket.proxy.take_reads_count(), tries * objects_count);

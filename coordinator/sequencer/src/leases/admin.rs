@@ -71,7 +71,7 @@ impl Sequencer {
             }
             AdminRequest::Period { after, until } => answer(self.period(after, until)),
             AdminRequest::Positions => answer(self.secure_positions().await.map(|()| &self.positions)),
-            AdminRequest::Tier => answer(self.tier()),
+            AdminRequest::Tier => answer(self.located_tier()),
             AdminRequest::ClaimTier => answer(self.claim_tier().await),
             AdminRequest::Slot(request) => self.serve_slot(lease, ended, request).await,
         }

@@ -1,5 +1,5 @@
-//! Moves chunks to the tier and back (`moves`), and deletes the objects that nobody needs any more (`deletion`). Each has a task of
-//! its own, so a bucket that is absent holds up nothing else.
+//! Moves chunks to the tier and back (`moves`), deletes the objects that nobody needs any more (`deletion`), and reads damaged
+//! ones again (`recheck`). Each has a task of its own, so a bucket that is absent holds up nothing else.
 //!
 //! A statement only queues a chunk. The leader gives it a goal, has one replica upload the goal's set, has all replicas adopt it,
 //! and *settles* the goal. That commit retires the chunk's other sets, as a drop of the chunk retires all of them.
@@ -16,6 +16,7 @@
 
 mod deletion;
 mod moves;
+mod recheck;
 
 use crate::Sequencer;
 use crate::state::Moves;
@@ -39,6 +40,7 @@ impl Sequencer {
         if self.options.tier.bucket.is_some() {
             let rng = Arc::clone(&rng);
             self.repeat(self.options.check_interval, move |sequencer| sequencer.tend_bucket(Arc::clone(&rng)));
+            self.recheck_damaged_sets();
         }
         self.repeat(Duration::ZERO, move |sequencer| {
             let (rng, queued) = (Arc::clone(&rng), Arc::clone(&sequencer.tiering.queued));
@@ -65,6 +67,12 @@ impl Sequencer {
             Some((_, link)) => format!("data node \"{}\" was not started with {wanted}", link.name()),
         };
         Err(refused(text).hint(FLAGS_HINT))
+    }
+
+    /// As `tier`, with the URL under which other programs find the objects.
+    pub(crate) fn located_tier(&self) -> Result<Tier> {
+        let tier = self.tier()?;
+        Ok(self.options.tier.bucket.as_ref().map_or(tier, |bucket| Tier::Bucket(bucket.objects_url())))
     }
 
     /// Whether the chunk is where the catalog wants it.
