@@ -210,7 +210,7 @@ impl Store {
             if let Some(Some(seq)) = state.ended.get(txn) {
                 return Err(committed_otherwise(txn, seq));
             }
-            let head = state.txns.get(&txn).map(|entry| entry.record(txn, Kind::Abort));
+            let head = state.txns.get(&txn).map(|entry| (entry.record(txn, Kind::Abort), entry.phase));
             if state.txns.get(&txn).is_some_and(|entry| entry.phase == Phase::Preparing) {
                 return Err(refused(txn, "is being prepared"));
             }
@@ -218,10 +218,16 @@ impl Store {
             head
         };
         core.changed.notify_all();
-        head.map_or(Ok(()), |head| match core.append_log(&[&head]) {
+        let appended = match head {
+            None => return Ok(()),
+            // Recovery discards it anyway. Clients that keep repeating a refused write must not use up the headroom.
+            Some((head, Phase::Staged)) => core.append_rows(txn, &[&head]),
+            Some((head, _)) => core.append_log(&[&head]),
+        };
+        match appended {
             Err(error) if !error.is_disk_full() => Err(error),
             _ => Ok(()),
-        })
+        }
     }
 
     /// How the transaction stands here. `Unknown` also for commits so old that they are no longer remembered.
