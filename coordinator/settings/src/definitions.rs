@@ -93,6 +93,9 @@ pub const QUERY_MEMORY_LIMIT: &str = "seriatim.query_memory_limit";
 /// How many series the login role may add over HTTP in an hour, on each server. Only superusers set it.
 pub const NEW_SERIES_PER_HOUR: &str = "seriatim.new_series_per_hour";
 
+/// `off`: a drop of chunks reads and writes no rows, and continuous aggregates keep only what they have stored.
+pub const REFRESH_BEFORE_DROP: &str = "seriatim.refresh_before_drop";
+
 /// `off`: sub-queries do not become joins.
 const UNNEST: &str = "seriatim.unnest";
 
@@ -277,6 +280,13 @@ const DEFINITIONS: &[Definition] = &[
         "on",
         Kind::Choice(&["on", "exact", "off"]),
         "Sets which queries of hypertables are answered from continuous aggregates.",
+    ),
+    var(
+        REFRESH_BEFORE_DROP,
+        Uncached,
+        "on",
+        Kind::Bool,
+        "Refreshes continuous aggregates before their chunks are dropped.",
     ),
     var(
         FLIGHT_ENDPOINTS,

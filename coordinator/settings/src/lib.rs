@@ -19,7 +19,9 @@ mod unit;
 mod unserved;
 mod zone;
 
-pub use self::definitions::{FLIGHT_ENDPOINTS, IDEMPOTENCY_KEY, NEW_SERIES_PER_HOUR, SERVER_VERSION, all_definitions};
+pub use self::definitions::{
+    FLIGHT_ENDPOINTS, IDEMPOTENCY_KEY, NEW_SERIES_PER_HOUR, REFRESH_BEFORE_DROP, SERVER_VERSION, all_definitions,
+};
 pub use check::is_on;
 pub use roles::{role_of, stored_role};
 

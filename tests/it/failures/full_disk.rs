@@ -1,8 +1,9 @@
 //! A disk that runs full under a node, the coordinator or what queries spill: statements that need room fail with `53100`,
 //! all others go on, and when there is room again everything does, without a restart and with every acknowledged row.
 
-use crate::cluster::{Cluster, Member, Session, Shape, member_dir, scratch_dir};
+use crate::cluster::{Cluster, Machines, Member, Session, Shape, member_dir, scratch_dir};
 use crate::limits::overload;
+use crate::tiers::{start_embedded, start_three, until_true};
 use std::fs::{File, OpenOptions, create_dir_all, remove_file};
 use std::io::Write;
 use std::path::PathBuf;
@@ -28,7 +29,7 @@ impl SmallDisk {
 
     /// Leaves no room at all.
     pub fn fill(&self) {
-        let mut file = File::create(self.dir.join("filler")).unwrap();
+        let mut file = File::options().create(true).append(true).open(self.dir.join("filler")).unwrap();
         for block in [vec![0; 1 << 20], vec![0; 4096], vec![0; 1]] {
             while file.write_all(&block).is_ok() {}
         }
@@ -39,6 +40,11 @@ impl SmallDisk {
         self.fill();
         let filler = OpenOptions::new().write(true).open(self.dir.join("filler")).unwrap();
         filler.set_len(filler.metadata().unwrap().len() - (1 << 20)).unwrap();
+    }
+
+    fn enlarge(&self, mib: u32) {
+        let options = format!("remount,size={mib}m");
+        assert!(Command::new("mount").arg("-o").arg(options).arg(&self.dir).status().unwrap().success());
     }
 
     pub fn make_room(&self) {
@@ -108,11 +114,7 @@ async fn rows_are_refused_while_the_disk_of_a_node_is_full() {
     let rows = session.value(count).await;
     disk.fill();
     cluster.terminate(node);
-    let restarted = cluster.try_restart(node);
-    if restarted.is_err() {
-        disk.make_room();
-        cluster.restart(node);
-    }
+    cluster.restart(node);
     let session = cluster.connect_after_recovery().await;
     assert_eq!(session.value(count).await, rows);
 }
@@ -200,4 +202,129 @@ async fn history_gives_way_even_if_the_log_has_no_room_to_say_so() {
     assert!(!has_segments());
     assert_eq!(session.code(&past).await, "72000");
     assert!(cluster.log(server).contains("the history is shortened"));
+}
+
+const DAILY: &str = "CREATE MATERIALIZED VIEW daily WITH (timescaledb.continuous, timescaledb.materialized_only = false) AS \
+    SELECT time_bucket('1 day', time) AS day, count(*) AS n FROM t GROUP BY 1 WITH NO DATA";
+const ALL_UP: &str = "SELECT bool_and(node_up) FROM timescaledb_information.data_node";
+
+fn drop_before(day: u32) -> String {
+    format!("SELECT drop_chunks('t', older_than => timestamptz '2024-01-01' + interval '{day} days')")
+}
+
+/// Writes 20 rows with so much noise in each. Returns false if a disk is full.
+async fn write_noise(session: &Session, day: u32, bytes: usize) -> bool {
+    let mut noise = vec![0_u8; 20 * bytes];
+    rand::fill(&mut noise[..]);
+    let insert = format!(
+        "INSERT INTO t (time, device, noise) SELECT timestamptz '2024-01-01' + interval '{day} days', n, \
+         substr($1::bytea, n * {bytes} + 1, {bytes}) FROM generate_series(0, 19) n"
+    );
+    let Err(error) = session.client.execute(insert.as_str(), &[&noise]).await else { return true };
+    assert!(error.code().is_some_and(|code| [FULL, "40001"].contains(&code.code())), "{error:?}");
+    false
+}
+
+/// Goes on with ever smaller writes after a refusal. Returns the number of rows.
+async fn fill_with_rows(session: &Session, day: &mut u32) -> u64 {
+    let mut rows = 0;
+    for bytes in [50_000, 5000, 500] {
+        for _ in 0..60 {
+            if !write_noise(session, *day, bytes).await {
+                break;
+            }
+            (rows, *day) = (rows + 20, *day + u32::from(bytes == 50_000));
+        }
+    }
+    assert!(*day < 60, "the disks do not fill");
+    rows
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs root: it mounts a file system"]
+async fn three_servers_that_rows_have_filled_restart_and_free_space_twice_and_keep_their_aggregate() {
+    let mut machines = Machines::on_loopback(&["--trust"]);
+    let _disks = [0, 1, 2].map(|machine| SmallDisk::mount(machines.data_dir(machine), 24));
+    let mut session = start_three(&mut machines).await;
+    table(&session).await;
+    session.run("ALTER TABLE t ADD noise bytea").await;
+    session.run(DAILY).await;
+    let (mut day, mut rows) = (0, 0);
+    for _ in 0..2 {
+        rows += fill_with_rows(&session, &mut day).await;
+        (0..3).for_each(|machine| machines.take(machine).kill());
+        (0..3).for_each(|machine| machines.start(machine));
+        session = machines.until(0, ALL_UP).await;
+        session.run(&drop_before(day - 2)).await;
+        until_true("room for rows", async || write_noise(&session, day, 100_000).await).await;
+        rows += 20;
+        assert_eq!(session.value("SELECT sum(n) FROM daily").await, rows.to_string());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs root: it mounts a file system"]
+async fn chunks_under_an_aggregate_are_dropped_each_time_that_another_program_fills_the_disks() {
+    for count in [1_usize, 3] {
+        let mut machines = Machines::on_loopback(&["--trust"]);
+        let disks = (0..count).map(|machine| SmallDisk::mount(machines.data_dir(machine), 32)).collect::<Vec<_>>();
+        let mut session =
+            if count == 1 { start_embedded(&mut machines).await } else { start_three(&mut machines).await };
+        table(&session).await;
+        session.run(DAILY).await;
+        session.run(&[0, 1, 2].map(insert).join(";")).await;
+        for day in 1..=3 {
+            disks.iter().for_each(SmallDisk::fill);
+            if day > 1 {
+                (0..count).for_each(|machine| machines.take(machine).kill());
+                session =
+                    if count == 1 { start_embedded(&mut machines).await } else { start_three(&mut machines).await };
+            }
+            session.run(&drop_before(day)).await;
+            let counts = session.lines("SELECT count(*) FROM t; SELECT sum(n) FROM daily").await;
+            assert_eq!(counts, [6000 - 2000 * day, 6000].map(|rows| rows.to_string()));
+        }
+        assert_eq!(session.code(&insert(3)).await, FULL);
+        disks.iter().for_each(|disk| disk.enlarge(64));
+        until_true("room for rows", async || session.code(&insert(3)).await.is_empty()).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs root: it mounts a file system"]
+async fn a_full_disk_is_freed_when_a_forgotten_transaction_is_ended() {
+    let (dir, server) = (scratch_dir(), Member::Coordinator(0));
+    let _disk = SmallDisk::mount(member_dir(dir.path(), server), 28);
+    let cluster = Cluster::start_in(dir, Shape::Embedded, &[]).await;
+    let (session, forgotten, mut day) = (cluster.connect().await, cluster.connect().await, 0);
+    table(&session).await;
+    session.run("ALTER TABLE t ADD noise bytea; CREATE TABLE other (a integer); INSERT INTO other VALUES (1)").await;
+    fill_with_rows(&session, &mut day).await;
+    forgotten.run("BEGIN ISOLATION LEVEL REPEATABLE READ; TABLE other").await;
+    session.run(&drop_before(day + 1)).await;
+    assert!(!write_noise(&session, day, 200_000).await);
+    session.run("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE state = 'idle in transaction'").await;
+    until_true("room for rows", async || write_noise(&session, day, 200_000).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs root: it mounts a file system"]
+async fn a_new_node_takes_chunks_from_full_ones() {
+    let dir = scratch_dir();
+    let disks = [0, 1].map(|node| SmallDisk::mount(member_dir(dir.path(), Member::Node(node)), 24));
+    let mut cluster = Cluster::start_in(dir, Shape::Processes, &[]).await;
+    let session = cluster.connect().await;
+    table(&session).await;
+    session.run(&insert(0)).await;
+    disks.iter().for_each(SmallDisk::fill);
+    assert_eq!(session.code(&insert(0)).await, FULL);
+    cluster.add_node().await;
+    session.run("SELECT attach_data_node('dn3', 't', if_not_attached => true, repartition => false)").await;
+    let moves = "SELECT format('CALL timescaledb_experimental.move_chunk(%L, %L, ''dn3'')', \
+        '_timescaledb_internal.' || chunk_name, node_name) FROM seriatim_information.replicas WHERE node_name <> 'dn3'";
+    for statement in session.lines(moves).await {
+        session.run(&statement).await;
+    }
+    session.run(&insert(0)).await;
+    assert_eq!(session.value("SELECT count(*) FROM t").await, "4000");
 }

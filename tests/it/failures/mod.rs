@@ -7,4 +7,5 @@ pub mod full_disk;
 pub mod group;
 pub mod history;
 pub mod link;
+pub mod lost_chunks;
 pub mod paused;

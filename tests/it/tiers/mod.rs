@@ -75,7 +75,7 @@ async fn until_tiered(session: &Session, chunks_count: u64) {
     until(session, &format!("{QUEUED}; {TIERED}"), &["0", &chunks_count.to_string()]).await;
 }
 
-async fn until_true(what: &str, mut is_true: impl AsyncFnMut() -> bool) {
+pub async fn until_true(what: &str, mut is_true: impl AsyncFnMut() -> bool) {
     let mut ticks = tokio::time::interval(ASK_INTERVAL);
     for _ in 0..ASKS_MAX {
         ticks.tick().await;
@@ -95,10 +95,10 @@ fn client(machines: &Machines, arguments: &[&str]) -> Result<String, String> {
     if output.status.success() { Ok(text) } else { Err(text) }
 }
 
-fn status(machines: &Machines) -> String {
+pub fn status(machines: &Machines) -> String {
     client(machines, &["status"]).unwrap_or_else(|text| text)
 }
 
-async fn until_status(machines: &Machines, part: &str) {
+pub async fn until_status(machines: &Machines, part: &str) {
     until_true(part, async || status(machines).contains(part)).await;
 }

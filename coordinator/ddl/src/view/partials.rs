@@ -45,6 +45,15 @@ impl Partials {
     /// # Errors
     /// Of nodes that have changed chunks.
     pub async fn open(session: &mut dyn Context, view: TableId) -> Result<Partials> {
+        Partials::open_with(session, view, true).await
+    }
+
+    /// As `open`, but it needs no node of the source. The caller must not add partials.
+    pub async fn open_coverage(session: &mut dyn Context, view: TableId) -> Result<Partials> {
+        Partials::open_with(session, view, false).await
+    }
+
+    async fn open_with(session: &mut dyn Context, view: TableId, reads_source: bool) -> Result<Partials> {
         let transaction = session.transaction();
         let snapshot = {
             let mut transaction = transaction.lock().await;
@@ -56,7 +65,7 @@ impl Partials {
         let aggregate = Arc::clone(catalog.aggregate(view)?);
         let former_rule = Partials::outdated(session, &catalog, &aggregate).await?;
         let mut transaction = transaction.lock().await;
-        let changed = transaction.secure_changes(&aggregate).await?;
+        let changed = if reads_source { transaction.secure_changes(&aggregate).await? } else { Vec::new() };
         let own = aggregate.spans_of(&transaction.change_view().own_times(&catalog, &aggregate)).coarsened(RANGES_MAX);
         let dirty = transaction.change_view().dirty(&catalog, &aggregate).union(&former_rule);
         let stale = dirty.intersection(&aggregate.coverage.computed());
@@ -88,12 +97,17 @@ impl Partials {
         let bucket = &self.aggregate.bucket;
         let compute =
             Maintenance::Compute { times: bucket.buckets_around(times), chunks: None, late: TimeRanges::default() };
-        let (mut rows, mut found) = (self.query(session, compute).await?, TimeRanges::default());
+        Ok(bucket.buckets_around(&self.spans_in(session, compute).await?))
+    }
+
+    /// The spans of the partials that the query gives.
+    pub async fn spans_in(&self, session: &mut dyn Context, query: Maintenance) -> Result<TimeRanges> {
+        let (mut rows, mut found) = (self.query(session, query).await?, TimeRanges::default());
         while let Some(batch) = rows.try_next().await? {
             let starts = times_of(batch.column(Layout::START).as_ref())?;
             let starts: TimeRanges =
                 starts.values().iter().filter_map(|start| TimeRange::new(*start, start.saturating_add(1))).collect();
-            found = found.union(&bucket.buckets_around(&starts));
+            found = found.union(&self.aggregate.bucket.spans_around(&starts));
         }
         Ok(found)
     }

@@ -118,7 +118,7 @@ impl Session {
             }
             Action::Retention(age) => {
                 let (table, chunks) = due_chunks(&catalog, job, self.now_of(job, Some(*age)).await?)?;
-                self.drop_chunks(table.id, &chunks, commits).await
+                self.expire_chunks(table.id, &chunks, commits).await
             }
             Action::Tiering(age) => {
                 let (_, chunks) = due_chunks(&catalog, job, self.now_of(job, Some(*age)).await?)?;

@@ -33,6 +33,8 @@ pub enum Maintenance {
     Locate { live: TimeRanges, history: TimeRanges },
     /// All columns of all history and of all imported buckets.
     History,
+    /// All columns of all partials in these spans.
+    Stored(TimeRanges),
     /// A `Compute` or a `Locate` for these series only.
     Only(Series, Box<Maintenance>),
 }
@@ -68,6 +70,9 @@ impl Maintenance {
                     partials = filtered(partials, vec![series.condition(key, &layout)?])?;
                 }
                 projected(partials, ADDRESS.iter().map(|(name, _)| ident(*name)).collect())
+            }
+            Maintenance::Stored(spans) => {
+                rewriter.partials(aggregate, &layout, (spans, spans), HypertableProvider::new)
             }
             Maintenance::Only(..) => internal_err!("a query of a refresh is limited twice"),
             Maintenance::History => rewriter.partials(

@@ -1,13 +1,20 @@
 //! Dropping chunks that continuous aggregates depend on. The aggregates show afterwards what they showed before: the partials of
 //! the rows that go become history. Where these are clean and nothing else is in their spans, only the catalog changes.
+//!
+//! `loss` says what happens when those rows cannot be read.
+
+mod loss;
 
 use crate::session::Session;
-use catalog::{CatalogChange, Tag};
+use catalog::{CatalogChange, CatalogState, Tag};
 use cluster::locks::Mode;
 use ddl::{Commits, Context, Partials, Refresh};
 use definitions::{ChunkDef, ChunkIndex};
+use gateway::Savepoint;
+use loss::{Unread, with_remedy};
 use planner::Maintenance;
-use proto::{ChunkId, Result, TableId, TimeRanges};
+use proto::{ChunkId, Result, SqlState, TableId, TimeRanges};
+use settings::REFRESH_BEFORE_DROP;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,23 +37,84 @@ impl<'a> Rows<'a> {
         Rows { staying: all.times().without(&going).union(&beside), going, chunks: Some((all, dropped)) }
     }
 
+    /// The times of those among these chunks that go, or of those that stay.
+    fn times_of(&self, ids: &BTreeSet<ChunkId>, is_going: bool) -> TimeRanges {
+        let Some((all, dropped)) = self.chunks else { return TimeRanges::default() };
+        all.only(ids).iter().filter(|chunk| dropped.contains(&chunk.id) == is_going).map(|chunk| chunk.time).collect()
+    }
+
     /// Computes the partials of the rows at these times that go, or of those that stay.
-    fn compute(&self, times: &TimeRanges, is_going: bool) -> Maintenance {
+    fn compute(&self, times: &TimeRanges, is_going: bool, lost: &BTreeSet<ChunkId>) -> Maintenance {
         let (own, late) =
             if is_going { (&self.going, TimeRanges::default()) } else { (&self.staying, TimeRanges::all()) };
         let chunks = self.chunks.map(|(all, dropped)| {
-            all.during(times).map(|chunk| chunk.id).filter(|id| dropped.contains(id) == is_going).collect()
+            all.during(times)
+                .map(|chunk| chunk.id)
+                .filter(|id| dropped.contains(id) == is_going && !lost.contains(id))
+                .collect()
         });
         Maintenance::Compute { times: times.intersection(own), chunks, late }
     }
 }
 
+/// The spans of an aggregate in which a drop takes rows away.
+struct Spans {
+    all: TimeRanges,
+    /// These also have rows that stay, or history.
+    split: TimeRanges,
+    /// The stored partials of these are not those of the rows that go.
+    anew: TimeRanges,
+}
+
+impl Spans {
+    fn of(partials: &Partials, rows: &Rows<'_>, catalog: &CatalogState) -> Spans {
+        let is_untracked = partials.aggregate.has_untracked_source(catalog.aggregates());
+        let (bucket, coverage) = (&partials.aggregate.bucket, &partials.coverage);
+        let all = bucket.spans_around(&rows.going).intersection(&coverage.computed());
+        let split = all.intersection(&bucket.spans_around(&rows.staying.union(&coverage.archived)));
+        let anew = if is_untracked { all.clone() } else { all.intersection(&coverage.stale).union(&split) };
+        Spans { all, split, anew }
+    }
+}
+
 impl Session {
-    /// Of a hypertable, or the oldest ones of an aggregate's partials.
+    /// As `expire_chunks`. In a statement of the client itself it goes on without chunks that are lost, and warns of that.
     ///
     /// # Errors
     /// As a refresh.
     pub async fn drop_chunks(&mut self, table: TableId, chunks: &[Arc<ChunkDef>], commits: Commits) -> Result<()> {
+        let has_changes = self.txn.handle().lock().await.has_changes();
+        // Only a transaction without changes commits on its way, and `START` also holds for the next one.
+        let start = if has_changes { self.txn.handle().lock().await.savepoint().await? } else { Savepoint::START };
+        match self.expire_chunks(table, chunks, commits).await {
+            Err(error) if error.code == SqlState::DATA_CORRUPTED && self.nesting.procedures_depth == 0 => {}
+            dropped => return dropped,
+        }
+        proto::mark!("retry: a drop of chunks has met damage");
+        self.txn.handle().lock().await.rollback_to(start).await?;
+        let unread = Unread::Lost(Box::pin(self.find_lost(table, chunks)).await.map_err(with_remedy)?);
+        Box::pin(self.lock_and_drop(table, chunks, Commits::Never, &unread)).await.map_err(with_remedy)
+    }
+
+    /// Drops chunks of a hypertable, or the oldest ones of an aggregate's partials.
+    ///
+    /// # Errors
+    /// As a refresh.
+    pub async fn expire_chunks(&mut self, table: TableId, chunks: &[Arc<ChunkDef>], commits: Commits) -> Result<()> {
+        let (unread, commits) = match self.txn.variables.is_on(REFRESH_BEFORE_DROP) {
+            true => (Unread::Lost(BTreeSet::new()), commits),
+            false => (Unread::All, Commits::Never),
+        };
+        Box::pin(self.lock_and_drop(table, chunks, commits, &unread)).await.map_err(with_remedy)
+    }
+
+    async fn lock_and_drop(
+        &mut self,
+        table: TableId,
+        chunks: &[Arc<ChunkDef>],
+        commits: Commits,
+        unread: &Unread,
+    ) -> Result<()> {
         let (ids, times): (BTreeSet<_>, Vec<_>) = chunks.iter().map(|chunk| (chunk.id, chunk.time)).unzip();
         let Some(end) = times.iter().map(|time| time.end()).max() else { return Ok(()) };
         let mode = ddl::locks::of_dropping_chunks(&*self.txn.catalog().await, table);
@@ -61,6 +129,7 @@ impl Session {
         for aggregate in catalog.aggregates_with(Tag::Uses(source.0)).collect::<Vec<_>>() {
             if aggregate.source == source && commits == Commits::AsItGoes {
                 let window = aggregate.bucket.buckets_within(&times.iter().copied().collect());
+                self.ask_for_reserve().await;
                 self.refresh_aggregate(Refresh { view: aggregate.view, window, force: false }, commits).await?;
             }
         }
@@ -72,7 +141,7 @@ impl Session {
             let mut start = None;
             if !ids.iter().any(|id| self.txn.cluster.is_being_written(*id)) {
                 start = Some(self.txn.handle().lock().await.savepoint().await?);
-                self.archive_and_drop(table, &views, &ids, end).await?;
+                self.archive_and_drop(table, &views, &ids, end, unread).await?;
             }
             self.txn.lock_with_backoff(table, Mode::ShareRowExclusive, PATIENCE).await?;
             if let Some(start) = start {
@@ -80,10 +149,17 @@ impl Session {
                     return Ok(());
                 }
                 self.txn.handle().lock().await.rollback_to(start).await?;
+                self.client.notices.truncate(notices_count);
             }
             Partials::lock(self, &views).await?;
         }
-        self.archive_and_drop(table, &views, &ids, end).await
+        self.archive_and_drop(table, &views, &ids, end, unread).await
+    }
+
+    /// The partials have to be written before any space is freed.
+    async fn ask_for_reserve(&mut self) {
+        let txn = self.txn.handle().lock().await.id();
+        self.txn.cluster.nodes().grant_reserve(txn).await;
     }
 
     /// The aggregates `views` are locked. The last of the chunks ends at `end`.
@@ -93,6 +169,7 @@ impl Session {
         views: &[TableId],
         ids: &BTreeSet<ChunkId>,
         end: i64,
+        unread: &Unread,
     ) -> Result<()> {
         let catalog = self.txn.catalog().await;
         let source = catalog.aggregate_in(table).map_or(table, |own| own.view);
@@ -103,11 +180,20 @@ impl Session {
                 Rows { going: kept.intersection(&old), staying: kept.without(&old), chunks: None }
             }
         };
-        let mut changed = Vec::new();
+        let (mut changed, mut incomplete) = (Vec::new(), TimeRanges::default());
         for &view in views {
-            let mut partials = Partials::open(self, view).await?;
+            let mut partials = match unread {
+                Unread::Lost(_) => Partials::open(self, view).await?,
+                Unread::All => Partials::open_coverage(self, view).await?,
+            };
             if partials.aggregate.source == source {
-                self.archive(&mut partials, &rows).await?;
+                let spans = Spans::of(&partials, &rows, &catalog);
+                let unknown = match unread {
+                    Unread::Lost(lost) => self.archive(&mut partials, &rows, &spans, lost).await?,
+                    Unread::All => archive_as_stored(&mut partials, &spans),
+                };
+                self.warn_of_loss(&catalog, &partials.aggregate, &unknown, &spans.split);
+                incomplete = incomplete.union(&unknown);
             } else if view == source {
                 partials.coverage.kept_from = Some(rows.staying.iter().next().map_or(i64::MAX, |kept| kept.start()));
             }
@@ -119,26 +205,51 @@ impl Session {
         for chunk in catalog.chunks(table).only(ids) {
             self.txn.change(CatalogChange::DropChunk { table, chunk: chunk.id }).await?;
         }
-        for partials in changed {
+        for mut partials in changed {
+            // An aggregate that is built on another one follows what that shows now.
+            if source == table && partials.aggregate.source != source {
+                partials.coverage.stale = partials.coverage.stale.union(&partials.aggregate.spans_of(&incomplete));
+            }
             partials.close(self).await?;
         }
         Ok(())
     }
 
-    async fn archive(&mut self, partials: &mut Partials, rows: &Rows<'_>) -> Result<()> {
-        let is_untracked = partials.aggregate.has_untracked_source(self.txn.catalog().await.aggregates());
-        let (bucket, coverage) = (&partials.aggregate.bucket, &mut partials.coverage);
-        let spans = bucket.spans_around(&rows.going).intersection(&coverage.computed());
-        let split = spans.intersection(&bucket.spans_around(&rows.staying.union(&coverage.archived)));
-        let anew = if is_untracked { spans.clone() } else { spans.intersection(&coverage.stale).union(&split) };
-        (coverage.archived, coverage.split) = (coverage.archived.union(&spans), coverage.split.union(&split));
-        if anew.is_empty() {
-            return Ok(());
+    /// Returns the spans whose history would have needed rows of the `lost` chunks.
+    async fn archive(
+        &mut self,
+        partials: &mut Partials,
+        rows: &Rows<'_>,
+        spans: &Spans,
+        lost: &BTreeSet<ChunkId>,
+    ) -> Result<TimeRanges> {
+        let coverage = &mut partials.coverage;
+        (coverage.archived, coverage.split) = (coverage.archived.union(&spans.all), coverage.split.union(&spans.split));
+        let [unknown, postponed] = [true, false].map(|is_going| {
+            partials.aggregate.bucket.spans_around(&rows.times_of(lost, is_going)).intersection(&spans.anew)
+        });
+        let mut as_stored = unknown.without(&spans.split);
+        if !as_stored.is_empty() {
+            as_stored = partials.spans_in(self, Maintenance::Stored(as_stored)).await?;
         }
-        partials.clear(self, &anew, &TimeRanges::default()).await?;
-        for is_going in [true, false] {
-            partials.add(self, rows.compute(&anew, is_going)).await?;
+        let anew = spans.anew.without(&as_stored);
+        if !anew.is_empty() {
+            self.ask_for_reserve().await;
+            partials.clear(self, &anew, &TimeRanges::default()).await?;
+            for is_going in [true, false] {
+                partials.add(self, rows.compute(&anew, is_going, lost)).await?;
+            }
         }
-        Ok(())
+        // Readers must meet a lost chunk that stays, and not an answer without its rows.
+        partials.coverage.stale = partials.coverage.stale.union(&postponed);
+        Ok(unknown)
     }
+}
+
+/// As `Session::archive` if no row can be read or written.
+fn archive_as_stored(partials: &mut Partials, spans: &Spans) -> TimeRanges {
+    let coverage = &mut partials.coverage;
+    coverage.archived = coverage.archived.union(&spans.all.without(&spans.split));
+    coverage.stale = coverage.stale.union(&spans.anew);
+    spans.anew.clone()
 }
