@@ -1,24 +1,19 @@
-//! The product's own SQL calls functions as `pg_catalog.name`, so that no overload of a user's is a candidate.
+//! The tools' own SQL calls functions as `pg_catalog.name`, so that no overload of a user's is a candidate.
 //!
-//! That holds under every search path and with servers of earlier releases, and leaves the path to the triggers that the statement
-//! fires. Operators cannot be defined, and the types and relations of the system come before every search path.
+//! They need that with PostgreSQL and with earlier releases, which lack `seriatim.builtins_only`.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-/// Where SQL is written. Sessions, jobs and DDL build trees instead.
-const FOLDERS: [&str; 4] =
-    ["coordinator/bin", "coordinator/frontend/console", "coordinator/frontend/src", "coordinator/tools/src"];
+const FOLDERS: [&str; 2] = ["coordinator/bin", "coordinator/tools/src"];
 /// Their SQL is shown to users as an example or as advice.
-const EXAMPLES: [&str; 5] =
-    ["demo/tutorial.rs", "demo/wind_farm.rs", "console/page.js", "console/workbench.js", "status/problems.rs"];
+const EXAMPLES: [&str; 3] = ["demo/tutorial.rs", "demo/wind_farm.rs", "status/problems.rs"];
 /// Forms of the grammar, which only look like calls.
 const FORMS: [&str; 5] = ["coalesce", "extract", "greatest", "least", "nullif"];
 
 fn files(folder: &Path) -> Vec<PathBuf> {
     let paths = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-    let own =
-        paths.filter(|path| !["vendor", "node_modules", "tests", "tests.rs"].iter().any(|name| path.ends_with(name)));
+    let own = paths.filter(|path| !["tests", "tests.rs"].iter().any(|name| path.ends_with(name)));
     own.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
 }
 
@@ -29,22 +24,22 @@ fn calls(sql: &str) -> impl Iterator<Item = &str> {
 }
 
 /// The string literals of a file, without its comments and its tests.
-fn literals(source: &str, quotes: &[char]) -> Vec<String> {
+fn literals(source: &str) -> Vec<String> {
     let product = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
     let lines =
         product.lines().filter(|line| !["//", "/*", "* "].iter().any(|mark| line.trim_start().starts_with(mark)));
     let code = lines.collect::<Vec<_>>().join("\n").replace("'\"'", "");
-    let (mut all, mut open, mut chars) = (Vec::<String>::new(), None, code.chars());
+    let (mut all, mut is_open, mut chars) = (Vec::<String>::new(), false, code.chars());
     while let Some(c) = chars.next() {
-        match open {
+        match is_open {
             _ if c == '\\' => _ = chars.next(),
-            Some(quote) if c == quote => open = None,
-            Some(_) => all.last_mut().unwrap().push(c),
-            None if quotes.contains(&c) => {
-                open = Some(c);
+            true if c == '"' => is_open = false,
+            true => all.last_mut().unwrap().push(c),
+            false if c == '"' => {
+                is_open = true;
                 all.push(String::new());
             }
-            None => {}
+            false => {}
         }
     }
     all
@@ -65,8 +60,7 @@ fn every_call_names_its_schema() {
     for path in FOLDERS.iter().flat_map(|folder| files(&root.join(folder))) {
         let texts = match path.extension().and_then(|it| it.to_str()) {
             _ if EXAMPLES.iter().any(|example| path.ends_with(example)) => continue,
-            Some("rs") => literals(&read(&path), &['"']),
-            Some("js") => literals(&read(&path), &['"', '`']),
+            Some("rs") => literals(&read(&path)),
             // These run at the source of an import, under the search path `pg_catalog`, and print statements for the target.
             Some("sql") => {
                 read(&path).split('\'').filter(|text| text.starts_with("SELECT ")).map(str::to_owned).collect()

@@ -91,5 +91,5 @@ export async function ask(sql, { parameters = {}, signal, progress } = {}) {
 /** The console's own queries begin with this, and are left out of its list of slow ones. */
 export const OWN_MARK = "SELECT /* console */";
 
-/** @param {string} query One of the console's own, which begins with SELECT. */
-export const lookUp = (query) => ask(query.replace("SELECT", OWN_MARK));
+/** @param {string} query One of the console's own, which begins with SELECT. The server keeps users' overloads out of it. */
+export const lookUp = (query) => ask(query.replace("SELECT", OWN_MARK), { parameters: { own: "yes" } });

@@ -2,7 +2,7 @@
 
 use proto::{Error, Result, SqlState};
 use service::cancel::{Cancellation, Registration, canceled};
-use service::{Outcome, SqlSession};
+use service::{Author, Outcome, SqlSession};
 use tokio::runtime::Handle;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinHandle;
@@ -24,12 +24,14 @@ impl Drop for Worker {
 }
 
 impl Worker {
+    /// Its statements count as the product's own until the caller says that a user has written them.
     pub(super) fn new(
-        sql_session: Box<dyn SqlSession>,
+        mut sql_session: Box<dyn SqlSession>,
         registration: Registration,
         terminated: CancellationToken,
         seats: Vec<OwnedSemaphorePermit>,
     ) -> Worker {
+        sql_session.set_author(Author::Product);
         Worker { sql_session: Some(sql_session), registration, terminated, _seats: seats }
     }
 

@@ -9,13 +9,9 @@ use std::time::Duration;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_AFTER: Duration = Duration::from_secs(5);
-/// The owner of a database must not choose the functions that a superuser's statements call.
-const SETTINGS: [(&str, &str); 4] = [
-    ("application_name", "Upkeep of Rules"),
-    ("search_path", "pg_catalog"),
-    ("role", "none"),
-    ("default_transaction_read_only", "off"),
-];
+/// The owner of a database must not choose how a superuser's statements run.
+const SETTINGS: [(&str, &str); 3] =
+    [("application_name", "Upkeep of Rules"), ("role", "none"), ("default_transaction_read_only", "off")];
 
 /// What has been done in a database.
 #[derive(Default)]

@@ -221,6 +221,10 @@ impl SqlSession for Checked {
         self.0.renewed_type(ty)
     }
 
+    fn set_author(&mut self, author: crate::Author) {
+        self.0.set_author(author);
+    }
+
     fn allow_dictionaries(&mut self) {
         self.0.allow_dictionaries();
     }

@@ -44,7 +44,7 @@ pub use points::{KnownPoints, PointTables, Points, SeriesQuery};
 pub use replication::{CopyBoth, REPLICATION, ReplicationSession, Reply, physical_replication};
 pub use resources::Spool;
 pub use sql_session::{
-    Authentication, Connector, Gathered, OwnSettings, REPORTED_PARAMETERS, SqlSession, Startup, TcpSettings,
+    Authentication, Author, Connector, Gathered, OwnSettings, REPORTED_PARAMETERS, SqlSession, Startup, TcpSettings,
     TransactionStatus,
 };
 pub use statement::{OutputColumn, Prepared, Statement, Statements};

@@ -114,6 +114,14 @@ pub struct Startup {
 /// Values of settings by their names, in the form in which a session keeps them.
 pub type OwnSettings = BTreeMap<String, String>;
 
+/// Who has written a statement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Author {
+    User,
+    /// The statement is bound as with `seriatim.builtins_only`, so no user's overload runs in the place of a built-in one.
+    Product,
+}
+
 /// One per connection.
 ///
 /// The futures of `prepare` and `execute`, and the streams of an [`Outcome`], are dropped when the client cancels, goes
@@ -137,6 +145,9 @@ pub trait SqlSession: Send {
     /// The client had asked for the next `execute` before the last `prepare` began. If no statement has run in between, the
     /// session need not ask the leader for news again.
     fn announce_pipelined(&mut self) {}
+
+    /// Says who has written the statements that are parsed, prepared and executed from now on. At first it is the user.
+    fn set_author(&mut self, author: Author);
 
     /// From now on, a text column of a result may be dictionary-encoded in any of its batches.
     fn allow_dictionaries(&mut self) {}

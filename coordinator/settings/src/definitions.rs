@@ -247,6 +247,13 @@ const DEFINITIONS: &[Definition] = &[
         "Sets the threshold used by the <<% operator.",
     ),
     var(
+        "seriatim.builtins_only",
+        effects::BUILTINS_ONLY,
+        "off",
+        Kind::Bool,
+        "Hides users' casts, and their functions and operators unless a statement writes the schema.",
+    ),
+    var(
         DECIMAL_EXTRACT,
         effects::DECIMAL_EXTRACT,
         "off",

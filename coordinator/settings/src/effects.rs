@@ -25,6 +25,7 @@ pub(super) const OUTPUT_STYLE: Effect =
 pub(super) const USER: Effect = Plans(|settings, _, all| all.find_current_user().clone_into(&mut settings.user));
 pub(super) const SEARCH_PATH: Effect =
     Plans(|settings, _, all| settings.search_path = all.search_path(all.find_current_user()));
+pub(super) const BUILTINS_ONLY: Effect = Plans(|settings, value, _| settings.builtins_only = value == "on");
 pub(super) const ROW_SECURITY: Effect = Plans(|settings, value, _| settings.row_security = value == "on");
 pub(super) const DECIMAL_EXTRACT: Effect = Plans(|settings, value, _| settings.decimal_extract = value == "on");
 pub(super) const PUSH_DOWN: Effect =

@@ -105,6 +105,7 @@ async fn remove(args: &Remove) -> anyhow::Result<()> {
 async fn call_all(login: &Login, calls: &[(&str, String)], (verb, done): (&str, &str)) -> anyhow::Result<()> {
     let (mut connection, mut lines) = (connect(login).await?, Vec::new());
     connection.rows("BEGIN ISOLATION LEVEL READ COMMITTED").await?;
+    connection.use_only_builtins().await?;
     for (name, call) in calls {
         let rows = connection.rows(&format!("SELECT {call}")).await.with_context(|| format!("cannot {verb} {name}"))?;
         let count = rows.into_iter().flatten().flatten().next().unwrap_or_default();
@@ -116,7 +117,7 @@ async fn call_all(login: &Login, calls: &[(&str, String)], (verb, done): (&str, 
 }
 
 async fn list(args: &List) -> anyhow::Result<()> {
-    let rows = connect(&args.login).await?.rows(LIST).await?;
+    let rows = connect(&args.login).await?.look_up(LIST).await?;
     let mut output = Output::new(if args.json { Format::Json } else { Format::Table });
     output.begin(LISTED.into_iter().map(|name| Column { name: name.to_owned(), type_oid: TEXT_OID }).collect());
     rows.into_iter().try_for_each(|row| output.row(row))?;
@@ -127,7 +128,7 @@ async fn list(args: &List) -> anyhow::Result<()> {
 async fn show(args: &Show) -> anyhow::Result<()> {
     let name = &args.name;
     let query = format!("{SHOW} WHERE file = {} ORDER BY group_position, position", literal(name));
-    let rows = connect(&args.login).await?.rows(&query).await?;
+    let rows = connect(&args.login).await?.look_up(&query).await?;
     ensure!(!rows.is_empty(), "no rules that you may see were loaded as {name}");
     let mut yaml = "groups:\n".to_owned();
     for row in rows {
@@ -186,6 +187,7 @@ fn literal(text: &str) -> String {
 
 async fn connect(login: &Login) -> anyhow::Result<Connection> {
     let mut connection = login.open("seriatim rules").await?;
+    // Release 0.4.0 has no other way to keep users' overloads out.
     connection.rows("SET search_path = pg_catalog").await?;
     Ok(connection)
 }

@@ -106,8 +106,8 @@ impl Binder<'_> {
     /// `None` for any other type.
     pub(crate) fn domain(&self, written: &TypeName) -> Result<Option<DomainType>> {
         let (Some(name), dimensions) = (user_type_name(written), written.dimensions) else { return Ok(None) };
-        let (schema, name) = self.object_name(name, |schema, name| self.environment.catalog.domain(schema, name))?;
-        Ok(self.environment.catalog.domain(schema.as_deref(), &name)?.map(|domain| DomainType { domain, dimensions }))
+        let (schema, name) = self.object_name(name, |schema, name| self.environment.domain(schema, name))?;
+        Ok(self.environment.domain(schema.as_deref(), &name)?.map(|domain| DomainType { domain, dimensions }))
     }
 
     pub(crate) fn stored_domain(&self, DomainRef { oid, dimensions }: DomainRef) -> Result<DomainType> {

@@ -10,7 +10,8 @@
 //! Before a query is lowered, `routines` puts the bodies of users' functions in the places of their calls, and `locking` adds the calls
 //! that lock rows.
 //!
-//! It knows no session, no transaction and no DataFusion. It looks relations and types up in a [`Catalog`].
+//! It knows no session, no transaction and no DataFusion. It looks relations and types up in a [`Catalog`], and `visibility`
+//! keeps users' objects out of the product's own SQL.
 //!
 //! Invariants
 //! - The syntax tree is only read.
@@ -39,6 +40,7 @@ mod type_names;
 mod unsupported;
 mod validation;
 mod variables;
+mod visibility;
 mod whole_rows;
 mod write;
 
@@ -64,6 +66,7 @@ pub use type_names::{builtin_type, user_type_name};
 pub use unsupported::no_type;
 pub use validation::{Violation, are_comparable, as_key, bind_value, bind_violation};
 pub use variables::{Conflict, Domains, Variable, Variables};
+pub use visibility::Visibility;
 pub use write::*;
 
 /// What a statement's meaning depends on, besides its text.
@@ -74,6 +77,7 @@ pub struct Environment<'a> {
     pub time: TimeContext,
     pub database: &'a str,
     pub variables: &'a Variables,
+    pub visibility: Visibility,
 }
 
 #[derive(Debug, Clone)]

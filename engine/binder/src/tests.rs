@@ -39,7 +39,17 @@ fn bind_at(sql: &str, time: TimeContext) -> Result<BoundQuery> {
     let syntax::ast::Statement::Select(query) = syntax::parse(sql).unwrap().remove(0).statement else {
         panic!("{sql}")
     };
-    bind_query(&query, &[], &Environment { catalog: &Tables, time, database: "db", variables: crate::Variables::NONE })
+    bind_query(
+        &query,
+        &[],
+        &Environment {
+            catalog: &Tables,
+            time,
+            database: "db",
+            variables: crate::Variables::NONE,
+            visibility: crate::Visibility::All,
+        },
+    )
 }
 
 fn bind(sql: &str) -> Result<BoundQuery> {

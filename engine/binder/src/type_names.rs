@@ -41,8 +41,8 @@ impl Binder<'_> {
     /// A user-defined or built-in type.
     pub(crate) fn data_type(&self, written: &TypeName) -> Result<PgType> {
         let Some(name) = user_type_name(written) else { return builtin_type(written) };
-        let (schema, name) = self.object_name(name, |schema, name| self.environment.catalog.user_type(schema, name))?;
-        let found = self.environment.catalog.user_type(schema.as_deref(), &name)?;
+        let (schema, name) = self.object_name(name, |schema, name| self.environment.user_type(schema, name))?;
+        let found = self.environment.user_type(schema.as_deref(), &name)?;
         let found = found.or_else(|| catalog_type(schema.as_deref(), &name));
         found.map_or_else(|| builtin_type(written), |element| Ok(array_of(&element, written.dimensions)))
     }

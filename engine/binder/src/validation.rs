@@ -42,7 +42,8 @@ pub fn are_comparable(left: &PgType, right: &PgType) -> bool {
 /// # Errors
 /// When a table or a column is gone, or a check is not bound.
 pub fn bind_violation(table: TableId, violation: &Violation, environment: &Environment) -> Result<BoundQuery> {
-    let mut binder = Binder::new(environment, &[]);
+    let environment = environment.seeing(crate::Visibility::Builtins);
+    let mut binder = Binder::new(&environment, &[]);
     let level = Level { clause: Clause::Select, ..Level::default() };
     let query = binder.in_level(level, |binder| binder.violation(table, violation))?;
     binder.finish(Query { limit: Some(Expr::integer(PgType::Int8, 1)), ..query }, 0)

@@ -40,6 +40,7 @@ impl Settings {
             user,
             database,
             search_path,
+            builtins_only,
             row_security,
             is_replica,
             decimal_extract,
@@ -51,7 +52,7 @@ impl Settings {
             // Functions keep the pool in which they reserve their results.
             quota,
         } = self;
-        let names = (database, user, search_path);
+        let names = (database, user, search_path, builtins_only);
         let thresholds = similarity_thresholds.map(f64::to_bits);
         let binding = (time_zone, styles, row_security, is_replica, decimal_extract, thresholds, shortcuts, quota);
         let planning = (shuffle, aggregates, parallelism);

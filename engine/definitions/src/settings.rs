@@ -36,6 +36,8 @@ pub struct Settings {
     pub database: String,
     /// With the session's temporary schema, if it has one.
     pub search_path: Vec<String>,
+    /// The statement is the product's own, so it finds a user's function, operator, cast or type only by naming it.
+    pub builtins_only: bool,
     pub row_security: bool,
     /// Whether `session_replication_role` is `replica`, which decides what triggers fire.
     pub is_replica: bool,
@@ -72,6 +74,7 @@ impl Default for Settings {
             user: "postgres".to_owned(),
             database: "postgres".to_owned(),
             search_path: vec!["public".to_owned()],
+            builtins_only: false,
             row_security: true,
             is_replica: false,
             decimal_extract: false,

@@ -64,7 +64,8 @@ fn bind_former(
     };
     let time = reading.map_or(Ok(environment.time), |reading| reading.context(environment.time.now_us))?;
     let catalog = &FormerCatalog { inner: environment.catalog, reads: &text.reads };
-    let bound = binder::bind_query(query, &[], &Environment { catalog, time, ..*environment })?;
+    let bound =
+        binder::bind_query(query, &[], &Environment { catalog, time, ..environment.seeing(binder::Visibility::All) })?;
     binder::store_query(bound.query, catalog)
 }
 

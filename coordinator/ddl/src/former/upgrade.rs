@@ -130,7 +130,12 @@ async fn bind_text(
     let bind = |environment: &Environment| {
         let catalog = FormerCatalog { inner: environment.catalog, reads: &BTreeMap::new() };
         let time = reading.map_or(Ok(environment.time), |reading| reading.context(environment.time.now_us))?;
-        bind_definition(&written, definition, &table, &Environment { catalog: &catalog, time, ..*environment })
+        bind_definition(
+            &written,
+            definition,
+            &table,
+            &Environment { catalog: &catalog, time, ..environment.seeing(binder::Visibility::All) },
+        )
     };
     binding(session, bind).await
 }

@@ -12,7 +12,7 @@ use proto::budget::WRITES;
 use proto::flight::{BatchStream, Ingest, IngestMode};
 use proto::footprint::expansion_bytes;
 use proto::{Error, Result, SqlState};
-use service::{Outcome, SqlSession, TransactionStatus};
+use service::{Author, Outcome, SqlSession, TransactionStatus};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
@@ -34,7 +34,7 @@ pub(super) async fn run(
         );
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).hint(hint));
     }
-    let mut place = session.place(target.transaction.as_ref()).await?;
+    let mut place = session.place(target.transaction.as_ref(), Author::Product).await?;
     let mut watch = place.worker().watch(&gone);
     match watch.guard(written(&mut place, &target, rows, key)).await {
         Ok(rows_count) => {

@@ -14,7 +14,7 @@ use proto::flight::FlightEnd;
 use proto::tls::Origin;
 use proto::{Error, Result, SqlState};
 use service::login::Login;
-use service::{Cancels, Connector, OwnSettings, Startup, TransactionStatus, audit};
+use service::{Author, Cancels, Connector, OwnSettings, Startup, TransactionStatus, audit};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -276,9 +276,17 @@ impl Session {
         }
     }
 
+    /// Where statements of this author can run.
+    ///
     /// # Errors
     /// `25P01` for a transaction that is not open, `53300` when too much runs already.
-    pub(super) async fn place(&self, transaction: Option<&Bytes>) -> Result<Place> {
+    pub(super) async fn place(&self, transaction: Option<&Bytes>, author: Author) -> Result<Place> {
+        let mut place = self.find_place(transaction).await?;
+        place.worker().sql_session().set_author(author);
+        Ok(place)
+    }
+
+    async fn find_place(&self, transaction: Option<&Bytes>) -> Result<Place> {
         let open = self.transactions.lock().get(transaction.unwrap_or(&BY_SQL)).cloned();
         match (open, transaction) {
             (Some(open), _) => {

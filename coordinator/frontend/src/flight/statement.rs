@@ -16,7 +16,7 @@ use proto::budget::WRITES;
 use proto::flight::{Answer, BatchStream, Part, PreparedQuery, Query};
 use proto::footprint::expansion_bytes;
 use proto::{Error, Result, SqlState};
-use service::{OfferRequest, OfferedRows, Outcome, OutputColumn, Prepared, RowStream, Spool, SqlSession, Tag};
+use service::{Author, OfferRequest, OfferedRows, Outcome, OutputColumn, Prepared, RowStream, Spool, SqlSession, Tag};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 use types::{PgType, TimeContext};
@@ -80,7 +80,7 @@ pub(super) async fn prepare(
     transaction: Option<Bytes>,
     gone: CancellationToken,
 ) -> Result<PreparedQuery> {
-    let mut place = session.place(transaction.as_ref()).await?;
+    let mut place = session.place(transaction.as_ref(), Author::User).await?;
     let mut watch = place.worker().watch(&gone);
     let prepared = match watch.guard(prepared(place.worker().sql_session(), &sql)).await {
         Ok(prepared) => prepared.unwrap_or_else(Prepared::empty),
@@ -284,7 +284,7 @@ pub(super) async fn run(
     gone: CancellationToken,
 ) -> Result<Answer> {
     let (sql, transaction, bound) = asked(&session, query)?;
-    let place = session.place(transaction.as_ref()).await?;
+    let place = session.place(transaction.as_ref(), Author::User).await?;
     let (mut place, watch, ran) = ran(&session, place, &sql, &bound, &gone).await?;
     let context = place.worker().sql_session().time_context();
     let rows = rows_of(&ran.columns, session.forms());
@@ -364,7 +364,7 @@ pub(super) async fn update(
     gone: CancellationToken,
 ) -> Result<u64> {
     let (sql, transaction, bound) = asked(&session, query)?;
-    let mut place = session.place(transaction.as_ref()).await?;
+    let mut place = session.place(transaction.as_ref(), Author::User).await?;
     let mut watch = place.worker().watch(&gone);
     let sql_session = place.worker().sql_session();
     let work = async {
@@ -459,7 +459,7 @@ async fn changed(
 
 /// All rows of a query of our own, as text.
 pub(super) async fn texts(session: &Session, sql: &str, gone: &CancellationToken) -> Result<Vec<Vec<String>>> {
-    let place = session.place(None).await?;
+    let place = session.place(None, Author::Product).await?;
     let (mut place, mut watch, mut ran) = ran(session, place, sql, &[], gone).await?;
     if let Some(rest) = ran.rest.take() {
         match watch.guard(rest.try_collect::<Vec<_>>()).await {

@@ -27,7 +27,7 @@ impl Context for Session {
     }
 
     fn settings(&self) -> Settings {
-        self.txn.settings()
+        self.nesting.settings(&self.txn)
     }
 
     fn engine(&self) -> Engine {

@@ -71,6 +71,10 @@ impl SqlSession for Session {
         prepared::renewed_type(&self.txn, ty)
     }
 
+    fn set_author(&mut self, author: service::Author) {
+        self.txn.author = author;
+    }
+
     fn allow_dictionaries(&mut self) {
         self.protocol.texts = TextForm::Any;
     }

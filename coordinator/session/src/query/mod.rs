@@ -111,7 +111,7 @@ async fn context_noting(
     own: &LocalRelations,
     reads: Option<Arc<Reads>>,
 ) -> Result<(QueryContext, Arc<StatementRelations>)> {
-    let (catalog, settings) = (session.txn.catalog().await, session.txn.settings());
+    let (catalog, settings) = (session.txn.catalog().await, session.nesting.settings(&session.txn));
     let (snapshot, changes) = session.nesting.snapshot(&mut session.txn).await?;
     let Session { server, txn, client, cursors, nesting, writes, .. } = session;
     let host = StatementHost::new(System::new(server, txn, client, cursors, Arc::clone(&catalog)), changes);

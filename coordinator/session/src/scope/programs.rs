@@ -1,6 +1,6 @@
 //! Binds a body that needs no session as a whole, so that the engine can run it over batches.
 
-use binder::{Environment, RoutineBody, bind_query, bind_type};
+use binder::{Environment, RoutineBody, Visibility, bind_query, bind_type};
 use catalog::{CatalogState, FunctionDef};
 use ddl::routines::{self, plain_query};
 use functions::sequences::is_of_sequences;
@@ -79,6 +79,7 @@ pub fn program(def: &FunctionDef, environment: &Environment) -> Option<Arc<Progr
 
 /// Also tells whether a constant was `'now'` or the like. An expression that is wrong fails when it is reached.
 pub fn bound(def: &FunctionDef, body: &Body, environment: &Environment) -> Option<(Program, bool)> {
+    let environment = &environment.seeing(Visibility::All);
     let Output::Slots(output) = &body.output else { return None };
     let [result] = output[..] else { return None };
     let has_fixed_types = body.slots.iter().all(|slot| !slot.is_record);

@@ -11,6 +11,7 @@ use catalog::CatalogState;
 use cluster::Snapshot;
 use datafusion::scalar::ScalarValue;
 use ddl::Commits;
+use definitions::Settings;
 use planner::Dependencies;
 use proto::{Error, OwnChanges, Result, SqlState, TableId};
 use std::collections::BTreeSet;
@@ -79,6 +80,13 @@ impl Nesting {
         }
         self.depth += 1;
         Ok(())
+    }
+
+    /// The settings of the current statement. That of a routine or a trigger is a user's, whoever has caused it to run.
+    pub fn settings(&self, txn: &TransactionState) -> Settings {
+        let mut settings = txn.settings();
+        settings.builtins_only &= self.depth == 0;
+        settings
     }
 
     pub fn begin_opening(&mut self) {

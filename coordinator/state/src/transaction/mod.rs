@@ -23,7 +23,7 @@ use gateway::{Cluster, Transaction};
 use proto::{Error, Result, Shortcuts, SqlState};
 use resources::Spool;
 use rights::MergedCatalog;
-use service::Startup;
+use service::{Author, Startup};
 use settings::Variables;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -53,6 +53,8 @@ pub struct TransactionState {
     pub wrote: AtomicBool,
     /// The session runs statements that nobody has confirmed, so nothing outside of it may change.
     pub forbids_effects: bool,
+    /// Who writes the statements that the front end sends. Unlike a setting, no statement or rollback changes it.
+    pub author: Author,
     pub temporary: Temporary,
     merged_catalog: Option<MergedCatalog>,
 }
@@ -98,6 +100,7 @@ impl TransactionState {
             open: None,
             wrote: AtomicBool::new(false),
             forbids_effects: false,
+            author: Author::User,
             temporary: Temporary::default(),
             merged_catalog: None,
         }
@@ -222,6 +225,7 @@ impl TransactionState {
             ..self.variables.settings().clone()
         };
         settings.database.clone_from(&self.database);
+        settings.builtins_only |= self.author == Author::Product;
         settings.search_path = with_own(settings.search_path, self.caller().temporary_schema);
         if self.block.characteristics.isolation == Isolation::Serializable {
             // Any change of the hypertable would keep it from committing.

@@ -2,6 +2,7 @@
 //! of the transaction and notices, all in their order.
 
 use crate::client_tls::Encrypted;
+use crate::terminal::tell;
 use anyhow::{Context, bail, ensure};
 use bytes::{Bytes, BytesMut};
 use fallible_iterator::FallibleIterator;
@@ -44,6 +45,12 @@ pub struct Backend {
     tls: Encrypted,
     /// The pid and its secret.
     key: (i32, i32),
+}
+
+/// The transaction or the savepoint of [`Connection::begin_lookups`].
+#[must_use]
+pub struct Lookups {
+    end: &'static str,
 }
 
 pub struct Column {
@@ -105,7 +112,7 @@ impl Connection {
         let mut connection = Connection { socket, received, backend, database, user, status: b'I', is_ready: false };
         connection.send(|out| frontend::startup_message(parameters, out)).await?;
         connection.authenticate(config, binding).await?;
-        connection.collect().await?;
+        connection.collect(tell).await?;
         Ok(connection)
     }
 
@@ -170,16 +177,51 @@ impl Connection {
     /// All rows of a small result.
     pub async fn rows(&mut self, sql: &str) -> anyhow::Result<Vec<Row>> {
         self.query(sql).await?;
-        self.collect().await
+        self.collect(tell).await
     }
 
-    async fn collect(&mut self) -> anyhow::Result<Vec<Row>> {
+    /// Keeps users' overloads out of the rest of the open transaction.
+    pub async fn use_only_builtins(&mut self) -> anyhow::Result<()> {
+        self.query(&format!("SET LOCAL {} = on", super::BUILTINS_ONLY)).await?;
+        // Release 0.4.0 warns that it does not know the setting.
+        self.collect(|_| ()).await.map(drop)
+    }
+
+    /// Begins queries that the tool has written itself, in a session that may be a user's.
+    pub async fn begin_lookups(&mut self) -> anyhow::Result<Lookups> {
+        let (begin, end) = match self.status {
+            b'I' => ("BEGIN", "ROLLBACK"),
+            _ => ("SAVEPOINT seriatim_lookups", "ROLLBACK TO seriatim_lookups; RELEASE seriatim_lookups"),
+        };
+        self.rows(begin).await?;
+        match self.use_only_builtins().await {
+            Ok(()) => Ok(Lookups { end }),
+            Err(error) => self.end_lookups(Lookups { end }, Err(error)).await,
+        }
+    }
+
+    /// Leaves the session as `begin_lookups` found it, and returns what the queries have `found`.
+    pub async fn end_lookups<T>(&mut self, lookups: Lookups, found: anyhow::Result<T>) -> anyhow::Result<T> {
+        if self.is_ready {
+            self.rows(lookups.end).await?;
+        }
+        found
+    }
+
+    /// As `rows`, for one query that the tool has written itself.
+    pub async fn look_up(&mut self, sql: &str) -> anyhow::Result<Vec<Row>> {
+        let lookups = self.begin_lookups().await?;
+        let rows = self.rows(sql).await;
+        self.end_lookups(lookups, rows).await
+    }
+
+    async fn collect(&mut self, show_notice: fn(&str)) -> anyhow::Result<Vec<Row>> {
         let (mut rows, mut failure) = (Vec::new(), None);
         while !self.is_ready {
             match self.next().await? {
                 Event::Row(row) => rows.push(row),
                 Event::Error(error) => failure = Some(error),
-                Event::Notice(text) => crate::terminal::tell(&text),
+                Event::Notice(text) => show_notice(&text),
                 _ => {}
             }
         }

@@ -166,13 +166,18 @@ impl Login {
         Ok(config)
     }
 
+    /// Opens a session for the tool's own SQL, in which `seriatim.builtins_only` is on.
+    ///
     /// # Errors
     /// When there is no server, or it does not let one in.
     pub async fn connect(&self, config: &Config) -> anyhow::Result<Client> {
-        self.first(config, client_tls::attempt).await
+        let options = format!("{} -c {}=on", config.get_options().unwrap_or_default(), super::BUILTINS_ONLY);
+        let mut config = config.clone();
+        config.options(options.trim_start());
+        self.first(&config, client_tls::attempt).await
     }
 
-    /// As `connect`, for the commands that show what the server says.
+    /// Opens a session for a user's SQL, or for a command that shows what the server says.
     pub(crate) async fn open(&self, application_name: &str) -> anyhow::Result<Connection> {
         self.first(&self.config(application_name)?, Connection::open).await
     }

@@ -190,8 +190,9 @@ fn new_encoder(format: Format, columns: Vec<Column>, out: &mut Target) -> anyhow
 /// Its query, and about how many rows it has.
 async fn whole_table(connection: &mut Connection, table: &str) -> anyhow::Result<(String, Option<u64>)> {
     let table = format!("{}::regclass", literal(table));
-    let name = connection.rows(&format!("SELECT {table}::text")).await?.concat().pop().flatten().unwrap_or_default();
-    let count = connection.rows(&format!("SELECT pg_catalog.approximate_row_count({table})")).await.unwrap_or_default();
+    let name = connection.look_up(&format!("SELECT {table}::text")).await?.concat().pop().flatten().unwrap_or_default();
+    let count =
+        connection.look_up(&format!("SELECT pg_catalog.approximate_row_count({table})")).await.unwrap_or_default();
     Ok((format!("SELECT * FROM {name}"), count.concat().pop().flatten().and_then(|count| count.parse().ok())))
 }
 

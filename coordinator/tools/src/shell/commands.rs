@@ -57,11 +57,17 @@ impl Shell {
                 self.connect(self.login.switched(&database, role.as_deref())?).await?;
             }
             ("copy", rest) => self.copy(rest).await?,
-            ("d", relation) if !relation.is_empty() && !relation.contains('*') => self.describe(relation).await?,
+            ("d", relation) if !relation.is_empty() && !relation.contains('*') => {
+                let lookups = self.connection.begin_lookups().await?;
+                let shown = self.describe(relation).await;
+                self.connection.end_lookups(lookups, shown).await?;
+            }
             (name, pattern) => {
                 let sql = describe::list(name, pattern)
                     .with_context(|| format!("there is no command \\{name}; \\? lists them"))?;
-                self.execute(&sql, Transfer::Standard).await?;
+                let lookups = self.connection.begin_lookups().await?;
+                let shown = self.execute(&sql, Transfer::Standard).await;
+                self.connection.end_lookups(lookups, shown).await?;
             }
         }
         Ok(())

@@ -25,7 +25,7 @@ impl Names {
              WHERE c.relkind IN ('r', 'p', 'v', 'm') AND a.attnum > 0 AND NOT a.attisdropped AND {IS_OF_USER} LIMIT {COLUMNS_MAX}"
         );
         let mut names = Names::default();
-        for row in connection.rows(&sql).await? {
+        for row in connection.look_up(&sql).await? {
             if let [Some(table), Some(column)] = &row[..] {
                 names.0.entry(table.clone()).or_default().push(column.clone());
             }

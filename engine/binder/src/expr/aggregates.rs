@@ -247,10 +247,10 @@ impl Binder<'_> {
     fn comes_first(&mut self, keys: &[SortKey], values: &[Expr], if_equal: bool) -> Result<Expr> {
         keys.iter().zip(values).rev().try_fold(Expr::boolean(if_equal), |rest, (key, value)| {
             let op = if key.descending { Comparison::Gt } else { Comparison::Lt };
-            let by_value = self.compare(key.expr.clone(), op, value.clone())?;
+            let by_value = self.builtin_compare(key.expr.clone(), op, value.clone())?;
             let value_is_null = self.typed(value.clone())?.is(Test::Null, key.nulls_first);
             let by_null = Expr::all(vec![key.expr.clone().is(Test::Null, !key.nulls_first), value_is_null]);
-            let equal = self.compare(key.expr.clone(), Comparison::NotDistinct, value.clone())?;
+            let equal = self.builtin_compare(key.expr.clone(), Comparison::NotDistinct, value.clone())?;
             Ok(Expr::any(vec![by_value, by_null, Expr::all(vec![equal, rest])]))
         })
     }

@@ -228,7 +228,7 @@ impl Binder<'_> {
     /// The schema that is written with the operator, if it has a user's operator with that symbol.
     pub(super) fn schema_of_operator(&self, test: &Quantified) -> Result<Option<String>> {
         let Some(schema) = test.schema.as_ref().map(|schema| schema.folded()) else { return Ok(None) };
-        let is_own = !self.environment.catalog.operators(Some(schema.as_str()), &test.op)?.is_empty();
+        let is_own = !self.environment.operators(Some(schema.as_str()), &test.op)?.is_empty();
         Ok(is_own.then_some(schema))
     }
 

@@ -53,7 +53,7 @@ impl Binder<'_> {
             return None;
         }
         let (schema, name) = self.qualified(written.parts()).ok()?;
-        let found = self.environment.catalog.user_type(schema.as_deref(), &name).ok()?;
+        let found = self.environment.user_type(schema.as_deref(), &name).ok()?;
         // A domain over a range type has no constructor.
         found.filter(|ty| matches!(ty, PgType::UserRange(own) if own.name == name))
     }

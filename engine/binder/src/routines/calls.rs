@@ -6,7 +6,7 @@ use crate::expr::{
     BoundCall, Called, FUNCTION_SCHEMAS, Given, described, is_special, signature_arguments, type_called,
 };
 use crate::scope::{Clause, Level};
-use crate::{Binder, BoundQuery, Environment, Variables, bind_expression};
+use crate::{Binder, BoundQuery, Environment, Variables, Visibility, bind_expression};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 use syntax::ast;
@@ -100,7 +100,7 @@ pub fn bind_call_with(
 /// Those of the expression.
 pub fn bind_default(text: &str, ty: &PgType, environment: &Environment) -> Result<BoundQuery> {
     let written = syntax::stored_expression(text)?;
-    let environment = Environment { variables: Variables::NONE, ..*environment };
+    let environment = Environment { variables: Variables::NONE, visibility: Visibility::All, ..*environment };
     bind_expression(&written, Some(ty), &environment).map_err(Error::without_location)
 }
 
@@ -158,10 +158,9 @@ impl Binder<'_> {
         given: &[Given],
         ordered_count: usize,
     ) -> Result<Option<Choice>> {
-        let (schema, name) =
-            self.object_name(written, |schema, name| self.environment.catalog.routines(schema, name))?;
+        let (schema, name) = self.object_name(written, |schema, name| self.environment.routines(schema, name))?;
         let has_builtins = schema.as_deref().is_some_and(|schema| FUNCTION_SCHEMAS.contains(&schema));
-        let mut found = match self.environment.catalog.routines(schema.as_deref(), &name) {
+        let mut found = match self.environment.routines(schema.as_deref(), &name) {
             Err(error) if has_builtins && error.code == SqlState::INVALID_SCHEMA_NAME => return Ok(None),
             found => found?,
         };

@@ -27,7 +27,7 @@ pub fn with_user_cast(value: Expr, ty: &PgType, environment: &Environment) -> Re
 impl Binder<'_> {
     fn user_casts(&self) -> &UserCasts {
         self.user_casts.get_or_init(|| {
-            let all = self.environment.catalog.casts();
+            let all = self.environment.casts();
             let implicit =
                 all.iter().filter(|own| matches!(own.derived, Some(Derived::Cast { context: Coercion::Implicit, .. })));
             UserCasts {

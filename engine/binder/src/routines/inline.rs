@@ -14,7 +14,7 @@ use super::flatten::flattened;
 use super::substitute::{Facts, Ids, first_value, guarded_rows, guarded_value, substitute, uses};
 use super::{Routine, RoutineBody, bind_body, elements, fold};
 use crate::coerce::with_dimensions;
-use crate::{BoundQuery, Environment};
+use crate::{BoundQuery, Environment, Visibility};
 use proto::{Error, Result, TableId};
 use std::borrow::Cow;
 use std::rc::Rc;
@@ -38,6 +38,7 @@ pub fn inline<'a>(bound: &'a BoundQuery, environment: &Environment, keeps_calls:
     if !Facts::of_query(&bound.query).calls_routine {
         return Ok(Cow::Borrowed(bound));
     }
+    let environment = &environment.seeing(Visibility::All);
     let attempt = |queries| {
         let (mut inliner, mut inlined) = (Inliner::new(environment, Ids::after(&bound.query), queries), bound.clone());
         (inliner.written, inliner.keeps_calls) = (bound.written, keeps_calls);
@@ -54,7 +55,8 @@ pub fn inline<'a>(bound: &'a BoundQuery, environment: &Environment, keeps_calls:
 /// # Errors
 /// As [`inline`].
 pub fn inline_expression(expr: &mut Expr, environment: &Environment) -> Result<()> {
-    Inliner::new(environment, Ids::default(), Queries::None).expression(expr)
+    let environment = environment.seeing(Visibility::All);
+    Inliner::new(&environment, Ids::default(), Queries::None).expression(expr)
 }
 
 /// The functions whose bodies may become sub-queries.

@@ -54,7 +54,7 @@ impl Binder<'_> {
         ) {
             return Ok(None);
         }
-        let (mut found, casts) = (catalog.operators(schema, symbol)?, self.implicit_casts());
+        let (mut found, casts) = (self.environment.operators(schema, symbol)?, self.implicit_casts());
         // Another role must not take over the comparisons in a superuser's statements.
         let are_builtin_types = || types.iter().all(|ty| ty.innermost().0.as_user_type().is_none());
         if !found.is_empty() && schema.is_none() && are_builtin_types() && is_built_in() {

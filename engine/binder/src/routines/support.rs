@@ -4,7 +4,7 @@ use super::substitute::substitute;
 use super::{Routine, RoutineKind, RoutineParameter};
 use crate::errors::{self, no_function};
 use crate::expr::{Given, described, signature_arguments};
-use crate::{Binder, Environment, Variables};
+use crate::{Binder, Environment, Variables, Visibility};
 use proto::{Error, Result};
 use syntax::ast;
 use tree::derived::Support;
@@ -34,7 +34,7 @@ pub fn find_support(
     let call = described(&name, &given(types));
     let examples = types.iter().map(example).collect::<Vec<_>>();
     let (schema, own_name) = written.schema_and_name();
-    let mut named = environment.catalog.routines(schema.as_deref(), &own_name)?;
+    let mut named = environment.routines(schema.as_deref(), &own_name)?;
     named.sort_by_key(|(rank, _)| *rank);
     let domain = |at: usize| domains.get(at).copied().flatten();
     let has_domain = |at: usize, own: &RoutineParameter| {
@@ -157,24 +157,13 @@ impl Binder<'_> {
         }
         let args = given.into_iter().zip(parameters).map(|(given, ty)| self.convert(given.value, ty));
         let args = args.collect::<Result<Vec<_>>>()?;
-        let environment = Environment { catalog: &BuiltinsOnly, variables: Variables::NONE, ..*self.environment };
+        let environment =
+            Environment { visibility: Visibility::Builtins, variables: Variables::NONE, ..*self.environment };
         let mut inner = Binder::new(&environment, &parameters.iter().cloned().map(Some).collect::<Vec<_>>());
         let query = inner.selected(&syntax::stored_expression(sql)?, |binder, value| binder.typed(value))?;
         let value = query.expressions().pop().cloned();
         let mut value = value.ok_or_else(|| Error::internal("a formula has no value"))?;
         substitute(&mut value, &args);
         Ok(value)
-    }
-}
-
-struct BuiltinsOnly;
-
-impl crate::Catalog for BuiltinsOnly {
-    fn relation(&self, _: &tree::RelationName) -> Result<Option<crate::Relation>> {
-        Ok(None)
-    }
-
-    fn user_type(&self, _: Option<&str>, _: &str) -> Result<Option<PgType>> {
-        Ok(None)
     }
 }

@@ -23,8 +23,13 @@ impl binder::Catalog for NoCatalog {
 fn bound(sql: &str, ty: &PgType) -> tree::Expr {
     let variable = |name: &str| binder::Variable { qualifier: None, name: name.to_owned(), ty: ty.clone() };
     let variables = binder::Variables { all: vec![variable("a"), variable("b")], ..Default::default() };
-    let environment =
-        binder::Environment { catalog: &NoCatalog, time: types::TimeContext::UTC, database: "", variables: &variables };
+    let environment = binder::Environment {
+        catalog: &NoCatalog,
+        time: types::TimeContext::UTC,
+        database: "",
+        variables: &variables,
+        visibility: binder::Visibility::All,
+    };
     let written = syntax::stored_expression(sql).unwrap();
     binder::bind_expression(&written, None, &environment).unwrap().as_expression().unwrap().clone()
 }

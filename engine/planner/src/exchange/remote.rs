@@ -271,6 +271,7 @@ pub(crate) fn request(
         user: _,
         database: _,
         search_path: _,
+        builtins_only: _,
         row_security: _,
         is_replica: _,
         decimal_extract: _,

@@ -10,7 +10,7 @@ use crate::scans::catalog_table::catalog_plan;
 use crate::scans::provider::{HypertableProvider, RowsProvider, holds_rows};
 use crate::scans::references::reference;
 use crate::scans::window;
-use binder::{BoundQuery, Environment, Variables, bind_stored};
+use binder::{BoundQuery, Environment, Variables, Visibility, bind_stored};
 use datafusion::catalog::TableProvider;
 use datafusion::common::ScalarValue;
 use datafusion::datasource::provider_as_source;
@@ -110,8 +110,15 @@ impl<'a> Planner<'a> {
     }
 
     pub fn environment(&self) -> Environment<'_> {
-        let database = &self.scope.context.settings.database;
-        Environment { catalog: self, time: self.time, database, variables: Variables::NONE }
+        let settings = &self.scope.context.settings;
+        let visibility = if settings.builtins_only { Visibility::Builtins } else { Visibility::All };
+        Environment {
+            catalog: self,
+            time: self.time,
+            database: &settings.database,
+            variables: Variables::NONE,
+            visibility,
+        }
     }
 
     /// # Errors
@@ -267,7 +274,7 @@ impl<'a> Planner<'a> {
             Relation::Query(text) => {
                 let parsed = syntax::parse(text)?.pop().expect("a system view is one query");
                 let query = Written { statement: Arc::new(parsed.statement), parameters: Vec::new() };
-                named(name, self.nested(|environment| query.bind(environment))?)?
+                named(name, self.nested(|environment| query.bind(&environment.seeing(Visibility::Builtins)))?)?
             }
             Relation::Restricted(part) => {
                 let PlannedRelation { columns, plan } = self.nested(|environment| part.bind(environment))?;

@@ -5,6 +5,7 @@
 //! `limits`, `range_type` and `user_type` are parts of variants, and `extension` has the extensions.
 //! Each of the other modules has the [`CanonicalText`] of a type.
 
+mod catalog_names;
 mod extension;
 mod facts;
 mod fields;
@@ -25,6 +26,7 @@ pub mod tid;
 pub mod time_with_zone;
 mod uuid;
 
+pub use catalog_names::is_name_in_pg_catalog;
 pub use extension::Extension;
 pub use facts::{CanonicalText, Category};
 pub use fields::PG_TYPE;

@@ -12,7 +12,7 @@ use axum::response::Response;
 use proto::budget::{Charge, READS};
 use proto::{Error, Result, SqlState};
 use serde_json::{Value, json};
-use service::{OutputColumn, TransactionStatus};
+use service::{Author, OutputColumn, TransactionStatus};
 use types::{ColumnText, TimeContext, utf8};
 
 /// The most rows and bytes of a result that the server holds.
@@ -44,7 +44,8 @@ pub async fn check_may_plan_as(viewer: &mut Client, author: &str) -> Result<()> 
 }
 
 /// The result of the last statement; with the parameter `explain`, the plan of the only one. With `stream`, the rows of a
-/// large result go ahead of the answer in `lines`. With `read_only`, the statements can have no effect.
+/// large result go ahead of the answer in `lines`. With `read_only`, the statements can have no effect. With `own`, the
+/// console has written them itself.
 pub async fn run(
     client: &mut Client,
     request: &Request,
@@ -56,6 +57,9 @@ pub async fn run(
     let prefix = if request.parameter("explain").is_some() { "EXPLAIN (FORMAT JSON) " } else { "" };
     let expansion = Expansion::new(utf8(body)?, |name| request.parameter(name))?;
     let (is_read_only, lines) = (request.parameter("read_only").is_some(), request.parameter("stream").map(|_| lines));
+    if request.parameter("own").is_none() {
+        client.worker.sql_session().set_author(Author::User);
+    }
     let done = last_result(client, prefix, &expansion.sql, is_read_only, lines).await.map_err(|mut error| {
         let position = error.position.and_then(|position| position.checked_sub(prefix.len() as u32));
         error.position = position.map(|position| expansion.written_position(position));

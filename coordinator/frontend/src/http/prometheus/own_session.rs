@@ -16,12 +16,12 @@ use arrow::array::{
 use arrow::compute::filter;
 use datafusion::common::utils::SingleRowListArrayBuilder;
 use datafusion::scalar::ScalarValue;
-use promql::{Answer, InstantSample, LOOKBACK_MS, Labels, Matcher, NAME, When};
+use promql::{Answer, InstantSample, LOOKBACK_MS, Matcher, NAME, When};
 use proto::budget::{READS, WRITES};
 use proto::metrics::METRICS;
 use proto::{Clock, Error, Result, SqlState};
 use service::cancel::canceled;
-use service::{Cancels, KnownPoints, OutputColumn, Points, SqlSession, Startup};
+use service::{Author, Cancels, KnownPoints, OutputColumn, Points, SqlSession, Startup};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
@@ -116,7 +116,9 @@ impl OwnSession {
     pub async fn query(&mut self, sql: &str, time_ms: i64, rows_max: usize) -> Result<(Vec<String>, Vec<TextRow>)> {
         let time = ScalarValue::from(time_ms.saturating_mul(1000)).cast_to(&PgType::Timestamptz.arrow());
         let (types, parameters) = ([PgType::Timestamptz.oid()], vec![time.map_err(functions::error::to_error)?]);
+        self.client.worker.sql_session().set_author(Author::User);
         let done = timeout(QUERY_TIME_MAX, self.texts(sql, &types, parameters, rows_max)).await;
+        self.client.worker.sql_session().set_author(Author::Product);
         self.end(done).await
     }
 

@@ -162,6 +162,8 @@ fn division_by_zero() -> Error {
 }
 
 impl SqlSession for Session {
+    fn set_author(&mut self, _: service::Author) {}
+
     fn parse(&mut self, sql: &str) -> Result<Vec<Statement>> {
         if let Some(place) = sql.find('!') {
             let error = Error::new(SqlState::SYNTAX_ERROR, "syntax error at or near \"!\"");
