@@ -3,6 +3,7 @@
 use crate::{CatalogState, Relation, TypeDef, temporary};
 use definitions::{ChunkDef, TableDef};
 use proto::{Error, Result};
+use std::borrow::Cow;
 use std::sync::Arc;
 use types::{PgType, UserType};
 
@@ -37,7 +38,8 @@ pub fn find_type(
         return Ok(catalog.any_type(spelled.oid).as_ref().map(of_type));
     }
     schema.iter().try_for_each(|schema| catalog.check_usage(role, database, schema))?;
-    let found = in_schemas(path, schema, |schema| match catalog.find_domain(database, schema, name) {
+    let searched = path_for_type(catalog, (role, database), path, name);
+    let found = in_schemas(&searched, schema, |schema| match catalog.find_domain(database, schema, name) {
         Some(domain) if domain.is_constrained() => {
             Some(Err(Error::unsupported(format!("the domain \"{name}\", which has constraints, in this place"))
                 .hint(format!("Write its base type {} here, and cast the value to the domain.", domain.ty))))
@@ -56,6 +58,26 @@ pub fn find_type(
     // An enum, a range or a domain may be older than the built-in `point`, and hides it. A row type does not.
     let found = found.filter(|found| schema.is_some() || name != "point" || !matches!(found, Ok(PgType::Row(_))));
     Ok(found.transpose()?.or_else(|| catalog.find_extension_type(database, schema.unwrap_or("pg_catalog"), name)))
+}
+
+/// The schemas of the path in which a type of this name is looked for. In PostgreSQL, nothing hides a type of `pg_catalog`. Here a
+/// user's type may stand in for one that we lack, or that an earlier release lacked, but only for the roles that trust its owner.
+pub fn path_for_type<'a>(
+    catalog: &CatalogState,
+    (role, database): (&str, &str),
+    path: &'a [String],
+    name: &str,
+) -> Cow<'a, [String]> {
+    if !types::pg_type::is_name_in_pg_catalog(name) {
+        return Cow::Borrowed(path);
+    }
+    let is_trusted = |schema: &&String| {
+        let of_domain = catalog.find_domain(database, schema, name).map(|def| def.owner.as_str());
+        let of_type = catalog.find_user_type(database, schema, name).map(|def| def.owner.as_str());
+        let of_relation = catalog.relation(database, schema, name).map(|found| found.owner());
+        of_domain.or(of_type).or(of_relation).is_some_and(|owner| catalog.trusts(role, owner))
+    };
+    Cow::Owned(path.iter().filter(is_trusted).cloned().collect())
 }
 
 /// The chunk that a name means, with its hypertable. Any other relation of that name hides it. The chunks of a continuous aggregate

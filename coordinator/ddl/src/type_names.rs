@@ -3,7 +3,7 @@
 use crate::Context;
 use crate::caller::Name;
 use crate::errors::invalid_table;
-use catalog::search_path::find_type;
+use catalog::search_path::{find_type, in_schemas, path_for_type};
 use catalog::{CatalogState, DomainDef};
 use proto::Result;
 use std::sync::Arc;
@@ -70,7 +70,9 @@ pub fn bare_name(ty: &TypeName) -> Option<&str> {
 
 /// As [`domain_of`], but also for an array of the domain.
 fn element_domain<'a>(session: &dyn Context, catalog: &'a CatalogState, ty: &TypeName) -> Option<&'a Arc<DomainDef>> {
-    let domain = session.caller().find_domain(catalog, &plain_name(ty)?);
+    let ((schema, name), usable) = (plain_name(ty)?, session.caller().usable_path(catalog));
+    let path = path_for_type(catalog, (session.current_user(), session.database()), &usable, &name);
+    let domain = in_schemas(&path, schema.as_deref(), |schema| catalog.find_domain(session.database(), schema, &name));
     domain.filter(|domain| catalog.check_usage(session.current_user(), &domain.database, &domain.schema).is_ok())
 }
 

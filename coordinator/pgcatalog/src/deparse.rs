@@ -107,7 +107,8 @@ impl PathNames<'_> {
                 || self.catalog.find_domain(self.database, schema, name).is_some()
                 || self.catalog.relation(self.database, schema, name).is_some()
         };
-        Some(self.qualified(schema, name, has) + brackets)
+        let is_built_in = types::pg_type::is_name_in_pg_catalog(name);
+        Some(self.qualified(schema, name, |schema| !is_built_in && has(schema)) + brackets)
     }
 
     /// With `with_arguments`, as a `regprocedure`.

@@ -104,6 +104,11 @@ pub trait Catalog {
         false
     }
 
+    /// Whether the current role trusts the owner of the routine.
+    fn trusts_owner(&self, _routine: u32) -> bool {
+        false
+    }
+
     /// The table or view whose rows a function is declared to return.
     fn returned_relation(&self, _routine: u32) -> Option<proto::TableId> {
         None

@@ -24,13 +24,15 @@ impl binder::Catalog for StatementRelations {
     }
 
     fn domain(&self, schema: Option<&str>, name: &str) -> Result<Option<binder::Domain>> {
+        let role = self.host.system.current_user();
+        let path = catalog::search_path::path_for_type(&self.catalog, (&role, &self.database), &self.search_path, name);
         // An enum of the same name hides the domains of later schemas.
-        let found = catalog::search_path::in_schemas(&self.search_path, schema, |schema| {
+        let found = catalog::search_path::in_schemas(&path, schema, |schema| {
             let domain = self.catalog.find_domain(&self.database, schema, name);
             (domain.is_some() || self.catalog.find_user_type(&self.database, schema, name).is_some()).then_some(domain)
         });
         let Some(domain) = found.flatten() else { return Ok(None) };
-        self.catalog.check_usage(&self.host.system.current_user(), &self.database, &domain.schema)?;
+        self.catalog.check_usage(&role, &self.database, &domain.schema)?;
         Ok(self.domain_by_oid(domain.oid))
     }
 
@@ -102,6 +104,11 @@ impl binder::Catalog for StatementRelations {
     fn would_escalate(&self, routine: u32) -> bool {
         let role = self.host.system.current_user();
         self.catalog.function(routine).is_some_and(|def| self.catalog.would_escalate(&role, &def.owner))
+    }
+
+    fn trusts_owner(&self, routine: u32) -> bool {
+        let role = self.host.system.current_user();
+        self.catalog.function(routine).is_some_and(|def| self.catalog.trusts(&role, &def.owner))
     }
 
     fn check_trusted(&self, name: &RelationName) -> Result<()> {

@@ -12,6 +12,21 @@ use tree::signatures::{Chosen, Passed, Unresolved, is_exact_operator, resolve_op
 use tree::{Expr, ExprKind, Function, RoutineForm};
 use types::{Category, PgType};
 
+/// Operators of PostgreSQL that have no signature here, by their operands. Either we convert an operand, or we lack them.
+const UNLISTED: [(&[&str], &[&str]); 11] = [
+    (&["name", "text"], &["=", "~", "!~", "~*", "!~*", "~~", "!~~", "~~*", "!~~*"]),
+    (&["text", "name"], &["="]),
+    (&["xid", "int4"], &["="]),
+    (&["text", "text"], &["@@", "~<~", "~<=~", "~>=~", "~>~"]),
+    (&["bpchar", "bpchar"], &["~<~", "~<=~", "~>=~", "~>~"]),
+    (&["inet", "inet"], &["&", "|", "-"]),
+    (&["inet", "int8"], &["+", "-"]),
+    (&["int8", "inet"], &["+"]),
+    (&["macaddr", "macaddr"], &["&", "|"]),
+    (&["inet"], &["~"]),
+    (&["macaddr"], &["~"]),
+];
+
 /// What a symbol means, if that is not what the built-in operators and casts alone make of it.
 pub(crate) struct UserOperator {
     /// `None` for a built-in operator.
@@ -37,9 +52,6 @@ impl Binder<'_> {
         types: &[&PgType],
     ) -> Result<Option<UserOperator>> {
         let (catalog, builtin) = (self.environment.catalog, comparison_of(symbol).map_or(symbol, |_| "="));
-        // PostgreSQL has operators for each pair of these types, where we convert one operand.
-        let is_mixed =
-            types.iter().all(|ty| ty.is_integer()) || types.iter().all(|ty| ty.category() == Category::DateTime);
         let is_built_in = || resolve_operator(builtin, types).is_ok();
         // An operator of an extension that has not been created is taken only if no user's fits.
         let yields = builtin != "="
@@ -49,12 +61,24 @@ impl Binder<'_> {
                 .and_then(|it| it.function.extension)
                 .is_some_and(|own| !catalog.has_extension(None, own));
         if schema.map_or_else(
-            || (is_exact_operator(builtin, types) && !yields) || (is_mixed && is_built_in()),
+            || {
+                (is_exact_operator(builtin, types) && !yields)
+                    || (is_exact_in_postgres(builtin, types) && is_built_in())
+            },
             |it| it == "pg_catalog",
         ) {
             return Ok(None);
         }
         let (mut found, casts) = (self.environment.operators(schema, symbol)?, self.implicit_casts());
+        // As in PostgreSQL, `pg_catalog` hides an operator with the same operands. A trusted role may supply one that we lack.
+        found.retain(|(_, own)| {
+            let operands = own.parameters.iter().map(|operand| &operand.ty).collect::<Vec<_>>();
+            let is_hidden = || match resolve_operator(builtin, &operands) {
+                Ok(_) => is_exact_in_postgres(builtin, &operands),
+                Err(_) => is_unlisted(builtin, &operands) && !catalog.trusts_owner(own.oid),
+            };
+            schema.is_some() || !is_hidden()
+        });
         // Another role must not take over the comparisons in a superuser's statements.
         let are_builtin_types = || types.iter().all(|ty| ty.innermost().0.as_user_type().is_none());
         if !found.is_empty() && schema.is_none() && are_builtin_types() && is_built_in() {
@@ -135,4 +159,18 @@ impl Binder<'_> {
         }
         Ok(elements::call(&routine, RoutineForm::Quantified { all }, &sample, vec![value, array], PgType::Bool))
     }
+}
+
+/// Whether PostgreSQL has an operator for exactly these operands, given that we have one to which they can be converted.
+fn is_exact_in_postgres(symbol: &str, operands: &[&PgType]) -> bool {
+    operands.iter().all(|ty| ty.is_integer())
+        || operands.iter().all(|ty| ty.category() == Category::DateTime)
+        || is_unlisted(symbol, operands)
+}
+
+fn is_unlisted(symbol: &str, operands: &[&PgType]) -> bool {
+    let is_named = |(ty, name): (&&PgType, &&str)| ty.as_user_type().is_none() && ty.internal_name() == *name;
+    UNLISTED.iter().any(|(names, symbols)| {
+        symbols.contains(&symbol) && names.len() == operands.len() && operands.iter().zip(names.iter()).all(is_named)
+    })
 }

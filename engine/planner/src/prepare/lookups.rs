@@ -118,6 +118,10 @@ impl Catalog for Planner<'_> {
         self.asked(format!("escalates {routine}"), move |catalog| catalog.would_escalate(routine))
     }
 
+    fn trusts_owner(&self, routine: u32) -> bool {
+        self.asked(format!("trusts {routine}"), move |catalog| catalog.trusts_owner(routine))
+    }
+
     fn check_trusted(&self, name: &RelationName) -> Result<()> {
         let name = name.clone();
         self.asked(format!("trusted {name:?}"), move |catalog| catalog.check_trusted(&name))
