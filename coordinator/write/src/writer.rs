@@ -31,6 +31,8 @@ pub struct Writer {
     /// MERGE buffers even if it only inserts. As in PostgreSQL, a row that moves to another partition is deleted and inserted
     /// for its transition tables.
     pub(crate) is_merge: bool,
+    /// The rows only get a new column, so no trigger, generated column or constraint sees them again.
+    pub(crate) fills_column: bool,
     pub(crate) returned: Option<Box<Returned>>,
     /// The last rows that replaced others.
     pub successors: Option<RecordBatch>,
@@ -63,6 +65,7 @@ impl Writer {
             needs_flush: false,
             runs_queries: false,
             is_merge: false,
+            fills_column: false,
             returned: None,
             successors: None,
             rows_count: 0,
@@ -73,7 +76,7 @@ impl Writer {
     pub(crate) async fn begin(&mut self, session: &mut Session, target: &Target, events: &[Event]) -> Result<()> {
         let mut all = Vec::new();
         for event in events {
-            all.push(RowRules::of(session, &self.table, event).await?);
+            all.push(if self.fills_column { None } else { RowRules::of(session, &self.table, event).await? });
         }
         self.begin_with(session, target, events, all).await
     }

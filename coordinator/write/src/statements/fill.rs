@@ -11,7 +11,8 @@ use proto::{ColumnId, Error, Result};
 use std::sync::Arc;
 use tree::{Action, Change};
 
-/// The value is the column's default, or what is computed for it. No privilege or policy applies.
+/// The value is the column's default, or what is computed for it. No privilege or policy applies, and nothing else of the
+/// table's definition runs. The caller validates the column's own constraints.
 ///
 /// # Errors
 /// As of an UPDATE.
@@ -30,6 +31,7 @@ pub async fn fill_column(session: &mut Session, table: &TableDef, column: Column
     target.check_rights(session).await?;
     let plan = change::prepare(session, &bound, &update, target).await?;
     let mut writer = Writer::new(session, &table);
+    writer.fills_column = true;
     change::run(session, &plan, &[], &mut writer).await?;
     writer.finish().await?;
     crate::constraints::run_deferred_checks(session, false).await
