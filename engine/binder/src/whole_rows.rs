@@ -1,5 +1,6 @@
 //! Whole rows in a stored definition. The tree lists the fields that a row had when it was bound, but `to_json(t)` must show the
-//! columns that `t` has today. A row is renewed only where no other type depends on its fields.
+//! columns that `t` has today. A row is renewed only where no other type depends on its fields, or where it is cast to a row
+//! type that has grown with it.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -16,6 +17,13 @@ pub(crate) fn renew(expr: &mut Expr, current: &CurrentColumns) {
     let is_flat = |ty: &PgType| matches!(ty, PgType::Json | PgType::Jsonb | PgType::Text);
     let Ok(()) = expr.rewrite::<Infallible>(&mut |part| {
         match &mut part.kind {
+            ExprKind::Cast(value, _) if matches!(part.ty, PgType::Row(_)) => {
+                let mut renewed = Expr::clone(value);
+                renew_row(&mut renewed, current);
+                if !value.ty.same_as(&renewed.ty) && renewed.ty.same_as(&part.ty.unpacked()) {
+                    **value = renewed;
+                }
+            }
             _ if !is_flat(&part.ty) => {}
             ExprKind::Cast(value, _) => renew_row(value, current),
             ExprKind::Call(call) if matches!(call.function, Function::Builtin(_)) => {
@@ -38,7 +46,12 @@ pub(crate) fn renew(expr: &mut Expr, current: &CurrentColumns) {
 
 fn renew_row(row: &mut Expr, current: &CurrentColumns) {
     let ExprKind::Row { fields, presence: Some(_) } = &mut row.kind else { return };
-    let read = fields.iter().map(Expr::as_column).collect::<Option<Vec<_>>>();
+    // A cast to a row type has a cast for each `numeric`.
+    let column = |field: &Expr| match &field.kind {
+        ExprKind::Cast(value, _) if value.ty == field.ty => value.as_column(),
+        _ => field.as_column(),
+    };
+    let read = fields.iter().map(column).collect::<Option<Vec<_>>>();
     if let Some(columns) = read.filter(|read| !read.is_empty()).and_then(|read| current.get(&read)) {
         *fields = columns.iter().map(Column::read).collect();
         row.ty = PgType::Composite(columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect());

@@ -49,6 +49,7 @@ impl TableDef {
             next_column: _,
             publishing: _,
             comment: _,
+            fields_min: _,
             known_schema: _,
         } = self;
         let constraints = (keys.iter().map(Constraint::Key))

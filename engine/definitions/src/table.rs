@@ -309,6 +309,9 @@ pub struct TableDef {
     /// In the order users see; dropped columns are gone.
     pub columns: Vec<ColumnDef>,
     pub next_column: ColumnId,
+    /// How many fields the oldest stored values of its row type have, if columns were added since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fields_min: Option<usize>,
     /// `None` for a plain table, which is one chunk without bounds.
     pub hypertable: Option<Hypertable>,
     /// In the order of their definition.
@@ -379,6 +382,7 @@ impl TableDef {
             security: Default::default(),
             partition: Default::default(),
             publishing: Default::default(),
+            fields_min: None,
             known_schema: Default::default(),
         }
     }

@@ -13,6 +13,9 @@ use std::sync::Arc;
 use tree::{Dependencies, DomainRef, Renumbering, Stored, replace_type};
 use types::{PgType, UserType, derived_array_oid};
 
+/// From this cluster version on, a table can gain columns while values of its row type are stored.
+pub(super) const GROWING_ROWS_VERSION: u32 = 25;
+
 impl CatalogState {
     /// A type that `CREATE TYPE` has made, or the row type of a relation.
     pub fn any_type(&self, oid: u32) -> Option<Arc<TypeDef>> {
@@ -20,9 +23,9 @@ impl CatalogState {
             return Some(Arc::clone(def));
         }
         let relation = self.relation_by_id(TableId(oid))?;
-        let columns = match relation {
-            Relation::Table(table) => &table.columns,
-            Relation::View(view) => &view.columns,
+        let (columns, fields_min) = match relation {
+            Relation::Table(table) => (&table.columns, table.fields_min),
+            Relation::View(view) => (&view.columns, None),
             Relation::Sequence(_) => return None,
         };
         let (database, schema, name) = relation.place();
@@ -32,6 +35,7 @@ impl CatalogState {
             name: name.to_owned(),
             fields: row_fields(relation),
             domains: columns.iter().map(|column| column.domain.get()).collect(),
+            fields_min,
             ..UserType::default()
         };
         Some(Arc::new(TypeDef {
@@ -96,11 +100,23 @@ impl CatalogState {
             _ => return self.apply_to_relations(change),
         };
         let contains_itself = Dependencies::of_types(new_type.map(|ty| (ty, None))).types.contains(&id.0);
-        if !contains_itself && !self.uses_row_type(id) {
+        let table = self.table_by_id(id);
+        let fields_min = table.and_then(|table| table.fields_min);
+        if !contains_itself && fields_min.is_none() && !self.uses_row_type(id) {
             return self.apply_to_relations(change);
         }
         let mut next = self.clone();
         next.apply_to_relations(change)?;
+        if let Some(table) = table {
+            next.edit_table(id)?.fields_min = match change {
+                _ if !self.stores_type(id.0) => None,
+                C::AddColumn { .. } => {
+                    self.check_version(GROWING_ROWS_VERSION, "adding a column to a table whose row type is in use")?;
+                    fields_min.or(Some(table.columns.len()))
+                }
+                _ => fields_min,
+            };
+        }
         if let Some((before, now)) = self.any_type(id.0).zip(next.any_type(id.0)).filter(|(before, now)| before != now)
         {
             next.follow_type(&before, &now)?;
@@ -114,22 +130,29 @@ impl CatalogState {
         now.check_fields()?;
         let (object, name) = (Object::Type(now.oid), &now.name);
         if !now.extends(before) && self.stores_type(now.oid) {
+            let views = self.dependent_views(object).into_iter().map(|view| format!("{} {}", view.kind(), view.name()));
+            let parts = self.dependent_parts(object).into_iter().map(|part| part.described);
+            let users = views.chain(parts).map(|user| format!("{user} uses type {name}")).collect::<Vec<_>>();
             return Err(Error::unsupported(format!(
                 "this change of {name} while a column or a definition has its rows"
             ))
+            .detail(users.join("\n"))
             .hint("Create a new type, and convert the columns with ALTER COLUMN … TYPE … USING."));
         }
         // Partials store the keys of their groups.
         if now.attributes().len() != before.attributes().len()
-            && self.dependent_views(object).iter().any(|view| self.aggregates().contains_key(&view.id()))
+            && let Some(view) =
+                self.dependent_views(object).into_iter().find(|view| self.aggregates().contains_key(&view.id()))
         {
             return Err(Error::unsupported(format!("adding a field to {name} while a continuous aggregate uses it"))
-                .hint("Drop the aggregate, and create it again afterwards."));
+                .hint(format!("Drop the aggregate {}, and create it again afterwards.", view.name())));
         }
         let is_of_key = |part: &Dependent| matches!(part.removal, CatalogChange::DropKey { .. });
-        if now.fields != before.fields && self.dependent_parts(object).iter().any(is_of_key) {
+        if now.fields != before.fields
+            && let Some(key) = self.dependent_parts(object).into_iter().find(is_of_key)
+        {
             return Err(Error::unsupported(format!("changing {name} while an expression of a unique index uses it"))
-                .hint("Drop the index, and create it again afterwards."));
+                .hint(format!("Drop {}, and create it again afterwards.", key.described)));
         }
         let renewal = Renumbering { former: 0..0, oids: BTreeMap::new(), types: [(now.oid, now.clone())].into() };
         let renew = |query: &mut ViewQuery| {

@@ -3,6 +3,7 @@
 
 use super::dependents::Object;
 use super::expressions::{expressions, expressions_mut};
+use super::row_types::GROWING_ROWS_VERSION;
 use crate::{CatalogState, Tag, TypeDef, errors};
 use definitions::view::ViewQuery;
 use proto::{Error, Result, SqlState};
@@ -83,9 +84,17 @@ impl CatalogState {
             self.follow_fields(&before.ty, &def.ty)?;
         }
         let oid = def.ty.oid;
-        let replace = |ty: &mut PgType| {
+        // Another role's type may pass its limit of fields this way. Otherwise that role could keep agents from adding columns.
+        let added = def.ty.attributes().get(before.ty.attributes().len()..).unwrap_or_default();
+        let gains_plain_column = def.ty.is_of_relation()
+            && matches!(added, [(_, ty)] if !matches!(ty, PgType::Row(_) | PgType::Array(_)))
+            && self.cluster_version() >= GROWING_ROWS_VERSION;
+        let check = |outer: &types::UserType, owner: &str| {
+            if gains_plain_column && owner != def.owner { Ok(()) } else { outer.check_fields() }
+        };
+        let replace = |ty: &mut PgType, owner: &str| {
             replace_type(ty, &def.ty);
-            ty.innermost().0.as_user_type().map_or(Ok(()), types::UserType::check_fields)
+            ty.innermost().0.as_user_type().map_or(Ok(()), |outer| check(outer, owner))
         };
         // No label is ever dropped, so one that is gone was renamed.
         let mut pairs = before.ty.labels.iter().zip(&def.ty.labels);
@@ -103,7 +112,7 @@ impl CatalogState {
         let users = Tag::Uses(oid);
         self.tables.try_edit_with(users, |table| {
             if has_it(table) {
-                table.columns.iter_mut().try_for_each(|column| replace(&mut column.ty))?;
+                table.columns.iter_mut().try_for_each(|column| replace(&mut column.ty, &table.owner))?;
             }
             if let Some(renamed) = renamed {
                 let columns = table.columns.iter_mut().filter(|column| column.ty.oid() == oid);
@@ -113,15 +122,15 @@ impl CatalogState {
             expressions_mut(table).into_iter().try_for_each(|(_, stored)| follow(stored))
         })?;
         self.domains.try_edit_with(users, |domain| {
-            replace(&mut domain.ty)?;
+            replace(&mut domain.ty, &domain.owner)?;
             domain.expressions_mut().try_for_each(follow)
         })?;
         self.enums.try_edit_with(users, |outer| {
             if let Some(multirange) = def.ty.counterpart().filter(|other| other.oid == outer.ty.oid) {
                 outer.ty = multirange;
             }
-            outer.ty.fields.iter_mut().flatten().try_for_each(|(_, ty)| replace(ty))?;
-            outer.ty.check_fields()
+            outer.ty.fields.iter_mut().flatten().try_for_each(|(_, ty)| replace(ty, &outer.owner))?;
+            check(&outer.ty, &outer.owner)
         })?;
         let Some(renamed) = renamed else { return Ok(()) };
         self.functions.try_edit_with(users, |function| {

@@ -79,6 +79,18 @@ pub(crate) fn unpacked(value: Value, ty: &PgType) -> Result<Value> {
     Value::call(UNPACK_ROWS, vec![value, named(&ty.unpacked()), named(ty)])
 }
 
+/// Refuses a stored cast of rows that lack columns which their table has gained, because these would wrongly be NULL. For a row
+/// constructor, NULL is right.
+pub(crate) fn check_complete(rows: &tree::Expr, to: &PgType) -> Result<()> {
+    let (PgType::Composite(given), PgType::Row(own)) = (rows.ty.innermost().0, to.innermost().0) else { return Ok(()) };
+    let is_constructor = matches!(rows.kind, tree::ExprKind::Row { presence: None, .. });
+    if is_constructor || !own.is_of_relation() || own.fields_min.is_none() || given.len() >= own.attributes().len() {
+        return Ok(());
+    }
+    let what = format!("this cast to {} in a definition that is older than a column of that table", own.name);
+    Err(raise(Error::unsupported(what).hint("Create the view or the expression again.")))
+}
+
 /// Casts to a named type, or to an array of one. A stored cast may lack the fields that the type has gained.
 pub(super) fn packed(value: Value, from: &PgType, to: &PgType, coercion: Coercion, context: &Context) -> Result<Value> {
     let rows = match (from, to) {

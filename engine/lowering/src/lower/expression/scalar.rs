@@ -70,7 +70,10 @@ fn lowered(expr: &tree::Expr, context: &Context) -> Result<Value> {
             };
             Ok(vectors::result(&call, called(&call, expressions(&call.args, context)?, ty, context)?))
         }
-        ExprKind::Cast(value, coercion) => cast::cast(expression(value, context)?, &value.ty, ty, *coercion, context),
+        ExprKind::Cast(value, coercion) => {
+            rows::check_complete(value, ty)?;
+            cast::cast(expression(value, context)?, &value.ty, ty, *coercion, context)
+        }
         ExprKind::And(conditions) => Ok(joined(once::kept_apart(expressions(conditions, context)?), Operator::And)),
         ExprKind::Or(conditions) => Ok(joined(expressions(conditions, context)?, Operator::Or)),
         ExprKind::Not(condition) => Ok(Value::condition(!expression(condition, context)?.expr)),
