@@ -191,6 +191,8 @@ impl dyn Context {
     /// Of the locks; `40001` if another transaction has changed what the change relies on.
     pub(crate) async fn claim(&mut self, change: &CatalogChange) -> Result<()> {
         lock_claims(self, change).await?;
+        let catalog = self.catalog().await;
+        catalog.check_interference(self.current_user(), change)?;
         let transaction = self.transaction();
         let transaction = transaction.lock().await;
         transaction.check_change(change)

@@ -1,6 +1,7 @@
 //! What a role may do, and how that is granted and revoked.
 
 mod grants;
+mod interference;
 mod later_rights;
 mod measurements;
 mod policies;
