@@ -23,7 +23,8 @@ pub async fn fill_column(session: &mut Session, table: &TableDef, column: Column
     let stored = table.column_by_id(column).and_then(ColumnDef::expression);
     let stored = stored.ok_or_else(|| Error::internal("a column without an expression is not filled"))?;
     let target = system_target(&table);
-    let set = Some(vec![(column, value_for(stored, &table, &target.columns)?)]);
+    // The fields of a composite value may have domains.
+    let set = Some(vec![(column, value_for(stored, &table, &target.columns)?.checked(None))]);
     let update = Change { from: target.source(), filter: None, is_joined: false, set, cursor: None };
     let bound = system_write(target, Action::Change(Box::new(update.clone())));
 
