@@ -2,6 +2,7 @@
 
 mod access;
 mod clients;
+mod foreign_objects;
 mod front_ends;
 mod members;
 mod passwords;
