@@ -60,9 +60,9 @@ pub use indexed::{Indexed, Tag};
 pub use objects::{
     Action, Age, ArgumentDef, BackupId, BackupPolicy, BucketState, Call, ColumnNames, DATABASE_OWNER, Database,
     DefaultGrant, DefaultGrants, DomainDef, Extension, FIRST_USER_JOB, FunctionDef, Grant, Grantee, Grants, HeldRoles,
-    HintPlace, Hints, Job, JobRun, JobRuns, NodeDef, Privilege, Publication, PublishedAction, Restorer, RetiredSet,
-    Right, Rights, Role, RuleDef, RuleGroup, Schema, Securable, SequenceDef, SequencePosition, ServerDef, Servers,
-    Span, TypeDef, ViewDef, everybody, node_of_member, predefined, rights_of, sequence_of,
+    HintPlace, Hints, Job, JobRun, JobRuns, NodeDef, PAUSED_BY_VERSION, Privilege, Publication, PublishedAction,
+    Restorer, RetiredSet, Right, Rights, Role, RuleDef, RuleGroup, Schema, Securable, SequenceDef, SequencePosition,
+    ServerDef, Servers, Span, TypeDef, ViewDef, everybody, node_of_member, predefined, rights_of, sequence_of,
 };
 pub use past::{PastCatalog, Period, Versions};
 pub use placement::{Loss, Placement, VACANT, is_second_copy};

@@ -114,15 +114,14 @@ impl CatalogState {
         let (nodes, mut all_placed) = (self.nodes_for_restore()?, Vec::new());
         (backup.restorer, backup.backups, backup.last_backup_us) = (Some(restorer), Arc::default(), None);
         backup.replication_factor = Some(self.fitting_factor(backup.default_replication_factor(), &nodes));
-        // A copy for a trial must not write the newest backup of its original's destination.
-        backup.jobs.edit_with(Tag::Backup, |job| job.scheduled = false);
+        for job in backup.jobs().filter(|job| job.is_unsafe_in_copy()).cloned().collect::<Vec<_>>() {
+            backup.jobs.insert(job.id, Arc::new(self.paused(&job, "a restore")));
+        }
         for job in backup.jobs.keys_with(Tag::Backup) {
             backup.job_runs.remove(&job);
             backup.job_logs.remove(&job);
             backup.restorable.remove(&job);
         }
-        // Nor must it page anybody.
-        backup.jobs.edit_with(Tag::Rules, |job| job.scheduled = false);
         // Who might use every node there may use every node here.
         let usage = backup.nodes().map(|node| node.usage.clone()).reduce(|all, more| &all & &more).unwrap_or_default();
         backup.nodes = Arc::clone(&self.nodes);

@@ -102,6 +102,7 @@ pub fn function_of(args: &Arguments) -> Function {
         "add_backup_policy" => runs(backups::add),
         "add_job" => runs(jobs::add),
         "alter_job" => runs(jobs::alter),
+        "pause_job" => runs(jobs::pause),
         "delete_job" => runs(jobs::delete),
         "load_rules" => runs(rules::load),
         "remove_rules" => runs(rules::remove),

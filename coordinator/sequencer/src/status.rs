@@ -4,7 +4,7 @@ use crate::Sequencer;
 use crate::replicas::describe_chunks;
 use catalog::{CatalogState, NodeDef};
 use cluster::status::{
-    ClusterStatus, FailingJob, MemberReport, NodeReport, OldestTransaction, RulesReport, TierReport,
+    ClusterStatus, FailingJob, MemberReport, NodeReport, OldestTransaction, PausedJob, RulesReport, TierReport,
 };
 use proto::tier::Tier;
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,6 +45,7 @@ impl Sequencer {
             oldest_transaction: oldest
                 .map(|(since_us, pid)| OldestTransaction { pid, age_seconds: age_seconds(since_us) }),
             failing_jobs: failing_jobs(&catalog),
+            paused_jobs: paused_jobs(&catalog),
             rules: self.rules_report.get().map(|report| report()).unwrap_or_default(),
             backup_age_seconds: catalog.last_backup_us().map(age_seconds),
             history_seconds,
@@ -132,4 +133,12 @@ fn failing_jobs(catalog: &CatalogState) -> Vec<FailingJob> {
         }
     });
     failing.collect()
+}
+
+fn paused_jobs(catalog: &CatalogState) -> Vec<PausedJob> {
+    let paused = catalog.jobs().filter_map(|job| {
+        let (paused_by, database) = (job.paused_by.clone()?, catalog.job_owner(job)?.0.clone());
+        Some(PausedJob { id: job.id, database, purpose: catalog.job_purpose(job), paused_by })
+    });
+    paused.collect()
 }

@@ -9,6 +9,8 @@ use types::{TimeZone, format_interval};
 pub const FIRST_USER_JOB: u32 = 1000;
 /// Where TimescaleDB has its own.
 const FUNCTIONS: &str = "_timescaledb_functions";
+/// The first cluster version whose servers all keep `Job::paused_by`.
+pub const PAUSED_BY_VERSION: u32 = 25;
 
 /// One about a table runs as its owner and goes with it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -27,6 +29,9 @@ pub struct Job {
     pub retry_period: Span,
     /// Not paused.
     pub scheduled: bool,
+    /// What has paused it, such as `a restore`. The status reminds of the job until somebody sets `scheduled`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub paused_by: Option<String>,
     /// Starts at `initial_start_us` and whole intervals later; else an interval after the last run ended.
     pub fixed_schedule: bool,
     pub initial_start_us: Option<i64>,
@@ -49,6 +54,7 @@ impl Job {
             max_runtime: Span::default(),
             max_retries: -1,
             scheduled: true,
+            paused_by: None,
             fixed_schedule: false,
             initial_start_us: None,
             time_zone: None,
@@ -63,6 +69,15 @@ impl Job {
             | Action::Backup(BackupPolicy { database, owner, .. })
             | Action::Rules(RuleGroup { database, owner, .. }) => Some((database, owner)),
             _ => None,
+        }
+    }
+
+    /// Whether the restore of a cluster pauses it. A copy must not delete the rows that were asked for, write to the backups of its
+    /// original, or page anybody. A user's procedure may do anything.
+    pub fn is_unsafe_in_copy(&self) -> bool {
+        match self.action {
+            Action::Retention(_) | Action::Call(_) | Action::Backup(_) | Action::Rules(_) => self.scheduled,
+            Action::Compression(_) | Action::Refresh { .. } | Action::Tiering(_) => false,
         }
     }
 
@@ -149,6 +164,19 @@ impl Job {
 }
 
 impl crate::CatalogState {
+    /// The job, paused with a reminder that names the `cause`.
+    pub fn paused(&self, job: &Job, cause: &str) -> Job {
+        let paused_by = (self.cluster_version() >= PAUSED_BY_VERSION).then(|| cause.to_owned());
+        Job { scheduled: false, paused_by, ..job.clone() }
+    }
+
+    /// Tells the operator that the job is paused, and how to resume it.
+    pub fn pause_note(&self, job: &Job) -> String {
+        let (id, purpose) = (job.id, self.job_purpose(job));
+        let place = self.job_owner(job).map(|(database, _)| format!(" in database {database}")).unwrap_or_default();
+        format!("job {id} ({purpose}) is paused; alter_job({id}, scheduled => true){place} resumes it")
+    }
+
     /// What a job does, in the names of its user: `refresh of hourly`.
     pub fn job_purpose(&self, job: &Job) -> String {
         let table = job.table.and_then(|id| self.table_by_id(id)).map_or("", |table| self.shown_name(table));

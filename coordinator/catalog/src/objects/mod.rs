@@ -21,7 +21,7 @@ pub use backups::{BackupId, Restorer};
 pub use chunks::{HintPlace, Hints};
 pub use databases::{Database, DefaultGrants, Extension, Schema};
 pub use functions::{ArgumentDef, FunctionDef};
-pub use jobs::{Action, Age, BackupPolicy, Call, FIRST_USER_JOB, Job, JobRun, JobRuns, Span};
+pub use jobs::{Action, Age, BackupPolicy, Call, FIRST_USER_JOB, Job, JobRun, JobRuns, PAUSED_BY_VERSION, Span};
 pub use machines::{NodeDef, ServerDef, Servers, node_of_member};
 pub use memberships::HeldRoles;
 pub(crate) use memberships::{Reach, Roles};

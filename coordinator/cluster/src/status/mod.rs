@@ -31,6 +31,8 @@ pub struct ClusterStatus {
     pub oldest_transaction: Option<OldestTransaction>,
     pub failing_jobs: Vec<FailingJob>,
     #[serde(default)]
+    pub paused_jobs: Vec<PausedJob>,
+    #[serde(default)]
     pub rules: RulesReport,
     /// `None` before the first backup.
     pub backup_age_seconds: Option<f64>,
@@ -116,6 +118,15 @@ pub struct FailingJob {
     pub sqlstate: Option<String>,
     /// Such as `refresh of hourly`. A leader of an earlier release does not say.
     pub purpose: Option<String>,
+}
+
+/// A job that a restore or an import has paused, and about which nobody has decided yet.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct PausedJob {
+    pub id: u32,
+    pub database: String,
+    pub purpose: String,
+    pub paused_by: String,
 }
 
 /// What keeps the leader's alerts from going out.

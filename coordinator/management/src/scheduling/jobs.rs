@@ -1,4 +1,4 @@
-//! `add_job`, `alter_job`, `delete_job`, `run_job`.
+//! `add_job`, `alter_job`, `pause_job`, `delete_job`, `run_job`.
 
 use super::policies::{self, add_job, check_interval, new_job, time_zone};
 use super::{backups, rules};
@@ -16,6 +16,7 @@ use std::sync::Arc;
 use types::PgType;
 
 const MINUTE_US: i64 = 60_000_000;
+const CAUSE_BYTES_MAX: usize = 63;
 
 /// A job of this database.
 struct Found {
@@ -127,6 +128,16 @@ pub fn delete(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     Ok(vec![void()])
 }
 
+/// Unlike `alter_job`, it makes `seriatim status` remind of the job.
+pub fn pause(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let Found { job, .. } = owned(host, job_id(args)?, "alter")?;
+    let cause = args.text("paused_by").filter(|cause| (1..=CAUSE_BYTES_MAX).contains(&cause.len()));
+    let cause = cause.ok_or_else(|| invalid_value(format!("paused_by must have 1 to {CAUSE_BYTES_MAX} bytes")))?;
+    let paused = host.catalog().paused(&job, cause);
+    host.change(CatalogChange::AlterJob(paused))?;
+    Ok(vec![void()])
+}
+
 /// Inside the caller's transaction, and without a trace in the job's statistics; as in TimescaleDB. It runs as its owner.
 pub fn run(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let Found { job, .. } = owned(host, job_id(args)?, "run")?;
@@ -189,6 +200,7 @@ fn altered(host: &mut Host<'_>, args: &Arguments, job: &Job, table: Option<&Tabl
     }
     job.retry_period = span(args.argument("retry_period"))?.unwrap_or(job.retry_period);
     job.scheduled = args.bool("scheduled", job.scheduled);
+    job.paused_by = job.paused_by.filter(|_| args.value("scheduled").is_null());
     if let Some(config) = args.text("config") {
         job.action = configured(&job, config, table)?;
         table.map_or(Ok(()), |table| policies::check_window(host, table, &job))?;

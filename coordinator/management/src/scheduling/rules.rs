@@ -84,8 +84,8 @@ pub fn remove(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
 
 /// The group's job after `alter_job`. The ticks of a pause are not made up.
 pub(crate) fn altered(former: &Job, mut job: Job, now_us: i64) -> Result<Job> {
-    let Job { scheduled, schedule_interval, .. } = job;
-    if job != (Job { scheduled, schedule_interval, name: job.name.clone(), ..former.clone() }) {
+    let Job { scheduled, schedule_interval, name, paused_by, .. } = job.clone();
+    if job != (Job { scheduled, schedule_interval, name, paused_by, ..former.clone() }) {
         return Err(unalterable());
     }
     if scheduled && !former.scheduled {

@@ -11,12 +11,14 @@ use super::repository::Repository;
 use super::scratch::Scratch;
 use super::source::copied;
 use super::tiering;
+use crate::status;
+use crate::terminal::escaped;
 use anyhow::{Context, bail};
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::compute::concat_batches;
 use arrow::datatypes::TimestampMicrosecondType;
 use bytes::Bytes;
-use catalog::CatalogState;
+use catalog::{CatalogState, PAUSED_BY_VERSION};
 use definitions::{ChunkDef, TableDef};
 use futures::SinkExt;
 use futures::future::try_join_all;
@@ -109,7 +111,7 @@ async fn restore(args: &Restore, repository: &Repository, moment: &Moment) -> an
     }
     let (rows, skipped) = (reader.rows_count, reader.skipped_count);
     for note in target.end(catalog).await?.iter().chain(&moment.shortfall) {
-        writeln!(std::io::stdout(), "note: {note}")?;
+        writeln!(std::io::stdout(), "note: {}", escaped(note))?;
     }
     let time = shown(moment.time_us);
     let left_out = if skipped > 0 { format!("; {skipped} chunks were left out") } else { String::new() };
@@ -324,11 +326,14 @@ impl Target {
     async fn end(&self, backup: &CatalogState) -> anyhow::Result<Vec<String>> {
         if !self.is_partial {
             self.client.batch_execute("RESTORE END").await?;
-            let notes = backup.jobs().filter(|job| job.scheduled).filter_map(|job| {
-                let (kind, id) = (job.backup().map(|_| "backup policy").or(job.rules().map(|_| "rule group"))?, job.id);
-                Some(format!("{kind} {id} is paused; alter_job({id}, scheduled => true) resumes it"))
-            });
-            return Ok(notes.collect());
+            let jobs = backup.jobs().filter(|job| job.is_unsafe_in_copy());
+            let mut notes = jobs.map(|job| backup.pause_note(job)).collect::<Vec<_>>();
+            if !notes.is_empty()
+                && !status::fetch(&self.client).await.is_ok_and(|it| it.cluster_version >= PAUSED_BY_VERSION)
+            {
+                notes.push("check these jobs now: servers of earlier releases pause only backups and rules".to_owned());
+            }
+            return Ok(notes);
         }
         let notes = String::from_utf8(copied(&self.client, "RESTORE NOTES").await?)?;
         self.client.batch_execute("COMMIT").await?;

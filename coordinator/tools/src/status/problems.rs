@@ -211,6 +211,15 @@ impl Problems {
                 .unwrap_or_default();
             self.warn(format!("the last run of job {} failed{purpose}", job.id), &remedy);
         }
+        for job in &status.paused_jobs {
+            let [database, purpose, cause] =
+                [&job.database, &job.purpose, &job.paused_by].map(|text| crate::terminal::escaped(text));
+            let id = job.id;
+            let remedy = format!(
+                "In database {database}, alter_job({id}, scheduled => true) resumes it, and scheduled => false ends this reminder."
+            );
+            self.warn(format!("job {id} ({purpose}) was paused by {cause}"), &remedy);
+        }
         let remedy = "Run `seriatim backup`, and check what should have run it.";
         match (backup_age_max, status.backup_age_seconds) {
             (Some(_), None) => self.warn("there is no backup".to_owned(), remedy),
