@@ -9,7 +9,8 @@
 //!
 //! `command` and `scheduled` make a backup for the command line and for a job · `source` is the cluster as both read it · `base` is
 //! the backup that a new one builds on · `key` encrypts · `selection` names one table or database · `gaps` describes missing rows ·
-//! `groups` says which files are handled at once · `tiering` sends restored chunks back to the tier.
+//! `groups` says which files are handled at once · `tiering` sends restored chunks back to the tier ·
+//! `clusters` tells apart the backups of several clusters.
 //!
 //! Invariants
 //! - A backup builds only on one that the cluster knows as part of its own history, and only on layers that it has checked.
@@ -18,6 +19,7 @@
 //! - All backups of a repository have the same key, or none.
 
 mod base;
+mod clusters;
 mod command;
 mod gaps;
 mod groups;
@@ -98,6 +100,10 @@ pub struct Restore {
     /// Restores what was committed before this position of the stream of changes, such as the _lsn of a mistake
     #[arg(long, value_name = "LSN", conflicts_with = "at")]
     before: Option<String>,
+
+    /// Looks only at the backups of this cluster, where --list shows several [default: at those of all]
+    #[arg(long, value_name = "ID")]
+    cluster: Option<String>,
 
     /// Names the backups that are there, and restores nothing
     #[arg(long)]

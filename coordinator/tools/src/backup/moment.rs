@@ -29,8 +29,13 @@ pub struct Moment {
 
 impl Moment {
     /// The moment itself if a backup covers it, or else the last backup before it. `None` asks for the newest backup.
-    pub async fn find(repository: &Repository, place: &str, at_us: Option<i64>) -> anyhow::Result<Moment> {
-        let (entries, limit_us) = (repository.entries().await?, at_us.unwrap_or(i64::MAX));
+    pub async fn find(
+        repository: &Repository,
+        entries: &[Entry],
+        place: &str,
+        at_us: Option<i64>,
+    ) -> anyhow::Result<Moment> {
+        let limit_us = at_us.unwrap_or(i64::MAX);
         // After a clock was wrong, the time that `--list` shows is the only way to name a backup from then.
         let named = entries.iter().rposition(|entry| entry.time_us == limit_us);
         let before = named.or_else(|| entries.iter().rposition(|entry| entry.time_us <= limit_us));
@@ -52,7 +57,7 @@ impl Moment {
         if let Some(shortfall) = &shortfall {
             writeln!(std::io::stderr(), "warning: {shortfall}. Restoring the last backup before it, {entry}")?;
         }
-        if let Some(later) = later_by_time(&entries, entry, limit_us) {
+        if let Some(later) = later_by_time(entries, entry, limit_us) {
             writeln!(
                 std::io::stderr(),
                 "warning: restoring backup {entry}, although backup {later} has a later time. Either an earlier release \
@@ -82,8 +87,13 @@ impl Moment {
     }
 
     /// The state with exactly the commits that end at or before the position. Positions are those of the newest backup's cluster.
-    pub async fn before_position(repository: &Repository, place: &str, position: Lsn) -> anyhow::Result<Moment> {
-        let (entries, mut found) = (repository.entries().await?, None);
+    pub async fn before_position(
+        repository: &Repository,
+        entries: &[Entry],
+        place: &str,
+        position: Lsn,
+    ) -> anyhow::Result<Moment> {
+        let mut found = None;
         let newest = entries.last().and_then(|entry| entry.origin.as_ref());
         let newest = newest.with_context(|| format!("{place} has no backup with positions{POLICY_HINT}"))?;
         let of_history =

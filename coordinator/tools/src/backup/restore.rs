@@ -2,10 +2,11 @@
 //! whole cluster is closed meanwhile and takes many transactions. One table or one database is a single transaction.
 
 use super::Restore;
+use super::clusters;
 use super::gaps::described;
 use super::groups;
 use super::layer::Damaged;
-use super::manifest::shown;
+use super::manifest::{Entry, shown};
 use super::moment::Moment;
 use super::repository::Repository;
 use super::scratch::Scratch;
@@ -40,25 +41,32 @@ const SKIP_HINT: &str = "--skip-damaged restores the other chunks";
 
 pub async fn run(args: Restore) -> anyhow::Result<()> {
     let repository = Repository::open(&args.repository, args.key.read()?)?;
+    let entries = clusters::chosen(repository.entries().await?, args.cluster.as_deref())?;
     if args.list {
-        return list(&repository).await;
+        return list(&repository, &entries).await;
     }
     let at_us = args.at.as_deref().map(instant).transpose()?;
     let moment = match &args.before {
-        Some(position) => Moment::before_position(&repository, &args.repository, position.parse()?).await?,
-        None => Moment::find(&repository, &args.repository, at_us).await?,
+        Some(position) => Moment::before_position(&repository, &entries, &args.repository, position.parse()?).await?,
+        None => Moment::find(&repository, &entries, &args.repository, at_us).await?,
     };
+    if at_us != Some(moment.entry.time_us) {
+        clusters::check_choice(&entries, &moment)?;
+    }
     restore(&args, &repository, &moment).await
 }
 
-/// The backups go to standard output, and the latest period in which any moment can be restored to standard error.
-async fn list(repository: &Repository) -> anyhow::Result<()> {
-    let entries = repository.entries().await?;
+/// The backups go to standard output. Their clusters, and the latest period in which any moment can be restored, go to standard
+/// error.
+async fn list(repository: &Repository, entries: &[Entry]) -> anyhow::Result<()> {
     entries.iter().try_for_each(|entry| writeln!(std::io::stdout(), "{entry}"))?;
+    if let Some(clusters) = clusters::described(entries) {
+        writeln!(std::io::stderr(), "{clusters}")?;
+    }
     // The list itself needs no key.
     if let Some(newest) = entries.last()
         && let Ok(manifest) = repository.manifest(newest).await
-        && let Some(period) = manifest.past.and_then(|past| past.restorable(newest, &entries))
+        && let Some(period) = manifest.past.and_then(|past| past.restorable(newest, entries))
     {
         writeln!(std::io::stderr(), "any moment from {} to {newest} can be restored", shown(period.from_us))?;
     }
