@@ -409,3 +409,63 @@ async fn a_bucket_serves_as_a_folder_does() {
     assert_eq!(session.lines(SUM).await, ["19999|200009990"]);
     assert!(session.client.query_one("SELECT * FROM large", &[]).await.unwrap().get::<_, Vec<u8>>(0) == noise);
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_restored_cluster_runs_no_job_that_can_delete_until_somebody_decides() {
+    let (dir, source) = (scratch_dir(), Cluster::start(Shape::Embedded).await);
+    let (place, session) = (dir.path().to_str().unwrap(), source.connect().await);
+    for statement in [
+        "CREATE TABLE t (time timestamptz NOT NULL); SELECT create_hypertable('t', 'time'); ALTER TABLE t SET (timescaledb.compress)",
+        "CREATE PROCEDURE purge(id integer, config jsonb) LANGUAGE sql AS 'DELETE FROM t'",
+        "SELECT add_retention_policy('t', interval '30 days', initial_start => '2200-01-01')",
+        "SELECT add_job('purge', '1 day', initial_start => '2200-01-01')",
+        "SELECT add_job('purge', '1 day', scheduled => false)",
+        "SELECT add_compression_policy('t', interval '1 day', initial_start => '2200-01-01')",
+    ] {
+        session.run(statement).await;
+    }
+    run(&source, &[], &["backup", place]).unwrap();
+    let target = Cluster::start(Shape::Embedded).await;
+    let said = run(&target, &[], &["restore", place]).unwrap();
+    assert!(said.contains("(retention of t) is paused") && said.matches("scheduled => true").count() == 2, "{said}");
+    let (session, jobs) = (target.connect().await, "FROM timescaledb_information.jobs ORDER BY job_id");
+    assert_eq!(session.lines(&format!("SELECT scheduled {jobs}")).await, ["f", "f", "f", "t"]);
+    let ids = session.lines(&format!("SELECT job_id {jobs}")).await;
+    for (call, reminders_count) in [
+        (format!("alter_job({}, max_retries => 3)", ids[0]), 2),
+        (format!("alter_job({}, scheduled => true)", ids[0]), 1),
+        (format!("alter_job({}, scheduled => false)", ids[1]), 0),
+        (format!("seriatim.pause_job({}, 'an import')", ids[0]), 1),
+    ] {
+        session.run(&format!("SELECT {call}")).await;
+        let said = printed(&["status", "--sql-addr", &target.sql_addr().to_string()]);
+        assert_eq!(said.matches("was paused by").count(), reminders_count, "{call}: {said}");
+    }
+}
+
+/// Both streams of a command, whatever its exit code.
+fn printed(arguments: &[&str]) -> String {
+    let output = tokio::task::block_in_place(|| binary().args(arguments).output().unwrap());
+    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_backup_of_an_empty_replacement_neither_hides_nor_removes_those_of_the_lost_cluster() {
+    let (dir, lost) = (scratch_dir(), Cluster::start(Shape::Embedded).await);
+    let (place, session) = (dir.path().to_str().unwrap(), lost.connect().await);
+    session.run("CREATE TABLE t AS SELECT 7 AS v").await;
+    let id = session.value("SELECT seriatim_status()::jsonb ->> 'cluster'").await;
+    let replacement = Cluster::start(Shape::Embedded).await;
+    for cluster in [&lost, &replacement, &replacement] {
+        run(cluster, &[], &["backup", place, "--keep", "1"]).unwrap();
+    }
+    assert_eq!(manifests(place).len(), 2);
+    let listed = printed(&["restore", place, "--list"]);
+    assert!(listed.contains(&id) && listed.matches(": 1 from").count() == 2, "{listed}");
+    for arguments in [&["restore", place][..], &["restore", place, "--at", "2200-01-01"][..]] {
+        let said = run(&replacement, &[], arguments).unwrap_err();
+        assert!(said.contains("has no rows") && said.contains(&id), "{said}");
+    }
+    run(&replacement, &[], &["restore", place, "--cluster", &id]).unwrap();
+    assert_eq!(replacement.connect().await.lines(SUM).await, ["1|7"]);
+}
