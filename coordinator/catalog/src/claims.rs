@@ -257,7 +257,9 @@ impl Claims {
                 }
             }
             // These are refused if their chunk is gone. The lock keeps a rewrite from bringing its rows back.
-            C::DropChunk { table, .. } | C::MarkChunk { table, .. } => self.claim(Relation(*table), Use, &[]),
+            C::DropChunk { table, .. } | C::CloseGap { table, .. } | C::MarkChunk { table, .. } => {
+                self.claim(Relation(*table), Use, &[])
+            }
             C::Tier(TierChange::Chunk(chunk, _)) => self.claim(Relation(chunk.table), Use, &[]),
 
             C::CreateSequence(sequence) => self.sequence(sequence),

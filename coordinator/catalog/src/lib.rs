@@ -11,7 +11,7 @@
 //! - `index/` finds objects by name, owner and use, so that no statement walks the catalog.
 //! - `schema/`, `access/`, `placement/` and `publications/` have the rules of one subject each. `apply/` routes a change to them.
 //! - `claims` and `assumptions` keep concurrent changes apart, and `publish` shows the newest state. `past` has the earlier ones.
-//! - `restore` and `extract/` take over the catalog of a backup, or a part of it.
+//! - `restore` and `extract/` take over the catalog of a backup, or a part of it. `chunk_restore` plans the return of dropped chunks.
 //! - [`search_path`], [`temporary`] and [`row_security`] say what names and policies mean to a session.
 //!
 //! Invariants
@@ -27,6 +27,7 @@ mod access;
 mod apply;
 mod assumptions;
 mod change;
+mod chunk_restore;
 mod claims;
 pub mod errors;
 mod extract;
@@ -53,16 +54,18 @@ pub use change::{
     Assumption, CatalogChange, ChunkMove, ColumnAlteration, CommentTarget, NodeAlteration, Part, PartitionChange,
     PublicationChange, ReplicaChange, Restored, RoleAlteration, ServerChange, SettingScope, Subject, TierChange,
 };
+pub use chunk_restore::{AggregateRepair, ChunkRestore, RestoreStep};
 pub use claims::{Access, Claims};
 pub use definitions::{ChunkIndex, ChunkKey, Slice};
 pub use extract::{Numbers, SelectedTable, Selection};
 pub use indexed::{Indexed, Tag};
 pub use objects::{
     Action, Age, ArgumentDef, BackupId, BackupPolicy, BucketState, Call, ColumnNames, DATABASE_OWNER, Database,
-    DefaultGrant, DefaultGrants, DomainDef, Extension, FIRST_USER_JOB, FunctionDef, Grant, Grantee, Grants, HeldRoles,
-    HintPlace, Hints, Job, JobRun, JobRuns, NodeDef, PAUSED_BY_VERSION, Privilege, Publication, PublishedAction,
-    Restorer, RetiredSet, Right, Rights, Role, RuleDef, RuleGroup, Schema, Securable, SequenceDef, SequencePosition,
-    ServerDef, Servers, Span, TypeDef, ViewDef, everybody, node_of_member, predefined, rights_of, sequence_of,
+    DefaultGrant, DefaultGrants, DomainDef, Extension, FIRST_USER_JOB, FunctionDef, GAPS_VERSION, Grant, Grantee,
+    Grants, HeldRoles, HintPlace, Hints, Job, JobRun, JobRuns, NodeDef, PAUSED_BY_VERSION, Privilege, Publication,
+    PublishedAction, Restorer, RetiredSet, Right, Rights, Role, RuleDef, RuleGroup, Schema, Securable, SequenceDef,
+    SequencePosition, ServerDef, Servers, Span, TypeDef, ViewDef, everybody, node_of_member, predefined, rights_of,
+    sequence_of,
 };
 pub use past::{PastCatalog, Period, Versions};
 pub use placement::{Loss, Placement, VACANT, is_second_copy};

@@ -67,6 +67,11 @@ impl CatalogState {
         backups.push(id);
     }
 
+    /// Whether the cluster began as the restore of another.
+    pub fn was_restored(&self) -> bool {
+        self.restorer.is_some()
+    }
+
     /// Tables cannot be read or written meanwhile, and no job runs.
     pub fn is_restoring(&self) -> bool {
         self.restoring

@@ -1,6 +1,6 @@
 //! One version of the catalog. Cloning is cheap (shared maps), so that every transaction has its own to change.
 
-use crate::objects::{Reach, Roles, Settings, predefined_role};
+use crate::objects::{Gaps, Reach, Roles, Settings, predefined_role};
 use crate::{
     BackupId, BucketState, ChunkIndex, ColumnNames, Database, DomainDef, Extension, FIRST_USER_JOB, FunctionDef,
     Grantee, Grants, HeldRoles, Hints, Indexed, Job, JobRun, JobRuns, NodeDef, Publication, Restorable, Restorer, Role,
@@ -64,6 +64,8 @@ pub struct CatalogState {
     #[serde(default, skip_serializing_if = "SharedMap::is_empty")]
     pub(crate) type_grants: Indexed<u32, Arc<Grants>>,
     pub(crate) chunks: Indexed<TableId, Arc<ChunkIndex>>,
+    #[serde(default, skip_serializing_if = "SharedMap::is_empty")]
+    pub(crate) gaps: SharedMap<TableId, Arc<Gaps>>,
     /// Dropped chunks whose files a node still has, with the commit that dropped them.
     pub(crate) garbage: Arc<BTreeMap<NodeName, SharedMap<ReplicaId, CommitSeq>>>,
     /// The oid of the database that each of them was in, where that is known.
@@ -210,6 +212,7 @@ impl CatalogState {
             backups: Arc::default(),
             last_backup_us: None,
             restorable: SharedMap::default(),
+            gaps: SharedMap::default(),
             mock_secret: None,
             rewound: CommitSeq::ZERO,
             settings: Arc::default(),

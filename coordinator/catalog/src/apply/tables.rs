@@ -125,9 +125,14 @@ impl CatalogState {
             }
             C::SetComment { target, text } => self.set_comment(target, text),
             C::AddChunk(chunk) => self.add_chunk(chunk),
-            C::DropChunk { table, chunk } => self.drop_chunk(*table, *chunk),
+            C::DropChunk { table, chunk } => self.drop_chunk(*table, *chunk).map(|dropped| self.open_gap(&dropped)),
+            C::CloseGap { table, time, slots } => {
+                self.close_gap(*table, *time, *slots);
+                Ok(())
+            }
             C::RetireChunk { table, chunk } => {
-                self.drop_chunk(*table, *chunk)?;
+                let retired = self.drop_chunk(*table, *chunk)?;
+                self.close_gap(*table, retired.time, retired.slots);
                 self.rewritten = self.seq;
                 Ok(())
             }
@@ -245,6 +250,7 @@ impl CatalogState {
     }
 
     fn discard_chunks(&mut self, id: TableId) {
+        self.gaps.remove(&id);
         let Some(chunks) = self.chunks.remove(&id) else { return };
         chunks.iter().for_each(|chunk| self.add_garbage_of(chunk));
     }
@@ -445,13 +451,27 @@ impl CatalogState {
         Ok(())
     }
 
-    fn drop_chunk(&mut self, table: TableId, id: ChunkId) -> Result<()> {
+    fn drop_chunk(&mut self, table: TableId, id: ChunkId) -> Result<Arc<ChunkDef>> {
         let chunks = self.chunks.get_mut(&table);
         let chunk = chunks.and_then(|chunks| Arc::make_mut(chunks).remove(id));
         let chunk = chunk.ok_or_else(|| errors::changed_meanwhile(&format!("chunk {id}")))?;
         self.follow_dropped_chunk(&chunk);
         self.add_garbage_of(&chunk);
-        Ok(())
+        Ok(chunk)
+    }
+
+    fn open_gap(&mut self, dropped: &ChunkDef) {
+        if self.cluster_version() >= crate::GAPS_VERSION {
+            let mut gaps = self.gaps.remove(&dropped.table).unwrap_or_default();
+            Arc::make_mut(&mut gaps).open(dropped);
+            self.gaps.insert(dropped.table, gaps);
+        }
+    }
+
+    fn close_gap(&mut self, table: TableId, time: proto::TimeRange, slots: proto::SlotSet) {
+        if let Some(gaps) = self.gaps.get_mut(&table) {
+            Arc::make_mut(gaps).close(time, slots);
+        }
     }
 
     fn mark_chunk(&mut self, table: TableId, id: ChunkId, compressed: bool) -> Result<()> {

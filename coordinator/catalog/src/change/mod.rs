@@ -307,6 +307,12 @@ pub enum CatalogChange {
         table: TableId,
         chunk: ChunkId,
     },
+    /// The same commit puts back the rows of a chunk that was dropped here.
+    CloseGap {
+        table: TableId,
+        time: proto::TimeRange,
+        slots: proto::SlotSet,
+    },
     /// The hypertable no longer implies its default indexes.
     ForgetDefaultIndexes(TableId),
     MarkChunk {
