@@ -118,6 +118,9 @@ fn print_plan(out: &mut impl Write, plan: &RecoveryPlan) -> io::Result<()> {
             plan.damaged_count
         )?;
     }
+    if dropped > 0 {
+        writeln!(out, "`seriatim restore --table NAME --chunks` puts lost chunks back from a backup.")?;
+    }
     for job in &plan.paused_jobs {
         writeln!(
             out,

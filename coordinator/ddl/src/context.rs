@@ -119,6 +119,7 @@ pub enum Upkeep {
     Refresh(Refresh),
     ImportBuckets(ImportBuckets),
     DropChunks(TableId, Vec<Arc<ChunkDef>>),
+    UndoDrops(UndoDrops),
     /// Has a job's check function look at its configuration, as the job's owner.
     CheckConfig {
         owner: String,
@@ -142,6 +143,17 @@ pub struct ImportBuckets {
     pub buckets: TimeRanges,
     /// Whether some of the buckets may have been imported before.
     pub replaces: bool,
+}
+
+/// Puts chunks back from the history.
+pub struct UndoDrops {
+    /// For a continuous aggregate, its partials.
+    pub table: TableId,
+    pub since_us: i64,
+    /// Only the chunks within it return.
+    pub window: TimeRanges,
+    /// Whether slots send the rows, if the user has said so.
+    pub publish: Option<bool>,
 }
 
 /// Whether long work may commit what it has done so far.

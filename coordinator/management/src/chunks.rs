@@ -1,17 +1,17 @@
-//! `show_chunks` and `drop_chunks`.
+//! `show_chunks`, `drop_chunks` and `restore_chunks`.
 
-use crate::arguments::Arguments;
+use crate::arguments::{Arguments, void};
 use crate::host::Host;
 use crate::value::boundary;
 use catalog::CatalogChange;
-use ddl::Upkeep;
 use ddl::errors::invalid_value;
+use ddl::{UndoDrops, Upkeep};
 use definitions::{ChunkDef, Hypertable, TableDef};
 use pgcatalog::{Row, Value, chunk_oid};
-use proto::{Error, Result};
+use proto::{Error, Result, TimeRanges};
 use service::{Notice, Severity};
 use std::sync::Arc;
-use types::PgType;
+use types::{PgType, TimeContext};
 
 struct Window {
     /// Chunks that end at or before it.
@@ -117,4 +117,30 @@ pub fn drop(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
         rows.push(vec![Value::text(name)]);
     }
     Ok(rows)
+}
+
+pub fn restore(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let (table, _) = host.own_hypertable(args.oid("relation"))?;
+    let since_us = dropped_since(args, &host.session.times()?)?;
+    let (_, time) = table.time_column().expect("a hypertable keeps its time column");
+    let context = host.session.times()?;
+    let read = |name: &str| boundary(args.argument(name), &time.ty, &context);
+    let window = TimeRanges::between(read("newer_than")?.unwrap_or(i64::MIN), read("older_than")?.unwrap_or(i64::MAX));
+    if window.is_empty() {
+        return Err(invalid_value("invalid time range").hint("The start of the time range must be before the end."));
+    }
+    let publish = (!args.value("publish").is_null()).then(|| args.bool("publish", false));
+    host.afterwards.upkeep.push(Upkeep::UndoDrops(UndoDrops { table: table.id, since_us, window, publish }));
+    Ok(vec![void()])
+}
+
+/// An interval counts back from now whatever its sign: `drop_chunks` takes a positive one, and `FOR SYSTEM_TIME` a negative one.
+fn dropped_since(args: &Arguments, context: &TimeContext) -> Result<i64> {
+    let time_us = boundary(args.argument("dropped_since"), &PgType::Timestamptz, context)?;
+    let time_us = time_us.ok_or_else(|| invalid_value("dropped_since cannot be NULL"))?;
+    let is_interval = match args.value("dropped_since") {
+        Value::Text(text) => text.starts_with('-') || text.ends_with("ago"),
+        value => matches!(value, Value::Interval(_)),
+    };
+    Ok(if is_interval { context.now_us.saturating_sub_unsigned(time_us.abs_diff(context.now_us)) } else { time_us })
 }

@@ -71,6 +71,7 @@ pub fn function_of(args: &Arguments) -> Function {
         "show_tablespaces" => runs(tablespaces::show),
         "show_chunks" => runs(chunks::show),
         "drop_chunks" => runs(chunks::drop).with_lock(Lock::OfDroppingChunks),
+        "restore_chunks" => runs(chunks::restore),
         "merge_chunks" => runs(rechunk::merge),
         "split_chunk" => runs(rechunk::split),
         "reorder_chunk" => runs(reorder::chunk),

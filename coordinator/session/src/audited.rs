@@ -19,7 +19,11 @@ fn kind(statement: &Statement) -> Kind {
         Statement::Ddl(ddl) if changes_rights(ddl) => Kind::Rights,
         Statement::Prepare(prepare) if kind(&prepare.statement) == Kind::Rights => Kind::Rights,
         Statement::Backup(
-            BackupStmt::AsOf { .. } | BackupStmt::Catalog | BackupStmt::BeginRestore | BackupStmt::Part,
+            BackupStmt::AsOf { .. }
+            | BackupStmt::Catalog
+            | BackupStmt::BeginRestore
+            | BackupStmt::Part
+            | BackupStmt::BeginChunks,
         ) => Kind::Rights,
         Statement::Ddl(ddl) if matches!(**ddl, DdlStmt::Truncate(_)) => Kind::Change,
         Statement::Copy(copy) if copy.is_from => Kind::Change,

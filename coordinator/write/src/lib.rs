@@ -45,7 +45,7 @@ pub use expressions::{RowExpressions, schema_of};
 pub use plan::{Action, WritePlan, inserted, is_current, is_unchanged, plan_again, plan_of, prepare, renew};
 pub use statements::change::{columns, identity_columns};
 pub use statements::insert::{Way, source_rows};
-pub use statements::{constants::Rows, fill::fill_column, row_key::RowKey};
+pub use statements::{constants::Rows, fill::fill_column, reinsert::reinsert, row_key::RowKey};
 pub use target::{Target, for_binder, may_read, table_of, writable};
 pub use triggers::{Records, Selected, TriggerBody, fire_truncate};
 pub use view::updatable_columns;

@@ -7,5 +7,6 @@ pub mod dump;
 pub mod holds;
 pub mod partial_restore;
 pub mod publications;
+pub mod restore_chunks;
 pub mod snapshots;
 pub mod undo;

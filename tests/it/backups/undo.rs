@@ -36,8 +36,8 @@ async fn an_owner_undoes_each_mistake_also_under_the_next_leader() {
     let hourly = "SELECT time_bucket('1 hour', time), count(*) FROM readings GROUP BY 1";
     session.run(&format!("CREATE MATERIALIZED VIEW hourly WITH (timescaledb.continuous) AS {hourly}")).await;
     session.run("SELECT drop_chunks('readings', timestamptz '2025-01-10')").await;
-    assert_eq!(session.run(&recipe("DELETE", &time)).await, 2);
     session.run(&recipe("drop_chunks", &time)).await;
+    assert_eq!(session.lines(all).await, expected);
     assert_eq!(session.value("SELECT sum(count) FROM hourly").await, "9");
     session.run("DROP TABLE readings CASCADE").await;
     cluster.terminate(Member::Coordinator(cluster.leader().await));

@@ -189,6 +189,14 @@ impl Life {
                 let end = self.pick(&["COMMIT", "COMMIT", "ROLLBACK"]);
                 self.run(end).await;
             }
+            4 => {
+                let (moment, until) = (self.session.value("SELECT now()").await, self.rng.random_range(1..MINUTES));
+                for minute in [until / 2, until] {
+                    self.run(&format!("SELECT drop_chunks('raw', older_than => {})", at(minute))).await;
+                    self.insert(5, 0, until).await;
+                }
+                self.run(&format!("CALL seriatim.restore_chunks('raw', '{moment}')")).await;
+            }
             _ => self.change().await,
         }
     }

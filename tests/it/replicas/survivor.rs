@@ -2,7 +2,8 @@
 
 use super::servers::{THREE_UP, whole};
 use super::*;
-use crate::cluster::{Machines, Member, binary};
+use crate::backups::backup;
+use crate::cluster::{Machines, Member, binary, scratch_dir};
 
 const COUNT: &str = "SELECT count(*) FROM t";
 
@@ -112,4 +113,36 @@ async fn the_past_of_a_dropped_table_outlives_the_directory_of_one_node() {
     cluster.restart(Member::Node(0));
     until_whole(&session).await;
     assert_eq!(session.number(&format!("{COUNT} FOR SYSTEM_TIME AS OF '{time}'")).await, 100);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_backup_brings_back_lost_chunks_and_the_lost_history_of_their_aggregate() {
+    let (dir, (mut cluster, session)) = (scratch_dir(), replicated(2, &[]).await);
+    let place = dir.path().to_str().unwrap();
+    for statement in [
+        "CREATE TABLE t (time timestamptz NOT NULL)",
+        "SELECT create_distributed_hypertable('t', 'time', chunk_time_interval => interval '1 day', replication_factor => 1, data_nodes => '{dn2}')",
+        "INSERT INTO t SELECT timestamptz '2024-01-01 00:00+00' + n * interval '2 hours' FROM generate_series(0, 107) n",
+        "CREATE MATERIALIZED VIEW monthly WITH (timescaledb.continuous) AS SELECT time_bucket('1 month', time), count(*) FROM t GROUP BY 1",
+        "SELECT drop_chunks('t', timestamptz '2024-01-04 00:00+00')",
+    ] {
+        session.run(statement).await;
+    }
+    backup::run(&cluster, &[], &["backup", place]).unwrap();
+    cluster.kill(Member::Node(1));
+    std::fs::remove_dir_all(cluster.data_dir(Member::Node(1))).unwrap();
+    cluster.restart(Member::Node(1));
+    let mut ticks = tokio::time::interval(ASK_INTERVAL);
+    for _ in 0..ASKS_MAX {
+        if session.code("SELECT seriatim.restore_stale_node('dn2', accept_data_loss => true)").await.is_empty() {
+            break;
+        }
+        ticks.tick().await;
+    }
+    until(&session, "SELECT seriatim_status()::jsonb #>> '{nodes,1,up}'", &["true"]).await;
+    assert!(session.lines("TABLE monthly").await.is_empty());
+    for _ in 0..2 {
+        backup::run(&cluster, &[], &["restore", place, "--table", "t", "--chunks"]).unwrap();
+        assert_eq!(session.lines(&format!("{COUNT}; SELECT count FROM monthly")).await, ["72", "108"]);
+    }
 }

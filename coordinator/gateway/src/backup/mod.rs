@@ -4,7 +4,7 @@
 mod job;
 mod partial_restore;
 
-pub use partial_restore::PartialRestore;
+pub use partial_restore::{ChunksFromBackup, PartialRestore};
 
 use crate::{Cluster, Transaction};
 use catalog::{BackupId, CatalogChange, CatalogState, ChunkKey, ChunkMove, Period, Restorer, errors};

@@ -7,7 +7,7 @@ use arrow::compute::cast;
 use arrow::error::ArrowError;
 use catalog::{CatalogChange, CatalogState, ChunkMove, Numbers, Restored, Selection, errors};
 use definitions::{ChunkDef, TableDef};
-use proto::{Error, Result, SqlState, TableId};
+use proto::{Error, Result, SqlState, TableId, TimeRanges};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -26,10 +26,32 @@ impl PartialRestore {
     /// # Errors
     /// 22023 for other bytes.
     pub fn decode(bytes: &[u8]) -> Result<PartialRestore> {
-        serde_json::from_slice(bytes).map_err(|error| {
-            Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("cannot read what is to be restored: {error}"))
-        })
+        serde_json::from_slice(bytes).map_err(unreadable)
     }
+}
+
+/// What a client sends to put chunks back into a table that exists.
+#[derive(Serialize, Deserialize)]
+pub struct ChunksFromBackup {
+    /// An encoded `CatalogBackup`.
+    pub catalog: String,
+    /// For a continuous aggregate, its partials.
+    pub table: TableId,
+    pub window: TimeRanges,
+    /// Whether slots send the rows, if the user has said so.
+    pub publish: Option<bool>,
+}
+
+impl ChunksFromBackup {
+    /// # Errors
+    /// 22023 for other bytes.
+    pub fn decode(bytes: &[u8]) -> Result<ChunksFromBackup> {
+        serde_json::from_slice(bytes).map_err(unreadable)
+    }
+}
+
+fn unreadable(error: serde_json::Error) -> Error {
+    Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("cannot read what is to be restored: {error}"))
 }
 
 impl Numbers for Cluster {

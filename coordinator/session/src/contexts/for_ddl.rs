@@ -4,6 +4,7 @@ use super::table_rewrite::{self, store_rows};
 use crate::query;
 use crate::routines::statement::{InRoutine, rows_of_any};
 use crate::session::Session;
+use crate::statements::restore_chunks;
 use crate::statements::upgrade::complete_upgrade;
 use catalog::CatalogChange;
 use cluster::locks::{Mode, Object, Wanted};
@@ -216,6 +217,7 @@ impl Context for Session {
                 Upkeep::Refresh(refresh) => self.refresh_aggregate(refresh, commits).await,
                 Upkeep::ImportBuckets(import) => Box::pin(ddl::import_buckets(self, import)).await,
                 Upkeep::DropChunks(table, chunks) => self.drop_chunks(table, &chunks, commits).await,
+                Upkeep::UndoDrops(undo) => Box::pin(restore_chunks::undo_drops(self, undo)).await,
                 Upkeep::CheckConfig { owner, check, config } => {
                     self.check_config(&owner, &check, config.as_deref()).await
                 }

@@ -7,6 +7,7 @@ use crate::dml::insert_batching::Group;
 use crate::query::endpoints::DirectRows;
 use crate::routines::bodies::Bodies;
 use crate::statements::cache::StatementCache;
+use crate::statements::restore_chunks::Upload;
 use gateway::Cluster;
 use planner::TextForm;
 use proto::Result;
@@ -43,6 +44,7 @@ pub struct ProtocolState {
     pub direct_rows: Option<DirectRows>,
     /// Exports the snapshot of a new slot until the next query string.
     pub slot_exporter: Option<Box<gateway::Transaction>>,
+    pub upload: Upload,
 }
 
 impl Session {
@@ -55,8 +57,8 @@ impl Session {
         startup: Startup,
     ) -> Result<Session> {
         let (client, txn) = log_in(server, cluster, startup)?;
-        let (texts, (told, group, direct_rows, slot_exporter)) = (TextForm::Plain, Default::default());
-        let protocol = ProtocolState { statement_cache, texts, told, group, direct_rows, slot_exporter };
+        let (texts, (told, group, direct_rows, slot_exporter, upload)) = (TextForm::Plain, Default::default());
+        let protocol = ProtocolState { statement_cache, texts, told, group, direct_rows, slot_exporter, upload };
         let (autocommit, cursors, nesting, writes, bodies) = Default::default();
         Ok(Session { server: Arc::clone(server), client, txn, autocommit, cursors, nesting, writes, bodies, protocol })
     }

@@ -1,6 +1,7 @@
 //! Transactions in the past, and the statements of `seriatim backup` and `seriatim restore`, whose bytes travel as those of a
 //! binary COPY. For superusers: the past has the rights of the past.
 
+use super::restore_chunks::from_backup;
 use super::upgrade::{bind_backup, bind_former_definitions, complete_upgrade};
 use crate::commands::modes;
 use crate::outcomes::done;
@@ -11,6 +12,7 @@ use catalog::{CatalogChange, Restorer};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use gateway::{CatalogBackup, Cluster, PartialRestore};
+use parking_lot::Mutex;
 use proto::{BATCH_BYTES_MAX, Error, FrameStream, Result, SqlState, TableId};
 use service::{CopyBlock, CopyFormat, CopySink, Outcome};
 use state::{Client, Isolation, ServerState, SharedTransaction, TransactionState, temporary};
@@ -62,6 +64,12 @@ pub async fn run(session: &mut Session, command: &BackupStmt) -> Result<Outcome>
             }
             sink(Target::Rows(transaction, *table))
         }
+        BackupStmt::Input => sink(Target::Input(Arc::clone(&session.protocol.upload.input))),
+        BackupStmt::BeginChunks => Box::pin(from_backup::begin(session)).await.map(message),
+        BackupStmt::ChunkRows(table) => {
+            Box::pin(from_backup::store(session, *table)).await.and_then(|count| done(format!("RESTORE {count}")))
+        }
+        BackupStmt::EndChunks => Box::pin(from_backup::end(session)).await.map(message),
         BackupStmt::Tier(chunk) => cluster.tier_restored(*chunk, restorer).await.and_then(|()| done("RESTORE")),
         BackupStmt::EndRestore => {
             cluster.catalog().check_restorer(restorer)?;
@@ -120,6 +128,8 @@ enum Target {
     Rows(SharedTransaction, TableId),
     /// They are a `PartialRestore`. The name is that of the session's database.
     Part(Arc<ServerState>, SharedTransaction, String),
+    /// They are kept for the next statement, which needs the session for them.
+    Input(Arc<Mutex<Bytes>>),
 }
 
 impl CopySink for Sink {
@@ -154,6 +164,10 @@ impl CopySink for Sink {
                     let backup = CatalogBackup::decode(catalog.as_bytes())?.catalog;
                     let backup = bind_backup(&server, &self.cluster, &database, backup, &selection.database).await?;
                     transaction.lock().await.begin_partial_restore(&backup, &selection, keeps_tiers).map(|()| 0)
+                }
+                Target::Input(input) => {
+                    *input.lock() = self.bytes.freeze();
+                    Ok(0)
                 }
                 Target::Rows(transaction, table) => {
                     transaction.lock().await.write_restored(table, proto::ipc::decode_body(self.bytes.freeze())?).await

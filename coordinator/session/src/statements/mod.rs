@@ -11,5 +11,6 @@ pub mod dispatch;
 mod explain;
 pub mod plan;
 pub mod prepared;
+pub mod restore_chunks;
 mod schema_elements;
 pub mod upgrade;

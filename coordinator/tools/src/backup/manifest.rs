@@ -2,6 +2,8 @@
 
 use super::layer::Digest;
 use super::past::Past;
+use arrow::array::AsArray;
+use arrow::datatypes::TimestampMicrosecondType;
 use catalog::BackupId;
 use chrono::{DateTime, SecondsFormat};
 use gateway::CatalogBackup;
@@ -9,6 +11,7 @@ use proto::{ChunkId, CommitSeq};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use types::{ColumnBuilder, PgType, TimeContext};
 
 #[derive(Default, Serialize, Deserialize)]
 pub struct Manifest {
@@ -108,4 +111,11 @@ impl fmt::Display for Entry {
 pub fn shown(time_us: i64) -> String {
     let time = DateTime::from_timestamp_micros(time_us);
     time.map_or_else(|| "infinity".to_owned(), |time| time.to_rfc3339_opts(SecondsFormat::Micros, true))
+}
+
+/// Reads a time, in UTC unless it says otherwise.
+pub fn instant(text: &str) -> anyhow::Result<i64> {
+    let mut time = ColumnBuilder::new(&PgType::Timestamptz, TimeContext::UTC, 1);
+    time.append_text(text.as_bytes())?;
+    Ok(time.finish().as_primitive::<TimestampMicrosecondType>().value(0))
 }

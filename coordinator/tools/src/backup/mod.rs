@@ -10,7 +10,7 @@
 //! `command` and `scheduled` make a backup for the command line and for a job · `source` is the cluster as both read it · `base` is
 //! the backup that a new one builds on · `key` encrypts · `selection` names one table or database · `gaps` describes missing rows ·
 //! `groups` says which files are handled at once · `tiering` sends restored chunks back to the tier ·
-//! `clusters` tells apart the backups of several clusters.
+//! `clusters` tells apart the backups of several clusters · `chunks` asks for those that an existing table lacks.
 //!
 //! Invariants
 //! - A backup builds only on one that the cluster knows as part of its own history, and only on layers that it has checked.
@@ -19,6 +19,7 @@
 //! - All backups of a repository have the same key, or none.
 
 mod base;
+mod chunks;
 mod clusters;
 mod command;
 mod gaps;
@@ -116,6 +117,9 @@ pub struct Restore {
 
     #[command(flatten)]
     selecting: selection::Selecting,
+
+    #[command(flatten)]
+    missing: chunks::MissingChunks,
 
     #[command(flatten)]
     key: KeyFile,

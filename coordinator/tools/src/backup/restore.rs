@@ -1,12 +1,13 @@
 //! Filling a cluster from a backup: the catalog, then table by table. Nobody reads or writes the tables until all is there. A
-//! whole cluster is closed meanwhile and takes many transactions. One table or one database is a single transaction.
+//! whole cluster is closed meanwhile and takes many transactions. One table, one database or the missing chunks of a table are a
+//! single transaction.
 
 use super::Restore;
 use super::clusters;
 use super::gaps::described;
 use super::groups;
 use super::layer::Damaged;
-use super::manifest::{Entry, shown};
+use super::manifest::{Entry, instant, shown};
 use super::moment::Moment;
 use super::repository::Repository;
 use super::scratch::Scratch;
@@ -15,22 +16,20 @@ use super::tiering;
 use crate::status;
 use crate::terminal::escaped;
 use anyhow::{Context, bail};
-use arrow::array::{Array, AsArray, RecordBatch};
+use arrow::array::{Array, RecordBatch};
 use arrow::compute::concat_batches;
-use arrow::datatypes::TimestampMicrosecondType;
 use bytes::Bytes;
 use catalog::{CatalogState, PAUSED_BY_VERSION};
 use definitions::{ChunkDef, TableDef};
 use futures::SinkExt;
 use futures::future::try_join_all;
-use gateway::PartialRestore;
-use proto::{CommitSeq, ReplicaId};
+use gateway::{ChunksFromBackup, PartialRestore};
+use proto::{ChunkId, CommitSeq, ReplicaId};
 use std::io::{IsTerminal, Write};
 use std::pin::pin;
 use std::sync::Arc;
 use storage::{ChunkScan, ScanColumn, ScanRequest, Store};
-use tokio_postgres::Client;
-use types::{ColumnBuilder, PgType, TimeContext};
+use tokio_postgres::{Client, Config};
 
 /// Of one transaction: far less than the smallest node keeps in memory.
 const BATCH_BYTES: u64 = 8 << 20;
@@ -38,6 +37,7 @@ const BATCH_ROWS_MAX: u64 = 128 << 10;
 /// Small chunks of a table share a transaction, up to this many.
 const BATCH_CHUNKS_MAX: usize = 500;
 const SKIP_HINT: &str = "--skip-damaged restores the other chunks";
+const RANGE_HINT: &str = "--at chooses another backup, and --older-than and --newer-than choose other chunks";
 
 pub async fn run(args: Restore) -> anyhow::Result<()> {
     let repository = Repository::open(&args.repository, args.key.read()?)?;
@@ -74,8 +74,12 @@ async fn list(repository: &Repository, entries: &[Entry]) -> anyhow::Result<()> 
 }
 
 async fn restore(args: &Restore, repository: &Repository, moment: &Moment) -> anyhow::Result<()> {
-    let mut config = args.login.config("seriatim restore")?;
+    let config = args.login.config("seriatim restore")?;
     let selection = args.selecting.selection(config.get_dbname().unwrap_or_default())?;
+    if let Some(selection) = selection.as_ref().filter(|_| args.missing.chunks) {
+        let request = args.missing.request(selection, moment)?;
+        return restore_chunks(connect(args, config).await?, repository, moment, &request).await;
+    }
     let catalog = moment.catalog.as_ref();
     let tables = match &selection {
         Some(selection) => selection.tables(catalog)?,
@@ -91,10 +95,10 @@ async fn restore(args: &Restore, repository: &Repository, moment: &Moment) -> an
     }
     let scratch = Scratch::new()?;
 
-    let client = args.login.connect(config.options(crate::client::NO_IDLE_TIMEOUTS)).await?;
-    client.batch_execute("SET statement_timeout = 0; SET synchronous_commit = on").await?;
+    let client = connect(args, config).await?;
     let keeps_tiers = tiering::is_due(&client, &chunks).await?;
-    let target = Target { client, is_partial: selection.is_some(), moves_chunks: keeps_tiers && selection.is_none() };
+    let scope = if selection.is_some() { Scope::Part } else { Scope::Cluster };
+    let target = Target { client, scope, moves_chunks: keeps_tiers && selection.is_none() };
     match selection {
         Some(selection) => {
             let request =
@@ -104,18 +108,9 @@ async fn restore(args: &Restore, repository: &Repository, moment: &Moment) -> an
         }
         None => target.send("RESTORE CATALOG", moment.encoded.clone().into()).await?,
     };
-    let mut reader = Reader {
-        repository,
-        moment,
-        scratch,
-        skips_damaged: args.skip_damaged,
-        chunks_count: chunks.len(),
-        done_count: 0,
-        skipped_count: 0,
-        rows_count: 0,
-    };
+    let mut reader = Reader::new(repository, moment, scratch, args.skip_damaged, chunks.len());
     for table in &tables {
-        reader.send_table(&target, table).await?;
+        reader.send_table(&target, table, &catalog.chunks(table.id).iter().collect::<Vec<_>>()).await?;
     }
     let (rows, skipped) = (reader.rows_count, reader.skipped_count);
     for note in target.end(catalog).await?.iter().chain(&moment.shortfall) {
@@ -124,6 +119,42 @@ async fn restore(args: &Restore, repository: &Repository, moment: &Moment) -> an
     let time = shown(moment.time_us);
     let left_out = if skipped > 0 { format!("; {skipped} chunks were left out") } else { String::new() };
     Ok(writeln!(std::io::stdout(), "restored {time}: {} chunks, {rows} rows{left_out}", chunks.len() - skipped)?)
+}
+
+/// The server says which chunks it needs.
+async fn restore_chunks(
+    client: Client,
+    repository: &Repository,
+    moment: &Moment,
+    request: &ChunksFromBackup,
+) -> anyhow::Result<()> {
+    let (catalog, target) = (moment.catalog.as_ref(), Target { client, scope: Scope::Chunks, moves_chunks: false });
+    target.client.batch_execute("BEGIN ISOLATION LEVEL READ COMMITTED").await?;
+    target.copy("RESTORE INPUT", serde_json::to_vec(request)?.into()).await?;
+    let (ids, mut chunks) = (String::from_utf8(copied(&target.client, "RESTORE CHUNKS BEGIN").await?)?, Vec::new());
+    for id in ids.lines() {
+        chunks.push(catalog.chunk_by_id(ChunkId(id.parse()?)).context("the server asks for an unknown chunk")?);
+    }
+    let mut reader = Reader::new(repository, moment, Scratch::new()?, false, chunks.len());
+    let by_table = chunks.chunk_by(|one, next| one.table == next.table).collect::<Vec<_>>();
+    for own in by_table {
+        let table = catalog.table_by_id(own[0].table).context("the backup has a chunk without a table")?;
+        reader.send_table(&target, table, own).await?;
+    }
+    let report = String::from_utf8(copied(&target.client, "RESTORE CHUNKS END").await?)?;
+    target.client.batch_execute("COMMIT").await?;
+    let mut lines = report.lines();
+    let summary = escaped(lines.next().unwrap_or_default());
+    for note in lines.chain(moment.shortfall.as_deref()) {
+        writeln!(std::io::stdout(), "note: {}", escaped(note))?;
+    }
+    Ok(writeln!(std::io::stdout(), "restored {}: {summary}", shown(moment.time_us))?)
+}
+
+async fn connect(args: &Restore, mut config: Config) -> anyhow::Result<Client> {
+    let client = args.login.connect(config.options(crate::client::NO_IDLE_TIMEOUTS)).await?;
+    client.batch_execute("SET statement_timeout = 0; SET synchronous_commit = on").await?;
+    Ok(client)
 }
 
 /// Reads the rows of a backup, and counts them.
@@ -138,12 +169,32 @@ struct Reader<'a> {
     rows_count: u64,
 }
 
-impl Reader<'_> {
-    async fn send_table(&mut self, target: &Target, table: &TableDef) -> anyhow::Result<()> {
+impl<'a> Reader<'a> {
+    fn new(
+        repository: &'a Repository,
+        moment: &'a Moment,
+        scratch: Scratch,
+        skips_damaged: bool,
+        chunks_count: usize,
+    ) -> Reader<'a> {
+        Reader {
+            repository,
+            moment,
+            scratch,
+            skips_damaged,
+            chunks_count,
+            done_count: 0,
+            skipped_count: 0,
+            rows_count: 0,
+        }
+    }
+
+    async fn send_table(&mut self, target: &Target, table: &TableDef, chunks: &[&Arc<ChunkDef>]) -> anyhow::Result<()> {
         let moment = self.moment;
         let (catalog, failure) = (moment.catalog.as_ref(), || format!("cannot restore table {}", table.name));
-        let (chunks, mut unsent) = (catalog.chunks(table.id).iter().collect::<Vec<_>>(), Unsent::default());
-        for group in groups::of(&chunks, |chunk| moment.manifest.bytes_of(chunk.id)) {
+        let hint = if target.scope == Scope::Chunks { RANGE_HINT } else { SKIP_HINT };
+        let mut unsent = Unsent::default();
+        for group in groups::of(chunks, |chunk| moment.manifest.bytes_of(chunk.id)) {
             if std::io::stderr().is_terminal() {
                 let Reader { done_count, chunks_count, rows_count, .. } = self;
                 write!(std::io::stderr(), "{done_count} of {chunks_count} chunks, {rows_count} rows\r")?;
@@ -162,7 +213,7 @@ impl Reader<'_> {
                         self.skipped_count += 1;
                         writeln!(std::io::stdout(), "left out {}: {damage}", described(catalog, chunk))?;
                     }
-                    Err(damage) => bail!("cannot restore {}: {damage}; {SKIP_HINT}", described(catalog, chunk)),
+                    Err(damage) => bail!("cannot restore {}: {damage}; {hint}", described(catalog, chunk)),
                 }
             }
             unsent = self.send_scans(target, table, scans, unsent).await.with_context(failure)?;
@@ -252,12 +303,6 @@ async fn first_lack(
     }))
 }
 
-fn instant(text: &str) -> anyhow::Result<i64> {
-    let mut time = ColumnBuilder::new(&PgType::Timestamptz, TimeContext::UTC, 1);
-    time.append_text(text.as_bytes())?;
-    Ok(time.finish().as_primitive::<TimestampMicrosecondType>().value(0))
-}
-
 /// The rows of the snapshot, with the columns that the table had then.
 fn scan(store: &Store, chunk: ReplicaId, table: &TableDef, snapshot: CommitSeq) -> anyhow::Result<ChunkScan> {
     let columns = table.columns.iter().map(|column| {
@@ -294,11 +339,19 @@ fn bodies_of(batch: &RecordBatch) -> anyhow::Result<Vec<Bytes>> {
     Ok(bodies)
 }
 
+#[derive(PartialEq)]
+enum Scope {
+    Cluster,
+    /// One table or one database.
+    Part,
+    /// The chunks that a table lacks.
+    Chunks,
+}
+
 /// The session that restores.
 struct Target {
     client: Client,
-    /// It restores one table or one database.
-    is_partial: bool,
+    scope: Scope,
     /// Chunks move to the tier while later ones are loaded.
     moves_chunks: bool,
 }
@@ -307,14 +360,19 @@ impl Target {
     async fn send_rows(&self, table: &TableDef, bodies: Vec<Bytes>) -> anyhow::Result<u64> {
         let mut rows = 0;
         for body in bodies {
-            rows += self.send(&format!("RESTORE ROWS OF {}", table.id), body).await?;
+            if self.scope == Scope::Chunks {
+                self.copy("RESTORE INPUT", body).await?;
+                rows += self.client.execute(&format!("RESTORE CHUNKS OF {}", table.id), &[]).await?;
+            } else {
+                rows += self.send(&format!("RESTORE ROWS OF {}", table.id), body).await?;
+            }
         }
         Ok(rows)
     }
 
     /// In a restore of the whole cluster, the bytes are committed on return.
     async fn send(&self, statement: &str, bytes: Bytes) -> anyhow::Result<u64> {
-        if self.is_partial {
+        if self.scope != Scope::Cluster {
             return self.copy(statement, bytes).await;
         }
         // The answer to a COPY comes before its implicit commit, whose failure this client would not hear of.
@@ -332,7 +390,7 @@ impl Target {
 
     /// Opens the tables to everybody. Gives what differs from the backup.
     async fn end(&self, backup: &CatalogState) -> anyhow::Result<Vec<String>> {
-        if !self.is_partial {
+        if self.scope == Scope::Cluster {
             self.client.batch_execute("RESTORE END").await?;
             let jobs = backup.jobs().filter(|job| job.is_unsafe_in_copy());
             let mut notes = jobs.map(|job| backup.pause_note(job)).collect::<Vec<_>>();

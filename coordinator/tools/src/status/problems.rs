@@ -131,7 +131,7 @@ impl Problems {
         let (tier, work) = (&status.tier, &status.tier.work);
         if tier.damaged_count > 0 {
             let (count, tables) = (tier.damaged_count, tier.damaged_tables.join("; "));
-            let remedy = "No replica can repair that. If --tier-to is right, get the rows from a backup with `seriatim restore --table`.";
+            let remedy = "No replica can repair that. If --tier-to is right, drop those chunks, and put them back with `seriatim restore --table NAME --chunks`.";
             self.add(
                 Health::Critical,
                 format!("{count} tiered chunks have a missing or damaged object ({tables})"),

@@ -8,4 +8,5 @@ pub mod insert;
 mod keyed;
 pub mod merge;
 mod new_row;
+pub mod reinsert;
 pub mod row_key;

@@ -257,6 +257,14 @@ pub enum BackupStmt {
     Part,
     /// `RESTORE NOTES`, in that transaction.
     Notes,
+    /// `RESTORE INPUT` takes the bytes for one of the next two statements.
+    Input,
+    /// `RESTORE CHUNKS BEGIN` starts to put chunks back, and lists those whose rows it needs.
+    BeginChunks,
+    /// `RESTORE CHUNKS OF 16384` stores some of these rows.
+    ChunkRows(TableId),
+    /// `RESTORE CHUNKS END` completes that, and reports on it.
+    EndChunks,
     /// `RESTORE CATALOG`.
     BeginRestore,
     /// `RESTORE ROWS OF 16384`.

@@ -272,7 +272,7 @@ impl Upsert<'_> {
     }
 
     /// DO NOTHING: inserts the rows that meet none in the table and none before them.
-    async fn insert_free(&self, session: &mut Session, writer: &mut Writer) -> Result<()> {
+    pub(crate) async fn insert_free(&self, session: &mut Session, writer: &mut Writer) -> Result<()> {
         let (mut met, mut keys) = (RowSet::default(), Vec::new());
         self.look_for_keys(session, &mut met, &mut keys).await?;
         let mut leaves = Vec::new();

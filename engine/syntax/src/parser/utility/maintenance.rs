@@ -56,6 +56,10 @@ impl Parser<'_> {
             () if self.eat("RESTORE TIER OF CHUNK") => BackupStmt::Tier(ChunkId(self.integer()?)),
             () if self.eat("RESTORE PART") => BackupStmt::Part,
             () if self.eat("RESTORE NOTES") => BackupStmt::Notes,
+            () if self.eat("RESTORE INPUT") => BackupStmt::Input,
+            () if self.eat("RESTORE CHUNKS BEGIN") => BackupStmt::BeginChunks,
+            () if self.eat("RESTORE CHUNKS OF") => BackupStmt::ChunkRows(TableId(self.integer()?)),
+            () if self.eat("RESTORE CHUNKS END") => BackupStmt::EndChunks,
             () if self.eat("RESTORE END") => BackupStmt::EndRestore,
             () => return Ok(None),
         }))

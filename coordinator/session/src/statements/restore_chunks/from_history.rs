@@ -1,0 +1,117 @@
+//! `restore_chunks` undoes drops, the latest first. Each chunk is read as it was just before its drop, which is what aggregates
+//! have counted and what subscribers have.
+
+use super::run::{Report, Run, lock};
+use crate::query;
+use crate::session::Session;
+use binder::BoundQuery;
+use catalog::{CatalogChange, CatalogState, ChunkRestore, Period};
+use ddl::UndoDrops;
+use definitions::{ChunkDef, TableChunks, TableDef};
+use futures::TryStreamExt;
+use planner::Relation;
+use proto::{CommitSeq, Result, SqlState, TableId};
+use resources::interrupt;
+use service::{Notice, RowStream};
+use std::sync::Arc;
+use tree::{Builder, Column, FromItem, RelationName};
+
+/// The chunks that one commit has dropped, with the snapshot and the catalog before it.
+struct Dropped {
+    snapshot: CommitSeq,
+    then: Arc<CatalogState>,
+    chunks: Vec<Arc<ChunkDef>>,
+}
+
+/// # Errors
+/// `72000` for a time before the history; those of `ChunkRestore`, and of an INSERT.
+pub async fn undo_drops(session: &mut Session, undo: UndoDrops) -> Result<()> {
+    let cluster = Arc::clone(&session.txn.cluster);
+    let today = lock(session, undo.table).await?;
+    let mut plan = ChunkRestore::new(Arc::clone(&today), undo.table, undo.window)?;
+    // It keeps the past readable until the function returns.
+    let reader = Arc::clone(session.txn.handle().lock().await.snapshot());
+    let after = cluster.past(undo.since_us, &reader)?.0.min(reader.seq());
+    let mut snapshots = Vec::new();
+    for dropped in drops(&cluster.period(after, reader.seq())?, &mut plan)?.into_iter().rev() {
+        if plan.add_step(dropped.then, &dropped.chunks)? {
+            snapshots.push(dropped.snapshot);
+        }
+    }
+
+    let mut run = Run::new(&today, plan, undo.publish)?;
+    for (step, snapshot) in snapshots.into_iter().enumerate() {
+        Box::pin(run.begin_step(session, step)).await?;
+        for (table, chunks) in run.plan.steps[step].sources() {
+            let mut rows = Box::pin(read(session, &table, &chunks, snapshot)).await?;
+            while let Some(batch) = rows.try_next().await? {
+                run.store(session, table.id, &batch).await?;
+            }
+        }
+    }
+    let Report { notes, summary } = Box::pin(run.finish(session)).await?;
+    for note in notes {
+        session.client.notice(&session.txn, Notice::warning(SqlState::new("01000"), note));
+    }
+    session.client.notice(&session.txn, Notice::notice(format!("restored {summary}")));
+    Ok(())
+}
+
+/// The oldest first. A chunk that has been put back since is only counted in the plan, because its successor has its rows.
+fn drops(period: &Period, plan: &mut ChunkRestore) -> Result<Vec<Dropped>> {
+    let (id, mut all): (TableId, Vec<Dropped>) = (plan.table.id, Vec::new());
+    let mut catalog = period.catalog_at(period.after)?;
+    for (seq, changes) in period.commits() {
+        interrupt::check()?;
+        let mut chunks = Vec::new();
+        for change in changes.iter() {
+            match change {
+                CatalogChange::DropChunk { table, chunk } if *table == id => {
+                    chunks.extend(catalog.chunks(id).get(*chunk).cloned());
+                }
+                CatalogChange::CloseGap { table, time, slots } if *table == id => {
+                    for earlier in &mut all {
+                        let count = earlier.chunks.len();
+                        earlier.chunks.retain(|it| {
+                            it.time.end() <= time.start() || time.end() <= it.time.start() || !it.slots.overlaps(slots)
+                        });
+                        plan.superseded_count += count - earlier.chunks.len();
+                    }
+                }
+                _ => {}
+            }
+        }
+        if !chunks.is_empty() {
+            all.push(Dropped { snapshot: CommitSeq(seq.0 - 1), then: Arc::new(catalog.clone()), chunks });
+        }
+        catalog.replay(*seq, changes)?;
+    }
+    all.retain(|dropped| !dropped.chunks.is_empty());
+    Ok(all)
+}
+
+async fn read(
+    session: &mut Session,
+    table: &Arc<TableDef>,
+    chunks: &[Arc<ChunkDef>],
+    snapshot: CommitSeq,
+) -> Result<RowStream> {
+    let (newest, mut placed) = (session.txn.cluster.catalog(), Vec::new());
+    for chunk in chunks {
+        placed.push(match newest.chunk_by_id(chunk.id) {
+            Some(listed) => Arc::clone(listed),
+            None => Arc::new(chunk.with(newest.remaining_replicas(chunk)?)),
+        });
+    }
+    let choice = Arc::new(session.txn.handle().lock().await.replica_choice().await?);
+    let chunks = choice.of_table(table.id, &placed.into_iter().collect::<TableChunks>(), None);
+    let name = RelationName::Chunks(table.id);
+    let own = vec![(name.clone(), Relation::Past { def: Arc::clone(table), chunks, snapshot })];
+
+    let mut builder = Builder::default();
+    let row = table.columns.iter().map(|column| builder.column(&column.name, column.ty.clone())).collect::<Vec<_>>();
+    let values = row.iter().map(Column::read).collect();
+    let all = BoundQuery::of(builder.select(values, Some(FromItem::relation(&table.name, name, row)), None));
+    let plan = query::prepare_bindable(session, Arc::new(all), &own).await?;
+    Ok(query::rows_with(session, &plan, &[], &own).await?.1)
+}
