@@ -36,9 +36,7 @@ impl Layout {
         let table = &published.table;
         let positions = |ids: &[ColumnId]| ids.iter().map(|id| table.position(*id)).collect::<Option<Vec<_>>>();
         let sent = positions(&published.columns).expect("a publication has only columns of its table");
-        // A key that is not published still tells an update from an insert.
-        let key = if published.key.is_empty() { table.primary_columns() } else { Some(published.key.clone()) };
-        let key = key.and_then(|key| positions(&key));
+        let key = published.pairing_key().and_then(|key| positions(&key));
         let is_unique = |id| table.keys.iter().any(|it| it.reads(id)) || table.exclusions().any(|it| it.reads(id));
         let is_other = |at: &usize| key.as_ref().is_some_and(|key| !key.contains(at));
         let unique = (0..table.columns.len()).filter(|at| is_other(at) && is_unique(table.columns[*at].id)).collect();

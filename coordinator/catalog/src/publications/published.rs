@@ -2,7 +2,7 @@
 
 use crate::{CatalogChange, CatalogState, Publication, PublishedAction, Tag};
 use definitions::{ColumnSource, Membership, ReplicaIdentity, TableDef};
-use proto::{ColumnId, Error, Result, SqlState};
+use proto::{ColumnId, Error, Result, SqlState, TableId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tree::Stored;
@@ -33,6 +33,13 @@ pub enum PublishedRows {
     Matching(Vec<Stored>),
 }
 
+impl PublishedTable {
+    /// The columns that tell an update from a delete and an insert. Unlike `key`, they need not be sent.
+    pub fn pairing_key(&self) -> Option<Vec<ColumnId>> {
+        if self.key.is_empty() { self.table.primary_columns() } else { Some(self.key.clone()) }
+    }
+}
+
 impl CatalogState {
     /// In the order of the tables' ids.
     ///
@@ -47,6 +54,14 @@ impl CatalogState {
             }
         }
         all.into_iter().map(|(id, covering)| self.published_table(self.existing_table(id)?, &covering)).collect()
+    }
+
+    /// What one publication sends of a table. `None` if either does not exist, or the publication does not cover the table.
+    pub fn published_by(&self, publication: &str, table: TableId) -> Option<PublishedTable> {
+        let table = self.table_by_id(table)?;
+        let publication: &Publication = self.publication(&table.database, publication).ok()?;
+        self.published_as(publication, table.id)?;
+        self.published_table(table, &[publication]).ok()
     }
 
     /// For a stream without publications. Unlike [`CatalogState::published`], it includes generated columns.

@@ -1,5 +1,6 @@
 //! A write of one row by its key. The primary replica finds and changes the row, and the others get what it has staged.
 
+use super::migration::Effect;
 use super::state::Transaction;
 use crate::ingest::Blocks;
 use bytes::Bytes;
@@ -100,7 +101,7 @@ impl Transaction {
         if self.touch(chunk)?.replicas != chunk.replicas {
             self.set_holders(Arc::clone(chunk));
         }
-        self.rewrites.note_write(chunk.table, self.staging.sub());
+        self.note_effect(chunk.table, Effect::Removal);
         METRICS.rows_written.add(u64::from(!is_delete));
         match table.hypertable {
             Some(_) if *is_delete && has_bug("removals-unmarked") => {}

@@ -6,7 +6,7 @@
 //!
 //! `unchecked` has the rows that exclusion constraints have yet to admit, `cached_keys` and `key_locks` serve foreign keys, and
 //! `watch` follows the rows of cursors. `numbers`, `changes` and `snapshots` fetch ids, changed times and older snapshots.
-//! `rewrites` marks the tables whose rows it has only written anew.
+//! `rewrites` marks the tables whose rows it has only written anew, and `migration` refuses what a subscriber could not follow.
 
 mod assumptions;
 mod cached_keys;
@@ -18,6 +18,7 @@ mod holders;
 mod journal;
 mod key_locks;
 mod keyed;
+mod migration;
 mod numbers;
 mod rewrites;
 mod savepoint;

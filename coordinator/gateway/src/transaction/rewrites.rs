@@ -1,46 +1,58 @@
-//! The mark of a commit that writes a table's rows anew, by which streams of changes leave those rows out. They cannot tell the
-//! transaction's other writes from them, so the mark says whether there are any, and a published table then refuses it.
+//! What a transaction notes of its writes for streams of changes.
+//!
+//! A commit that writes a table's rows anew gets a mark, by which streams leave those rows out. They cannot tell the transaction's
+//! other writes from them, so the mark says whether there are any, and a published table then refuses it. `migration` judges the
+//! writes that share a commit with other DDL.
 
+use super::migration::{Effect, Migration, Write};
 use super::state::Transaction;
-use catalog::CatalogChange;
+use catalog::{CatalogChange, CatalogState, Tag};
 use cluster::slots::SLOTS_VERSION;
 use proto::{Result, SubTxn, TableId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Each table comes with the first sub-transaction that has done this to it.
+/// Each rewrite and write comes with the first sub-transaction that has made it.
 #[derive(Default)]
 pub(crate) struct Rewrites {
     /// The tables that are being rewritten now.
     running: BTreeSet<TableId>,
+    /// The table whose new column is being filled now.
+    filling: Option<TableId>,
     rewritten: BTreeMap<TableId, SubTxn>,
-    written: BTreeMap<TableId, SubTxn>,
+    writes: BTreeMap<Write, SubTxn>,
 }
 
 impl Rewrites {
-    /// Rows of the table are added or removed.
-    pub(super) fn note_write(&mut self, table: TableId, sub: SubTxn) {
-        if !self.running.contains(&table) {
-            self.written.entry(table).or_insert(sub);
-        }
-    }
-
     pub(super) fn rollback_to(&mut self, sub: SubTxn) {
         self.running.clear();
+        self.filling = None;
         self.rewritten.retain(|_, first| *first < sub);
-        self.written.retain(|_, first| *first < sub);
+        self.writes.retain(|_, first| *first < sub);
     }
 }
 
 impl Transaction {
+    pub(super) fn note_effect(&mut self, table: TableId, effect: Effect) {
+        if self.rewrites.running.contains(&table) {
+            return;
+        }
+        let is_fill = self.rewrites.filling.is_some_and(|filled| self.view.is_within(table, filled));
+        let effect = if is_fill { Effect::Fill } else { effect };
+        let write = Write { changes_count: self.changes.len(), table, effect };
+        self.rewrites.writes.entry(write).or_insert(self.staging.sub());
+    }
+
+    /// Until this is set to `None`, what it writes to the table only fills a new column.
+    pub fn set_filling(&mut self, table: Option<TableId>) {
+        self.rewrites.filling = table;
+    }
+
     /// What it truncates and writes until `end_rewrite` only gives the table's rows another form or place.
     pub fn begin_rewrite(&mut self, table: TableId) {
-        // All rows of a new table are inserts.
-        for part in self
-            .view
-            .tree(table)
-            .into_iter()
-            .filter(|part| !part.is_partitioned() && self.base.table_by_id(part.id).is_some())
-        {
+        // All rows of a new table are inserts, unless it is a partition of an old one.
+        let is_old = |id: TableId| self.base.table_by_id(id).is_some();
+        let parts = self.view.tree(table).into_iter().filter(|part| !part.is_partitioned());
+        for part in parts.filter(|part| is_old(table) || is_old(part.id)) {
             self.rewrites.running.insert(part.id);
             self.rewrites.rewritten.entry(part.id).or_insert(self.staging.sub());
         }
@@ -54,14 +66,32 @@ impl Transaction {
     }
 
     /// # Errors
-    /// 0A000 if it has both rewritten and written to a published table.
+    /// 0A000 if a subscriber could not follow the commit.
     pub(super) fn mark_rewrites(&mut self) -> Result<()> {
-        let Rewrites { rewritten, written, .. } = std::mem::take(&mut self.rewrites);
-        if rewritten.is_empty() || self.cluster.catalog().cluster_version() < SLOTS_VERSION {
+        let Rewrites { rewritten, writes, .. } = std::mem::take(&mut self.rewrites);
+        if rewritten.is_empty() && !self.changes.iter().any(CatalogChange::may_alter_published) {
             return Ok(());
         }
-        rewritten.into_keys().try_for_each(|table| {
-            self.change(CatalogChange::MarkRewrite { table, has_writes: written.contains_key(&table) })
+        let newest = self.cluster.catalog();
+        if newest.cluster_version() < SLOTS_VERSION {
+            return Ok(());
+        }
+        let written = writes.keys().map(|write| write.table).collect::<BTreeSet<_>>();
+        for table in rewritten.into_keys() {
+            self.change(CatalogChange::MarkRewrite { table, has_writes: written.contains(&table) })?;
+        }
+        let mut tables = written.iter().filter_map(|id| newest.table_by_id(*id).or(self.view.table_by_id(*id)));
+        if !tables.any(|table| newest.publications_with(Tag::Database(&table.database)).next().is_some()) {
+            return Ok(());
+        }
+        self.check_assumptions(&self.changes, &newest)?;
+        let mut after = CatalogState::clone(&newest);
+        after.replay(newest.seq(), &self.changes)?;
+        let migration = Migration { before: &newest, changes: &self.changes, after: &after };
+        let unsent = migration.check(writes.keys().copied())?;
+        unsent.into_iter().try_for_each(|table| {
+            let has_writes = writes.keys().any(|write| write.table == table && write.effect != Effect::Fill);
+            self.change(CatalogChange::MarkRewrite { table, has_writes })
         })
     }
 }

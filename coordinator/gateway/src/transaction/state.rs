@@ -1,6 +1,7 @@
 //! A transaction as a session holds it: a snapshot, the catalog with its own changes, rows staged on nodes.
 
 use super::journal::{Journal, UncheckedWrite};
+use super::migration::Effect;
 use super::rewrites::Rewrites;
 use super::watch::Watches;
 use crate::key_cache::OwnKeys;
@@ -309,7 +310,8 @@ impl Transaction {
         self.view.check_readable(&change)?;
         Arc::make_mut(&mut self.view).apply(&change)?;
         if let CatalogChange::Truncate(table) = change {
-            self.view.tree(table).iter().for_each(|part| self.rewrites.note_write(part.id, self.staging.sub()));
+            let view = Arc::clone(&self.view);
+            view.tree(table).iter().for_each(|part| self.note_effect(part.id, Effect::Truncate));
         }
         self.changes.push(change);
         Ok(())

@@ -5,6 +5,7 @@
 //! so it gives way to whomever it meets.
 
 use super::journal::Noted;
+use super::migration::Effect;
 use super::state::Transaction;
 use super::watch::Watched;
 use crate::ingest;
@@ -133,7 +134,10 @@ impl Transaction {
                 self.cache_written_keys(table, rows);
             }
             if !routed.is_empty() {
-                self.rewrites.note_write(table.id, self.staging.sub());
+                self.note_effect(table.id, Effect::Insert);
+                if whole.overwrite.is_some() {
+                    self.note_effect(table.id, Effect::Removal);
+                }
             }
             self.note_times(table, &routed)?;
             blocks.add_rows(&table.layout(), routed, whole.overwrite, ranked)?;
@@ -285,7 +289,7 @@ impl Transaction {
             }
             let held = self.touch(&chunk)?;
             if kind == WriteKind::Delete {
-                self.rewrites.note_write(chunk.table, self.staging.sub());
+                self.note_effect(chunk.table, Effect::Removal);
             }
             if kind == WriteKind::Delete && table.hypertable.is_none() && !rows.keeps_keys {
                 self.own_keys.note_removal(chunk.table);

@@ -176,7 +176,12 @@ impl Context for Session {
     }
 
     fn fill_column<'a>(&'a mut self, table: &'a TableDef, column: ColumnId) -> BoxFuture<'a, Result<()>> {
-        Box::pin(write::fill_column(self, table, column))
+        Box::pin(async move {
+            self.txn.handle().lock().await.set_filling(Some(table.id));
+            let filled = write::fill_column(self, table, column).await;
+            self.txn.handle().lock().await.set_filling(None);
+            filled
+        })
     }
 
     fn fire_truncate<'a>(&'a mut self, tables: &'a [TableId], after: bool) -> BoxFuture<'a, Result<()>> {
