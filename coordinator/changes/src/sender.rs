@@ -132,7 +132,7 @@ impl Sender {
     async fn read(&self, window: &Window, changed: &[Arc<PublishedTable>], tables: &mut dyn Tables) -> Result<Changes> {
         let (mut layouts, mut versions, mut has_removals) = (Vec::new(), Records::new(&self.spool), false);
         for (place, published) in changed.iter().enumerate() {
-            let layout = Layout::new(published, &window.catalog, &self.plugin);
+            let layout = Layout::new(published, window, &self.plugin);
             if window.chunks.contains_key(&published.table.id) {
                 let mut rows = tables.versions(window, &published.table, &layout.filters).await?;
                 while let Some(batch) = rows.try_next().await? {

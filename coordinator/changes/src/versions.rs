@@ -12,8 +12,9 @@ use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::Int64Type;
 use arrow::row::{RowConverter, Rows, SortField};
 use bytes::{Buf, BufMut};
-use catalog::{CatalogState, PublishedRows, PublishedTable};
+use catalog::{PublishedRows, PublishedTable};
 use definitions::{ColumnDef, ReplicaIdentity};
+use gateway::Window;
 use proto::{ColumnId, CommitSeq, Error, Result};
 use tree::Stored;
 
@@ -32,12 +33,15 @@ pub struct Layout {
 }
 
 impl Layout {
-    pub fn new(published: &PublishedTable, catalog: &CatalogState, plugin: &Plugin) -> Layout {
+    pub fn new(published: &PublishedTable, window: &Window, plugin: &Plugin) -> Layout {
         let table = &published.table;
         let positions = |ids: &[ColumnId]| ids.iter().map(|id| table.position(*id)).collect::<Option<Vec<_>>>();
         let sent = positions(&published.columns).expect("a publication has only columns of its table");
         let key = published.pairing_key().and_then(|key| positions(&key));
-        let is_unique = |id| table.keys.iter().any(|it| it.reads(id)) || table.exclusions().any(|it| it.reads(id));
+        let versions = [table, window.former.table_by_id(table.id).unwrap_or(table)];
+        let is_unique = |id: ColumnId| {
+            versions.iter().any(|def| def.keys.iter().any(|it| it.reads(id)) || def.exclusions().any(|it| it.reads(id)))
+        };
         let is_other = |at: &usize| key.as_ref().is_some_and(|key| !key.contains(at));
         let unique = (0..table.columns.len()).filter(|at| is_other(at) && is_unique(table.columns[*at].id)).collect();
 
@@ -47,7 +51,7 @@ impl Layout {
             let def = table.columns[*at].clone();
             Column { position: *at, is_identity: is_identity(&def), def, label: String::new() }
         };
-        let relation = plugin.relation(published, sent.iter().map(column).collect(), catalog);
+        let relation = plugin.relation(published, sent.iter().map(column).collect(), &window.catalog);
         let (has_key, order) = (key.is_some(), key.unwrap_or(sent));
         let mut layout = Layout { relation, filters: Vec::new(), actions: Vec::new(), has_key, order, unique };
         layout.publish(Action::Insert, &published.insert);

@@ -112,6 +112,47 @@ async fn a_rewrite_sends_nothing_and_shares_no_commit_with_writes_to_a_published
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn later_ddl_of_a_commit_does_not_change_what_its_writes_mean() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    let statements = [
+        "CREATE TABLE parts (n int) PARTITION BY LIST (n); CREATE TABLE one PARTITION OF parts FOR VALUES IN (1)",
+        "CREATE TABLE two AS SELECT 2 AS n",
+        "CREATE TABLE seats (id int PRIMARY KEY, guest int UNIQUE); INSERT INTO seats VALUES (0, 0), (1, 1)",
+        CREATE,
+        "TRUNCATE parts; ALTER TABLE parts ATTACH PARTITION two FOR VALUES IN (2)",
+        "UPDATE seats SET guest = guest + 2; UPDATE seats SET guest = 3 - guest; ALTER TABLE seats DROP CONSTRAINT seats_guest_key",
+        "UPDATE seats SET guest = 5",
+    ];
+    run_each(&session, &statements).await;
+    let expected = [
+        "one: TRUNCATE: (no-flags)",
+        "seats: DELETE: id[integer]:0",
+        "seats: DELETE: id[integer]:1",
+        "seats: INSERT: id[integer]:0 guest[integer]:1",
+        "seats: INSERT: id[integer]:1 guest[integer]:0",
+        "seats: UPDATE: id[integer]:0 guest[integer]:5",
+        "seats: UPDATE: id[integer]:1 guest[integer]:5",
+    ];
+    assert_eq!(changes(&cluster, &session).await, expected);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_values_of_a_new_column_never_arrive_as_new_rows() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    let statements = [
+        "CREATE TABLE log AS SELECT 7 AS id; CREATE TABLE keyed (id int PRIMARY KEY); INSERT INTO keyed VALUES (7)",
+        "CREATE PUBLICATION p FOR TABLE keyed; CREATE PUBLICATION added FOR TABLE log WITH (publish = 'insert')",
+        CREATE,
+        "ALTER TABLE log ADD n serial; ALTER TABLE keyed ADD n serial",
+    ];
+    run_each(&session, &statements).await;
+    assert_eq!(session.code("ALTER TABLE log ADD m serial; INSERT INTO log VALUES (8)").await, "0A000");
+    assert_eq!(changes(&cluster, &session).await, ["keyed: UPDATE: id[integer]:7 n[integer]:1"]);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_forgotten_slot_shows_in_the_status_until_it_is_lost_for_its_age() {
     let dir = scratch_dir();
     let clock = format!("{}/clock", dir.path().display());

@@ -2,7 +2,7 @@
 //!
 //! A commit that alters a followed table, or drops one of its chunks, begins a window. So one catalog serves a whole window and has
 //! all of its chunks, and what a commit writes to a chunk that it drops is never sent. A rewrite also ends its window, which leaves
-//! the table out.
+//! the table out. So does a change of unique constraints, because a subscriber may still have the former ones for that commit.
 
 use crate::Transaction;
 use catalog::{CatalogChange, CatalogState};
@@ -11,6 +11,7 @@ use cluster::slots::ChangedChunks;
 use definitions::ChunkDef;
 use proto::failpoint::has_bug;
 use proto::{ChunkId, CommitSeq, CommitTimes, Error, Lsn, NodeName, Positions, Result, TableId};
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -21,6 +22,8 @@ pub struct Window {
     pub until: CommitSeq,
     /// As of `until`. Its replicas may be gone.
     pub catalog: Arc<CatalogState>,
+    /// As of `after`.
+    pub former: Arc<CatalogState>,
     /// The chunks that may have changed, with the replicas that they have now. Some may have been dropped since.
     pub chunks: BTreeMap<TableId, Vec<Arc<ChunkDef>>>,
     /// The followed tables, and the tables above them, that its first commit has truncated.
@@ -36,6 +39,7 @@ pub(super) struct Span {
     after: CommitSeq,
     pub(super) until: CommitSeq,
     catalog: Arc<CatalogState>,
+    former: Arc<CatalogState>,
     tables: BTreeSet<TableId>,
     truncated: Vec<(CommitSeq, TableId)>,
 }
@@ -50,7 +54,8 @@ impl Span {
         followed: impl Fn(&CatalogState) -> BTreeMap<TableId, T>,
     ) -> Result<Span> {
         let mut current = followed(&catalog);
-        let mut span = Span { after, until, catalog, tables: current.keys().copied().collect(), truncated: Vec::new() };
+        let (former, tables) = (Arc::clone(&catalog), current.keys().copied().collect());
+        let mut span = Span { after, until, catalog, former, tables, truncated: Vec::new() };
         for (seq, changes) in commits {
             let mut next = CatalogState::clone(&span.catalog);
             next.replay(*seq, changes)?;
@@ -60,7 +65,7 @@ impl Span {
                 current = altered.unwrap_or(current);
                 span.tables = current.keys().copied().collect();
                 span.begin_with(*seq, changes, &next)?;
-            } else if altered.is_some() || span.is_cut_by(changes, &next) {
+            } else if altered.is_some() || span.is_cut_by(changes, &next)? {
                 span.until = CommitSeq(seq.0 - 1);
                 break;
             }
@@ -73,7 +78,13 @@ impl Span {
     }
 
     fn begin_with(&mut self, seq: CommitSeq, changes: &[CatalogChange], next: &CatalogState) -> Result<()> {
-        let (emptied, mut named) = (truncated(changes, next), BTreeSet::new());
+        let (emptied, mut named) = (truncated(changes, &self.catalog)?, BTreeSet::new());
+        for id in next.changed_tables(&self.catalog).into_iter().filter(|id| self.tables.contains(id)) {
+            let Some((old, new)) = self.catalog.table_by_id(id).zip(next.table_by_id(id)) else { continue };
+            if old.keys != new.keys || old.exclusions().next().is_some() {
+                self.until = seq;
+            }
+        }
         for change in changes {
             let CatalogChange::MarkRewrite { table, has_writes } = change else { continue };
             let Some(table) = next.table_by_id(*table) else { continue };
@@ -95,11 +106,11 @@ impl Span {
         Ok(())
     }
 
-    fn is_cut_by(&self, changes: &[CatalogChange], next: &CatalogState) -> bool {
+    fn is_cut_by(&self, changes: &[CatalogChange], next: &CatalogState) -> Result<bool> {
         let chunks = next.changed_chunks(&self.catalog).into_iter();
         let shortened = chunks.filter_map(|(old, new)| Some(old.filter(|_| new.is_none())?.table));
-        let mut tables = shortened.chain(next.changed_tables(&self.catalog)).chain(truncated(changes, next));
-        tables.any(|table| self.tables.contains(&table))
+        let mut tables = shortened.chain(next.changed_tables(&self.catalog)).chain(truncated(changes, &self.catalog)?);
+        Ok(tables.any(|table| self.tables.contains(&table)))
     }
 
     /// Its chunks that a later catalog lacks.
@@ -115,7 +126,7 @@ impl Span {
         changed: ChangedChunks,
         positions: Arc<Positions>,
     ) -> Option<Window> {
-        let Span { after, until, catalog, tables, truncated } = self;
+        let Span { after, until, catalog, former, tables, truncated } = self;
         let candidates: Vec<&Arc<ChunkDef>> = match &changed.written {
             _ if after == until => Vec::new(),
             Some(written) => written.iter().filter_map(|id| catalog.chunk_by_id(*id)).collect(),
@@ -129,7 +140,7 @@ impl Span {
             };
             chunks.entry(chunk.table).or_default().push(placed);
         }
-        Some(Window { after, until, catalog, chunks, truncated, positions, times: changed.times, today })
+        Some(Window { after, until, catalog, former, chunks, truncated, positions, times: changed.times, today })
     }
 }
 
@@ -178,13 +189,16 @@ impl Transaction {
     }
 }
 
-/// The tables that the changes truncate, with their partitions.
-fn truncated(changes: &[CatalogChange], catalog: &CatalogState) -> BTreeSet<TableId> {
-    let trees = changes.iter().flat_map(|change| match change {
-        CatalogChange::Truncate(table) => catalog.tree(*table),
-        _ => Vec::new(),
-    });
-    trees.map(|table| table.id).collect()
+/// The tables that the changes truncate, with the partitions that they have at that point.
+fn truncated(changes: &[CatalogChange], before: &CatalogState) -> Result<BTreeSet<TableId>> {
+    let (mut catalog, mut tables) = (Cow::Borrowed(before), BTreeSet::new());
+    for part in changes.split_inclusive(|change| matches!(change, CatalogChange::Truncate(_))) {
+        if let Some(CatalogChange::Truncate(table)) = part.last() {
+            part.iter().try_for_each(|change| catalog.to_mut().apply(change))?;
+            tables.extend(catalog.tree(*table).into_iter().map(|table| table.id));
+        }
+    }
+    Ok(tables)
 }
 
 /// A dropped chunk with the replicas that are still on their nodes, if there are any.
