@@ -23,7 +23,7 @@ impl Rights {
         catalog.check_replication_role(login, "start walsender")
     }
 
-    /// `tables` are of the catalog `then`, whose rights count only for a table that has been dropped since.
+    /// `tables` are of the catalog `then`, whose rights count only for a table or a column that has been dropped since.
     pub(crate) fn check(
         &self,
         today: &CatalogState,
@@ -38,7 +38,9 @@ impl Rights {
         for published in tables {
             let id = published.published_as.id;
             let (catalog, table) = today.table_by_id(id).map_or((then, &published.published_as), |now| (today, now));
-            let (role, columns) = (role(catalog), revealed(published));
+            let (role, former) = (role(catalog), role(then));
+            let (columns, dropped): (Vec<_>, Vec<_>) =
+                revealed(published).into_iter().partition(|column| table.column_by_id(*column).is_some());
             if !catalog.may_reach(&role, id) || !catalog.may_with_columns(&role, id, Privilege::Select, &columns) {
                 let hint = "Replication needs SELECT on each table that it sends, and USAGE on its schema.";
                 return Err(catalog.denied(Securable::Relation(id)).hint(hint));
@@ -47,6 +49,18 @@ impl Rights {
                 let text = format!("replication would bypass the row-level security of table \"{}\"", table.name);
                 return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text)
                     .hint("Use a role with BYPASSRLS, and choose the rows with the publication's WHERE."));
+            }
+            // A column may have been dropped so that the table could be shared.
+            let could_read = || {
+                then.may_reach(&former, id)
+                    && then.may_with_columns(&former, id, Privilege::Select, &dropped)
+                    && !then.is_under_policies(&former, &published.published_as)
+            };
+            if !(dropped.is_empty() || catalog.acts_as(&role, &table.owner) || could_read()) {
+                return Err(catalog
+                    .denied(Securable::Relation(id))
+                    .detail("The changes have a column that has been dropped since, and that the role could not read.")
+                    .hint("Read them as the table's owner, or drop the slot and copy the tables again."));
             }
         }
         Ok(())

@@ -77,3 +77,25 @@ async fn a_stream_ends_with_a_right_and_loses_nothing_when_it_is_given_back() {
     let messages = consumer.raw.read_until('Z');
     assert_eq!((code_in(&messages).as_str(), changes_count(&messages)), ("42501", 0));
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_dropped_column_is_sent_only_to_a_role_that_could_read_it() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    for statements in [
+        "CREATE TABLE t (n integer, secret text); CREATE PUBLICATION p FOR TABLE t",
+        "CREATE ROLE early LOGIN REPLICATION; CREATE ROLE late LOGIN REPLICATION; GRANT SELECT (n, secret) ON t TO early",
+        "SELECT pg_create_logical_replication_slot('s', 'pgoutput')",
+        "INSERT INTO t VALUES (1, 'hidden')",
+        "ALTER TABLE t DROP secret; GRANT SELECT ON t TO late",
+    ] {
+        session.run(statements).await;
+    }
+    let mut late = Consumer::connect(cluster.sql_addr(), "late", "postgres");
+    late.start("s", Lsn(0), PUBLISHED);
+    let messages = late.raw.read_until('Z');
+    assert_eq!((code_in(&messages).as_str(), changes_count(&messages)), ("42501", 0));
+    let mut early = Consumer::connect(cluster.sql_addr(), "early", "postgres");
+    early.start("s", Lsn(0), PUBLISHED);
+    assert_eq!(early.lines_until(newest(&session).await).len(), 3);
+}
