@@ -27,6 +27,10 @@ const HINTS: &[(&str, &str)] = &[
         "lo_creat lo_create lo_export lo_from_bytea lo_get lo_import lo_open lo_put lo_unlink",
     ),
     (
+        "Logical decoding messages are not supported. Insert the message into a published table, and delete it in a later transaction.",
+        "pg_logical_emit_message",
+    ),
+    (
         "It is built into PostgreSQL, but Seriatim does not support it.",
         "abbrev cash_words current_query inet_merge is_normalized macaddr8 normalize pg_snapshot setseed timeofday \
          to_ascii txid_current_snapshot txid_snapshot txid_status",
