@@ -11,8 +11,8 @@ use cluster::leader::Touched;
 use cluster::{Link, Reads};
 use definitions::{ChunkDef, Replica, TableChunks};
 use proto::failpoint::has_bug;
-use proto::{NodeName, OwnChanges, Result, SubTxn, TableId};
-use std::collections::BTreeSet;
+use proto::{ChunkId, CommitSeq, NodeChunks, NodeName, OwnChanges, ReplicaId, Result, SubTxn, TableId};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -144,6 +144,27 @@ impl ReplicaChoice {
         let best = sound.clone().find(|replica| !nodes.is_avoided(&replica.node)).or_else(|| sound.next());
         let up = || stored.clone().min_by_key(|replica| !nodes.is_up(&replica.node));
         best.or_else(up).or_else(|| candidates.next()).expect("a chunk has a replica in sync, and a holder")
+    }
+
+    /// Whether it is certain that neither a commit after the snapshot nor the statement's own transaction has changed these chunks.
+    ///
+    /// # Errors
+    /// Those of their nodes.
+    pub async fn are_unchanged(&self, chunks: &BTreeSet<ChunkId>, snapshot: CommitSeq) -> Result<bool> {
+        let mut by_node = BTreeMap::<&NodeName, Vec<ReplicaId>>::new();
+        for id in chunks {
+            let untouched = self.catalog.chunk_by_id(*id).filter(|_| !self.touched.contains_key(id));
+            let Some(chunk) = untouched else { return Ok(false) };
+            let replica = self.choose(chunk);
+            by_node.entry(&replica.node).or_default().push(replica.id);
+        }
+        for (node, replicas) in by_node {
+            let lasts = self.cluster.nodes.link(node)?.last_commits(replicas).await?;
+            if lasts.into_iter().any(|last| last > snapshot) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     pub fn links(&self) -> StatementLinks {

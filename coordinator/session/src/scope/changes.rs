@@ -6,7 +6,7 @@
 //!   rewrite adds them again. Whatever else alters rows without writing them is refused.
 //! - A role sees no more than it could read `AS OF` each moment in between.
 
-use super::past::{Present, instant, update_type, visible_part};
+use super::past::{Present, check_rows_unchanged, former_conditions, instant, same_inputs, update_type, visible_part};
 use super::relations::StatementRelations;
 use catalog::temporary::is_temporary;
 use catalog::{CatalogChange, CatalogState, ChunkKey, PartitionChange, Period, Relation as Found};
@@ -61,7 +61,23 @@ impl Present {
         check_access(today)?;
         let (reader, time_us) = (self.reader()?, instant(since, times.now_us, &times)?.unwrap_or(times.now_us));
         let period = relations.host.commits.since(time_us, &self.cluster, &reader)?;
-        let replay = Replay::of(table, &period, check_access)?;
+        // The chunks that policies read, with the first snapshot at which they applied to any rows.
+        let mut inputs = None;
+        let replay = Replay::of(table, &period, |then| {
+            check_access(then)?;
+            let Some(def) = then.table_by_id(table.id).filter(|_| name.reader() != Reader::System) else {
+                return Ok(());
+            };
+            let conditions = former_conditions(relations, then, def)?;
+            if !conditions.is_empty() {
+                let chunks = same_inputs(relations, then, &conditions)?;
+                inputs.get_or_insert((chunks, then.seq().max(period.after)));
+            }
+            Ok(())
+        })?;
+        if let Some((chunks, since)) = inputs {
+            check_rows_unchanged(relations, &chunks, since)?;
+        }
         replay.check_columns(today)?;
 
         let mut window = ScanWindow::after(period.after);

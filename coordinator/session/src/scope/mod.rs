@@ -3,7 +3,7 @@
 //! `relations` resolves names, also those of `chunks`, of `locked` tables, of the `past` and of the `changes` since. `restricted` limits
 //! what a role sees of them. `lookups` answers the binder's other questions, with `programs` for the bodies of routines. `system` answers
 //! `pgcatalog`, `host` takes the calls of plans, with `commits` for positions and times, and `nodes` reaches the data nodes.
-//! PromQL finds its `measurements` while it runs.
+//! PromQL finds its `measurements` while it runs. `policy_inputs` tells whether policies judge the past as they did then.
 
 mod changes;
 mod chunks;
@@ -14,6 +14,7 @@ mod lookups;
 mod measurements;
 pub mod nodes;
 pub mod past;
+mod policy_inputs;
 pub mod programs;
 pub mod relations;
 mod restricted;

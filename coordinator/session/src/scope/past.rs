@@ -1,13 +1,17 @@
 //! `FROM t FOR SYSTEM_TIME AS OF '…'`: a table of the past in a statement of the present. Its name, columns and rows are those of
 //! that time. Privileges and policies are today's, and a table that has been dropped since is only its owner's to read.
-//! Others see no more than they could at that time: rows may have been removed so that the table could be shared.
+//! Others see no more than they could at that time: rows may have been removed so that the table could be shared. So if policies
+//! applied then, they and their inputs must be unchanged, and a row must pass them by the clock of that time too.
 
+use super::policy_inputs::{PolicyInputs, unfit};
 use super::relations::StatementRelations;
+use arrow::temporal_conversions::timestamp_us_to_datetime;
 use catalog::row_security::Policies;
 use catalog::search_path::find;
 use catalog::temporary::is_temporary;
 use catalog::{CatalogState, Privilege, Relation as Found, Securable, Tag};
 use cluster::Snapshot;
+use cluster::leader::wait;
 use datafusion::scalar::ScalarValue;
 use definitions::TableDef;
 use definitions::policy::PolicyCommand;
@@ -15,9 +19,10 @@ use functions::scalar_value::parse_scalar;
 use gateway::Cluster;
 use pgcatalog::SystemCatalog;
 use planner::{Relation, Restricted};
-use proto::{ColumnId, Error, Result, SqlState};
+use proto::{ChunkId, ColumnId, CommitSeq, Error, Result, SqlState};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
-use tree::{Reader, RelationName};
+use tree::{Expr, ExprKind, Reader, RelationName, Stored};
 use types::{PgType, TimeContext};
 
 const DAY_US: i64 = 86_400_000_000;
@@ -37,8 +42,8 @@ impl Present {
     pub fn table(&self, relations: &StatementRelations, name: &RelationName, time: &str) -> Result<Option<Relation>> {
         let (times, today) = (relations.host.system.session_times()?, &relations.catalog);
         let reader = self.reader()?;
-        let (snapshot, then) =
-            self.cluster.past(instant(time, times.now_us, &times)?.unwrap_or(times.now_us), &reader)?;
+        let time_us = instant(time, times.now_us, &times)?.unwrap_or(times.now_us);
+        let (snapshot, then) = self.cluster.past(time_us, &reader)?;
         today.check_not_restoring()?;
         let oid = today.database(&relations.database)?.oid;
         let found = match name {
@@ -64,8 +69,15 @@ impl Present {
         };
         let source = RelationName::AsOf { table: Box::new(RelationName::unchecked(def.id)), time: time.to_owned() };
         if name.reader() != Reader::System
-            && let Some(part) = visible_part(relations, &then, &def, &source)?
+            && let Some(mut part) = visible_part(relations, &then, &def, &source)?
         {
+            let mut former = former_conditions(relations, &then, &def)?;
+            for condition in former.iter_mut().flatten() {
+                *condition = at_time(condition, time_us)?;
+            }
+            check_rows_unchanged(relations, &same_inputs(relations, &then, &former)?, snapshot.min(reader.seq()))?;
+            former.retain(|group| !part.conditions.contains(group));
+            part.conditions.extend(former);
             return Ok(Some(Relation::Restricted(Arc::new(part))));
         }
         let chunks = relations.replicas.of_table(def.id, &then.table_chunks(&def), None);
@@ -115,6 +127,11 @@ pub(super) fn visible_part(
         };
     };
     let (is_owner, former) = (today.acts_as(&role, &current.owner), same_role(&role, today, then));
+    if !is_owner && has_joined_since(&relations.host.system.session_user(), &role, then, today) {
+        return Err(then
+            .denied(object)
+            .detail("The session's user was not a member of the current role at that time."));
+    }
     let may_read = |columns: &[ColumnId]| {
         let may = |catalog: &CatalogState, role: &str| {
             catalog.may_reach(role, table.id) && catalog.may_with_columns(role, table.id, Privilege::Select, columns)
@@ -152,6 +169,72 @@ pub(super) fn visible_part(
         hidden_columns,
         shown_as: then.described(object),
     }))
+}
+
+/// What a row had to pass at that time for the current role. There is nothing for today's owner, who could lift the policies.
+pub(super) fn former_conditions(
+    relations: &StatementRelations,
+    then: &CatalogState,
+    table: &TableDef,
+) -> Result<Vec<Vec<Stored>>> {
+    let (today, role) = (&relations.catalog, relations.host.system.current_user());
+    if today.table_by_id(table.id).is_some_and(|current| today.acts_as(&role, &current.owner)) {
+        return Ok(Vec::new());
+    }
+    Ok(Policies::of(then, table, &role, true)?.map_or_else(Vec::new, |it| it.visible(&[PolicyCommand::Select])))
+}
+
+/// Returns the chunks that the conditions read, for [`check_rows_unchanged`].
+///
+/// # Errors
+/// `42501` unless their other inputs are the same today as they were then.
+pub(super) fn same_inputs(
+    relations: &StatementRelations,
+    then: &CatalogState,
+    conditions: &[Vec<Stored>],
+) -> Result<BTreeSet<ChunkId>> {
+    let (database, role) = (&relations.database, relations.host.system.current_user());
+    let current = PolicyInputs::of(&relations.catalog, database, &role, conditions)?;
+    if current != PolicyInputs::of(then, database, &role, conditions)? {
+        return Err(unfit(
+            "A table, view, function or membership that a policy depends on has changed since that time.",
+        ));
+    }
+    Ok(current.chunks())
+}
+
+pub(super) fn check_rows_unchanged(
+    relations: &StatementRelations,
+    chunks: &BTreeSet<ChunkId>,
+    since: CommitSeq,
+) -> Result<()> {
+    match wait(relations.replicas.are_unchanged(chunks, since))? {
+        true => Ok(()),
+        false => Err(unfit("A table that a policy reads has been written to since that time.")),
+    }
+}
+
+/// The condition with this time in the place of `now()`.
+fn at_time(condition: &Stored, time_us: i64) -> Result<Stored> {
+    let time = timestamp_us_to_datetime(time_us).ok_or_else(|| Error::internal("the history has no such time"))?;
+    let (mut expr, mut reads_clock) = (condition.expr()?.clone(), false);
+    expr.rewrite::<Error>(&mut |part| {
+        if matches!(&part.kind, ExprKind::Call(call) if call.function.implementation == "now") {
+            *part = Expr::constant(PgType::Timestamptz, format!("{time}+00"));
+            reads_clock = true;
+        }
+        Ok(true)
+    })?;
+    if reads_clock { Stored::new(expr, condition.columns()) } else { Ok(condition.clone()) }
+}
+
+/// Whether `SET ROLE` gives the user a role that it could not take then.
+fn has_joined_since(user: &str, role: &str, then: &CatalogState, today: &CatalogState) -> bool {
+    let was_member = |former: String| then.is_superuser(&former) || then.memberships(&former).contains(role);
+    user != role
+        && !today.is_superuser(user)
+        && today.memberships(user).contains(role)
+        && !same_role(user, today, then).is_some_and(was_member)
 }
 
 /// What a role of one catalog is called in another. One that was created again under its name is not the same.
