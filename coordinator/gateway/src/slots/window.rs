@@ -11,7 +11,6 @@ use cluster::slots::ChangedChunks;
 use definitions::ChunkDef;
 use proto::failpoint::has_bug;
 use proto::{ChunkId, CommitSeq, CommitTimes, Error, Lsn, NodeName, Positions, Result, TableId};
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -65,7 +64,7 @@ impl Span {
                 current = altered.unwrap_or(current);
                 span.tables = current.keys().copied().collect();
                 span.begin_with(*seq, changes, &next)?;
-            } else if altered.is_some() || span.is_cut_by(changes, &next)? {
+            } else if altered.is_some() || span.is_cut_by(*seq, changes, &next)? {
                 span.until = CommitSeq(seq.0 - 1);
                 break;
             }
@@ -78,7 +77,7 @@ impl Span {
     }
 
     fn begin_with(&mut self, seq: CommitSeq, changes: &[CatalogChange], next: &CatalogState) -> Result<()> {
-        let (emptied, mut named) = (truncated(changes, &self.catalog)?, BTreeSet::new());
+        let (emptied, mut named) = (truncated(seq, changes, &self.catalog)?, BTreeSet::new());
         for id in next.changed_tables(&self.catalog).into_iter().filter(|id| self.tables.contains(id)) {
             let Some((old, new)) = self.catalog.table_by_id(id).zip(next.table_by_id(id)) else { continue };
             if old.keys != new.keys || old.exclusions().next().is_some() {
@@ -106,10 +105,11 @@ impl Span {
         Ok(())
     }
 
-    fn is_cut_by(&self, changes: &[CatalogChange], next: &CatalogState) -> Result<bool> {
+    fn is_cut_by(&self, seq: CommitSeq, changes: &[CatalogChange], next: &CatalogState) -> Result<bool> {
         let chunks = next.changed_chunks(&self.catalog).into_iter();
         let shortened = chunks.filter_map(|(old, new)| Some(old.filter(|_| new.is_none())?.table));
-        let mut tables = shortened.chain(next.changed_tables(&self.catalog)).chain(truncated(changes, &self.catalog)?);
+        let mut tables =
+            shortened.chain(next.changed_tables(&self.catalog)).chain(truncated(seq, changes, &self.catalog)?);
         Ok(tables.any(|table| self.tables.contains(&table)))
     }
 
@@ -190,11 +190,17 @@ impl Transaction {
 }
 
 /// The tables that the changes truncate, with the partitions that they have at that point.
-fn truncated(changes: &[CatalogChange], before: &CatalogState) -> Result<BTreeSet<TableId>> {
-    let (mut catalog, mut tables) = (Cow::Borrowed(before), BTreeSet::new());
-    for part in changes.split_inclusive(|change| matches!(change, CatalogChange::Truncate(_))) {
-        if let Some(CatalogChange::Truncate(table)) = part.last() {
-            part.iter().try_for_each(|change| catalog.to_mut().apply(change))?;
+fn truncated(seq: CommitSeq, changes: &[CatalogChange], before: &CatalogState) -> Result<BTreeSet<TableId>> {
+    let mut tables = BTreeSet::new();
+    let Some(last) = changes.iter().rposition(|change| matches!(change, CatalogChange::Truncate(_))) else {
+        return Ok(tables);
+    };
+    let mut catalog = before.clone();
+    // Some changes read the number of their commit.
+    catalog.replay(seq, &[])?;
+    for change in &changes[..=last] {
+        catalog.apply(change)?;
+        if let CatalogChange::Truncate(table) = change {
             tables.extend(catalog.tree(*table).into_iter().map(|table| table.id));
         }
     }
