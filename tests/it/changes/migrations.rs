@@ -69,6 +69,9 @@ impl Pair {
         let (dice, table) = (&self.dice, self.dice.pick(&TABLES));
         let first = if dice.percent(40) { dice.pick(DDL) } else { "" };
         let last = dice.pick(if dice.percent(20) { NARROWINGS } else { DDL });
+        // A subscriber does not run DDL that the same commit undoes.
+        let may_undo = first == last || (first.contains("CONSTRAINT") && last.contains("CONSTRAINT"));
+        let last = if may_undo { "" } else { last };
         self.source.run("BEGIN").await;
         let (before, mut writes) = (self.attempt(first, table).await, String::new());
         for _ in 0..=dice.below(3) {

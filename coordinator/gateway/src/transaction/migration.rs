@@ -5,7 +5,7 @@
 //! final description means the same as one of these two. Descriptions are compared, and not statements, so this covers all DDL.
 
 use catalog::{CatalogChange, CatalogState, PublishedRows, PublishedTable, Tag};
-use definitions::{ColumnDef, ReplicaIdentity};
+use definitions::ReplicaIdentity;
 use proto::{ColumnId, Error, Result, TableId};
 use std::collections::BTreeSet;
 use tree::Volatility;
@@ -53,7 +53,7 @@ impl Migration<'_> {
     pub(super) fn check(&self, writes: impl Iterator<Item = Write>) -> Result<BTreeSet<TableId>> {
         let (mut during, mut applied_count, mut unsent) = (self.before.clone(), 0, BTreeSet::new());
         for write in writes {
-            during.replay(self.before.seq(), &self.changes[applied_count..write.changes_count])?;
+            self.changes[applied_count..write.changes_count].iter().try_for_each(|change| during.apply(change))?;
             applied_count = write.changes_count;
             let Some(table) = during.table_by_id(write.table).filter(|table| !table.is_partitioned()) else { continue };
             // The net effect leaves out what the transaction has done to its own rows.
@@ -86,7 +86,9 @@ impl Migration<'_> {
         effect: Effect,
     ) -> Result<(), Mismatch> {
         let (top, former) = (&sent.published_as, |table: TableId| self.before.published_by(publication, table));
-        let verdict = match former(sent.table.id).or_else(|| former(top.id)) {
+        // A subscriber knows a new partition by its root.
+        let mut tables = [sent.table.id, top.id].into_iter().chain(written.map(|written| written.published_as.id));
+        let verdict = match tables.find_map(former) {
             Some(known) => self.compare(&known, sent, effect),
             // A subscriber copies a table that is new to it, unless it takes it for another one.
             None => {
@@ -148,14 +150,18 @@ impl Migration<'_> {
             require(has_all(&known.key), Mismatch::Identity)?;
             &known.key
         };
-        // The subscriber has computed its own values for the new columns of old rows.
-        let has_same_values = self.changes.iter().all(|change| match change {
-            CatalogChange::AddColumn { table, column } if self.after.is_within(sent.table.id, *table) => {
-                !compared.contains(&column.id) || has_constant_default(column)
+        // The subscriber has added the new columns beforehand, and has computed their defaults for its old rows.
+        for change in self.changes {
+            if let CatalogChange::AddColumn { table, column } = change
+                && let Some(default) = &column.default
+                && self.after.is_within(sent.table.id, *table)
+            {
+                let is_constant = default.expr().is_ok_and(|expr| expr.volatility() == Volatility::Immutable);
+                require(is_constant || !compared.contains(&column.id), Mismatch::UnknownValues)?;
+                require(!known.key.is_empty() || sent.table.column_by_id(column.id).is_some(), Mismatch::Identity)?;
             }
-            _ => true,
-        });
-        require(has_same_values, Mismatch::UnknownValues)
+        }
+        Ok(())
     }
 }
 
@@ -199,8 +205,4 @@ fn keeps_columns(known: &PublishedTable, sent: &PublishedTable) -> bool {
         }
         None => sent.published_as.column(&old.name).is_none(),
     })
-}
-
-fn has_constant_default(column: &ColumnDef) -> bool {
-    column.default.iter().all(|default| default.expr().is_ok_and(|expr| expr.volatility() == Volatility::Immutable))
 }
