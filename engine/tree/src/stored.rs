@@ -4,7 +4,7 @@
 //! It is bound once, when it is defined, and names every object by its id. It reads the columns of its own table as parameters:
 //! `Parameter(i)` is the `i`-th of [`Stored::columns`]. So its sub-queries' columns cannot be taken for the table's.
 
-use crate::{Dependencies, Expr, ExprKind, json};
+use crate::{Dependencies, Expr, ExprKind, Volatility, json};
 use proto::{ColumnId, Error, Result, SqlState};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::convert::Infallible;
@@ -127,6 +127,10 @@ impl Stored {
 
     pub fn dependencies(&self) -> &Dependencies {
         &self.0.dependencies
+    }
+
+    pub fn is_immutable(&self) -> bool {
+        self.expr().is_ok_and(|expr| expr.volatility() == Volatility::Immutable)
     }
 
     pub fn has_subquery(&self) -> bool {

@@ -8,7 +8,6 @@ use catalog::{CatalogChange, CatalogState, PublishedRows, PublishedTable, Tag};
 use definitions::ReplicaIdentity;
 use proto::{ColumnId, Error, Result, TableId};
 use std::collections::BTreeSet;
-use tree::Volatility;
 use types::PgType;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -156,8 +155,7 @@ impl Migration<'_> {
                 && let Some(default) = &column.default
                 && self.after.is_within(sent.table.id, *table)
             {
-                let is_constant = default.expr().is_ok_and(|expr| expr.volatility() == Volatility::Immutable);
-                require(is_constant || !compared.contains(&column.id), Mismatch::UnknownValues)?;
+                require(default.is_immutable() || !compared.contains(&column.id), Mismatch::UnknownValues)?;
                 require(!known.key.is_empty() || sent.table.column_by_id(column.id).is_some(), Mismatch::Identity)?;
             }
         }
