@@ -7,14 +7,15 @@ use generators::budget::Budget;
 use generators::dice::Dice;
 
 const COMMITS_COUNT: usize = 40;
-const TABLES: [&str; 4] = ["a", "b", "other.a", "parts"];
+const TABLES: [&str; 5] = ["a", "b", "other.a", "third.a", "parts"];
 const SCHEMA: &str = "CREATE SCHEMA other; CREATE TYPE mood AS ENUM ('low', 'high'); CREATE TABLE marks (n int);
     CREATE TABLE a (id int NOT NULL, k int, v int, m mood); CREATE TABLE b (LIKE a); CREATE TABLE other.a (LIKE a);
+    CREATE SCHEMA third; CREATE TABLE third.a (LIKE a);
     CREATE TABLE parts (LIKE a) PARTITION BY RANGE (id); CREATE TABLE low PARTITION OF parts FOR VALUES FROM (0) TO (4);
     CREATE TABLE high PARTITION OF parts FOR VALUES FROM (4) TO (MAXVALUE); ALTER TABLE a ADD CONSTRAINT key0 PRIMARY KEY (id)";
 const SOURCE: &str = "SELECT create_hypertable('b', 'id', chunk_time_interval => 4, create_default_indexes => false);
     CREATE PUBLICATION marks FOR TABLE marks; CREATE PUBLICATION p";
-const PUBLISH_ALL: &str = "ALTER PUBLICATION p SET TABLE a, b, other.a, parts;
+const PUBLISH_ALL: &str = "ALTER PUBLICATION p SET TABLE a, b, other.a, third.a, parts;
     ALTER PUBLICATION p SET (publish = 'insert, update, delete, truncate', publish_via_partition_root)";
 
 /// In all statements, `#` is a table and `?` is a small number. A statement that fails is left out.
@@ -44,7 +45,7 @@ const DDL: &[&str] = &[
     "ALTER TABLE # REPLICA IDENTITY FULL",
     "ALTER TABLE # REPLICA IDENTITY DEFAULT",
     "ALTER TABLE a RENAME TO x; ALTER TABLE b RENAME TO a; ALTER TABLE x RENAME TO b",
-    "ALTER TABLE a RENAME TO x; ALTER TABLE other.a SET SCHEMA public; ALTER TABLE x SET SCHEMA other; ALTER TABLE other.x RENAME TO a",
+    "ALTER SCHEMA other RENAME TO x; ALTER SCHEMA third RENAME TO other; ALTER SCHEMA x RENAME TO third",
     "ALTER TYPE mood RENAME VALUE 'low' TO 'x'; ALTER TYPE mood RENAME VALUE 'high' TO 'low'; ALTER TYPE mood RENAME VALUE 'x' TO 'high'",
     "ALTER TABLE parts DETACH PARTITION low",
     "ALTER TABLE parts ATTACH PARTITION low FOR VALUES FROM (0) TO (4)",
