@@ -1,6 +1,60 @@
-//! The management functions as `\df` lists them.
+//! The lists of functions: all of them in the manual, and the management functions as `\df` shows them.
 
+use super::page::root;
+use super::parts::{Part, Parts, check};
 use management::listed;
+use std::collections::BTreeSet;
+
+const SIGNATURES_FOLDER: &str = "engine/tree/src/signatures/data";
+/// The files whose functions have their arguments described on other pages.
+const NAMES_ONLY: [&str; 3] = ["admin", "hyperfunctions", "prometheus"];
+const NAMES_PER_LINE: usize = 4;
+/// Functions that only Seriatim itself calls, or that are declared only to be refused.
+const HIDDEN: &str = "allow_new_chunks array_put array_put_slice attach_chunk block_new_chunks cast_or_null \
+    create_distributed_restore_point detach_chunk domain_check domain_subject domain_value former_initcap former_lower \
+    former_upper from_unix_microseconds jsonb_put multirange_of null_fields_count object_name object_oid point_element \
+    promql_request raise_error_of_function range_of rollup_of_history timescaledb_post_restore timescaledb_pre_restore \
+    three_way_compare usec_to_interval";
+
+/// Each file of signatures is one section of the page. The files are read as text, because the table does not keep their subjects.
+#[test]
+fn the_manual_lists_all_functions() {
+    let mut parts = Parts::new();
+    let mut known = HIDDEN.split_whitespace().map(str::to_owned).collect::<BTreeSet<String>>();
+    for entry in std::fs::read_dir(root().join(SIGNATURES_FOLDER)).unwrap() {
+        let path = entry.unwrap().path();
+        let subject = path.file_stem().unwrap().to_str().unwrap();
+        let text = std::fs::read_to_string(&path).unwrap();
+        let (names, signatures): (BTreeSet<String>, BTreeSet<String>) = text.lines().filter_map(declared).unzip();
+        let names = Vec::from_iter(names);
+        let lines: Vec<String> = match NAMES_ONLY.contains(&subject) {
+            true => names.chunks(NAMES_PER_LINE).map(|line| line.join(", ")).collect(),
+            false => signatures.into_iter().collect(),
+        };
+        if !lines.is_empty() {
+            parts.insert(subject.to_owned(), Part::Code(lines));
+        }
+        known.extend(names);
+    }
+    for function in tree::signatures::all().filter(|function| function.kind != tree::signatures::Kind::Operator) {
+        assert!(known.contains(function.name), "the line of {function} was not understood");
+    }
+    check("docs/reference/all-functions.md", parts);
+}
+
+/// The name and the signature of the function on this line, if the manual shows it.
+fn declared(line: &str) -> Option<(String, String)> {
+    if ["#", "operator ", "cast "].into_iter().any(|start| line.starts_with(start)) {
+        return None;
+    }
+    let (call, rest) = line.split_once(" -> ")?;
+    let (head, parameters) = call.split_once('(')?;
+    let (kind, name) = head.split_once(' ').unwrap_or(("", head));
+    let result = if rest.starts_with('(') { rest.split_inclusive(')').next()? } else { rest.split(' ').next()? };
+    let set = if kind == "rows" { "setof " } else { "" };
+    let is_shown = HIDDEN.split_whitespace().all(|hidden| hidden != name);
+    is_shown.then(|| (name.to_owned(), format!("{name}({parameters} → {set}{result}")))
+}
 
 fn arguments(name: &str) -> String {
     let function = listed().into_iter().find(|function| function.name == name).unwrap();

@@ -46,7 +46,7 @@ fn the_shortcuts_are_those_of_the_code() {
 
 #[test]
 fn every_hyperfunction_is_described() {
-    let page = Page::read("docs/hyperfunctions.md");
+    let page = Page::read("docs/query/hyperfunctions.md");
     let own = tree::signatures::all().filter(|signature| hyperfunctions::is_hyperfunction(signature.implementation));
     // Only continuous aggregates call `rollup_of_history`.
     let names =
