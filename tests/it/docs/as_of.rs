@@ -8,7 +8,7 @@ use crate::cluster::{Cluster, Shape};
 async fn as_of_joins_by_the_space_column_run_on_each_node() {
     let cluster = Cluster::start(Shape::Embedded).await;
     let session = cluster.connect().await;
-    let failures = run_page(&session, &Page::read("docs/as-of-joins.md")).await;
+    let failures = run_page(&session, &Page::read("docs/query/as-of-joins.md")).await;
     assert!(failures.is_empty(), "\n{}", failures.join("\n\n"));
     session.run("INSERT INTO quotes SELECT '2024-01-02', n::text, n FROM generate_series(1, 20) n; INSERT INTO trades SELECT * FROM quotes").await;
     for (from, joins_count) in [

@@ -3,7 +3,7 @@
 use super::page::{Page, root};
 use std::collections::BTreeSet;
 
-const CLICKS_MAX: usize = 2;
+const CONTENTS: &str = "docs/README.md";
 
 struct Link {
     line: usize,
@@ -30,16 +30,22 @@ fn every_link_leads_somewhere() {
     assert!(broken.is_empty(), "\n{}", broken.join("\n"));
 }
 
+/// The site has only the pages that the contents list.
 #[test]
-fn every_page_is_within_two_clicks_of_the_readme() {
-    let pages = Page::all();
-    let mut reached = BTreeSet::from(["README.md".to_owned()]);
-    for _ in 0..CLICKS_MAX {
-        let next = pages.iter().filter(|page| reached.contains(&page.path)).flat_map(links).collect::<Vec<_>>();
-        reached.extend(next.into_iter().map(|link| link.path));
-    }
-    let far = pages.iter().map(|page| page.path.as_str()).filter(|path| !reached.contains(*path)).collect::<Vec<_>>();
-    assert!(far.is_empty(), "too far from the README: {far:?}");
+fn the_contents_list_every_page_once() {
+    let mut listed = contents();
+    listed.extend(["README.md".to_owned(), CONTENTS.to_owned()]);
+    listed.sort();
+    assert_eq!(listed, Page::all().into_iter().map(|page| page.path).collect::<Vec<_>>());
+    assert!(links(&Page::read("README.md")).iter().any(|link| link.path == CONTENTS));
+}
+
+/// The paths of the pages, in the order of the contents. Each item there begins with the link to its page.
+pub fn contents() -> Vec<String> {
+    let page = Page::read(CONTENTS);
+    let items = page.text.lines().filter(|line| line.starts_with("- ["));
+    let targets = items.filter_map(|item| item.split_once("](")?.1.split_once(')'));
+    targets.map(|(file, _)| resolved(CONTENTS, file)).collect()
 }
 
 fn links(page: &Page) -> Vec<Link> {

@@ -1,4 +1,4 @@
-//! The manual, `README.md` and every page below `docs`, held against the product. `docs/contributing.md` tells writers the rules.
+//! The manual, `README.md` and every page below `docs`, held against the product. `docs/develop/contributing.md` tells writers the rules.
 //!
 //! `page` reads Markdown · `examples` runs the SQL of each page, which `script` cuts into statements and `output` compares ·
 //! `links` follows every link · `reference` asks the code what the reference must list, `flags` reads `--help` for it, and
