@@ -1,6 +1,7 @@
 //! The `sql` blocks of a page run in order, in one session of a fresh server. Each statement must succeed, unless the `output`
 //! block that follows shows its error.
 
+use super::links::contents;
 use super::output;
 use super::page::{Block, Page};
 use super::script::{Statement, statements};
@@ -9,16 +10,38 @@ use bytes::Bytes;
 use futures::SinkExt;
 use std::pin::pin;
 
-const REFERENCE: &str = "docs/reference/";
+const GUIDES: [&str; 6] =
+    ["docs/start/", "docs/tables/", "docs/ingest/", "docs/query/", "docs/prometheus/", "docs/clients/"];
+/// This guide needs a server with a tier, and names a chunk by its number.
+const TIERS: &str = "docs/tables/tiers.md";
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn the_examples_of_the_guides_print_what_is_shown() {
-    run_pages(|page| !page.path.starts_with(REFERENCE)).await;
+    run_pages(is_guide).await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn the_examples_of_the_reference_print_what_is_shown() {
-    run_pages(|page| page.path.starts_with(REFERENCE)).await;
+async fn the_examples_of_the_other_pages_print_what_is_shown() {
+    run_pages(|page| !is_guide(page)).await;
+}
+
+/// A reader keeps the tutorial's data directory, so no guide may stumble over the tables, roles or jobs of another.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
+async fn the_guides_run_in_a_row_on_one_data_directory() {
+    let pages = contents().into_iter().map(|path| Page::read(&path));
+    let guides = pages.filter(|page| is_guide(page) && page.path != TIERS).collect::<Vec<_>>();
+    assert!(!guides.is_empty());
+    let cluster = Cluster::start(Shape::Embedded).await;
+    for page in &guides {
+        let session = cluster.connect().await;
+        let failures = run_page(&session, page).await;
+        assert!(failures.is_empty(), "\n{}", failures.join("\n\n"));
+    }
+}
+
+fn is_guide(page: &Page) -> bool {
+    GUIDES.iter().any(|folder| page.path.starts_with(*folder))
 }
 
 async fn run_pages(is_wanted: fn(&Page) -> bool) {

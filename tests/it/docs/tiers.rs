@@ -12,19 +12,19 @@ use std::process::Command;
 
 /// The chunks are tiered after each of these. So their files differ in the names, the number and the types of their columns.
 const STEPS: [&str; 3] = [
-    "CREATE TABLE readings (time timestamptz NOT NULL, gone integer, device text, temp float8, small real, price numeric(10,2),
+    "CREATE TABLE archive (time timestamptz NOT NULL, gone integer, device text, temp float8, small real, price numeric(10,2),
          amount numeric, ok boolean, tags jsonb, day date, n smallint, id uuid);
-     SELECT create_hypertable('readings', 'time', 'device', chunk_time_interval => interval '1 day');
-     INSERT INTO readings SELECT timestamptz '2024-01-01' + n * interval '1 minute', n, 'd' || n % 7, n / 100.0, n / 10.0, n / 100.0,
+     SELECT create_hypertable('archive', 'time', 'device', chunk_time_interval => interval '1 day');
+     INSERT INTO archive SELECT timestamptz '2024-01-01' + n * interval '1 minute', n, 'd' || n % 7, n / 100.0, n / 10.0, n / 100.0,
          n * 1.000001, n % 2 = 0, jsonb_build_object('n', n), date '2024-01-01' + n, nullif(n % 5, 0), md5(n::text)::uuid
      FROM generate_series(1, 2000) n",
-    "ALTER TABLE readings DROP gone; ALTER TABLE readings RENAME temp TO \"it's warm\";
-     ALTER TABLE readings ADD temp integer DEFAULT 7, ADD note text, ADD seen timestamptz(3) DEFAULT '2024-01-01 00:00:00.123',
+    "ALTER TABLE archive DROP gone; ALTER TABLE archive RENAME temp TO \"it's warm\";
+     ALTER TABLE archive ADD temp integer DEFAULT 7, ADD note text, ADD seen timestamptz(3) DEFAULT '2024-01-01 00:00:00.123',
          ADD raw bytea DEFAULT 'abc';
-     INSERT INTO readings (time, device, \"it's warm\", small, temp, note)
+     INSERT INTO archive (time, device, \"it's warm\", small, temp, note)
      SELECT timestamptz '2024-02-01' + n * interval '1 minute', 'd' || n % 7, n::float8 / 3, sqrt(n), nullif(n % 3, 0), 'n' || n
      FROM generate_series(1, 1000) n",
-    "INSERT INTO readings (time, device, temp) VALUES ('2024-01-01', 'd1', NULL)",
+    "INSERT INTO archive (time, device, temp) VALUES ('2024-01-01', 'd1', NULL)",
 ];
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
@@ -52,10 +52,11 @@ async fn duckdb_reads_the_tiered_files_from_s3() {
 async fn compare(session: &Session, python: &str, setup: &str) {
     for step in STEPS {
         session.run(step).await;
-        session.run("SELECT tier_chunk(c, true) FROM show_chunks('readings') c").await;
+        session.run("SELECT tier_chunk(c, true) FROM show_chunks('archive') c").await;
         until(session, "TABLE timescaledb_osm.chunks_queued_for_tiering", &[]).await;
     }
-    let recipe = Page::read("docs/tiers.md").blocks().into_iter().find(|block| block.body.contains("read_parquet"));
+    let recipe =
+        Page::read("docs/tables/tiers.md").blocks().into_iter().find(|block| block.body.contains("read_parquet"));
     let (query, dir) = (session.value(&recipe.unwrap().body).await, scratch_dir());
     let sql = format!("SET autoinstall_known_extensions = false; {setup} COPY ({query}) TO 'rows.csv'");
     let mut command = Command::new(python);
@@ -63,11 +64,11 @@ async fn compare(session: &Session, python: &str, setup: &str) {
     let output = tokio::task::block_in_place(|| command.output().unwrap());
     assert!(output.status.success(), "{query}\n{}", String::from_utf8_lossy(&output.stderr));
 
-    session.run("CREATE TABLE found (LIKE readings)").await;
+    session.run("CREATE TABLE found (LIKE archive)").await;
     let sink = session.client.copy_in::<_, Bytes>("COPY found FROM STDIN (FORMAT csv, HEADER)").await.unwrap();
     let mut sink = pin!(sink);
     sink.send(Bytes::from(std::fs::read(dir.path().join("rows.csv")).unwrap())).await.unwrap();
     assert_eq!(sink.finish().await.unwrap(), 3001);
-    let wrong = session.lines("TABLE found EXCEPT ALL TABLE readings LIMIT 5").await;
+    let wrong = session.lines("TABLE found EXCEPT ALL TABLE archive LIMIT 5").await;
     assert!(wrong.is_empty(), "{query}\n{wrong:#?}");
 }
