@@ -105,6 +105,18 @@ ensure_pgbouncer() {
         (cd "$scratch" && apt-get download -qq pgbouncer && dpkg -x pgbouncer_*.deb "$CARGO_TARGET_DIR/pgbouncer")
 }
 
+# Debian 12 has no mdBook. Without conda-forge's client, it is compiled once.
+ensure_mdbook() {
+    local home="$CARGO_TARGET_DIR/mdbook" version=0.5.2
+    PATH="$home/bin:$PATH"
+    [ ! -x "$home/bin/mdbook" ] || return 0
+    if command -v micromamba >/dev/null; then
+        micromamba create -y -q -p "$home" -c conda-forge "mdbook=$version"
+    else
+        cargo install --quiet --locked --root "$home" --target-dir "$scratch/mdbook" "mdbook@$version"
+    fi
+}
+
 # Installs the clients that are missing, and tells the tests where they are.
 ensure_clients() {
     [ -x "$postgres/initdb" ] || install postgresql-15 || missing "PostgreSQL"
