@@ -117,7 +117,8 @@ const IDLE_THREAD_TIMEOUT: std::time::Duration = std::time::Duration::from_milli
 fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     builder.thread_name("seriatim").thread_stack_size(STACK_BYTES).thread_keep_alive(IDLE_THREAD_TIMEOUT);
-    Ok(builder.enable_all().build()?)
+    let cores_count = std::thread::available_parallelism().map_or(1, usize::from);
+    Ok(proto::serving::runtime(builder.enable_all(), cores_count)?)
 }
 
 fn run(args: Args) -> anyhow::Result<()> {

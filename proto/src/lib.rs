@@ -40,6 +40,7 @@ pub mod numeric;
 pub mod peer;
 pub mod raw_bytes;
 pub mod scan;
+pub mod serving;
 pub mod shortcut;
 pub mod shuffle;
 pub mod slots;

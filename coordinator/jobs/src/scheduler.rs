@@ -60,7 +60,8 @@ impl Scheduler {
             }
             for job in round.drain(..round.len().min(RUNS_MAX - running.len())) {
                 let scheduler = self.clone();
-                running.insert(tasks.spawn(async move { scheduler.attend(job).await }).id(), job);
+                let attended = Box::pin(async move { scheduler.attend(job).await });
+                running.insert(tasks.spawn(proto::serving::polled(attended)).id(), job);
             }
         }
     }

@@ -45,7 +45,7 @@ async fn start_runners(context: &Arc<Context>, runners: &mut JoinSet<()>) {
         for (job, group) in catalog.rule_groups() {
             if job.scheduled && !group.rules.is_empty() && !running.contains(&job.id) {
                 let runner = Runner::new(Arc::clone(context), Arc::clone(job), is_takeover);
-                jobs.insert(runners.spawn(runner.run()).id(), job.id);
+                jobs.insert(runners.spawn(proto::serving::polled(Box::pin(runner.run()))).id(), job.id);
             }
         }
         drop(catalog);

@@ -186,6 +186,7 @@ impl Cancellation {
                 done = interrupt::scope(reason, work) => Ok(done),
             }
         });
+        let timed = pin!(proto::serving::polled(timed));
         unless_cancelled(&self.requested, timed).await.unwrap_or_else(|| Err(canceled("user request")))
     }
 }

@@ -1,17 +1,12 @@
 //! The memory that a text will need as tokens and syntax trees, estimated before either exists.
 
 use planner::{Engine, Memory};
-use proto::Result;
-use resources::interrupt;
+use proto::{Result, serving};
 use syntax::lexer::{Kind, Lexer};
 use syntax::{Parsed, SQL_BYTES_MAX, parse};
 
 /// Texts below this size are not counted, so that small statements run even when large ones hold all memory.
 const COUNTED_TEXT_BYTES_MIN: usize = 16 << 10;
-
-/// A statement that needs this much, about 10,000 tokens, keeps its thread busy for so long that other tasks must move to
-/// another. For an ordinary batch of rows, moving them would cost more than it saves.
-pub const BLOCKING_BYTES_MIN: usize = 8 << 20;
 
 /// For each name, constant or operator. It covers the bound tree and the copies that a session makes; the engine counts plans itself.
 const TOKEN_BYTES: usize = 600;
@@ -35,9 +30,9 @@ pub fn parse_counted(engine: &Engine, sql: &str) -> Result<Vec<Parsed>> {
 
 /// As [`parse_counted`], where `read` parses the text.
 pub fn counted(engine: &Engine, sql: &str, read: impl FnOnce() -> Result<Vec<Parsed>>) -> Result<Vec<Parsed>> {
-    let Some(bytes) = memory_bytes(sql).filter(|_| sql.len() <= SQL_BYTES_MAX) else { return read() };
+    let Some(bytes) = memory_bytes(sql).filter(|_| sql.len() <= SQL_BYTES_MAX) else { return serving::run(read) };
     let _memory = engine.statement_memory(bytes)?;
-    let mut statements = if bytes < BLOCKING_BYTES_MIN { read() } else { interrupt::blocking(read) }?;
+    let mut statements = serving::run(read)?;
     statements.iter_mut().for_each(|parsed| parsed.memory_bytes = Some(bytes));
     Ok(statements)
 }

@@ -137,7 +137,7 @@ impl Connection {
 
     pub(super) fn bind(&mut self, bind: Bind, memory: Option<Reservation>) -> Result<Then, Failure> {
         let prepared = self.statement(&bind.statement)?;
-        let params = self.params(&bind, &prepared)?;
+        let params = proto::serving::run(|| self.params(&bind, &prepared))?;
         let columns_count = prepared.columns.as_ref().map_or(0, |columns| columns.len());
         let formats = match (&prepared.columns, Format::spread(&bind.result_formats, columns_count)?) {
             (_, Some(formats)) => formats,

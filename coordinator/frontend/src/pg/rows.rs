@@ -8,7 +8,7 @@ use super::failure::Failure;
 use super::interrupts::Interrupts;
 use arrow::array::RecordBatch;
 use futures::StreamExt;
-use proto::{Error, Result};
+use proto::{Error, Result, serving};
 use service::{OutputColumn, RowStream, Tag};
 use std::sync::Arc;
 use types::TimeContext;
@@ -78,9 +78,9 @@ impl Connection {
                 },
             };
             let end = usize::try_from(left(source)).unwrap_or(usize::MAX).saturating_add(start).min(batch.num_rows());
-            let (writers, mut row) = (writers(&batch, &source.columns, formats, &context)?, start);
+            let (writers, mut row) = (serving::run(|| writers(&batch, &source.columns, formats, &context))?, start);
             while row < end {
-                row += encoder.write(&writers, row..end, self.outlet.output())?;
+                row += serving::run(|| encoder.write(&writers, row..end, self.outlet.output()))?;
                 if self.outlet.is_full() {
                     interrupts.watch(&mut self.inlet, self.outlet.flush()).await??;
                 }

@@ -10,7 +10,7 @@ mod measure;
 mod points;
 mod replication;
 
-use crate::parse_memory::{BLOCKING_BYTES_MIN, parse_counted, reserve};
+use crate::parse_memory::{parse_counted, reserve};
 use crate::query::endpoints;
 use crate::session::Session;
 use crate::statements::cache::{Cacheable, parsed_of};
@@ -20,14 +20,15 @@ use datafusion::scalar::ScalarValue;
 use execution::placed;
 use futures::future::BoxFuture;
 use planner::{Memory, TextForm};
+use proto::serving::polled;
 use proto::{Result, Shortcuts, SqlState};
 use registry::failover::{explained, is_lease_lost, unless_ended};
-use resources::interrupt;
 use service::{
     BatchSink, Gathered, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn, OwnSettings, Prepared,
     SqlSession, Statement, Statements, TcpSettings, TransactionStatus,
 };
 use state::{BlockState, Freshness, ServerState, check_carried};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use syntax::ast::FetchDirection;
@@ -64,7 +65,10 @@ impl SqlSession for Session {
 
     fn prepare<'a>(&'a mut self, statement: &'a Statement, param_types: &'a [u32]) -> BoxFuture<'a, Result<Prepared>> {
         self.txn.failover.freshness = Freshness::Stale;
-        boxed_for(reserve_for(&self.server, statement), self.prepare_with_failover(statement, param_types))
+        Box::pin(async move {
+            let _memory = reserve_for(&self.server, statement)?;
+            polled(pin!(self.prepare_with_failover(statement, param_types))).await
+        })
     }
 
     fn renewed_type(&self, ty: &PgType) -> Option<PgType> {
@@ -86,7 +90,10 @@ impl SqlSession for Session {
     }
 
     fn execute<'a>(&'a mut self, prepared: &'a Prepared, params: Vec<ScalarValue>) -> BoxFuture<'a, Result<Outcome>> {
-        boxed_for(reserve_for(&self.server, &prepared.statement), self.execute_with_failover(prepared, params))
+        Box::pin(async move {
+            let _memory = reserve_for(&self.server, &prepared.statement)?;
+            polled(pin!(self.execute_with_failover(prepared, params))).await
+        })
     }
 
     fn publish_endpoints(&mut self, wanted: OfferRequest) -> BoxFuture<'_, Option<Vec<OfferedRows>>> {
@@ -142,7 +149,7 @@ impl SqlSession for Session {
     fn sync_alone(&mut self) -> BoxFuture<'_, Result<bool>> {
         Box::pin(async move {
             let is_repeatable = self.txn.failover.is_repeatable;
-            let committed = self.commit_implicit().await;
+            let committed = polled(pin!(self.commit_implicit())).await;
             match self.autocommit.end(committed) {
                 Err(error) if is_repeatable && is_lease_lost(&error) => Ok(false),
                 ended => ended,
@@ -151,7 +158,7 @@ impl SqlSession for Session {
     }
 
     fn sync(&mut self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(self.end_statements())
+        Box::pin(async move { polled(pin!(self.end_statements())).await })
     }
 
     fn fail(&mut self) -> BoxFuture<'_, ()> {
@@ -268,21 +275,6 @@ impl SqlSession for Session {
 
     fn close(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(self.clean_up())
-    }
-}
-
-/// A long statement needs its memory reserved. A very long one takes so long between two waits that other tasks must leave its thread.
-fn boxed_for<'a, T: Send + 'a>(
-    memory: Result<Option<Memory>>,
-    work: impl Future<Output = Result<T>> + Send + 'a,
-) -> BoxFuture<'a, Result<T>> {
-    let work = Box::pin(work);
-    match memory.transpose() {
-        None => work,
-        Some(memory) => Box::pin(async move {
-            let memory = memory?;
-            if memory.bytes() < BLOCKING_BYTES_MIN { work.await } else { interrupt::blocking_future(work).await }
-        }),
     }
 }
 
