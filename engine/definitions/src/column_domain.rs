@@ -38,5 +38,5 @@ pub fn inherited_default(default: &Stored) -> Result<Stored> {
 }
 
 pub(crate) fn is_inherited(default: &Stored) -> bool {
-    matches!(default.expr(), Ok(Expr { ty, kind: ExprKind::Cast(value, Coercion::Assignment) }) if value.ty == *ty)
+    matches!(default.expr(), Ok(Expr { ty, kind: ExprKind::Cast(value, Coercion::Assignment), .. }) if value.ty == *ty)
 }

@@ -97,7 +97,7 @@ fn column_in_some_case(stored: &Stored, expr: &Expr) -> Option<ColumnId> {
 /// The column and the names of `column -> 'a' ->> 'b'`. `function` implements the last operator.
 fn member(stored: &Stored, expr: &Expr, function: &str) -> Option<(ColumnId, Vec<String>)> {
     let ExprKind::Call(call) = &expr.kind else { return None };
-    let [whole, Expr { kind: ExprKind::Constant(Constant::Text(name)), ty: PgType::Text }] = &call.args[..] else {
+    let [whole, Expr { kind: ExprKind::Constant(Constant::Text(name)), ty: PgType::Text, .. }] = &call.args[..] else {
         return None;
     };
     let (column, mut path) = match &whole.kind {

@@ -2,11 +2,12 @@
 
 use datafusion::common::{Result, extensions_options};
 use datafusion::config::{ConfigExtension, ConfigOptions};
-use datafusion::execution::memory_pool::MemoryPool;
+use datafusion::execution::memory_pool::{MemoryLimit, MemoryPool};
 use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::prelude::SessionConfig;
 use definitions::Settings;
 use proto::Shortcuts;
+use proto::budget::allowance::Allowance;
 use proto::data_node::SIMILARITY_THRESHOLDS;
 use std::sync::{Arc, LazyLock};
 
@@ -46,6 +47,19 @@ impl QueryMemory {
     pub fn pool(&self) -> Option<&Arc<dyn MemoryPool>> {
         self.0.as_ref()
     }
+
+    /// What one call of a function may make.
+    pub fn allowance(&self) -> Allowance {
+        resources::interrupt::allowance(match self.pool().map(|pool| pool.memory_limit()) {
+            Some(MemoryLimit::Finite(bytes)) => bytes,
+            _ => usize::MAX,
+        })
+    }
+}
+
+/// As [`QueryMemory::allowance`], for the statement with this configuration.
+pub fn allowance_of(config: &ConfigOptions) -> Allowance {
+    config.extensions.get::<QueryMemory>().unwrap_or(&QueryMemory(None)).allowance()
 }
 
 /// Lets a value travel with the configuration, although it has no settings.

@@ -1,6 +1,5 @@
 //! What the engine can prepare: anything that the binder turns into a query.
 
-use crate::expansion::expressions_count;
 use binder::{BoundQuery, Environment, bind_query};
 use datafusion::logical_expr::LogicalPlan;
 use proto::{Error, Result};
@@ -26,22 +25,11 @@ pub trait Bindable: Send + Sync {
     fn is_for_client(&self) -> bool {
         false
     }
-
-    /// The memory for planning it is reserved by this number.
-    fn expressions_count(&self) -> usize {
-        0
-    }
 }
 
 impl Bindable for BoundQuery {
     fn bind(&self, _: &Environment) -> Result<BoundQuery> {
         Ok(self.clone())
-    }
-
-    fn expressions_count(&self) -> usize {
-        let mut count = 0;
-        self.query.visit(&mut |_| count += 1);
-        count
     }
 }
 
@@ -55,10 +43,6 @@ impl<T: Bindable> Bindable for ForClient<T> {
 
     fn is_for_client(&self) -> bool {
         true
-    }
-
-    fn expressions_count(&self) -> usize {
-        self.0.expressions_count()
     }
 }
 
@@ -78,9 +62,5 @@ impl Bindable for Written {
 
     fn is_for_client(&self) -> bool {
         true
-    }
-
-    fn expressions_count(&self) -> usize {
-        expressions_count(&self.statement)
     }
 }

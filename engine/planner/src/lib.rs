@@ -2,7 +2,7 @@
 //!
 //! The `engine` leads a SELECT through these steps:
 //! 1. `prepare` has a [`Bindable`] bound and lowered to a logical plan. Relations are looked up by name in the statement's `context`,
-//!    and views are planned in place. A long statement first reserves memory, by the size that `expansion` estimates.
+//!    and views are planned in place. What these steps make counts against the statement's allowance.
 //! 2. Values replace `parameters`, and DataFusion optimizes with the rules that `state` lists. A GROUP BY may be answered from a
 //!    `continuous` aggregate. A statement that runs again takes its plan from the `plan_cache`, and [`constant_exchange`] says which
 //!    statements can share one. Statistics make some `choices` before the optimizer runs.
@@ -33,7 +33,6 @@ mod continuous;
 mod cut;
 mod engine;
 mod exchange;
-mod expansion;
 mod explain;
 mod inner_plan;
 mod join;

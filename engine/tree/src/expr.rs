@@ -4,6 +4,7 @@
 //! [`Select`]: crate::Select
 
 use crate::{Builtin, Coercion, Function, Query};
+use proto::budget::allowance::Counted;
 use serde::{Deserialize, Serialize};
 use types::{DomainRef, PgType};
 
@@ -11,10 +12,13 @@ use types::{DomainRef, PgType};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ColumnRef(pub u32);
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Expr {
     pub ty: PgType,
     pub kind: ExprKind,
+    /// Only copies count. The other expressions are in proportion to the text of their statement.
+    #[serde(skip)]
+    counted: Counted,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -174,9 +178,32 @@ impl Comparison {
     }
 }
 
+/// Whichever construct copies an operand, the copy counts against the statement's allowance for as long as it exists.
+impl Clone for Expr {
+    fn clone(&self) -> Expr {
+        let text_bytes = if let Some(Constant::Text(text)) = self.as_constant() { text.len() } else { 0 };
+        let counted = Counted::new(Expr::BYTES + text_bytes + type_bytes(&self.ty));
+        Expr { ty: self.ty.clone(), kind: self.kind.clone(), counted }
+    }
+}
+
+/// A row of two rows has a type of twice their size, even if it only names a column twice.
+fn type_bytes(ty: &PgType) -> usize {
+    match ty {
+        PgType::Array(element) => type_bytes(element),
+        PgType::Composite(fields) => fields.iter().map(|(_, ty)| Expr::BYTES + type_bytes(ty)).sum(),
+        PgType::Row(own) => own.attributes().iter().map(|field| size_of_val(field) + type_bytes(&field.1)).sum(),
+        PgType::Enum(own) => size_of_val(own.labels.as_slice()),
+        _ => 0,
+    }
+}
+
 impl Expr {
+    /// What one part of an expression counts, with its share of the boxes, lists and queries around it.
+    pub const BYTES: usize = 600;
+
     pub fn new(ty: PgType, kind: ExprKind) -> Expr {
-        Expr { ty, kind }
+        Expr { ty, kind, counted: Counted::default() }
     }
 
     pub fn null(ty: PgType) -> Expr {

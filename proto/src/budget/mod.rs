@@ -2,7 +2,9 @@
 //!
 //! Like the allocator, it belongs to the process. The binary sets it before it builds anything; libraries and tests run without one.
 //! What a client can make large is counted in a `pool` before it is allocated. All pools together stay within the `limit`.
+//! An `allowance` bounds work whose size shows only as it goes.
 
+pub mod allowance;
 mod limit;
 mod pool;
 

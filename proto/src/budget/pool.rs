@@ -9,6 +9,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 pub static PATTERNS: Pool = Pool::new("patterns", 8, 96 << 20..=2 << 30);
 /// The elements of large arrays, while they are read from their text or binary form.
 pub static ARRAYS: Pool = Pool::new("the elements of arrays", 4, 128 << 20..=4 << 30);
+/// What the work of all allowances has made.
+pub(super) static EXPANSIONS: Pool = Pool::new("plans and computed values", 4, 256 << 20..=64 << 30);
 /// The bodies of writes, and the rows that are made of them. The least size holds an OpenTelemetry Collector's default batch of
 /// histograms, and the greatest keeps a column of texts within Arrow's offsets.
 pub static WRITES: Pool = Pool::new("requests that write", 4, 256 << 20..=2 << 30);

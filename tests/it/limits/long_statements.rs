@@ -62,8 +62,8 @@ async fn statements_that_would_take_all_memory_are_refused() {
         ("SELECT 1 FROM t WHERE a = ANY ('{".to_owned() + &"1,".repeat(1_000_000) + "1}')", "53200"),
         ("DO $$ BEGIN EXECUTE 'SELECT 1 IN (' || repeat('1,', 1000000) || '1)'; END $$".to_owned(), "53200"),
         (format!("SELECT {}a{} FROM t", "(".repeat(30), " BETWEEN 1 AND 2)::integer".repeat(30)), "53200"),
-        (format!("SELECT {}n{} FROM t", "nullif(".repeat(30), ", 1.5)".repeat(30)), "53200"),
-        (format!("SELECT 1 FROM t GROUP BY CUBE ({})", list(30, |at| format!("a + {at}"))), "53200"),
+        (format!("SELECT {}n{} FROM t", "coalesce(n, ".repeat(30), ", 1.5)".repeat(30)), "53200"),
+        (format!("SELECT 1 FROM t GROUP BY CUBE ({})", list(30, |at| format!("a + {at}"))), "54011"),
         (format!("WITH w0 AS (SELECT a FROM t), {doubled} SELECT * FROM w30"), "53200"),
         (format!("SELECT {} FROM t", list(4000, |_| "a".to_owned())), "54011"),
     ];

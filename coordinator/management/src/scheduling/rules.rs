@@ -7,6 +7,7 @@ use alerting::{Group, Kind, Language, Rule};
 use catalog::{Action, CatalogChange, Job, RuleDef, RuleGroup, Span};
 use cluster::locks::Mode;
 use ddl::errors::{invalid_value, no_privilege, undefined_object};
+use functions::options::QueryMemory;
 use pgcatalog::{Row, Value};
 use proto::{Error, Result, SqlState, TableId};
 use std::sync::Arc;
@@ -29,7 +30,8 @@ pub fn load(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     catalog.check_version(RuleGroup::VERSION, "loading rules")?;
     catalog.check_rules_can_run(&owner, &database)?;
     let file = file_name(args)?;
-    let groups = alerting::parse_file(args.text("yaml").ok_or_else(|| invalid_value("yaml cannot be NULL"))?)?;
+    let text = args.text("yaml").ok_or_else(|| invalid_value("yaml cannot be NULL"))?;
+    let groups = QueryMemory::default().allowance().run(|| alerting::parse_file(text))??;
     for group in groups.iter().filter(|group| group.language == Language::Sql) {
         group.rules.iter().try_for_each(check_query)?;
     }

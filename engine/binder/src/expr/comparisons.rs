@@ -5,6 +5,7 @@ use crate::Binder;
 use crate::coerce::{constant, with_dimensions};
 use crate::errors::{self, no_operator, type_name};
 use proto::Result;
+use proto::budget::allowance;
 use syntax::ast::{Expr as Written, ExprKind as Form, Quantified, SubLinkKind};
 use tree::signatures::{common_type, resolve_operator};
 use tree::{ArrayTest, Case, Comparison, Constant, Expr, ExprKind, Subquery, SubqueryKind, Test, Volatility};
@@ -370,7 +371,9 @@ fn elements_of(array: &Expr) -> Result<Option<Vec<Expr>>> {
                 Some(text) => constant(element.clone(), text),
                 None => Expr::null(element.clone()),
             };
-            Some(split_array(text)?.into_iter().map(item).collect())
+            let texts = split_array(text)?;
+            allowance::require(texts.len() * Expr::BYTES);
+            Some(texts.into_iter().map(item).collect())
         }
         _ => None,
     })

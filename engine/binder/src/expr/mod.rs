@@ -28,6 +28,7 @@ pub(crate) use special::{is_special, type_called};
 impl Binder<'_> {
     /// The type of the result is `unknown` for an untyped literal, NULL, or a parameter that has no type yet.
     pub(crate) fn expression(&mut self, written: &Written) -> Result<Expr> {
+        proto::budget::allowance::checkpoint();
         self.dispatch(written).map_err(|error| self.located(error, written))
     }
 

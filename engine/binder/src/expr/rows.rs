@@ -140,7 +140,8 @@ impl Binder<'_> {
     pub(crate) fn field(&mut self, row: Expr, name: &str) -> Result<Expr> {
         let Some(types) = row.ty.row_fields() else { return Err(not_composite(name, &row.ty)) };
         match types.iter().position(|(own, _)| own == name) {
-            Some(at) => Ok(fields_of(row).swap_remove(at)),
+            Some(at) if matches!(row.kind, ExprKind::Row { .. }) => Ok(fields_of(row).swap_remove(at)),
+            Some(at) => Ok(Expr::new(types[at].1.clone(), ExprKind::Field(Box::new(row), at))),
             None if let PgType::Row(own) = &row.ty => {
                 Err(errors::undefined_column(format!("column \"{name}\" not found in data type {}", own.name)))
             }

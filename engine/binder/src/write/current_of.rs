@@ -16,7 +16,7 @@ impl Binder<'_> {
         }
         let name = [written.value.clone()];
         Ok(match self.environment.variables.find(&name) {
-            Some((Expr { ty: PgType::Refcursor, kind: ExprKind::Parameter(at) }, _)) => CursorName::Parameter(at),
+            Some((Expr { ty: PgType::Refcursor, kind: ExprKind::Parameter(at), .. }, _)) => CursorName::Parameter(at),
             _ => CursorName::Written(written.value.clone()),
         })
     }

@@ -8,7 +8,7 @@
 pub(crate) mod order;
 pub mod output;
 
-use crate::options::SqlOptions;
+use crate::options::{SqlOptions, allowance_of};
 use crate::raise;
 use crate::types::is_plain_text;
 use arrow::array::{ArrayRef, ArrowPrimitiveType, AsArray};
@@ -24,6 +24,7 @@ use datafusion::logical_expr::{
     ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
 use order::Order;
+use proto::budget::allowance;
 use proto::footprint::array_bytes;
 use proto::{Error, SqlState, in_place};
 use std::hash::{Hash, Hasher};
@@ -115,11 +116,16 @@ impl Call<'_> {
     /// Whether its arguments of varying length are too much for work in place.
     fn is_large(&self) -> bool {
         const BYTES_MAX: usize = 16 << 10;
+        self.bytes() > BYTES_MAX
+    }
+
+    /// The size of its arguments of varying length.
+    fn bytes(&self) -> usize {
         let bytes = self.args.iter().filter(|arg| !arg.data_type().is_primitive()).map(|arg| match arg {
             ColumnarValue::Array(array) => array_bytes(array.as_ref()),
             ColumnarValue::Scalar(value) => value.size().saturating_sub(size_of_val(value)) * self.rows,
         });
-        bytes.sum::<usize>() > BYTES_MAX
+        bytes.sum()
     }
 
     /// The session's zone.
@@ -287,6 +293,25 @@ impl Function {
         Overload::required(found, self.operator.unwrap_or(self.name), types)
     }
 
+    /// Evaluates a call within its allowance. A kernel that counts nothing can still multiply the size of a value only once, so
+    /// nested calls cannot make it grow without bound.
+    fn counted(&self, call: &Call) -> Result<ArrayRef> {
+        const UNCOUNTED_BYTES_MAX: usize = 1 << 20;
+        let allowed = allowance_of(call.config);
+        let array = allowed.run(|| self.evaluated(call)).map_err(raise)??;
+        if array.get_buffer_memory_size() > UNCOUNTED_BYTES_MAX {
+            (allowed.check)().map_err(raise)?;
+            // The caller copies the result at least once.
+            let growth_bytes = 2 * array_bytes(array.as_ref()).saturating_sub(call.bytes());
+            allowed.run(|| allowance::require(growth_bytes)).map_err(raise)?;
+        }
+        // A call that is folded leaves its result in the plan.
+        if allowance::is_active() {
+            allowance::replace(call.bytes(), array_bytes(array.as_ref()));
+        }
+        Ok(array)
+    }
+
     fn evaluated(&self, call: &Call) -> Result<ArrayRef> {
         let [first, second, rest @ ..] = call.args else { return (self.evaluate)(call) };
         if !self.chained || rest.is_empty() {
@@ -347,6 +372,8 @@ impl ScalarUDFImpl for Function {
     }
 
     fn return_field_from_args(&self, args: ReturnFieldArgs) -> Result<FieldRef> {
+        // DataFusion asks this all the time, also within steps that cannot be interrupted otherwise.
+        allowance::checkpoint();
         if let Some(ty) = &self.returns {
             return Ok(Arc::new(ty.field(self.name, true)));
         }
@@ -378,7 +405,7 @@ impl ScalarUDFImpl for Function {
         let types = if self.typed { types_in(args.args.pop())? } else { Vec::new() };
         let result = args.return_field.data_type();
         let call = Call { args: &args.args, rows, types: &types, result, config: &args.config_options };
-        let array = in_place::blocking_if(in_place::is_active() && call.is_large(), || self.evaluated(&call))?;
+        let array = in_place::blocking_if(in_place::is_active() && call.is_large(), || self.counted(&call))?;
         // The operators of floats see to this in the pass that looks for overflows.
         let array = if self.operator.is_some() { array } else { crate::columns::unsigned_nans(array) };
         assert!(array.len() == rows, "{}: one result per row", self.name);

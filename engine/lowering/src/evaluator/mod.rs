@@ -25,7 +25,7 @@ use datafusion::optimizer::simplify_expressions::ExprSimplifier;
 use datafusion::physical_expr::{PhysicalExpr, create_physical_expr};
 use definitions::Settings;
 use functions::error::from_datafusion;
-use functions::options::{QueryMemory, SqlOptions, config};
+use functions::options::{QueryMemory, SqlOptions, allowance_of, config};
 use functions::rows::reshaped;
 use functions::sequences::{SequenceAccess, Sequences};
 use proto::Result;
@@ -103,7 +103,8 @@ impl Evaluator {
         exprs.iter().for_each(|expr| expr.visit(&mut |part| read.extend(part.as_column())));
         let (positions, inputs): (Vec<_>, Vec<_>) =
             inputs.iter().cloned().enumerate().filter(|(_, column)| read.contains(&column.id)).unzip();
-        let (schema, lowered) = with_large_stack(|| lowered(exprs, &inputs, &around.0)).map_err(from_datafusion)?;
+        let lower = || with_large_stack(|| lowered(exprs, &inputs, &around.0));
+        let (schema, lowered) = allowance_of(&around.0).run(lower)?.map_err(from_datafusion)?;
         // The session's sequences must not outlive its statement.
         let mut options = ConfigOptions::new();
         options.extensions.insert(around.0.extensions.get::<SqlOptions>().cloned().unwrap_or_default());

@@ -8,6 +8,7 @@ use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use functions::raise;
 use proto::Error;
+use proto::budget::allowance;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -129,7 +130,7 @@ impl Context<'_> {
         *ty.innermost().0 == PgType::Bpchar(None) && self.defines_aggregate()
     }
 
-    fn defines_aggregate(&self) -> bool {
+    pub fn defines_aggregate(&self) -> bool {
         self.around.statement.relations.defines_aggregate()
     }
 
@@ -151,4 +152,11 @@ impl Context<'_> {
     pub fn is_read_inside(&self) -> bool {
         self.is_read_inside.get()
     }
+}
+
+/// Lowers a part, and counts its `bytes` against the allowance. They replace all that was counted while it was made.
+pub(crate) fn counted<T>(lower: impl FnOnce() -> Result<T>, bytes: impl FnOnce(&T) -> Result<usize>) -> Result<T> {
+    let part = allowance::nested(lower)?;
+    allowance::count(bytes(&part)?);
+    Ok(part)
 }

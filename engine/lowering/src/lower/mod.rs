@@ -36,6 +36,8 @@ use context::Statement;
 use datafusion::common::Result;
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::LogicalPlan;
+use proto::budget::allowance;
+use semantics::plans::size::plan_bytes;
 use std::sync::Arc;
 use types::PgType;
 
@@ -44,7 +46,11 @@ use types::PgType;
 /// # Errors
 /// `0A000` for what the engine cannot run, the errors of constant expressions, and `57014` when interrupted.
 pub fn lower(query: &tree::Query, relations: &dyn Relations, config: &Arc<ConfigOptions>) -> Result<LogicalPlan> {
-    query::clauses::query(query, Statement::new(relations, config).of_query(query).outermost())
+    let statement = Statement::new(relations, config).of_query(query);
+    // A view counts in each place that reads it, so nothing stays counted here.
+    let plan = allowance::nested(|| query::clauses::query(query, statement.outermost()))?;
+    allowance::require(plan_bytes(&plan)?);
+    Ok(plan)
 }
 
 /// The plan of the outermost `query` as a client gets its rows: objects as their names, and rows that are values as the texts of

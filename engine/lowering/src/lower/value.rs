@@ -12,15 +12,25 @@ use functions::call;
 use functions::internal::column_type::{COLUMN_TYPE, tells};
 use functions::text::padding::{WITH_BLANKS, WITHOUT_BLANKS};
 use functions::types::{Class, as_records, class};
+use proto::budget::allowance;
+use semantics::plans::size::expr_bytes;
 use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 use types::{PG_TYPE, PgType};
 
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(crate) struct Value {
     pub expr: Expr,
     /// The Arrow type and the PostgreSQL type that DataFusion computes for `expr`. Its name means nothing.
     pub field: FieldRef,
+}
+
+/// An operation may copy an operand many times before its result is counted.
+impl Clone for Value {
+    fn clone(&self) -> Value {
+        allowance::count(expr_bytes(&self.expr).unwrap_or(0));
+        Value { expr: self.expr.clone(), field: Arc::clone(&self.field) }
+    }
 }
 
 impl Value {

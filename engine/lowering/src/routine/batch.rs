@@ -8,6 +8,7 @@ use super::frame::{Flow, Frame};
 use crate::Surroundings;
 use arrow::array::{ArrayRef, BooleanArray, new_empty_array};
 use datafusion::logical_expr::ColumnarValue;
+use proto::budget::allowance;
 use proto::{Error, Result, SqlState};
 use resources::{abandon, interrupt};
 use std::collections::BTreeMap;
@@ -77,7 +78,8 @@ impl Routine {
         if let Some(Flow::Split(skipped)) = selected.map(|rows| frame.jump_unless(rows, steps.len())).transpose()? {
             run.wait(skipped);
         }
-        if let Err(error) = run.finish(frame.clone()) {
+        // While a call is folded, the values of its steps do not become part of the plan.
+        if let Err(error) = allowance::nested(|| run.finish(frame.clone())) {
             let context = signature.iter().map(|signature| format!("PL/pgSQL function {signature}"));
             return Err(context.fold(run.first_error(&frame, error), Error::context));
         }

@@ -42,7 +42,6 @@ use resources::workers::Workers;
 use session_calls::{only_calls_first, waits_for_session};
 use statement_memory::StatementMemory;
 use std::sync::Arc;
-use tree::stack::{with_large_stack, with_large_stack_async};
 
 pub struct QueryResult {
     pub columns: Arc<[OutputColumn]>,
@@ -197,7 +196,7 @@ impl Engine {
         let mut engine = self.for_query(context);
         engine.statistics.is_for_explain = true;
         let started = self.clock.elapsed();
-        let planned = with_large_stack_async(engine.plan(prepared, params, context)).await?;
+        let planned = self.bounded_async(context, Box::pin(engine.plan(prepared, params, context))).await?;
         let planned = planned.interruptible()?;
         let plan = Arc::clone(&planned.plan);
         let Work::Operators(task) = &planned.work else { unreachable!("only a cached plan runs without operators") };
@@ -238,8 +237,8 @@ impl Engine {
         let engine = self.for_query(context);
         let scope = Arc::new(Scope::new(context));
         let state = state(&scope, &engine.runtime);
-        let analyzed = with_large_stack(|| query.plan(aggregate, &state, &scope)).map_err(from_datafusion)?;
-        let planned = with_large_stack_async(engine.over_partials(analyzed, &state, &scope)).await?;
+        let analyzed = self.bounded(context, || query.plan(aggregate, &state, &scope).map_err(from_datafusion))?;
+        let planned = self.bounded_async(context, Box::pin(engine.over_partials(analyzed, &state, &scope))).await?;
         engine.queued(planned.interruptible()?, false, None, context)
     }
 }

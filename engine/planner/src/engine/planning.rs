@@ -28,16 +28,18 @@ use exec::widening::AttemptPlanner;
 use functions::error::from_datafusion;
 use functions::options::{QueryMemory, config};
 use futures::future::BoxFuture;
-use futures::{StreamExt, TryStreamExt};
+use futures::{FutureExt, StreamExt, TryStreamExt};
 use proto::{Error, Result, Shortcut, Shortcuts};
 use resources::workers::{Rows, move_to_workers};
 use semantics::host;
 use semantics::plans::Plan;
+use std::future::poll_fn;
 use std::sync::{Arc, OnceLock};
-use tree::stack::with_large_stack_async;
+use std::task::Poll;
+use tree::stack::with_large_stack;
 
-/// Statements with more expressions are planned for each run, so that cached plans take little memory.
-const CACHED_EXPRESSIONS_MAX: usize = 4_000;
+/// Larger statements are planned for each run, so that cached plans take little memory. These are about 16,000 expressions.
+const CACHED_PLAN_BYTES_MAX: usize = 24 << 20;
 
 pub(super) struct Planned {
     pub plan: Plan,
@@ -101,6 +103,23 @@ struct Lowered {
 }
 
 impl Engine {
+    /// Binds or plans within the statement's allowance, and on a large stack.
+    pub(super) fn bounded<T>(&self, context: &QueryContext, work: impl FnOnce() -> Result<T>) -> Result<T> {
+        with_large_stack(|| self.statements.allowance(context.settings.quota.as_ref()).run(work))?
+    }
+
+    /// Every poll of `work` is [`Engine::bounded`].
+    pub(super) async fn bounded_async(
+        &self,
+        context: &QueryContext,
+        mut work: impl Future<Output = Result<Planned>> + Unpin,
+    ) -> Result<Planned> {
+        poll_fn(|task| {
+            self.bounded(context, || Ok(work.poll_unpin(task))).unwrap_or_else(|error| Poll::Ready(Err(error)))
+        })
+        .await
+    }
+
     /// The plan of a run, from the statement's cache if possible.
     pub(super) async fn planned(
         &self,
@@ -139,20 +158,20 @@ impl Engine {
                         );
                     }
                 }
-                return with_large_stack_async(Box::pin(self.by_generic_plan(&generic, values, &scope))).await;
+                return self.bounded_async(context, Box::pin(self.by_generic_plan(&generic, values, &scope))).await;
             }
         }
         if shortcuts.allows(Shortcut::PlanCache)
             && prepared.cache.missed()
-            && prepared.expressions_count <= CACHED_EXPRESSIONS_MAX
+            && prepared.plan_bytes <= CACHED_PLAN_BYTES_MAX
         {
             // If the error is the statement's own, planning it with its values will tell.
-            match with_large_stack_async(Box::pin(self.newly_cached(prepared, &typed, context))).await {
+            match self.bounded_async(context, Box::pin(self.newly_cached(prepared, &typed, context))).await {
                 Ok(planned) => return Ok(planned),
                 Err(error) => tracing::debug!(%error, "a statement gets no generic plan"),
             }
         }
-        with_large_stack_async(Box::pin(self.plan(prepared, params, context))).await
+        self.bounded_async(context, Box::pin(self.plan(prepared, params, context))).await
     }
 
     /// A plan for these values alone.
@@ -162,7 +181,7 @@ impl Engine {
         params: &[ScalarValue],
         context: &QueryContext,
     ) -> Result<Planned> {
-        let _memory = self.statements.for_planning(prepared.expressions_count, params)?;
+        let _memory = self.statements.for_planning(prepared.plan_bytes, params)?;
         let scope = self.scope(prepared, context);
         let mut state = state(&scope, &self.runtime);
         let params = prepared.typed(params)?;
@@ -295,7 +314,7 @@ impl ScanRunner for Engine {
         Box::pin(async move {
             let prepared = self.prepare_scan(scan, context)?;
             let planned = match with_literals {
-                true => with_large_stack_async(Box::pin(self.plan(&prepared, params, context))).await?,
+                true => self.bounded_async(context, Box::pin(self.plan(&prepared, params, context))).await?,
                 false => self.planned(&prepared, params, context).await?,
             };
             let planned = planned.interruptible()?;

@@ -35,8 +35,8 @@ pub struct Prepared {
     /// Lowering needs the values of its parameters, as for the offset of a window frame. `plan` only tells its columns then.
     pub(super) reads_parameters: bool,
     pub(super) warnings: Vec<Error>,
-    /// With all that planning copies.
-    pub(super) expressions_count: usize,
+    /// The memory for optimizing its plan.
+    pub(super) plan_bytes: usize,
 }
 
 impl Prepared {

@@ -8,7 +8,9 @@ use crate::prepare::Planner;
 use crate::prometheus::Scan;
 use binder::Environment;
 use definitions::Stage;
+use functions::error::from_datafusion;
 use proto::Result;
+use semantics::plans::size::plan_bytes;
 use std::sync::Arc;
 use syntax::ast::Statement;
 use tree::stack::with_large_stack;
@@ -37,12 +39,11 @@ impl Engine {
     pub fn prepare_bindable(&self, query: Arc<dyn Bindable>, context: &QueryContext) -> Result<Prepared> {
         let scope = Arc::new(Scope::new(context));
         let state = state(&scope, &self.limited(scope.context.settings.quota.as_ref()).runtime);
-        with_large_stack(|| {
-            let expressions_count = query.expressions_count();
-            let _memory = self.statements.for_planning(expressions_count, &[])?;
+        self.bounded(context, || {
             let planned = Planner::new(&state, &scope)?.plan(&*query)?;
             Ok(Prepared {
                 query,
+                plan_bytes: plan_bytes(&planned.plan).map_err(from_datafusion)?,
                 plan: Arc::new(planned.plan),
                 params: planned.params.into(),
                 columns: planned.columns.into(),
@@ -53,7 +54,6 @@ impl Engine {
                 now_us: planned.reads_clock.then_some(context.settings.now_us),
                 reads_parameters: planned.reads_parameters,
                 warnings: planned.warnings,
-                expressions_count,
             })
         })
     }
@@ -88,7 +88,7 @@ impl Engine {
     ) -> Result<(T, Dependencies)> {
         let scope = Arc::new(Scope::new(context));
         let state = state(&scope, &self.limited(scope.context.settings.quota.as_ref()).runtime);
-        let bound = with_large_stack(|| bind(&Planner::new(&state, &scope)?.environment()))?;
+        let bound = self.bounded(context, || bind(&Planner::new(&state, &scope)?.environment()))?;
         Ok((bound, Dependencies::of(&scope)))
     }
 }

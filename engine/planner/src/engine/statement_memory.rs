@@ -1,21 +1,21 @@
 //! The memory of long statements: their syntax trees and their plans. Neither asks before it allocates, so each is estimated
 //! and reserved first. It is a budget of its own, so that long statements and running queries cannot starve each other.
+//! What a statement grows to while it is bound and planned counts against its allowance.
 
 use arrow::array::{Array, RecordBatch};
 use datafusion::common::ScalarValue;
 use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryConsumer, MemoryPool, MemoryReservation};
 use functions::error::from_datafusion;
 use proto::budget::Pressure;
+use proto::budget::allowance::Allowance;
 use proto::footprint::{bytes_of, detached};
-use proto::{Error, Result, SqlState};
+use proto::{Error, MemoryQuota, Result, SqlState};
 use resources::spool::COLUMN_BYTES;
 use std::sync::Arc;
 
 /// With less, a list of 100,000 items would be refused.
 const BUDGET_BYTES_MIN: usize = 512 << 20;
-/// The peak of resident memory for each expression while it is planned, measured on long lists.
-const EXPRESSION_BYTES: usize = 1500;
-/// The same for an element of an array parameter, which may become a list.
+/// The peak of resident memory for an element of an array parameter, which may become a list.
 const ELEMENT_BYTES: usize = 400;
 /// Smaller plans are not counted, so that small statements run even when large ones hold the whole budget.
 const COUNTED_BYTES_MIN: usize = 8 << 20;
@@ -71,14 +71,19 @@ impl StatementMemory {
             .hint("Send shorter statements or fewer at once, load rows with COPY, or raise --query-memory-mib."))
     }
 
-    /// To be held while a statement of `expressions_count` expressions is planned with these parameters.
+    /// What binding or planning one statement of a role may make.
+    pub fn allowance(&self, quota: Option<&MemoryQuota>) -> Allowance {
+        resources::interrupt::allowance(quota.map_or(usize::MAX, |quota| quota.bytes_max as usize).min(self.bytes_max))
+    }
+
+    /// To be held while a plan of this size is optimized with these parameters.
     ///
     /// # Errors
     /// As `reserve`.
-    pub fn for_planning(&self, expressions_count: usize, params: &[ScalarValue]) -> Result<Option<Memory>> {
+    pub fn for_planning(&self, plan_bytes: usize, params: &[ScalarValue]) -> Result<Option<Memory>> {
         let elements = |value: &ScalarValue| if let ScalarValue::List(list) = value { list.values().len() } else { 0 };
         let of_params = params.iter().map(elements).sum::<usize>() * ELEMENT_BYTES;
-        let bytes = expressions_count.saturating_mul(EXPRESSION_BYTES).saturating_add(of_params);
+        let bytes = plan_bytes.saturating_add(of_params);
         (bytes >= COUNTED_BYTES_MIN).then(|| self.reserve(bytes)).transpose()
     }
 }

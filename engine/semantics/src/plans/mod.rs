@@ -1,8 +1,9 @@
 //! What all rules and operators need of DataFusion's plans: searches and constructors here, rules made of functions in [`rule`], and the
-//! `methods` that are the same in most operators.
+//! `methods` that are the same in most operators. [`size`] estimates the memory for planning.
 
 mod methods;
 pub mod rule;
+pub mod size;
 
 use arrow::datatypes::SchemaRef;
 use datafusion::common::Result;

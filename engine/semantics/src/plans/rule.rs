@@ -13,6 +13,7 @@ use datafusion::optimizer::{AnalyzerRule, OptimizerConfig, OptimizerRule};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use functions::error::raise;
 use functions::internal::column_type::check_kept;
+use proto::budget::allowance::checkpoint;
 use resources::interrupt;
 use std::fmt;
 use std::sync::Arc;
@@ -89,6 +90,7 @@ impl<F: Fn(LogicalPlan, &dyn OptimizerConfig) -> Rewritten> OptimizerRule for Ru
     fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Rewritten {
         interrupt::check().map_err(raise)?;
         let before = Arc::clone(plan.schema());
+        checkpoint();
         let rewritten = (self.apply)(plan, config)?;
         check_kept(&self.name, &before, rewritten.data.schema())?;
         Ok(rewritten)
@@ -101,6 +103,7 @@ impl PhysicalOptimizerRule for Rule<Pass> {
     }
 
     fn optimize(&self, plan: Plan, config: &ConfigOptions) -> Result<Plan> {
+        checkpoint();
         (self.apply)(plan, config)
     }
 

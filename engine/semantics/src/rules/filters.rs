@@ -5,6 +5,7 @@
 
 use super::effects::{all_nodes, node_may};
 use crate::plans::rule::LogicalRule;
+use crate::plans::size::expr_bytes;
 use crate::security::{fenced, past_barrier};
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
@@ -14,6 +15,7 @@ use datafusion::optimizer::OptimizerConfig;
 use functions::effects::{Rewrite, may};
 use functions::options::shortcuts;
 use proto::Shortcut;
+use proto::budget::allowance;
 use std::sync::Arc;
 
 pub(super) fn push_down_filters(
@@ -26,6 +28,7 @@ pub(super) fn push_down_filters(
         conditions.splice(..0, split_conjunction(&filter.predicate));
         input = &filter.input;
     }
+    allowance::require(copied_bytes(&conditions, input)?);
     let may_move =
         matches!(plan, LogicalPlan::Filter(_) | LogicalPlan::Join(_)) && !matches!(input, LogicalPlan::TableScan(_));
     if may_move && !shortcuts(&config.options()).takes_always(Shortcut::FilterPushDown) && takes_any_rows(&plan) {
@@ -54,6 +57,18 @@ pub(super) fn push_down_filters(
     // This one is visited next.
     let below = LogicalPlan::Filter(Filter::try_new(others, Arc::new(input.clone()))?);
     Ok(Transformed::yes(LogicalPlan::Filter(Filter::try_new(staying, Arc::new(below))?)))
+}
+
+/// The size of the copies that take `conditions` below a projection: each mention of a column becomes its expression.
+fn copied_bytes(conditions: &[&Expr], input: &LogicalPlan) -> Result<usize> {
+    let LogicalPlan::Projection(projection) = input else { return Ok(0) };
+    let mut bytes = 0_usize;
+    for (column, count) in conditions.iter().flat_map(|condition| condition.column_refs_counts()) {
+        if let Some(at) = projection.schema.maybe_index_of_column(column) {
+            bytes = bytes.saturating_add(expr_bytes(&projection.expr[at])?.saturating_mul(count));
+        }
+    }
+    Ok(bytes)
 }
 
 /// Whether nothing in the plan can fail or has an effect, so that only its speed depends on where its conditions are.

@@ -105,7 +105,7 @@ fn looked_up(function: &str, value: Value, ty: &PgType, object: &PgType, result:
 pub(crate) fn is_built_in_type(query: &tree::Query, position: usize) -> bool {
     let tree::Body::Select(select) = &query.body else { return false };
     match &select.outputs[position].value {
-        tree::Expr { ty: PgType::Regtype, kind: ExprKind::Constant(tree::Constant::Text(oid)) } => {
+        tree::Expr { ty: PgType::Regtype, kind: ExprKind::Constant(tree::Constant::Text(oid)), .. } => {
             oid.parse().ok().and_then(PgType::from_oid).is_some()
         }
         _ => false,

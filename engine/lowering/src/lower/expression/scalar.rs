@@ -7,7 +7,7 @@ use crate::lower::casts::cast::{self, range_call};
 use crate::lower::casts::common_type::alike;
 use crate::lower::casts::{objects, rows};
 use crate::lower::conditions::joined;
-use crate::lower::context::Context;
+use crate::lower::context::{Context, counted};
 use crate::lower::query::subquery;
 use crate::lower::value::Value;
 use datafusion::common::{Result, ScalarValue};
@@ -16,6 +16,7 @@ use datafusion::logical_expr::{Expr, Operator, SortExpr, lit};
 use functions::keys::canonical::CANONICAL;
 use functions::ranges::CONSTRUCTOR;
 use functions::{call, raise};
+use semantics::plans::size::expr_bytes;
 use std::borrow::Cow;
 use std::sync::Arc;
 use tree::signatures::Kind;
@@ -34,7 +35,8 @@ impl Context<'_> {
 }
 
 pub(crate) fn expression(expr: &tree::Expr, context: &Context) -> Result<Value> {
-    let value = with_large_stack(|| once::operation(expr, context)?.map_or_else(|| lowered(expr, context), Ok))?;
+    let lower = || -> Result<Value> { once::operation(expr, context)?.map_or_else(|| lowered(expr, context), Ok) };
+    let value = with_large_stack(|| counted(lower, |value| expr_bytes(&value.expr)))?;
     if !context.stores_as_text(&expr.ty) {
         return Ok(value);
     }

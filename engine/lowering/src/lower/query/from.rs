@@ -1,7 +1,7 @@
 //! FROM: sources under their names, and joins.
 
 use super::{clauses, function_rows};
-use crate::lower::context::{Around, Input};
+use crate::lower::context::{Around, Input, counted};
 use crate::lower::names::{self, Names};
 use crate::lower::nodes::{self, joined};
 use datafusion::common::{DFSchema, JoinType, Result, TableReference};
@@ -9,6 +9,7 @@ use datafusion::logical_expr::{EmptyRelation, Expr, LogicalPlan, LogicalPlanBuil
 use functions::raise;
 use proto::Error;
 use semantics::as_of;
+use semantics::plans::size::plan_bytes;
 use std::borrow::Cow;
 use std::sync::Arc;
 use tree::stack::with_large_stack;
@@ -16,7 +17,7 @@ use tree::{FromItem, JoinKind, Rows};
 
 pub(super) fn item(item: &FromItem, around: Around) -> Result<Input> {
     match item {
-        FromItem::Source(own) => source(own, around),
+        FromItem::Source(own) => counted(|| source(own, around), |input| plan_bytes(&input.plan)),
         FromItem::Join(own) => with_large_stack(|| join(own, around)),
     }
 }

@@ -13,6 +13,8 @@ use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, GroupingSet, Logi
 use functions::internal::identity::IDENTITY;
 use functions::{call, raise};
 use proto::Error;
+use proto::budget::allowance;
+use semantics::plans::size::expr_bytes;
 use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 use tree::{Computed, Constant, ExprKind};
@@ -74,6 +76,9 @@ pub(super) fn grouped(input: Input, grouping: &tree::Grouping, query: &tree::Que
             ));
         }
         Some(sets) if !keys.is_empty() => {
+            for at in sets.iter().flatten() {
+                allowance::count(expr_bytes(&keys[*at].expr)?);
+            }
             vec![Expr::GroupingSet(GroupingSet::GroupingSets(sets.iter().map(|set| exprs_of(set)).collect()))]
         }
         _ => keys.iter().map(|key| key.expr.clone()).collect(),

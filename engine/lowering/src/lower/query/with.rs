@@ -14,6 +14,8 @@ use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, RecursiveQuery};
 use functions::effects::Rewrite;
 use functions::raise;
 use proto::Error;
+use proto::budget::allowance;
+use semantics::plans::size::plan_bytes;
 use semantics::rules::effects::{all_nodes, plan_may};
 use semantics::rules::shared::SharedRows;
 use semantics::security::fenced;
@@ -32,15 +34,17 @@ pub(super) fn around(
         // A recursive term finds its work table by name.
         let is_taken = around.statement.ctes.borrow().values().any(|(name, _)| *name == cte.name);
         let name = if is_taken { numbered_name(&cte.name, cte.id.0 as usize) } else { cte.name.clone() };
-        let mut plan = match cte.recursive {
-            true => self::around(&cte.query, around, &|| recursive(cte, &name, around))?,
-            false => clauses::query(&cte.query, around)?,
-        };
+        // It counts in each place that reads it.
+        let mut plan = allowance::nested(|| match cte.recursive {
+            true => self::around(&cte.query, around, &|| recursive(cte, &name, around)),
+            false => clauses::query(&cte.query, around),
+        })?;
         let (is_volatile, locks_rows) = (!plan_may(Rewrite::Repeat, &plan), !cte.query.locks().is_empty());
         // A reader's limit must be able to stop a recursion, and the locking of rows.
         let must_run_once = is_volatile && (cte.shared || !(cte.recursive || locks_rows));
         // Sharing what reads a query around it keeps that sub-query from becoming a join.
         if must_run_once || (cte.shared && plan.all_out_ref_exprs().is_empty()) {
+            allowance::count(plan_bytes(&plan)?);
             let rows = SharedRows::new(&name, nodes::qualified(plan, TableReference::bare(name.clone()))?);
             plan = rows.scan();
             shared.push((rows, cte.shared));

@@ -1,0 +1,50 @@
+//! Estimates the peak of memory for optimizing a plan. A part counts each time that it is read, because the optimizer copies it.
+
+use datafusion::common::Result;
+use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::logical_expr::{Expr, LogicalPlan};
+
+/// This was measured on long lists.
+const PART_BYTES: usize = 1500;
+/// A column or an alias gives the optimizer little to do.
+const NAME_BYTES: usize = 500;
+const OPERATOR_BYTES: usize = 4000;
+const FIELD_BYTES: usize = 50;
+
+pub fn plan_bytes(plan: &LogicalPlan) -> Result<usize> {
+    let mut bytes = 0_usize;
+    plan.apply(|node| {
+        bytes = bytes.saturating_add(OPERATOR_BYTES + node.schema().fields().len() * FIELD_BYTES);
+        node.apply_expressions(|expr| {
+            bytes = bytes.saturating_add(expr_bytes(expr)?);
+            Ok(TreeNodeRecursion::Continue)
+        })
+    })?;
+    Ok(bytes)
+}
+
+pub fn expr_bytes(expr: &Expr) -> Result<usize> {
+    let mut bytes = 0_usize;
+    expr.apply(|part| {
+        bytes = bytes.saturating_add(match part {
+            Expr::Column(_) | Expr::Alias(_) => NAME_BYTES,
+            Expr::Literal(value, _) => PART_BYTES.max(value.size()),
+            Expr::ScalarSubquery(rows) => plan_bytes(&rows.subquery)?,
+            Expr::Exists(test) => plan_bytes(&test.subquery.subquery)?,
+            Expr::InSubquery(test) => plan_bytes(&test.subquery.subquery)?,
+            Expr::SetComparison(test) => plan_bytes(&test.subquery.subquery)?,
+            _ => PART_BYTES,
+        });
+        match part {
+            // It becomes a CASE that tests each value but the last, and then returns it.
+            Expr::ScalarFunction(call) if call.name() == "coalesce" => {
+                for (at, arg) in call.args.iter().rev().enumerate() {
+                    bytes = bytes.saturating_add(expr_bytes(arg)?.saturating_mul(if at == 0 { 1 } else { 2 }));
+                }
+                Ok(TreeNodeRecursion::Jump)
+            }
+            _ => Ok(TreeNodeRecursion::Continue),
+        }
+    })?;
+    Ok(bytes)
+}
