@@ -4,7 +4,7 @@
 //! estimated from the text. The automaton is tried with a limit that doubles, or grows as far as memory is granted.
 
 use proto::Error;
-use proto::budget::{Charge, PATTERNS};
+use proto::budget::{Charge, PATTERNS, allowance};
 use regex::{Regex, RegexBuilder};
 use std::ops::Deref;
 
@@ -63,6 +63,7 @@ impl Automaton {
         let guess = 4 * source.len() + wide_count * WIDE_CLASS_BYTES;
         let (mut too_small, mut limit) = (0, guess.next_power_of_two().clamp(SMALL_BYTES_MAX, bytes_max));
         loop {
+            allowance::checkpoint();
             // One charge for all, so that the pool can tell a pattern that is too large from one that has to wait for others.
             let building = match PATTERNS.charge(trees_bytes + kept_bytes(limit)) {
                 Ok(building) => building,

@@ -7,6 +7,7 @@ use super::plain::{fixed, insufficient, utf8, wrong_length};
 use super::{ColumnBuilder, ColumnText, DomainRef, Formatter, PgType, TimeContext, UserType, write_binary};
 use arrow::array::{Array, ArrayRef, StringArray};
 use arrow::datatypes::Field;
+use proto::budget::allowance;
 use proto::{Error, Result, SqlState};
 use std::ops::Range;
 
@@ -181,11 +182,29 @@ pub fn record_text(fields: impl IntoIterator<Item = Option<impl AsRef<str>>>) ->
         let Some(field) = field else { continue };
         let text = field.as_ref();
         match text.is_empty() || text.contains(|c: char| c.is_ascii_whitespace() || "\"\\(),\x0b".contains(c)) {
-            true => out.extend(["\"", text.replace('\\', "\\\\").replace('"', "\"\"").as_str(), "\""]),
+            true => push_quoted(text, &mut out),
             false => out.push_str(text),
         }
     }
     out + ")"
+}
+
+/// Quotes and backslashes are doubled, so a text can double with each row around it.
+fn push_quoted(text: &str, out: &mut String) {
+    /// A field is held here, in the column of its level, and as the input of the next.
+    const COPIES: usize = 4;
+    const UNCOUNTED_BYTES_MAX: usize = 1 << 10;
+    if text.len() > UNCOUNTED_BYTES_MAX {
+        allowance::count(COPIES * text.bytes().filter(|byte| matches!(byte, b'"' | b'\\')).count());
+    }
+    out.push('"');
+    for c in text.chars() {
+        if matches!(c, '"' | '\\') {
+            out.push(c);
+        }
+        out.push(c);
+    }
+    out.push('"');
 }
 
 /// Nothing between two commas is NULL.

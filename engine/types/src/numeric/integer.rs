@@ -2,6 +2,8 @@
 
 use arrow::datatypes::i256;
 use num_bigint::{BigInt, Sign};
+use proto::budget::allowance::checkpoint;
+use std::cell::RefCell;
 use std::cmp::Ordering;
 
 /// `Small` whenever the value fits, so that equal integers have equal forms.
@@ -31,8 +33,22 @@ pub(super) const POWERS: [i128; 39] = {
 pub fn power_of_ten(exponent: u32) -> Integer {
     match POWERS.get(exponent as usize) {
         Some(power) => Integer::Small(*power),
-        None => Integer::Large(BigInt::from(10).pow(exponent)),
+        None => Integer::Large(large_power(exponent)),
     }
+}
+
+/// A power can take milliseconds, and neighboring values mostly need the same one.
+fn large_power(exponent: u32) -> BigInt {
+    thread_local! {
+        static LAST: RefCell<(u32, BigInt)> = RefCell::new((0, BigInt::from(1)));
+    }
+    checkpoint();
+    LAST.with_borrow_mut(|last| {
+        if last.0 != exponent {
+            *last = (exponent, BigInt::from(10).pow(exponent));
+        }
+        last.1.clone()
+    })
 }
 
 impl Integer {
@@ -178,7 +194,7 @@ impl Integer {
     pub fn digits_count(&self) -> u32 {
         match self {
             Integer::Small(value) => value.unsigned_abs().checked_ilog10().unwrap_or(0) + 1,
-            Integer::Large(value) => value.magnitude().to_string().len() as u32,
+            Integer::Large(_) => self.digits().len() as u32,
         }
     }
 
@@ -186,7 +202,10 @@ impl Integer {
     pub fn digits(&self) -> String {
         match self {
             Integer::Small(value) => value.unsigned_abs().to_string(),
-            Integer::Large(value) => value.magnitude().to_string(),
+            Integer::Large(value) => {
+                checkpoint();
+                value.magnitude().to_string()
+            }
         }
     }
 

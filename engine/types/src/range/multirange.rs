@@ -5,8 +5,10 @@
 //! ```
 
 use super::{Cut, Point, Range, RangeType};
+use crate::numeric::{Decimal, Integer, Numeric};
 use crate::plain::{insufficient, is_space, wrong_length};
 use crate::{Formatter, TimeContext};
+use proto::budget::{ARRAYS, Charge, allowance};
 use proto::{Error, Result, SqlState};
 
 /// The lower and the upper cuts of its ranges. Each cut is less than the next, so no two ranges touch.
@@ -95,9 +97,9 @@ impl RangeType {
         };
         let rest = text.trim_start_matches(is_space).strip_prefix('{');
         let mut rest = rest.ok_or_else(|| malformed(text, "Missing left brace."))?.trim_start_matches(is_space);
-        let mut ranges = Vec::new();
+        let mut ranges = Gathered::new();
         while !rest.starts_with('}') {
-            if !ranges.is_empty() {
+            if !ranges.all.is_empty() {
                 let next =
                     rest.strip_prefix(',').ok_or_else(|| malformed(rest, "Expected comma or end of multirange."))?;
                 rest = next.trim_start_matches(is_space);
@@ -107,11 +109,11 @@ impl RangeType {
                 _ if rest.starts_with(['[', '(']) => range_length(rest).ok_or_else(|| malformed("", ""))?,
                 _ => return Err(malformed(rest, "Expected range start.")),
             };
-            ranges.push(self.parse(&rest[..length], context)?);
+            ranges.push(self.parse(&rest[..length], context)?)?;
             rest = rest[length..].trim_start_matches(is_space);
         }
         match rest[1..].chars().all(is_space) {
-            true => Ok(ranges.into_iter().collect()),
+            true => Ok(ranges.all.into_iter().collect()),
             false => Err(malformed(rest, "Junk after closing right brace.")),
         }
     }
@@ -121,12 +123,12 @@ impl RangeType {
     }
 
     pub(crate) fn read_multirange(self, mut bytes: &[u8]) -> Result<Multirange> {
-        let mut ranges = Vec::new();
+        let mut ranges = Gathered::new();
         for _ in 0..take_count(&mut bytes)? {
             let length = take_count(&mut bytes)?;
-            ranges.push(self.read_binary(bytes.split_off(..length).ok_or_else(insufficient)?)?);
+            ranges.push(self.read_binary(bytes.split_off(..length).ok_or_else(insufficient)?)?)?;
         }
-        if bytes.is_empty() { Ok(ranges.into_iter().collect()) } else { Err(wrong_length()) }
+        if bytes.is_empty() { Ok(ranges.all.into_iter().collect()) } else { Err(wrong_length()) }
     }
 
     pub(crate) fn write_multirange(self, value: &Multirange, out: &mut Vec<u8>) -> Result<()> {
@@ -139,6 +141,45 @@ impl RangeType {
         }
         Ok(())
     }
+}
+
+/// The ranges that have been read so far. A bound such as `1e131000` is thousands of times as large as its text.
+struct Gathered {
+    all: Vec<Range>,
+    /// Parameters and loaded rows are read without an allowance.
+    memory: Charge,
+}
+
+impl Gathered {
+    fn new() -> Gathered {
+        Gathered { all: Vec::new(), memory: ARRAYS.empty_charge() }
+    }
+
+    fn push(&mut self, range: Range) -> Result<()> {
+        if self.all.last().is_some_and(|last| is_same(last, &range)) {
+            return Ok(());
+        }
+        for bound in [range.lower(), range.upper()] {
+            if let Some(Point::Numeric(Numeric::Finite(Decimal { digits: Integer::Large(digits), .. }))) = bound {
+                // A byte for each bit covers the number and the copies of its text.
+                allowance::count(digits.bits() as usize);
+                self.memory.grow(digits.bits() as usize)?;
+            }
+        }
+        self.all.push(range);
+        Ok(())
+    }
+}
+
+/// Equal numbers may differ in their scales, which the result shows.
+fn is_same(one: &Range, other: &Range) -> bool {
+    let scales = |range: &Range| {
+        [range.lower(), range.upper()].map(|bound| match bound {
+            Some(Point::Numeric(Numeric::Finite(number))) => number.scale,
+            _ => 0,
+        })
+    };
+    scales(one) == scales(other) && one == other
 }
 
 fn take_count(bytes: &mut &[u8]) -> Result<usize> {
