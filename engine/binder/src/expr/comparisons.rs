@@ -11,6 +11,11 @@ use tree::signatures::{common_type, resolve_operator};
 use tree::{ArrayTest, Case, Comparison, Constant, Expr, ExprKind, Subquery, SubqueryKind, Test, Volatility};
 use types::{PgType, split_array};
 
+/// A comparison of rows copies fields of up to this many parts, so that a scan can use its conditions.
+const COPIED_PARTS_MAX: usize = 256;
+/// This is PostgreSQL's limit. Each field makes the expression deeper.
+const ORDERED_FIELDS_MAX: usize = 1664;
+
 pub(crate) fn comparison_of(symbol: &str) -> Option<Comparison> {
     use Comparison::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
     [Eq, NotEq, Lt, LtEq, Gt, GtEq].into_iter().find(|op| op.symbol() == symbol)
@@ -120,10 +125,15 @@ impl Binder<'_> {
                 return Ok(if must_all_hold { Expr::all(each) } else { Expr::any(each) });
             }
         };
+        if pairs.len() > ORDERED_FIELDS_MAX {
+            let message = format!("ROW expressions can have at most {ORDERED_FIELDS_MAX} entries");
+            return Err(proto::Error::new(proto::SqlState::new("54011"), message));
+        }
         let mut rest = None;
         for (a, b) in pairs.rev() {
             rest = Some(match rest {
                 None => self.compare(a, op, b)?,
+                Some(rest) if self.needs_three_way(&a, strict, &b)? => self.three_way(a, strict, b, rest)?,
                 Some(rest) if a.volatility().max(b.volatility()) == Volatility::Volatile => {
                     self.compare_once(a, strict, b, rest)?
                 }
@@ -134,6 +144,29 @@ impl Binder<'_> {
             });
         }
         Ok(rest.expect("there is a pair"))
+    }
+
+    /// Whether the fields are too large to be copied, and built-in operators compare them.
+    fn needs_three_way(&self, a: &Expr, strict: Comparison, b: &Expr) -> Result<bool> {
+        let mut parts_count = 0;
+        for field in [a, b] {
+            field.visit(&mut |_| parts_count += 1);
+        }
+        Ok(parts_count > COPIED_PARTS_MAX
+            && ![a, b].iter().any(|field| field.ty.has_fields() || is_beyond_timestamps(field))
+            && !self.has_user_operator(&a.ty, strict.symbol(), &b.ty)?
+            && !self.has_user_operator(&a.ty, "=", &b.ty)?)
+    }
+
+    /// As `compare_once`, with a single mention of each field.
+    fn three_way(&mut self, a: Expr, strict: Comparison, b: Expr, rest: Expr) -> Result<Expr> {
+        let ty = compared_type(&a.ty, strict.symbol(), &b.ty)?;
+        let fields = vec![self.convert(a, &ty)?, self.convert(b, &ty)?];
+        let order = self.builtin_call("three_way_compare", fields)?;
+        let results = [Expr::boolean(strict == Comparison::Lt), rest, Expr::boolean(strict == Comparison::Gt)];
+        let branches = (-1..).map(|sign| Expr::integer(PgType::Int4, sign)).zip(results).collect();
+        let operand = Some(Expr::new(order.ty, ExprKind::Call(order.call)));
+        Ok(Expr::condition(ExprKind::Case(Box::new(Case { operand, branches, otherwise: None }))))
     }
 
     /// `a < b OR (a = b AND rest)`, or the same with `>`, where `rest` chooses a single comparison.
