@@ -21,8 +21,8 @@ const STEPS_PER_CHECK: usize = 1024;
 #[derive(Debug)]
 pub struct Routine {
     program: Arc<Program>,
-    /// Each is compiled when it is first reached, since that may fail.
-    expressions: Vec<OnceLock<Result<Arc<Expression>>>>,
+    /// Each is compiled when it is first reached, since that may fail. An error is not kept, because it may be a cancellation.
+    expressions: Vec<OnceLock<Arc<Expression>>>,
 }
 
 /// One run over a batch.
@@ -153,8 +153,14 @@ impl Run<'_> {
         if let Some(computation) = &mut self.computations[number] {
             return computation.value(frame, self.around);
         }
-        let compile = || Expression::new(&self.routine.program.expressions[number], self.around).map(Arc::new);
-        let expression = self.routine.expressions[number].get_or_init(compile).clone()?;
+        let known = &self.routine.expressions[number];
+        let expression = Arc::clone(match known.get() {
+            Some(expression) => expression,
+            None => {
+                let compiled = Expression::new(&self.routine.program.expressions[number], self.around)?;
+                known.get_or_init(|| Arc::new(compiled))
+            }
+        });
         self.computations[number].insert(Computation::new(expression)).value(frame, self.around)
     }
 }
