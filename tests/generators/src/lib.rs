@@ -12,6 +12,7 @@ pub mod connection;
 pub mod dice;
 pub mod histories;
 pub mod interleavings;
+pub mod nesting;
 pub mod rows;
 pub mod sessions;
 pub mod shrink;

@@ -8,6 +8,7 @@ pub mod large_results;
 pub mod large_statements;
 pub mod long_statements;
 pub mod memory;
+pub mod nesting;
 pub mod overload;
 pub mod queue;
 pub mod spilling;
