@@ -19,9 +19,11 @@ use datafusion::optimizer::analyzer::type_coercion::TypeCoercion;
 use functions::effects::Rewrite;
 use functions::options::shortcuts;
 use functions::raise;
+use proto::budget::allowance;
 use proto::{Error, Shortcut};
 use semantics::host::calls_session;
 use semantics::plans::filtered;
+use semantics::plans::size::{expr_bytes, has_deep_cases};
 use semantics::rules::effects::{all_nodes, expr_may, plan_may};
 use semantics::rules::shared::SharedRows;
 use semantics::rules::windows::window_calls;
@@ -240,7 +242,13 @@ impl<'a> Lifter<'a> {
     }
 
     fn values_of(&self, values: Vec<Expr>, place: &mut Place<'_>) -> Result<Vec<Expr>> {
-        values.into_iter().map(|value| self.expr(value, &mut place.guarded(None))).collect()
+        let lifted = values.into_iter().map(|value| {
+            let value = self.expr(value, &mut place.guarded(None))?;
+            // The answer may mention it several times, and in the conditions of a CASE.
+            allowance::count(expr_bytes(&value)?);
+            if has_deep_cases(&value) { self.column(value, place) } else { Ok(value) }
+        });
+        lifted.collect()
     }
 
     fn answer(&self, expr: &Expr, place: &mut Place<'_>) -> Result<Expr> {

@@ -18,7 +18,9 @@ use functions::effects::Rewrite;
 use functions::internal::column_type::check_kept;
 use functions::raise;
 use proto::Error;
+use proto::budget::allowance;
 use semantics::as_of;
+use semantics::plans::size::plan_bytes;
 use semantics::plans::{any_expr, filtered, projected};
 use semantics::rules::effects::{expr_may, plan_may};
 use semantics::rules::shared::SharedRows;
@@ -81,7 +83,10 @@ enum Condition {
 impl Lifter<'_> {
     /// `plan` without sub-queries in expressions, but for those that run once. Columns of queries around it stay.
     pub fn plan(&self, plan: LogicalPlan) -> Result<LogicalPlan> {
-        self.wanted_rows(plan, &[])
+        let lifted = self.wanted_rows(plan, &[])?;
+        // An answer may read its inner plan several times.
+        allowance::require(plan_bytes(&lifted)?);
+        Ok(lifted)
     }
 
     /// The same, where rows that fail a condition of `wanted` are dropped later.

@@ -51,6 +51,8 @@ async fn deep_row_comparisons_and_conditionals_are_answered() {
         ("((@, 2) < (true, 2))", "i > 1", ["false", "true", "none"]),
         ("((true, i) >= (@, 2))", "i > 1", ["false", "true", "none"]),
         ("nullif(@, 2)", "i::float8", ["1", "none", "none"]),
+        ("CASE WHEN @ > 1 THEN i END", "i", ["none", "2", "none"]),
+        ("((@) IN (SELECT true))", "i > 1", ["false", "true", "none"]),
         ("coalesce(@, 7)", "i", ["1", "2", "7"]),
     ] {
         let value = nested(innermost, repeat_n(kind, 24));

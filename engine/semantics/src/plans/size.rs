@@ -10,6 +10,7 @@ const PART_BYTES: usize = 1500;
 const NAME_BYTES: usize = 500;
 const OPERATOR_BYTES: usize = 4000;
 const FIELD_BYTES: usize = 50;
+const CASES_DEPTH_MAX: usize = 3;
 
 pub fn plan_bytes(plan: &LogicalPlan) -> Result<usize> {
     let mut bytes = 0_usize;
@@ -36,10 +37,10 @@ pub fn expr_bytes(expr: &Expr) -> Result<usize> {
             _ => PART_BYTES,
         });
         match part {
-            // It becomes a CASE that tests each value but the last, and then returns it.
+            // It becomes a CASE that tests each value but the last, and then returns it. DataFusion analyzes each test twice.
             Expr::ScalarFunction(call) if call.name() == "coalesce" => {
                 for (at, arg) in call.args.iter().rev().enumerate() {
-                    bytes = bytes.saturating_add(expr_bytes(arg)?.saturating_mul(if at == 0 { 1 } else { 2 }));
+                    bytes = bytes.saturating_add(expr_bytes(arg)?.saturating_mul(if at == 0 { 1 } else { 3 }));
                 }
                 Ok(TreeNodeRecursion::Jump)
             }
@@ -47,4 +48,24 @@ pub fn expr_bytes(expr: &Expr) -> Result<usize> {
         }
     })?;
     Ok(bytes)
+}
+
+/// Whether it must not become the condition of yet another CASE. DataFusion's time to learn whether a CASE can be NULL at least
+/// doubles with each one in its conditions, and cannot be interrupted. It skips the conditions of a CASE with an operand.
+pub fn has_deep_cases(expr: &Expr) -> bool {
+    cases_depth(expr) > CASES_DEPTH_MAX
+}
+
+fn cases_depth(expr: &Expr) -> usize {
+    let mut depth = 0;
+    let walked = expr.apply(|part| {
+        let Expr::Case(case) = part else { return Ok(TreeNodeRecursion::Continue) };
+        for (when, then) in &case.when_then_expr {
+            depth = cases_depth(then).max(depth).max(if case.expr.is_none() { 1 + cases_depth(when) } else { 0 });
+        }
+        depth = case.else_expr.as_deref().map_or(0, cases_depth).max(depth);
+        Ok(TreeNodeRecursion::Jump)
+    });
+    walked.expect("no step fails");
+    depth
 }

@@ -25,6 +25,8 @@ use functions::call as scalar;
 use functions::effects::Rewrite;
 use functions::internal::column_type::typed_like;
 use functions::internal::subquery::SINGLE_ROW;
+use proto::budget::allowance;
+use semantics::plans::size::expr_bytes;
 use semantics::plans::{filtered, projected};
 use semantics::registry::FUNCTIONS;
 use semantics::rules::effects::{expr_may, node_may};
@@ -125,6 +127,7 @@ impl Query<'_> {
                     }
                     let below = |column: &Column| {
                         let at = projection.schema.index_of_column(column)?;
+                        allowance::count(expr_bytes(&projection.expr[at])?);
                         Ok(projection.expr[at].clone().unalias_nested().data)
                     };
                     substitute(&mut outputs, &mut order, below)?;

@@ -19,7 +19,7 @@ use tree::{Case, Comparison, Expr, ExprKind, Program, Volatility};
 use types::PgType;
 
 /// Conditional functions within each other may copy their operands up to this depth, so that the optimizer sees through them.
-const COPIED_DEPTH_MAX: usize = 5;
+const COPIED_DEPTH_MAX: usize = 4;
 
 /// `None` if the ordinary lowering computes each such operand once. That is found by trying it on parameters.
 pub(super) fn operation(expr: &Expr, context: &Context) -> Result<Option<Value>> {

@@ -16,7 +16,7 @@ use datafusion::logical_expr::{Expr, Operator, SortExpr, lit};
 use functions::keys::canonical::CANONICAL;
 use functions::ranges::CONSTRUCTOR;
 use functions::{call, raise};
-use semantics::plans::size::expr_bytes;
+use semantics::plans::size::{expr_bytes, has_deep_cases};
 use std::borrow::Cow;
 use std::sync::Arc;
 use tree::signatures::Kind;
@@ -155,7 +155,8 @@ fn case(case: &tree::Case, ty: &PgType, context: &Context) -> Result<Value> {
         None => {
             let tests: Vec<Expr> = expressions(tests, context)?.into_iter().map(|test| test.expr).collect();
             // Without an operand, DataFusion runs the conditions while it plans, to learn whether the result can be NULL.
-            (tests.iter().any(Expr::is_volatile).then(|| Box::new(lit(true))), tests)
+            let needs_operand = tests.iter().any(|test| test.is_volatile() || has_deep_cases(test));
+            (needs_operand.then(|| Box::new(lit(true))), tests)
         }
     };
     let results = case.branches.iter().map(|(_, result)| result).chain(&case.otherwise);
