@@ -3,9 +3,11 @@
 
 use super::order::in_order;
 use crate::plans::any_node;
+use crate::plans::size::expr_bytes;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, Sort, SortExpr, SubqueryAlias, Unnest};
+use proto::budget::allowance;
 use std::sync::Arc;
 
 /// The plan with such sorts below the sets.
@@ -62,7 +64,10 @@ pub(super) fn through(key: SortExpr, node: &LogicalPlan) -> Result<SortExpr> {
         Expr::Column(column) => {
             let place = node.schema().index_of_column(column)?;
             Ok(Transformed::yes(match node {
-                LogicalPlan::Projection(projection) => projection.expr[place].clone().unalias(),
+                LogicalPlan::Projection(projection) => {
+                    allowance::count(expr_bytes(&projection.expr[place])?);
+                    projection.expr[place].clone().unalias()
+                }
                 node => Expr::Column(node.inputs()[0].schema().columns().swap_remove(place)),
             }))
         }
