@@ -110,7 +110,11 @@ impl Span {
         let shortened = chunks.filter_map(|(old, new)| Some(old.filter(|_| new.is_none())?.table));
         let mut tables =
             shortened.chain(next.changed_tables(&self.catalog)).chain(truncated(seq, changes, &self.catalog)?);
-        Ok(tables.any(|table| self.tables.contains(&table)))
+        let is_rewrite = |change: &CatalogChange| match change {
+            CatalogChange::MarkRewrite { table, .. } => self.tables.contains(table),
+            _ => false,
+        };
+        Ok(changes.iter().any(is_rewrite) || tables.any(|table| self.tables.contains(&table)))
     }
 
     /// Its chunks that a later catalog lacks.

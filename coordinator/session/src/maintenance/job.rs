@@ -118,7 +118,10 @@ impl Session {
             }
             Action::Retention(age) => {
                 let (table, chunks) = due_chunks(&catalog, job, self.now_of(job, Some(*age)).await?)?;
-                self.expire_chunks(table.id, &chunks, commits).await
+                self.expire_chunks(table.id, &chunks, commits).await?;
+                // The drop may have waited for a restore, which has put rows into these chunks and paused the job.
+                let is_paused = self.txn.catalog().await.job(job.id).is_some_and(|now| now.paused_by.is_some());
+                if job.scheduled && is_paused { Err(catalog::errors::changed_meanwhile("the job")) } else { Ok(()) }
             }
             Action::Tiering(age) => {
                 let (_, chunks) = due_chunks(&catalog, job, self.now_of(job, Some(*age)).await?)?;
