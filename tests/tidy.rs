@@ -1,4 +1,4 @@
-//! Keeps the map in `docs/architecture.md` true: reads the sources as text and compares them with the rules that stand there.
+//! Keeps the map in `docs/develop/architecture.md` true: reads the sources as text and compares them with the rules that stand there.
 //! Every rule is an entry of `RULES`; its failures say where, and why the rule exists.
 //!
 //! It is not a linter: what clippy or rustfmt can say is left to them.
@@ -32,7 +32,7 @@ struct Rule {
 const RULES: &[Rule] = &[
     Rule {
         name: "edges between crates",
-        why: "the map in docs/architecture.md is the architecture: an edge that is not on it makes two crates one",
+        why: "the map in docs/develop/architecture.md is the architecture: an edge that is not on it makes two crates one",
         check: crate_edges,
     },
     Rule {

@@ -2,7 +2,7 @@
 # Usage: check.sh [FOLDER]
 #
 # Checks what build.sh has put into FOLDER: the checksums, and that all files have the same binary. It starts the image once, with no
-# network but its own loopback, and runs docs/getting-started.md in it. Needs root, podman and runc. A file that was left out is a failure.
+# network but its own loopback, and runs docs/start/tutorial.md in it. Needs root, podman and runc. A file that was left out is a failure.
 set -eu
 
 # Enough for an unoptimized binary on a busy machine.
@@ -41,9 +41,9 @@ check_checksums() {
     version="${version%-linux-*}"
 }
 
-# With the image's own user, volume and command, and the variables of docs/containers.md.
+# With the image's own user, volume and command, and the variables of docs/operate/containers.md.
 start_container() {
-    for file in coordinator/package/compose.yaml coordinator/package/kubernetes.yaml docs/containers.md; do
+    for file in coordinator/package/compose.yaml coordinator/package/kubernetes.yaml docs/operate/containers.md; do
         grep -qF "seriatim:$version" "$file" || fail "$file does not name the image seriatim:$version"
     done
     private_podman load --quiet --input "$out/$name.image.tar"
@@ -77,10 +77,10 @@ run_tutorial() {
         /^```sql$/ { file = example = sprintf("%s/%04d.sql", folder, NR); next }
         /^```output$/ { file = example ".output"; next }
         /^```/ { file = "" }
-        file { print >file }' docs/getting-started.md
+        file { print >file }' docs/start/tutorial.md
     results_count=0
     for example in "$scratch"/*.sql; do
-        place="docs/getting-started.md:$(basename "$example" .sql | sed 's/^0*//')"
+        place="docs/start/tutorial.md:$(basename "$example" .sql | sed 's/^0*//')"
         sql "$(cat "$example")" >"$scratch/printed" || fail "the example at $place has failed"
         [ -f "$example.output" ] || continue
         without_padding "$example.output" >"$scratch/expected"

@@ -1,4 +1,4 @@
-# Three servers on Kubernetes 1.32 or later. docs/containers.md shows how to make the secret "seriatim".
+# Three servers on Kubernetes 1.32 or later. docs/operate/containers.md shows how to make the secret "seriatim".
 apiVersion: v1
 kind: Service
 metadata:

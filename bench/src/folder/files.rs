@@ -1,4 +1,4 @@
-//! Reads a benchmark's folder. `docs/benchmarks.md` describes its layout.
+//! Reads a benchmark's folder. `docs/develop/benchmarks.md` describes its layout.
 
 use anyhow::{Context, Result, ensure};
 use serde::Serialize;

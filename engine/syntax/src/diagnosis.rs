@@ -9,7 +9,7 @@ use crate::secret::{MASK, mentions_password};
 use proto::{Error, SqlState};
 
 const HINT: &str = "PostgreSQL accepts this statement. Leave out its optional clauses, or see the manual's page on SQL \
-                    compatibility for the forms that work.";
+                    support for the forms that work.";
 const UNDECIDED_HINT: &str =
     "The statement is too large to tell a mistake from a missing feature. Try a smaller one of the same form.";
 /// An item of a list that has more tokens is searched for lists of its own.

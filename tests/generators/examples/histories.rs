@@ -1,4 +1,4 @@
-//! Runs the generator of histories against servers that are already running. `docs/reference/testing.md` lists its variables.
+//! Runs the generator of histories against servers that are already running. `docs/develop/testing.md` lists its variables.
 
 use clap::Parser;
 use generators::histories::{Search, Servers};

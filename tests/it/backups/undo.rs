@@ -2,7 +2,7 @@
 
 use crate::cluster::{Cluster, Member, Shape};
 
-const PAGE: &str = include_str!("../../../docs/getting-started.md");
+const PAGE: &str = include_str!("../../../docs/operate/history.md");
 
 fn recipe(mistake: &str, time: &str) -> String {
     let rest = &PAGE[PAGE.find(&format!("-- After {mistake}")).unwrap()..];

@@ -1,5 +1,5 @@
 //! Statements of several sessions that meet: the random ones of `generators::interleavings`, and the scripts of
-//! `tests/interleavings`. `script` reads those, and `runner` runs their cases. `docs/reference/testing.md` describes the format.
+//! `tests/interleavings`. `script` reads those, and `runner` runs their cases. `docs/develop/testing.md` describes the format.
 //!
 //! Expected results come from PostgreSQL 15, except those of `ts_*.txt`, which follow from the manual. A failing case does not
 //! end its script: the failures of all scripts are shown together.

@@ -164,7 +164,7 @@ async fn the_rules_of_the_manual_find_a_hot_sensor_and_a_silent_one() {
     let reporting = (now - 60..now + 600).step_by(30).map(|time| format!("climate,room=lab temp=35.5 {time}\n"));
     let lines = format!("{}climate,room=hall temp=21 {}", reporting.collect::<String>(), now - 3600);
     port.post("/write?precision=s", &[], lines).is(204, "");
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/alerts.md")).unwrap();
+    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/prometheus/alerts.md")).unwrap();
     let rules = page.split("```").find_map(|block| block.strip_prefix("yaml")).unwrap();
     session.run(&load("climate.yml", &rules.replace("interval: 10s", "interval: 500ms"))).await;
     let summaries = "SELECT annotations ->> 'summary' FROM seriatim_information.alerts ORDER BY position";

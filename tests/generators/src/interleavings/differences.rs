@@ -375,7 +375,10 @@ fn has_foreign_key(statement: &Statement) -> bool {
 mod tests {
     #[test]
     fn the_manual_names_each_tolerated_difference() {
-        let pages = concat!(include_str!("../../../../docs/sql.md"), include_str!("../../../../docs/privileges.md"));
+        let pages = concat!(
+            include_str!("../../../../docs/reference/differences.md"),
+            include_str!("../../../../docs/operate/privileges.md")
+        );
         let manual = pages.split_whitespace().collect::<Vec<_>>().join(" ");
         for (quotation, _) in super::DOCUMENTED {
             assert!(manual.contains(quotation), "{quotation}");

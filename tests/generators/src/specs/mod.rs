@@ -101,7 +101,8 @@ fn check_spec(spec: &Spec, servers: &[Server], postgres: &Server) -> Result<Repo
 mod tests {
     #[test]
     fn the_manual_names_every_difference() {
-        let manual = include_str!("../../../../docs/sql.md").split_whitespace().collect::<Vec<_>>().join(" ");
+        let manual =
+            include_str!("../../../../docs/reference/differences.md").split_whitespace().collect::<Vec<_>>().join(" ");
         let quotes = super::DIFFERENCES.lines().filter_map(|line| line.strip_prefix("> "));
         assert_eq!(quotes.filter(|quote| !manual.contains(quote)).collect::<Vec<_>>(), [""; 0]);
     }
