@@ -9,10 +9,8 @@ use std::cell::RefCell;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Version 24 is that of release 0.4.0.
+/// Version 24 is that of release 0.4.0. From 25 on, chunks can be put back, and a drop may use the reserve of a full disk.
 pub const WIRE: Window = Window { previous: 24, current: 25 };
-/// The first cluster version in which `NodeTransactions::staged` may name several replicas.
-pub const SEVERAL_STAGED_VERSION: u32 = 24;
 
 static BUILD: OnceLock<&str> = OnceLock::new();
 static POSES_AS_NEXT_RELEASE: AtomicBool = AtomicBool::new(false);

@@ -69,8 +69,8 @@ pub use objects::{
 };
 pub use past::{PastCatalog, Period, Versions};
 pub use placement::{Loss, Placement, VACANT, is_second_copy};
-pub use publications::{PUBLICATIONS_VERSION, PublishedRows, PublishedTable};
+pub use publications::{PublishedRows, PublishedTable};
 pub use publish::Catalog;
 pub use restore::Restorable;
-pub use schema::{Dependent, NAMED_DOMAINS_VERSION, Object, expressions, inherited_column, row_fields};
+pub use schema::{Dependent, Object, expressions, inherited_column, row_fields};
 pub use state::{CatalogState, FIRST_USER_OID, KEY_CONSTRAINT_BITS, Relation};

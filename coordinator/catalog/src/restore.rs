@@ -10,8 +10,6 @@ use std::sync::Arc;
 
 /// A backup cannot build on one that the cluster has forgotten: it writes everything again.
 const BACKUPS_MAX: usize = 1024;
-/// The first cluster version whose log has holds.
-const HOLDS_VERSION: u32 = 24;
 /// A backup policy with a longer interval has no hold.
 const HELD_INTERVAL_MAX_US: i64 = 600_000_000;
 
@@ -36,7 +34,7 @@ impl CatalogState {
     /// The name of the hold with which a backup policy keeps the past from one run to the next, if it may have one.
     pub fn hold_of(&self, job: &Job) -> Option<String> {
         let is_frequent = job.schedule_interval.length_us() <= HELD_INTERVAL_MAX_US;
-        let policy = job.backup().filter(|_| is_frequent && self.cluster_version() >= HOLDS_VERSION)?;
+        let policy = job.backup().filter(|_| is_frequent)?;
         Some(format!("backup policy {}", policy.name))
     }
 
@@ -51,7 +49,6 @@ impl CatalogState {
     }
 
     pub(crate) fn set_restorable(&mut self, job: u32, period: Option<Restorable>) -> Result<()> {
-        self.check_version(HOLDS_VERSION, "a restore to any moment")?;
         self.restorable.remove(&job);
         if let Some(period) = period.filter(|_| self.job(job).is_some()) {
             self.restorable.insert(job, period);

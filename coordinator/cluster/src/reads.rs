@@ -11,8 +11,6 @@ use proto::{ChunkId, CommitSeq, ReplicaId, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};
 
-/// From this cluster version on, every leader knows by itself which tables have gained or lost chunks, or were written to.
-const TABLE_CHANGES_VERSION: u32 = 24;
 /// Stands for all chunks of a table, because a `ReadSet` cannot gain a field. No chunk has this id.
 const ALL_CHUNKS: ChunkId = ChunkId(u32::MAX);
 
@@ -58,19 +56,11 @@ impl Reads {
         self.0.lock().whole.insert(table);
     }
 
-    /// `base` is the catalog of the transaction's snapshot.
-    pub fn at(&self, snapshot: CommitSeq, base: &CatalogState) -> ReadSet {
+    pub fn at(&self, snapshot: CommitSeq) -> ReadSet {
         let read = self.0.lock();
         let mut set = ReadSet { snapshot, chunks: read.chunks.clone(), tables: Vec::new() };
         for table in &read.tables {
-            let (is_whole, mut listed) = (read.whole.contains(table), BTreeSet::new());
-            if base.cluster_version() < TABLE_CHANGES_VERSION {
-                listed.extend(base.chunks_in(*table).map(|chunk| chunk.id));
-                set.chunks.extend(listed.iter().filter(|_| is_whole));
-            } else if is_whole {
-                listed.insert(ALL_CHUNKS);
-            }
-            set.tables.push((*table, listed));
+            set.tables.push((*table, read.whole.contains(table).then_some(ALL_CHUNKS).into_iter().collect()));
         }
         set
     }

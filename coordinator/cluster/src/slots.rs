@@ -8,8 +8,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The first cluster version that has slots and positions.
-pub const SLOTS_VERSION: u32 = 24;
 /// Each record of the holds has all of them.
 pub const SLOTS_MAX: usize = 64;
 /// For a slot that somebody else is using.

@@ -300,7 +300,7 @@ pub async fn alter(
         restart_at(session, &altered, last).await?;
     } else if !options.settings.is_empty() {
         check_within(&altered, "RESTART", position.last)?;
-        session.transaction().lock().await.continue_sequence(altered.id, position)?;
+        session.transaction().lock().await.move_sequence(altered.id, position)?;
     }
     Ok("ALTER SEQUENCE")
 }
@@ -349,5 +349,5 @@ async fn locked(session: &mut dyn Context, sequence: &SequenceDef) -> Result<(Ar
 async fn restart_at(session: &mut dyn Context, sequence: &SequenceDef, next: i64) -> Result<()> {
     let transaction = session.transaction();
     let mut transaction = transaction.lock().await;
-    transaction.restart_sequence(sequence, SequencePosition { last: next, is_called: false }).await
+    transaction.move_sequence(sequence.id, SequencePosition { last: next, is_called: false })
 }

@@ -50,17 +50,6 @@ pub fn declared_domain(session: &dyn Context, catalog: &CatalogState, ty: &TypeN
     Some(DomainRef { oid: element_domain(session, catalog, ty)?.oid, dimensions: ty.dimensions })
 }
 
-/// The domain that the type is, or is an array of, if that has constraints.
-fn constraining(session: &dyn Context, catalog: &CatalogState, ty: &TypeName) -> Option<DomainRef> {
-    let domain = element_domain(session, catalog, ty).filter(|domain| domain.is_constrained())?;
-    Some(DomainRef { oid: domain.oid, dimensions: ty.dimensions })
-}
-
-/// The domain that a routine records for an argument or a result.
-pub fn routine_domain(session: &dyn Context, catalog: &CatalogState, ty: &TypeName) -> Option<DomainRef> {
-    if catalog.names_domains() { declared_domain(session, catalog, ty) } else { constraining(session, catalog, ty) }
-}
-
 /// The name of a type that has neither modifiers nor brackets, and no schema but `pg_catalog`.
 pub fn bare_name(ty: &TypeName) -> Option<&str> {
     let (name, schemas) = ty.name.0.split_last()?;

@@ -6,7 +6,7 @@ use cluster::admin::{AdminRequest, Backlog, ListedReplica, Mail, NewNode, Notifi
 use cluster::errors::wrong_answer;
 use cluster::leader::{Answer, Request};
 use cluster::status::ClusterStatus;
-use proto::tier::{TIER_VERSION, Tier};
+use proto::tier::Tier;
 use proto::{CommitSeq, Error, ReplicaId, Result, SqlState};
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
@@ -76,9 +76,8 @@ impl Cluster {
     /// The tier that the leader and the available nodes were started with.
     ///
     /// # Errors
-    /// 55000 if they have none or different ones, or the upgrade is not finalized.
+    /// 55000 if they have none or different ones.
     pub async fn tier(&self) -> Result<Tier> {
-        self.catalog().check_version(TIER_VERSION, "tiering")?;
         self.admin(AdminRequest::Tier).await
     }
 
@@ -87,7 +86,6 @@ impl Cluster {
     /// # Errors
     /// 55000 without a bucket; the bucket's, the log's.
     pub async fn claim_tier(&self) -> Result<usize> {
-        self.catalog().check_version(TIER_VERSION, "tiering")?;
         self.admin_with_effect(AdminRequest::ClaimTier).await
     }
 

@@ -97,7 +97,7 @@ impl Cluster {
     /// # Errors
     /// Of evaluating the expressions.
     pub async fn with_computed_keys(&self, table: &TableDef, rows: RecordBatch) -> Result<RecordBatch> {
-        let rows = without_key_blanks(table, rows, || self.catalog().cluster_version());
+        let rows = without_key_blanks(table, rows);
         if table.computed_keys().next().is_none() {
             return Ok(rows);
         }

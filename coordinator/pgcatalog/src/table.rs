@@ -5,7 +5,7 @@ use super::schema::{self, PG_CATALOG, RelationDef, SYSTEM_COLUMNS};
 use super::value::Value;
 use super::{lookups, relations};
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
-use arrow::datatypes::{Schema, SchemaRef};
+use arrow::datatypes::SchemaRef;
 use planner::{CatalogTable, Effort, Key, Relation};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
@@ -30,16 +30,7 @@ struct Table {
 
 impl CatalogTable for Table {
     fn schema(&self) -> SchemaRef {
-        let (schema, state) = (self.def.arrow_schema(), self.catalogs.system().state());
-        if state.is_none_or(|state| state.cluster_version() >= catalog::PUBLICATIONS_VERSION) {
-            return schema;
-        }
-        // The previous release lacks `pg_lsn`, so a view can be stored only if it reads these columns as text.
-        let mut fields = schema.fields().to_vec();
-        for (field, column) in fields.iter_mut().zip(&self.def.columns).filter(|(_, own)| own.ty == PgType::Lsn) {
-            *field = Arc::new(PgType::Text.field(&column.name, true));
-        }
-        Arc::new(Schema::new(fields))
+        self.def.arrow_schema()
     }
 
     fn system_columns_count(&self) -> usize {

@@ -18,8 +18,6 @@ use proto::{Result, SqlState};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-/// The first cluster version whose log has `Record::ReserveIds`.
-const RESERVING_VERSION: u32 = 24;
 /// So many are reserved ahead. Hypertables and jobs are rare and people read their numbers, so each of those waits for the log.
 const AHEAD: NextIds = NextIds { oid: 256, hypertable: 0, job: 0, chunk: 32, replica: 256 };
 /// More are reserved when fewer than these are left.
@@ -162,7 +160,7 @@ impl Sequencer {
     fn reserve_ids(&self) -> Result<[Reservation; 2]> {
         let mut reservations = self.ids.reservations.lock();
         let (next, latest) = (self.next_ids(), reservations[1]);
-        if latest.until.covers(next.plus(AHEAD_MIN)) || self.catalog().cluster_version() < RESERVING_VERSION {
+        if latest.until.covers(next.plus(AHEAD_MIN)) {
             return Ok(*reservations);
         }
         let until = next.plus(AHEAD);

@@ -8,9 +8,6 @@ use proto::{CommitSeq, Error, Result, SqlState};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// From this wire version on, nodes set aside the versions of rows that only the history shows.
-const RETIRING_WIRE: u32 = 24;
-
 impl Sequencer {
     /// Lets the past go that is too old or has no room, and returns the history's horizon.
     pub(crate) fn age_history(&self) -> CommitSeq {
@@ -19,11 +16,7 @@ impl Sequencer {
             let (_, usage) = self.nodes.link(&node.name).ok().filter(|link| link.is_up())?.report()?;
             Some((node.name.clone(), usage))
         });
-        let is_old =
-            |name| !self.nodes.link(name).is_ok_and(|link| link.report().is_some() && link.protocol() >= RETIRING_WIRE);
-        let has_old_node = catalog.cluster_version() < RETIRING_WIRE && catalog.nodes().any(|node| is_old(&node.name));
         let (disks, mut history) = (disks.collect::<Vec<_>>(), self.history.lock());
-        history.awaits_upgrade = has_old_node && history.recorded.oldest.is_none();
         history.note_forgotten(disks.iter().flat_map(|(_, usage)| usage.forgotten.clone()));
         history.follow_disks(disks.into_iter());
         drop(history);

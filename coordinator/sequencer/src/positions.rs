@@ -4,7 +4,6 @@
 use crate::Sequencer;
 use crate::log::{Machine, Record};
 use cluster::InjectedBug;
-use cluster::slots::SLOTS_VERSION;
 use proto::failpoint::has_bug;
 use proto::{CommitSeq, Positions, Result};
 use std::sync::atomic::Ordering;
@@ -28,7 +27,6 @@ impl Sequencer {
     pub(crate) async fn secure_positions(&self) -> Result<()> {
         let used_count = self.snapshot().0 - CommitSeq::before(self.epoch).0;
         if used_count + AHEAD_MIN <= usual_count().max(self.reserved_positions.load(Ordering::Relaxed))
-            || self.catalog().cluster_version() < SLOTS_VERSION
             || has_bug("numbers-not-reserved")
         {
             return Ok(());

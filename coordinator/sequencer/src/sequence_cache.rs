@@ -6,7 +6,6 @@
 
 use crate::Sequencer;
 use catalog::{CatalogChange, SequenceDef, SequencePosition};
-use cluster::leader::OWN_POSITIONS_VERSION;
 use cluster::locks::Wanted;
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState, TableId};
@@ -94,8 +93,7 @@ impl Sequencer {
         let counter = self.sequence_cache.counter(committed.as_deref().unwrap_or(sequence));
         let mut counter = counter.lock().await;
         // A caller that has altered the sequence does not ask, so its definition can only be an outdated one.
-        let has_own_positions = self.catalog().cluster_version() >= OWN_POSITIONS_VERSION;
-        let sequence = committed.as_deref().filter(|_| has_own_positions).unwrap_or(sequence);
+        let sequence = committed.as_deref().unwrap_or(sequence);
         if std::mem::replace(&mut counter.steps, steps_of(sequence)) != steps_of(sequence) {
             counter.reserved = 0;
         }

@@ -131,10 +131,6 @@ impl PointTables for Checked {
         })
     }
 
-    fn cluster_version(&mut self) -> u32 {
-        self.0.points().map_or(0, |points| points.cluster_version())
-    }
-
     fn new_series_per_hour(&mut self) -> Option<u32> {
         self.0.points().ok()?.new_series_per_hour()
     }

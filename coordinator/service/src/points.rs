@@ -47,9 +47,6 @@ pub trait PointTables: Send {
         known: KnownPoints,
     ) -> BoxFuture<'a, Result<Vec<usize>>>;
 
-    /// The wire version that all servers speak. It rises when an upgrade is finalized.
-    fn cluster_version(&mut self) -> u32;
-
     /// The limit of the login role. `None` if it may add any number of series.
     fn new_series_per_hour(&mut self) -> Option<u32>;
 

@@ -170,8 +170,6 @@ pub trait Catalog {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Domain {
     pub oid: u32,
-    /// Stored trees may name it. Until an upgrade is finalized, they must have copies of its constraints.
-    pub is_storable: bool,
     /// The domain of its elements, if it is over an array of one.
     pub elements: Option<DomainRef>,
     pub name: String,

@@ -54,10 +54,7 @@ pub fn bind_domain_check(domain: DomainRef, column: ColumnId, environment: &Envi
     let mut binder = Binder::new(environment, &[]);
     let domain = binder.stored_domain(domain)?;
     let checked = binder.constrained(Expr::new(domain.base_type(), ExprKind::Parameter(0)), Some(&domain))?;
-    let left = Box::new(match domain.domain.is_storable {
-        true => binder.call_by_name("null_fields_count", vec![crate::expr::constructed(vec![checked])])?,
-        false => binder.call_by_name("cardinality", vec![checked])?,
-    });
+    let left = Box::new(binder.call_by_name("null_fields_count", vec![crate::expr::constructed(vec![checked])])?);
     let right = Box::new(Expr::integer(PgType::Int4, 0));
     Stored::new(Expr::condition(ExprKind::Compare { left, op: Comparison::GtEq, right }), &[StoredColumn::of(column)])
 }
@@ -119,8 +116,7 @@ impl Binder<'_> {
     pub(crate) fn constrained(&mut self, value: Expr, ty: Option<&DomainType>) -> Result<Expr> {
         match ty {
             None => Ok(value),
-            Some(ty) if ty.domain.is_storable => Ok(value.checked(Some(ty.reference()))),
-            Some(ty) => self.with_checks(value, ty),
+            Some(ty) => Ok(value.checked(Some(ty.reference()))),
         }
     }
 

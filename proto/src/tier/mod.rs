@@ -4,9 +4,6 @@ use crate::{ChunkId, ClusterId, CommitSeq, ReplicaId, TableId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The first cluster version with a tier.
-pub const TIER_VERSION: u32 = 24;
-
 /// The tier that a process was started with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Tier {

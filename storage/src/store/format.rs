@@ -11,8 +11,6 @@ use std::sync::atomic::Ordering;
 /// Covers the manifest, the log and the segments. Up to 5 the versions are those of the manifest.
 /// 6: segments may be in a tier, chunks have the version of their last move, and deletes files have packs.
 const FORMAT: Window = Window { previous: 6, current: 6 };
-const PACKS_FORMAT: u32 = 6;
-const TIERS_FORMAT: u32 = 6;
 const FILE: &str = "FORMAT";
 const NEW_FILE: &str = "FORMAT.new";
 const PREFIX: &str = "seriatim storage ";
@@ -32,11 +30,6 @@ impl Store {
 }
 
 impl Core {
-    /// Only a finalized cluster moves chunks between tiers, but this node may have missed `adopt_version`.
-    pub(super) fn allow_tiers(&self) -> Result<()> {
-        self.raise_format(TIERS_FORMAT)
-    }
-
     fn raise_format(&self, format: u32) -> Result<()> {
         self.check()?;
         // Every handshake comes here, and must neither wait for an edit of the manifest nor fail on a full disk.
@@ -46,10 +39,6 @@ impl Core {
                 .store(self.with_reserve(|| raise(self.unlimited_vfs.as_ref(), &self.dir, format))?, Ordering::SeqCst);
         }
         Ok(())
-    }
-
-    pub(super) fn may_pack_deletes(&self) -> bool {
-        self.format.load(Ordering::SeqCst) >= PACKS_FORMAT
     }
 }
 

@@ -12,9 +12,6 @@ impl CatalogState {
         if let Some(table) = job.table {
             self.existing_table(table)?;
         }
-        if matches!(job.action, crate::Action::Tiering(_)) {
-            self.check_version(proto::tier::TIER_VERSION, "tiering")?;
-        }
         assert!(!self.jobs.contains_key(&job.id), "job number {} was given twice", job.id);
         if let Some(policy) = job.backup() {
             self.database(&policy.database)?;

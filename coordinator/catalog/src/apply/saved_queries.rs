@@ -4,7 +4,6 @@
 use crate::CatalogState;
 use proto::{Error, Result, SqlState};
 
-const SAVING_VERSION: u32 = 24;
 /// These two limits hold for one role in one database.
 const QUERIES_MAX: usize = 100;
 const KIBIBYTES_MAX: usize = 256;
@@ -17,7 +16,6 @@ impl CatalogState {
         name: &str,
         definition: &Option<String>,
     ) -> Result<()> {
-        self.check_version(SAVING_VERSION, "saving a query")?;
         self.database(database)?;
         let mut queries = self.role(role)?.saved_queries.get(database).cloned().unwrap_or_default();
         match definition {

@@ -27,8 +27,6 @@ impl RuleGroup {
     pub const STATE_TABLE: &str = "_prometheus_rules";
     /// The channel of `NOTIFY` for alerts. Each payload is a JSON object whose `job_id` names the group.
     pub const CHANNEL: &str = "seriatim_alerts";
-    /// The first cluster version that stores groups, and the right to load them.
-    pub const VERSION: u32 = 24;
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -9,7 +9,7 @@
 use crate::{BucketState, CatalogChange, CatalogState, ChunkKey, ChunkMove, RetiredSet, TierChange, errors};
 use definitions::{ChunkDef, ChunkTier, Replica, ReplicaState};
 use proto::failpoint::has_bug;
-use proto::tier::{ObjectSet, Place, TIER_VERSION};
+use proto::tier::{ObjectSet, Place};
 use proto::{CommitSeq, Result};
 use std::sync::Arc;
 
@@ -30,7 +30,6 @@ impl CatalogState {
     }
 
     pub(crate) fn change_tier(&mut self, change: &TierChange) -> Result<()> {
-        self.check_version(TIER_VERSION, "tiering")?;
         let BucketState { retired, claims } = &mut self.bucket;
         match change {
             TierChange::Chunk(key, change) => return self.move_chunk(*key, change),
@@ -132,7 +131,7 @@ mod tests {
     use crate::testing::conditions;
     use crate::tests::{chunk, node};
     use crate::{CatalogChange as C, ReplicaChange};
-    use proto::{ClusterId, ReplicaId, SqlState};
+    use proto::{ClusterId, ReplicaId};
 
     fn commit(catalog: &mut CatalogState, change: C) -> Result<()> {
         catalog.apply_commit(CommitSeq(catalog.seq.0 + 1), &[change])

@@ -15,9 +15,6 @@ use proto::{Error, Result, SqlState, TableId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The first cluster version with publications and replica identities.
-pub const PUBLICATIONS_VERSION: u32 = 24;
-
 impl CatalogState {
     pub fn publications_with<'a>(&'a self, tag: Tag<'_>) -> impl Iterator<Item = &'a Arc<Publication>> + use<'a> {
         self.publications.values_with(tag)
@@ -110,7 +107,6 @@ impl CatalogState {
     }
 
     pub(crate) fn change_publication(&mut self, change: &PublicationChange) -> Result<()> {
-        self.check_version(PUBLICATIONS_VERSION, "a publication")?;
         let leave = |table: &mut TableDef, oid: u32| table.publishing.memberships.retain(|own| own.publication != oid);
         match change {
             PublicationChange::Put(new) => self.put_publication(new)?,

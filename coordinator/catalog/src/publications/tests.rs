@@ -1,6 +1,6 @@
 //! What several publications send together. The rules are those of PostgreSQL's manual.
 
-use super::{PUBLICATIONS_VERSION, PublishedRows, PublishedTable};
+use super::{PublishedRows, PublishedTable};
 use crate::PublishedAction::{Delete, Insert, Update};
 use crate::testing::conditions;
 use crate::{CatalogChange, CatalogState, PartitionChange, Publication, PublicationChange, PublishedAction};
@@ -21,7 +21,6 @@ fn tree() -> CatalogState {
     let (name, columns) = ("key".to_owned(), vec![ColumnId(1)]);
     leaf.add_key(KeyDef { oid: 20_002, name, kind: KeyKind::Primary, columns, computed: None, orders: Vec::new() });
     for change in [
-        CatalogChange::RaiseClusterVersion(PUBLICATIONS_VERSION),
         CatalogChange::CreateTable(root),
         CatalogChange::CreateTable(leaf),
         CatalogChange::Partition(LEAF, PartitionChange::Attach { parent: ROOT, bound: Bound::Default }),

@@ -5,14 +5,7 @@ use crate::{CatalogState, DomainDef, Tag, errors};
 use proto::{Result, SqlState};
 use std::sync::Arc;
 
-/// From this cluster version on, columns and stored trees name their domains instead of copying the constraints.
-pub const NAMED_DOMAINS_VERSION: u32 = 24;
-
 impl CatalogState {
-    pub fn names_domains(&self) -> bool {
-        self.cluster_version() >= NAMED_DOMAINS_VERSION
-    }
-
     /// The domain, and then those that it is based on, as far as they are not those of an array's elements.
     pub fn domain_chain(&self, oid: u32) -> impl Iterator<Item = &Arc<DomainDef>> {
         std::iter::successors(self.domain(oid), move |def| {

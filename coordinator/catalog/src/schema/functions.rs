@@ -1,7 +1,6 @@
 //! How functions and procedures are found, created and dropped.
 
 use super::dependents::Object;
-use super::domains::NAMED_DOMAINS_VERSION;
 use crate::{CatalogState, FunctionDef, Relation, Tag, errors};
 use proto::{Result, SqlState};
 use std::sync::Arc;
@@ -101,9 +100,6 @@ impl CatalogState {
             }
             let text = format!("function \"{}\" already exists with same argument types", def.name);
             return Err(proto::Error::new(SqlState::new("42723"), text));
-        }
-        if !alike.is_empty() {
-            self.check_version(NAMED_DOMAINS_VERSION, "a function that differs from another only by a domain")?;
         }
         self.functions.insert(def.oid, Arc::new(def.clone()));
         self.oid_taken(def.oid);

@@ -13,9 +13,7 @@ mod row_types;
 mod sequences;
 mod user_types;
 
-pub use continuous::SIMPLE_CASE_VERSION;
 pub use dependents::{Dependent, Object};
-pub use domains::NAMED_DOMAINS_VERSION;
 pub use expressions::expressions;
 pub(crate) use expressions::expressions_mut;
 pub use functions::row_fields;

@@ -8,7 +8,7 @@ mod requests;
 mod update;
 
 pub use commit_request::{CommitRequest, Holders, Protocol, Stage, Touched, Verdict, check_held, outdated_holders};
-pub use requests::{Answer, Exporter, IdKind, Notice, OWN_POSITIONS_VERSION, Request, SharedSnapshot, Sites};
+pub use requests::{Answer, Exporter, IdKind, Notice, Request, SharedSnapshot, Sites};
 pub use update::{CatalogUpdate, NodeState, Update, Welcome};
 
 use crate::runtime::block_on;

@@ -14,9 +14,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The first cluster version whose leader knows [`Request::LockAndNextNumbers`], and follows the positions that a gateway commits.
-pub const OWN_POSITIONS_VERSION: u32 = 24;
-
 /// Each is answered by [`Answer::Done`], unless its comment names another answer.
 #[derive(Serialize, Deserialize)]
 pub enum Request {

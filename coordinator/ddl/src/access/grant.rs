@@ -60,9 +60,6 @@ pub async fn run(session: &mut dyn Context, granting: &GrantStmt) -> Result<Outc
         PrivTarget::Named(kind @ ("type" | "domain"), names) => {
             chosen(privileges, kind, &[("usage", ())])?;
             let catalog = session.catalog().await;
-            if !type_usage::takes_effect(session, &catalog) {
-                return done(tag);
-            }
             for written in names {
                 if let Some(object) = type_usage::securable(session, &catalog, kind, written)? {
                     on_object(session, granting, privileges, object, &grantees).await?;

@@ -1,12 +1,11 @@
 //! GRANT and REVOKE on databases, schemas and `load_rules`, and ALTER DEFAULT PRIVILEGES.
 
 use super::grant::{Privileges, checked_grantee, chosen, chosen_of, warn_not_passed_on, warn_without_effect};
-use super::type_usage;
 use crate::Context;
 use crate::context::done;
 use crate::errors::{no_privilege, no_schema};
 use crate::routine::function;
-use catalog::{CatalogChange, DefaultGrant, Grantee, Privilege, Right, RuleGroup};
+use catalog::{CatalogChange, DefaultGrant, Grantee, Privilege, Right};
 use proto::{Error, Result};
 use service::Outcome;
 use syntax::ast::{AlterDefaultPrivilegesStmt, GrantStmt, Ident, ObjectWithArgs, PrivTarget};
@@ -101,9 +100,6 @@ pub async fn default_privileges(session: &mut dyn Context, alter: &AlterDefaultP
         }
     };
     let of_types = kind == "type";
-    if of_types && !type_usage::takes_effect(session, &catalog) {
-        return done("ALTER DEFAULT PRIVILEGES");
-    }
     let (privileges, of_sequences) = (chosen_of(&alter.privileges, kind, known, alter.grant)?, kind == "sequence");
     let schemas = match alter.schemas.is_empty() {
         true => vec![None],
@@ -154,7 +150,6 @@ pub(super) async fn on_load_rules(
     if !session.is_superuser().await {
         return Err(no_privilege("permission denied for function load_rules"));
     }
-    catalog.check_version(RuleGroup::VERSION, "a privilege on load_rules")?;
     if granting.option {
         warn_without_effect(session, "grant options on load_rules", "Only superusers grant and revoke.");
         if !granting.grant {

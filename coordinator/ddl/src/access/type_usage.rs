@@ -11,19 +11,6 @@ use proto::Result;
 use syntax::ast::{QualifiedName, TypeName};
 use tree::derived::Support;
 
-/// The first cluster version that stores privileges on types.
-const VERSION: u32 = 24;
-
-/// Whether privileges on types can be stored yet. If not, it warns, because the previous release accepts these statements.
-pub(super) fn takes_effect(session: &mut dyn Context, catalog: &CatalogState) -> bool {
-    let is_finalized = catalog.cluster_version() >= VERSION;
-    if !is_finalized {
-        let hint = "Call seriatim.finalize_upgrade(), and run the statement again.";
-        warn_without_effect(session, "privileges on types", hint);
-    }
-    is_finalized
-}
-
 /// What a name after `ON TYPE` or `ON DOMAIN` means. For a built-in type it warns, and returns `None`.
 ///
 /// # Errors

@@ -82,7 +82,7 @@ pub async fn add_column(
         foreign_keys::check_rows(session, &with_column, &key).await?;
         session.change(CatalogChange::AddForeignKey { table: table.id, key }).await?;
     }
-    for wanted in checks::of_column(session, &catalog, &ast.type_name, &ast.constraints, id)? {
+    for wanted in checks::of_column(&ast.constraints) {
         let check = checks::add(session, &mut with_column, wanted).await?;
         if has_rows {
             validation::check(session, &with_column, &check).await?;

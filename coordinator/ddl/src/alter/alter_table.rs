@@ -8,7 +8,7 @@ use crate::constraint::any_kind::{add_constraint, renamed_part, validate_constra
 use crate::constraint::foreign_keys;
 use crate::errors::{undefined_object, wrong_object};
 use crate::lookup::{check_exist, check_has_index, column_of, owned, role_name, skip_or};
-use crate::names::{checked_name, new_name};
+use crate::names::new_name;
 use crate::removal::dependents;
 use crate::routine::trigger;
 use crate::view::plain_view;

@@ -82,9 +82,7 @@ pub async fn change_types(session: &mut dyn Context, table: &TableDef, changes: 
             catalog.tree(table.id).into_iter().try_for_each(|table| check_readers(&catalog, table, column))?;
         }
         // A USING gives new values, which must be checked.
-        if *domain != column_domain::of(&catalog, table, column)
-            || (catalog.names_domains() && (column.domain.is_unrecorded() || using.is_some()))
-        {
+        if *domain != column_domain::of(&catalog, table, column) || column.domain.is_unrecorded() || using.is_some() {
             column_domain::remove(session, table, column, *domain).await?;
             domains.extend(domain.map(|domain| (column.id, domain)));
         }

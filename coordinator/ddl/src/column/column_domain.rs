@@ -15,7 +15,6 @@ use tree::{Constant, DomainRef, Expr, ExprKind, Stored};
 /// What a new column stores. `is_written` is false for that of a view.
 pub fn recorded(catalog: &CatalogState, domain: Option<DomainRef>, is_written: bool) -> ColumnDomain {
     match domain {
-        _ if !catalog.names_domains() => ColumnDomain::Unrecorded,
         Some(domain) => {
             let is_checked = is_written && catalog.domain(domain.oid).is_some_and(|def| def.is_constrained());
             ColumnDomain::Of { domain, revision: is_checked.then_some(0) }
@@ -129,7 +128,7 @@ pub async fn remove(
     next: Option<DomainRef>,
 ) -> Result<()> {
     let catalog = session.catalog().await;
-    if !catalog.names_domains() || column.domain == ColumnDomain::None {
+    if column.domain == ColumnDomain::None {
         return Ok(());
     }
     let has_copies = next.is_some() && copied(&catalog, table, column) == next;

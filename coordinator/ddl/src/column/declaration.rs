@@ -40,7 +40,6 @@ pub fn column(session: &dyn Context, catalog: &CatalogState, ast: &ast::ColumnDe
             | ConstrType::Exclusion(_) => {}
         }
     }
-    column.nullable &= catalog.names_domains() || domain.is_none_or(|domain| domain.nullable);
     Ok(column)
 }
 

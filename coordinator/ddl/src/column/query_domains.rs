@@ -327,9 +327,7 @@ impl<'a> Trace<'a> {
                 (None, _) => Origin::Known(None),
             },
             // A cast of today is no call.
-            ExprKind::Call(call) if self.depth == 0 && self.catalog.names_domains() => {
-                self.call(&call.function, &call.args, 0)
-            }
+            ExprKind::Call(call) if self.depth == 0 => self.call(&call.function, &call.args, 0),
             ExprKind::Call(call) => match column_domain::of_cast(self.catalog, self.database, expr) {
                 None => self.call(&call.function, &call.args, 0),
                 domain => Origin::Known(domain),

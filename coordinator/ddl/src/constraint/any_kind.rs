@@ -15,22 +15,19 @@ pub async fn add_constraint(
     constraint: &ast::Constraint,
     not_valid: bool,
 ) -> Result<()> {
-    /// The first cluster version whose catalog knows which constraints are `NOT VALID`.
-    const VALIDITY_VERSION: u32 = 24;
-    let records_validity = session.catalog().await.cluster_version() >= VALIDITY_VERSION;
     if let Some(wanted) = checks::of_constraint(constraint) {
         let mut check = checks::add(session, &mut table.clone(), wanted).await?;
         // PromQL relies on the series keys of all rows.
         if !not_valid || check.series_key().is_some() {
             validation::check(session, table, &check).await?;
         } else {
-            check.is_unvalidated = records_validity;
+            check.is_unvalidated = true;
         }
         return session.change(CatalogChange::AddCheck { table: table.id, check }).await;
     }
     if let Some(wanted) = foreign_keys::of_constraint(constraint) {
         let mut key = foreign_keys::resolved(session, table, wanted).await?;
-        key.is_unvalidated = not_valid && records_validity;
+        key.is_unvalidated = not_valid;
         if !not_valid {
             foreign_keys::check_rows(session, table, &key).await?;
         }

@@ -4,12 +4,11 @@ use crate::Context;
 use crate::definition::{bind, binding, of_table};
 use crate::errors::{constraint_exists, invalid_table};
 use crate::names::{checked_name, free_name};
-use crate::type_names::declared_domain;
 use binder::Definition;
 use catalog::CatalogState;
 use definitions::{CheckDef, TableDef};
 use proto::{ColumnId, Result};
-use syntax::ast::{ConstrType, Constraint, Expr, Ident, TypeName};
+use syntax::ast::{ConstrType, Constraint, Expr, Ident};
 use tree::Stored;
 
 /// A constraint as a statement asks for it.
@@ -42,29 +41,13 @@ impl Wanted<'_> {
     }
 }
 
-/// Those among a column's own constraints, and then, until an upgrade is finalized, copies of its domain's.
-///
-/// # Errors
-/// For a domain whose checks are not bound.
-pub fn of_column<'a>(
-    session: &dyn Context,
-    catalog: &CatalogState,
-    type_name: &TypeName,
-    constraints: &'a [Constraint],
-    id: ColumnId,
-) -> Result<Vec<Wanted<'a>>> {
-    let own = constraints.iter().filter_map(of_constraint);
-    Ok(own
-        .chain(of_domain(
-            catalog,
-            declared_domain(session, catalog, type_name).filter(|_| !catalog.names_domains()),
-            id,
-        )?)
-        .collect())
+/// The checks among a column's constraints.
+pub fn of_column(constraints: &[Constraint]) -> Vec<Wanted<'_>> {
+    constraints.iter().filter_map(of_constraint).collect()
 }
 
 /// # Errors
-/// As [`of_column`].
+/// For a domain whose checks are not bound.
 pub fn of_domain<'a>(catalog: &CatalogState, domain: Option<tree::DomainRef>, id: ColumnId) -> Result<Vec<Wanted<'a>>> {
     let def = domain.and_then(|domain| catalog.domain(domain.oid)).filter(|def| def.is_constrained());
     let Some((domain, def)) = domain.zip(def) else { return Ok(Vec::new()) };

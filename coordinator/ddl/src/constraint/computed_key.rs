@@ -70,8 +70,7 @@ async fn key_of(session: &mut dyn Context, table: &TableDef, index: IndexDef) ->
     }
     let ids = table.columns.iter().map(|column| column.id);
     key.reads = ids.filter(|id| parts.iter().any(|(stored, _)| stored.reads(*id))).collect();
-    let catalog = session.catalog().await;
-    types.iter().try_for_each(|ty| keys::check_key_type(&catalog, ty))?;
+    types.iter().try_for_each(keys::check_key_type)?;
     let types = types.into_iter().map(|ty| ty.key_column().unwrap_or(ty));
     key.stored = (table.next_column.0..).map(ColumnId).zip(types).collect();
     key.inlined = bodies;
@@ -89,7 +88,7 @@ async fn key_of(session: &mut dyn Context, table: &TableDef, index: IndexDef) ->
         match item {
             IndexItem::Column { column, .. } if columns.contains(column) => {}
             IndexItem::Column { column, .. } => {
-                table.column_by_id(*column).map_or(Ok(()), |column| keys::check_key_type(&catalog, &column.ty))?;
+                table.column_by_id(*column).map_or(Ok(()), |column| keys::check_key_type(&column.ty))?;
                 columns.push(*column);
             }
             IndexItem::Expression(_) => columns.extend(stored.next()),

@@ -31,7 +31,7 @@ pub async fn add(
 ) -> Result<()> {
     let method = written.method.as_ref().map_or_else(|| "btree".to_owned(), Ident::folded);
     check_clauses(written, &method)?;
-    let deferral = deferral(session, constraint, None).await?;
+    let deferral = deferral(constraint, None);
     let before = current(session, table).await?;
     session.exclude_writers(&before, Mode::ShareRowExclusive).await?;
     let table = current(session, table).await?;
@@ -82,7 +82,7 @@ pub async fn add_key(
     if table.constraint(&key.name).is_some_and(|other| !other.has_index()) {
         return Err(constraint_exists(&key.name, &table.name));
     }
-    let deferral = deferral(session, constraint, Some(key.kind)).await?;
+    let deferral = deferral(constraint, Some(key.kind));
     session.exclude_writers(table, Mode::ShareRowExclusive).await?;
     let table = current(session, table.id).await?;
     keys::require_values(session, &table, &key).await?;
@@ -95,16 +95,9 @@ pub async fn add_key(
     session.change(CatalogChange::AddIndex { table: table.id, index }).await
 }
 
-async fn deferral(
-    session: &mut dyn Context,
-    constraint: &ast::Constraint,
-    key: Option<KeyKind>,
-) -> Result<Option<Deferral>> {
-    if !constraint.attributes.may_be_deferred() {
-        return Ok(None);
-    }
-    session.catalog().await.check_version(keys::KEYS_VERSION, "a DEFERRABLE key or exclusion constraint")?;
-    Ok(Some(Deferral { is_deferred: constraint.attributes.initially_deferred, key }))
+fn deferral(constraint: &ast::Constraint, key: Option<KeyKind>) -> Option<Deferral> {
+    let attributes = &constraint.attributes;
+    attributes.may_be_deferred().then_some(Deferral { is_deferred: attributes.initially_deferred, key })
 }
 
 /// Checks the types of a constraint, and the rows of its table, whose writers are locked out.

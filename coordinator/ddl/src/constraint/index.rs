@@ -9,7 +9,6 @@ use crate::definition::{bind, of_table};
 use crate::errors::{no_relation, undefined_object};
 use crate::lookup::{owned, skip_or, table_with};
 use crate::names::{checked_name, default_name, is_taken, name_of};
-use crate::user_types::extension::EXTENSIONS_VERSION;
 use binder::Definition;
 use catalog::CatalogChange;
 use definitions::{IndexDef, IndexItem, KeyKind, TableDef};
@@ -54,9 +53,7 @@ pub async fn create(session: &mut dyn Context, create: &IndexStmt) -> Result<&'s
         return Ok("CREATE INDEX");
     }
     let method = create.method.as_ref().map_or_else(|| "btree".to_owned(), |using| using.value.to_lowercase());
-    let mut trigram_items = trigram_items(create, &method, &table, &items)?;
-    // The previous release ignores operator classes.
-    trigram_items.retain(|_| catalog.cluster_version() >= EXTENSIONS_VERSION);
+    let trigram_items = trigram_items(create, &method, &table, &items)?;
     let index =
         IndexDef { method, condition, trigram_items, ..IndexDef::new(session.new_oid(), checked_name(name)?, items) };
     if !create.unique {
@@ -75,8 +72,7 @@ pub async fn create(session: &mut dyn Context, create: &IndexStmt) -> Result<&'s
         let mut key = keys::resolved(session, &catalog, &table, wanted)?;
         let orders = index.items.iter().filter_map(order_of).collect::<Vec<_>>();
         let is_ordered = orders.len() == key.columns.len() && orders.iter().any(|order| *order != (false, false));
-        // The previous release would forget them.
-        if is_ordered && catalog.cluster_version() >= EXTENSIONS_VERSION {
+        if is_ordered {
             key.orders = orders;
         }
         keys::add(session, &table, key).await?;

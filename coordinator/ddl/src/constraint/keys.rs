@@ -17,9 +17,6 @@ use types::range::RangeType;
 /// PostgreSQL's limit on the columns of an index.
 pub const COLUMNS_MAX: usize = 32;
 
-/// The first cluster version that has deferrable keys, and keys that store texts in the place of their values.
-pub const KEYS_VERSION: u32 = 24;
-
 /// A key as a statement asks for it.
 pub struct Wanted {
     pub name: Option<String>,
@@ -108,7 +105,7 @@ pub fn of_table(
 /// # Errors
 /// A column that is not there or named twice, a type without an order, a name that is taken.
 pub fn resolved(session: &dyn Context, catalog: &CatalogState, table: &TableDef, wanted: Wanted) -> Result<KeyDef> {
-    let columns = columns(catalog, table, &wanted)?;
+    let columns = columns(table, &wanted)?;
     let taken = |name: &str| {
         name == table.name
             || table.key(name).is_some()
@@ -135,11 +132,7 @@ pub fn resolved(session: &dyn Context, catalog: &CatalogState, table: &TableDef,
 pub async fn add(session: &mut dyn Context, table: &TableDef, key: KeyDef) -> Result<()> {
     check_rows(session, table, &key).await?;
     let table = crate::lookup::current(session, table.id).await?;
-    let catalog = session.catalog().await;
-    key.columns
-        .iter()
-        .filter_map(|id| table.column_by_id(*id))
-        .try_for_each(|own| check_key_type(&catalog, &own.ty))?;
+    key.columns.iter().filter_map(|id| table.column_by_id(*id)).try_for_each(|own| check_key_type(&own.ty))?;
     match key.with_folding(&table) {
         key if key.computed.is_some() => super::computed_key::store(session, &table, key).await,
         key => session.change(CatalogChange::AddKey { table: table.id, key }).await,
@@ -259,7 +252,7 @@ pub fn check_uncompressed(table: &TableDef) -> Result<()> {
     Ok(())
 }
 
-fn columns(catalog: &CatalogState, table: &TableDef, wanted: &Wanted) -> Result<Vec<ColumnId>> {
+fn columns(table: &TableDef, wanted: &Wanted) -> Result<Vec<ColumnId>> {
     let mut columns: Vec<ColumnId> = Vec::with_capacity(wanted.columns.len());
     for name in &wanted.columns {
         let column = table.column(name).ok_or_else(|| {
@@ -269,7 +262,7 @@ fn columns(catalog: &CatalogState, table: &TableDef, wanted: &Wanted) -> Result<
             };
             wanted.location.mark(undefined_column(text))
         })?;
-        check_key_type(catalog, &column.ty)?;
+        check_key_type(&column.ty)?;
         if columns.contains(&column.id) && wanted.kind != KeyKind::Index {
             let of = if wanted.kind == KeyKind::Primary { "primary key" } else { "unique" };
             let text = format!("column \"{name}\" appears twice in {of} constraint");
@@ -291,11 +284,10 @@ pub fn too_many_columns() -> Error {
 
 /// # Errors
 /// For a type that no unique key can have.
-pub fn check_key_type(catalog: &CatalogState, ty: &PgType) -> Result<()> {
+pub fn check_key_type(ty: &PgType) -> Result<()> {
     if !ty.has_key_text() {
         return check_type(ty);
     }
-    catalog.check_version(KEYS_VERSION, &format!("a key over type {ty}"))?;
     match ty.innermost().0 {
         element if element.has_key_text() => Ok(()),
         // The stored texts would not follow a change of the type.

@@ -2,7 +2,7 @@
 
 use crate::Context;
 use crate::lookup::check_has_index;
-use catalog::{PUBLICATIONS_VERSION, PublicationChange};
+use catalog::PublicationChange;
 use definitions::{ReplicaIdentity, TableDef};
 use proto::{Result, SqlState};
 use service::Notice;
@@ -19,14 +19,10 @@ pub async fn set_identity(session: &mut dyn Context, table: &TableDef, wanted: &
             key.map(|key| ReplicaIdentity::Index(key.oid))
         }
     };
-    let is_finalized = session.catalog().await.cluster_version() >= PUBLICATIONS_VERSION;
-    let hint = match identity {
-        Some(identity) if is_finalized => {
-            return super::change(session, PublicationChange::SetIdentity(table.id, identity)).await;
-        }
-        Some(_) => "Repeat the statement after seriatim.finalize_upgrade().",
-        None => "Name a unique index over NOT NULL columns that is neither partial nor deferrable.",
-    };
+    if let Some(identity) = identity {
+        return super::change(session, PublicationChange::SetIdentity(table.id, identity)).await;
+    }
+    let hint = "Name a unique index over NOT NULL columns that is neither partial nor deferrable.";
     let text = format!("the replica identity of table \"{}\" is not changed", table.name);
     session.notice(Notice::warning(SqlState::new("01000"), text).hint(hint));
     Ok(())

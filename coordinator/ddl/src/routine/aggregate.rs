@@ -226,7 +226,7 @@ async fn declared_state(
 ) -> Result<Declared> {
     let catalog = session.catalog().await;
     let written = options.name(option)?.ok_or_else(|| missing(option))?;
-    Ok((state.clone(), crate::type_names::routine_domain(session, &catalog, &written)))
+    Ok((state.clone(), crate::type_names::declared_domain(session, &catalog, &written)))
 }
 
 async fn support(session: &mut dyn Context, written: &TypeName, declared: &[Declared]) -> Result<FoundSupport> {

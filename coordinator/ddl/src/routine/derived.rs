@@ -17,9 +17,6 @@ use tree::derived::{Derived, OperatorHints, Support, estimators};
 use tree::signatures::is_listed_cast;
 use types::{Category, PgType};
 
-/// The first cluster version whose catalog has derived routines.
-const DERIVED_VERSION: u32 = 24;
-
 /// `sort1` is an old way to say `merges`.
 const OPERATOR_OPTIONS: &str =
     "function procedure leftarg rightarg commutator negator restrict join hashes merges sort1";
@@ -72,7 +69,6 @@ pub(super) async fn declared(
 ) -> Result<FunctionDef> {
     session.check_writable(tag)?;
     let catalog = session.catalog().await;
-    catalog.check_version(DERIVED_VERSION, tag)?;
     let (schema, name) = match name.map(QualifiedName::schema_and_name) {
         Some((schema, _)) if temporary::is_named(schema.as_deref()) => return Err(only_permanent()),
         Some((schema, name)) => (session.target_schema(schema.as_deref()).await?, checked_name(name)?),

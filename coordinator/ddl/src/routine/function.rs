@@ -7,7 +7,7 @@ use crate::errors::{no_privilege, wrong_object};
 use crate::lookup::{checked_owner, skip_or};
 use crate::names::{checked_name, new_name};
 use crate::removal::dependents;
-use crate::type_names::{bare_name, routine_domain};
+use crate::type_names::{bare_name, declared_domain};
 use crate::{Context, definition};
 use binder::{DefinedTable, Definition};
 use catalog::{CatalogChange, CatalogState, FunctionDef, Tag, temporary};
@@ -89,8 +89,8 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunctionStmt) -> R
         owner,
         arguments,
         columns,
-        column_domains: result_types(create).into_iter().map(|ty| routine_domain(session, &catalog, ty)).collect(),
-        names_domains: catalog.names_domains(),
+        column_domains: result_types(create).into_iter().map(|ty| declared_domain(session, &catalog, ty)).collect(),
+        names_domains: true,
         row_domains: Vec::new(),
         returns_set,
         names_columns,
@@ -395,7 +395,7 @@ pub fn found_as(
             .cloned());
     }
     let class = if kind == ObjectType::Operator { "pg_operator" } else { "pg_proc" };
-    let domains = written.iter().map(|arg| routine_domain(session, catalog, &arg.type_name)).collect::<Vec<_>>();
+    let domains = written.iter().map(|arg| declared_domain(session, catalog, &arg.type_name)).collect::<Vec<_>>();
     let fit_with = |def: &FunctionDef, has_out: bool| {
         let own = def.arguments.iter().filter(|own| has_out || !own.is_out).collect::<Vec<_>>();
         let named = (0..written.len()).filter(|at| has_out || written[*at].mode != ArgClass::Out).collect::<Vec<_>>();

@@ -2,7 +2,7 @@
 
 use crate::Context;
 use crate::names::checked_name;
-use crate::type_names::{bare_name, base_type, routine_domain};
+use crate::type_names::{bare_name, base_type, declared_domain};
 use catalog::{ArgumentDef, CatalogState, Relation, row_fields};
 use proto::{Error, Result, SqlState, TableId};
 use syntax::ast::{ArgClass, CreateFunctionStmt, FuncReturn, FunctionParameter, TypeName};
@@ -60,7 +60,7 @@ pub(crate) fn parameters(
             return Err(invalid(format!("parameter name \"{name}\" used more than once")));
         }
         let row_of = table_of(session, catalog, &arg.type_name).map(|table| table.id());
-        let domain = routine_domain(session, catalog, &arg.type_name);
+        let domain = declared_domain(session, catalog, &arg.type_name);
         all.arguments.push(ArgumentDef { name, ty, domain, default: None, is_out, row_of });
     }
     Ok(all)
@@ -138,8 +138,7 @@ pub(crate) fn type_of(session: &dyn Context, catalog: &CatalogState, declared: &
 /// As [`type_of`], for a column of the result. There the row of a table keeps the name of its type.
 fn column_type(session: &dyn Context, catalog: &CatalogState, declared: &TypeName) -> Result<PgType> {
     let ty = type_of(session, catalog, declared)?;
-    let is_named = ty.has_fields() && catalog.cluster_version() >= crate::user_types::composite::VERSION;
-    Ok(if is_named { base_type(session, catalog, declared).unwrap_or(ty) } else { ty })
+    Ok(if ty.has_fields() { base_type(session, catalog, declared).unwrap_or(ty) } else { ty })
 }
 
 /// The relation whose rows the name means, if it is not that of a type.

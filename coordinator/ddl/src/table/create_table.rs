@@ -88,7 +88,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateStmt) -> Result<Ou
             columns.push(column(session, &catalog, ast, id)?);
             wanted.extend(keys::among(&ast.constraints)?);
             numbers.extend(numbered(ast, id));
-            conditions.extend(checks::of_column(session, &catalog, &ast.type_name, &ast.constraints, id)?);
+            conditions.extend(checks::of_column(&ast.constraints));
             references.extend(foreign_keys::among(&ast.constraints));
             declared.push(ast.clone());
         }

@@ -9,7 +9,7 @@ use crate::errors::{not_allowed, syntax_error, undefined_object, wrong_state};
 use crate::lookup::skip_or;
 use crate::{Context, validation};
 use binder::{DefinedTable, Violation};
-use catalog::{CatalogChange, CatalogState, ColumnAlteration, DomainDef, NAMED_DOMAINS_VERSION, Tag};
+use catalog::{CatalogChange, CatalogState, ColumnAlteration, DomainDef, Tag};
 use cluster::locks::Mode;
 use definitions::{CheckDef, ColumnDef, ColumnDomain, ColumnSource, TableDef, inherited_default};
 use proto::{Error, Result, SqlState};
@@ -22,7 +22,6 @@ pub async fn alter(session: &mut dyn Context, name: &QualifiedName, change: &Dom
     session.check_writable("ALTER DOMAIN")?;
     let mut def = DomainDef::clone(&*found(session, &name.schema_and_name()).await?);
     let catalog = session.catalog().await;
-    catalog.check_version(NAMED_DOMAINS_VERSION, "ALTER DOMAIN")?;
     check_no_copies(&catalog, &def)?;
     match change {
         DomainChange::Default(value) => {

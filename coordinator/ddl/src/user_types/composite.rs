@@ -12,9 +12,6 @@ use proto::{Error, Result, SqlState};
 use syntax::ast::{AttributeChange, Ident, QualifiedName, TypeName};
 use types::UserType;
 
-/// The first cluster version that has composite types.
-pub const VERSION: u32 = 24;
-
 /// # Errors
 /// `42710` for a name that is taken, and those of the attributes.
 pub async fn create(
@@ -26,7 +23,6 @@ pub async fn create(
     let (schema, name) = name.schema_and_name();
     let schema = session.target_schema(schema.as_deref()).await?;
     let catalog = session.catalog().await;
-    catalog.check_version(VERSION, "a composite type")?;
     let mut ty = UserType { name: checked_name(name)?, fields: Some(Vec::new()), ..UserType::default() };
     for (name, written) in attributes {
         add(session, &catalog, &mut ty, name, written)?;

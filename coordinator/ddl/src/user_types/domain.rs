@@ -16,7 +16,6 @@ use definitions::CheckDef;
 use proto::{Result, SqlState};
 use std::sync::Arc;
 use syntax::ast::{ConstrType, CreateDomainStmt, ObjectChange};
-use tree::StoredColumn;
 
 /// # Errors
 /// `42804` for a constraint that is no condition, `42710` for a name that is taken.
@@ -50,13 +49,12 @@ pub async fn create(session: &mut dyn Context, create: &CreateDomainStmt) -> Res
         name,
         owner: session.current_user().to_owned(),
         ty,
-        base: declared.filter(|_| catalog.names_domains()),
-        nullable: nullable && (catalog.names_domains() || base.is_none_or(|base| base.nullable)),
+        base: declared,
+        nullable,
         default,
         checks: Vec::new(),
     };
-    for wanted in checks::of_column(session, &catalog, &create.type_name, &create.constraints, StoredColumn::VALUE.id)?
-    {
+    for wanted in checks::of_column(&create.constraints) {
         let check = new_check(session, &def, wanted).await?;
         def.checks.push(check);
     }

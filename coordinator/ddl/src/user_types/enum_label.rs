@@ -11,9 +11,6 @@ use std::collections::BTreeSet;
 use tree::{Case, Coercion, Expr, ExprKind, Stored, StoredColumn};
 use types::PgType;
 
-/// The first cluster version whose catalog renames the label in what older rows have for an added column.
-const VERSION: u32 = 24;
-
 /// `altered` has the new label already.
 pub(super) async fn rename(session: &mut dyn Context, altered: TypeDef, old: &str, new: &str) -> Result<()> {
     let (catalog, oid) = (session.catalog().await, altered.ty.oid);
@@ -21,7 +18,6 @@ pub(super) async fn rename(session: &mut dyn Context, altered: TypeDef, old: &st
     let columns = catalog.columns_with_type(oid);
     let mut roots = columns.iter().map(|(table, _)| catalog.root_of(*table)).collect::<BTreeSet<_>>();
     for root in &roots {
-        catalog.check_version(VERSION, "ALTER TYPE … RENAME VALUE of a type that columns have")?;
         let table = current(session, *root).await?;
         session.exclude_writers(&table, Mode::AccessExclusive).await?;
     }

@@ -11,9 +11,6 @@ use service::Notice;
 use syntax::ast::{CreateExtensionStmt, Ident};
 use types::Extension;
 
-/// The first cluster version that has each [`Extension`].
-pub const EXTENSIONS_VERSION: u32 = 24;
-
 pub async fn create(session: &mut dyn Context, create: &CreateExtensionStmt) -> Result<&'static str> {
     session.check_writable("CREATE EXTENSION")?;
     let (name, catalog, database) = (create.name.folded(), session.catalog().await, session.database().to_owned());
@@ -66,7 +63,6 @@ fn home(session: &dyn Context, catalog: &CatalogState, create: &CreateExtensionS
 async fn install(session: &mut dyn Context, name: &str, schema: &str) -> Result<()> {
     let (catalog, database) = (session.catalog().await, session.database().to_owned());
     if let Some(extension) = Extension::named(name) {
-        catalog.check_version(EXTENSIONS_VERSION, &format!("creating extension \"{name}\""))?;
         check_right(session, &catalog, "create", name)?;
         if let Some(ty) = extension.ty().map(|ty| ty.internal_name())
             && (catalog.find_user_type(&database, schema, &ty).is_some()

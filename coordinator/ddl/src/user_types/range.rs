@@ -19,9 +19,6 @@ use types::PgType;
 use types::pg_type::Partner;
 use types::range::RangeType;
 
-/// The first cluster version in which a range type has a multirange type, and may have a `SUBTYPE_DIFF`.
-const VERSION: u32 = 24;
-
 /// # Errors
 /// `42710` for a name that is taken; `0A000` for a subtype or an option that ranges lack.
 pub async fn create(
@@ -48,11 +45,7 @@ pub async fn create(
     let range = range_over(&column_type(session, &catalog, subtype)?)?;
     def.ty.range = Some(range);
     if let Some(written) = difference {
-        catalog.check_version(VERSION, "a range type with SUBTYPE_DIFF")?;
         def.subtype_diff = Some(subtype_diff(session, written, range.subtype()).await?);
-    }
-    if catalog.cluster_version() < VERSION {
-        return session.change(CatalogChange::CreateEnum(def)).await.map(|()| "CREATE TYPE");
     }
     let (schema, name) = match multirange.map(|written| written.name.schema_and_name()) {
         Some((schema, name)) => (session.target_schema(schema.as_deref()).await?, checked_name(name)?),
@@ -66,8 +59,7 @@ pub async fn create(
 
 /// The range types of all databases that should have a multirange type, and have none.
 pub fn without_multirange(catalog: &CatalogState) -> Vec<&Arc<TypeDef>> {
-    let databases = catalog.databases().filter(|_| catalog.cluster_version() >= VERSION);
-    let types = databases.flat_map(|database| catalog.user_types(&database.name));
+    let types = catalog.databases().flat_map(|database| catalog.user_types(&database.name));
     types.filter(|def| def.ty.range.is_some() && def.ty.partner.is_none() && !is_temporary(&def.schema)).collect()
 }
 

@@ -79,7 +79,6 @@ pub async fn move_to(session: &mut dyn Context, name: &Name, wanted: &ObjectChan
         ObjectChange::Rename(name) => altered.ty.name = new_name(name, &altered.schema)?,
         ObjectChange::SetOwner(owner) => altered.owner = checked_owner(session, owner).await?,
         ObjectChange::SetSchema(schema) => {
-            session.catalog().await.check_version(super::composite::VERSION, "ALTER TYPE … SET SCHEMA")?;
             altered.schema = session.target_schema(Some(&schema.folded())).await?;
         }
     }

@@ -22,8 +22,6 @@ use types::PgType;
 
 /// Partials are few: their time slices are so many times as wide as the hypertable's.
 const SLICES_FACTOR: i64 = 10;
-/// The first cluster version whose servers can plan an aggregate that [`Layout::has_local_offset`].
-const LOCAL_OFFSETS_VERSION: u32 = 24;
 const START_COLUMN: ColumnId = ColumnId(Layout::START as u32 + 1);
 
 const ALLOWED: &[OptionKey] = &[
@@ -254,9 +252,6 @@ pub(crate) async fn make(
         )
         .await?;
     let layout = Layout::of_view(view, source.id(), &session.query_context().await?)?;
-    if layout.has_local_offset() {
-        catalog.check_version(LOCAL_OFFSETS_VERSION, "an offset of days without a time zone")?;
-    }
     let hypertable =
         catalog.table_by_id(lower.map_or(source.id(), |lower| lower.hypertable)).expect("a view keeps what it reads");
     let mut table = partials_table(session, &layout, hypertable, former.as_ref().map(|former| &*former.partials.table));

@@ -18,16 +18,12 @@ use std::sync::Arc;
 use tree::{Builder, Column, FromItem, Reader, RelationName};
 use types::PgType;
 
-/// The first cluster version whose servers all read imported buckets.
-const IMPORTED_VERSION: u32 = 24;
-
 /// # Errors
 /// `42804` for a table with other columns than the aggregate's, `55000` if history would be lost, `0A000` for an aggregate whose rows
 /// cannot be told by their buckets, and those of reading the table.
 pub async fn import_buckets(session: &mut dyn Context, import: ImportBuckets) -> Result<()> {
     session.lock(&[(import.rows, Mode::AccessShare)]).await?;
     let catalog = Partials::lock(session, &[import.view]).await?;
-    catalog.check_version(IMPORTED_VERSION, "importing buckets")?;
     let (Some(Relation::View(view)), Some(rows)) =
         (catalog.relation_by_id(import.view), catalog.table_by_id(import.rows))
     else {

@@ -5,17 +5,10 @@ use definitions::TableDef;
 use std::sync::Arc;
 use types::PgType;
 
-/// Before this cluster version, some servers compare the bytes of every `bpchar` column.
-const BLANKS_VERSION: u32 = 24;
-
 /// `rows` have the table's schema.
-pub(crate) fn without_key_blanks(
-    table: &TableDef,
-    mut rows: RecordBatch,
-    cluster_version: impl Fn() -> u32,
-) -> RecordBatch {
+pub(crate) fn without_key_blanks(table: &TableDef, mut rows: RecordBatch) -> RecordBatch {
     for (at, column) in table.columns.iter().enumerate().filter(|(_, column)| column.ty == PgType::Bpchar(None)) {
-        if cluster_version() < BLANKS_VERSION || table.keys.iter().any(|key| key.columns.contains(&column.id)) {
+        if table.keys.iter().any(|key| key.columns.contains(&column.id)) {
             let (schema, mut columns, _) = rows.into_parts();
             let texts = columns[at].as_string::<i32>().iter().map(|text| Some(text?.trim_end_matches(' ')));
             columns[at] = Arc::new(texts.collect::<StringArray>());

@@ -12,7 +12,6 @@ use cluster::leader::{Answer, Leader, Notice, Request, wait};
 use cluster::locks::{Mode, Object, Owner, Term, Wanted};
 use cluster::running::first_number;
 use cluster::{Mirror, ReadSet};
-use futures::future::try_join_all;
 use parking_lot::Mutex;
 use proto::{CommitSeq, Result};
 use row_queues::RowQueues;
@@ -23,8 +22,6 @@ use std::time::Duration;
 
 /// Owners that are no session.
 const NAMELESS: u64 = 1 << 32;
-/// The first cluster version whose leader knows [`Request::TryLocks`].
-const TRY_LOCKS_VERSION: u32 = 24;
 
 pub struct Locks {
     mirror: Arc<Mirror>,
@@ -120,20 +117,16 @@ impl Locks {
     /// Takes them up to the first that is not free, in one round trip. Returns how many it has taken.
     pub(crate) async fn try_all(&self, wanted: &[Wanted]) -> Result<usize> {
         wanted.iter().for_each(|lock| self.note_holder(lock));
-        if wanted.len() > 1 && self.mirror.catalog.current().cluster_version() >= TRY_LOCKS_VERSION {
-            let Answer::Count(count) = self.leader.call(Request::TryLocks(wanted.to_vec())).await? else {
-                return Err(wrong_answer());
-            };
-            return Ok(count);
+        let request = match wanted {
+            [] => return Ok(0),
+            [lock] => Request::TryLock(lock.clone()),
+            _ => Request::TryLocks(wanted.to_vec()),
+        };
+        match self.leader.call(request).await? {
+            Answer::Flag(is_taken) => Ok(usize::from(is_taken)),
+            Answer::Count(count) => Ok(count),
+            _ => Err(wrong_answer()),
         }
-        let tries = wanted.iter().map(|lock| self.leader.call(Request::TryLock(lock.clone()))).collect::<Vec<_>>();
-        let answers = try_join_all(tries).await?;
-        let are_taken = answers.into_iter().map(|answer| matches!(answer, Answer::Flag(true))).collect::<Vec<_>>();
-        let first = are_taken.iter().take_while(|is_taken| **is_taken).count();
-        for (lock, _) in wanted.iter().zip(are_taken).skip(first).filter(|(_, is_taken)| *is_taken) {
-            self.leader.notify(Notice::Unlock(lock.clone()));
-        }
-        Ok(first)
     }
 
     /// Whether the lock was free, and is now taken.

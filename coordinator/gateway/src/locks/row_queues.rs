@@ -24,8 +24,6 @@ const PATIENCE: Duration = Duration::from_millis(100);
 const DOUBLINGS_MAX: u32 = 4;
 /// The patience is at most this part of `lock_timeout`, which begins only when a node has refused the statement.
 const TIMEOUT_PART: u32 = 8;
-/// The first cluster version whose leader has these queues. Before it, each server has only its own.
-const TURNS_VERSION: u32 = 24;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum RowName {
@@ -88,17 +86,10 @@ impl Locks {
     /// # Errors
     /// The lease has ended.
     pub async fn longest_queue(&self, table: TableId, owner: Owner) -> Result<Option<RowName>> {
-        if !self.leader_has_queues() {
-            return Ok(None);
-        }
         let Answer::Queue(hash) = self.leader.call(Request::LongestQueue { table, owner }).await? else {
             return Err(wrong_answer());
         };
         Ok(hash.map(|hash| RowName::Key(table, hash)))
-    }
-
-    fn leader_has_queues(&self) -> bool {
-        self.mirror.catalog().cluster_version() >= TURNS_VERSION
     }
 }
 
@@ -113,9 +104,7 @@ impl RowTurn {
     /// # Errors
     /// The lease has ended; 53200 when there are too many locks.
     pub async fn wait(&mut self, lock_timeout: Option<Duration>) -> Result<()> {
-        if self.is_first()
-            || self.locks.leader_has_queues() && !Box::pin(self.ask_leader(PATIENCE, lock_timeout)).await?
-        {
+        if self.is_first() || !Box::pin(self.ask_leader(PATIENCE, lock_timeout)).await? {
             return Ok(());
         }
         let patience = lock_timeout.map_or(PATIENCE, |limit| PATIENCE.min(limit / TIMEOUT_PART));
@@ -129,7 +118,7 @@ impl RowTurn {
     /// # Errors
     /// As [`RowTurn::wait`].
     pub async fn wait_again(&mut self, races: u32, lock_timeout: Option<Duration>) -> Result<()> {
-        if self.is_granted || !self.locks.leader_has_queues() {
+        if self.is_granted {
             return Ok(());
         }
         self.permit = None;
@@ -145,7 +134,7 @@ impl RowTurn {
 
     /// As [`RowTurn::wait`], before a refused call is repeated.
     pub(crate) async fn wait_to_repeat(&mut self, lock_timeout: Option<Duration>) -> Result<()> {
-        if !self.is_granted && self.locks.leader_has_queues() {
+        if !self.is_granted {
             proto::mark!("retry: a call that was refused again queues at its chunk");
             self.ask_leader(PATIENCE, lock_timeout).await?;
         }

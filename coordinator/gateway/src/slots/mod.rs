@@ -17,7 +17,7 @@ use crate::Cluster;
 use cluster::admin::AdminRequest;
 use cluster::leader::Notice;
 use cluster::runtime::sleep;
-use cluster::slots::{ListedSlot, NewSlot, OBJECT_IN_USE, SLOTS_VERSION, SlotNotice, SlotRequest};
+use cluster::slots::{ListedSlot, NewSlot, OBJECT_IN_USE, SlotNotice, SlotRequest};
 use owned::Claim;
 use proto::{Error, Lsn, Positions, Result, SqlState};
 use std::sync::Arc;
@@ -35,31 +35,24 @@ impl Cluster {
         if let Some(known) = self.positions.get() {
             return Ok(Arc::clone(known));
         }
-        self.check_slots_version()?;
         let positions = self.admin::<Arc<Positions>>(AdminRequest::Positions).await?;
         Ok(Arc::clone(self.positions.get_or_init(|| positions)))
     }
 
-    /// The end of the latest commit. Until the upgrade is finalized it is the commit sequence, as in the previous release.
+    /// The end of the latest commit.
     pub async fn current_lsn(&self) -> Result<Lsn> {
-        if self.catalog().cluster_version() < SLOTS_VERSION {
-            return Ok(Lsn(self.snapshot().0));
-        }
         Ok(self.positions().await?.end(self.snapshot()))
     }
 
     /// Those of all databases, by name.
     pub async fn slots(&self) -> Result<Vec<ListedSlot>> {
-        if self.catalog().cluster_version() < SLOTS_VERSION {
-            return Ok(Vec::new());
-        }
         self.admin(AdminRequest::Slot(SlotRequest::List)).await
     }
 
     /// The slot has every commit that [`OwnedSlot::snapshot`] does not show. Durable on return.
     ///
     /// # Errors
-    /// 42602, 42622 or 42710 for its name, 58P01 for its plugin, 53400 for too many, and 55000 before the upgrade is finalized.
+    /// 42602, 42622 or 42710 for its name, 58P01 for its plugin, and 53400 for too many.
     pub async fn create_slot(self: &Arc<Self>, new: NewSlot, pid: i32) -> Result<OwnedSlot> {
         if !PLUGINS.contains(&new.plugin.as_str()) {
             let error = Error::new(SqlState::new("58P01"), format!("output plugin \"{}\" does not exist", new.plugin));
@@ -91,7 +84,6 @@ impl Cluster {
     /// # Errors
     /// 42704 if there is no such slot. 55006 if it is in use, unless the caller `waits`.
     pub async fn drop_slot(&self, name: &str, pid: i32, waits: bool) -> Result<()> {
-        self.check_slots_version()?;
         loop {
             let request = AdminRequest::Slot(SlotRequest::Drop { name: name.to_owned(), pid });
             match self.admin_with_effect::<()>(request).await {
@@ -106,9 +98,5 @@ impl Cluster {
         if self.temporary_slot_pids.lock().remove(&pid) {
             self.leader.notify(Notice::Slot(SlotNotice::DropTemporary(pid)));
         }
-    }
-
-    fn check_slots_version(&self) -> Result<()> {
-        self.catalog().check_version(SLOTS_VERSION, "logical replication")
     }
 }

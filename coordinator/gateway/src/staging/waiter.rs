@@ -112,7 +112,7 @@ impl Waiter {
         let _ = self.await_changes(link, writes).await;
         let Some((reads, snapshot, base)) = &self.reads else { return error };
         let roots = writes.iter().map(|write| base.root_of(write.layout.table)).collect::<BTreeSet<_>>();
-        self.locks.check_reads(reads.at(*snapshot, base).within(&roots, base)).await.err().unwrap_or(error)
+        self.locks.check_reads(reads.at(*snapshot).within(&roots, base)).await.err().unwrap_or(error)
     }
 
     /// The call's answer, repeated as often as another transaction stood in its way and has ended since. A call without

@@ -6,9 +6,6 @@ use catalog::{CatalogChange, CatalogState};
 use proto::Result;
 use std::sync::Arc;
 
-/// The first cluster version whose leaders understand `CatalogChange::Assume`.
-const ASSUMPTIONS_VERSION: u32 = 24;
-
 impl Transaction {
     /// For a change that it is about to make, once it has the locks for it.
     ///
@@ -29,7 +26,7 @@ impl Transaction {
     /// Its changes as the leader gets them. The leader checks the assumptions once more, under the commit lock.
     pub(crate) fn changes_to_commit(&self) -> Vec<CatalogChange> {
         let mut changes = self.changes.clone();
-        if !changes.is_empty() && self.base.cluster_version() >= ASSUMPTIONS_VERSION {
+        if !changes.is_empty() {
             let assumptions = self.base.assumptions(self.view.claims(&changes));
             if !assumptions.is_empty() {
                 changes.insert(0, CatalogChange::Assume(assumptions));

@@ -329,7 +329,7 @@ impl<'a> Ending<'a> {
             removals: txn.own_keys.removals.clone(),
             written: Arc::clone(&txn.written),
             archived: txn.archived_drops(),
-            reads: txn.reads.as_ref().map(|reads| reads.at(txn.snapshot.seq(), &txn.base)),
+            reads: txn.reads.as_ref().map(|reads| reads.at(txn.snapshot.seq())),
             key: txn.key.clone(),
             is_client_write: txn.is_client_write,
             notifications: txn.notifications.clone(),

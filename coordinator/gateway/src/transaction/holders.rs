@@ -21,7 +21,6 @@ use cluster::{InjectedBug, ReadSet};
 use definitions::{ChunkDef, Replica};
 use futures::TryStreamExt;
 use proto::failpoint::has_bug;
-use proto::version::SEVERAL_STAGED_VERSION;
 use proto::{ChunkWrite, CommitSeq, Error, NodeName, NodeTransactions, ReplicaId, Result, SqlState, WriteKind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -180,8 +179,7 @@ impl Transaction {
             .map(|&(held, target)| Transfer { held, source: self.source_among(held), target })
             .collect::<Vec<_>>();
         all.sort_by_key(|&Transfer { source, .. }| (&source.node, source.id));
-        let reads_several = self.followed.cluster_version() >= SEVERAL_STAGED_VERSION;
-        let calls = all.chunk_by(|a, b| reads_several && a.source.node == b.source.node).collect::<Vec<_>>();
+        let calls = all.chunk_by(|a, b| a.source.node == b.source.node).collect::<Vec<_>>();
         for transfers in calls {
             self.restage(node, transfers).await?;
         }

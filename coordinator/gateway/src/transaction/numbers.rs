@@ -7,7 +7,7 @@ use super::state::Transaction;
 use crate::Cluster;
 use catalog::{CatalogChange, SequenceDef, SequencePosition};
 use cluster::errors::wrong_answer;
-use cluster::leader::{Answer, IdKind, OWN_POSITIONS_VERSION, Request, wait};
+use cluster::leader::{Answer, IdKind, Request, wait};
 use cluster::locks::{Mode, Object, Owner, Term, Wanted};
 use cluster::running::OwnPosition;
 use proto::{ReplicaId, Result, TableId};
@@ -131,9 +131,6 @@ impl Cluster {
 
     /// The lock that the owner's transaction needs to use the sequence, unless it has it.
     fn missing_lock(&self, owner: Owner, sequence: TableId) -> Option<Wanted> {
-        if self.catalog().cluster_version() < OWN_POSITIONS_VERSION {
-            return None;
-        }
         let mode = Mode::RowExclusive;
         let txn = self
             .running
@@ -160,31 +157,12 @@ impl Transaction {
         Ok(known.or(committed).unwrap_or(sequence.position))
     }
 
-    /// After `lock_sequence`. The transaction's numbers follow this position from now on, and after its commit everybody's do.
-    ///
-    /// # Errors
-    /// The log's, in a cluster whose upgrade is not finalized. There the position counts at once, and no rollback undoes it.
-    pub async fn restart_sequence(&mut self, sequence: &SequenceDef, position: SequencePosition) -> Result<()> {
-        if self.cluster.catalog().cluster_version() >= OWN_POSITIONS_VERSION {
-            return self.take_position(sequence.id, position);
-        }
-        let request = Request::SetNumber { sequence: Box::new(sequence.clone()), position };
-        self.cluster.leader.call(request).await.map(drop)
-    }
-
-    /// After `lock_sequence`, which gave the position. The sequence goes on from there by other rules, so a rollback must
-    /// undo the numbers that it gives from now on.
+    /// After `lock_sequence`. The transaction's numbers follow this position from now on, and after its commit everybody's do. A
+    /// rollback undoes them.
     ///
     /// # Errors
     /// As `change`.
-    pub fn continue_sequence(&mut self, sequence: TableId, position: SequencePosition) -> Result<()> {
-        if self.cluster.catalog().cluster_version() < OWN_POSITIONS_VERSION {
-            return Ok(());
-        }
-        self.take_position(sequence, position)
-    }
-
-    fn take_position(&mut self, sequence: TableId, position: SequencePosition) -> Result<()> {
+    pub fn move_sequence(&mut self, sequence: TableId, position: SequencePosition) -> Result<()> {
         self.change(CatalogChange::MoveSequence { sequence, position })?;
         let own = OwnPosition { sequence, position, changes_count: self.changes.len() };
         self.with_positions(|positions| positions.push(own));

@@ -7,7 +7,6 @@
 use super::migration::{Effect, Migration, Write};
 use super::state::Transaction;
 use catalog::{CatalogChange, CatalogState, Tag};
-use cluster::slots::SLOTS_VERSION;
 use proto::{Result, SubTxn, TableId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -73,9 +72,6 @@ impl Transaction {
             return Ok(());
         }
         let newest = self.cluster.catalog();
-        if newest.cluster_version() < SLOTS_VERSION {
-            return Ok(());
-        }
         let written = writes.keys().map(|write| write.table).collect::<BTreeSet<_>>();
         for table in rewritten.into_keys() {
             self.change(CatalogChange::MarkRewrite { table, has_writes: written.contains(&table) })?;

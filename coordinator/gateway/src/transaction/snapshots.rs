@@ -8,7 +8,6 @@ use cluster::Snapshot;
 use cluster::admin::AdminRequest;
 use cluster::errors::wrong_answer;
 use cluster::leader::{Answer, Exporter, Notice, Request, SharedSnapshot, wait};
-use cluster::slots::SLOTS_VERSION;
 use proto::{CommitSeq, Error, Result, SqlState};
 use std::sync::Arc;
 
@@ -97,9 +96,8 @@ impl Cluster {
     /// What has happened between two snapshots, apart from rows. The caller has the first one from `past`.
     ///
     /// # Errors
-    /// 55000 before the upgrade is finalized, and 72000 if the history no longer has the first snapshot.
+    /// 72000 if the history no longer has the first snapshot.
     pub fn period(&self, after: CommitSeq, until: CommitSeq) -> Result<Period> {
-        self.catalog().check_version(SLOTS_VERSION, "reading the changes of a table")?;
         wait(self.admin(AdminRequest::Period { after, until }))
     }
 

@@ -237,10 +237,10 @@ impl Transaction {
     /// # Errors
     /// Also `40001` if what it has read has changed, which the commit could not tell from the new snapshot.
     pub fn refresh_for_commit(&mut self) -> Result<()> {
-        let (snapshot, base) = (Arc::clone(&self.snapshot), Arc::clone(&self.base));
+        let snapshot = Arc::clone(&self.snapshot);
         self.refresh()?;
         let Some(reads) = &self.reads else { return Ok(()) };
-        wait(self.cluster.leader.call(Request::CheckReads(reads.at(snapshot.seq(), &base)))).map(drop)
+        wait(self.cluster.leader.call(Request::CheckReads(reads.at(snapshot.seq())))).map(drop)
     }
 
     /// The snapshot and the catalog that `refresh` and `align_snapshot` would give it. It keeps its own.

@@ -21,14 +21,9 @@ use proto::{
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use types::PgType;
 
 /// Chunks one transaction may write to. More is a wrong chunk interval, and would exhaust nodes and catalog.
 const CHUNKS_MAX: usize = 10_000;
-/// The first cluster version whose nodes store arrays of intervals.
-const INTERVAL_ARRAYS_VERSION: u32 = 24;
-/// The first whose nodes take upserts and inserts in one call.
-const MIXED_UPSERTS_VERSION: u32 = 24;
 
 /// New rows with all columns of their table, in its order.
 pub struct TableRows<'a> {
@@ -72,9 +67,7 @@ impl Transaction {
     /// # Errors
     /// As `upsert`. If the future is dropped, the transaction must be aborted.
     pub async fn write_all(&mut self, tables: &[TableRows<'_>]) -> Result<()> {
-        let is_mixed = tables.windows(2).any(|pair| pair[0].overwrite.is_some() != pair[1].overwrite.is_some());
-        let applies = !is_mixed || self.view.cluster_version() >= MIXED_UPSERTS_VERSION;
-        if !self.staging.shortcuts.takes(Shortcut::CombinedWrites, applies) {
+        if !self.staging.shortcuts.takes(Shortcut::CombinedWrites, true) {
             for one in tables.chunks(1) {
                 self.send_and_check(one, one[0].table.checks_keys()).await?;
             }
@@ -107,13 +100,8 @@ impl Transaction {
     }
 
     async fn routed(&mut self, tables: &[TableRows<'_>], ranked: bool) -> Result<Vec<Block>> {
-        let has_intervals =
-            |ty: &PgType| matches!(ty, PgType::Array(_)) && *ty.innermost().0.unlimited() == PgType::Interval;
         let mut parts = Vec::with_capacity(tables.len());
         for whole @ TableRows { table, rows, .. } in tables {
-            if table.columns.iter().any(|column| has_intervals(&column.ty)) {
-                self.view.check_version(INTERVAL_ARRAYS_VERSION, "storing an array of intervals")?;
-            }
             METRICS.rows_written.add(rows.num_rows() as u64);
             if table.partition.is_empty() {
                 parts.push((whole, self.stored_form(table, rows.clone()).await?, None));

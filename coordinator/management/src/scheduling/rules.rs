@@ -27,7 +27,6 @@ pub fn load(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
         return Err(no_privilege("permission denied for function load_rules")
             .hint("A superuser can run GRANT EXECUTE ON FUNCTION seriatim.load_rules TO role."));
     }
-    catalog.check_version(RuleGroup::VERSION, "loading rules")?;
     catalog.check_rules_can_run(&owner, &database)?;
     let file = file_name(args)?;
     let text = args.text("yaml").ok_or_else(|| invalid_value("yaml cannot be NULL"))?;

@@ -9,9 +9,6 @@ use proto::{IndexKey, IndexList, NodeChunks, NodeName, ReplicaId, TableId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// From this wire version on, a node can be told only what has changed.
-const PARTIAL_WIRE: u32 = 24;
-
 /// What a node has acknowledged: in which generation of its link, and as of which catalog.
 type Told = BTreeMap<NodeName, (u64, Arc<CatalogState>)>;
 
@@ -27,9 +24,7 @@ impl Sequencer {
                 let known = before.remove(link.name()).filter(|(of, _)| *of == generation);
                 let list = match known.map(|(_, seen)| changes_for(&catalog, &seen, link.name())) {
                     Some(tables) if tables.is_empty() => None,
-                    Some(tables) if catalog.cluster_version() >= PARTIAL_WIRE => {
-                        Some(IndexList { version, tables, is_partial: true })
-                    }
+                    Some(tables) => Some(IndexList { version, tables, is_partial: true }),
                     _ => {
                         let tables = changes_for(&catalog, &CatalogState::new(sequencer.id), link.name());
                         Some(IndexList { version, tables, is_partial: false })

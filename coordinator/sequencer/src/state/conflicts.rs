@@ -98,16 +98,14 @@ impl Changes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use catalog::CatalogState;
     use cluster::Reads;
 
     #[test]
     fn a_change_behind_the_snapshot_is_found_until_nobody_can_have_missed_it() {
-        let (mut changes, reads, catalog) =
-            (Changes::default(), Reads::default(), CatalogState::new(proto::ClusterId::NONE));
+        let (mut changes, reads) = (Changes::default(), Reads::default());
         reads.note_chunks([ChunkId(1), ChunkId(2)].into_iter());
         let of_table = |chunk| (TableId(1), chunk);
-        let refused = |changes: &Changes, snapshot| changes.check(&reads.at(CommitSeq(snapshot), &catalog)).is_err();
+        let refused = |changes: &Changes, snapshot| changes.check(&reads.at(CommitSeq(snapshot))).is_err();
         changes.note([ChunkId(2), ChunkId(3)].into_iter().map(of_table), CommitSeq(5), CommitSeq(0));
         changes.note([ChunkId(2)].into_iter().map(of_table), CommitSeq(7), CommitSeq(0));
         changes.withdraw([ChunkId(2)].into_iter().map(of_table), CommitSeq(7));

@@ -51,8 +51,6 @@ pub(crate) struct History {
     short_disk: Option<(NodeName, f64)>,
     /// The tables of which a node has given up some past for its memory, each with the last commit that is affected.
     forgotten: BTreeMap<TableId, CommitSeq>,
-    /// None is begun while a data node may be of the previous release, where it would make updates ever slower.
-    pub(crate) awaits_upgrade: bool,
     /// The time up to which it was last given up for changes to the catalog.
     crowded_us: i64,
     /// What `shortage` said when it was last logged.
@@ -126,7 +124,6 @@ impl History {
             length_us: length.as_micros() as i64,
             short_disk: None,
             forgotten: BTreeMap::new(),
-            awaits_upgrade: false,
             crowded_us: i64::MIN,
             logged: None,
             readable_from: moments[0].1,
@@ -292,7 +289,7 @@ impl History {
         let short = shares.filter(|(_, share)| *share < 1.0 && !has_bug("history-fills-disk"));
         self.short_disk = short.min_by(|(_, one), (_, other)| one.total_cmp(other));
         let share = self.short_disk.as_ref().map_or(1.0, |(_, share)| *share);
-        self.length_us = if self.awaits_upgrade { 0 } else { (self.wanted_us as f64 * share) as i64 };
+        self.length_us = (self.wanted_us as f64 * share) as i64;
         let shortage = self.shortage();
         match (&self.logged, &shortage) {
             (None, Some(reason)) => tracing::warn!(reason, "the history is shortened"),
@@ -329,9 +326,6 @@ impl History {
     pub(crate) fn shortage(&self) -> Option<String> {
         if self.wanted_us == 0 {
             return None;
-        }
-        if self.awaits_upgrade {
-            return Some("a data node may still be of the previous release".to_owned());
         }
         let is_crowded = self.crowded_us > self.noted.0 - self.wanted_us;
         let disk = self.short_disk.as_ref().map(|(node, _)| format!("the disk of data node {node} is nearly full"));

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use catalog::{CatalogChange, RetiredSet, TierChange};
 use cluster::clocks::Verdict;
 use proto::failpoint::has_bug;
-use proto::tier::TIER_VERSION;
 use proto::{Result, Rng};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -32,7 +31,7 @@ struct Claims {
 impl Sequencer {
     pub(super) async fn tend_bucket(self: Arc<Self>, rng: Arc<dyn Rng>) {
         let (now, due_at) = (self.clock.elapsed(), self.tiering.watch.lock().due_at);
-        if now < due_at || self.catalog().cluster_version() < TIER_VERSION {
+        if now < due_at {
             return;
         }
         let outcome = self.claim_and_sweep(rng.as_ref()).await;

@@ -92,10 +92,6 @@ impl PointTables for Session {
         })
     }
 
-    fn cluster_version(&mut self) -> u32 {
-        self.txn.cluster.catalog().cluster_version()
-    }
-
     fn new_series_per_hour(&mut self) -> Option<u32> {
         self.txn.variables.raw(settings::NEW_SERIES_PER_HOUR).parse().ok()
     }

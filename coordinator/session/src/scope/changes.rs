@@ -10,7 +10,6 @@ use super::past::{Present, check_rows_unchanged, former_conditions, instant, sam
 use super::relations::StatementRelations;
 use catalog::temporary::is_temporary;
 use catalog::{CatalogChange, CatalogState, ChunkKey, PartitionChange, Period, Relation as Found};
-use cluster::slots::SLOTS_VERSION;
 use definitions::{ChunkDef, ColumnDef, TableDef};
 use planner::{Relation, Restricted};
 use proto::{CommitSeq, Error, Result, ScanWindow, SqlState};
@@ -35,7 +34,6 @@ impl Present {
         since: &str,
     ) -> Result<Option<Relation>> {
         let (times, today) = (relations.host.system.session_times()?, &relations.catalog);
-        today.check_version(SLOTS_VERSION, "FOR SYSTEM_TIME CHANGES")?;
         today.check_not_restoring()?;
         let table = match relations.find(name) {
             None => return Ok(None),

@@ -46,7 +46,6 @@ impl binder::Catalog for StatementRelations {
         }
         Some(binder::Domain {
             oid,
-            is_storable: self.catalog.names_domains(),
             elements: chain.last()?.base,
             name: domain.name.clone(),
             ty: domain.ty.clone(),

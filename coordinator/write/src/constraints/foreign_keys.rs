@@ -25,8 +25,6 @@ use types::PgType;
 
 /// More keys bypass the key cache: one query for all of them costs little for each.
 const CACHED_KEYS_MAX: usize = 8192;
-/// From this cluster version on, every server locks the keys that it refers to.
-const KEY_LOCKS_VERSION: u32 = 24;
 /// How often a removal of keys waits for a transaction that changes a row which still refers to one.
 const WAITS_MAX: usize = 16;
 
@@ -234,9 +232,7 @@ async fn shown_key(session: &mut Session, table: &TableDef, keys: &KeyRows) -> R
 /// What becomes of rows that refer to keys which are gone.
 async fn react(session: &mut Session, keys: &Keys, at_commit: bool) -> Result<()> {
     let Some((referring, referenced)) = tables(session, keys).await else { return Ok(()) };
-    let has_key_locks = session.cluster().catalog().cluster_version() >= KEY_LOCKS_VERSION;
-    let mode = if has_key_locks { Mode::RowExclusive } else { Mode::ShareRowExclusive };
-    session.lock_tables(&[&*referring], mode).await?;
+    session.lock_tables(&[&*referring], Mode::RowExclusive).await?;
     lock_keys(session, keys, KeyUse::Remove).await?;
     look_anew(session, at_commit).await?;
     let key = &keys.key;

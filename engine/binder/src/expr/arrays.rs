@@ -103,7 +103,7 @@ impl Binder<'_> {
         let Some(domain) = domain.filter(|domain| (1..dimensions).contains(&domain.dimensions)) else {
             return Ok(element.clone());
         };
-        if subscripts_count != domain.dimensions || !self.stored_domain(domain)?.domain.is_storable {
+        if subscripts_count != domain.dimensions {
             return Err(Error::unsupported("this subscript of an array of a domain over an array")
                 .hint("Cast it to an array of the base type, and give a subscript for each dimension."));
         }

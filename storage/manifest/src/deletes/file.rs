@@ -52,7 +52,7 @@ pub fn file_name(chunk: ReplicaId, number: u64) -> String {
     format!("{chunk}-{number}.deletes")
 }
 
-/// Writes the removals of segments, durable but for the file's name: the caller syncs the directory. `may_pack` allows version 2.
+/// Writes the removals of segments, durable but for the file's name: the caller syncs the directory.
 ///
 /// # Errors
 /// The disk's. The file may then be there in part; nobody lists it.
@@ -62,9 +62,8 @@ pub fn write(
     chunk: ReplicaId,
     number: u64,
     deletes: &ChunkDeletes,
-    may_pack: bool,
 ) -> Result<DeletesRecord> {
-    let (bytes, rows) = (encode(chunk, deletes, may_pack), super::count(deletes));
+    let (bytes, rows) = (encode(chunk, deletes, true), super::count(deletes));
     let path = dir.join(file_name(chunk, number));
     // Numbers are given again when an earlier try failed before the manifest listed it.
     if vfs.exists(&path).map_err(StorageError::io("look for", &path))? {
@@ -88,6 +87,7 @@ pub fn load(vfs: &dyn Vfs, dir: &Path, chunk: ReplicaId, record: &DeletesRecord)
     decode(&bytes, chunk).map_err(|(offset, reason)| StorageError::damaged(&path, offset as u64, reason))
 }
 
+/// Without `may_pack` it writes version 1, which tests of the reader need.
 fn encode(chunk: ReplicaId, deletes: &ChunkDeletes, may_pack: bool) -> Vec<u8> {
     let mut bytes = MAGIC.to_vec();
     bytes.extend_from_slice(&u32::to_le_bytes(if may_pack { PACKED_VERSION } else { VERSION }));

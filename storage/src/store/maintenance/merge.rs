@@ -287,7 +287,7 @@ impl Core {
     /// A new deletes file; removed again when it cannot be written whole.
     pub(in crate::store) fn write_deletes(&self, id: ReplicaId, all: &ChunkDeletes) -> Result<DeletesRecord> {
         let (dir, number) = (self.segments_dir(), self.next_number());
-        deletes::write(self.vfs.as_ref(), &dir, id, number, all, self.may_pack_deletes())
+        deletes::write(self.vfs.as_ref(), &dir, id, number, all)
             .inspect_err(|_| drop(self.vfs.remove(&dir.join(deletes::file_name(id, number)))))
     }
 }

@@ -121,9 +121,6 @@ impl Import {
     /// Until the import is dropped. One that changes nothing ends here instead.
     fn keep_writers_out(&mut self) -> Result<()> {
         self.core.check()?;
-        if self.head.tier_version.is_some() {
-            self.core.allow_tiers()?;
-        }
         let mut state = self.core.state.lock();
         self.check(&state)?;
         if !self.is_whole() && self.segments.is_empty() && self.removals.by.is_empty() {

@@ -5,7 +5,6 @@
 //! passed over likewise. One of the second name is refused.
 
 use super::samples::{COLUMNS, HISTOGRAM_COLUMN};
-use crate::http::answer::invalid;
 use crate::http::client::Client;
 use crate::http::points;
 use crate::http::points::{NANOS, SERIES, column_names};
@@ -13,8 +12,6 @@ use proto::{Error, Result, SqlState};
 
 const USUAL: &str = samples::TABLES[0];
 const FALLBACK: &str = samples::TABLES[1];
-/// Servers of earlier cluster versions would take a histogram for a stale marker.
-const HISTOGRAMS_VERSION: u32 = 24;
 
 /// The table's name; it may not exist yet.
 pub(super) async fn find(client: &mut Client) -> Result<&'static str> {
@@ -39,11 +36,8 @@ pub(super) async fn defined(client: &mut Client) -> Result<&'static str> {
 /// Adds the column of histograms, unless the table has it.
 ///
 /// # Errors
-/// `22P02` before the upgrade is finalized, `42501` if the role may not add the column, and `42804` if that has another type.
+/// `42501` if the role may not add the column, and `42804` if that has another type.
 pub(super) async fn admit_histograms(client: &mut Client, name: &str) -> Result<()> {
-    if client.worker.sql_session().points()?.cluster_version() < HISTOGRAMS_VERSION {
-        return Err(invalid("the upgrade is not finalized").hint("Call seriatim.finalize_upgrade()."));
-    }
     let wanted = [&COLUMNS[..], &[HISTOGRAM_COLUMN]].concat();
     let (column, ty) = HISTOGRAM_COLUMN;
     match points::defined(client, name, &wanted, Some(samples::constraint::definition())).await {

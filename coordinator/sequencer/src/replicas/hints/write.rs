@@ -11,7 +11,6 @@ use cluster::runtime::sleep;
 use futures::TryStreamExt;
 use futures::future::join_all;
 use proto::failpoint::has_bug;
-use proto::version::SEVERAL_STAGED_VERSION;
 use proto::{CommitSeq, Error, NodeName, NodeTransactions, Reaction, ReplicaId, Result, SqlState, SubTxn, TxnId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -125,7 +124,7 @@ async fn prepare(sequencer: &Arc<Sequencer>, txn: TxnId, link: &Link, needed: &[
     let (own, sub) = (sequencer.own_txn(), SubTxn::FIRST);
     let (mut block, mut block_bytes, mut continues) = (Vec::new(), 0, false);
     let places = needed.iter().map(|needed| (needed.source.id, &needed.place)).collect::<BTreeMap<_, _>>();
-    for (node, replicas) in reads(needed, sequencer.catalog().cluster_version()) {
+    for (node, replicas) in reads(needed) {
         let holder = sequencer.nodes.link(node).map_err(Failure::OfSource)?;
         let mut writes = holder.staged(txn, replicas).await.map_err(Failure::OfSource)?;
         while let Some(write) = writes.try_next().await.map_err(Failure::OfSource)? {
@@ -152,9 +151,9 @@ async fn prepare(sequencer: &Arc<Sequencer>, txn: TxnId, link: &Link, needed: &[
 }
 
 /// The node and the replicas of each call that reads changes back.
-fn reads(needed: &[Needed], cluster_version: u32) -> Vec<(&NodeName, Vec<ReplicaId>)> {
+fn reads(needed: &[Needed]) -> Vec<(&NodeName, Vec<ReplicaId>)> {
     let mut sources = needed.iter().map(|needed| (&needed.source.node, needed.source.id)).collect::<Vec<_>>();
     sources.sort_unstable();
-    let calls = sources.chunk_by(|a, b| a.0 == b.0 && cluster_version >= SEVERAL_STAGED_VERSION);
+    let calls = sources.chunk_by(|a, b| a.0 == b.0);
     calls.map(|call| (call[0].0, call.iter().map(|(_, replica)| *replica).collect())).collect()
 }

@@ -50,7 +50,6 @@ impl Store {
         if core.state.lock().tiers.version(id) == version {
             return Ok(());
         }
-        core.allow_tiers()?;
         match request.step {
             MoveStep::Upload(set) => core.write_set(id, &set.prefix(), version, &mut pace),
             MoveStep::Adopt(set) => core.adopt(core.read_set(id, &set.prefix(), version)?, version),
