@@ -2,11 +2,13 @@
 //! `import_buckets`. All others are computed from the copied rows.
 
 use super::super::connection::server_error;
+use super::contents::ROUNDS_MAX;
+use super::digest::Digest;
 use super::rows::pass_on;
 use super::source::SourceDatabase;
 use super::steps::Step;
 use super::target::Target;
-use anyhow::Context;
+use anyhow::{Context, bail};
 use std::collections::HashMap;
 use tokio_postgres::Row;
 
@@ -107,7 +109,7 @@ impl Aggregate {
             "lost_until" => lost_until,
             "piece_rows" => PIECE_ROWS,
             "pieces_max" => PIECES_MAX,
-            fact => self.facts.get::<_, Option<&str>>(fact).unwrap_or_default(),
+            fact => self.fact(fact),
         });
         parts.collect()
     }
@@ -148,8 +150,7 @@ impl Aggregate {
             what: format!("history of {}", self.name),
             relation: Some(self.name.clone()),
             statements,
-            obstacle: None,
-            vital: false,
+            ..Step::default()
         })
     }
 
@@ -163,33 +164,62 @@ impl Aggregate {
         ]
     }
 
-    /// Returns how many rows it has copied. After an interruption it copies all of them again.
+    /// Returns how many rows it has copied, once a new snapshot of the source has the same. After an interruption it copies
+    /// all of them again.
     ///
     /// # Errors
     /// Those of either side, also if the aggregate here has history from somewhere else in the same buckets.
     pub async fn fill(&self, source: &SourceDatabase, target: &Target) -> anyhow::Result<u64> {
-        let [columns, stored, bucket] =
-            ["columns", "stored", "bucket"].map(|fact| self.facts.get::<_, Option<&str>>(fact).unwrap_or_default());
-        let (view, begun) = (literal(&self.name), format!("first history of {}", self.name));
-        let run =
-            async |statement: &str| target.client.execute(statement, &[]).await.map_err(|error| server_error(&error));
-        let (is_resumed, mut count) = (target.is_done(&begun), 0);
-        for piece in self.copied() {
-            let (first, last) = (literal(&piece.first), literal(&piece.last));
-            let [create, import, remove] = self.statements(piece, is_resumed);
-            run("BEGIN").await?;
-            run(&create).await?;
-            let query = format!("SELECT {columns} FROM {stored} AS rows WHERE {bucket} BETWEEN {first} AND {last}");
-            count += pass_on(source, &query, &target.client, &format!("{STAGING} ({columns})")).await?;
-            run(&import).await?;
-            run(&remove).await?;
-            target.note(&begun).await.map_err(|error| server_error(&error))?;
-            run("COMMIT").await?;
+        let (mut pieces, mut count) = (self.copied().iter().collect::<Vec<_>>(), 0);
+        for round in 0..ROUNDS_MAX {
+            for piece in &pieces {
+                self.copy(source, target, piece, round > 0).await?;
+            }
+            // `access.sql` refreshes an aggregate of an aggregate, once both have their owners.
+            if self.fact("lower").is_empty() {
+                let refresh =
+                    format!("CALL pg_catalog.refresh_continuous_aggregate({}, NULL, NULL)", literal(&self.name));
+                target.client.batch_execute(&refresh).await.map_err(|error| server_error(&error))?;
+            }
+            source.renew().await?;
+            for piece in std::mem::take(&mut pieces) {
+                let (theirs, ours) = (self.query(self.fact("stored"), piece), self.query(&self.name, piece));
+                match Digest::of_both(&source.client, &theirs, &target.client, &ours).await? {
+                    [theirs, ours] if theirs == ours => count += ours.rows_count,
+                    _ => pieces.push(piece),
+                }
+            }
+            if pieces.is_empty() {
+                return target.note(&self.done(), None).await.map(|()| count);
+            }
         }
-        let refresh = format!("CALL pg_catalog.refresh_continuous_aggregate({view}, NULL, NULL)");
-        target.client.batch_execute(&refresh).await.map_err(|error| server_error(&error))?;
-        target.note(&self.done()).await.map_err(|error| server_error(&error))?;
-        Ok(count)
+        bail!("its buckets from {} to {} differ from the source's after each copy", pieces[0].first, pieces[0].last)
+    }
+
+    async fn copy(
+        &self,
+        source: &SourceDatabase,
+        target: &Target,
+        piece: &Buckets,
+        is_repeated: bool,
+    ) -> anyhow::Result<()> {
+        let begun = format!("first history of {}", self.name);
+        let [create, import, remove] = self.statements(piece, is_repeated || target.is_done(&begun));
+        target.run_each(["BEGIN".to_owned(), create]).await?;
+        let into = format!("{STAGING} ({})", self.fact("columns"));
+        pass_on(source, &self.query(self.fact("stored"), piece), &target.client, &into).await?;
+        target.note(&begun, None).await?;
+        target.run_each([import, remove, "COMMIT".to_owned()]).await
+    }
+
+    fn query(&self, relation: &str, piece: &Buckets) -> String {
+        let (columns, bucket) = (self.fact("columns"), self.fact("bucket"));
+        let (first, last) = (literal(&piece.first), literal(&piece.last));
+        format!("SELECT {columns} FROM {relation} AS rows WHERE {bucket} BETWEEN {first} AND {last}")
+    }
+
+    fn fact(&self, name: &str) -> &str {
+        self.facts.get::<_, Option<&str>>(name).unwrap_or_default()
     }
 
     fn obstacle(&self) -> Option<&str> {

@@ -1,55 +1,49 @@
 -- What would slow rows down or change them, and what reads them. `steps.rs` says what a query gives.
 
--- step: functions
-SELECT format('function %s', p.oid::regprocedure), NULL, ARRAY[CASE WHEN prokind IN ('f', 'p') THEN pg_get_functiondef(p.oid)
-    WHEN prokind = 'a' THEN format('CREATE AGGREGATE %s.%I(%s) (%s)', pronamespace::regnamespace, proname,
-        coalesce(nullif(pg_get_function_arguments(p.oid), ''), '*'),
-        concat_ws(', ', 'sfunc = ' || aggtransfn::text, 'stype = ' || aggtranstype::regtype::text, 'initcond = ' || quote_literal(agginitval),
-            'combinefunc = ' || nullif(aggcombinefn::text, '-'), 'finalfunc = ' || nullif(aggfinalfn::text, '-'),
-            CASE WHEN aggfinalextra THEN 'finalfunc_extra' END, CASE aggkind WHEN 'h' THEN 'hypothetical' END)) END],
-    CASE prokind WHEN 'w' THEN 'it is a window function' END
-FROM functions p LEFT JOIN pg_aggregate ON aggfnoid::oid = p.oid ORDER BY prokind = 'a', p.oid;
-
--- step: operators and casts
-SELECT format('operator %s', oid::regoperator), NULL, ARRAY[format('CREATE OPERATOR %s.%s (%s)', oprnamespace::regnamespace, oprname,
-    concat_ws(', ', 'function = ' || oprcode::text, 'leftarg = ' || nullif(oprleft::regtype::text, '-'), 'rightarg = ' || oprright::regtype::text))], NULL
-FROM pg_operator WHERE oprnamespace IN (SELECT oid FROM schemas) AND oprcode::oid <> 0 AND (tableoid, oid) NOT IN (TABLE members)
-UNION ALL
-SELECT format('cast from %s to %s', castsource::regtype, casttarget::regtype), NULL, ARRAY[format('CREATE CAST (%s AS %s) %s %s',
-    castsource::regtype, casttarget::regtype,
-    CASE castmethod WHEN 'f' THEN 'WITH FUNCTION ' || castfunc::regprocedure::text WHEN 'i' THEN 'WITH INOUT' ELSE 'WITHOUT FUNCTION' END,
-    CASE castcontext WHEN 'i' THEN 'AS IMPLICIT' WHEN 'a' THEN 'AS ASSIGNMENT' END)], NULL
-FROM pg_cast WHERE oid >= 16384 AND (tableoid, oid) NOT IN (SELECT classid, objid FROM pg_depend WHERE deptype IN ('e', 'i'));
-
--- step: defaults
+-- step: defaults, tracked
 SELECT format('default of %s.%I', c.name, attname), c.name,
     ARRAY[format('ALTER TABLE %s ALTER COLUMN %I SET DEFAULT %s', c.name, attname, pg_get_expr(adbin, adrelid))], NULL
 FROM pg_attrdef JOIN relations c ON c.oid = adrelid JOIN pg_attribute ON attrelid = adrelid AND attnum = adnum
 WHERE attgenerated = '' ORDER BY c.oid, attnum;
 
+-- step: defaults of domains, tracked
+SELECT format('default of domain %s', oid::regtype), NULL, ARRAY[format('ALTER DOMAIN %s SET DEFAULT %s', oid::regtype, pg_get_expr(typdefaultbin, 0))], NULL
+FROM types WHERE typdefaultbin IS NOT NULL ORDER BY oid;
+
 -- step: sequences of columns
 SELECT format('sequence of %s.%I', c.name, attname), c.name, CASE deptype
     WHEN 'a' THEN ARRAY[format('ALTER SEQUENCE %s OWNED BY %s.%I', objid::regclass, c.name, attname)]
     ELSE ARRAY[
-        format('ALTER TABLE %s ALTER COLUMN %I ADD GENERATED %s AS IDENTITY (INCREMENT BY %s MINVALUE %s MAXVALUE %s START WITH %s %sCYCLE)',
-            c.name, attname, CASE attidentity WHEN 'a' THEN 'ALWAYS' ELSE 'BY DEFAULT' END, seqincrement, seqmin, seqmax, seqstart,
+        format('ALTER TABLE %s ALTER COLUMN %I ADD GENERATED %s AS IDENTITY (SEQUENCE NAME %s INCREMENT BY %s MINVALUE %s MAXVALUE %s START WITH %s %sCYCLE)',
+            c.name, attname, CASE attidentity WHEN 'a' THEN 'ALWAYS' ELSE 'BY DEFAULT' END, objid::regclass, seqincrement, seqmin, seqmax, seqstart,
             CASE WHEN NOT seqcycle THEN 'NO ' END),
-        format('SELECT pg_catalog.setval(pg_catalog.pg_get_serial_sequence(%L, %L), %s, %s)', c.name, attname, last, called::text)]
+        format('SELECT pg_catalog.setval(pg_catalog.pg_get_serial_sequence(%L, %L), %s, %s)', c.name, attname, last, called::text),
+        format('REVOKE ALL ON SEQUENCE %s FROM ', objid::regclass)]
     END, NULL
-FROM pg_depend JOIN sequences ON seqrelid = objid JOIN relations c ON c.oid = refobjid
+FROM pg_depend JOIN {sequences} ON seqrelid = objid JOIN relations c ON c.oid = refobjid
     JOIN pg_attribute ON attrelid = refobjid AND attnum = refobjsubid
 WHERE classid = 'pg_class'::regclass AND refclassid = classid AND deptype IN ('a', 'i') ORDER BY 1;
 
 -- step: values of sequences
 SELECT format('value of sequence %s', c.name), c.name, ARRAY[format('SELECT pg_catalog.setval(%L, %s, %s)', c.name, last, called::text)], NULL
-FROM relations c JOIN sequences ON seqrelid = c.oid
+FROM relations c JOIN {sequences} ON seqrelid = c.oid
 WHERE NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'i')
 ORDER BY 1;
 
--- step: constraints
-SELECT format('constraint %I of %s', conname, c.name), c.name,
-    ARRAY[format('ALTER TABLE %s ADD CONSTRAINT %I %s', c.name, conname, pg_get_constraintdef(k.oid))], NULL
+-- step: constraints, tracked
+-- `access.sql` validates the active checks. A foreign key would pass on the deletions with which an incomplete table is copied again.
+SELECT format('constraint %I of %s', conname, c.name), c.name, ARRAY[format('ALTER TABLE %s ADD CONSTRAINT %I %s%s', c.name, conname,
+        pg_get_constraintdef(k.oid), CASE WHEN convalidated AND k.oid IN (TABLE active_checks) THEN ' NOT VALID' END)],
+    CASE WHEN to_jsonb(k) ->> 'conenforced' = 'false' THEN 'it would be enforced here' END,
+    ARRAY(SELECT name FROM relations WHERE oid = confrelid) AS needs
 FROM pg_constraint k JOIN relations c ON c.oid = conrelid WHERE contype IN ('c', 'f') AND conparentid = 0 ORDER BY k.oid;
+
+-- step: other constraints of domains, tracked
+-- The owner tells a later run whose code they are.
+SELECT format('constraint %I of %s', conname, t.oid::regtype), NULL, ARRAY[
+    format('ALTER DOMAIN %s ADD CONSTRAINT %I %s%s', t.oid::regtype, conname, pg_get_constraintdef(k.oid), CASE WHEN convalidated THEN ' NOT VALID' END),
+    format('ALTER DOMAIN %s OWNER TO %s', t.oid::regtype, typowner::regrole)], NULL
+FROM pg_constraint k JOIN types t ON t.oid = contypid WHERE contype = 'c' AND (NOT convalidated OR k.oid IN (TABLE active_checks)) ORDER BY k.oid;
 
 -- step: integer time, timescaledb
 SELECT format('integer_now function of %s', c.name), c.name,
@@ -58,34 +52,64 @@ FROM _timescaledb_catalog.dimension d JOIN _timescaledb_catalog.hypertable h ON 
     JOIN relations c ON (nspname, relname) = (schema_name, table_name)
 WHERE integer_now_func IS NOT NULL ORDER BY 1;
 
--- step: continuous aggregates, vital, timescaledb
+-- step: continuous aggregates, vital, tracked, timescaledb
 SELECT format('view %s', c.name), c.name, ARRAY[
     format('CREATE MATERIALIZED VIEW %s (%s) WITH (timescaledb.continuous, timescaledb.materialized_only = %s) AS %s WITH NO DATA',
         c.name, (SELECT string_agg(quote_ident(attname), ', ' ORDER BY attnum) FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0),
-        materialized_only::text, rtrim(view_definition, ';'))]
+        materialized_only::text, rtrim(view_definition, ';')), format('REVOKE ALL ON TABLE %s FROM ', c.name)]
     || CASE WHEN compression_enabled THEN ARRAY[format('ALTER MATERIALIZED VIEW %s SET (timescaledb.compress = true)', c.name)] END, NULL
 FROM timescaledb_information.continuous_aggregates JOIN relations c ON (nspname, relname) = (view_schema, view_name) ORDER BY c.oid;
 
--- step: views, vital
+-- step: views, vital, tracked
+-- A view reads with its owner's rights, so it never belongs to the importer. `access.sql` fills the materialized ones.
 SELECT format('view %s', c.name), c.name, ARRAY[CASE relkind
     WHEN 'v' THEN format('CREATE VIEW %s%s AS %s', c.name, ' WITH (' || array_to_string(reloptions, ', ') || ')', query)
-    ELSE format('CREATE MATERIALIZED VIEW %s AS %s%s', c.name, query, CASE WHEN NOT relispopulated THEN ' WITH NO DATA' END) END], NULL
+    ELSE format('CREATE MATERIALIZED VIEW %s AS %s WITH NO DATA', c.name, query) END, format('REVOKE ALL ON TABLE %s FROM ', c.name),
+    format('ALTER %sVIEW %s OWNER TO %s', CASE relkind WHEN 'm' THEN 'MATERIALIZED ' END, c.name, relowner::regrole)], NULL
 FROM relations c, rtrim(pg_get_viewdef(c.oid), ';') AS query WHERE relkind IN ('v', 'm') ORDER BY c.oid;
 
--- step: triggers
+-- step: options of views, vital
+-- A view that was created here by hand needs them too, before anybody may read it.
+SELECT format('options of %s', c.name), c.name, ARRAY[format('ALTER VIEW %s SET (%s)', c.name, array_to_string(reloptions, ', '))], NULL
+FROM relations c WHERE relkind = 'v' AND reloptions IS NOT NULL ORDER BY c.oid;
+
+-- step: indexes of materialized views, optional
+SELECT format('index %s', indexrelid::regclass), c.name, ARRAY[pg_get_indexdef(indexrelid)], NULL
+FROM pg_index JOIN relations c ON c.oid = indrelid WHERE relkind = 'm' AND indisvalid ORDER BY indexrelid;
+
+-- step: triggers, tracked
 SELECT format('trigger %I of %s', tgname, c.name), c.name, ARRAY[pg_get_triggerdef(t.oid)]
-    || CASE WHEN tgenabled IN ('D', 'R') THEN ARRAY[format('ALTER TABLE %s DISABLE TRIGGER %I', c.name, tgname)] END, NULL
+    || CASE WHEN tgenabled <> 'O' THEN ARRAY[format('ALTER TABLE %s %s TRIGGER %I', c.name,
+        CASE tgenabled WHEN 'D' THEN 'DISABLE' WHEN 'R' THEN 'ENABLE REPLICA' ELSE 'ENABLE ALWAYS' END, tgname)] END, NULL
 FROM pg_trigger t JOIN relations c ON c.oid = tgrelid JOIN pg_proc p ON p.oid = tgfoid
 WHERE NOT tgisinternal AND pronamespace::regnamespace::text !~ '^_timescaledb_' ORDER BY t.oid;
 
--- step: row-level security, vital
+-- step: protection of rows
+-- It names no relation, so that an incomplete table and one whose policies are refused show no rows, even to pg_read_all_data.
+SELECT format('protection of %s', c.name), NULL, ARRAY[format('ALTER TABLE IF EXISTS %s ENABLE ROW LEVEL SECURITY', c.name)], NULL
+FROM relations c WHERE relrowsecurity ORDER BY c.oid;
+
+-- step: memberships
+-- A role that was here before may have attributes that it lacks at the source. `catalogs.rs` has named those by now.
+SELECT name, NULL, ARRAY[format('GRANT %s TO %I%s', roleid::regrole, rolname, CASE WHEN is_admin THEN ' WITH ADMIN OPTION' END)],
+    CASE WHEN NOT can_set THEN 'it has SET FALSE, and every membership here allows SET ROLE'
+        WHEN inherits <> rolinherit THEN 'its INHERIT differs from that of the member, which alone counts here' END,
+    ARRAY(SELECT format('extra %s of role %s', attribute, roleid::regrole)
+        FROM unnest('{SUPERUSER, CREATEROLE, CREATEDB, REPLICATION, BYPASSRLS}'::text[]) AS attribute)
+    || ARRAY[format('extra INHERIT of role %I', rolname), format('extra NOINHERIT of role %I', rolname)] AS needs
+FROM memberships ORDER BY 1;
+
+-- step: row-level security, vital, tracked
+-- A role that lacks a membership would escape the restrictive policies of that group.
 SELECT format('row-level security of %s', c.name), c.name, array_remove(ARRAY[
     CASE WHEN relrowsecurity THEN format('ALTER TABLE %s ENABLE ROW LEVEL SECURITY', c.name) END,
     CASE WHEN relforcerowsecurity THEN format('ALTER TABLE %s FORCE ROW LEVEL SECURITY', c.name) END], NULL)
     || ARRAY(SELECT format('CREATE POLICY %I ON %s AS %s FOR %s TO %s%s%s', policyname, c.name, permissive, cmd,
             (SELECT string_agg(CASE role WHEN 'public' THEN 'PUBLIC' ELSE quote_ident(role) END, ', ') FROM unnest(p.roles) AS role),
             ' USING (' || qual || ')', ' WITH CHECK (' || with_check || ')')
-        FROM pg_policies p WHERE (schemaname, tablename) = (c.nspname, c.relname) ORDER BY policyname), NULL
+        FROM pg_policies p WHERE (schemaname, tablename) = (c.nspname, c.relname) ORDER BY policyname), NULL,
+    ARRAY(SELECT m.name FROM memberships m, pg_policy, unnest(polroles) AS subject
+        WHERE polrelid = c.oid AND NOT polpermissive AND inherits AND pg_has_role(roleid, nullif(subject, 0), 'USAGE')) AS needs
 FROM relations c WHERE relrowsecurity OR relforcerowsecurity OR EXISTS (SELECT FROM pg_policy WHERE polrelid = c.oid) ORDER BY c.oid;
 
 -- step: comments
@@ -97,14 +121,21 @@ FROM pg_description JOIN relations c ON c.oid = objoid AND classoid = 'pg_class'
     LEFT JOIN pg_attribute ON attrelid = c.oid AND attnum = objsubid
 GROUP BY c.name ORDER BY 1;
 
--- step: what has no counterpart
-SELECT format('inheritance of %s from %s', c.name, inhparent::regclass), NULL, NULL, 'each of the tables has its own rows alone'
-FROM pg_inherits JOIN relations c ON c.oid = inhrelid
-UNION ALL
-SELECT format('rule %I of %s', rulename, c.name), NULL, NULL, 'there are no rules'
-FROM pg_rewrite JOIN relations c ON c.oid = ev_class WHERE rulename <> '_RETURN'
-UNION ALL
-SELECT 'large objects', NULL, NULL, 'keep them in a column of bytea' WHERE EXISTS (SELECT FROM pg_largeobject_metadata)
-UNION ALL
-SELECT 'settings of the database', NULL, NULL, 'ALTER ROLE … SET gives them to a role: ' || array_to_string(setconfig, ', ')
-FROM pg_db_role_setting WHERE setrole = 0 AND setdatabase = (SELECT oid FROM pg_database WHERE datname = current_database());
+-- step: other comments, optional
+SELECT format('comment on %s %s', type, identity), NULL, ARRAY[format('COMMENT ON %s IS %L', CASE type
+    WHEN 'table constraint' THEN 'CONSTRAINT ' || identity WHEN 'composite type column' THEN 'COLUMN ' || identity
+    ELSE type || ' ' || identity END, description)], NULL
+FROM (
+    SELECT classoid, objoid, objsubid, description FROM pg_description
+    UNION ALL
+    SELECT classoid, objoid, 0, description FROM pg_shdescription WHERE classoid = 'pg_authid'::regclass
+) AS comments, pg_identify_object(classoid, objoid, objsubid)
+WHERE objoid >= 16384 AND type <> 'extension' AND (classoid, objoid) NOT IN (TABLE members)
+    AND NOT (classoid = 'pg_class'::regclass AND objoid IN (SELECT oid FROM relations)) ORDER BY 1;
+
+-- step: replica identities, optional
+SELECT format('replica identity of %s', c.name), c.name, ARRAY[format('ALTER TABLE %s REPLICA IDENTITY %s', c.name, coalesce(
+    CASE relreplident WHEN 'f' THEN 'FULL' END,
+    (SELECT format('USING INDEX %I', i.relname) FROM pg_index JOIN pg_class i ON i.oid = indexrelid WHERE indrelid = c.oid AND indisreplident),
+    'NOTHING'))], NULL
+FROM relations c WHERE relkind IN ('r', 'p') AND relreplident <> 'd' ORDER BY c.oid;

@@ -1,86 +1,47 @@
 //! `seriatim import postgres://…`: a database of a TimescaleDB or a PostgreSQL, into one of the server's.
 //!
-//! `source` the database at one snapshot · `steps` its definitions, as statements that the queries in `*.sql` make of its
-//! catalog · `target` what was done already · `strangers` what others have put there · `rows` the rows of a table, slice by slice ·
-//! `aggregates` the buckets of continuous aggregates · `follow` the rows of a source that is being written to.
+//! 1. The `source` writes its definitions as `steps`. The `target` notes which are done, and must hold nothing of `strangers`.
+//! 2. The tables are created, and their `rows` are copied until the `contents` have the same `digest` at a new snapshot. To `follow` a
+//!    source that is being written to is another way to that state.
+//! 3. The other definitions follow, then the buckets of continuous `aggregates`, then owners, privileges and jobs.
+//! 4. Both `catalogs` are compared. Whatever is missing or different is among the `omissions`.
+//!
+//! Steps and `writes` that call other roles' code run in a `sandbox`.
 
 mod aggregates;
+mod catalogs;
+mod contents;
+mod digest;
 mod follow;
+mod omissions;
 mod rows;
+mod sandbox;
 mod source;
 mod steps;
 mod strangers;
 mod target;
+mod writes;
 
+use super::connection::texts;
 use super::{Import, say};
 use aggregates::Aggregate;
 use anyhow::bail;
+use catalogs::{Catalogs, Scope};
+use omissions::{Omissions, Verdict};
 use source::SourceDatabase;
 use std::collections::BTreeSet;
 use steps::Step;
-use target::{Attempt, Target};
+use target::{Applied, Attempt, Target};
 
 /// A step may need one behind it, as a view needs a function that reads another view. Chains are never this long.
 const PASSES_MAX: usize = 20;
 
+const PAUSED_JOBS: &str = "SELECT job_id::text, CASE WHEN hypertable_name IS NULL THEN proc_name::text \
+        ELSE pg_catalog.replace(proc_name::text, 'policy_', '') || ' of ' || hypertable_name::text END, pg_catalog.current_database()::text \
+    FROM timescaledb_information.jobs j WHERE NOT scheduled ORDER BY j.job_id";
+
 pub fn is_address(text: &str) -> bool {
     ["postgres://", "postgresql://"].iter().any(|scheme| text.starts_with(scheme))
-}
-
-/// What was not brought over.
-#[derive(Default)]
-struct Omissions {
-    attempt: Attempt,
-    /// Of those that were tried and refused.
-    refused_count: usize,
-    /// Of those that were not tried, because they have no counterpart here.
-    impossible_count: usize,
-    /// Those that are missing or incomplete. Nothing more is done about them: no trigger, no privilege, no job.
-    relations: BTreeSet<String>,
-}
-
-impl Omissions {
-    fn add(&mut self, what: &str, why: &str) {
-        self.refused_count += 1;
-        let verdict = if self.attempt == Attempt::Trial { "will be left out" } else { "left out" };
-        say(&format!("{verdict}: {}: {}\n", printable(what), printable(why)));
-    }
-
-    fn add_impossible(&mut self, what: &str, why: &str) {
-        self.impossible_count += 1;
-        say(&format!("left out: {}: {}\n", printable(what), printable(why)));
-    }
-
-    /// Names the steps that have an obstacle, and returns the others.
-    fn possible(&mut self, mut steps: Vec<Step>) -> Vec<Step> {
-        for step in steps.extract_if(.., |step| step.obstacle.is_some()) {
-            self.add_impossible(&step.what, &step.obstacle.unwrap_or_default());
-            self.relations.extend(step.relation.filter(|_| step.vital));
-        }
-        steps
-    }
-
-    fn outcome(&self) -> anyhow::Result<()> {
-        let (refused, impossible) = (self.refused_count, self.impossible_count);
-        match refused {
-            0 if impossible == 0 => Ok(()),
-            0 => bail!("{impossible} left out, which cannot be copied; everything else is complete"),
-            _ => bail!(
-                "{} left out, with all that belongs to a table or view among them; {refused} of them can follow with the same command, \
-             but only after you have fixed the cause",
-                refused + impossible
-            ),
-        }
-    }
-
-    fn add_step(&mut self, step: &Step, why: &str) {
-        self.add(&step.what, why);
-        self.relations.extend(step.relation.clone().filter(|_| step.vital));
-    }
-
-    fn concern(&self, step: &Step) -> bool {
-        step.relation.as_ref().is_some_and(|relation| self.relations.contains(relation))
-    }
 }
 
 /// Names are the source's text, and mean nothing to a terminal.
@@ -88,8 +49,13 @@ fn printable(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { c.escape_default().to_string() } else { c.to_string() }).collect()
 }
 
+/// Names in a form that is the same on both sides. Each quotes its own keywords, and writes `public` where its own built-in objects hide one.
+fn unqualified(names: &str) -> String {
+    names.replace('"', "").replace("public.", "")
+}
+
 /// # Errors
-/// When either side cannot be reached, and at the end when anything was left out.
+/// When either side cannot be reached, and at the end when anything was left out or differs.
 pub async fn run(address: &str, args: &Import) -> anyhow::Result<()> {
     if args.table.is_some() || args.load != Default::default() || args.files.len() > 1 {
         bail!(
@@ -108,9 +74,9 @@ pub async fn run(address: &str, args: &Import) -> anyhow::Result<()> {
         follow::check(&source).await?;
     }
     if args.dry_run {
-        return import(&source, None, args).await;
+        return Box::pin(list(&source, args)).await;
     }
-    let target = Target::open(&args.login, &source.name).await?;
+    let mut target = Target::open(&args.login, &source.name).await?;
     say(&target.notes.remark());
     if args.follow {
         Box::pin(follow::follow(&source, target, args)).await
@@ -121,47 +87,75 @@ pub async fn run(address: &str, args: &Import) -> anyhow::Result<()> {
     } else if follow::is_under_way(&target).await? {
         bail!("this database follows that source; go on with --follow, --finish or --abandon")
     } else {
-        import(&source, Some(&target), args).await
+        Box::pin(import(&source, &mut target, args)).await
     }
 }
 
-/// Copies what no earlier run has copied, at the source's open snapshot. Without a target, it only lists everything.
-async fn import(source: &SourceDatabase, target: Option<&Target>, args: &Import) -> anyhow::Result<()> {
-    let mut omissions = Omissions::default();
-    let before = omissions.possible(steps::read(source, steps::TABLES).await?);
-    let definitions = omissions.possible(steps::read(source, steps::DEFINITIONS).await?);
-    let mut access = omissions.possible(steps::read(source, steps::ACCESS).await?);
-    let mut tables = rows::tables(source).await?;
-    let skipped = tables.extract_if(.., |table| args.read.skip.iter().any(|name| table.is_called(name)));
-    let skipped = skipped.map(|table| table.name).collect::<Vec<_>>();
-    let all = before.iter().chain(&definitions).chain(&access).collect::<Vec<_>>();
-    let Some(target) = target else {
-        all.iter().for_each(|step| say(&format!("{}\n", printable(&step.what))));
-        announce(&aggregates::read(source, None).await?, &skipped, &mut omissions);
-        return Ok(());
-    };
-    strangers::check(&target.client, &all).await?;
-    let aggregates = aggregates::read(source, Some(target)).await?;
-    announce(&aggregates, &skipped, &mut omissions);
-    apply(target, &before, &mut omissions).await?;
-    let histories = aggregates.iter().filter_map(Aggregate::trial).collect::<Vec<_>>();
-    try_out(target, [&definitions, &histories], &omissions).await?;
-    for table in &tables {
-        if omissions.relations.contains(&table.name) {
-            continue;
-        }
-        match rows::copy(source, target, table).await {
-            Ok(Some(count)) => say(&format!("{}: {count} rows\n", printable(&table.name))),
-            Ok(None) if args.finish => {}
-            Ok(None) => say(&format!("{}: was loaded before\n", printable(&table.name))),
-            Err(error) => {
-                source.recover().await?;
-                target.recover().await?;
-                omissions.add(&format!("rows of {}", table.name), &format!("{error:#}"));
-                omissions.relations.insert(table.name.clone());
-            }
-        }
+/// The source's definitions at one snapshot.
+struct Plan {
+    tables: Vec<Step>,
+    roles: Vec<Step>,
+    definitions: Vec<Step>,
+    access: Vec<Step>,
+    catalogs: Catalogs,
+}
+
+impl Plan {
+    /// Names what cannot be copied.
+    async fn read(source: &SourceDatabase, omissions: &mut Omissions) -> anyhow::Result<Plan> {
+        let tables = omissions.possible(steps::read_tables(source).await?);
+        let roles = omissions.possible(steps::read(source, steps::ROLES).await?);
+        let definitions = omissions.possible(steps::read(source, steps::DEFINITIONS).await?);
+        let access = omissions.possible(steps::read(source, steps::ACCESS).await?);
+        let catalogs = Catalogs::read(source).await?;
+        catalogs.name_others(source, omissions).await?;
+        Ok(Plan { tables, roles, definitions, access, catalogs })
     }
+
+    fn steps(&self) -> Vec<&Step> {
+        [&self.tables, &self.roles, &self.definitions, &self.access].into_iter().flatten().collect()
+    }
+}
+
+/// Says what an import would do.
+async fn list(source: &SourceDatabase, args: &Import) -> anyhow::Result<()> {
+    let mut omissions = Omissions::default();
+    let plan = Plan::read(source, &mut omissions).await?;
+    for step in plan.steps() {
+        say(&format!("{}\n", printable(&step.what)));
+    }
+    announce(source, None, args, &mut omissions).await.map(drop)
+}
+
+/// Copies what no earlier run has copied.
+async fn import(source: &SourceDatabase, target: &mut Target, args: &Import) -> anyhow::Result<()> {
+    let mut omissions = Omissions::default();
+    let plan = Plan::read(source, &mut omissions).await?;
+    strangers::check(&target.client, &plan.steps()).await?;
+    let aggregates = announce(source, Some(&*target), args, &mut omissions).await?;
+    apply(target, &plan.tables, &mut omissions).await?;
+    let histories = aggregates.iter().filter_map(Aggregate::trial).collect::<Vec<_>>();
+    try_out(target, &plan, &histories, &omissions).await?;
+    writes::prepare(source, target).await?;
+    contents::copy(source, target, &args.read.skip, &mut omissions).await?;
+    Box::pin(complete(source, target, args, omissions)).await
+}
+
+/// Adds everything but the tables' rows, as it is at the source's open snapshot, which has the same rows.
+async fn complete(
+    source: &SourceDatabase,
+    target: &mut Target,
+    args: &Import,
+    mut omissions: Omissions,
+) -> anyhow::Result<()> {
+    let plan = Plan::read(source, &mut omissions).await?;
+    strangers::check(&target.client, &plan.steps()).await?;
+    let Plan { tables, roles, definitions, mut access, catalogs } = plan;
+    target.forget_dropped_views(&definitions).await?;
+    let aggregates = announce(source, Some(&*target), args, &mut omissions).await?;
+    apply(target, &tables, &mut omissions).await?;
+    apply(target, &roles, &mut omissions).await?;
+    catalogs.compare(target, Scope::Roles, &mut omissions).await?;
     apply(target, &definitions, &mut omissions).await?;
     for aggregate in &aggregates {
         let Aggregate { name, source: input, .. } = aggregate;
@@ -174,72 +168,101 @@ async fn import(source: &SourceDatabase, target: Option<&Target>, args: &Import)
                 Err(error) => {
                     source.recover().await?;
                     target.recover().await?;
-                    omissions.add(&format!("history of {name}"), &format!("{error:#}"));
+                    omissions.add(Verdict::Refused, &format!("history of {name}"), &format!("{error:#}"));
                 }
             }
             // What it dropped would become history here, and stand in the way of the source's.
             let retention = format!("(policy_retention of {input})");
             for job in access.extract_if(.., |step| step.what.ends_with(&retention) && !target.is_done(&step.what)) {
-                omissions.add(&job.what, &format!("it waits for the history of {name}"));
+                omissions.add(Verdict::Refused, &job.what, &format!("it waits for the history of {name}"));
             }
         }
         omissions.relations.insert(name.clone());
     }
     apply(target, &access, &mut omissions).await?;
+    for [id, job, database] in texts::<3>(&mut &target.client, PAUSED_JOBS).await? {
+        let (job, database) = (printable(&job), printable(&database));
+        say(&format!(
+            "job {id} ({job}) is paused; alter_job({id}, scheduled => true) in database {database} resumes it\n"
+        ));
+    }
+    contents::check_views(source, target, &mut omissions).await?;
+    catalogs.compare(target, Scope::Everything, &mut omissions).await?;
     omissions.outcome()
 }
 
 /// The rows may take hours, so the first run finds out now what the server will refuse after them.
-async fn try_out(target: &Target, lists: [&[Step]; 2], omissions: &Omissions) -> anyhow::Result<()> {
+async fn try_out(target: &Target, plan: &Plan, histories: &[Step], omissions: &Omissions) -> anyhow::Result<()> {
     if !target.is_new() {
         return Ok(());
     }
-    let mut trial =
-        Omissions { attempt: Attempt::Trial, relations: omissions.relations.clone(), ..Omissions::default() };
+    let mut trial = omissions.clone();
+    trial.attempt = Attempt::Trial;
     target.client.batch_execute("BEGIN").await?;
-    for steps in lists {
+    for steps in [plan.roles.as_slice(), plan.definitions.as_slice(), histories] {
         apply(target, steps, &mut trial).await?;
     }
     target.recover().await
 }
 
-/// Says what will become of the aggregates' buckets. The rows of the `skipped` tables are not copied.
-fn announce(aggregates: &[Aggregate], skipped: &[String], omissions: &mut Omissions) {
-    for aggregate in aggregates {
+/// Reads the aggregates that are still to be filled, and says what will become of their buckets.
+async fn announce(
+    source: &SourceDatabase,
+    target: Option<&Target>,
+    args: &Import,
+    omissions: &mut Omissions,
+) -> anyhow::Result<Vec<Aggregate>> {
+    let skipped = rows::tables(source).await?.into_iter().filter(|table| table.is_among(&args.read.skip));
+    let skipped = skipped.map(|table| table.name).collect::<Vec<_>>();
+    let aggregates = aggregates::read(source, target).await?;
+    for aggregate in &aggregates {
         let Aggregate { name, source, .. } = aggregate;
         let lacks_rows = skipped.contains(source).then(|| format!("the skipped rows of {source} will not count in it"));
         for remark in aggregate.remarks().into_iter().chain(lacks_rows) {
-            say(&format!("{}: {}\n", printable(name), printable(&remark)));
+            omissions.remark(name, &remark);
         }
         if let Some(why) = aggregate.loss() {
-            omissions.add_impossible(&format!("history of {name}"), &why);
+            omissions.add(Verdict::Impossible, &format!("history of {name}"), &why);
         }
     }
+    Ok(aggregates)
 }
 
 /// Takes the steps in their order, and those that failed again for as long as that gets one further.
 async fn apply(target: &Target, steps: &[Step], omissions: &mut Omissions) -> anyhow::Result<()> {
-    let mut steps = steps.iter().collect::<Vec<_>>();
+    let mut steps = steps.iter().filter(|step| target.is_due(step)).collect::<Vec<_>>();
     for pass in 1..=PASSES_MAX {
-        let (mut failed, mut waiting, mut advanced) = (Vec::new(), BTreeSet::new(), false);
+        let (mut failed, mut waiting, mut advanced) = (Vec::new(), BTreeSet::<String>::new(), false);
         for step in steps.drain(..) {
-            if omissions.concern(step) {
+            if step.relation.as_ref().is_some_and(|relation| omissions.has(relation)) {
                 continue;
             }
             if step.relation.as_ref().is_some_and(|relation| waiting.contains(relation)) {
                 failed.push((step, None));
-            } else if let Err(why) = target.apply(step, omissions.attempt).await? {
-                waiting.extend(step.relation.clone().filter(|_| step.vital));
-                failed.push((step, Some(why)));
-            } else {
-                advanced = true;
+                continue;
+            }
+            let outcome = match step.needs.iter().find(|name| omissions.has(name) || waiting.contains(*name)) {
+                Some(name) => Err(format!("it waits for a remedy for {name}")),
+                None => target.apply(step, omissions.attempt).await?,
+            };
+            match outcome {
+                Ok(Applied::Now) => advanced = true,
+                Ok(Applied::Before) if step.tracked => {
+                    omissions.remark(&step.what, "was here before, and stays as it is")
+                }
+                Ok(Applied::Before) => {}
+                Err(why) => {
+                    waiting.insert(step.what.clone());
+                    waiting.extend(step.relation.clone().filter(|_| step.vital));
+                    failed.push((step, Some(why)));
+                }
             }
         }
         if !advanced || pass == PASSES_MAX {
             failed
                 .iter()
                 .filter_map(|(step, why)| Some((step, why.as_ref()?)))
-                .for_each(|(step, why)| omissions.add_step(step, why));
+                .for_each(|(step, why)| omissions.add_step(Verdict::Refused, step, why));
             break;
         }
         steps.extend(failed.into_iter().map(|(step, _)| step));

@@ -9,14 +9,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use syntax::literal;
 use tokio_postgres::config::{Host, SslMode as Asked};
 use tokio_postgres::types::ToSql;
-use tokio_postgres::{Client, Config, Row};
+use tokio_postgres::{Client, Config, Row, SimpleQueryMessage};
 
 /// Texts as the server reads them back, and an error in the place of rows that a policy would hide. Older sources lack the
-/// last two timeouts. TimescaleDB leaves tiered rows out unless it is asked for them.
+/// last two timeouts. TimescaleDB leaves tiered rows out unless it is asked for them. Constraint exclusion would call the
+/// functions of users' checks.
 const SETTINGS: &str = "SET TimeZone = 'UTC'; SET DateStyle = 'ISO'; SET IntervalStyle = 'postgres'; SET extra_float_digits = 3; \
     SET bytea_output = 'hex'; SET lc_monetary = 'C'; SET standard_conforming_strings = on; SET row_security = off; \
     SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0; SET jit = off; SET search_path = pg_catalog; \
-    SET quote_all_identifiers = off; SET lock_timeout = 0; \
+    SET quote_all_identifiers = off; SET lock_timeout = 0; SET constraint_exclusion = off; \
     SELECT pg_catalog.set_config(name, '0', false) FROM pg_settings WHERE name IN ('idle_session_timeout', 'transaction_timeout'); \
     SELECT pg_catalog.set_config(name, 'on', false) FROM pg_settings WHERE name = 'timescaledb.enable_tiered_reads'";
 
@@ -87,7 +88,7 @@ impl SourceDatabase {
         }
         let objects = include_str!("objects.sql")
             .replace("{roles}", if facts.get(3) { "pg_authid" } else { "pg_roles" })
-            .replace("{chunks}", if timescaledb.is_some() { CHUNKS } else { "0" });
+            .replace("{chunks}", if timescaledb.is_some() { CHUNKS } else { "SELECT 0::oid LIMIT 0" });
         config.dbname(database).user(facts.get::<_, &str>(5));
         let source = SourceDatabase {
             name: format!("postgres://{place}/{database}"),
@@ -115,6 +116,12 @@ impl SourceDatabase {
         self.has_snapshot.store(true, Ordering::Relaxed);
         let begin = format!("BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY; {take}; SAVEPOINT start");
         self.client.batch_execute(&begin).await.map_err(|error| server_error(&error))
+    }
+
+    /// Goes on at a new snapshot.
+    pub async fn renew(&self) -> anyhow::Result<()> {
+        self.end().await?;
+        self.begin(None).await
     }
 
     /// Closes the snapshot, if one is open.
@@ -147,13 +154,26 @@ impl SourceDatabase {
     /// # Errors
     /// The source's.
     pub async fn ask(&self, query: &str) -> anyhow::Result<Vec<Row>> {
+        self.fetch(query, self.client.query("FETCH ALL FROM asked", &[])).await
+    }
+
+    /// As `ask`, with the values of all types as text.
+    pub async fn ask_texts(&self, query: &str) -> anyhow::Result<Vec<SimpleQueryMessage>> {
+        self.fetch(query, self.client.simple_query("FETCH ALL FROM asked")).await
+    }
+
+    async fn fetch<T>(
+        &self,
+        query: &str,
+        rows: impl Future<Output = Result<T, tokio_postgres::Error>>,
+    ) -> anyhow::Result<T> {
         let declare = format!("DECLARE asked NO SCROLL CURSOR FOR {}{query}", self.objects);
         let asked = async {
             self.client.execute(&declare, &[&self.target_database]).await?;
             self.client
                 .execute("SELECT pg_catalog.set_config('search_path', $1, false)", &[&self.printing_path])
                 .await?;
-            let rows = self.client.query("FETCH ALL FROM asked", &[]).await?;
+            let rows = rows.await?;
             self.client.batch_execute("CLOSE asked; SET search_path = pg_catalog").await.map(|()| rows)
         };
         asked.await.map_err(|error| server_error(&error))

@@ -1,27 +1,8 @@
--- What rows need: roles, types, functions, tables and their keys. `steps.rs` says what a query gives.
-
--- step: roles
-SELECT format('role %I', rolname), NULL, ARRAY[
-    format('CREATE ROLE %I %sLOGIN %sSUPERUSER %sCREATEDB %sCREATEROLE %sINHERIT %sBYPASSRLS CONNECTION LIMIT %s', rolname,
-        CASE WHEN NOT rolcanlogin THEN 'NO' END, CASE WHEN NOT rolsuper THEN 'NO' END, CASE WHEN NOT rolcreatedb THEN 'NO' END,
-        CASE WHEN NOT rolcreaterole THEN 'NO' END, CASE WHEN NOT rolinherit THEN 'NO' END,
-        CASE WHEN NOT rolbypassrls THEN 'NO' END, rolconnlimit)
-    || CASE WHEN rolpassword LIKE 'SCRAM-SHA-256$%' THEN format(' PASSWORD %L', rolpassword) ELSE '' END
-    || CASE WHEN rolvaliduntil IS NULL THEN '' ELSE format(' VALID UNTIL %L', rolvaliduntil) END], NULL
-FROM roles ORDER BY rolname;
-
--- step: passwords
-SELECT format('password of role %I', rolname), NULL, NULL,
-    CASE WHEN rolpassword LIKE 'md5%' THEN 'it is kept as md5; set it anew' ELSE 'only a superuser of the source can read it' END
-FROM roles WHERE rolcanlogin AND rolpassword NOT LIKE 'SCRAM-SHA-256$%' ORDER BY rolname;
-
--- step: memberships
-SELECT format('membership of %I in %s', r.rolname, m.roleid::regrole), NULL, ARRAY[
-    format('GRANT %s TO %I%s', m.roleid::regrole, r.rolname, CASE WHEN bool_or(m.admin_option) THEN ' WITH ADMIN OPTION' END)], NULL
-FROM pg_auth_members m JOIN roles r ON r.oid = m.member GROUP BY m.roleid, r.rolname ORDER BY 1;
+-- What rows need: schemas, types, tables and their keys. `steps.rs` says what a query gives.
 
 -- step: schemas
-SELECT format('schema %I', nspname), NULL, ARRAY[format('CREATE SCHEMA %I', nspname)], NULL FROM schemas ORDER BY 1;
+SELECT format('schema %I', nspname), NULL, ARRAY[format('CREATE SCHEMA %I', nspname), format('REVOKE ALL ON SCHEMA %I FROM ', nspname)], NULL
+FROM schemas ORDER BY 1;
 
 -- step: extensions
 SELECT format('extension %I', extname), NULL, ARRAY[format('CREATE EXTENSION IF NOT EXISTS %I%s', extname,
@@ -40,17 +21,20 @@ SELECT format('type %s', t.oid::regtype), NULL, ARRAY[CASE typtype
     WHEN 'c' THEN format('CREATE TYPE %s AS (%s)', t.oid::regtype,
         (SELECT string_agg(format('%I %s%s', attname, format_type(atttypid, atttypmod), repeat('[]', attndims - 1)), ', ' ORDER BY attnum)
          FROM pg_attribute WHERE attrelid = typrelid AND NOT attisdropped))
-    ELSE format('CREATE DOMAIN %s AS %s%s%s%s', t.oid::regtype, format_type(typbasetype, typtypmod),
-        ' DEFAULT ' || pg_get_expr(typdefaultbin, 0), CASE WHEN typnotnull THEN ' NOT NULL' END,
-        (SELECT string_agg(format(' CONSTRAINT %I %s', conname, pg_get_constraintdef(oid)), '' ORDER BY conname)
-         FROM pg_constraint WHERE contypid = t.oid AND contype = 'c')) END],
+    ELSE format('CREATE DOMAIN %s AS %s%s', t.oid::regtype, format_type(typbasetype, typtypmod), CASE WHEN typnotnull THEN ' NOT NULL' END) END,
+    format('REVOKE ALL ON TYPE %s FROM ', t.oid::regtype)],
     NULL
 FROM types t ORDER BY t.oid;
+
+-- step: constraints of domains, tracked
+SELECT format('constraint %I of %s', conname, t.oid::regtype), NULL,
+    ARRAY[format('ALTER DOMAIN %s ADD CONSTRAINT %I %s', t.oid::regtype, conname, pg_get_constraintdef(k.oid))], NULL
+FROM pg_constraint k JOIN types t ON t.oid = contypid WHERE contype = 'c' AND convalidated AND k.oid NOT IN (TABLE active_checks) ORDER BY k.oid;
 
 -- step: sequences
 SELECT format('sequence %s', c.name), c.name, ARRAY[
     format('CREATE SEQUENCE %s AS %s INCREMENT BY %s MINVALUE %s MAXVALUE %s START WITH %s %sCYCLE', c.name, seqtypid::regtype,
-        seqincrement, seqmin, seqmax, seqstart, CASE WHEN NOT seqcycle THEN 'NO ' END)], NULL
+        seqincrement, seqmin, seqmax, seqstart, CASE WHEN NOT seqcycle THEN 'NO ' END), format('REVOKE ALL ON SEQUENCE %s FROM ', c.name)], NULL
 FROM relations c JOIN pg_sequence ON seqrelid = c.oid
 WHERE NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'i') ORDER BY c.oid;
 
@@ -61,16 +45,16 @@ SELECT format('table %s', c.name), c.name, ARRAY[format('CREATE TABLE %s (%s)', 
         CASE WHEN attgenerated <> '' THEN format(' GENERATED ALWAYS AS (%s) STORED', pg_get_expr(adbin, adrelid)) END,
         CASE WHEN attnotnull THEN ' NOT NULL' END), ', ' ORDER BY attnum)
      FROM pg_attribute JOIN pg_type t ON t.oid = atttypid LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum
-     WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped)))],
+     WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped))), format('REVOKE ALL ON TABLE %s FROM ', c.name)],
     CASE WHEN relkind = 'f' THEN 'it is a foreign table' END
 FROM relations c WHERE relkind IN ('r', 'p', 'f') ORDER BY c.oid;
 
--- step: keys
+-- step: keys, tracked
 SELECT format('constraint %I of %s', conname, c.name), c.name,
     ARRAY[format('ALTER TABLE %s ADD CONSTRAINT %I %s', c.name, conname, pg_get_constraintdef(k.oid))], NULL
 FROM pg_constraint k JOIN relations c ON c.oid = conrelid WHERE contype IN ('p', 'u', 'x') ORDER BY k.oid;
 
--- step: indexes
+-- step: indexes, tracked
 SELECT format('index %s', indexrelid::regclass), c.name, ARRAY[regexp_replace(pg_get_indexdef(indexrelid), ' ON ONLY ', ' ON ')], NULL
 FROM pg_index JOIN relations c ON c.oid = indrelid
 WHERE relkind IN ('r', 'p') AND indisvalid
@@ -94,7 +78,7 @@ FROM timescaledb_information.hypertables h JOIN relations c ON (nspname, relname
     CAST(to_jsonb(h) ->> 'replication_factor' AS integer) AS factor
 WHERE factor > 1 ORDER BY 1;
 
--- step: compression, timescaledb
+-- step: compression, tracked, timescaledb
 SELECT format('compression of %s', c.name), c.name, ARRAY[format('ALTER TABLE %s SET (timescaledb.compress%s%s)', c.name,
     ', timescaledb.compress_segmentby = ' || quote_literal(
         string_agg(quote_ident(attname), ', ' ORDER BY segmentby_column_index) FILTER (WHERE segmentby_column_index IS NOT NULL)),

@@ -159,7 +159,7 @@ impl Applier {
                 (&target.client).run("BEGIN").await?;
             }
             self.written.insert(slice.clone());
-            let outcome = batch.write(&target.client, relation, &types[&slice.table]).await;
+            let outcome = batch.write(target, relation, &types[&slice.table]).await;
             outcome.inspect_err(|_| self.written.retain(|other| other == slice))?;
         }
         if !self.is_within_commit {

@@ -2,9 +2,11 @@
 //!
 //! An updated row is deleted and copied anew. Only a row that keeps values which the stream has left out needs the `UPDATE`.
 
+use super::super::target::Target;
+use super::super::writes;
 use super::decoding::{Change, Value};
-use super::layout::{Relation, written_columns};
-use crate::import::connection::{Connection, SqlError, server_error};
+use super::layout::Relation;
+use crate::import::connection::{SqlError, server_error};
 use crate::import::table::quoted;
 use crate::import::write::add_copy_line;
 use anyhow::{Context, ensure};
@@ -81,14 +83,14 @@ impl Batch {
     /// `types` are those of the target's columns, by their names.
     ///
     /// # Errors
-    /// The server's, and 21000 unless each key finds one row.
+    /// The server's, and 21000 unless each key finds one row. 42501 for an `UPDATE` that needs a sandbox.
     pub async fn write(
         self,
-        mut client: &Client,
+        target: &Target,
         relation: &Relation,
         types: &BTreeMap<String, String>,
     ) -> anyhow::Result<()> {
-        let (table, columns) = (&relation.slice.table, &relation.columns);
+        let (client, table, columns) = (&target.client, &relation.slice.table, &relation.columns);
         let types = columns.iter().map(|column| types.get(&column.name)).collect::<Option<Vec<_>>>();
         let types = types.context("a partition has a column that its table lacks")?;
         let written = (0..columns.len()).filter(|at| !columns[*at].is_generated).collect::<Vec<_>>();
@@ -98,6 +100,10 @@ impl Batch {
             Arrays::default().join(client, &format!("DELETE FROM {table} AS t USING"), &keys, relation, &types).await?;
         }
         if !updated.is_empty() {
+            ensure!(
+                !writes::needs_sandbox(target, table),
+                SqlError::new(SqlState::INSUFFICIENT_PRIVILEGE, "an update in place could run another role's code")
+            );
             let (mut arrays, mut assignments) = (Arrays::default(), Vec::new());
             for &at in &written {
                 let value = arrays.add(updated.iter().map(|row| row.values[at].text()));
@@ -114,7 +120,8 @@ impl Batch {
             for row in added {
                 add_copy_line(&mut text, written.iter().map(|at| row.values[*at].text()));
             }
-            client.copy(&format!("COPY {table} ({}) FROM STDIN", written_columns(columns)), text.into()).await?;
+            let names = written.iter().map(|at| quoted(&columns[*at].name)).collect::<Vec<_>>();
+            writes::insert(target, table, &names, text.into()).await?;
         }
         Ok(())
     }

@@ -1,16 +1,17 @@
 //! Alternates between applying the stream and copying the slices that are stale.
 
+use super::super::contents::Comparison;
 use super::super::source::SourceDatabase;
 use super::super::target::Target;
-use super::super::{printable, rows};
+use super::super::{printable, rows, writes};
 use super::applier::Applier;
 use super::lag::Lag;
-use super::layout::{Layout, Slice, Table, written_columns};
+use super::layout::{Layout, Slice};
 use super::ledger::{Entry, Ledger};
 use super::lock;
 use super::slot::{Slot, Snapshot};
 use super::tables::{self, Types};
-use crate::import::connection::{Connection, server_error};
+use crate::import::connection::Connection;
 use crate::import::say;
 use anyhow::{Context, bail};
 use proto::{Clock, SystemClock};
@@ -21,6 +22,13 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const COPY_REST_FACTOR: u32 = 3;
 const LAYOUT_REST_FACTOR: u32 = 20;
 const REST_MAX: Duration = Duration::from_secs(60);
+
+/// Which slices of a table are copied again.
+#[derive(PartialEq)]
+enum Extent {
+    Differing,
+    All,
+}
 
 pub struct Follower<'a> {
     source: &'a SourceDatabase,
@@ -73,6 +81,9 @@ impl<'a> Follower<'a> {
             if copied.is_err() && !self.has_new_layout().await.unwrap_or(false) {
                 return copied;
             }
+            if copied.is_err() {
+                self.target.recover().await?;
+            }
             self.source.end().await?;
             let mut next_look = self.clock.elapsed() + REPORT_INTERVAL;
             while self.applier.is_within_commit || !self.needs_copy() || self.clock.elapsed() < self.next_copy {
@@ -89,37 +100,62 @@ impl<'a> Follower<'a> {
     /// Brings the last changes, and records all rows as complete. The source's session is left at a snapshot with the same rows.
     ///
     /// # Errors
-    /// If counts differ, or the source is still being written to. It can then be followed further.
+    /// If rows or definitions differ, or the source is still being written to. It can then be followed further.
     pub async fn complete(&mut self) -> anyhow::Result<()> {
         self.catch_up().await?;
+        tables::check_definitions(self.source, &mut self.target, &self.ledger).await?;
         for relation in self.layout.relations.values().filter(|relation| !relation.is_logged) {
             self.ledger.set(Entry::Slice(relation.slice.clone()), None);
         }
         self.copy_stale().await?;
-        let mut differing = Vec::new();
-        for (name, table) in &self.layout.tables {
-            let from = table.at_source();
-            let (ours, theirs) =
-                tokio::try_join!(rows::count(&self.target.client, name), rows::count(&self.source.client, &from))?;
-            let remark = if ours == theirs { String::new() } else { format!(", but {theirs} at the source") };
-            say(&format!("{}: {ours} rows{remark}\n", printable(name)));
-            differing.extend((ours != theirs).then(|| name.clone()));
+        self.check_still().await?;
+        let mut sums = Vec::new();
+        for table in rows::tables(self.source).await? {
+            if self.layout.tables.contains_key(&table.name) {
+                sums.push((rows::all_of(&table.name), self.prove(&table).await?));
+            }
         }
-        if let Some(table) = self.later_write().await? {
-            bail!("{table} is still being written to at the source; stop its writers first");
-        }
-        if !differing.is_empty() {
-            self.ledger.mark_stale(|slice, _| differing.contains(&slice.table));
-            self.ledger.save(&self.target).await?;
-            bail!("the counts of {} differ, so the next run copies all their rows", printable(&differing.join(", ")));
-        }
+        self.check_still().await?;
         (&self.target.client).run("BEGIN").await?;
-        for name in self.layout.tables.keys() {
-            self.target.note(&rows::all_of(name)).await.map_err(|error| server_error(&error))?;
+        for (what, sum) in sums {
+            self.target.note(&what, Some(sum)).await?;
         }
         self.ledger.set(Entry::Finished, None);
         self.ledger.commit(&self.target).await?;
         self.target.read_notes().await
+    }
+
+    /// Compares a table with the source, copies what differs, and returns the sum of its digest.
+    async fn prove(&mut self, table: &rows::Table) -> anyhow::Result<u64> {
+        let name = printable(&table.name);
+        // The slices that differ are copied first. If that does not help, all are, because rows here may lie in none of them.
+        for extent in [Some(Extent::Differing), Some(Extent::All), None] {
+            let comparison = Comparison::new(self.source, &self.target, table).await?;
+            let [theirs, ours] = comparison.digests("true").await?;
+            if theirs == ours {
+                say(&format!("{name}: {} rows\n", ours.rows_count));
+                return Ok(ours.sum);
+            }
+            let Some(extent) = extent else { break };
+            say(&format!("{name}: its {} rows differ from the {} at the source\n", ours.rows_count, theirs.rows_count));
+            for slice in self.layout.versions.keys().filter(|slice| slice.table == table.name) {
+                if extent == Extent::All || comparison.digests(&slice.condition).await.map(|[a, b]| a != b)? {
+                    self.ledger.set(Entry::Slice(slice.clone()), None);
+                }
+            }
+            self.copy_stale().await?;
+            self.check_still().await?;
+        }
+        let why = Comparison::new(self.source, &self.target, table).await?.explain("true").await?;
+        bail!("{name}: {}", printable(&why))
+    }
+
+    /// Goes on at a new snapshot, up to which the stream has nothing to apply.
+    async fn check_still(&mut self) -> anyhow::Result<()> {
+        match self.later_write().await? {
+            Some(table) => bail!("{table} is still being written to at the source; stop its writers first"),
+            None => Ok(()),
+        }
     }
 
     /// Takes a new snapshot, and names a table that has changed since the last one. It applies nothing.
@@ -142,6 +178,7 @@ impl<'a> Follower<'a> {
         if layout.tables != self.layout.tables || layout.tables.is_empty() {
             self.types = tables::prepare(self.source, &mut self.target, &layout, &mut self.ledger).await?;
         }
+        writes::prepare(self.source, &mut self.target).await?;
         tables::check_enums(self.source, &self.target).await?;
         self.source.recover().await?;
         self.ledger.mark_stale(|slice, version| layout.versions.get(slice) != Some(&version));
@@ -178,8 +215,10 @@ impl<'a> Follower<'a> {
     async fn copy_stale(&mut self) -> anyhow::Result<()> {
         self.ledger.save(&self.target).await?;
         let (start, stale) = (self.clock.elapsed(), self.stale().cloned().collect::<Vec<_>>());
+        let tables = rows::tables(self.source).await?;
         for slices in stale.chunk_by(|a, b| a.table == b.table) {
             let (name, mut count) = (&slices[0].table, 0);
+            let table = tables.iter().find(|table| table.name == *name).context("the source has lost a table")?;
             let is_whole = self.ledger.slices().all(|(slice, version)| slice.table != *name || version.is_none());
             if is_whole {
                 (&self.target.client).run(&format!("TRUNCATE {name}")).await?;
@@ -189,7 +228,7 @@ impl<'a> Follower<'a> {
                 rows::show_progress(done, slices.len(), count);
                 let (entry, version) = (Entry::Slice(slice.clone()), self.layout.versions.get(slice).copied());
                 if version.is_some() || !is_whole {
-                    let copied = self.copy(&self.layout.tables[name], slice).await;
+                    let copied = self.copy(table, slice).await;
                     count += copied.with_context(|| format!("cannot copy the rows of {}", printable(name)))?;
                 }
                 match version {
@@ -205,14 +244,9 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
-    async fn copy(&self, table: &Table, slice: &Slice) -> anyhow::Result<u64> {
-        let (Slice { table: name, condition }, columns) = (slice, written_columns(&table.columns));
-        (&self.target.client).run(&format!("DELETE FROM {name} WHERE {condition}")).await?;
-        let query = format!("SELECT {columns} FROM {} WHERE {condition}", table.at_source());
-        let count = rows::pass_on(self.source, &query, &self.target.client, &format!("{name} ({columns})")).await?;
-        // This frees the locks, for which DDL and policies at the source would wait, and their writers behind them.
-        self.source.recover().await?;
-        Ok(count)
+    async fn copy(&self, table: &rows::Table, slice: &Slice) -> anyhow::Result<u64> {
+        writes::delete(&self.target, &table.name, &slice.condition).await?;
+        table.copy(self.source, &self.target, &slice.condition).await
     }
 
     fn stale(&self) -> impl Iterator<Item = &Slice> {
@@ -225,8 +259,7 @@ impl<'a> Follower<'a> {
     }
 
     async fn has_new_layout(&self) -> anyhow::Result<bool> {
-        self.source.end().await?;
-        self.source.begin(None).await?;
+        self.source.renew().await?;
         let layout = Layout::read(self.source, self.skip).await?;
         self.source.end().await?;
         Ok(layout.difference(&self.layout).is_some())

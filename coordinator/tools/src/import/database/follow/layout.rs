@@ -4,7 +4,6 @@
 //! stream: a rewrite, a new column, a renamed label of an enum, or a chunk or partition that comes or goes.
 
 use super::super::source::SourceDatabase;
-use crate::import::table::quoted;
 use anyhow::Context;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap};
@@ -105,18 +104,6 @@ impl Table {
     fn is_called(&self, name: &str) -> bool {
         name == self.plain_name || name == format!("{}.{}", self.schema, self.plain_name)
     }
-
-    /// What follows `FROM` to read its own rows at the source.
-    pub fn at_source(&self) -> String {
-        let only = if self.has_parts { "" } else { "ONLY " };
-        format!("{only}{}.{}", quoted(&self.schema), quoted(&self.plain_name))
-    }
-}
-
-/// The columns that take values, as a list in SQL.
-pub fn written_columns(columns: &[Column]) -> String {
-    let written = columns.iter().filter(|column| !column.is_generated);
-    written.map(|column| quoted(&column.name)).collect::<Vec<_>>().join(", ")
 }
 
 fn columns(row: &Row) -> Vec<Column> {

@@ -27,6 +27,7 @@ mod slot;
 mod stream;
 mod tables;
 
+use super::omissions::Omissions;
 use super::source::SourceDatabase;
 use super::target::Target;
 use crate::import::connection::Connection;
@@ -83,13 +84,13 @@ pub async fn finish(source: &SourceDatabase, mut target: Target, args: &Import) 
     if ledger.has(&Entry::Finished) {
         slot.remove(source).await?;
         source.begin(None).await?;
-        return super::import(source, Some(&target), args).await;
+        return Box::pin(super::import(source, &mut target, args)).await;
     }
     ensure!(is_intact(source, &slot, &ledger).await?, "the slot is lost; --follow copies all rows again");
     let mut follower = Follower::open(source, target, &slot, &args.read.skip, ledger).await?;
     let completed = follower.complete().await;
     completed.inspect_err(|_| say(&format!("stopped; --follow continues, and {}\n", warning(&slot))))?;
-    let outcome = super::import(source, Some(&follower.target), args).await;
+    let outcome = Box::pin(super::complete(source, &mut follower.target, args, Omissions::default())).await;
     let written = follower.later_write().await?;
     drop(follower);
     remove(source, &slot).await?;

@@ -1,16 +1,17 @@
 //! Makes the target's tables ready for the source's rows. It creates those that are missing, and alters or drops none.
 
+use super::super::catalogs::{Catalogs, Scope};
+use super::super::omissions::Omissions;
 use super::super::source::SourceDatabase;
 use super::super::steps::{self, Step};
 use super::super::target::Target;
-use super::super::{Omissions, apply, printable, rows, strangers, try_out};
+use super::super::{Plan, apply, printable, rows, strangers, try_out};
 use super::layout::{Layout, Table};
 use super::ledger::{Entry, Ledger};
 use crate::import::connection::texts;
 use crate::import::say;
 use anyhow::{Context, bail, ensure};
 use std::collections::{BTreeMap, BTreeSet};
-use xxhash_rust::xxh3::xxh3_64;
 
 /// The types of the target's columns, by the names of table and column.
 pub type Types = BTreeMap<String, BTreeMap<String, String>>;
@@ -91,40 +92,44 @@ async fn forget_dropped(target: &mut Target, layout: &Layout, ledger: &mut Ledge
 
 /// Takes the steps that are not done, and names those that the source has changed since they were.
 async fn create(source: &SourceDatabase, target: &Target, ledger: &mut Ledger) -> anyhow::Result<()> {
-    let steps = steps::read(source, steps::TABLES).await?;
-    for step in steps.iter().filter(|step| !is_about_roles(step)) {
+    let mut omissions = Omissions::default();
+    let plan = Plan::read(source, &mut omissions).await?;
+    for step in &plan.tables {
         if !target.is_done(&step.what) || !ledger.has(&entry(step)) {
-            ledger.set(entry(step), Some(digest(step)));
+            ledger.set(entry(step), Some(step.digest()));
         }
     }
     ledger.save(target).await?;
-    let digests = steps.iter().map(|step| (entry(step), digest(step))).collect::<BTreeMap<_, _>>();
-    for entry in ledger.entries().filter(|entry| ledger.number(entry) != digests.get(*entry).copied()) {
-        if let Entry::Step { what, .. } = entry {
-            say(&format!("altered or dropped at the source, so do the same here: {}\n", printable(what)));
-        }
+    for what in changed(&plan.tables, ledger) {
+        say(&format!("altered or dropped at the source, so do the same here: {}\n", printable(&what)));
     }
-    let mut omissions = Omissions::default();
-    let mut steps = omissions.possible(steps);
-    let later = if target.is_new() { steps::read(source, steps::DEFINITIONS).await? } else { Vec::new() };
-    let later = omissions.possible(later);
-    strangers::check(&target.client, &steps.iter().chain(&later).collect::<Vec<_>>()).await?;
-    let roles = steps.extract_if(.., |step| is_about_roles(step)).collect::<Vec<_>>();
-    apply(target, &steps, &mut omissions).await?;
-    try_out(target, [&roles, &later], &omissions).await
-}
-
-/// These wait for `--finish`, so that no password or membership arrives which the source has taken away by then.
-fn is_about_roles(step: &Step) -> bool {
-    ["role ", "password of ", "membership of "].iter().any(|start| step.what.starts_with(start))
+    strangers::check(&target.client, &plan.steps()).await?;
+    apply(target, &plan.tables, &mut omissions).await?;
+    try_out(target, &plan, &[], &omissions).await
 }
 
 fn entry(step: &Step) -> Entry {
     Entry::Step { relation: step.relation.clone(), what: step.what.clone() }
 }
 
-fn digest(step: &Step) -> u64 {
-    xxh3_64(step.statements.join(";").as_bytes())
+/// The steps that the source has altered or dropped since they were taken.
+fn changed(steps: &[Step], ledger: &Ledger) -> BTreeSet<String> {
+    let digests = steps.iter().map(|step| (entry(step), step.digest())).collect::<BTreeMap<_, _>>();
+    let changed = ledger.entries().filter(|entry| ledger.number(entry) != digests.get(*entry).copied());
+    changed.filter_map(|entry| if let Entry::Step { what, .. } = entry { Some(what.clone()) } else { None }).collect()
+}
+
+/// Fails while a definition that the source has changed is still the old one here. Equal texts could then mean other values.
+pub async fn check_definitions(source: &SourceDatabase, target: &mut Target, ledger: &Ledger) -> anyhow::Result<()> {
+    let (changed, mut omissions) = (changed(&steps::read_tables(source).await?, ledger), Omissions::default());
+    if !changed.is_empty() {
+        Catalogs::read(source).await?.compare(target, Scope::Steps(&changed), &mut omissions).await?;
+    }
+    ensure!(
+        omissions.outcome().is_ok(),
+        "definitions differ from the source's, so alter them here; if a table is in the way, drop it to have it copied again"
+    );
+    Ok(())
 }
 
 /// A label that is renamed changes rows without a trace in the stream.
