@@ -92,9 +92,7 @@ async fn a_database_comes_over_with_its_roles_and_once() {
     assert_eq!(sides.target.value("SELECT count(*) FROM pg_tables WHERE schemaname = 'public'").await, "0");
     let (done, said) = sides.import(&[]);
     assert!(done && said.contains("public.parts: 20000 rows"), "{said}");
-    // Comments come for relations only.
-    let differs = |question: &&str| question.contains("pg_description");
-    sides.agree(&QUESTIONS.into_iter().filter(|question| !differs(question)).collect::<Vec<_>>()).await;
+    sides.agree(&QUESTIONS).await;
     sides
         .agree(&[
             r#"INSERT INTO "odd ""name""; --" (f) VALUES (1) RETURNING id"#,
@@ -179,10 +177,12 @@ async fn hypertables_come_with_aggregates_and_policies() {
             "SELECT hypertable_name, column_name, time_interval, integer_interval, integer_now_func, num_partitions \
              FROM timescaledb_information.dimensions WHERE hypertable_schema = 'public' ORDER BY 1, dimension_number",
             "SELECT * FROM timescaledb_information.compression_settings ORDER BY attname",
-            "SELECT proc_name, schedule_interval, scheduled, config - 'hypertable_id' - 'mat_hypertable_id' \
+            "SELECT proc_name, schedule_interval, config - 'hypertable_id' - 'mat_hypertable_id' \
              FROM timescaledb_information.jobs WHERE job_id >= 1000 ORDER BY job_id",
         ])
         .await;
+    let paused = "SELECT proc_name FROM timescaledb_information.jobs WHERE NOT scheduled ORDER BY job_id";
+    assert_eq!(sides.target.lines(paused).await, ["policy_retention", "policy_retention", "tidy"]);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -46,7 +46,7 @@ ALTER TABLE parts ATTACH PARTITION parts_3 FOR VALUES FROM (25) TO (40);
 ALTER SCHEMA plant RENAME TO away; UPDATE away.pumps SET n = 2; ALTER SCHEMA away RENAME TO plant;
 UPDATE unlogged SET n = -n;
 \here INSERT INTO keyless VALUES (100)
-\fails --finish: public.keyless: 10 rows, but 9 at the source
-\succeeds --finish: public.keyless: 9 rows
+\here INSERT INTO parts VALUES (100); UPDATE meddled SET note = 'ours' WHERE n = 5
+\succeeds --finish: public.meddled: its 9 rows differ from the 9 at the source
 \equal
 \slots 0

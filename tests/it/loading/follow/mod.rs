@@ -10,7 +10,12 @@
 //! | `\said TEXT`, `\stops TEXT` | Waits until the follower has printed this, or has failed with it. |
 //! | `\succeeds FLAGS: TEXT`, `\fails FLAGS: TEXT` | Runs another import, which prints this. |
 //! | `\here SQL`, `\same SQL` | Runs it at the target, or on both sides with one result. |
+//! | `\printed TEXT` | Checks that the last such import has printed this too. |
+//! | `\refused CODE SQL` | Runs it at the target, where it fails with this SQLSTATE. |
+//! | `\meanwhile SQL` | Runs it at the source while an import waits to write to the table `marks`. The import succeeds. |
 //! | `\slots COUNT` | Waits until the source has so many slots, and nobody uses them. |
+//!
+//! `ROLE_` stands for a prefix that no other test's roles have.
 
 use super::import_database::Sides;
 use crate::cluster::scratch_dir;
@@ -41,23 +46,28 @@ struct Move {
     follower: Option<Running>,
     sides: Sides,
     dir: TempDir,
+    report: String,
 }
 
 impl Move {
     async fn start() -> Move {
         let sides = Sides::start().await;
         sides.source.run("CREATE TABLE marks (n serial)").await;
-        Move { follower: None, sides, dir: scratch_dir() }
+        Move { follower: None, sides, dir: scratch_dir(), report: String::new() }
     }
 
     fn follow(&mut self, flags: &str) {
+        self.spawn(&format!("--follow {flags}"));
+    }
+
+    fn spawn(&mut self, flags: &str) {
         let (mut command, log) = (self.sides.command(), File::create(self.dir.path().join("log")).unwrap());
-        command.arg("--follow").args(flags.split_whitespace()).stdout(log.try_clone().unwrap()).stderr(log);
+        command.args(flags.split_whitespace()).stdout(log.try_clone().unwrap()).stderr(log);
         self.follower = Some(Running(command.spawn().unwrap()));
     }
 
     fn said(&self) -> String {
-        std::fs::read_to_string(self.dir.path().join("log")).unwrap()
+        std::fs::read_to_string(self.dir.path().join("log")).unwrap_or_default()
     }
 
     /// Whether the follower has succeeded, if it has ended.
@@ -113,10 +123,25 @@ impl Move {
     async fn import(&mut self, flags: &str, succeeds: bool, text: &str) {
         let (done, said) = self.sides.import(&flags.split_whitespace().collect::<Vec<_>>());
         assert!(done == succeeds && said.contains(text), "{flags}: {said}");
+        self.report = said;
         if !flags.is_empty() && self.follower.is_some() {
             self.until("the takeover", async |it| it.outcome() == Some(true)).await;
             self.follower = None;
         }
+    }
+
+    async fn import_around(&mut self, statement: &str) {
+        // With a default, the trial of the definitions would already wait for the lock.
+        self.sides.source.run("DROP SEQUENCE marks_n_seq CASCADE; INSERT INTO marks VALUES (1)").await;
+        self.sides.target.run("CREATE TABLE marks (n int NOT NULL)").await;
+        self.sides.target.run("BEGIN; LOCK marks IN SHARE MODE").await;
+        self.spawn("");
+        let copying = "SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND query LIKE 'COPY%marks%'";
+        self.until("the copy", async |it| !it.sides.source.rows(copying).await.is_empty()).await;
+        self.sides.source.run(statement).await;
+        self.sides.target.run("COMMIT").await;
+        self.until("the import", async |it| it.outcome() == Some(true)).await;
+        self.follower = None;
     }
 
     fn pgbench(&self, options: &str) -> Running {
@@ -129,7 +154,9 @@ impl Move {
 async fn run(script: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/loading/follow").join(script);
     let (mut it, mut statement, mut copies_count) = (Move::start().await, String::new(), 0);
-    for (number, line) in (1..).zip(std::fs::read_to_string(path).unwrap().lines()) {
+    let prefix = it.sides.source.value("SELECT current_database() || '_'").await;
+    let text = std::fs::read_to_string(path).unwrap().replace("ROLE_", &prefix);
+    for (number, line) in (1..).zip(text.lines()) {
         let Some(command) = line.strip_prefix('\\') else {
             statement += &format!("{line}\n");
             if line.ends_with(';') {
@@ -155,6 +182,12 @@ async fn run(script: &str) {
                 let (flags, text) = rest.split_once(": ").unwrap();
                 it.import(flags, verb == "succeeds", text).await;
             }
+            ("printed", text) => assert!(it.report.contains(text), "{}", it.report),
+            ("refused", rest) => {
+                let (code, sql) = rest.split_once(' ').unwrap();
+                assert_eq!(it.sides.target.code(sql).await, code);
+            }
+            ("meanwhile", sql) => it.import_around(sql).await,
             ("here", sql) => _ = it.sides.target.run(sql).await,
             ("same", sql) => it.sides.agree(&[sql]).await,
             ("slots", count) => until(&it.sides.source, SLOTS, &[format!("{count}|0").as_str()]).await,
@@ -225,4 +258,40 @@ async fn it_stops_with_the_cause_and_continues_afterwards() {
 #[ignore = "needs TimescaleDB: set SERIATIM_REFERENCE"]
 async fn chunks_are_followed_through_compression_and_retention() {
     run("hypertables.sql").await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
+async fn changes_during_an_import_are_copied_again() {
+    run("contents.sql").await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
+async fn every_object_is_copied_or_named() {
+    run("catalogs.sql").await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
+async fn no_role_gains_a_right_or_runs_code_as_the_importer() {
+    run("rights.sql").await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
+async fn a_changed_type_stops_the_switch() {
+    run("types.sql").await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs TimescaleDB: set SERIATIM_REFERENCE"]
+async fn compression_hides_no_rows_and_jobs_delete_none() {
+    run("jobs.sql").await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs TimescaleDB: set SERIATIM_REFERENCE"]
+async fn an_aggregate_stores_only_what_its_owner_sees() {
+    run("joins.sql").await;
 }
