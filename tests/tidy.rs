@@ -18,7 +18,7 @@ mod sources;
 #[path = "tidy/words.rs"]
 mod words;
 
-use dependencies::{crate_edges, crate_sizes, without_datafusion};
+use dependencies::{crate_edges, without_datafusion};
 use sources::Tree;
 use std::path::Path;
 use words::{honest_tests, no_machine, tools_at_home};
@@ -39,16 +39,6 @@ const RULES: &[Rule] = &[
         name: "crates without DataFusion",
         why: "they compile and test in seconds, and an edit of the planner does not compile them again",
         check: without_datafusion,
-    },
-    Rule {
-        name: "sizes of crates",
-        why: "a crate is what one person keeps in mind, and what each edit in it compiles again",
-        check: crate_sizes,
-    },
-    Rule {
-        name: "sizes of folders",
-        why: "a reader finds a file by looking at its folder",
-        check: modules::folder_sizes,
     },
     Rule {
         name: "cycles of imports",

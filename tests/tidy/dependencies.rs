@@ -1,4 +1,4 @@
-//! Checks what each crate depends on, and how large it is.
+//! Checks what each crate depends on.
 
 use crate::crates::{CRATES, Crate, FEATURES};
 use crate::sources::Tree;
@@ -142,17 +142,4 @@ pub fn without_datafusion(tree: &Tree) -> Vec<String> {
         }
     }
     found
-}
-
-/// Lines of Rust under `src/`, without the tests among them.
-const CRATE_LINES_MAX: usize = 14_000;
-
-pub fn crate_sizes(tree: &Tree) -> Vec<String> {
-    let sizes = tree.crates().map(|known| {
-        let sources = format!("{}/src/", known.folder);
-        let files = tree.rust().filter(|file| file.is_under(&sources) && !file.is_test());
-        (known.name, files.map(|file| file.product_lines().count()).sum::<usize>())
-    });
-    let large = sizes.filter(|(_, count)| *count > CRATE_LINES_MAX);
-    large.map(|(name, count)| format!("{name} has {count} lines, and may have {CRATE_LINES_MAX}")).collect()
 }

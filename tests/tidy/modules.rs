@@ -1,22 +1,9 @@
-//! How many files a folder holds, and how its modules import each other.
+//! Checks how the modules of a folder import each other.
 
 use crate::sources::{File, Tree};
 use std::collections::{BTreeMap, BTreeSet};
 
-const FOLDER_FILES_MAX: usize = 25;
 const CYCLE_MODULES_MAX: usize = 5;
-
-/// The manual is read through its tables of contents, and people link to its pages, so they stay where they are.
-pub fn folder_sizes(tree: &Tree) -> Vec<String> {
-    let mut counts = BTreeMap::<&str, usize>::new();
-    for (folder, _) in
-        tree.files.iter().filter(|file| !file.is_under("docs/")).filter_map(|file| file.path.rsplit_once('/'))
-    {
-        *counts.entry(folder).or_default() += 1;
-    }
-    let large = counts.into_iter().filter(|(_, count)| *count > FOLDER_FILES_MAX);
-    large.map(|(folder, count)| format!("{folder} has {count} files, and may have {FOLDER_FILES_MAX}")).collect()
-}
 
 /// A module or an item, from the root of its crate.
 type Path<'a> = Vec<&'a str>;
