@@ -138,6 +138,26 @@ async fn later_ddl_of_a_commit_does_not_change_what_its_writes_mean() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn objects_are_sent_under_the_names_of_their_time() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    let statements = [
+        "CREATE VIEW early AS SELECT 1 AS n; CREATE TABLE watched (what regclass, kinds regtype[])",
+        CREATE,
+        "INSERT INTO watched VALUES ('early', '{bigint,NULL}')",
+        "ALTER VIEW early RENAME TO late",
+        "DELETE FROM watched",
+        "DROP VIEW late",
+    ];
+    run_each(&session, &statements).await;
+    let expected = [
+        "watched: INSERT: what[regclass]:'early' kinds[regtype[]]:'{bigint,NULL}'",
+        "watched: DELETE: what[regclass]:'late' kinds[regtype[]]:'{bigint,NULL}'",
+    ];
+    assert_eq!(changes(&cluster, &session).await, expected);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn the_values_of_a_new_column_never_arrive_as_new_rows() {
     let cluster = Cluster::start(Shape::Embedded).await;
     let session = cluster.connect().await;

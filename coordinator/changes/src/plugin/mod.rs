@@ -74,6 +74,11 @@ impl Plugin {
         options.finish().map(|()| Plugin { format, times })
     }
 
+    /// Whether values are sent in their binary form.
+    pub fn is_binary(&self) -> bool {
+        matches!(&self.format, Format::PgOutput(own) if own.is_binary)
+    }
+
     pub(crate) fn publications(&self) -> &[String] {
         if let Format::PgOutput(own) = &self.format { &own.publications } else { &[] }
     }
@@ -112,9 +117,9 @@ impl Plugin {
     pub(crate) fn tuples<'a>(&'a self, relation: &'a Relation, batch: &RecordBatch) -> Result<Tuples<'a>> {
         let values = |column: &'a Column| {
             let (array, ty) = (batch.column(column.position), &column.def.ty);
-            let values = match &self.format {
-                Format::PgOutput(own) if own.is_binary => ColumnBinary::new(array, ty).map(Values::Binary),
-                _ => ColumnText::new(array, ty, &self.times.formatter()).map(Values::Text),
+            let values = match self.is_binary() {
+                true => ColumnBinary::new(array, ty).map(Values::Binary),
+                false => ColumnText::new(array, ty, &self.times.formatter()).map(Values::Text),
             };
             values.map(|values| (column, values))
         };

@@ -64,7 +64,10 @@ impl Span {
                 current = altered.unwrap_or(current);
                 span.tables = current.keys().copied().collect();
                 span.begin_with(*seq, changes, &next)?;
-            } else if altered.is_some() || span.is_cut_by(*seq, changes, &next)? {
+            } else if altered.is_some()
+                || (may_alter && span.names_objects())
+                || span.is_cut_by(*seq, changes, &next)?
+            {
                 span.until = CommitSeq(seq.0 - 1);
                 break;
             }
@@ -103,6 +106,12 @@ impl Span {
         }
         self.truncated = named.into_iter().map(|table| (seq, table)).collect();
         Ok(())
+    }
+
+    /// Whether a table has a column such as `regclass`. Its values are sent as names, which any DDL may change.
+    fn names_objects(&self) -> bool {
+        let tables = self.tables.iter().filter_map(|id| self.catalog.table_by_id(*id));
+        tables.flat_map(|table| table.columns.iter()).any(|column| column.ty.innermost().0.is_object())
     }
 
     fn is_cut_by(&self, seq: CommitSeq, changes: &[CatalogChange], next: &CatalogState) -> Result<bool> {

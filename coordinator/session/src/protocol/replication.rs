@@ -110,8 +110,9 @@ impl Session {
             Plugin::new(slot.plugin(), options, self.txn.times()?, variables.search_path(variables.current_user()))?;
         let silence_max =
             variables.raw("wal_sender_timeout").parse::<u64>().ok().filter(|ms| *ms > 0).map(Duration::from_millis);
+        let reader = WindowReader::new(!plugin.is_binary());
         let sender = Sender { cluster, database, slot, plugin, rights, spool: self.txn.spool(), silence_max };
-        sender.start(position, SessionTables { session: self, reader: WindowReader::default() })
+        sender.start(position, SessionTables { session: self, reader })
     }
 }
 

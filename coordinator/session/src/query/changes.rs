@@ -10,7 +10,8 @@ use proto::{Error, Result, ScanWindow, TableId};
 use service::RowStream;
 use std::collections::HashMap;
 use std::sync::Arc;
-use tree::{Builder, Column, FromItem, Reader, RelationName, Stored, StoredColumn};
+use tree::{Builder, Coercion, Column, Expr, ExprKind, FromItem, Reader, RelationName, Stored, StoredColumn};
+use types::PgType;
 use write::QueryPlan;
 
 const CHANGES: RelationName = RelationName::Rows(0);
@@ -18,8 +19,8 @@ const CHANGES: RelationName = RelationName::Rows(0);
 const PLANS_MAX: usize = 1024;
 
 /// Keeps each table's plan from one window to the next.
-#[derive(Default)]
 pub struct WindowReader {
+    names_objects: bool,
     plans: HashMap<TableId, (Arc<ChangesQuery>, QueryPlan)>,
 }
 
@@ -27,9 +28,15 @@ pub struct WindowReader {
 struct ChangesQuery {
     table: Arc<TableDef>,
     conditions: Vec<Stored>,
+    names_objects: bool,
 }
 
 impl WindowReader {
+    /// With `names_objects`, the rows have names for the values of `regclass` and its like.
+    pub fn new(names_objects: bool) -> WindowReader {
+        WindowReader { names_objects, plans: HashMap::new() }
+    }
+
     /// The rows that were added or removed, in any order. Each has the table's columns, the sequence of its commit, whether it was
     /// added, and the value of each condition.
     ///
@@ -44,7 +51,11 @@ impl WindowReader {
     ) -> Result<RowStream> {
         let chunks = window.chunks.get(&table.id).into_iter().flatten().cloned().collect();
         let own = vec![(CHANGES, Relation::window(table, chunks, ScanWindow::after(window.after), window.until))];
-        let query = Arc::new(ChangesQuery { table: Arc::clone(table), conditions: conditions.to_vec() });
+        let query = Arc::new(ChangesQuery {
+            table: Arc::clone(table),
+            conditions: conditions.to_vec(),
+            names_objects: self.names_objects,
+        });
         if self.plans.get(&table.id).is_none_or(|(known, _)| *known != query) {
             let plan = prepare_bindable(session, Arc::<ChangesQuery>::clone(&query), &own).await?;
             if self.plans.len() >= PLANS_MAX {
@@ -67,8 +78,19 @@ impl Bindable for ChangesQuery {
         };
         let groups = self.conditions.iter().map(|condition| vec![condition.clone()]).collect::<Vec<_>>();
         let conditions = binder::bind_policies(&groups, Reader::System, &column, environment)?;
-        let values = row.iter().map(Column::read).chain(conditions).collect();
+        let read = if self.names_objects { with_names } else { Column::read };
+        let values = row.iter().map(read).chain(conditions).collect();
         let from = FromItem::relation(&self.table.name, CHANGES, row);
         Ok(BoundQuery::of(builder.select(values, Some(from), None)))
     }
+}
+
+/// Reads the column, with names in the place of objects.
+fn with_names(column: &Column) -> Expr {
+    let (element, dimensions) = column.ty.innermost();
+    if !element.is_object() {
+        return column.read();
+    }
+    let texts = (0..dimensions).fold(PgType::Text, |ty, _| PgType::Array(Box::new(ty)));
+    Expr::new(texts, ExprKind::Cast(Box::new(column.read()), Coercion::Explicit))
 }
