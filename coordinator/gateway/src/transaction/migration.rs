@@ -17,6 +17,8 @@ pub(super) enum Effect {
     Removal,
     /// The update that gives each row its value in a new column.
     Fill,
+    /// The old rows get one value in this new column, such as `now()`. Nothing is sent, and a subscriber computes another value.
+    UnsentValue(ColumnId),
     Truncate,
 }
 
@@ -26,6 +28,21 @@ pub(super) struct Write {
     pub changes_count: usize,
     pub table: TableId,
     pub effect: Effect,
+}
+
+/// The values that the changes give to old rows without writing them, and that a subscriber cannot compute.
+pub(super) fn unsent_values(changes: &[CatalogChange], after: &CatalogState) -> Vec<Write> {
+    let mut writes = Vec::new();
+    for (at, change) in changes.iter().enumerate() {
+        if let CatalogChange::AddColumn { table, column } = change
+            && column.missing.is_some()
+            && column.default.as_ref().is_some_and(|default| !default.is_immutable())
+        {
+            let (changes_count, effect) = (at + 1, Effect::UnsentValue(column.id));
+            writes.extend(after.tree(*table).into_iter().map(|part| Write { changes_count, table: part.id, effect }));
+        }
+    }
+    writes
 }
 
 /// Why a subscriber could not apply a write.
@@ -56,7 +73,9 @@ impl Migration<'_> {
             applied_count = write.changes_count;
             let Some(table) = during.table_by_id(write.table).filter(|table| !table.is_partitioned()) else { continue };
             // The net effect leaves out what the transaction has done to its own rows.
-            if matches!(write.effect, Effect::Removal | Effect::Fill) && !self.before.has_chunks(table.id) {
+            if matches!(write.effect, Effect::Removal | Effect::Fill | Effect::UnsentValue(_))
+                && !self.before.has_chunks(table.id)
+            {
                 continue;
             }
             for publication in self.after.publications_with(Tag::Database(&table.database)) {
@@ -85,6 +104,11 @@ impl Migration<'_> {
         effect: Effect,
     ) -> Result<(), Mismatch> {
         let (top, former) = (&sent.published_as, |table: TableId| self.before.published_by(publication, table));
+        if let Effect::UnsentValue(column) = effect {
+            let compared = if sent.key.is_empty() { &sent.columns } else { &sent.key };
+            let identifies = sends_old_rows(sent) && compared.contains(&column);
+            return require(!identifies || former(sent.table.id).is_none(), Mismatch::UnknownValues);
+        }
         // A subscriber knows a new partition by its root.
         let mut tables = [sent.table.id, top.id].into_iter().chain(written.map(|written| written.published_as.id));
         let verdict = match tables.find_map(former) {
@@ -106,7 +130,7 @@ impl Migration<'_> {
             _ if is_dropped(table) && is_dropped(top) => true,
             Effect::Insert => is_dropped(table) || written.insert == PublishedRows::None,
             Effect::Removal => !sends_old_rows(written),
-            Effect::Fill => true,
+            Effect::Fill | Effect::UnsentValue(_) => true,
             // Any partition that stays carries the truncate of its root.
             Effect::Truncate => {
                 let mut others = self.after.tree(top).into_iter().filter(|other| !other.is_partitioned());

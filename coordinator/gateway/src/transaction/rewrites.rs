@@ -4,7 +4,7 @@
 //! other writes from them, so the mark says whether there are any, and a published table then refuses it. `migration` judges the
 //! writes that share a commit with other DDL.
 
-use super::migration::{Effect, Migration, Write};
+use super::migration::{Effect, Migration, Write, unsent_values};
 use super::state::Transaction;
 use catalog::{CatalogChange, CatalogState, Tag};
 use proto::{Result, SubTxn, TableId};
@@ -76,7 +76,9 @@ impl Transaction {
         for table in rewritten.into_keys() {
             self.change(CatalogChange::MarkRewrite { table, has_writes: written.contains(&table) })?;
         }
-        let mut tables = written.iter().filter_map(|id| newest.table_by_id(*id).or(self.view.table_by_id(*id)));
+        let judged = writes.keys().copied().chain(unsent_values(&self.changes, &self.view)).collect::<BTreeSet<_>>();
+        let mut tables =
+            judged.iter().filter_map(|it| newest.table_by_id(it.table).or(self.view.table_by_id(it.table)));
         if !tables.any(|table| newest.publications_with(Tag::Database(&table.database)).next().is_some()) {
             return Ok(());
         }
@@ -84,7 +86,7 @@ impl Transaction {
         let mut after = CatalogState::clone(&newest);
         after.replay(newest.seq(), &self.changes)?;
         let migration = Migration { before: &newest, changes: &self.changes, after: &after };
-        let unsent = migration.check(writes.keys().copied())?;
+        let unsent = migration.check(judged.iter().copied())?;
         unsent.into_iter().try_for_each(|table| {
             let has_writes = writes.keys().any(|write| write.table == table && write.effect != Effect::Fill);
             self.change(CatalogChange::MarkRewrite { table, has_writes })
