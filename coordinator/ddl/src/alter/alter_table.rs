@@ -121,7 +121,11 @@ pub async fn change_object(session: &mut dyn Context, relation: TableId, wanted:
             let schema = catalog.relation_by_id(relation).map_or("", |found| found.place().1);
             CatalogChange::RenameRelation { relation, name: new_name(name, schema)? }
         }
-        ObjectChange::SetSchema(schema) => CatalogChange::SetSchema { relation, schema: schema.folded() },
+        ObjectChange::SetSchema(schema) => {
+            let schema = schema.folded();
+            crate::constraint::index::check_move(session, relation, &schema).await?;
+            CatalogChange::SetSchema { relation, schema }
+        }
         ObjectChange::SetOwner(owner) => CatalogChange::SetOwner { relation, owner: role_name(session, owner) },
     };
     session.change_relation(change).await

@@ -201,6 +201,22 @@ pub async fn store_defaults(session: &mut dyn Context, table: proto::TableId) ->
     session.change(CatalogChange::ForgetDefaultIndexes(table.id)).await
 }
 
+/// A table's indexes move with it, so their names must be free in its new schema. The catalog does not check this, because the
+/// logs of earlier releases may have such moves.
+pub async fn check_move(session: &mut dyn Context, table: proto::TableId, schema: &str) -> Result<()> {
+    let catalog = session.catalog().await;
+    let Some(table) = catalog.table_by_id(table).filter(|table| table.schema != schema) else { return Ok(()) };
+    let implied = table.default_indexes();
+    let stored = table.keys.iter().map(|key| &key.name).chain(table.indexes.iter().map(|index| &index.name));
+    for name in stored.chain(implied.iter().map(|(name, _)| name)) {
+        if catalog.has_key(&table.database, schema, name) || catalog.relation(&table.database, schema, name).is_some() {
+            let text = format!("relation \"{name}\" already exists in schema \"{schema}\"");
+            return Err(Error::new(SqlState::DUPLICATE_TABLE, text).hint("Rename the index with ALTER INDEX first."));
+        }
+    }
+    Ok(())
+}
+
 pub async fn rename(session: &mut dyn Context, name: &Name, if_exists: bool, new: &str) -> Result<()> {
     store_defaults_beside(session, name).await?;
     let catalog = session.catalog().await;
