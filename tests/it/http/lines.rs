@@ -125,6 +125,8 @@ async fn retention_policies_with_a_trusted_schema_stay_apart() {
     }
     port.post("/write?extra_label=site=b", &[], "m,h=a v=50 1").is(400, "extra_label");
     port.post("/api/v2/write?db=postgres&bucket=other", &[], "m,h=a v=50 1").is(400, "different databases");
+    port.post("/api/v2/write?bucket=postgres/a&rp=b", &[], "m,h=a v=50 1").is(400, "different retention policies");
+    port.post("/api/v1/query?query=m_v&extra_label=h=b", &[], "").is(400, "extra_label");
     assert_eq!(session.value("SELECT count(*), max(v) FROM public.m").await, "6|2");
     assert_eq!(session.lines(r#"SELECT v, w FROM "k'W h".m"#).await, ["99|98"]);
 }

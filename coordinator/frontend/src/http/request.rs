@@ -60,8 +60,11 @@ impl Request {
 
     /// InfluxDB's retention policy, from `rp` or from `bucket=DATABASE/POLICY`.
     pub fn retention_policy(&self) -> Option<String> {
-        let of_bucket = || Some(self.parameter("bucket")?.split_once('/')?.1.to_owned());
-        self.parameter("rp").or_else(of_bucket).filter(|policy| !policy.is_empty())
+        self.parameter("rp").or_else(|| self.bucket_policy())
+    }
+
+    fn bucket_policy(&self) -> Option<String> {
+        Some(self.parameter("bucket")?.split_once('/')?.1.to_owned()).filter(|policy| !policy.is_empty())
     }
 
     /// # Errors
@@ -69,6 +72,9 @@ impl Request {
     pub fn check_write_parameters(&self) -> Result<()> {
         if self.parameter("extra_label").is_some() {
             return Err(invalid("the parameter extra_label is not supported: add the label in the agent"));
+        }
+        if self.parameter("rp").zip(self.bucket_policy()).is_some_and(|(named, of_bucket)| named != of_bucket) {
+            return Err(invalid("the parameters rp and bucket name different retention policies"));
         }
         match (self.parameter("db"), self.parameter("bucket")) {
             (Some(database), Some(bucket)) if bucket.split('/').next() != Some(&database) => {

@@ -9,6 +9,8 @@ use std::fmt::Display;
 use std::ops::RangeInclusive;
 
 const PARAMETERS_MAX: usize = 120;
+/// VictoriaMetrics narrows a query by these, and proxies add them to keep tenants apart.
+const FILTERS: [&str; 3] = ["extra_label", "extra_filters", "extra_filters[]"];
 /// Prometheus' client for Go sends these for a range without a start or an end.
 const EARLIEST: &str = "-292273086-05-16T16:47:06Z";
 const LATEST: &str = "292277025-08-18T07:12:54.999999999Z";
@@ -21,6 +23,9 @@ impl Parameters {
         let in_url = request.0.uri.query().unwrap_or_default().as_bytes();
         let pairs = form_urlencoded::parse(body).into_owned().chain(form_urlencoded::parse(in_url).into_owned());
         let pairs = pairs.filter(|(_, value)| !value.is_empty()).take(PARAMETERS_MAX + 1).collect::<Vec<_>>();
+        if let Some((name, _)) = pairs.iter().find(|(name, _)| FILTERS.contains(&name.as_str())) {
+            return Err(invalid_parameter(name, "it is not supported, so put its matchers into the selectors"));
+        }
         if pairs.len() > PARAMETERS_MAX { Err(too_large(PARAMETERS_MAX, "parameters")) } else { Ok(Parameters(pairs)) }
     }
 
