@@ -128,7 +128,7 @@ class Evaluation:
     def fault_as_range(self, server: Server) -> str | None:
         """An instant query must give the same values as the middle step of a range query."""
         is_special = any(map(self.expected, ["fail", "string", "range vector"]))
-        if self.step_ms or is_special or re.search(r"(start|end)\(\)", self.query):
+        if self.step_ms or is_special or re.search(r"(start|end|range|step)\(\)", self.query):
             return None
         time = self.start_ms / 1000
         answer = server.ask("query_range", {"query": self.query, "start": time - 60, "end": time + 60, "step": 60})
