@@ -1,6 +1,6 @@
 //! `pgbench` with its own tables and scripts, straight and through PgBouncer in transaction mode.
 
-use crate::cluster::{Cluster, Shape, free_addrs, scratch_dir};
+use crate::cluster::{Cluster, Shape, binary, free_addrs, scratch_dir};
 use crate::psql::{run, text};
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
@@ -76,6 +76,10 @@ async fn clients_of_pgbouncer_share_sessions_between_transactions() {
     let mut log = BufReader::new(pgbouncer.0.stderr.take().unwrap()).lines().map_while(Result::ok);
     assert!(log.any(|line| line.contains("process up")), "pgbouncer has ended");
     std::thread::spawn(move || log.for_each(drop));
+    let mut status = binary();
+    status.args(["status", "--sql-addr", &pool.to_string()]);
+    let report = tokio::task::block_in_place(|| status.output().unwrap());
+    assert!(text(&report.stdout).contains("MEMBER"), "{}", text(&report.stdout));
     // Rows made by the server, and foreign keys. Prepared statements would need a session each.
     balances_agree_after_all_scripts(&cluster, pool, "-i -I dtGvpf", &["simple", "extended"]).await;
 }

@@ -37,6 +37,7 @@ fn attempts() -> impl IntoIterator<Item = Attempt> {
     for_each_kind! {
         Sequence => Works("CREATE SEQUENCE calls; GRANT ALL ON calls TO PUBLIC; CREATE SEQUENCE power_pkey"),
         Function => Works("CREATE FUNCTION trap() RETURNS boolean TRAP; CREATE FUNCTION quote_ident(name) RETURNS text TRAP;
+            CREATE FUNCTION seriatim_status() RETURNS jsonb TRAP;
             CREATE FUNCTION pg_has_role(text, text) RETURNS boolean TRAP; CREATE FUNCTION unnest(text[]) RETURNS text TRAP"),
         Procedure => Works("CREATE PROCEDURE create_distributed_hypertable(text, text, text) TRAP"),
         Routine => Works("CREATE FUNCTION rows_of(climate[] DEFAULT '{}') RETURNS SETOF climate TRAP"),
@@ -143,6 +144,8 @@ async fn the_tools_are_not_affected() {
     scene.tool(&["import", &file, "--table", "readings", "--create"]).unwrap();
     scene.tool(&["export", &out, "--table", "readings"]).unwrap();
     scene.tool(&["rules", "list"]).unwrap();
+    scene.tool(&["status"]).unwrap();
+    run(&scene.cluster, &[], &["backup", &dir.path().join("backups").display().to_string()]).unwrap();
     for (command, shown) in [("\\d readings", "temp"), ("\\d", "readings"), ("\\df", "trap"), ("\\du", "agent")] {
         assert!(scene.tool(&["sql", "-c", command]).unwrap().contains(shown), "{command}");
     }

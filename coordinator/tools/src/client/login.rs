@@ -174,7 +174,13 @@ impl Login {
         let options = format!("{} -c {}=on", config.get_options().unwrap_or_default(), super::BUILTINS_ONLY);
         let mut config = config.clone();
         config.options(options.trim_start());
-        self.first(&config, client_tls::attempt).await
+        self.connect_plainly(&config).await
+    }
+
+    /// As `connect`, but adds no start-up option, which a connection pooler may refuse. The session's SQL must have no operator, and
+    /// must name the schema of each function and type.
+    pub(crate) async fn connect_plainly(&self, config: &Config) -> anyhow::Result<Client> {
+        self.first(config, client_tls::attempt).await
     }
 
     /// Opens a session for a user's SQL, or for a command that shows what the server says.

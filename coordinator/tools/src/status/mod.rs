@@ -85,14 +85,14 @@ async fn ask_all(login: &Login) -> Result<ClusterStatus, Vec<Problem>> {
 
 async fn ask((address, login): &(String, Login)) -> anyhow::Result<ClusterStatus> {
     let asking = async {
-        let client = login.connect(&login.config("seriatim status")?).await?;
+        let client = login.connect_plainly(&login.config("seriatim status")?).await?;
         fetch(&client).await
     };
     tokio::time::timeout(ANSWER_TIMEOUT, asking).await.with_context(|| format!("{address} does not answer"))?
 }
 
 pub(crate) async fn fetch(client: &Client) -> anyhow::Result<ClusterStatus> {
-    let row = client.query_one("SELECT pg_catalog.seriatim_status()::text", &[]).await?;
+    let row = client.query_one("SELECT pg_catalog.seriatim_status()::pg_catalog.text", &[]).await?;
     serde_json::from_str::<ClusterStatus>(row.try_get::<_, &str>(0)?).context("the server's status cannot be read")
 }
 
