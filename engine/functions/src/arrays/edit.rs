@@ -12,6 +12,8 @@ use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::compute::concat;
 use arrow::datatypes::{DataType, Field, Int32Type, Int64Type};
 use datafusion::common::Result;
+use proto::budget::allowance;
+use proto::footprint::array_bytes;
 use proto::{Error, SqlState};
 use std::ops::Range;
 use std::sync::Arc;
@@ -83,7 +85,12 @@ fn replace(call: &Call) -> Result<ArrayRef> {
     let lists = ListArray::try_new(item, offsets, both, nulls)?;
     chosen(&lists, |row, places| {
         let place = |at| if elements.row(at) == replaced.row(row) { old_count + row } else { at };
-        places.map(place).collect()
+        let places: Vec<usize> = places.map(place).collect();
+        let copies_count = places.iter().filter(|at| **at >= old_count).count();
+        if copies_count > 1 {
+            allowance::count(copies_count.saturating_mul(array_bytes(to.slice(row, 1).as_ref())));
+        }
+        places
     })
 }
 

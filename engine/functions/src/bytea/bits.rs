@@ -8,6 +8,7 @@ use crate::scalar::{Call, Function};
 use crate::types::{BYTEA, FLOAT4, FLOAT8, INT4, INT8};
 use arrow::array::{Array, ArrayRef, Int32Array, Int64Array};
 use datafusion::common::Result;
+use proto::budget::allowance;
 use proto::{Error, SqlState};
 use std::sync::Arc;
 use types::{ColumnBinary, PgType};
@@ -32,7 +33,13 @@ fn position(call: &Call) -> Result<ArrayRef> {
     let (values, parts) = (call.array(0)?, call.array(1)?);
     let found = |row: usize| {
         let (value, part) = bytes_at(&values, row).zip(bytes_at(&parts, row))?;
-        let at = if part.is_empty() { Some(0) } else { value.windows(part.len()).position(|window| window == part) };
+        let is_part = |window: &[u8]| {
+            window[0] == part[0] && {
+                allowance::checkpoint();
+                window == part
+            }
+        };
+        let at = if part.is_empty() { Some(0) } else { value.windows(part.len()).position(is_part) };
         Some(at.map_or(0, |at| at as i32 + 1))
     };
     Ok(Arc::new((0..call.rows).map(found).collect::<Int32Array>()))
@@ -43,7 +50,9 @@ fn trim(call: &Call, at_start: bool, at_end: bool) -> Result<ArrayRef> {
     let mut output = Output::new(call);
     for row in 0..call.rows {
         let trimmed = bytes_at(&values, row).zip(bytes_at(&sets, row)).map(|(value, set)| {
-            let kept = |byte: &u8| !set.contains(byte);
+            let mut is_kept = [true; 256];
+            set.iter().for_each(|byte| is_kept[usize::from(*byte)] = false);
+            let kept = |byte: &u8| is_kept[usize::from(*byte)];
             let start = if at_start { value.iter().position(kept).unwrap_or(value.len()) } else { 0 };
             let end = if at_end { value.iter().rposition(kept).map_or(start, |last| last + 1) } else { value.len() };
             &value[start..end.max(start)]

@@ -10,6 +10,7 @@ use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int32Array, StringArr
 use arrow::datatypes::{DataType, Int64Type};
 use datafusion::common::Result;
 use proto::Error;
+use proto::budget::allowance;
 use std::sync::Arc;
 use types::{
     JsonbPart, PgType, Step, json_array_length, json_at_path, json_member, json_text, json_typeof, jsonb_concat,
@@ -186,7 +187,10 @@ fn has(call: &Call, needs_all: bool) -> Result<ArrayRef> {
     let names = argument.names();
     let results = documents.as_string::<i32>().iter().enumerate().map(|(row, document)| {
         let (document, mut names) = (document?, names[argument.place(row)].as_ref()?.iter().flatten());
-        let has = |name: &&str| jsonb_has_name(document, name);
+        let has = |name: &&str| {
+            allowance::checkpoint();
+            jsonb_has_name(document, name)
+        };
         Some(if needs_all { names.all(has) } else { names.any(has) })
     });
     Ok(Arc::new(results.collect::<BooleanArray>()))

@@ -7,6 +7,7 @@
 
 pub(crate) mod order;
 pub mod output;
+pub mod slices;
 
 use crate::options::{SqlOptions, allowance_of};
 use crate::raise;
@@ -77,10 +78,15 @@ impl Call<'_> {
     /// # Errors
     /// 53200 when a long constant has no room in all rows.
     pub fn array(&self, index: usize) -> Result<ArrayRef> {
-        if let Some(value) = self.scalar(index)
-            && let Some(spread) = output::spread(value, self.rows, self.config)?
-        {
-            return Ok(spread);
+        if let Some(value) = self.scalar(index) {
+            if let Some(spread) = output::spread(value, self.rows, self.config)? {
+                return Ok(spread);
+            }
+            let bytes = slices::value_bytes(value).saturating_mul(self.rows.saturating_sub(1));
+            if bytes > slices::SLICE_BYTES_MAX {
+                // A kernel may make keys and a result of the same size.
+                allowance::count(bytes.saturating_mul(3));
+            }
         }
         self.args[index].to_array(self.rows)
     }
@@ -298,7 +304,20 @@ impl Function {
     fn counted(&self, call: &Call) -> Result<ArrayRef> {
         const UNCOUNTED_BYTES_MAX: usize = 1 << 20;
         let allowed = allowance_of(call.config);
-        let array = allowed.run(|| self.evaluated(call)).map_err(raise)??;
+        let array = match allowed.run(|| self.evaluated(call)) {
+            Ok(array) => array?,
+            // Slices come second, because some kernels prepare a constant once for all rows instead of copying it.
+            Err(refusal)
+                if refusal.code != SqlState::QUERY_CANCELED
+                    && self.signature.volatility != Volatility::Volatile
+                    && call.rows > slices::slice_rows(call.args) =>
+            {
+                slices::in_slices(call.args, call.rows, call.config, |args, rows| {
+                    self.evaluated(&Call { args: &args, rows, ..*call })
+                })?
+            }
+            Err(refusal) => return Err(raise(refusal)),
+        };
         if array.get_buffer_memory_size() > UNCOUNTED_BYTES_MAX {
             (allowed.check)().map_err(raise)?;
             // The caller copies the result at least once.

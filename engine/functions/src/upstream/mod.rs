@@ -1,6 +1,9 @@
-//! DataFusion's scalar functions, as far as we use them. `floats` and `narrowed` give some of them PostgreSQL's types.
+//! DataFusion's scalar functions, as far as we use them. `floats` and `narrowed` give some of them PostgreSQL's types,
+//! and `bounded` limits their memory and time.
 
+mod bounded;
 pub mod floats;
+mod long_operands;
 mod narrowed;
 
 use datafusion::execution::SessionStateDefaults;
@@ -32,6 +35,10 @@ pub(crate) const SCALARS: &[&str] = &[
 
 pub(crate) fn functions() -> impl Iterator<Item = Arc<ScalarUDF>> {
     let all = SessionStateDefaults::default_scalar_functions().into_iter();
-    let listed = all.filter(|function| SCALARS.contains(&function.name())).map(narrowed::narrowed).map(floats::scalar);
+    let listed = all
+        .filter(|function| SCALARS.contains(&function.name()))
+        .map(bounded::bounded)
+        .map(narrowed::narrowed)
+        .map(floats::scalar);
     listed.chain([random(), Arc::new(uuid().as_ref().clone().with_aliases(["gen_random_uuid", "uuid_generate_v4"]))])
 }

@@ -1,6 +1,7 @@
 //! Values inside a JSON text: found by name, index or path, as the pieces of text that they are; and what a `jsonb` contains.
 
 use super::Parser;
+use proto::budget::allowance;
 use proto::{Result, jsonb};
 use std::borrow::Cow;
 
@@ -150,7 +151,10 @@ impl<'a> JsonbPart<'a> {
             }
             JsonbPart::Array(parts) if value.starts_with('[') => {
                 let elements: Vec<&str> = jsonb::elements(value).collect();
-                parts.iter().all(|part| elements.iter().any(|element| part.matches(element)))
+                parts.iter().all(|part| {
+                    allowance::checkpoint();
+                    elements.iter().any(|element| part.matches(element))
+                })
             }
             JsonbPart::Object(_) | JsonbPart::Array(_) => false,
             JsonbPart::Number(number) => value.starts_with(*number) && without_zeros(value) == *number,

@@ -2,6 +2,7 @@
 
 use super::access::Step;
 use super::{Json, Parser, write};
+use proto::budget::allowance;
 use proto::{Error, Result, SqlState};
 
 /// Tags in the order of PostgreSQL's types. Every array and object is above every scalar.
@@ -129,6 +130,7 @@ pub fn jsonb_delete(document: &str, steps: &[Step<'_>]) -> Result<String> {
     let refused = |what: &str| Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("cannot delete from {what}"));
     let mut document = Parser::new(document).document()?;
     for step in steps {
+        allowance::checkpoint();
         match (&mut document, step) {
             (Json::Object(members), Step::Name(name)) => members.retain(|(key, _)| key != name),
             (Json::Array(elements), Step::Name(name)) => {
