@@ -15,7 +15,10 @@ use datafusion::logical_expr::{
 };
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Literal;
+use functions::options::QueryMemory;
 use functions::raise;
+use functions::scalar::slices::value_bytes;
+use proto::budget::allowance;
 use proto::{Error, SqlState};
 use std::sync::Arc;
 
@@ -52,17 +55,73 @@ impl AggregateUDFImpl for WindowedAggregate {
     }
 
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        self.0.accumulator(args)
+        self.0.accumulator(args).map(CountedResults::around)
     }
 
     fn create_sliding_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
         let mut call = FrameAggregate::new(&self.0, args.exprs, args.expr_fields)?;
         (call.ignore_nulls, call.distinct) = (args.ignore_nulls, args.is_distinct);
-        Ok(call.moving())
+        Ok(CountedResults::around(call.moving()))
     }
 
     fn supports_null_handling_clause(&self) -> bool {
         self.0.supports_null_handling_clause()
+    }
+}
+
+/// DataFusion holds the results of a batch without counting them. Those of a running `string_agg` grow with the square of its rows.
+#[derive(Debug)]
+struct CountedResults {
+    inner: Box<dyn Accumulator>,
+    results_count: usize,
+    bytes: usize,
+}
+
+impl CountedResults {
+    const BATCH_ROWS: usize = 8192;
+    const UNCOUNTED_BYTES_MAX: usize = 8 << 20;
+
+    fn around(inner: Box<dyn Accumulator>) -> Box<dyn Accumulator> {
+        Box::new(CountedResults { inner, results_count: 0, bytes: 0 })
+    }
+}
+
+impl Accumulator for CountedResults {
+    fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
+        self.inner.update_batch(values)
+    }
+
+    fn retract_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
+        self.inner.retract_batch(values)
+    }
+
+    fn supports_retract_batch(&self) -> bool {
+        self.inner.supports_retract_batch()
+    }
+
+    fn evaluate(&mut self) -> Result<ScalarValue> {
+        if self.results_count == Self::BATCH_ROWS {
+            (self.results_count, self.bytes) = (0, 0);
+        }
+        let result = self.inner.evaluate()?;
+        self.results_count += 1;
+        self.bytes += value_bytes(&result);
+        if self.bytes > Self::UNCOUNTED_BYTES_MAX {
+            QueryMemory::default().allowance().run(|| allowance::require(self.bytes)).map_err(raise)?;
+        }
+        Ok(result)
+    }
+
+    fn state(&mut self) -> Result<Vec<ScalarValue>> {
+        self.inner.state()
+    }
+
+    fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
+        self.inner.merge_batch(states)
+    }
+
+    fn size(&self) -> usize {
+        self.inner.size()
     }
 }
 
