@@ -10,5 +10,6 @@ pub mod long_statements;
 pub mod memory;
 pub mod nesting;
 pub mod overload;
+pub mod products;
 pub mod queue;
 pub mod spilling;
