@@ -18,3 +18,8 @@ SELECT add_job('purge', '1 day', initial_start => '2200-01-01', timezone => 'Eur
 \here SELECT alter_job(1002, scheduled => true)
 \same SELECT application_name, scheduled, next_start FROM timescaledb_information.jobs WHERE job_id = 1002
 \same SELECT scheduled, max_retries, next_start FROM timescaledb_information.jobs WHERE job_id = 1000
+
+-- Compression is enabled without any settings.
+CREATE TABLE plain (time timestamptz NOT NULL); SELECT create_hypertable('plain', 'time'); ALTER TABLE plain SET (timescaledb.compress);
+\succeeds : public.plain: 0 rows
+\same SELECT compression_enabled FROM timescaledb_information.hypertables WHERE hypertable_name = 'plain'

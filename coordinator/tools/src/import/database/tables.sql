@@ -86,5 +86,7 @@ SELECT format('compression of %s', c.name), c.name, ARRAY[format('ALTER TABLE %s
         string_agg(format('%I %s NULLS %s', attname, CASE WHEN orderby_asc THEN 'ASC' ELSE 'DESC' END,
             CASE WHEN orderby_nullsfirst THEN 'FIRST' ELSE 'LAST' END), ', ' ORDER BY orderby_column_index)
         FILTER (WHERE orderby_column_index IS NOT NULL)))], NULL
-FROM timescaledb_information.compression_settings JOIN relations c ON (nspname, relname) = (hypertable_schema, hypertable_name)
-GROUP BY c.name ORDER BY 1;
+-- A table that leaves its settings to TimescaleDB has none in the view.
+FROM timescaledb_information.hypertables LEFT JOIN timescaledb_information.compression_settings USING (hypertable_schema, hypertable_name)
+    JOIN relations c ON (nspname, relname) = (hypertable_schema, hypertable_name)
+WHERE compression_enabled GROUP BY c.name ORDER BY 1;
