@@ -295,3 +295,9 @@ async fn compression_hides_no_rows_and_jobs_delete_none() {
 async fn an_aggregate_stores_only_what_its_owner_sees() {
     run("joins.sql").await;
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
+async fn routines_are_there_for_the_rows_that_name_them() {
+    run("routines.sql").await;
+}

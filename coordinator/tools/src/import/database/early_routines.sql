@@ -1,4 +1,5 @@
--- The steps of `routines.sql` that those of `tables.sql` need: for generated columns and indexes.
+-- The steps of `routines.sql` that those of `tables.sql` need: for generated columns and indexes. Rows may name any routine
+-- if a column has a type such as `regproc`.
 -- PostgreSQL does not record what a body calls, so every function that it mentions counts.
 SELECT what FROM (
     WITH RECURSIVE needed (class, id) AS (
@@ -6,6 +7,9 @@ SELECT what FROM (
         WHERE refclassid IN ('pg_proc'::regclass, 'pg_operator'::regclass) AND (classid = 'pg_class'::regclass
             OR (classid, objid) IN (
                 SELECT d.tableoid, d.oid FROM pg_attrdef d JOIN pg_attribute ON (attrelid, attnum) = (adrelid, adnum) WHERE attgenerated <> ''))
+        UNION
+        SELECT * FROM (SELECT 'pg_proc'::regclass::oid, oid FROM functions UNION SELECT tableoid, oid FROM pg_operator WHERE oid >= 16384) AS routines
+        WHERE EXISTS (SELECT FROM pg_attribute JOIN relations c ON c.oid = attrelid WHERE relkind IN ('r', 'p') AND atttypid::regtype::text ~ '^reg(proc|oper)')
         UNION
         SELECT more.* FROM needed, LATERAL (
             SELECT refclassid, refobjid FROM pg_depend WHERE (classid, objid) = (class, id)
