@@ -52,6 +52,11 @@ impl Sides {
         (output.status.success(), said)
     }
 
+    pub async fn lets_in(&self, role: &str, password: &str) -> bool {
+        let mut login = self.cluster.config("postgres");
+        connect(login.user(role).password(password)).await.is_ok()
+    }
+
     pub async fn agree(&self, questions: &[&str]) {
         for question in questions {
             let expected = self.source.rows(question).await;
@@ -106,15 +111,14 @@ async fn a_database_comes_over_with_its_roles_and_once() {
             &format!("SELECT rolconfig, has_schema_privilege(rolname, 'Plant', 'USAGE') FROM pg_roles WHERE rolname = '{role}'"),
         ])
         .await;
-    let mut login = sides.cluster.config("postgres");
-    assert!(connect(login.user(role).password("open sesame")).await.is_ok());
-    assert!(connect(login.password("open barley")).await.is_err());
+    assert!(sides.lets_in(role, "open sesame").await);
+    assert!(!sides.lets_in(role, "open barley").await);
     // What happened here since stays.
     let next = sides.target.value("DELETE FROM parts WHERE n > 5; SELECT nextval('tickets') + 1").await;
     let (done, said) = sides.import(&[]);
     assert!(done && said.contains("public.parts: was loaded before"), "{said}");
     assert_eq!(sides.target.value("SELECT count(*), nextval('tickets') FROM parts").await, format!("5|{next}"));
-    sides.source.run(&format!("DROP OWNED BY {role}; DROP ROLE {role}")).await;
+    // The role stays, because other tests import it too, and their next run would report its membership as revoked.
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -23,3 +23,7 @@ SELECT add_job('purge', '1 day', initial_start => '2200-01-01', timezone => 'Eur
 CREATE TABLE plain (time timestamptz NOT NULL); SELECT create_hypertable('plain', 'time'); ALTER TABLE plain SET (timescaledb.compress);
 \succeeds : public.plain: 0 rows
 \same SELECT compression_enabled FROM timescaledb_information.hypertables WHERE hypertable_name = 'plain'
+
+-- Once resumed, the copy of this policy would delete rows that the source now keeps.
+SELECT alter_job(job_id, config => config || '{"drop_after": "90 days"}') FROM timescaledb_information.jobs WHERE job_id = 1001;
+\fails : differs: retention policy of public.readings: drop_after is (90 days) at the source, and (30 days) here

@@ -13,6 +13,7 @@
 //! | `\printed TEXT` | Checks that the last such import has printed this too. |
 //! | `\refused CODE SQL` | Runs it at the target, where it fails with this SQLSTATE. |
 //! | `\meanwhile SQL` | Runs it at the source while an import waits to write to the table `marks`. The import succeeds. |
+//! | `\login ROLE PASSWORD` | Logs in at the target. |
 //! | `\slots COUNT` | Waits until the source has so many slots, and nobody uses them. |
 //!
 //! `ROLE_` stands for a prefix that no other test's roles have.
@@ -187,6 +188,10 @@ async fn run(script: &str) {
                 let (code, sql) = rest.split_once(' ').unwrap();
                 assert_eq!(it.sides.target.code(sql).await, code);
             }
+            ("login", rest) => {
+                let (role, password) = rest.split_once(' ').unwrap();
+                assert!(it.sides.lets_in(role, password).await);
+            }
             ("meanwhile", sql) => it.import_around(sql).await,
             ("here", sql) => _ = it.sides.target.run(sql).await,
             ("same", sql) => it.sides.agree(&[sql]).await,
@@ -300,4 +305,10 @@ async fn an_aggregate_stores_only_what_its_owner_sees() {
 #[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
 async fn routines_are_there_for_the_rows_that_name_them() {
     run("routines.sql").await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
+async fn a_repeated_import_takes_or_names_later_changes() {
+    run("repeated.sql").await;
 }

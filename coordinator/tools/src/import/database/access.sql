@@ -58,13 +58,13 @@ SELECT format('SECURITY DEFINER of %s', name), NULL, ARRAY[pg_get_functiondef(oi
     ARRAY[format('function %s', name), format('REVOKE EXECUTE on ROUTINE %s', name)] AS needs
 FROM functions, CAST(oid AS regprocedure) AS name WHERE prosecdef ORDER BY oid;
 
--- step: privileges on the database
+-- step: privileges on the database, tracked
 SELECT 'privileges on the database', NULL, format('REVOKE ALL ON DATABASE %I FROM PUBLIC', (TABLE target)) || array_agg(
     format('GRANT %s ON DATABASE %I TO %s', privilege_type, (TABLE target), CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END)),
     NULL
 FROM pg_database, aclexplode(datacl) WHERE datname = current_database() GROUP BY datname;
 
--- step: default privileges
+-- step: default privileges, tracked
 SELECT format('default privileges of %s on %s%s', defaclrole::regrole, kind, place), NULL,
     format('ALTER DEFAULT PRIVILEGES FOR ROLE %s%s REVOKE ALL ON %s FROM PUBLIC', defaclrole::regrole, place, kind) || ARRAY(
         SELECT format('ALTER DEFAULT PRIVILEGES FOR ROLE %s%s GRANT %s ON %s TO %s', defaclrole::regrole, place, privilege_type, kind,
@@ -76,7 +76,7 @@ FROM pg_default_acl, LATERAL (SELECT
     CASE WHEN defaclnamespace <> 0 THEN ' IN SCHEMA ' || defaclnamespace::regnamespace END) AS names (kind, place)
 ORDER BY 1;
 
--- step: settings of roles
+-- step: settings of roles, tracked
 SELECT format('setting %I of role %I%s', name, rolname, CASE WHEN setdatabase <> 0 THEN ' in this database' END), NULL, ARRAY[
     format('ALTER ROLE %I%s SET %s = %s', rolname, CASE WHEN setdatabase <> 0 THEN format(' IN DATABASE %I', (TABLE target)) END,
         (SELECT string_agg(quote_ident(part), '.') FROM unnest(string_to_array(name, '.')) AS part), CASE name

@@ -145,6 +145,36 @@ FROM (
 ) AS objects (parent, relation, part, owner, acl), pg_catalog.aclexplode(CASE WHEN pg_catalog.cardinality(acl) > 0 THEN acl END)
 WHERE grantee <> owner AND privilege_type <> 'MAINTAIN' AND grantee NOT IN (SELECT oid FROM pg_roles WHERE rolsuper) GROUP BY 1, 2, 3;
 
+-- catalog: privileges on the database, rights, adaptable
+-- ignored: parent
+SELECT pg_catalog.format('%s on the database for %s', privilege_type, coalesce(pg_catalog.quote_ident(rolname::text), 'PUBLIC')) AS name,
+    'role ' || pg_catalog.quote_ident(rolname::text) AS holder, CASE WHEN grantee = datdba THEN 'owner of the database' END AS parent
+FROM pg_database CROSS JOIN pg_catalog.aclexplode(CASE WHEN datacl IS NULL THEN pg_catalog.acldefault('d', datdba) WHEN pg_catalog.cardinality(datacl) > 0 THEN datacl END)
+    LEFT JOIN pg_roles r ON r.oid = grantee
+WHERE datname = pg_catalog.current_database() AND rolsuper IS NOT TRUE;
+
+-- catalog: pg_default_acl
+SELECT pg_catalog.format('default privileges of %I on %s%s', pg_catalog.pg_get_userbyid(defaclrole),
+        CASE defaclobjtype WHEN 'r' THEN 'TABLES' WHEN 'S' THEN 'SEQUENCES' WHEN 'f' THEN 'FUNCTIONS' WHEN 'T' THEN 'TYPES' WHEN 'n' THEN 'SCHEMAS' ELSE 'LARGE OBJECTS' END,
+        ' IN SCHEMA ' || pg_catalog.quote_ident(nspname::text)) AS name,
+    pg_catalog.string_agg(privilege_type || ' for ' || coalesce(rolname::text, 'PUBLIC'), ', ' ORDER BY rolname, privilege_type) AS grants
+FROM pg_default_acl CROSS JOIN pg_catalog.aclexplode(CASE WHEN pg_catalog.cardinality(defaclacl) > 0 THEN defaclacl END)
+    LEFT JOIN pg_namespace n ON n.oid = defaclnamespace LEFT JOIN pg_roles r ON r.oid = grantee
+WHERE grantee <> defaclrole AND privilege_type <> 'MAINTAIN' GROUP BY 1;
+
+-- catalog: pg_db_role_setting
+SELECT pg_catalog.format('setting %I of role %I%s', pg_catalog.lower(pg_catalog.split_part(setting, '=', 1)), rolname, CASE WHEN setdatabase <> 0 THEN ' in this database' END) AS name
+FROM pg_db_role_setting JOIN pg_roles r ON r.oid = setrole, pg_catalog.unnest(setconfig) AS setting
+WHERE rolname !~ '^pg_' AND (setdatabase = 0 OR setdatabase IN (SELECT oid FROM pg_database WHERE datname = pg_catalog.current_database()));
+
+-- catalog: retention policies, timescaledb
+SELECT 'retention policy of ' || c.name AS name, c.name AS relation,
+    CASE pg_catalog.jsonb_typeof(config -> 'drop_after') WHEN 'string' THEN (config ->> 'drop_after')::interval::text ELSE config ->> 'drop_after' END AS drop_after
+FROM timescaledb_information.jobs j LEFT JOIN timescaledb_information.continuous_aggregates a
+        ON materialization_hypertable_schema = j.hypertable_schema AND materialization_hypertable_name = j.hypertable_name
+    JOIN relations c ON c.name = pg_catalog.quote_ident(coalesce(view_schema, j.hypertable_schema)::text) || '.' || pg_catalog.quote_ident(coalesce(view_name, j.hypertable_name)::text)
+WHERE proc_name = 'policy_retention';
+
 -- catalog: dimensions, timescaledb, adaptable
 -- ignored: num_partitions
 SELECT pg_catalog.format('dimension %I of %s', column_name, c.name) AS name, 'hypertable ' || c.name AS parent, c.name AS relation, d.*

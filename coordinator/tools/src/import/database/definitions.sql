@@ -30,6 +30,15 @@ FROM relations c JOIN {sequences} ON seqrelid = c.oid
 WHERE NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'i')
 ORDER BY 1;
 
+-- step: progress of sequences, tracked
+-- The source may have used more values since an earlier run. So may this side, and a sequence never goes back.
+SELECT format('progress of sequence %s', c.name), coalesce(owner.name, c.name), ARRAY[
+    format('SELECT pg_catalog.setval(%1$L, %2$s, %3$s) FROM %1$s WHERE last_value %4$s %2$s OR last_value = %2$s AND NOT is_called',
+        c.name, last, called::text, CASE WHEN seqincrement > 0 THEN '<' ELSE '>' END)], NULL
+FROM relations c JOIN {sequences} ON seqrelid = c.oid
+    LEFT JOIN pg_depend ON classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'i' LEFT JOIN relations owner ON owner.oid = refobjid
+ORDER BY 1;
+
 -- step: constraints, tracked
 -- `access.sql` validates the active checks. A foreign key would pass on the deletions with which an incomplete table is copied again.
 SELECT format('constraint %I of %s', conname, c.name), c.name, ARRAY[format('ALTER TABLE %s ADD CONSTRAINT %I %s%s', c.name, conname,

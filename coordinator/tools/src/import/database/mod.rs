@@ -150,6 +150,11 @@ async fn complete(
 ) -> anyhow::Result<()> {
     let plan = Plan::read(source, &mut omissions).await?;
     strangers::check(&target.client, &plan.steps()).await?;
+    if plan.steps().into_iter().any(|step| target.lacks_digest(step)) {
+        let why =
+            "their expressions, settings and passwords are not compared; to check them, import into an empty server";
+        omissions.add(Verdict::Harmless, "definitions that release 0.4 or earlier has copied", why);
+    }
     let Plan { tables, roles, definitions, mut access, catalogs } = plan;
     target.forget_dropped_views(&definitions).await?;
     let aggregates = announce(source, Some(&*target), args, &mut omissions).await?;

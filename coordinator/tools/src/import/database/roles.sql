@@ -1,6 +1,6 @@
 -- Roles follow the rows, so that no password arrives which the source has taken away meanwhile. `steps.rs` says what a query gives.
 
--- step: roles
+-- step: roles, tracked
 SELECT format('role %I', rolname), NULL, ARRAY[
     format('CREATE ROLE %I %sLOGIN %sSUPERUSER %sCREATEDB %sCREATEROLE %sINHERIT %sBYPASSRLS %sREPLICATION CONNECTION LIMIT %s', rolname,
         CASE WHEN NOT rolcanlogin THEN 'NO' END, CASE WHEN NOT rolsuper THEN 'NO' END, CASE WHEN NOT rolcreatedb THEN 'NO' END,
@@ -8,7 +8,10 @@ SELECT format('role %I', rolname), NULL, ARRAY[
         CASE WHEN NOT rolinherit THEN 'NO' END,
         CASE WHEN NOT rolbypassrls THEN 'NO' END, CASE WHEN NOT rolreplication THEN 'NO' END, rolconnlimit)
     || CASE WHEN rolpassword LIKE 'SCRAM-SHA-256$%' THEN format(' PASSWORD %L', rolpassword) ELSE '' END
-    || CASE WHEN rolvaliduntil IS NULL THEN '' ELSE format(' VALID UNTIL %L', rolvaliduntil) END], NULL
+    || CASE WHEN rolvaliduntil IS NULL THEN '' ELSE format(' VALID UNTIL %L', rolvaliduntil) END], NULL,
+    -- The source hides the passwords from all but its superusers.
+    CASE rolpassword WHEN '********' THEN 'SELECT 1'
+        ELSE format('ALTER ROLE %I PASSWORD %L', rolname, CASE WHEN rolpassword LIKE 'SCRAM-SHA-256$%' THEN rolpassword END) END AS revision
 FROM roles ORDER BY rolname;
 
 -- step: passwords

@@ -1,7 +1,7 @@
 //! The source's definitions as statements. The source writes them itself, by the queries in the files beside this one.
 //!
 //! A query follows a line `-- step: NAME[, FLAG]…`. Each of its rows is a [`Step`]: what, relation, statements, obstacle, and perhaps
-//! columns called `needs` and `actor`. The flags are those of a step, and `timescaledb`, which a plain PostgreSQL skips.
+//! columns called `needs`, `actor` and `revision`. The flags are those of a step, and `timescaledb`, which a plain PostgreSQL skips.
 
 use super::source::SourceDatabase;
 use anyhow::Context;
@@ -39,11 +39,17 @@ pub struct Step {
     pub optional: bool,
     /// It is taken again if the source's statements have changed since it was done.
     pub tracked: bool,
+    /// If there is one, only this statement is tracked, and it runs instead of the others when it has changed.
+    pub revision: Option<String>,
 }
 
 impl Step {
+    pub fn tracked_statements(&self) -> &[String] {
+        if self.revision.is_some() { self.revision.as_slice() } else { self.statements.as_slice() }
+    }
+
     pub fn digest(&self) -> u64 {
-        let complete = self.statements.iter().filter(|statement| !statement.ends_with(OPEN_END));
+        let complete = self.tracked_statements().iter().filter(|statement| !statement.ends_with(OPEN_END));
         xxh3_64(complete.map(String::as_str).collect::<Vec<_>>().join(";").as_bytes())
     }
 }
@@ -73,7 +79,7 @@ pub async fn read(source: &SourceDatabase, file: &str) -> anyhow::Result<Vec<Ste
         }
         let typed = format!(
             "SELECT what, relation::text, statements::text[], obstacle::text, \
-                 ARRAY(SELECT jsonb_array_elements_text(to_jsonb(steps) -> 'needs')), to_jsonb(steps) ->> 'actor' \
+                 ARRAY(SELECT pg_catalog.jsonb_array_elements_text(pg_catalog.to_jsonb(steps) -> 'needs')), pg_catalog.to_jsonb(steps) ->> 'actor', pg_catalog.to_jsonb(steps) ->> 'revision' \
              FROM ({}) AS steps (what, relation, statements, obstacle)",
             query.split(";\n").next().unwrap_or_default().replace("{sequences}", &sequences)
         );
@@ -92,6 +98,7 @@ pub async fn read(source: &SourceDatabase, file: &str) -> anyhow::Result<Vec<Ste
                 vital: words.contains(&"vital"),
                 optional: words.contains(&"optional"),
                 tracked: words.contains(&"tracked"),
+                revision: row.get(6),
             };
             if seen.insert(step.what.clone()) {
                 steps.push(step);

@@ -136,6 +136,11 @@ impl Target {
         !self.is_done(&step.what) || self.has_changed(step)
     }
 
+    /// Whether an earlier release has done the step, so that a change at the source cannot be noticed.
+    pub fn lacks_digest(&self, step: &Step) -> bool {
+        step.tracked && self.done.get(&step.what) == Some(&None)
+    }
+
     fn has_changed(&self, step: &Step) -> bool {
         step.tracked && self.digest_of(&step.what).is_some_and(|digest| digest != step.digest())
     }
@@ -186,7 +191,8 @@ impl Target {
     async fn transaction(&self, step: &Step, begin: &str, commit: &str) -> anyhow::Result<()> {
         // The source's definitions must find its users' functions, operators and casts.
         (&self.client).run(&format!("{begin}; SET LOCAL seriatim.builtins_only = off")).await?;
-        for statement in &step.statements {
+        let statements = if self.has_changed(step) { step.tracked_statements() } else { step.statements.as_slice() };
+        for statement in statements {
             if statement.ends_with(OPEN_END) {
                 let found = self.default_grantees.iter().find(|[start, _]| statement.starts_with(start.as_str()));
                 self.run_each(found.map(|[_, grantees]| format!("{statement}{grantees}"))).await?;
