@@ -312,3 +312,9 @@ async fn routines_are_there_for_the_rows_that_name_them() {
 async fn a_repeated_import_takes_or_names_later_changes() {
     run("repeated.sql").await;
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs PostgreSQL 18: set SERIATIM_REFERENCE"]
+async fn narrow_memberships_and_createrole_do_not_widen() {
+    run("memberships.sql").await;
+}
