@@ -1,5 +1,6 @@
 -- Rows name a function, whose OUT parameter comes first.
 CREATE FUNCTION twice(OUT doubled int, n int) LANGUAGE sql AS 'SELECT n * 2';
+CREATE FUNCTION unnamed(INOUT int, OUT int) LANGUAGE sql AS 'SELECT 1, 2';
 CREATE TABLE handlers AS SELECT 'twice'::regproc AS name, ARRAY['twice(int)'::regprocedure] AS signatures;
 \succeeds : public.handlers: 1 rows
 \same SELECT name::text, signatures::text, twice(n => 2) FROM handlers

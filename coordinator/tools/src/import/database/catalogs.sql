@@ -98,9 +98,9 @@ WHERE indisvalid AND indexrelid NOT IN (SELECT conindid FROM pg_constraint WHERE
 -- ignored: proargmodes proargnames proargdefaults prosrc prosqlbody proconfig proacl
 SELECT 'function ' || p.oid::regprocedure::text AS name, p.*, pg_catalog.pg_get_userbyid(proowner) AS owner, pg_catalog.format_type(prorettype, NULL) AS result,
     pg_catalog.cardinality(proconfig) AS settings,
-    -- A function's OUT parameters are listed last here, wherever they were declared.
+    -- A function's OUT parameters are listed last here, and unnamed ones have the names of their columns.
     (SELECT pg_catalog.string_agg(proargnames[n], ', ' ORDER BY coalesce(proargmodes[n]::text, 'i') = 'o', n)
-     FROM pg_catalog.generate_series(1, pg_catalog.cardinality(proargnames)) AS n WHERE proargnames[n] <> '') AS parameters
+     FROM pg_catalog.generate_series(1, pg_catalog.cardinality(proargnames)) AS n WHERE proargnames[n] !~ '^(column[0-9]+)?$') AS parameters
 FROM functions p;
 
 -- catalog: pg_operator
