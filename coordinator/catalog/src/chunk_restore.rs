@@ -7,7 +7,7 @@
 use crate::objects::Gaps;
 use crate::{CatalogChange, CatalogState, GAPS_VERSION};
 use definitions::continuous::{ContinuousDef, Coverage};
-use definitions::{ChunkDef, TableDef};
+use definitions::{ChunkDef, ColumnDef, ColumnSource, TableDef};
 use proto::{Error, Result, SqlState, TableId, TimeRanges};
 use std::sync::Arc;
 use types::PgType;
@@ -95,7 +95,7 @@ impl ChunkRestore {
             }
         }
         if !step.chunks.is_empty() {
-            check_columns(step.then.existing_table(self.table.id)?, &self.table)?;
+            check_columns(&step.then, &today, self.table.id)?;
         }
         let mut returning = times_of(&step.chunks);
         if let Some(own) = own {
@@ -215,7 +215,7 @@ impl ChunkRestore {
             return Err(refusal("Its query has been replaced since.")
                 .hint("Give it its former query again. A forced refresh of those buckets gives up their history."));
         }
-        check_columns(then.existing_table(aggregate.partials)?, today.partials_of(aggregate))
+        check_columns(then, today, aggregate.partials)
     }
 }
 
@@ -278,17 +278,30 @@ fn covers(times: &TimeRanges, chunk: &ChunkDef) -> bool {
     times.has_all_of(chunk.time.start(), chunk.time.end() - 1)
 }
 
-/// Columns may have been added, dropped and renamed.
-fn check_columns(former: &TableDef, now: &TableDef) -> Result<()> {
-    let redefined = former.columns.iter().find(|old| match now.column_by_id(old.id) {
-        Some(new) => !holds(&new.ty, &old.ty),
-        None => now.column(&old.name).is_some(),
-    });
-    let Some(column) = redefined else { return Ok(()) };
-    let text =
-        format!("column \"{}\" of \"{}\" has been redefined since these chunks were dropped", column.name, now.name);
-    Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text)
-        .hint("Convert the rows with INSERT … SELECT, from FOR SYSTEM_TIME AS OF or from a copy made by `seriatim restore --as`."))
+/// Columns may have been added, dropped and renamed, unless DDL has computed values for them that the old rows lack.
+fn check_columns(then: &CatalogState, today: &CatalogState, table: TableId) -> Result<()> {
+    let (former, now) = (then.existing_table(table)?, today.existing_table(table)?);
+    let is_converted = |column: &ColumnDef| {
+        !matches!(column.source, ColumnSource::Computed(_))
+            && then.conversions_count(table, column.id) != today.conversions_count(table, column.id)
+    };
+    let convert = "Convert the rows with INSERT … SELECT, from FOR SYSTEM_TIME AS OF or from a copy made by `seriatim restore --as`.";
+    for new in &now.columns {
+        let replaces_another = former.column(&new.name).is_some_and(|old| now.column_by_id(old.id).is_none());
+        let (what, hint) = match former.column_by_id(new.id) {
+            _ if replaces_another => ("redefined", convert),
+            Some(old) if is_converted(new) || !holds(&new.ty, &old.ty) => ("redefined", convert),
+            None if is_converted(new) => (
+                "added and filled",
+                "If you can do without its values, drop the column, restore the chunks, and add it again.",
+            ),
+            _ => continue,
+        };
+        let text =
+            format!("column \"{}\" of \"{}\" has been {what} since these chunks were dropped", new.name, now.name);
+        return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text).hint(hint));
+    }
+    Ok(())
 }
 
 /// Whether a stored value of the `old` type means the same in the `new` one.

@@ -7,7 +7,7 @@ use crate::{
     SequenceDef, Servers, TypeDef, ViewDef, errors,
 };
 use definitions::{SharedMap, TableDef};
-use proto::{ClusterId, CommitSeq, NodeName, ReplicaId, Result, TableId};
+use proto::{ClusterId, ColumnId, CommitSeq, NodeName, ReplicaId, Result, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock};
@@ -66,6 +66,9 @@ pub struct CatalogState {
     pub(crate) chunks: Indexed<TableId, Arc<ChunkIndex>>,
     #[serde(default, skip_serializing_if = "SharedMap::is_empty")]
     pub(crate) gaps: SharedMap<TableId, Arc<Gaps>>,
+    /// How often DDL has computed the values of each column. Chunks that were dropped earlier lack those values.
+    #[serde(default, skip_serializing_if = "SharedMap::is_empty")]
+    pub(crate) conversions: SharedMap<TableId, SharedMap<ColumnId, u64>>,
     /// Dropped chunks whose files a node still has, with the commit that dropped them.
     pub(crate) garbage: Arc<BTreeMap<NodeName, SharedMap<ReplicaId, CommitSeq>>>,
     /// The oid of the database that each of them was in, where that is known.
@@ -213,6 +216,7 @@ impl CatalogState {
             last_backup_us: None,
             restorable: SharedMap::default(),
             gaps: SharedMap::default(),
+            conversions: SharedMap::default(),
             mock_secret: None,
             rewound: CommitSeq::ZERO,
             settings: Arc::default(),
@@ -291,9 +295,7 @@ impl CatalogState {
         if version > self.cluster_version() {
             proto::version::check("this server", proto::version::protocol(), Some(version))?;
         }
-        if version >= crate::schema::SIMPLE_CASE_VERSION {
-            self.forget_former_partials();
-        }
+        self.forget_former_partials(version);
         self.cluster_version = self.cluster_version.max(version);
         Ok(())
     }

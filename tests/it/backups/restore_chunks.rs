@@ -153,3 +153,41 @@ async fn what_would_be_wrong_is_refused_and_leaves_no_trace() {
     session.run(&call).await;
     check(&session).await;
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn rows_do_not_return_without_the_values_that_ddl_has_computed() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session
+        .run(
+            "CREATE TYPE mood AS ENUM ('a', 'b'); CREATE TABLE t (n integer NOT NULL, v integer, m mood, s varchar(3))",
+        )
+        .await;
+    session.run("SELECT create_hypertable('t', 'n', chunk_time_interval => 10)").await;
+    session.run("INSERT INTO t VALUES (1, 1, 'a', 'x'), (11, 1, 'a', 'x')").await;
+    session.run("ALTER TABLE t ALTER v TYPE integer USING v * 2").await;
+    let call = undo(&session, "t", "").await;
+    session.run("SELECT drop_chunks('t', 10)").await;
+    for change in [
+        "ALTER TABLE t ALTER v TYPE integer USING v * 1000",
+        "ALTER TABLE t ADD x float8 DEFAULT random()",
+        "ALTER TABLE t ADD x integer DEFAULT 7; ALTER TABLE t ALTER x TYPE bigint",
+        "SELECT drop_chunks('t', 20); ALTER TABLE t ADD x integer DEFAULT 7",
+        "ALTER TYPE mood RENAME VALUE 'a' TO 'c'; ALTER TYPE mood ADD VALUE 'a'",
+    ] {
+        session.run(&format!("BEGIN; {change}")).await;
+        assert_eq!(session.code(&call).await, "55000", "{change}");
+        session.run("ROLLBACK").await;
+    }
+    for change in [
+        "ADD x serial",
+        "DROP x",
+        "ALTER s TYPE varchar(9)",
+        "ADD y integer DEFAULT 7",
+        "ADD z integer GENERATED ALWAYS AS (v + 1) STORED",
+    ] {
+        session.run(&format!("ALTER TABLE t {change}")).await;
+    }
+    session.run(&call).await;
+    assert_eq!(session.lines("SELECT * FROM t ORDER BY n").await, ["1|2|a|x|7|3", "11|2|a|x|7|3"]);
+}

@@ -230,6 +230,7 @@ impl CatalogState {
     pub(crate) fn forget_table(&mut self, id: TableId) {
         self.forget_partitions(id);
         self.discard_chunks(id);
+        self.conversions.remove(&id);
         self.forget_foreign_keys(id, |_| true);
         self.grants.remove(&id);
         self.type_grants.remove(&id.0);
@@ -269,6 +270,9 @@ impl CatalogState {
         let table = self.edit_table(id)?;
         table.next_column = ColumnId(column.id.0 + 1);
         table.columns.push(column.clone());
+        if column.default.is_some() && column.missing.is_none() {
+            self.count_conversion(id, column.id);
+        }
         self.follow_columns(id)
     }
 
@@ -292,6 +296,9 @@ impl CatalogState {
         self.forget_foreign_keys(id, |key| key.columns.contains(&column));
         self.edit_grants(Securable::Relation(id))?.0.retain(|grant| grant.column != Some(column));
         self.owned_sequences(id, Some(column)).iter().for_each(|sequence| self.forget_sequence(sequence.id));
+        if let Some(counts) = self.conversions.get_mut(&id) {
+            counts.remove(&column);
+        }
         let table = self.edit_table(id)?;
         table.columns.retain(|other| other.id != column);
         table.keys.retain(|key| !key.reads(column));
@@ -300,9 +307,9 @@ impl CatalogState {
         self.follow_columns(id)
     }
 
-    fn alter_column(&mut self, table: TableId, column: ColumnId, alteration: &ColumnAlteration) -> Result<()> {
+    fn alter_column(&mut self, table: TableId, id: ColumnId, alteration: &ColumnAlteration) -> Result<()> {
         let has_rows = alteration.ty.is_some() && self.has_chunks(self.root_of(table));
-        let column = self.edit_column(table, column)?;
+        let column = self.edit_column(table, id)?;
         column.nullable = alteration.nullable.unwrap_or(column.nullable);
         column.domain = alteration.domain.unwrap_or(column.domain);
         if let Some(default) = &alteration.default {
@@ -310,10 +317,26 @@ impl CatalogState {
         }
         if let Some(ty) = &alteration.ty {
             column.ty = ty.clone();
-            // All rows were written again.
-            column.missing = column.missing.take().filter(|_| has_rows);
+            // All rows are written again.
+            if !has_rows {
+                column.missing = None;
+                self.count_conversion(table, id);
+            }
         }
         self.follow_columns(table)
+    }
+
+    pub(crate) fn count_conversion(&mut self, table: TableId, column: ColumnId) {
+        if self.cluster_version() >= crate::GAPS_VERSION {
+            let count = self.conversions_count(table, column);
+            let mut counts = self.conversions.remove(&table).unwrap_or_default();
+            counts.insert(column, count + 1);
+            self.conversions.insert(table, counts);
+        }
+    }
+
+    pub(crate) fn conversions_count(&self, table: TableId, column: ColumnId) -> u64 {
+        self.conversions.get(&table).and_then(|counts| counts.get(&column)).copied().unwrap_or(0)
     }
 
     fn make_hypertable(&mut self, id: TableId, hypertable: &Hypertable) -> Result<()> {

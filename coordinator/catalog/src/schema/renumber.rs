@@ -28,6 +28,9 @@ impl CatalogState {
         let mut next = self.clone();
         for id in tree.into_iter().rev() {
             renumber_table(next.edit_table(id)?, &like, &new)?;
+            for (_, moved) in ids.iter().filter(|(old, new)| old != new) {
+                next.count_conversion(id, *moved);
+            }
             if let Some(grants) = next.grants.get(&id).cloned() {
                 let moved = grants.0.iter().map(|grant| Grant { column: grant.column.map(new), ..grant.clone() });
                 next.edit_grants(Securable::Relation(id))?.0 = moved.collect();

@@ -133,6 +133,9 @@ impl CatalogState {
             check(&outer.ty, &outer.owner)
         })?;
         let Some(renamed) = renamed else { return Ok(()) };
+        for (table, column) in self.columns_with_type(oid) {
+            self.count_conversion(table, column);
+        }
         self.functions.try_edit_with(users, |function| {
             function.arguments.iter_mut().filter_map(|argument| argument.default.as_mut()).try_for_each(follow)
         })?;
