@@ -8,7 +8,7 @@ use crate::objects::Gaps;
 use crate::{CatalogChange, CatalogState, GAPS_VERSION};
 use definitions::continuous::{ContinuousDef, Coverage};
 use definitions::{ChunkDef, ColumnDef, ColumnSource, TableDef};
-use proto::{Error, Result, SqlState, TableId, TimeRanges};
+use proto::{ChunkId, Error, Result, SqlState, TableId, TimeRanges};
 use std::sync::Arc;
 use types::PgType;
 
@@ -87,8 +87,8 @@ impl ChunkRestore {
             if own.is_some() || chunk.table != self.table.id || !covers(&self.window, chunk) {
                 continue;
             }
-            if today.lacks_rows_of(chunk) {
-                self.gaps.close(chunk.time, chunk.slots);
+            if today.lacks_rows_of(chunk, &step.then) {
+                self.gaps.close(chunk.id, chunk.time, chunk.slots);
                 step.chunks.push(Arc::clone(chunk));
             } else {
                 self.superseded_count += 1;
@@ -118,7 +118,7 @@ impl ChunkRestore {
     /// Whether all chunks are known to have been dropped or lost. Others may have been truncated, which subscribers have followed.
     pub fn undoes_only_drops(&self) -> bool {
         let gaps = self.today.gaps_of(self.table.id);
-        self.steps.iter().flat_map(|step| &step.chunks).all(|chunk| covers(&gaps.times(chunk.slots), chunk))
+        self.steps.iter().flat_map(|step| &step.chunks).all(|chunk| gaps.covers(chunk))
     }
 
     /// Whether rows have been written since to the place of a chunk that returns.
@@ -136,7 +136,12 @@ impl ChunkRestore {
     pub fn closed_gaps(&self, filled: &CatalogState) -> Vec<CatalogChange> {
         let chunks = self.chunks().into_iter().filter(|chunk| !filled.overlapping(chunk).is_empty());
         chunks
-            .map(|chunk| CatalogChange::CloseGap { table: chunk.table, time: chunk.time, slots: chunk.slots })
+            .map(|chunk| CatalogChange::CloseGap {
+                table: chunk.table,
+                chunk: chunk.id,
+                time: chunk.time,
+                slots: chunk.slots,
+            })
             .collect()
     }
 
@@ -160,7 +165,7 @@ impl ChunkRestore {
         let is_missing = |chunk: &&Arc<ChunkDef>| {
             chunk.table == partials
                 && kept.has_any_of(chunk.time.start(), chunk.time.end() - 1)
-                && self.today.lacks_rows_of(chunk)
+                && self.today.lacks_rows_of(chunk, &step.then)
         };
         let chunks = gone.iter().filter(is_missing).cloned().collect::<Vec<_>>();
         let lost = bucket.spans_around(&times_of(&chunks)).intersection(&now.kept());
@@ -264,9 +269,18 @@ impl CatalogState {
         times.intersection(&former.time.into())
     }
 
-    /// Whether no other chunk can have taken over the rows of one that is gone.
-    fn lacks_rows_of(&self, former: &ChunkDef) -> bool {
-        self.overlapping(former).without(&self.gaps_of(former.table).times(former.slots)).is_empty()
+    /// Whether this chunk was written in a gap, was dropped, and has not returned.
+    pub fn lacks_late_chunk(&self, table: TableId, chunk: ChunkId) -> bool {
+        self.gaps_of(table).lacks_late_chunk(chunk)
+    }
+
+    /// Whether no other chunk can have taken over the rows of a chunk of `then` that is gone.
+    fn lacks_rows_of(&self, former: &ChunkDef, then: &CatalogState) -> bool {
+        let (gaps, overlapping) = (self.gaps_of(former.table), self.overlapping(former));
+        if then.gaps_of(former.table).covers(former) && !gaps.lacks_late_chunk(former.id) {
+            return overlapping.is_empty();
+        }
+        overlapping.without(&gaps.times(former.slots)).is_empty()
     }
 }
 

@@ -191,3 +191,27 @@ async fn rows_do_not_return_without_the_values_that_ddl_has_computed() {
     session.run(&call).await;
     assert_eq!(session.lines("SELECT * FROM t ORDER BY n").await, ["1|2|a|x|7|3", "11|2|a|x|7|3"]);
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn undoing_the_drop_of_late_rows_leaves_the_earlier_drop_to_undo() {
+    let (dir, cluster) = (scratch_dir(), Cluster::start(Shape::Embedded).await);
+    let (place, session) = (dir.path().to_str().unwrap(), filled(&cluster, "").await);
+    for is_from_backup in [false, true] {
+        let earlier = undo(&session, "t", "").await;
+        session.run("SELECT drop_chunks('t', 50)").await;
+        on_both(&session, "INSERT INTO # VALUES (33, 1), (43, 1)").await;
+        run(&cluster, &[], &["backup", place]).unwrap();
+        let (later, half) = (undo(&session, "t", "").await, undo(&session, "t", ", newer_than => 40").await);
+        session.run("SELECT drop_chunks('t', 50)").await;
+        assert_eq!(session.code(&half).await, "55000");
+        for _ in 0..2 {
+            if is_from_backup {
+                run(&cluster, &[], &["restore", place, "--table", "t", "--chunks"]).unwrap();
+            }
+            session.run(&later).await;
+            assert_eq!(session.lines("SELECT n FROM t WHERE n < 50 ORDER BY n").await, ["33", "43"]);
+        }
+        session.run(&earlier).await;
+        check(&session).await;
+    }
+}

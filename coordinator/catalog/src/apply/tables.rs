@@ -126,13 +126,13 @@ impl CatalogState {
             C::SetComment { target, text } => self.set_comment(target, text),
             C::AddChunk(chunk) => self.add_chunk(chunk),
             C::DropChunk { table, chunk } => self.drop_chunk(*table, *chunk).map(|dropped| self.open_gap(&dropped)),
-            C::CloseGap { table, time, slots } => {
-                self.close_gap(*table, *time, *slots);
+            C::CloseGap { table, chunk, time, slots } => {
+                self.close_gap(*table, *chunk, *time, *slots);
                 Ok(())
             }
             C::RetireChunk { table, chunk } => {
                 let retired = self.drop_chunk(*table, *chunk)?;
-                self.close_gap(*table, retired.time, retired.slots);
+                self.close_gap(*table, *chunk, retired.time, retired.slots);
                 self.rewritten = self.seq;
                 Ok(())
             }
@@ -491,9 +491,9 @@ impl CatalogState {
         }
     }
 
-    fn close_gap(&mut self, table: TableId, time: proto::TimeRange, slots: proto::SlotSet) {
+    fn close_gap(&mut self, table: TableId, chunk: ChunkId, time: proto::TimeRange, slots: proto::SlotSet) {
         if let Some(gaps) = self.gaps.get_mut(&table) {
-            Arc::make_mut(gaps).close(time, slots);
+            Arc::make_mut(gaps).close(chunk, time, slots);
         }
     }
 

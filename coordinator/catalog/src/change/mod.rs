@@ -310,6 +310,7 @@ pub enum CatalogChange {
     /// The same commit puts back the rows of a chunk that was dropped here.
     CloseGap {
         table: TableId,
+        chunk: ChunkId,
         time: proto::TimeRange,
         slots: proto::SlotSet,
     },

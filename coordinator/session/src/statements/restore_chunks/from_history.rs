@@ -69,10 +69,14 @@ fn drops(period: &Period, plan: &mut ChunkRestore) -> Result<Vec<Dropped>> {
                 CatalogChange::DropChunk { table, chunk } if *table == id => {
                     chunks.extend(catalog.chunks(id).get(*chunk).cloned());
                 }
-                CatalogChange::CloseGap { table, time, slots } if *table == id => {
+                CatalogChange::CloseGap { table, chunk, time, slots } if *table == id => {
+                    let is_late = catalog.lacks_late_chunk(id, *chunk);
                     for earlier in &mut all {
                         let count = earlier.chunks.len();
                         earlier.chunks.retain(|it| {
+                            if is_late {
+                                return it.id != *chunk;
+                            }
                             it.time.end() <= time.start() || time.end() <= it.time.start() || !it.slots.overlaps(slots)
                         });
                         plan.superseded_count += count - earlier.chunks.len();
