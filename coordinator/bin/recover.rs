@@ -124,7 +124,7 @@ fn print_plan(out: &mut impl Write, plan: &RecoveryPlan) -> io::Result<()> {
     for job in &plan.paused_jobs {
         writeln!(
             out,
-            "Backup job {job} is paused, to keep the backups that have the lost rows. Resume it with alter_job."
+            "Backup job {job} is paused, to keep the backups that have the lost rows. alter_job({job}, scheduled => true) resumes it."
         )?;
     }
     Ok(())

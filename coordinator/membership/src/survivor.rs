@@ -4,7 +4,7 @@
 //! do after any loss of a machine. Three things keep the former members out: their directories are not on record any more, they
 //! have seen fewer recoveries (`Coordinator::admit`), and the data nodes are fenced with a far higher epoch than theirs.
 
-use catalog::{Action, CatalogChange, CatalogState, Job, Loss, ServerChange, VACANT, node_of_member};
+use catalog::{Action, CatalogChange, CatalogState, Loss, ServerChange, VACANT, node_of_member};
 use cluster::errors::refused;
 use consensus::SurvivingLog;
 use proto::{ClusterId, CommitSeq, Error, NodeIdentity, NodeName, NodeStatus, ReplicaId, Result, SqlState};
@@ -124,7 +124,7 @@ impl<S: SurvivingStore> Survivor<S> {
         loss.changes.push(CatalogChange::Server(ServerChange::NoteVoters(vec![self.member()])));
         let mut paused_jobs = Vec::new();
         for job in catalog.jobs().filter(|job| job.scheduled && matches!(job.action, Action::Backup(_))) {
-            loss.changes.push(CatalogChange::AlterJob(Job { scheduled: false, ..Job::clone(job) }));
+            loss.changes.push(CatalogChange::AlterJob(catalog.paused(job, "a recovery")));
             paused_jobs.push(job.id);
         }
         Ok(RecoveryPlan {

@@ -3,6 +3,7 @@
 use super::bucket::Bucket;
 use super::proxy::Fault;
 use super::*;
+use crate::cluster::{Process, free_addrs, scratch_dir};
 use crate::replicas::{until_whole, verify_all};
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
@@ -148,4 +149,52 @@ async fn the_scrub_finds_missing_and_damaged_objects_and_a_restore_of_the_table_
     client(&machines, &["restore", &place, "--table", "t"]).unwrap();
     assert_eq!(session.value(SUM).await, sum_of(0..6000));
     assert!(!status(&machines).contains(DAMAGE));
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it needs several elections"]
+async fn after_a_recovery_a_separate_node_stands_in_for_a_server_that_had_joined() {
+    let (bucket, backups) = (scratch_dir(), scratch_dir());
+    let url = format!("file://{}", bucket.path().display());
+    let mut machines =
+        machines(&["--tier-to", &url, "--backup-to", backups.path().to_str().unwrap(), "--election-timeout", "1500ms"]);
+    let start = |machines: &mut Machines, at: usize| {
+        let seed = if at == 0 { String::new() } else { format!("--join {}", machines.peer(0)) };
+        machines.start_as(at, &format!("server {seed} --advertise {}", machines.peer(at)));
+    };
+    for at in 0..3 {
+        start(&mut machines, at);
+        machines.until(0, &format!("SELECT ping_data_node('dn{}')", at + 1)).await;
+    }
+    let session =
+        machines.until(0, "SELECT count(*) = 3 FROM seriatim_information.servers WHERE role <> 'non-voter'").await;
+    fill(&session, 3).await;
+    tier_all(&session).await;
+    session.run("SELECT seriatim.add_backup_policy('daily', '1 day', initial_start => '2200-01-01')").await;
+    machines.take(2).kill();
+    // With the third gone, this commit and all before it are in the survivor's log.
+    machines.until(0, "CREATE TABLE IF NOT EXISTS later (n integer); SELECT true").await;
+    (0..2).for_each(|machine| machines.take(machine).kill());
+    let output =
+        binary().args(["recover", "--accept-data-loss", "--data-dir"]).arg(machines.data_dir(0)).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stdout).contains("2 complete, 1 outdated, 0 lost"), "{output:?}");
+
+    start(&mut machines, 0);
+    let session = machines.until(0, "SELECT ping_data_node('dn1')").await;
+    until_status(&machines, "was paused by a recovery").await;
+    assert_eq!(session.code(SUM).await, "08006");
+    let lost = session.value(&format!("SELECT node_name {REPLICAS} WHERE NOT node_up")).await;
+    let (mut command, dir, addr) = (binary(), machines.data_dir(4), free_addrs(1)[0]);
+    command.args(["node", "--tier-to", &url, "--node-addr", &addr.to_string(), "--flight-addr", "127.0.0.1:0"]);
+    command.arg("--data-dir").arg(&dir);
+    let node = Process::try_start(command, "node listening on ", &dir.with_extension("log")).unwrap();
+    session.run(&format!("SELECT alter_data_node('{lost}', host => '127.0.0.1', port => {})", addr.port())).await;
+    machines.until(0, &format!("SELECT seriatim.restore_stale_node('{lost}', true) = 1")).await;
+    start(&mut machines, 3);
+    machines.until(0, &format!("SELECT ping_data_node('{lost}') AND ping_data_node('dn4')")).await;
+    let remove = "SELECT seriatim.remove_server(server::integer) FROM seriatim_information.servers WHERE server IN (2, 3); SELECT true";
+    let session = machines.until(0, remove).await;
+    node.kill();
+    until_whole(&session).await;
+    assert_eq!(session.value(SUM).await, sum_of(0..6000));
 }

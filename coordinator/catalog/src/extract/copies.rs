@@ -328,8 +328,10 @@ impl Extraction<'_> {
             _ => return None,
         }
         job.id = self.numbers.job();
-        let (name, id) = (job.application_name(), job.id);
-        self.notes.push(format!("job {name} is paused; alter_job({id}, scheduled => true) resumes it"));
+        let (name, id, database) = (job.application_name(), job.id, &self.selection.new_database);
+        self.notes.push(format!(
+            "job {name} is paused; alter_job({id}, scheduled => true) in database {database} resumes it"
+        ));
         Some(job)
     }
 }
