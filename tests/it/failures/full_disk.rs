@@ -3,7 +3,8 @@
 
 use crate::cluster::{Cluster, Machines, Member, Session, Shape, member_dir, scratch_dir};
 use crate::limits::overload;
-use crate::tiers::{start_embedded, start_three, until_true};
+use crate::replicas::until;
+use crate::tiers::{self, start_embedded, start_three, until_true};
 use std::fs::{File, OpenOptions, create_dir_all, remove_file};
 use std::io::Write;
 use std::path::PathBuf;
@@ -35,11 +36,11 @@ impl SmallDisk {
         }
     }
 
-    /// Leaves a megabyte.
-    fn nearly_fill(&self) {
+    /// Leaves so many megabytes.
+    fn nearly_fill(&self, mib: u64) {
         self.fill();
         let filler = OpenOptions::new().write(true).open(self.dir.join("filler")).unwrap();
-        filler.set_len(filler.metadata().unwrap().len() - (1 << 20)).unwrap();
+        filler.set_len(filler.metadata().unwrap().len() - (mib << 20)).unwrap();
     }
 
     fn enlarge(&self, mib: u32) {
@@ -154,7 +155,7 @@ async fn the_catalog_cannot_change_while_the_disk_of_the_coordinator_is_full() {
     // The danger: one that starts with hardly any room takes commits until one of them waits for ever.
     cluster.terminate(coordinator);
     remove_file(disk.dir.join("coordinator").join("RESERVE")).unwrap();
-    disk.nearly_fill();
+    disk.nearly_fill(1);
     cluster.restart(coordinator);
     let session = cluster.connect_after_recovery().await;
     assert_eq!(session.code("CREATE TABLE late (a integer)").await, FULL);
@@ -327,4 +328,57 @@ async fn a_new_node_takes_chunks_from_full_ones() {
     }
     session.run(&insert(0)).await;
     assert_eq!(session.value("SELECT count(*) FROM t").await, "4000");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs root: it mounts a file system"]
+async fn fewer_chunks_can_be_dropped_when_the_refresh_of_all_has_no_room() {
+    let mut machines = Machines::on_loopback(&["--trust"]);
+    let disk = SmallDisk::mount(machines.data_dir(0), 64);
+    let session = start_embedded(&mut machines).await;
+    table(&session).await;
+    session.run("ALTER TABLE t ADD noise bytea").await;
+    session.run(&DAILY.replace("GROUP BY 1", "GROUP BY 1, noise")).await;
+    for day in 0..13 {
+        assert!(write_noise(&session, day, if day == 0 { 500 } else { 50_000 }).await);
+    }
+    disk.fill();
+    let error = session.error(&drop_before(13)).await;
+    assert!(error.hint().is_some_and(|hint| hint.contains("Drop fewer chunks")), "{error:?}");
+    until_true("a smaller drop", async || session.code(&drop_before(1)).await.is_empty()).await;
+    assert_eq!(session.lines("SELECT count(*) FROM t; SELECT sum(n) FROM daily").await, ["240", "260"]);
+    session.run("SET seriatim.refresh_before_drop = off").await;
+    session.run(&drop_before(13)).await;
+    until_true("room for rows", async || write_noise(&session, 13, 50_000).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs root: it mounts a file system"]
+async fn moves_to_a_full_tier_dir_go_on_after_a_drop_or_on_a_larger_disk() {
+    let dir = scratch_dir();
+    let disk = SmallDisk::mount(dir.path().join("tier"), 48);
+    let mut machines = tiers::machines(&["--tier-dir", disk.dir.to_str().unwrap()]);
+    let mut session = start_embedded(&mut machines).await;
+    let tier = |range: &str| format!("SELECT tier_chunk(c) FROM show_chunks('t', {range}) c");
+    let queued = "TABLE timescaledb_osm.chunks_queued_for_tiering";
+    tiers::fill(&session, 5).await;
+    session.run(&tier("6000")).await;
+    until(&session, queued, &[]).await;
+    for (range, is_enlarged) in [("10000, 8000", true), ("8000, 6000", false)] {
+        // Moves leave this much free.
+        disk.nearly_fill(2);
+        session.run(&tier(range)).await;
+        machines.take(0).kill();
+        session = start_embedded(&mut machines).await;
+        tiers::until_status(&machines, "the --tier-dir of data node dn1 has only").await;
+        tiers::until_status(&machines, "no storage space").await;
+        assert_eq!(session.value(tiers::SUM).await, tiers::sum_of(0..10_000));
+        if is_enlarged {
+            disk.enlarge(56);
+        } else {
+            session.run("SELECT drop_chunks('t', 6000)").await;
+        }
+        until(&session, queued, &[]).await;
+    }
+    assert_eq!(session.value(tiers::SUM).await, tiers::sum_of(6000..10_000));
 }

@@ -2,6 +2,8 @@
 
 use super::*;
 use crate::cluster::Member;
+use crate::tiers::{machines, start_embedded, status, until_status};
+use std::fs::{remove_dir_all, rename};
 use std::path::PathBuf;
 
 /// Flips a bit in the middle of each such file of `dn1`.
@@ -116,4 +118,38 @@ async fn rows_of_every_type_are_the_same_rows_on_a_copy() {
         session.lines("SELECT num_rows FROM seriatim.verify_replicas('t') WHERE problem IS NULL").await,
         ["8", "8"]
     );
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn replicas_that_differ_are_reported_until_the_wrong_node_is_filled_again() {
+    let mut machines = machines(&[]);
+    let [dir, copy, other] = [0, 1, 2].map(|at| machines.data_dir(at));
+    let session = start_embedded(&mut machines).await;
+    session.run("SELECT seriatim.set_default_replication_factor(2)").await;
+    session.run("CREATE TABLE t AS SELECT 1 AS v").await;
+    machines.take(0).terminate();
+    // The second node comes from a copy of the cluster that has committed other rows under the same number.
+    assert!(std::process::Command::new("cp").arg("-a").arg(&dir).arg(&copy).status().unwrap().success());
+    start_embedded(&mut machines).await.run("INSERT INTO t VALUES (2), (3)").await;
+    machines.take(0).terminate();
+    rename(&dir, &other).unwrap();
+    rename(&copy, &dir).unwrap();
+    start_embedded(&mut machines).await.run("INSERT INTO t VALUES (4)").await;
+    machines.take(0).terminate();
+    remove_dir_all(dir.join("dn2")).unwrap();
+    rename(other.join("dn2"), dir.join("dn2")).unwrap();
+
+    let session = start_embedded(&mut machines).await;
+    let found =
+        "SELECT node_name, num_rows FROM seriatim.verify_replicas('t') WHERE problem LIKE '%different rows' ORDER BY 1";
+    assert_eq!(session.lines(found).await, ["dn1|2", "dn2|3"]);
+    assert_eq!(session.lines("SELECT state FROM seriatim_information.replicas").await, ["diverged"; 2]);
+    until_status(&machines, "replicas that differ").await;
+    machines.take(0).terminate();
+    remove_dir_all(dir.join("dn2")).unwrap();
+    let session = start_embedded(&mut machines).await;
+    until_whole(&session).await;
+    verify_all(&session).await;
+    assert_eq!(session.lines("SELECT v FROM t ORDER BY v").await, ["1", "4"]);
+    assert!(!status(&machines).contains("replicas that differ"));
 }
