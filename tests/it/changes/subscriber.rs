@@ -1,6 +1,7 @@
 //! A PostgreSQL subscriber and `pg_recvlogical` get every commit once and in order, while leaders are killed and chunks move.
 
-use crate::cluster::{Cluster, Member, Session, Shape, connect, postgres, scratch_database};
+use crate::backups::backup;
+use crate::cluster::{Cluster, Member, Session, Shape, connect, postgres, scratch_database, scratch_dir};
 use crate::replicas::{until, until_whole};
 use proto::Lsn;
 use std::io::{BufRead, BufReader};
@@ -139,4 +140,47 @@ async fn every_commit_arrives_once_and_in_order() {
     assert_eq!(session.lines("SELECT slot_name FROM pg_replication_slots").await, ["lines"]);
     let count = session.number("SELECT n::bigint FROM counter").await;
     assert_eq!(receiver.await.unwrap(), (1..=count).map(lines_of).collect::<Vec<_>>());
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs PostgreSQL"]
+async fn a_subscriber_has_our_rows_after_chunks_are_put_back() {
+    let (dir, cluster) = (scratch_dir(), Cluster::start(Shape::Embedded).await);
+    let (session, target) = (cluster.connect().await, connect(&scratch_database(&postgres()).await).await.unwrap());
+    let (place, addr) = (dir.path().to_str().unwrap(), cluster.sql_addr());
+    session.run(TABLES).await;
+    session.run(SOURCE).await;
+    session.run("INSERT INTO readings SELECT n, n % 4 FROM generate_series(0, 299, 7) n").await;
+    target.run(TABLES).await;
+    let source = format!("host={} port={} user=postgres dbname=postgres", addr.ip(), addr.port());
+    target.run(&format!("CREATE SUBSCRIPTION s CONNECTION '{source}' PUBLICATION p")).await;
+    until(&target, "SELECT DISTINCT srsubstate FROM pg_subscription_rel", &["r"]).await;
+    for way in ["history", "backup", "after a truncation"] {
+        let call = format!("CALL seriatim.restore_chunks('readings', '{}'", session.value("SELECT now()").await);
+        backup::run(&cluster, &[], &["backup", place]).unwrap();
+        session.run("SELECT drop_chunks('readings', 200)").await;
+        session.run("INSERT INTO readings VALUES (1, 1)").await;
+        match way {
+            "history" => {
+                assert_eq!(
+                    session.code(&format!("BEGIN; {call}); DELETE FROM readings WHERE n = 7; COMMIT")).await,
+                    "0A000"
+                );
+                session.run(&format!("{call})")).await;
+            }
+            "backup" => {
+                backup::run(&cluster, &[], &["restore", place, "--table", "readings", "--chunks"]).unwrap();
+            }
+            _ => {
+                session.run("TRUNCATE readings").await;
+                assert_eq!(session.code(&format!("{call})")).await, "55000");
+                session.run(&format!("{call}, publish => true)")).await;
+            }
+        }
+        assert_eq!(session.run("UPDATE readings SET n = n + 1 WHERE n BETWEEN 7 AND 13").await, 1);
+        let mark = session.value("UPDATE counter SET n = n + 1 RETURNING n").await;
+        until(&target, "SELECT n FROM counter", &[&mark]).await;
+        assert_eq!(target.lines(CONTENTS).await, session.lines(CONTENTS).await, "{way}");
+    }
+    target.run("DROP SUBSCRIPTION s").await;
 }
