@@ -325,6 +325,8 @@ fn holds(new: &PgType, old: &PgType) -> bool {
             new.oid == old.oid && old.labels.iter().all(|label| new.labels.contains(label))
         }
         (PgType::Array(new), PgType::Array(old)) => holds(new, old),
+        (PgType::Text | PgType::Varchar(None), PgType::Text | PgType::Varchar(_)) => true,
+        (PgType::Varchar(Some(new)), PgType::Varchar(Some(old))) => new >= old,
         _ => new.unlimited() == old.unlimited(),
     }
 }
