@@ -1,4 +1,4 @@
-//! Clients write, refresh, drop chunks and read at once. A real-time view equals its definition at every snapshot:
+//! Clients write, refresh, drop and restore chunks, and read at once. A real-time view equals its definition at every snapshot:
 //!
 //! - `daily` over a twin of `raw` that loses no chunk, also inside a transaction that has written. It is refreshed by series;
 //! - `hasty_daily` over `hasty` itself, whose commits are acknowledged before they are durable, and of which a crash takes some back.
@@ -6,6 +6,7 @@
 use super::client::{Client, Fate};
 use super::world::World;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 use tokio::task::JoinSet;
 
 const CLIENTS: usize = 5;
@@ -69,6 +70,24 @@ async fn compare(client: &mut Client, view: &str, table: &str, before: &str) -> 
     Ok(())
 }
 
+fn drop_old_chunks() -> String {
+    format!("SELECT drop_chunks('raw', older_than => timestamptz {})", at(KEPT_FROM))
+}
+
+async fn drop_and_restore(client: &mut Client) -> Result<(), Fate> {
+    let now = client.ask("SELECT now()").await?;
+    let dropped = client.ask(&drop_old_chunks()).await?;
+    // The history may have ended, and other clients may have dropped or restored chunks of the same buckets.
+    let call = format!("CALL seriatim.restore_chunks('raw', '{}')", now[0][0]);
+    client.ask_excusing(&call, &["55000", "72000"]).await?;
+    let surplus = client.ask("TABLE raw EXCEPT ALL TABLE twin").await?;
+    assert!(surplus.is_empty(), "these rows have returned twice: {surplus:?}");
+    if !dropped.is_empty() {
+        client.world.count("restored");
+    }
+    compare(client, "daily", "twin", "").await
+}
+
 async fn attempt(client: &mut Client) -> Result<(), Fate> {
     let (hour, kept) = (client.dice.among(0..HOURS), client.dice.among(KEPT_FROM..HOURS));
     let some = format!("time BETWEEN {} AND {}", at(kept), at(kept + 8));
@@ -91,9 +110,10 @@ async fn attempt(client: &mut Client) -> Result<(), Fate> {
             let window = client.dice.one_of(&["NULL, NULL", "NULL, @", "@, NULL"]).unwrap().replace('@', &at(hour));
             ("refreshed", format!("CALL refresh_continuous_aggregate('{view}', {window})"))
         }
-        70..76 => ("dropped", format!("SELECT drop_chunks('raw', older_than => timestamptz {})", at(KEPT_FROM))),
+        70..76 => ("dropped", drop_old_chunks()),
         76..82 => return compare(client, "hasty_daily", "hasty", "").await,
         82..87 => return compare(client, "daily", "twin", &on_both(&insert(client, KEPT_FROM..HOURS))).await,
+        87..95 if !client.world.history.is_zero() => return drop_and_restore(client).await,
         _ => return compare(client, "daily", "twin", "").await,
     };
     client.ask(&statement).await?;
@@ -106,8 +126,9 @@ async fn step(client: &mut Client, (): &mut ()) {
     let _ = attempt(client).await;
 }
 
-pub async fn life(seed: u64) {
-    let (world, mut clients) = (World::new(seed, &TABLES).await, JoinSet::new());
+/// Chunks are put back only if there is a `history`.
+pub async fn life(seed: u64, history: Duration) {
+    let (world, mut clients) = (World::with_history(seed, &TABLES, history).await, JoinSet::new());
     for _ in 0..CLIENTS {
         clients.spawn(world.client().work((), step));
     }
@@ -127,5 +148,7 @@ pub async fn life(seed: u64) {
         client.must(&format!("ALTER MATERIALIZED VIEW {view} SET (timescaledb.materialized_only)")).await;
         compare(&mut client, view, table, "").await.unwrap();
     }
-    world.end(&["written", "refreshed", "compared"]).await;
+    let mut expected = vec!["written", "refreshed", "compared"];
+    expected.extend((!history.is_zero()).then_some("restored"));
+    world.end(&expected).await;
 }

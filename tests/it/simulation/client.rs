@@ -46,6 +46,11 @@ impl Client {
 
     /// After an error no transaction is open, and the caller must not go on with the one that was.
     pub async fn ask(&mut self, sql: &str) -> Result<Rows, Fate> {
+        self.ask_excusing(sql, &[]).await
+    }
+
+    /// As `ask`, for a statement that may also be refused with these codes.
+    pub async fn ask_excusing(&mut self, sql: &str, codes: &[&str]) -> Result<Rows, Fate> {
         if self.session.is_none() {
             let (leader, mut config) = (self.world.leader(), tokio_postgres::Config::new());
             let session = connect(config.host("127.0.0.1").port(leader.port).user("postgres")).await;
@@ -68,7 +73,7 @@ impl Client {
                 self.world.count(error.code().code());
                 match error.code().code() {
                     "08007" => Fate::Unknown,
-                    code if EXCUSED.contains(&code) => Fate::Refused(error.to_string()),
+                    code if EXCUSED.contains(&code) || codes.contains(&code) => Fate::Refused(error.to_string()),
                     code => panic!("{sql}: {code} {error}"),
                 }
             }

@@ -12,6 +12,8 @@ mod ledger;
 mod network;
 mod world;
 
+use std::time::Duration;
+
 fn seeds() -> std::ops::Range<u64> {
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
     let first = number("SERIATIM_SEED").unwrap_or(1);
@@ -32,7 +34,16 @@ async fn replicas_agree_and_lose_nothing() {
 async fn aggregates_equal_their_rows() {
     for seed in seeds() {
         println!("SERIATIM_SEED={seed}");
-        aggregates::life(seed).await;
+        aggregates::life(seed, Duration::ZERO).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it waits for many restarts or elections"]
+async fn restored_chunks_count_once() {
+    for seed in seeds() {
+        println!("SERIATIM_SEED={seed}");
+        aggregates::life(seed, Duration::from_secs(3)).await;
     }
 }
 

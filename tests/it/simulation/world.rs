@@ -45,6 +45,7 @@ pub struct Leader {
 pub struct World {
     pub network: Network,
     dice: Dice,
+    pub history: Duration,
     leader: Mutex<Leader>,
     /// Clients hold it for each of their steps.
     pub traffic: RwLock<()>,
@@ -100,10 +101,15 @@ async fn lead(network: &Network, disk: SimVfs, options: ClusterOptions) -> Leade
 impl World {
     /// With the tables that these statements make.
     pub async fn new(seed: u64, statements: &[&str]) -> Arc<World> {
+        World::with_history(seed, statements, Duration::ZERO).await
+    }
+
+    /// The history must be short, because the world is whole only when dropped chunks are gone.
+    pub async fn with_history(seed: u64, statements: &[&str], history: Duration) -> Arc<World> {
         let dice = Dice::new(seed);
         let machines = ["dn1", "dn2", "dn3"].map(|name| Arc::new(Machine::new(name, dice.among(0..u64::MAX)))).to_vec();
         let network = Network { machines, dice: dice.split(), generation: Arc::default(), own: 0 };
-        let leader = lead(&network, SimVfs::new(seed), ClusterOptions::default()).await;
+        let leader = lead(&network, SimVfs::new(seed), ClusterOptions { history, ..ClusterOptions::default() }).await;
         for machine in &network.machines {
             machine.start();
             let (name, postgres) = (machine.name.clone(), "postgres".to_owned());
@@ -113,6 +119,7 @@ impl World {
         let world = Arc::new(World {
             network,
             dice,
+            history,
             leader: Mutex::new(leader),
             traffic: RwLock::default(),
             steps: AtomicU64::new(0),
@@ -292,7 +299,8 @@ impl World {
     }
 
     pub async fn replace_leader(&self) {
-        let next = lead(&self.network, self.stop_leader(), ClusterOptions::default()).await;
+        let options = ClusterOptions { history: self.history, ..ClusterOptions::default() };
+        let next = lead(&self.network, self.stop_leader(), options).await;
         *self.leader.lock().unwrap() = next;
     }
 
