@@ -30,6 +30,16 @@ start_postgres() {
 }
 stop_postgres() {
     [ ! -f "$scratch/data/postmaster.pid" ] || as_postgres "$postgres/pg_ctl" -D "$scratch/data" -m immediate stop >/dev/null
+    rm -rf "$scratch/data"
+    reference=
+}
+
+# Debian 12 has no PostgreSQL 18. It goes into $scratch, which the user postgres can read. Debian's package creates that user.
+postgres18="${SERIATIM_POSTGRES18:-$scratch/postgres18/bin}"
+ensure_postgres18() {
+    [ -x "$postgres/initdb" ] || install postgresql-15 || return
+    [ -n "${SERIATIM_POSTGRES18:-}" ] || micromamba create -y -q -p "$scratch/postgres18" -c conda-forge postgresql=18 || return
+    [ -x "$postgres18/initdb" ]
 }
 
 # What reads segments, what speaks to the server, an S3 server and ruff, in an environment of their own beside the compiled dependencies.
