@@ -119,7 +119,9 @@ pub async fn write(client: &mut Client, api: Api, context: &WriteContext<'_>, bo
             Err(error) => {
                 let spares_others = match error.code.as_str() {
                     // The name is not that of a table, a column is generated, or the table can take no further column.
-                    "42809" | "428C9" | "42P07" | "42710" | "54011" | "54000" | "0A000" => true,
+                    "42809" | "428C9" | "42P07" | "42710" | "54011" => true,
+                    // The table can be written, so a user of its row type has refused the new column.
+                    "54000" | "0A000" => points::columns(client, name).await.is_ok(),
                     "42501" => points::is_distrusted(client, name).await?,
                     _ => false,
                 };
