@@ -4,7 +4,7 @@
 //! `domain_value` has a condition over copies of the value. `domain_check` is for a value that must be computed once, and for the
 //! elements of an array: in its condition, `domain_subject` stands for each value that is tested.
 
-use crate::type_names::user_type_name;
+use crate::type_names::{array_of, user_type_name};
 use crate::{Binder, Domain, Domains, Environment};
 use proto::{ColumnId, Error, Result, SqlState};
 use syntax::ast::TypeName;
@@ -12,7 +12,7 @@ use tree::{
     Body, Case, Coercion, Comparison, DomainRef, Expr, ExprKind, Grouping, Query, RelationName, Select, Stored,
     StoredColumn, Test, Volatility,
 };
-use types::{DIMENSIONS_MAX, PgType};
+use types::PgType;
 
 /// A larger value is not copied, because nested casts would grow exponentially.
 const COPIED_PARTS_MAX: usize = 2000;
@@ -92,11 +92,6 @@ impl DomainType {
     pub fn base_type(&self) -> PgType {
         array_of(&self.domain.ty, self.dimensions)
     }
-}
-
-/// A type may be written with any number of bounds, but no value has more dimensions than the limit.
-pub(crate) fn array_of(element: &PgType, dimensions: usize) -> PgType {
-    (0..dimensions.min(DIMENSIONS_MAX)).fold(element.clone(), |ty, _| PgType::Array(Box::new(ty)))
 }
 
 impl Binder<'_> {

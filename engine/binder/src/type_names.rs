@@ -1,7 +1,6 @@
 //! The types that SQL's names of types mean.
 
 use crate::Binder;
-use crate::domains::array_of;
 use proto::{Error, Result, SqlState};
 use syntax::ast::{QualifiedName, TypeName};
 use types::pg_type::bits;
@@ -132,4 +131,9 @@ fn named(written: &TypeName) -> Result<PgType> {
     PgType::parse(&unquoted)
         .filter(|ty| !ty.is_polymorphic() && ty.extension().is_none())
         .ok_or_else(|| crate::no_type(bare))
+}
+
+/// A type may be written with any number of bounds, but no value has more dimensions than the limit.
+pub(crate) fn array_of(element: &PgType, dimensions: usize) -> PgType {
+    (0..dimensions.min(types::DIMENSIONS_MAX)).fold(element.clone(), |ty, _| PgType::Array(Box::new(ty)))
 }

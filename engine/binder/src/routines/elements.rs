@@ -5,7 +5,7 @@ use super::Routine;
 use super::inline::returning;
 use super::substitute::Facts;
 use super::support::slots;
-use crate::domains::array_of;
+use crate::type_names::array_of;
 use crate::{Binder, Environment};
 use proto::{Error, Result};
 use std::sync::Arc;

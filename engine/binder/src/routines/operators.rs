@@ -2,9 +2,9 @@
 
 use super::{Routine, elements};
 use crate::Binder;
-use crate::domains::array_of;
 use crate::errors::{no_operator, type_name, wrong_object};
 use crate::expr::comparison_of;
+use crate::type_names::array_of;
 use proto::{Error, Result};
 use std::sync::Arc;
 use tree::derived::Derived;
