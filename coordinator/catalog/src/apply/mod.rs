@@ -1,8 +1,9 @@
-//! `CatalogState::apply`: databases, roles and nodes here, relations and chunks in `tables`,
+//! `CatalogState::apply`: databases, roles and nodes here, relations in `tables`, their `chunks`,
 //! constraints and indexes in `constraints`, jobs in `jobs`, replicas in `placement`, and the console's `saved_queries`.
 //!
 //! Every branch checks first and changes last, so that a refused change leaves no trace.
 
+mod chunks;
 mod constraints;
 mod jobs;
 mod saved_queries;

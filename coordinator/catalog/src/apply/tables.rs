@@ -1,12 +1,12 @@
-//! `CatalogState::apply` for tables, views, their rights and chunks.
+//! `CatalogState::apply` for tables, views and their rights.
 
 use super::constraints::check_partitioned;
 use crate::{
     CatalogChange, CatalogState, ColumnAlteration, CommentTarget, Grant, Object, Relation, Securable, Tag, ViewDef,
     errors, expressions,
 };
-use definitions::{ChunkDef, ColumnDef, Compression, Hypertable, IndexItem, TableDef};
-use proto::{ChunkId, ColumnId, Error, Result, SqlState, TableId};
+use definitions::{ColumnDef, Compression, Hypertable, IndexItem, TableDef};
+use proto::{ColumnId, Error, Result, SqlState, TableId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -457,50 +457,6 @@ impl CatalogState {
             CommentTarget::Column { table, column } => &mut self.edit_column(*table, *column)?.comment,
         };
         comment.clone_from(text);
-        Ok(())
-    }
-
-    fn add_chunk(&mut self, chunk: &Arc<ChunkDef>) -> Result<()> {
-        self.existing_table(chunk.table)?;
-        if let Some(conflict) = self.chunks(chunk.table).conflict(chunk) {
-            return Err(errors::changed_meanwhile("the table's partitioning").detail(conflict));
-        }
-        let chunks = self.chunks.get_or_default(chunk.table);
-        // A chunk out of a backup must not share the sets of its original.
-        let local = chunk.tier.is_some().then(|| Arc::new(ChunkDef { tier: None, ..ChunkDef::clone(chunk) }));
-        Arc::make_mut(chunks).insert(local.unwrap_or_else(|| Arc::clone(chunk)));
-        self.next_chunk = self.next_chunk.max(chunk.id.0 + 1);
-        self.replica_ids_taken(&chunk.replicas);
-        Ok(())
-    }
-
-    fn drop_chunk(&mut self, table: TableId, id: ChunkId) -> Result<Arc<ChunkDef>> {
-        let chunks = self.chunks.get_mut(&table);
-        let chunk = chunks.and_then(|chunks| Arc::make_mut(chunks).remove(id));
-        let chunk = chunk.ok_or_else(|| errors::changed_meanwhile(&format!("chunk {id}")))?;
-        self.follow_dropped_chunk(&chunk);
-        self.add_garbage_of(&chunk);
-        Ok(chunk)
-    }
-
-    fn open_gap(&mut self, dropped: &ChunkDef) {
-        if self.cluster_version() >= crate::GAPS_VERSION {
-            let mut gaps = self.gaps.remove(&dropped.table).unwrap_or_default();
-            Arc::make_mut(&mut gaps).open(dropped);
-            self.gaps.insert(dropped.table, gaps);
-        }
-    }
-
-    fn close_gap(&mut self, table: TableId, chunk: ChunkId, time: proto::TimeRange, slots: proto::SlotSet) {
-        if let Some(gaps) = self.gaps.get_mut(&table) {
-            Arc::make_mut(gaps).close(chunk, time, slots);
-        }
-    }
-
-    fn mark_chunk(&mut self, table: TableId, id: ChunkId, compressed: bool) -> Result<()> {
-        let known = self.chunks(table).get(id).map(|chunk| ChunkDef { compressed, ..ChunkDef::clone(chunk) });
-        let marked = known.ok_or_else(|| errors::changed_meanwhile(&format!("chunk {id}")))?;
-        self.replace_chunk(marked);
         Ok(())
     }
 
