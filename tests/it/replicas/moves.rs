@@ -111,15 +111,14 @@ async fn a_move_goes_on_without_its_statement_and_its_coordinator() {
     session.run("CREATE TABLE t AS SELECT n, md5(n::text) FROM generate_series(1, 150000) n").await;
     let nodes = "SELECT node_name FROM seriatim_information.replicas";
     let from = session.value(nodes).await;
-    session.run("SET statement_timeout = 300").await;
-    assert_eq!(session.code(&format!("SELECT seriatim.drain_data_node('{from}')")).await, "57014");
-    session.run("RESET statement_timeout").await;
-    until(
-        &session,
-        "SELECT state, replaces FROM seriatim_information.replicas WHERE copied_bytes > 0",
-        &[&format!("copying|{from}")],
-    )
-    .await;
+    let (caller, drain) = (cluster.connect().await, format!("SELECT seriatim.drain_data_node('{from}')"));
+    let pid = caller.value("SELECT pg_backend_pid()").await;
+    let cancel = async {
+        let begun = "SELECT state, replaces FROM seriatim_information.replicas WHERE copied_bytes > 0";
+        until(&session, begun, &[&format!("copying|{from}")]).await;
+        session.run(&format!("SELECT pg_cancel_backend({pid})")).await;
+    };
+    assert_eq!(tokio::join!(caller.code(&drain), cancel).0, "57014");
     cluster.kill_and_restart(Member::Coordinator(0));
     let session = cluster.connect().await;
     until(&session, nodes, &[if from == "dn1" { "dn2" } else { "dn1" }]).await;
