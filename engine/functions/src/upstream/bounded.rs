@@ -6,6 +6,7 @@ use crate::raise;
 use crate::scalar::slices::{in_slices, slice_rows, value_bytes};
 use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::Result;
+use datafusion::logical_expr::simplify::{ExprSimplifyResult, SimplifyContext};
 use datafusion::logical_expr::sort_properties::ExprProperties;
 use datafusion::logical_expr::{
     ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
@@ -22,10 +23,12 @@ const SPREADING: &[&str] = &[
     "array_element", "array_slice", "btrim", "greatest", "least", "left", "levenshtein", "ltrim", "nullif", "right", "rtrim",
     "split_part", "string_to_array", "strpos", "translate",
 ];
+/// It needs no bounds, but it becomes `IN` only if it recognizes DataFusion's own `make_array` in its first argument.
+const ARRAY_HAS: &str = "array_has";
 
 /// `function`, or its bounded form if it is one of these.
 pub fn bounded(function: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
-    match COMBINING.contains(&function.name()) || SPREADING.contains(&function.name()) {
+    match COMBINING.contains(&function.name()) || SPREADING.contains(&function.name()) || function.name() == ARRAY_HAS {
         true => Arc::new(ScalarUDF::new_from_impl(Bounded(function))),
         false => function,
     }
@@ -92,9 +95,22 @@ impl ScalarUDFImpl for Bounded {
         self.0.inner().strictly_order_preserving(inputs)
     }
 
+    fn simplify(&self, args: Vec<Expr>, info: &SimplifyContext) -> Result<ExprSimplifyResult> {
+        if self.name() == ARRAY_HAS
+            && let [Expr::ScalarFunction(array), element] = &args[..]
+            && let Some(Bounded(plain)) = array.func.inner().downcast_ref::<Bounded>()
+        {
+            return Ok(match self.0.simplify(vec![plain.call(array.args.clone()), element.clone()], info)? {
+                ExprSimplifyResult::Original(_) => ExprSimplifyResult::Original(args),
+                ExprSimplifyResult::Simplified(list) => ExprSimplifyResult::Simplified(list),
+            });
+        }
+        self.0.simplify(args, info)
+    }
+
     fn invoke_with_args(&self, mut call: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let is_constant = call.args.iter().all(|arg| matches!(arg, ColumnarValue::Scalar(_)));
-        if is_constant || call.number_rows <= slice_rows(&call.args) {
+        if is_constant || self.name() == ARRAY_HAS || call.number_rows <= slice_rows(&call.args) {
             return self.computed(call);
         }
         let whole = std::mem::take(&mut call.args);
@@ -102,5 +118,20 @@ impl ScalarUDFImpl for Bounded {
             self.computed(ScalarFunctionArgs { args, number_rows, ..call.clone() })?.into_array(number_rows)
         });
         results.map(ColumnarValue::Array)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use datafusion::functions_nested::array_has::array_has_udf;
+    use datafusion::functions_nested::make_array::make_array_udf;
+    use datafusion::logical_expr::lit;
+
+    #[test]
+    fn a_search_in_listed_elements_becomes_in() {
+        let args = vec![bounded(make_array_udf()).call(vec![lit(1), lit(2)]), lit(3)];
+        let simplified = bounded(array_has_udf()).simplify(args, &SimplifyContext::default()).unwrap();
+        assert!(matches!(simplified, ExprSimplifyResult::Simplified(Expr::InList(_))));
     }
 }
