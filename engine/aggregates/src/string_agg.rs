@@ -11,10 +11,14 @@ use datafusion::logical_expr::utils::AggregateOrderSensitivity;
 use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, GroupsAccumulator, Signature};
 use datafusion::physical_expr::expressions::Literal;
 use functions::raise;
+use functions::scalar::copies::Copies;
 use functions::scalar::no_function;
+use functions::scalar::slices::value_bytes;
 use functions::types::{Class, class};
 use proto::Error;
 use std::sync::Arc;
+
+const SHORT_DELIMITER_BYTES_MAX: usize = 16;
 
 pub fn functions() -> Vec<Arc<AggregateUDF>> {
     vec![Arc::new(StringAgg { texts: string_agg_udaf() }.into())]
@@ -68,7 +72,13 @@ impl AggregateUDFImpl for StringAgg {
 
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
         if !is_bytes(args.expr_fields) {
-            return self.texts.accumulator(args);
+            let delimiter_bytes = args.exprs[1].downcast_ref::<Literal>().map_or(0, |it| value_bytes(it.value()));
+            let joins_late = args.is_distinct || !args.order_bys.is_empty();
+            let inner = self.texts.accumulator(args)?;
+            if joins_late && delimiter_bytes > SHORT_DELIMITER_BYTES_MAX {
+                return Ok(Box::new(LongDelimiter { inner, delimiter_bytes, values_count: 0 }));
+            }
+            return Ok(inner);
         }
         let delimiter = match args.exprs[1].downcast_ref::<Literal>().map(Literal::value) {
             Some(ScalarValue::Binary(bytes)) => bytes.clone().unwrap_or_default(),
@@ -104,6 +114,41 @@ impl AggregateUDFImpl for StringAgg {
     }
 }
 
+/// With DISTINCT or an order, the delimiters are no part of the accumulator's size. They are all written at the end.
+#[derive(Debug)]
+struct LongDelimiter {
+    inner: Box<dyn Accumulator>,
+    delimiter_bytes: usize,
+    values_count: usize,
+}
+
+impl Accumulator for LongDelimiter {
+    fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
+        self.values_count += values[0].len() - values[0].null_count();
+        self.inner.update_batch(values)
+    }
+
+    fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
+        self.values_count += states[0].as_list_opt::<i32>().map_or(0, |lists| lists.offsets().lengths().sum::<usize>());
+        self.inner.merge_batch(states)
+    }
+
+    fn state(&mut self) -> Result<Vec<ScalarValue>> {
+        self.inner.state()
+    }
+
+    fn evaluate(&mut self) -> Result<ScalarValue> {
+        // DISTINCT keeps fewer values than it was given, and each takes at least an offset.
+        let count = self.values_count.min(self.inner.size().saturating_sub(self.delimiter_bytes) / size_of::<i32>());
+        Copies::default().add(count, count.saturating_mul(self.delimiter_bytes))?;
+        self.inner.evaluate()
+    }
+
+    fn size(&self) -> usize {
+        size_of_val(self) + self.inner.size()
+    }
+}
+
 #[derive(Debug)]
 struct Bytes {
     values: Box<dyn Accumulator>,
@@ -129,6 +174,7 @@ impl Accumulator for Bytes {
         let ScalarValue::List(list) = self.values.evaluate()? else { return Ok(ScalarValue::Binary(None)) };
         let values = if list.is_null(0) { return Ok(ScalarValue::Binary(None)) } else { list.value(0) };
         let known: Vec<&[u8]> = values.as_binary::<i32>().iter().flatten().collect();
+        Copies::default().add(known.len(), known.len().saturating_sub(1).saturating_mul(self.delimiter.len()))?;
         Ok(ScalarValue::Binary((!known.is_empty()).then(|| known.join(self.delimiter.as_slice()))))
     }
 

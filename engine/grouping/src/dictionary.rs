@@ -1,9 +1,9 @@
 //! Texts that are dictionary-encoded.
 
 use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray};
-use arrow::compute::take;
 use arrow::datatypes::{DataType, UInt32Type};
 use datafusion::common::Result;
+use functions::scalar::copies::Copies;
 use std::sync::Arc;
 
 pub fn is_coded(ty: &DataType) -> bool {
@@ -16,7 +16,7 @@ pub fn texts(array: &ArrayRef) -> Result<ArrayRef> {
     if is_each_once(codes) {
         return Ok(Arc::clone(codes.values()));
     }
-    Ok(take(codes.values(), codes.keys(), None)?)
+    Copies::default().take(codes.values(), codes.keys())
 }
 
 /// Whether the dictionary is the column itself: it had none.

@@ -8,7 +8,7 @@ use aggregates::windows::range_frame::{Bound, RangeFrame};
 use aggregates::windows::ranged::Ranged;
 use aggregates::windows::windowed::WindowedFunction;
 use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
-use arrow::compute::{partition, take};
+use arrow::compute::partition;
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::float_semantics::normalize_floats;
 use datafusion::common::{Result, ScalarValue};
@@ -19,6 +19,7 @@ use datafusion::physical_expr::window::{
     PlainAggregateWindowExpr, SlidingAggregateWindowExpr, StandardWindowExpr, WindowExpr,
 };
 use datafusion::physical_plan::windows::WindowUDFExpr;
+use functions::scalar::copies::Copies;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -211,7 +212,7 @@ impl FrameCursor {
         self.last = list[list.len() - 1].rows.clone();
         match list.len() == count {
             true => Ok(values),
-            false => Ok(take(&values, &UInt32Array::from(self.of_rows[..count].to_vec()), None)?),
+            false => Copies::default().take(&values, &UInt32Array::from(self.of_rows[..count].to_vec())),
         }
     }
 

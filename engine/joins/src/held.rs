@@ -9,10 +9,11 @@ use arrow::array::{
     new_null_array,
 };
 use arrow::buffer::{BooleanBuffer, NullBuffer};
-use arrow::compute::{concat_batches, take};
+use arrow::compute::concat_batches;
 use arrow::datatypes::{DataType, FieldRef, SchemaRef};
 use datafusion::common::{JoinSide, Result, resources_err};
 use datafusion::physical_plan::joins::utils::{ColumnIndex, JoinFilter, build_join_schema};
+use functions::scalar::copies::Copies;
 use futures::{StreamExt, stream};
 use grouping::case::Operands;
 use grouping::dictionary::{is_coded, texts};
@@ -120,7 +121,7 @@ fn gathered(
         rows_count == sides[side].num_rows()
             && pairs[side].iter().zip(0..rows_count as u32).fold(true, |all, (row, at)| all & (*row == at))
     });
-    let rows = pairs.map(indices);
+    let (rows, mut copies) = (pairs.map(indices), Copies::default());
     let column = |(column, field): (&ColumnIndex, &FieldRef)| -> Result<ArrayRef> {
         if column.side == JoinSide::None {
             let marks = BooleanBuffer::collect_bool(rows_count, |at| rows.iter().all(|rows| rows.is_valid(at)));
@@ -131,7 +132,7 @@ fn gathered(
             values if values.is_empty() => Ok(new_null_array(ty, rows_count)),
             values if is_coded(ty) && !is_coded(values.data_type()) => encoded(values, &rows[side]),
             values if is_whole[side] => in_type(values, ty),
-            values => in_type(&take(values, &rows[side], None)?, ty),
+            values => in_type(&copies.take(values, &rows[side])?, ty),
         }
     };
     batch_of(schema, columns.iter().zip(schema.fields()).map(column), rows_count)

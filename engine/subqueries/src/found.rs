@@ -2,11 +2,11 @@
 
 use crate::node::Kind;
 use arrow::array::{RecordBatch, RecordBatchOptions, StringArray, StructArray, UInt32Array, new_null_array};
-use arrow::compute::{interleave, take_arrays};
 use arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion::common::{HashMap, Result};
 use functions::error::from_datafusion;
 use functions::raise;
+use functions::scalar::copies::Copies;
 use resources::memo::Part;
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -54,14 +54,15 @@ impl Found {
             }
             repeated.resize(places.len(), row as u32);
         }
+        let (repeated, mut copies) = (UInt32Array::from(repeated), Copies::default());
         let mut columns = match kind.is_scalar() {
             true => outer.columns().to_vec(),
-            false => take_arrays(outer.columns(), &UInt32Array::from(repeated), None)?,
+            false => outer.columns().iter().map(|column| copies.take(column, &repeated)).collect::<Result<Vec<_>>>()?,
         };
         for (at, field) in schema.fields()[outer.num_columns()..].iter().enumerate() {
             let null = new_null_array(field.data_type(), 1);
             let arrays = self.results.iter().map(|rows| rows.column(at).as_ref()).chain([null.as_ref()]);
-            columns.push(interleave(&arrays.collect::<Vec<_>>(), &places)?);
+            columns.push(copies.interleave(&arrays.collect::<Vec<_>>(), &places)?);
         }
         let options = RecordBatchOptions::new().with_row_count(Some(places.len()));
         Ok(Some(RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)?))

@@ -43,6 +43,10 @@ impl Limit {
         LIMIT.get_or_init(|| self);
     }
 
+    pub fn get() -> Option<&'static Limit> {
+        LIMIT.get()
+    }
+
     fn pressure(&self, held_bytes: usize, own_bytes: usize, more_bytes: usize) -> Pressure {
         if held_bytes.saturating_sub(own_bytes) <= self.bytes / LITTLE_PART {
             return Pressure::Low;

@@ -15,12 +15,13 @@ use arrow::array::{
     Array, ArrayRef, AsArray, Float64Builder, Int64Array, ListArray, UInt32Array, make_comparator, new_null_array,
 };
 use arrow::buffer::OffsetBuffer;
-use arrow::compute::{SortOptions, cast, concat, take};
+use arrow::compute::{SortOptions, cast, concat};
 use arrow::datatypes::{DataType, FieldRef, Float64Type, Int64Type};
 use datafusion::common::{Result, ScalarValue};
 use functions::casts::cast::convert;
 use functions::keys::canonical::{canonical, has_intervals};
 use functions::raise;
+use functions::scalar::copies::Copies;
 use proto::{Error, SqlState};
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -138,9 +139,13 @@ fn arrays(item: FieldRef) -> OverFrames {
         if i32::try_from(lengths.clone().sum::<usize>()).is_err() {
             return Err(raise(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "a window has collected too many values")));
         }
+        let element_bytes = size_of::<u32>() + item.data_type().primitive_width().unwrap_or(size_of::<u128>());
+        Copies::default().add(frames.list.len(), lengths.clone().sum::<usize>() * element_bytes)?;
         let rows: Vec<u32> = frames.list.iter().flat_map(|frame| frame.rows.clone()).map(|row| row as u32).collect();
-        let (values, nulls) =
-            (take(&arguments[0], &UInt32Array::from(rows), None)?, lengths.clone().map(|length| length > 0).collect());
+        let (values, nulls) = (
+            Copies::default().take(&arguments[0], &UInt32Array::from(rows))?,
+            lengths.clone().map(|length| length > 0).collect(),
+        );
         Ok(Arc::new(ListArray::try_new(Arc::clone(&item), OffsetBuffer::from_lengths(lengths), values, Some(nulls))?))
     })
 }
@@ -196,7 +201,7 @@ fn picked(
     let mut last = new_null_array(ty, 1);
     Box::new(move |arguments, frames| {
         let values = concat(&[arguments[0].as_ref(), last.as_ref()])?;
-        let results = take(&values, &pick(&values, arguments.get(1), frames)?, None)?;
+        let results = Copies::default().take(&values, &pick(&values, arguments.get(1), frames)?)?;
         last = ScalarValue::try_from_array(&results, results.len() - 1)?.to_array()?;
         Ok(results)
     })

@@ -9,6 +9,8 @@ use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::function::{PartitionEvaluatorArgs, WindowUDFFieldArgs};
 use datafusion::logical_expr::{AggregateUDF, PartitionEvaluator, Signature, WindowUDF, WindowUDFImpl};
+use functions::scalar::copies::Copies;
+use functions::scalar::slices::value_bytes;
 use std::ops::Range;
 use std::sync::Arc;
 use tree::Exclusion;
@@ -102,7 +104,7 @@ impl PartitionEvaluator for Evaluator {
     /// Gets the frames of all rows of a window partition, because it does not support bounded execution.
     fn evaluate_ranges(&mut self, values: &[ArrayRef], frames: &[Range<usize>]) -> Result<ArrayRef> {
         let (args, order) = values.split_at(self.args_count);
-        let mut results = Vec::with_capacity(frames.len());
+        let (mut results, mut copies) = (Vec::with_capacity(frames.len()), Copies::default());
         for peers in peers(order, frames.len())? {
             for row in peers.clone() {
                 let mut accumulator = self.aggregate.growing()?;
@@ -110,7 +112,9 @@ impl PartitionEvaluator for Evaluator {
                     let part = args.iter().map(|arg| arg.slice(part.start, part.len())).collect::<Vec<_>>();
                     accumulator.update_batch(&part)?;
                 }
-                results.push(accumulator.evaluate()?);
+                let result = accumulator.evaluate()?;
+                copies.add(1, value_bytes(&result))?;
+                results.push(result);
             }
         }
         match results.is_empty() {

@@ -13,6 +13,8 @@ use datafusion::logical_expr::function::{PartitionEvaluatorArgs, WindowUDFFieldA
 use datafusion::logical_expr::window_state::WindowAggState;
 use datafusion::logical_expr::{Accumulator, PartitionEvaluator, Signature, WindowFunctionDefinition, WindowUDFImpl};
 use functions::raise;
+use functions::scalar::copies::Copies;
+use functions::scalar::slices::value_bytes;
 use proto::Error;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
@@ -123,7 +125,7 @@ impl PartitionEvaluator for Evaluator {
             Function::Window(evaluator) => return evaluator.evaluate_ranges(values, &frames),
         };
         let rows = |range: Range<usize>| args.iter().map(|arg| arg.slice(range.start, range.len())).collect::<Vec<_>>();
-        let mut results = Vec::with_capacity(frames.len());
+        let (mut results, mut copies) = (Vec::with_capacity(frames.len()), Copies::default());
         for frame in frames {
             let (entering, leaving) = (held.end.max(frame.start)..frame.end, held.start..held.end.min(frame.start));
             if !entering.is_empty() {
@@ -134,7 +136,9 @@ impl PartitionEvaluator for Evaluator {
             }
             // A frame that only grows may look empty when its rows were dropped, but it never loses one.
             self.has_rows = !frame.is_empty() || (self.has_rows && self.frames.has_unbounded_start());
-            results.push(if self.has_rows { accumulator.evaluate()? } else { over_no_rows.clone() });
+            let result = if self.has_rows { accumulator.evaluate()? } else { over_no_rows.clone() };
+            copies.add(1, value_bytes(&result))?;
+            results.push(result);
             held = frame;
         }
         match results.is_empty() {

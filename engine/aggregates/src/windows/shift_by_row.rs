@@ -3,11 +3,11 @@
 
 use crate::signature::SIGNATURE;
 use arrow::array::{Array, ArrayRef, AsArray, new_null_array};
-use arrow::compute::interleave;
 use arrow::datatypes::{DataType, FieldRef, Int32Type};
 use datafusion::common::Result;
 use datafusion::logical_expr::function::{PartitionEvaluatorArgs, WindowUDFFieldArgs};
 use datafusion::logical_expr::{PartitionEvaluator, Signature, WindowUDF, WindowUDFImpl};
+use functions::scalar::copies::Copies;
 use std::sync::Arc;
 
 /// The name of this variant of `lag` or `lead`. It takes a value, an `integer`, and optionally a default of the value's type.
@@ -58,6 +58,6 @@ impl PartitionEvaluator for ShiftByRow {
             other.map_or((1, row), |other| (0, other))
         };
         let picked = args[1].as_primitive::<Int32Type>().iter().enumerate().map(source).collect::<Vec<_>>();
-        Ok(interleave(&sources, &picked)?)
+        Copies::default().interleave(&sources, &picked)
     }
 }

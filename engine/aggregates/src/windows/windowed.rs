@@ -15,10 +15,9 @@ use datafusion::logical_expr::{
 };
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Literal;
-use functions::options::QueryMemory;
 use functions::raise;
+use functions::scalar::copies::Copies;
 use functions::scalar::slices::value_bytes;
-use proto::budget::allowance;
 use proto::{Error, SqlState};
 use std::sync::Arc;
 
@@ -55,13 +54,13 @@ impl AggregateUDFImpl for WindowedAggregate {
     }
 
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        self.0.accumulator(args).map(CountedResults::around)
+        Ok(CountedResults::around(self.0.accumulator(args)?, true))
     }
 
     fn create_sliding_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
         let mut call = FrameAggregate::new(&self.0, args.exprs, args.expr_fields)?;
         (call.ignore_nulls, call.distinct) = (args.ignore_nulls, args.is_distinct);
-        Ok(CountedResults::around(call.moving()))
+        Ok(CountedResults::around(call.moving(), false))
     }
 
     fn supports_null_handling_clause(&self) -> bool {
@@ -73,21 +72,23 @@ impl AggregateUDFImpl for WindowedAggregate {
 #[derive(Debug)]
 struct CountedResults {
     inner: Box<dyn Accumulator>,
-    results_count: usize,
-    bytes: usize,
+    /// The rows that have entered a growing frame since the last result. They are peers or a whole partition, and each gets the next one.
+    entered_count: usize,
+    only_grows: bool,
+    copies: Copies,
 }
 
 impl CountedResults {
-    const BATCH_ROWS: usize = 8192;
-    const UNCOUNTED_BYTES_MAX: usize = 8 << 20;
-
-    fn around(inner: Box<dyn Accumulator>) -> Box<dyn Accumulator> {
-        Box::new(CountedResults { inner, results_count: 0, bytes: 0 })
+    fn around(inner: Box<dyn Accumulator>, only_grows: bool) -> Box<dyn Accumulator> {
+        Box::new(CountedResults { inner, entered_count: 0, only_grows, copies: Copies::default() })
     }
 }
 
 impl Accumulator for CountedResults {
     fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
+        if self.only_grows {
+            self.entered_count += values.first().map_or(0, |column| column.len());
+        }
         self.inner.update_batch(values)
     }
 
@@ -100,15 +101,8 @@ impl Accumulator for CountedResults {
     }
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
-        if self.results_count == Self::BATCH_ROWS {
-            (self.results_count, self.bytes) = (0, 0);
-        }
-        let result = self.inner.evaluate()?;
-        self.results_count += 1;
-        self.bytes += value_bytes(&result);
-        if self.bytes > Self::UNCOUNTED_BYTES_MAX {
-            QueryMemory::default().allowance().run(|| allowance::require(self.bytes)).map_err(raise)?;
-        }
+        let (result, rows_count) = (self.inner.evaluate()?, std::mem::take(&mut self.entered_count).max(1));
+        self.copies.add(rows_count, value_bytes(&result).saturating_mul(rows_count))?;
         Ok(result)
     }
 

@@ -23,6 +23,7 @@ use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::projection::ProjectionExec;
+use functions::scalar::copies::Copies;
 pub(super) use grouping::dictionary::{is_coded, is_each_once, is_same, texts};
 use kernels::Kernels;
 use lowering::routine::RoutineFunction;
@@ -235,7 +236,7 @@ impl OfEntries {
                 let nulls = few.nulls().map(|nulls| NullBuffer::new(of_rows(nulls.inner())));
                 Arc::new(BooleanArray::new(of_rows(few.values()), nulls.filter(|nulls| nulls.null_count() > 0)))
             }
-            false => take(&answers, &places, None)?,
+            false => Copies::default().take(&answers, &places)?,
         }))
     }
 

@@ -23,6 +23,7 @@ mod filter;
 mod join;
 mod projection;
 mod recursion;
+mod repeats;
 mod sort;
 mod steps;
 mod substitute;
@@ -156,7 +157,7 @@ pub fn on_coordinator_above(plan: Plan, is_finished: fn(&Plan) -> bool, shortcut
 }
 
 /// The last step before a plan runs, on a node or the coordinator: its joins can be interrupted, and they and its DISTINCT
-/// aggregates spill. Such a plan does not travel.
+/// aggregates spill. The copies of long values are bounded by `repeats`. Such a plan does not travel.
 pub fn runnable(plan: Plan, shortcuts: Shortcuts) -> Result<Plan> {
     let spilling = interruptible(plan)?.transform_up(|node| {
         let own = match node.downcast_ref::<AggregateExec>() {
@@ -172,7 +173,10 @@ pub fn runnable(plan: Plan, shortcuts: Shortcuts) -> Result<Plan> {
         };
         Ok(own.map_or(Transformed::no(node), Transformed::yes))
     });
-    spilling.data()
+    let guarded = spilling
+        .data()?
+        .transform_up(|node| Ok(repeats::guarded(&node)?.map_or(Transformed::no(node), Transformed::yes)));
+    guarded.data()
 }
 
 /// Ours in the place of an aggregate, a sort or a window.

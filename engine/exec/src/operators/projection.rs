@@ -15,6 +15,7 @@ use datafusion::physical_expr::expressions::{Column, Literal};
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use functions::scalar::copies::Copies;
 use futures::StreamExt;
 use proto::{Shortcut, Shortcuts, in_place};
 use semantics::plans::Plan;
@@ -68,16 +69,16 @@ fn is_complete(expr: &Arc<dyn PhysicalExpr>) -> bool {
 impl Operator for Projection {
     fn run(&self, input: SendableRecordBatchStream, run: Run) -> Result<SendableRecordBatchStream> {
         let (given, schema) = (input.schema(), Arc::clone(&run.schema));
-        let exprs = match run.takes_own_expressions() {
+        let exprs: Arc<[Arc<dyn PhysicalExpr>]> = match run.takes_own_expressions() {
             true => self.0.iter().map(|expr| prepared(expr, &given)).collect(),
             false => Arc::clone(&self.0),
         };
         let batches = input.map(move |batch| {
             let (batch, _busy) = (batch?, run.metrics.elapsed_compute().timer());
-            let columns = exprs.iter().map(|expr| expr.evaluate(&batch)?.into_array_of_size(batch.num_rows()));
+            let columns = Copies::default().columns(&exprs, &batch)?;
             let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
             run.metrics.record_output(batch.num_rows());
-            Ok(RecordBatch::try_new_with_options(Arc::clone(&run.schema), columns.collect::<Result<_>>()?, &options)?)
+            Ok(RecordBatch::try_new_with_options(Arc::clone(&run.schema), columns, &options)?)
         });
         Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))
     }

@@ -12,7 +12,8 @@ use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::limit::GlobalLimitExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::sorts::sort::{SortExec, sort_batch};
-use joins::definition::{Expr, values};
+use functions::scalar::copies::Copies;
+use joins::definition::Expr;
 use parameter::{Values, with_values};
 use semantics::plans::Plan;
 use std::sync::Arc;
@@ -122,7 +123,7 @@ impl Progress<'_> {
             _ if given == 0 => return Ok(batch),
             Kind::Aggregate(aggregate) => aggregate.of_groups(&batch)?,
             Kind::Filter(output) => parts(passed(batch, &in_turn(&self.exprs[0]), output.as_deref())?),
-            Kind::Projection => (values(&self.exprs, &batch)?, given),
+            Kind::Projection => (Copies::default().columns(&self.exprs, &batch)?, given),
             Kind::Sort(order) => parts(sort_batch(&batch, order, self.step.fetch)?),
             Kind::Unchanged => parts(batch),
         };

@@ -5,6 +5,7 @@
 //! A kernel cannot see the fields of its arguments, because rules and the wire may drop their metadata. One that needs SQL types
 //! gets the binder's, in a constant argument.
 
+pub mod copies;
 pub(crate) mod order;
 pub mod output;
 pub mod slices;

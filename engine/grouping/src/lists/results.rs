@@ -19,6 +19,7 @@ use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use functions::keys::canonical::canonical;
 use functions::keys::nested_keys::keys;
+use functions::scalar::copies::Copies;
 use functions::types::described_type;
 use std::cmp::Reverse;
 use std::fmt::Write;
@@ -145,7 +146,11 @@ impl Lists {
                 let rows = UInt32Array::from_iter_values(order()?.iter().map(|entry| entry.row));
                 arrays(block.offsets.clone(), take(values, &rows, None)?)
             }
-            Finish::Text(delimiter) => Ok(joined(&block, &order()?, delimiter)),
+            Finish::Text(delimiter) => {
+                let count = (values.len() - values.null_count()).saturating_sub(block.groups().len());
+                Copies::default().add(count, count.saturating_mul(delimiter.len()))?;
+                Ok(joined(&block, &order()?, delimiter))
+            }
             // For a single group, the function's own accumulator is quicker and needs less memory.
             Finish::OrderedSet(_) if block.groups().len() == 1 => {
                 let mut accumulator = self.function.create_accumulator()?;

@@ -3,7 +3,6 @@
 
 use super::exec::{Columns, Matching};
 use arrow::array::{Array, ArrayRef, RecordBatch, RecordBatchOptions, make_comparator, new_null_array};
-use arrow::compute::interleave;
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::common::Result;
 use datafusion::execution::memory_pool::MemoryReservation;
@@ -11,6 +10,7 @@ use datafusion::physical_plan::SendableRecordBatchStream;
 use datafusion::physical_plan::aggregates::group_values::{GroupValues, new_group_values};
 use datafusion::physical_plan::aggregates::order::GroupClustering;
 use datafusion::physical_plan::metrics::BaselineMetrics;
+use functions::scalar::copies::Copies;
 use futures::TryStreamExt;
 use resources::bytes_of;
 use std::cmp::Ordering;
@@ -164,8 +164,9 @@ impl Merge {
     }
 
     fn rows_at(&self, places: &[Place]) -> Result<Vec<ArrayRef>> {
+        let mut copies = Copies::default();
         let column =
-            |at| Ok(interleave(&self.held.iter().map(|rows| rows.column(at).as_ref()).collect::<Vec<_>>(), places)?);
+            |at| copies.interleave(&self.held.iter().map(|rows| rows.column(at).as_ref()).collect::<Vec<_>>(), places);
         (0..self.matching.sides[1].shown).map(column).collect()
     }
 }

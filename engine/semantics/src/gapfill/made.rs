@@ -6,6 +6,7 @@ use arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch, UIn
 use arrow::compute::{cast, take};
 use arrow::datatypes::{DataType, Int64Type, SchemaRef};
 use datafusion::common::Result;
+use functions::scalar::copies::Copies;
 use functions::time::interpolation::{Samples, on_line};
 use std::sync::Arc;
 
@@ -71,7 +72,7 @@ impl Made {
             let ty = schema.field(index).data_type();
             let picked = |indices: &UInt32Array| -> Result<ArrayRef> {
                 Ok(match work {
-                    Some(work) => take(work.batch.column(index), indices, None)?,
+                    Some(work) => Copies::default().take(work.batch.column(index), indices)?,
                     None => new_null_array(ty, indices.len()),
                 })
             };

@@ -5,8 +5,9 @@
 
 use crate::operators::buckets::{Batches, taken, with_columns};
 use crate::operators::feed::Feed;
+use crate::operators::repeats::constants_bytes;
 use crate::operators::substitute::{Operator, Run, SubstituteExec};
-use arrow::array::{Array, RecordBatch};
+use arrow::array::{Array, ArrayRef, RecordBatch};
 use arrow::compute::{SortColumn, concat, concat_batches};
 use datafusion::common::Result;
 use datafusion::common::utils::evaluate_partition_ranges;
@@ -15,11 +16,13 @@ use datafusion::physical_expr::window::WindowExpr;
 use datafusion::physical_plan::execution_plan::replace_children_if_necessary;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
 use functions::error::raise;
+use functions::scalar::copies::{Copies, may_be_long};
 use futures::{StreamExt, TryStreamExt, stream};
 use grouping::frames::{FramedCall, WindowRows};
 use grouping::positions::PositionCall;
 use parking_lot::Mutex;
 use proto::budget::{Held, Pressure};
+use proto::footprint::array_bytes;
 use resources::bytes_of;
 use resources::queue::Meter;
 use semantics::plans::Plan;
@@ -142,7 +145,12 @@ impl WholePartitions {
         let mut begins = vec![false; rows.num_rows()];
         partitions.iter().for_each(|own| begins[own.start] = true);
         let are_small = rows.num_rows() < partitions.len() * ACCUMULATOR_ROWS;
+        let mut copies = Copies::default();
         for function in self.0.iter() {
+            copies.add(
+                rows.num_rows(),
+                rows.num_rows().saturating_mul(constants_bytes(&function.expressions(), &rows)),
+            )?;
             if let Some(mut call) = PositionCall::of(function) {
                 columns.push(call.values(&rows, 0..rows.num_rows(), &begins)?);
                 continue;
@@ -154,7 +162,13 @@ impl WholePartitions {
                 columns.push(cursor.values(&rows, rows.num_rows())?);
                 continue;
             }
-            let values = partitions.iter().map(|own| function.evaluate(&rows.slice(own.start, own.len())));
+            let values = partitions.iter().map(|own| -> Result<ArrayRef> {
+                let values = function.evaluate(&rows.slice(own.start, own.len()))?;
+                if partitions.len() > 1 && may_be_long(values.data_type()) {
+                    copies.add(own.len(), array_bytes(values.as_ref()))?;
+                }
+                Ok(values)
+            });
             let values = values.collect::<Result<Vec<_>>>()?;
             columns.push(concat(&values.iter().map(AsRef::as_ref).collect::<Vec<&dyn Array>>())?);
         }

@@ -1,0 +1,206 @@
+//! DataFusion's operators repeat a value in each row of a batch, however long it is. Where that can happen, they get their input
+//! in slices, and the copies for each slice are announced first. EXPLAIN does not show the operator that does so.
+
+use super::buckets::{taken, with_columns};
+use arrow::array::{AsArray, RecordBatch};
+use arrow::datatypes::Schema;
+use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::common::{DataFusionError, Result};
+use datafusion::execution::{SendableRecordBatchStream, TaskContext};
+use datafusion::logical_expr::ColumnarValue;
+use datafusion::physical_expr::expressions::{CaseExpr, CastExpr, Literal};
+use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
+use datafusion::physical_plan::aggregates::AggregateExec;
+use datafusion::physical_plan::coop::make_cooperative;
+use datafusion::physical_plan::execution_plan::{ReplaceChildrenOptions, replace_children_if_necessary};
+use datafusion::physical_plan::joins::{CrossJoinExec, NestedLoopJoinExec};
+use datafusion::physical_plan::projection::ProjectionExec;
+use datafusion::physical_plan::unnest::UnnestExec;
+use datafusion::physical_plan::windows::BoundedWindowAggExec;
+use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
+use functions::scalar::copies::{Copies, NARROW_BYTES_MAX, STEP_BYTES, longest_bytes, may_be_long};
+use functions::scalar::slices::value_bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use joins::definition::Expr;
+use parking_lot::Mutex;
+use resources::{bytes_of, cooperative};
+use semantics::operator_methods;
+use semantics::plans::Plan;
+use std::any::Any;
+use std::fmt;
+use std::sync::Arc;
+
+/// `None` unless `node` may repeat long values.
+pub(super) fn guarded(node: &Plan) -> Result<Option<Plan>> {
+    let guard = |input: &Plan, place: Place| -> Plan { Arc::new(RepeatsExec { input: Arc::clone(input), place }) };
+    let over = |children: Vec<Plan>| replace_children_if_necessary(Arc::clone(node), children);
+    let is_wide = |plan: &Plan| plan.schema().fields().iter().any(|field| may_be_long(field.data_type()));
+    // Our own joins announce their copies themselves.
+    let own = node.as_ref() as &dyn Any;
+    let (is_cross, children) = (own.is::<CrossJoinExec>(), node.children());
+    match children[..] {
+        [left, right] if (is_cross || own.is::<NestedLoopJoinExec>()) && (is_wide(left) || is_wide(right)) => {
+            let size = Arc::new(Mutex::new(Size::default()));
+            let left = guard(left, Place::Left(Arc::clone(&size)));
+            let join = over(vec![left, guard(right, Place::Right { left: size, is_cross })])?;
+            Ok(Some(if is_cross && is_wide(right) { guard(&join, Place::Crossed) } else { join }))
+        }
+        [input] if let Some(unnest) = node.downcast_ref::<UnnestExec>() => {
+            let lists = unnest.list_column_indices().iter().map(|list| list.index_in_input_schema).collect();
+            over(vec![guard(input, Place::Unnested(lists))]).map(Some)
+        }
+        [input] if node.is::<ProjectionExec>() || node.is::<AggregateExec>() || node.is::<BoundedWindowAggExec>() => {
+            let mut constants = Vec::new();
+            node.apply_expressions(&mut |expr: &Expr| {
+                constants.extend(long_constants(expr));
+                Ok(TreeNodeRecursion::Continue)
+            })?;
+            (!constants.is_empty()).then(|| over(vec![guard(input, Place::Constants(constants))])).transpose()
+        }
+        _ => Ok(None),
+    }
+}
+
+/// The constants that may be long and become the value of `expr`. Functions look after their own arguments.
+fn long_constants(expr: &Expr) -> Vec<Expr> {
+    if expr.is::<CaseExpr>() || expr.is::<CastExpr>() {
+        return expr.children().into_iter().flat_map(long_constants).collect();
+    }
+    let is_long = match expr.downcast_ref::<Literal>() {
+        Some(literal) => value_bytes(literal.value()) > NARROW_BYTES_MAX,
+        None => expr.is::<ScalarSubqueryExpr>() && expr.data_type(&Schema::empty()).is_ok_and(|ty| may_be_long(&ty)),
+    };
+    if is_long { vec![Arc::clone(expr)] } else { Vec::new() }
+}
+
+/// What the long constants of `exprs` take in one row.
+pub(super) fn constants_bytes(exprs: &[Expr], batch: &RecordBatch) -> usize {
+    let bytes = exprs.iter().flat_map(long_constants).map(|constant| match constant.evaluate(batch) {
+        Ok(ColumnarValue::Scalar(value)) => value_bytes(&value),
+        _ => 0,
+    });
+    bytes.sum()
+}
+
+/// The sum of the longest values of all columns but those in `except`.
+fn row_bytes(batch: &RecordBatch, except: &[usize]) -> usize {
+    (0..batch.num_columns()).filter(|at| !except.contains(at)).map(|at| longest_bytes(batch.column(at).as_ref())).sum()
+}
+
+#[derive(Debug, Default, Clone, Copy)]
+struct Size {
+    rows_count: usize,
+    bytes: usize,
+    row_bytes_max: usize,
+}
+
+#[derive(Debug, Clone)]
+enum Place {
+    /// Below a join without keys, on the side that it reads first and keeps.
+    Left(Arc<Mutex<Size>>),
+    /// On its other side.
+    Right { left: Arc<Mutex<Size>>, is_cross: bool },
+    /// Above a cross join. Its batches share the right rows, so an operator that gathers them would copy all at once, unannounced.
+    Crossed,
+    /// Below the operator that unnests these columns.
+    Unnested(Vec<usize>),
+    /// Below an operator that makes columns of these.
+    Constants(Vec<Expr>),
+}
+
+impl Place {
+    /// The most rows, and the most bytes of copies, that are made of `batch` at a time.
+    fn copies(&self, batch: &RecordBatch, batch_rows: usize) -> (usize, usize) {
+        let count = batch.num_rows();
+        match self {
+            Place::Left(_) => (count, 0),
+            Place::Right { left, is_cross: true } => (count, count.saturating_mul(left.lock().row_bytes_max)),
+            Place::Right { left, is_cross: false } => {
+                let left = *left.lock();
+                let pairs = count.saturating_mul(left.rows_count).min(batch_rows.max(count));
+                let left_bytes = (pairs * left.row_bytes_max).min(count.saturating_mul(left.bytes));
+                let right_bytes = (pairs * row_bytes(batch, &[])).min(left.rows_count.saturating_mul(bytes_of(batch)));
+                (pairs, left_bytes + right_bytes)
+            }
+            Place::Crossed => (count, bytes_of(batch)),
+            Place::Unnested(columns) => {
+                let lists = columns.iter().filter_map(|at| batch.column(*at).as_list_opt::<i32>());
+                let length = lists.filter_map(|lists| lists.offsets().lengths().max()).max().unwrap_or(0);
+                let rows_count = count.saturating_mul(length).min(batch_rows.max(length));
+                (rows_count, rows_count.saturating_mul(row_bytes(batch, columns)))
+            }
+            Place::Constants(constants) => (count, count.saturating_mul(constants_bytes(constants, batch))),
+        }
+    }
+
+    /// Halves the batch until the copies for each slice are small, or it has one row. Each slice comes with its `copies`.
+    fn slices(&self, batch: RecordBatch, batch_rows: usize) -> Vec<(RecordBatch, (usize, usize))> {
+        let (mut slices, mut pending) = (Vec::new(), vec![batch]);
+        while let Some(rows) = pending.pop() {
+            let (copies, half) = (self.copies(&rows, batch_rows), rows.num_rows() / 2);
+            if half == 0 || copies.1 <= STEP_BYTES {
+                slices.push((rows, copies));
+            } else {
+                pending.extend([rows.slice(half, rows.num_rows() - half), rows.slice(0, half)]);
+            }
+        }
+        slices
+    }
+}
+
+#[derive(Debug)]
+struct RepeatsExec {
+    input: Plan,
+    place: Place,
+}
+
+impl DisplayAs for RepeatsExec {
+    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(cooperative::NAME)
+    }
+}
+
+impl ExecutionPlan for RepeatsExec {
+    operator_methods!(input(input), no_expressions);
+
+    fn name(&self) -> &str {
+        cooperative::NAME
+    }
+
+    fn properties(&self) -> &Arc<PlanProperties> {
+        self.input.properties()
+    }
+
+    fn maintains_input_order(&self) -> Vec<bool> {
+        vec![true]
+    }
+
+    fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
+        Ok(Arc::new(RepeatsExec { input: children.pop().expect("it has one input"), place: self.place.clone() }))
+    }
+
+    fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+        let (place, batch_rows) = (self.place.clone(), context.session_config().batch_size());
+        let input = self.input.execute(partition, context)?;
+        let (schema, is_crossed) = (input.schema(), matches!(place, Place::Crossed));
+        let (mut size, mut copies) = (Size::default(), Copies::default());
+        let slices = input.map_ok(move |batch| {
+            if let Place::Left(shared) = &place {
+                size.rows_count += batch.num_rows();
+                size.bytes += bytes_of(&batch);
+                size.row_bytes_max = size.row_bytes_max.max(row_bytes(&batch, &[]));
+                *shared.lock() = size;
+            }
+            stream::iter(place.slices(batch, batch_rows)).map(Ok::<_, DataFusionError>)
+        });
+        let announced = slices.try_flatten().map(move |slice| -> Result<RecordBatch> {
+            let (batch, (rows_count, bytes)) = slice?;
+            copies.add(rows_count, bytes)?;
+            match is_crossed && bytes > rows_count * NARROW_BYTES_MAX {
+                true => taken(&batch, (0..rows_count as u32).collect()),
+                false => Ok(batch),
+            }
+        });
+        Ok(make_cooperative(with_columns(schema, announced)))
+    }
+}
