@@ -325,3 +325,18 @@ DO $$ BEGIN WHILE (SELECT count(*) FROM timescaledb_osm.tiered_chunks) < 2 LOOP 
 DO $$ BEGIN FOR gone IN 1..6 LOOP DELETE FROM archived WHERE n = 7 * gone; COMMIT; END LOOP; END $$;
 INSERT INTO archived VALUES ('2024-01-01 00:05+00', 1000);
 SELECT reorder_chunk(c) FROM show_chunks('archived') c;
+-- A row type that has grown, a gap, a converted column, and a job with a reminder.
+-- > SELECT was, (was).b FROM grown_audit
+-- > SELECT n, scheduled FROM gapped, timescaledb_information.jobs WHERE hypertable_name = 'gapped' ORDER BY n
+CREATE TABLE grown (a int);
+CREATE TABLE grown_audit (was grown);
+INSERT INTO grown_audit VALUES ('(1)');
+ALTER TABLE grown ADD b int;
+CREATE TABLE gapped (time timestamptz NOT NULL, n int);
+SELECT create_hypertable('gapped', 'time', chunk_time_interval => interval '1 day');
+INSERT INTO gapped SELECT timestamptz '2024-01-01 00:00+00' + n * interval '1 day', n FROM generate_series(0, 2) n;
+ALTER TABLE gapped ALTER n TYPE bigint USING n * 10;
+SELECT set_config('compat.before_drop', now()::text, false);
+SELECT drop_chunks('gapped', older_than => timestamptz '2024-01-03 00:00+00');
+CALL seriatim.restore_chunks('gapped', current_setting('compat.before_drop')::timestamptz, newer_than => timestamptz '2024-01-02 00:00+00');
+SELECT seriatim.pause_job(add_retention_policy('gapped', interval '500 years'), 'a test');
