@@ -30,6 +30,7 @@
 //! | `ad2b6ba` | spilled segments, edits of the manifest, backup policies, domains in routines |
 //! | `5f96ad8` | binary log entries, the cluster version, the list of servers |
 //! | `6f80fe4` | reserved ids, rules, holds, publications, slots; tiered segments and packed removals (node format 6) |
+//! | `0b99137` | dropped chunks, converted columns, grown row types, reminders of paused jobs |
 //!
 //! `SERIATIM_COMPAT=COMMIT cargo test --test it -- --ignored compat::record` makes it, with the binary that is built. It asks what the
 //! directory before it was asked, and the queries behind `-- > ` in `filled.sql`.
@@ -53,9 +54,9 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 /// The commits that changed a format. The first is also the first release.
-const FORMATS: [&str; 19] = [
+const FORMATS: [&str; 20] = [
     "81e22bd", "b8da413", "fcc8d7d", "18753da", "68de591", "c07ed91", "57d6938", "5535502", "84afa75", "92bcf52",
-    "828fa8b", "9065d92", "240a223", "dcef10c", "ade5db7", "6e92f1e", "ad2b6ba", "5f96ad8", "6f80fe4",
+    "828fa8b", "9065d92", "240a223", "dcef10c", "ade5db7", "6e92f1e", "ad2b6ba", "5f96ad8", "6f80fe4", "0b99137",
 ];
 
 const FIRST_WITH_BACKUP: usize = 8;
