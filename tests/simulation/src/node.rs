@@ -218,7 +218,7 @@ impl NodeControl for Connection {
         let (mut status, tier, process) = self.call(Reaction::Retry, hello).await?;
         status.usage.tier = tier;
         if let Some((_, free)) = self.world.short_disk.lock().filter(|(index, _)| *index == self.index) {
-            (status.usage.disk_bytes, status.usage.disk_free_bytes) = (100, free);
+            (status.usage.disk_bytes, status.usage.disk_free_bytes) = (100 << 26, free << 26);
             *self.world.last_shortage.lock() = Some(now());
         }
         self.bind_to(process)?;

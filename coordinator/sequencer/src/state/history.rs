@@ -282,8 +282,10 @@ impl History {
     /// Shortens the history in step with the fullest disk, so that the latest mistakes can be undone the longest.
     pub(crate) fn follow_disks(&mut self, disks: impl Iterator<Item = (NodeName, NodeUsage)>) {
         let shares = disks.filter(|(_, usage)| usage.disk_bytes > 0).map(|(node, usage)| {
-            let share =
-                2.0 * usage.disk_free_bytes as f64 / (usage.disk_bytes / SHORT_PART).min(SHORT_BYTES) as f64 - 1.0;
+            let space = wal::DiskSpace { total_bytes: usage.disk_bytes, free_bytes: usage.disk_free_bytes };
+            // Rows cannot use the headroom.
+            let usable_bytes = space.free_bytes.saturating_sub(space.headroom_bytes());
+            let share = 2.0 * usable_bytes as f64 / (usage.disk_bytes / SHORT_PART).min(SHORT_BYTES) as f64 - 1.0;
             (node, share.max(0.0))
         });
         let short = shares.filter(|(_, share)| *share < 1.0 && !has_bug("history-fills-disk"));

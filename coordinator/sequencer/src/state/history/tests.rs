@@ -5,6 +5,9 @@ use catalog::{Action, BackupPolicy, CatalogChange, Job, Role, Span};
 use cluster::testing::{FixedClock, NEW_YEAR_US};
 use proto::ClusterId;
 
+/// The headroom of a disk of one terabyte.
+const HEADROOM_BYTES: u64 = 256 << 20;
+
 const SECOND_US: i64 = 1_000_000;
 
 /// The seconds of the moments that are kept, if commit N comes in second 10 N, and the clock is wrong for the second one.
@@ -51,7 +54,11 @@ fn the_oldest_past_gives_way_first_and_does_not_wait_for_the_log() {
     let mut history = churned(1000, 1);
     history.recorded = history.unrecorded().1;
     for (free_gib, horizon) in [(4_u64, CommitSeq(0)), (3, CommitSeq(500)), (2, CommitSeq(1000))] {
-        let usage = NodeUsage { disk_bytes: 1 << 40, disk_free_bytes: free_gib << 30, ..NodeUsage::default() };
+        let usage = NodeUsage {
+            disk_bytes: 1 << 40,
+            disk_free_bytes: (free_gib << 30) + HEADROOM_BYTES,
+            ..NodeUsage::default()
+        };
         history.follow_disks([("dn1".into(), usage), ("unknown".into(), NodeUsage::default())].into_iter());
         history.note(None, Duration::from_secs(1000), CommitSeq(1000));
         assert_eq!((history.horizon(), history.shortage().is_some()), (horizon, free_gib < 4));
@@ -136,7 +143,11 @@ fn the_horizon_follows_a_hold_only_when_the_next_leader_would() {
 fn a_hold_is_given_up_for_its_age_and_sooner_on_a_short_disk() {
     for (free_gib, last_held) in [(4_u64, 101), (3, 50), (2, 0)] {
         let mut held = Held::new(Duration::from_secs(100));
-        let usage = NodeUsage { disk_bytes: 1 << 40, disk_free_bytes: free_gib << 30, ..NodeUsage::default() };
+        let usage = NodeUsage {
+            disk_bytes: 1 << 40,
+            disk_free_bytes: (free_gib << 30) + HEADROOM_BYTES,
+            ..NodeUsage::default()
+        };
         held.history.follow_disks([("dn1".into(), usage)].into_iter());
         for number in 1..200 {
             held.commit(number);
