@@ -141,9 +141,12 @@ pub fn described(ty: &PgType) -> String {
 
 /// The inverse of [`described`].
 pub fn described_type(argument: Option<&ScalarValue>) -> Result<PgType> {
-    let ty = argument.and_then(|text| text.try_as_str()?).and_then(|text| match text.starts_with('{') {
-        true => serde_json::from_str(text).ok(),
-        false => PgType::parse(text),
-    });
-    ty.ok_or_else(|| raise(Error::internal("a function lacks the description of its type")))
+    let missing = || raise(Error::internal("a function lacks the description of its type"));
+    let text = argument.and_then(|text| text.try_as_str()?).ok_or_else(missing)?;
+    if !text.starts_with('{') {
+        return PgType::parse(text).ok_or_else(missing);
+    }
+    // We have written the text ourselves, so only the reader's limit of depth can refuse it.
+    serde_json::from_str(text)
+        .map_err(|_| raise(Error::new(proto::SqlState::STATEMENT_TOO_COMPLEX, "rows and arrays are nested too deeply")))
 }
