@@ -36,11 +36,14 @@ async fn operators_that_repeat_a_long_value_answer_or_refuse() {
     let cluster = Cluster::start_with(Shape::Embedded, &["--memory", "512MiB"]).await;
     let session = cluster.connect().await;
     let longest = "SELECT max(octet_length(x || i))";
+    let rank = "rank() OVER (PARTITION BY repeat('a', 200000) ORDER BY i)";
     let first = "CASE WHEN i = 1 THEN repeat('a', 200000 * i) END";
     for rest in [
         format!("{ROWS}, {LONG}"),
         format!("FROM {LONG}, generate_series(1, 8000) i"),
         format!("{ROWS} JOIN {LONG} ON k = least(i, 1)"),
+        format!("{ROWS} JOIN {LONG} ON k = least(i, 1) AND k + i > random()"),
+        format!("{ROWS} JOIN {LONG} ON ARRAY[k] = ARRAY[least(i, 1)]"),
         format!("{ROWS} JOIN {LONG} ON k <= i"),
         format!("{ROWS} JOIN {LONG} ON (k + i) % 9000 > 0"),
         format!("{ROWS} ASOF JOIN {LONG} MATCH_CONDITION (i >= k)"),
@@ -50,6 +53,8 @@ async fn operators_that_repeat_a_long_value_answer_or_refuse() {
         format!("FROM (SELECT time_bucket_gapfill(1, k, 1, 8000) i, locf(max(x)) x FROM {LONG} GROUP BY 1) t"),
         format!("FROM (SELECT i, (SELECT x FROM {LONG}) x {ROWS} LIMIT 7999) t"),
         format!("FROM (SELECT i, string_agg(repeat('a', 25), '') OVER () x {ROWS}) t"),
+        format!("FROM (SELECT i, lag(i::text, 9000, repeat('a', 200000)) OVER (ORDER BY i) x {ROWS}) t"),
+        format!("FROM (SELECT max(r) i, repeat('a', 200000) x FROM (SELECT {rank} r {ROWS}) w) t"),
         format!("FROM (SELECT i, first_value({first}) OVER (ORDER BY i) x {ROWS}) t"),
     ] {
         let sql =
@@ -75,6 +80,7 @@ async fn repeated_values_that_fit_are_not_refused() {
     for (from, bytes) in [
         (format!("{LONG}, {rows}"), 20_000_300),
         (format!("{LONG} JOIN {rows} ON k = least(i, 1)"), 20_000_300),
+        (format!("{LONG} JOIN {rows} ON k = least(i, 1) AND k + i > random()"), 20_000_300),
         (format!("{LONG} JOIN generate_series(1, 8000) i ON (k + i) % 8000 = 0"), 200_004),
         (format!("(SELECT i, string_agg(repeat('a', 2000), '') OVER () x FROM {rows}) t"), 20_000_300),
         (format!("(SELECT i, string_agg(repeat('a', 4000), '') OVER (ORDER BY i) x FROM {rows}) t"), 20_200_300),

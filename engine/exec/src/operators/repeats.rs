@@ -10,13 +10,16 @@ use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::physical_expr::expressions::{CaseExpr, CastExpr, Literal};
 use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
+use datafusion::physical_expr::window::{StandardWindowExpr, WindowExpr};
 use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::coop::make_cooperative;
 use datafusion::physical_plan::execution_plan::{ReplaceChildrenOptions, replace_children_if_necessary};
 use datafusion::physical_plan::joins::{CrossJoinExec, NestedLoopJoinExec};
 use datafusion::physical_plan::projection::ProjectionExec;
+use datafusion::physical_plan::repartition::RepartitionExec;
+use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::unnest::UnnestExec;
-use datafusion::physical_plan::windows::BoundedWindowAggExec;
+use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec, WindowUDFExpr};
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
 use functions::scalar::copies::{Copies, NARROW_BYTES_MAX, STEP_BYTES, longest_bytes, may_be_long};
 use functions::scalar::slices::value_bytes;
@@ -49,16 +52,35 @@ pub(super) fn guarded(node: &Plan) -> Result<Option<Plan>> {
             let lists = unnest.list_column_indices().iter().map(|list| list.index_in_input_schema).collect();
             over(vec![guard(input, Place::Unnested(lists))]).map(Some)
         }
-        [input] if node.is::<ProjectionExec>() || node.is::<AggregateExec>() || node.is::<BoundedWindowAggExec>() => {
+        [input] if makes_columns(node) => {
             let mut constants = Vec::new();
             node.apply_expressions(&mut |expr: &Expr| {
                 constants.extend(long_constants(expr));
                 Ok(TreeNodeRecursion::Continue)
             })?;
+            if let Some(window) = node.downcast_ref::<BoundedWindowAggExec>() {
+                constants.extend(window.window_expr().iter().filter_map(default_of).flat_map(|it| long_constants(&it)));
+            }
             (!constants.is_empty()).then(|| over(vec![guard(input, Place::Constants(constants))])).transpose()
         }
         _ => Ok(None),
     }
+}
+
+/// Whether `node` makes a column of each of its expressions.
+fn makes_columns(node: &Plan) -> bool {
+    node.is::<ProjectionExec>()
+        || node.is::<AggregateExec>()
+        || node.is::<BoundedWindowAggExec>()
+        || node.is::<WindowAggExec>()
+        || node.is::<SortExec>()
+        || node.is::<RepartitionExec>()
+}
+
+/// The default of `lag` or `lead`, which DataFusion does not list among the expressions of the call.
+pub(super) fn default_of(function: &Arc<dyn WindowExpr>) -> Option<Expr> {
+    let call = function.as_any().downcast_ref::<StandardWindowExpr>()?.get_standard_func_expr();
+    call.as_any().downcast_ref::<WindowUDFExpr>()?.args().get(2).cloned()
 }
 
 /// The constants that may be long and become the value of `expr`. Functions look after their own arguments.
@@ -80,6 +102,11 @@ pub(super) fn constants_bytes(exprs: &[Expr], batch: &RecordBatch) -> usize {
         _ => 0,
     });
     bytes.sum()
+}
+
+/// An upper bound for the size of any one of these rows.
+pub(super) fn row_bytes_max(batches: &[RecordBatch]) -> usize {
+    batches.iter().map(|batch| row_bytes(batch, &[])).max().unwrap_or(0)
 }
 
 /// The sum of the longest values of all columns but those in `except`.

@@ -8,6 +8,7 @@ use crate::operators::buckets::{
     taken, with_columns,
 };
 use crate::operators::feed::Feed;
+use crate::operators::repeats::row_bytes_max;
 use arrow::array::{Array, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 use arrow::row::{RowConverter, SortField};
@@ -177,6 +178,7 @@ impl Grace {
             let join = RangeJoin::new(self.join.clone(), LEFT, left, 1)?;
             return Ok(join.joined(right, Arc::clone(&self.workspace.context), Time::new()));
         }
+        let row_bytes = row_bytes_max(&left);
         let mut left = with_columns(Arc::clone(&self.join.inputs[LEFT]), listed(left));
         match self.join.kind {
             _ if self.join.filter.is_some() => {}
@@ -193,7 +195,7 @@ impl Grace {
             .with_projection(self.join.projection.clone())
             .with_null_equality(self.join.null_equality)
             .with_partition_mode(PartitionMode::CollectLeft);
-        Ok(interruptible(join.build_exec()?)?.execute(0, unmetered(&self.workspace.context))?.boxed())
+        unmetered(interruptible(join.build_exec()?)?.as_ref(), 0, row_bytes, &self.workspace.context)
     }
 }
 

@@ -22,6 +22,7 @@ pub(crate) use probe_keys::keyed_scans;
 
 use super::buckets::{Batches, Block, Input, ROW_BYTES, Workspace, deferred, keeping, listed, with_columns};
 use super::feed::Feed;
+use super::repeats::row_bytes_max;
 use super::substitute::Run;
 use crate::pool::with_pool;
 use arrow::array::RecordBatch;
@@ -38,6 +39,7 @@ use datafusion::physical_plan::limit::LimitStream;
 use datafusion::physical_plan::metrics::{ExecutionPlanMetricsSet, MetricBuilder, MetricsSet};
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties, PlanProperties};
 use functions::options::shortcuts;
+use functions::scalar::copies::{Copies, STEP_BYTES};
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
 use grace::{Grace, Side};
@@ -47,6 +49,7 @@ use joins::in_types_of;
 use joins::range::{self, RangeJoin};
 use parking_lot::Mutex;
 use proto::{Shortcut, Shortcuts};
+use resources::bytes_of;
 use resources::shared::Shared;
 use semantics::operator_methods;
 use semantics::plans::Plan;
@@ -55,6 +58,9 @@ use std::collections::HashMap;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 use texts::Codes;
+
+/// DataFusion's join makes smaller batches if the rows of its build side could take more than this in a full one.
+const BATCH_BYTES_MAX: usize = 4 * STEP_BYTES;
 
 type Building = Shared<BoxFuture<'static, Result<Arc<Build>, Arc<DataFusionError>>>>;
 
@@ -90,6 +96,7 @@ struct Method {
 enum Build {
     /// DataFusion's join has the rows.
     Fed {
+        row_bytes: usize,
         _memory: MemoryReservation,
     },
     ByKeys {
@@ -280,8 +287,9 @@ impl Join {
         if self.method.is_own {
             return Ok(Build::ByKeys { join: HashJoin::new(join, LEFT, rows, count, self.schema())?, _memory });
         }
+        let row_bytes = row_bytes_max(&rows);
         self.fed()?.1[LEFT].put(stream, with_columns(self.input(LEFT).schema(), listed(rows)));
-        Ok(Build::Fed { _memory })
+        Ok(Build::Fed { row_bytes, _memory })
     }
 
     async fn probe(self: Arc<Self>, building: Building, stream: usize, context: Arc<TaskContext>) -> Result<Batches> {
@@ -293,10 +301,11 @@ impl Join {
             _ => self.take_probe(stream)?,
         };
         let joined = match &*build {
-            Build::Fed { .. } => {
+            Build::Fed { row_bytes, .. } => {
                 let (join, feeds) = self.fed()?;
                 feeds[RIGHT].put(stream, rows);
-                return Ok(keeping(join.execute(stream, unmetered(&context))?.boxed(), build));
+                let joined = unmetered(join, stream, *row_bytes, &context)?;
+                return Ok(keeping(joined, build));
             }
             Build::ByKeys { join, .. } | Build::Swapped { join, .. } => {
                 keeping(Arc::clone(join).joined(rows, run.batch_rows(), fetch, busy), Arc::clone(&build))
@@ -353,13 +362,25 @@ fn may_be_ordered(plan: &Plan) -> Result<bool> {
     }
 }
 
-/// For DataFusion's join over a `Block`, which has reserved the memory already. For a moment that join holds a second copy of the
-/// rows, which is not counted.
-fn unmetered(context: &TaskContext) -> Arc<TaskContext> {
+/// Runs DataFusion's join over a `Block`, which has reserved the memory already. For a moment that join holds a second copy of the
+/// rows, which is not counted. It may repeat the longest of them, which has `row_bytes`, in each row of a batch.
+fn unmetered(join: &dyn ExecutionPlan, stream: usize, row_bytes: usize, context: &TaskContext) -> Result<Batches> {
     let runtime = with_pool(&context.runtime_env(), Arc::new(UnboundedMemoryPool::default()));
     let (scalar, higher, aggregate, window) = (HashMap::new(), HashMap::new(), HashMap::new(), HashMap::new());
-    let config = context.session_config().clone();
-    Arc::new(TaskContext::new(None, String::new(), config, scalar, higher, aggregate, window, runtime))
+    let full_rows = context.session_config().batch_size();
+    let batch_rows = (BATCH_BYTES_MAX / row_bytes.max(1)).clamp(1, full_rows);
+    let config = context.session_config().clone().with_batch_size(batch_rows);
+    let context = Arc::new(TaskContext::new(None, String::new(), config, scalar, higher, aggregate, window, runtime));
+    let mut copies = Copies::default();
+    let announced = join.execute(stream, context)?.map(move |batch| -> Result<RecordBatch> {
+        let batch = batch?;
+        // An operator above may gather the small batches again.
+        if batch_rows < full_rows {
+            copies.add(batch.num_rows(), bytes_of(&batch))?;
+        }
+        Ok(batch)
+    });
+    Ok(announced.boxed())
 }
 
 impl fmt::Debug for SpillingJoinExec {

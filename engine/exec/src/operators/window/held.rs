@@ -5,7 +5,7 @@
 
 use crate::operators::buckets::{Batches, taken, with_columns};
 use crate::operators::feed::Feed;
-use crate::operators::repeats::constants_bytes;
+use crate::operators::repeats::{constants_bytes, default_of};
 use crate::operators::substitute::{Operator, Run, SubstituteExec};
 use arrow::array::{Array, ArrayRef, RecordBatch};
 use arrow::compute::{SortColumn, concat, concat_batches};
@@ -127,8 +127,8 @@ impl WholePartitions {
     }
 
     fn partitions(&self, rows: &RecordBatch) -> Result<Vec<Range<usize>>> {
-        let keys = self.0[0].partition_by().iter().map(|key| key.evaluate(rows)?.into_array(rows.num_rows()));
-        let keys = keys.map(|values| Ok(SortColumn { values: values?, options: None })).collect::<Result<Vec<_>>>()?;
+        let keys = Copies::default().columns(self.0[0].partition_by(), rows)?;
+        let keys = keys.into_iter().map(|values| SortColumn { values, options: None }).collect::<Vec<_>>();
         evaluate_partition_ranges(rows.num_rows(), &keys)
     }
 
@@ -147,10 +147,10 @@ impl WholePartitions {
         let are_small = rows.num_rows() < partitions.len() * ACCUMULATOR_ROWS;
         let mut copies = Copies::default();
         for function in self.0.iter() {
-            copies.add(
-                rows.num_rows(),
-                rows.num_rows().saturating_mul(constants_bytes(&function.expressions(), &rows)),
-            )?;
+            let mut exprs = function.expressions();
+            exprs.extend(default_of(function));
+            exprs.extend(function.order_by().iter().map(|key| Arc::clone(&key.expr)));
+            copies.add(rows.num_rows(), rows.num_rows().saturating_mul(constants_bytes(&exprs, &rows)))?;
             if let Some(mut call) = PositionCall::of(function) {
                 columns.push(call.values(&rows, 0..rows.num_rows(), &begins)?);
                 continue;
