@@ -83,6 +83,29 @@ async fn promql_reads_the_lines_of_the_previous_release_from_its_nodes() {
     port.post(&format!("/api/v1/labels{login}"), &[], "").is(200, r#"["__name__","room"]"#);
 }
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs the previous release: set SERIATIM_PREVIOUS_BINARY"]
+async fn chunks_that_the_previous_release_dropped_return_with_a_warning() {
+    let (mut machines, session) = three_servers(&Release::previous()).await;
+    let drop_all = "SELECT drop_chunks('log', timestamptz '2026-02-01')";
+    session.run("SELECT create_hypertable('log', 'time')").await;
+    session.run("INSERT INTO log (n) VALUES (1)").await;
+    let mut since = session.value("SELECT now()").await;
+    session.run(drop_all).await;
+    for machine in 0..3 {
+        restart(&mut machines, machine, &Release::this()).await;
+    }
+    let session = machines.until(0, &format!("{FINALIZE} > 0")).await;
+    for warns in [true, false] {
+        session.run(&format!("CALL seriatim.restore_chunks('log', '{since}')")).await;
+        let notices = session.take_notices();
+        assert_eq!(notices.iter().any(|it| it.message().contains("check their values")), warns, "{notices:?}");
+        assert_eq!(session.value("SELECT n FROM log").await, "1");
+        since = session.value("SELECT now()").await;
+        session.run(drop_all).await;
+    }
+}
+
 async fn three_servers(release: &Release) -> (Machines, Session) {
     let mut machines = Machines::on_loopback(&["--node-check-interval", "200ms", "--stop-timeout", "25s"]);
     (0..3).for_each(|machine| release.start(&mut machines, machine));
