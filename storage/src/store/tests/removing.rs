@@ -246,7 +246,7 @@ fn other_formats_are_refused_by_name_and_the_last_one_is_left_behind() {
     }
     vfs.set_contents(&format, b"seriatim storage 3\n");
     drop(open(&vfs));
-    assert_eq!(read_all(vfs.open(&format).unwrap().as_ref()).unwrap(), b"seriatim storage 5\n");
+    assert_eq!(read_all(vfs.open(&format).unwrap().as_ref()).unwrap(), b"seriatim storage 6\n");
 }
 
 /// Such a chunk kept the log of the whole node: it was pinned again before each pin ended.

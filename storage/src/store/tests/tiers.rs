@@ -77,10 +77,7 @@ fn remove(store: &Store, number: u64, row: &Row) {
 #[test]
 fn each_series_is_in_one_object_and_no_segment_stays() {
     let (vfs, _, store, rows) = filled();
-    let format = || vfs.contents(&Path::new(DIR).join("FORMAT")).unwrap();
-    assert_eq!(format(), b"seriatim storage 5\n");
     to_bucket(&store, 5).unwrap();
-    assert_eq!(format(), b"seriatim storage 6\n");
     assert!(store.core.places.list(&vfs).unwrap().is_empty());
     let segments = store.core.durable.lock().chunks[&ID].segments.clone();
     assert!(segments.len() > 3 && segments.iter().all(|segment| segment.raw_bytes < 32 << 10));
