@@ -44,6 +44,12 @@ async fn operators_that_repeat_a_long_value_answer_or_refuse() {
         format!("{ROWS} JOIN {LONG} ON k = least(i, 1)"),
         format!("{ROWS} JOIN {LONG} ON k = least(i, 1) AND k + i > random()"),
         format!("{ROWS} JOIN {LONG} ON ARRAY[k] = ARRAY[least(i, 1)]"),
+        format!("{ROWS} JOIN {LONG} ON k = least(i + random()::int, 1)"),
+        // The side with more rows is the probe side.
+        format!(
+            "FROM generate_series(1, 8000) n JOIN (SELECT i, {first} x FROM generate_series(1, 90000) i LIMIT 89999) t ON ARRAY[least(n, 1)] = ARRAY[i]"
+        ),
+        format!("FROM (SELECT i, lead(i::text, 9000, repeat('a', 200000)) OVER (ORDER BY i) x {ROWS}) t"),
         format!("{ROWS} JOIN {LONG} ON k <= i"),
         format!("{ROWS} JOIN {LONG} ON (k + i) % 9000 > 0"),
         format!("{ROWS} ASOF JOIN {LONG} MATCH_CONDITION (i >= k)"),

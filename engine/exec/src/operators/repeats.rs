@@ -3,7 +3,8 @@
 
 use super::buckets::{taken, with_columns};
 use arrow::array::{AsArray, RecordBatch};
-use arrow::datatypes::Schema;
+use arrow::datatypes::{DataType, Schema};
+use datafusion::common::hash_utils::{RandomState, create_hashes};
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DataFusionError, Result};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
@@ -14,7 +15,7 @@ use datafusion::physical_expr::window::{StandardWindowExpr, WindowExpr};
 use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::coop::make_cooperative;
 use datafusion::physical_plan::execution_plan::{ReplaceChildrenOptions, replace_children_if_necessary};
-use datafusion::physical_plan::joins::{CrossJoinExec, NestedLoopJoinExec};
+use datafusion::physical_plan::joins::{CrossJoinExec, HashJoinExec, NestedLoopJoinExec};
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
@@ -24,7 +25,7 @@ use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, Pla
 use functions::scalar::copies::{Copies, NARROW_BYTES_MAX, STEP_BYTES, longest_bytes, may_be_long};
 use functions::scalar::slices::value_bytes;
 use futures::{StreamExt, TryStreamExt, stream};
-use joins::definition::Expr;
+use joins::definition::{Expr, JoinDef, LEFT, RIGHT, values};
 use parking_lot::Mutex;
 use resources::{bytes_of, cooperative};
 use semantics::operator_methods;
@@ -37,12 +38,13 @@ use std::sync::Arc;
 pub(super) fn guarded(node: &Plan) -> Result<Option<Plan>> {
     let guard = |input: &Plan, place: Place| -> Plan { Arc::new(RepeatsExec { input: Arc::clone(input), place }) };
     let over = |children: Vec<Plan>| replace_children_if_necessary(Arc::clone(node), children);
-    let is_wide = |plan: &Plan| plan.schema().fields().iter().any(|field| may_be_long(field.data_type()));
+    let is_wide = |plan: &Plan| may_have_long_rows(&plan.schema());
     // Our own joins announce their copies themselves.
     let own = node.as_ref() as &dyn Any;
     let (is_cross, children) = (own.is::<CrossJoinExec>(), node.children());
+    let is_join = is_cross || own.is::<NestedLoopJoinExec>() || own.is::<HashJoinExec>();
     match children[..] {
-        [left, right] if (is_cross || own.is::<NestedLoopJoinExec>()) && (is_wide(left) || is_wide(right)) => {
+        [left, right] if is_join && (is_wide(left) || is_wide(right)) => {
             let size = Arc::new(Mutex::new(Size::default()));
             let left = guard(left, Place::Left(Arc::clone(&size)));
             let join = over(vec![left, guard(right, Place::Right { left: size, is_cross })])?;
@@ -53,18 +55,50 @@ pub(super) fn guarded(node: &Plan) -> Result<Option<Plan>> {
             over(vec![guard(input, Place::Unnested(lists))]).map(Some)
         }
         [input] if makes_columns(node) => {
-            let mut constants = Vec::new();
+            let (mut constants, mut held_rows) = (Vec::new(), 0);
             node.apply_expressions(&mut |expr: &Expr| {
                 constants.extend(long_constants(expr));
                 Ok(TreeNodeRecursion::Continue)
             })?;
             if let Some(window) = node.downcast_ref::<BoundedWindowAggExec>() {
                 constants.extend(window.window_expr().iter().filter_map(default_of).flat_map(|it| long_constants(&it)));
+                held_rows = window.window_expr().iter().filter_map(offset_of).max().unwrap_or(0);
             }
-            (!constants.is_empty()).then(|| over(vec![guard(input, Place::Constants(constants))])).transpose()
+            (!constants.is_empty())
+                .then(|| over(vec![guard(input, Place::Constants { constants, held_rows })]))
+                .transpose()
         }
         _ => Ok(None),
     }
+}
+
+/// Guards the probe side of a hash join in which a row has at most so many partners.
+pub(super) fn guarded_probe(
+    rows: SendableRecordBatchStream,
+    partners_max: usize,
+    context: &TaskContext,
+) -> SendableRecordBatchStream {
+    let left = Arc::new(Mutex::new(Size { rows_count: partners_max, ..Size::default() }));
+    sliced(rows, Place::Right { left, is_cross: false }, context)
+}
+
+/// An upper bound for the number of build rows that have one key. It is 1 if the join has no long probe rows to repeat.
+pub(super) fn partners_max(join: &JoinDef, build: &[RecordBatch]) -> Result<usize> {
+    if !may_have_long_rows(&join.inputs[RIGHT]) {
+        return Ok(1);
+    }
+    let mut counts = vec![0_u32; build.iter().map(RecordBatch::num_rows).sum::<usize>().next_power_of_two()];
+    let (mask, hasher) = (counts.len() - 1, RandomState::default());
+    for batch in build {
+        let mut hashes = vec![0; batch.num_rows()];
+        create_hashes(&values(&join.keys[LEFT], batch)?, &hasher, &mut hashes)?;
+        hashes.into_iter().for_each(|hash| counts[hash as usize & mask] += 1);
+    }
+    Ok(counts.into_iter().max().unwrap_or(0) as usize)
+}
+
+fn may_have_long_rows(schema: &Schema) -> bool {
+    schema.fields().iter().any(|field| may_be_long(field.data_type()))
 }
 
 /// Whether `node` makes a column of each of its expressions.
@@ -79,8 +113,19 @@ fn makes_columns(node: &Plan) -> bool {
 
 /// The default of `lag` or `lead`, which DataFusion does not list among the expressions of the call.
 pub(super) fn default_of(function: &Arc<dyn WindowExpr>) -> Option<Expr> {
+    argument_of(function, 2)
+}
+
+/// The offset of a `lag` or `lead` that has a default.
+fn offset_of(function: &Arc<dyn WindowExpr>) -> Option<usize> {
+    let offset = default_of(function).and(argument_of(function, 1))?;
+    let rows = offset.downcast_ref::<Literal>()?.value().cast_to(&DataType::Int64).ok()?;
+    Some(i64::try_from(rows).ok()?.unsigned_abs() as usize)
+}
+
+fn argument_of(function: &Arc<dyn WindowExpr>, position: usize) -> Option<Expr> {
     let call = function.as_any().downcast_ref::<StandardWindowExpr>()?.get_standard_func_expr();
-    call.as_any().downcast_ref::<WindowUDFExpr>()?.args().get(2).cloned()
+    call.as_any().downcast_ref::<WindowUDFExpr>()?.args().get(position).cloned()
 }
 
 /// The constants that may be long and become the value of `expr`. Functions look after their own arguments.
@@ -123,7 +168,7 @@ struct Size {
 
 #[derive(Debug, Clone)]
 enum Place {
-    /// Below a join without keys, on the side that it reads first and keeps.
+    /// Below a join, on the side that it reads first and keeps. The size is that of the largest stream.
     Left(Arc<Mutex<Size>>),
     /// On its other side.
     Right { left: Arc<Mutex<Size>>, is_cross: bool },
@@ -131,8 +176,8 @@ enum Place {
     Crossed,
     /// Below the operator that unnests these columns.
     Unnested(Vec<usize>),
-    /// Below an operator that makes columns of these.
-    Constants(Vec<Expr>),
+    /// Below an operator that makes columns of these. `lead` holds rows back, and gives them all its default at once.
+    Constants { constants: Vec<Expr>, held_rows: usize },
 }
 
 impl Place {
@@ -156,7 +201,9 @@ impl Place {
                 let rows_count = count.saturating_mul(length).min(batch_rows.max(length));
                 (rows_count, rows_count.saturating_mul(row_bytes(batch, columns)))
             }
-            Place::Constants(constants) => (count, count.saturating_mul(constants_bytes(constants, batch))),
+            Place::Constants { constants, held_rows } => {
+                (count, count.saturating_add(*held_rows).saturating_mul(constants_bytes(constants, batch)))
+            }
         }
     }
 
@@ -207,27 +254,35 @@ impl ExecutionPlan for RepeatsExec {
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        let (place, batch_rows) = (self.place.clone(), context.session_config().batch_size());
-        let input = self.input.execute(partition, context)?;
-        let (schema, is_crossed) = (input.schema(), matches!(place, Place::Crossed));
-        let (mut size, mut copies) = (Size::default(), Copies::default());
-        let slices = input.map_ok(move |batch| {
-            if let Place::Left(shared) = &place {
-                size.rows_count += batch.num_rows();
-                size.bytes += bytes_of(&batch);
-                size.row_bytes_max = size.row_bytes_max.max(row_bytes(&batch, &[]));
-                *shared.lock() = size;
-            }
-            stream::iter(place.slices(batch, batch_rows)).map(Ok::<_, DataFusionError>)
-        });
-        let announced = slices.try_flatten().map(move |slice| -> Result<RecordBatch> {
-            let (batch, (rows_count, bytes)) = slice?;
-            copies.add(rows_count, bytes)?;
-            match is_crossed && bytes > rows_count * NARROW_BYTES_MAX {
-                true => taken(&batch, (0..rows_count as u32).collect()),
-                false => Ok(batch),
-            }
-        });
-        Ok(make_cooperative(with_columns(schema, announced)))
+        Ok(sliced(self.input.execute(partition, Arc::clone(&context))?, self.place.clone(), &context))
     }
+}
+
+fn sliced(input: SendableRecordBatchStream, place: Place, context: &TaskContext) -> SendableRecordBatchStream {
+    let batch_rows = context.session_config().batch_size();
+    let (schema, is_crossed) = (input.schema(), matches!(place, Place::Crossed));
+    let (mut size, mut copies) = (Size::default(), Copies::default());
+    let slices = input.map_ok(move |batch| {
+        if let Place::Left(shared) = &place {
+            size.rows_count += batch.num_rows();
+            size.bytes += bytes_of(&batch);
+            size.row_bytes_max = size.row_bytes_max.max(row_bytes(&batch, &[]));
+            let mut largest = shared.lock();
+            *largest = Size {
+                rows_count: largest.rows_count.max(size.rows_count),
+                bytes: largest.bytes.max(size.bytes),
+                row_bytes_max: largest.row_bytes_max.max(size.row_bytes_max),
+            };
+        }
+        stream::iter(place.slices(batch, batch_rows)).map(Ok::<_, DataFusionError>)
+    });
+    let announced = slices.try_flatten().map(move |slice| -> Result<RecordBatch> {
+        let (batch, (rows_count, bytes)) = slice?;
+        copies.add(rows_count, bytes)?;
+        match is_crossed && bytes > rows_count * NARROW_BYTES_MAX {
+            true => taken(&batch, (0..rows_count as u32).collect()),
+            false => Ok(batch),
+        }
+    });
+    make_cooperative(with_columns(schema, announced))
 }

@@ -8,7 +8,7 @@ use crate::operators::buckets::{
     taken, with_columns,
 };
 use crate::operators::feed::Feed;
-use crate::operators::repeats::row_bytes_max;
+use crate::operators::repeats::{guarded_probe, partners_max, row_bytes_max};
 use arrow::array::{Array, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 use arrow::row::{RowConverter, SortField};
@@ -179,6 +179,7 @@ impl Grace {
             return Ok(join.joined(right, Arc::clone(&self.workspace.context), Time::new()));
         }
         let row_bytes = row_bytes_max(&left);
+        right = guarded_probe(right, partners_max(&self.join, &left)?, &self.workspace.context);
         let mut left = with_columns(Arc::clone(&self.join.inputs[LEFT]), listed(left));
         match self.join.kind {
             _ if self.join.filter.is_some() => {}

@@ -22,7 +22,7 @@ pub(crate) use probe_keys::keyed_scans;
 
 use super::buckets::{Batches, Block, Input, ROW_BYTES, Workspace, deferred, keeping, listed, with_columns};
 use super::feed::Feed;
-use super::repeats::row_bytes_max;
+use super::repeats::{guarded_probe, partners_max, row_bytes_max};
 use super::substitute::Run;
 use crate::pool::with_pool;
 use arrow::array::RecordBatch;
@@ -97,6 +97,7 @@ enum Build {
     /// DataFusion's join has the rows.
     Fed {
         row_bytes: usize,
+        partners_max: usize,
         _memory: MemoryReservation,
     },
     ByKeys {
@@ -287,9 +288,9 @@ impl Join {
         if self.method.is_own {
             return Ok(Build::ByKeys { join: HashJoin::new(join, LEFT, rows, count, self.schema())?, _memory });
         }
-        let row_bytes = row_bytes_max(&rows);
+        let (row_bytes, partners_max) = (row_bytes_max(&rows), partners_max(&join, &rows)?);
         self.fed()?.1[LEFT].put(stream, with_columns(self.input(LEFT).schema(), listed(rows)));
-        Ok(Build::Fed { row_bytes, _memory })
+        Ok(Build::Fed { row_bytes, partners_max, _memory })
     }
 
     async fn probe(self: Arc<Self>, building: Building, stream: usize, context: Arc<TaskContext>) -> Result<Batches> {
@@ -301,9 +302,9 @@ impl Join {
             _ => self.take_probe(stream)?,
         };
         let joined = match &*build {
-            Build::Fed { row_bytes, .. } => {
+            Build::Fed { row_bytes, partners_max, .. } => {
                 let (join, feeds) = self.fed()?;
-                feeds[RIGHT].put(stream, rows);
+                feeds[RIGHT].put(stream, guarded_probe(rows, *partners_max, &context));
                 let joined = unmetered(join, stream, *row_bytes, &context)?;
                 return Ok(keeping(joined, build));
             }
