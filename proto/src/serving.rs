@@ -2,7 +2,8 @@
 //!
 //! Statements run on these threads, because a change of threads costs as much as a short statement, and nobody knows beforehand
 //! which statement is short. So all work whose length a client decides goes through [`run`], which counts the threads that it
-//! occupies. Work that would occupy the last one first hands that thread's duties to a new thread.
+//! occupies. There is one thread more than cores. Work that would occupy the last one waits for a moment, because all cores are busy
+//! anyway. If no thread becomes free, it hands its thread's duties to a new thread.
 //!
 //! A free thread may be asleep while the busy one was the last to poll the sockets. A watchdog therefore wakes one whenever some
 //! work has lasted for a whole tick. Neither rule needs any help from the work.
@@ -23,8 +24,8 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::block_in_place;
 
 const TICK: Duration = Duration::from_millis(20);
-/// One stays free. The other one makes it rare that short statements occupy all the rest.
-const SPARE_THREADS: usize = 2;
+/// How often work lets the other threads go on before it hands its own over, which costs as much as a short statement.
+const YIELDS_MAX: usize = 100;
 /// How much unfinished work may have handed its thread over within one tick. Without a limit, an overloaded server would start a
 /// thread for each connection.
 const HANDOVERS_MAX: usize = 8;
@@ -42,6 +43,8 @@ struct Threads {
     occupied: AtomicUsize,
     /// The same work, by whether it began in an even or an odd tick.
     begun: [AtomicUsize; 2],
+    /// How much of it had lasted for a whole tick when the watchdog last looked.
+    lasting: AtomicUsize,
     /// A tick, and how much of the work that handed its thread over in it is unfinished.
     handovers: Mutex<(u64, usize)>,
     finished: Condvar,
@@ -52,9 +55,9 @@ struct Threads {
 /// # Errors
 /// When the system gives no threads.
 pub fn runtime(builder: &mut Builder, cores_count: usize) -> io::Result<Runtime> {
-    let count = cores_count + SPARE_THREADS;
-    let threads: &'static Threads = Box::leak(Box::new(Threads { occupied_max: count - 1, ..Threads::default() }));
-    let runtime = builder.worker_threads(count).on_thread_start(move || THREADS.set(Some(threads))).build()?;
+    let threads: &'static Threads = Box::leak(Box::new(Threads { occupied_max: cores_count, ..Threads::default() }));
+    let runtime =
+        builder.worker_threads(cores_count + 1).on_thread_start(move || THREADS.set(Some(threads))).build()?;
     let handle = runtime.handle().clone();
     thread::Builder::new().name("watchdog".to_owned()).spawn(move || threads.watch(&handle))?;
     Ok(runtime)
@@ -64,8 +67,7 @@ pub fn runtime(builder: &mut Builder, cores_count: usize) -> io::Result<Runtime>
 pub fn run<T>(work: impl FnOnce() -> T) -> T {
     let Some(threads) = THREADS.take() else { return work() };
     let _entered = OnDrop(|| THREADS.set(Some(threads)));
-    if threads.occupied.fetch_add(1, Relaxed) >= threads.occupied_max {
-        threads.occupied.fetch_sub(1, Relaxed);
+    if !threads.occupy() {
         return threads.hand_over(work);
     }
     let begun = threads.begun_in(ticks());
@@ -98,6 +100,18 @@ impl Threads {
         &self.begun[(tick % 2) as usize]
     }
 
+    /// Counts this thread as occupied, unless it stays the last free one.
+    fn occupy(&self) -> bool {
+        let (mut yields, one_more) = (0..YIELDS_MAX, |count| (count < self.occupied_max).then_some(count + 1));
+        while self.occupied.fetch_update(Relaxed, Relaxed, one_more).is_err() {
+            if self.lasting.load(Relaxed) >= self.occupied_max || yields.next().is_none() {
+                return false;
+            }
+            thread::yield_now();
+        }
+        true
+    }
+
     fn hand_over<T>(&self, work: impl FnOnce() -> T) -> T {
         let mut handovers = self.handovers.lock();
         if handovers.0 == ticks() && handovers.1 >= HANDOVERS_MAX {
@@ -117,10 +131,13 @@ impl Threads {
     }
 
     fn watch(&self, runtime: &Handle) {
+        let mut earlier_count = 0;
         loop {
             thread::sleep(TICK);
             // Whatever is counted for the next tick began before the current one.
-            if self.begun_in(ticks() + 1).load(Relaxed) > 0 {
+            let count = self.begun_in(ticks() + 1).load(Relaxed);
+            self.lasting.store(count + std::mem::replace(&mut earlier_count, count), Relaxed);
+            if count > 0 {
                 drop(runtime.spawn(async {}));
             }
             TICKS.fetch_add(1, Relaxed);
