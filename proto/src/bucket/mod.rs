@@ -16,7 +16,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 const UNAVAILABLE_HINT: &str = "Check the bucket, and --tier-to and the AWS_* variables of that process.";
-const DAMAGED_HINT: &str = "All replicas share this object. Put it back, or restore the table from a backup.";
+const DAMAGED_HINT: &str =
+    "All replicas share this object. Put it back, or drop the chunk and restore the table from a backup with --chunks.";
 
 #[async_trait]
 pub trait Bucket: Debug + Send + Sync {
