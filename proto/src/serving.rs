@@ -9,7 +9,7 @@
 //! work has lasted for a whole tick. Neither rule needs any help from the work.
 //!
 //! One task can still be delayed: tokio lets no other thread take the task that a busy thread has woken last. The checkpoints of
-//! `budget::allowance` release it by [`step_aside`].
+//! `budget::allowance` release it by `step_aside`.
 
 use crate::in_place;
 use parking_lot::{Condvar, Mutex};
