@@ -4,7 +4,7 @@
 //! servers use. `--stop-timeout` bounds all the waiting for transactions together.
 
 use crate::serve::{Stop, notify};
-use membership::Coordinator;
+use leader::membership::Coordinator;
 use node::Node;
 use proto::tls::Encryption;
 use std::sync::Arc;

@@ -91,12 +91,12 @@ pub struct Group {
 
 impl Group {
     /// Of a server without `--peers`.
-    pub fn of_directory(group: membership::Group, raft_addr: SocketAddr) -> Group {
+    pub fn of_directory(group: leader::membership::Group, raft_addr: SocketAddr) -> Group {
         Group { member: group.member, voters: group.voters, peers: Vec::new(), raft_addr }
     }
 
-    pub fn group(&self) -> membership::Group {
-        membership::Group { member: self.member, voters: self.voters.clone() }
+    pub fn group(&self) -> leader::membership::Group {
+        leader::membership::Group { member: self.member, voters: self.voters.clone() }
     }
 
     /// The entries of `--peers`.

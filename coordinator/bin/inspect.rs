@@ -21,7 +21,9 @@ pub fn verify(args: &Verify) -> anyhow::Result<()> {
     for (dir, kind) in found {
         let problems = match kind {
             Kind::Node => node_problems(&vfs, &dir),
-            Kind::Coordinator => sequencer::log::verify(&vfs, &dir).err().map(|e| e.to_string()).into_iter().collect(),
+            Kind::Coordinator => {
+                leader::sequencer::log::verify(&vfs, &dir).err().map(|e| e.to_string()).into_iter().collect()
+            }
         };
         let verdict = if problems.is_empty() { "whole" } else { "NOT WHOLE" };
         writeln!(out, "{}: {verdict}", dir.display())?;

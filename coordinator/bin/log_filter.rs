@@ -1,7 +1,7 @@
 //! `--log` names modules by their paths. The coordinator, the store and the binary consist of several crates, and a level that is
 //! set for one of them, or for a path below it, also applies to those crates.
 
-/// A crate, and a path that it also answers to. That path may begin with a crate that comes earlier in the list.
+/// A crate or module, and a path that an earlier release had for it. That path may begin with a name that comes earlier in the list.
 const PARTS: &[(&str, &str)] = &[
     ("consensus", "coordinator::cluster::raft"),
     ("catalog", "coordinator::cluster::catalog"),
@@ -18,7 +18,11 @@ const PARTS: &[(&str, &str)] = &[
     ("gateway", "cluster::txn::gateway"),
     ("sequencer", "cluster::txn::sequencer"),
     ("membership", "cluster::txn"),
-    ("state", "session"),
+    ("leader::sequencer", "sequencer"),
+    ("leader::membership", "membership"),
+    ("leader::lease", "lease"),
+    ("session::state", "state"),
+    ("optimizer::cost", "cost"),
     ("wal", "storage"),
 ];
 
@@ -50,14 +54,15 @@ mod tests {
     #[test]
     fn a_level_for_the_coordinator_reaches_its_crates() {
         assert_eq!(with_parts("info,storage=debug"), "wal=debug,info,storage=debug");
-        assert_eq!(with_parts("cluster=debug"), "gateway=debug,sequencer=debug,membership=debug,cluster=debug");
+        assert_eq!(with_parts("cluster=debug"), "gateway=debug,sequencer=debug,membership=debug,leader::sequencer=debug,leader::membership=debug,cluster=debug");
         assert_eq!(with_parts("coordinator::frontend::pg=debug"), "frontend::pg=debug,coordinator::frontend::pg=debug");
         assert_eq!(
             with_parts("coordinator::cluster=warn"),
-            "consensus=warn,catalog=warn,cluster=warn,gateway=warn,sequencer=warn,membership=warn,coordinator::cluster=warn"
+            "consensus=warn,catalog=warn,cluster=warn,gateway=warn,sequencer=warn,membership=warn,leader::sequencer=warn,leader::membership=warn,coordinator::cluster=warn"
         );
+        assert_eq!(with_parts("lease::remote=debug"), "leader::lease::remote=debug,lease::remote=debug");
         let both = with_parts("coordinator::service=warn,coordinator=debug");
-        assert!(both.contains("service=debug,frontend=debug,") && both.contains("state=debug,service=warn,"), "{both}");
+        assert!(both.contains("service=debug,frontend=debug,") && both.contains("membership=debug,service=warn,"), "{both}");
         assert_eq!(with_parts("coordinator::jobs=debug"), "jobs=debug,coordinator::jobs=debug");
     }
 }

@@ -3,9 +3,9 @@
 use crate::group::{Group, GroupArgs};
 use crate::serve::World;
 use anyhow::{Context, bail};
-use membership::{RecoveryPlan, SurvivingStore, Survivor};
+use leader::membership::{RecoveryPlan, SurvivingStore, Survivor};
+use leader::sequencer::describe_chunks;
 use proto::{ClusterId, NodeName, NodeStatus, ReplicaId};
-use sequencer::describe_chunks;
 use std::io::{self, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::path::PathBuf;

@@ -7,7 +7,7 @@ use crate::options::{ClusterOptions, Place};
 use crate::serve::{World, bind, guard_address};
 use anyhow::{Context, ensure};
 use cluster::admin::DEFAULT_NODE_PORT;
-use membership::{JoinRequest, ServerIdentity};
+use leader::membership::{JoinRequest, ServerIdentity};
 use std::net::{SocketAddr, UdpSocket};
 
 pub async fn run(args: args::Server) -> anyhow::Result<()> {

@@ -2,8 +2,8 @@
 //! Whoever has the ticket may read them, again and again; each time the same, for they have one snapshot.
 
 use crate::queries::Queries;
+use arrow_clients::ClientRows;
 use bytes::Bytes;
-use exec::client::ClientRows;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use proto::{Clock, Error, FragmentMessage, FragmentRequest, Offer, Result, SqlState};

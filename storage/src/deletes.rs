@@ -8,10 +8,10 @@
 //! - No row is removed by two transactions: the second is refused while the first is open or committed.
 //! - A removal hides the row from snapshots at or above its commit, and from its own transaction at once.
 
-pub(crate) use manifest::deletes::{
+pub(crate) use crate::manifest::deletes::{
     ChunkDeletes, DeletesRecord, carried, check, count, emptied_by, file_name, load, without, write,
 };
-pub(crate) use redo::{Removal, RowSet, unite};
+pub(crate) use crate::redo::{Removal, RowSet, unite};
 pub(crate) use segment::address::{Ctids, Part, PartDeletes, PartView};
 
 use proto::CommitSeq;

@@ -37,19 +37,23 @@
 //! - Rows are removed where they are, by position, instead of by key: the writer pays nothing while rows are read, and
 //!   a moved row is found out (40001). Would change: many conflicts between updates and sealing.
 
+mod agenda;
+mod delta;
+pub mod manifest;
 pub mod participant;
+mod redo;
 pub mod store;
+mod verify;
 
 mod deletes;
 
-use delta::{self, series_index};
+use delta::series_index;
 use segment::keys;
 
-pub use manifest;
-pub use replication::ExportHead;
 pub use segment::dump_segment;
 pub use segment::projection::ScanColumn;
 pub use store::{BestFirst, ChunkScan, Frames, Import, ScanRequest, Store, StoreOptions};
 pub use verify::{Problem, verify};
 pub use vfs::{self, Fault, RealVfs, SimVfs, Vfs};
+pub use wal::replication::ExportHead;
 pub use wal::{DiskSpace, StorageError, error};

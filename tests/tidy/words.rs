@@ -37,7 +37,7 @@ const HOMES: &[Home] = &[
     // Everybody reads a mirror, but only the leader's commits and updates move it.
     Home {
         words: &["sequence.open(", "sequence.close(", "sequence.raise_to(", "catalog.publish("],
-        homes: &["coordinator/sequencer/", "coordinator/cluster/src/mirror.rs"],
+        homes: &["coordinator/leader/src/sequencer/", "coordinator/cluster/src/mirror.rs"],
     },
     Home { words: &["pgwire::"], homes: &["coordinator/frontend/src/pg/"] },
     // Who has one can ask a node for everything, which nodes must not.

@@ -2,7 +2,7 @@
 
 use crate::machine;
 use frontend::http::Process;
-use membership::Coordinator;
+use leader::membership::Coordinator;
 use std::path::PathBuf;
 use std::sync::Arc;
 use storage::Vfs;

@@ -3,8 +3,8 @@
 use crate::http::Condition;
 use cluster::status::gauges;
 use gateway::Cluster;
-use lease::Grantor;
-use membership::Coordinator;
+use leader::lease::Grantor;
+use leader::membership::Coordinator;
 use proto::metrics::Sampled;
 use proto::{Error, SqlState};
 use session::SqlServer;

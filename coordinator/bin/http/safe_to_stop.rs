@@ -4,7 +4,7 @@ use axum::Router;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::routing::get;
-use membership::Coordinator;
+use leader::membership::Coordinator;
 use proto::health::StopTarget;
 use proto::tls::Encryption;
 use proto::{NodeName, SqlState};

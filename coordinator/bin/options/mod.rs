@@ -9,7 +9,7 @@ use crate::security::TlsFiles;
 use crate::{args, memory};
 use anyhow::Context;
 use gateway::BackupDestination;
-use membership::{ServerIdentity, ServerSeat};
+use leader::membership::{ServerIdentity, ServerSeat};
 use proto::tls::Encryption;
 use proto::{NodeName, SqlState};
 use std::net::SocketAddr;

@@ -6,7 +6,7 @@ use cluster::testing::{NEW_YEAR_US, WEEK_US, readings};
 use definitions::{Compression, TableDef};
 use futures::future::BoxFuture;
 use gateway::Cluster;
-use lease::testing::World;
+use leader::lease::testing::World;
 use proto::{Clock, Result};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};

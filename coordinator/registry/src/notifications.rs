@@ -323,7 +323,7 @@ fn full() -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use lease::testing::World;
+    use leader::lease::testing::World;
     use proto::SystemRng;
     use service::Cancels;
 

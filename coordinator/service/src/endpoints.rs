@@ -1,8 +1,8 @@
 //! Rows that a client may fetch from the data nodes itself.
 
 use super::RowStream;
+use arrow_clients::ClientRows;
 use bytes::Bytes;
-use exec::client::ClientRows;
 use std::sync::Arc;
 use std::time::Duration;
 

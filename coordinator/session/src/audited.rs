@@ -1,7 +1,7 @@
 //! Which statements `log_statement` is about, and those that change what others may do: the audit's file has these always.
 
+use crate::state::TransactionState;
 use service::audit;
-use state::TransactionState;
 use syntax::ast::{AlterTableCmd, BackupStmt, DdlStmt, FunctionOption, ObjectChange, ObjectType, Statement};
 use syntax::{Parsed, without_passwords};
 

@@ -29,6 +29,7 @@ mod kinds;
 mod maintenance;
 mod outcomes;
 mod parse_memory;
+mod plpgsql;
 mod protocol;
 mod query;
 mod renewal;
@@ -36,9 +37,10 @@ mod routines;
 mod scope;
 mod server;
 mod session;
+mod state;
 mod statements;
 #[cfg(test)]
 mod tests;
 
+pub use crate::state::SqlServerOptions;
 pub use server::{SqlServer, gate::Gate};
-pub use state::SqlServerOptions;

@@ -3,14 +3,14 @@
 
 use crate::server::SqlServer;
 use crate::session::Session;
+use crate::state::SqlServerOptions;
 use exec::EngineOptions;
 use frontend::pg::testing::{Message, Raw, V3, kinds, message, startup};
 use frontend::pg::{ServeOptions, serve};
-use lease::testing::World;
+use leader::lease::testing::World;
 use planner::Engine;
 use proto::{Clock, Error, Rng, SqlState, SystemClock, SystemRng};
 use service::{Cancels, Startup};
-use state::SqlServerOptions;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -8,6 +8,8 @@ use crate::fragment::scan::{ChunkScan, FirstBuckets, leaves_declare_no_hash};
 use crate::fragment::shuffled_rows::ShuffledRows;
 use crate::operators::best_first::{BestFirstQueue, Bound};
 use crate::operators::{self, SortBound, coded_type, stretches, with_schema};
+use crate::parameter::Values;
+use crate::parameter::rows::RowsSlot;
 use crate::shuffle::{FetchExec, Sources};
 use crate::store::{ChunkRequest, ChunkStore, ScanColumn};
 use arrow::array::RecordBatch;
@@ -24,8 +26,6 @@ use datafusion::physical_plan::{
 };
 use functions::error::raise;
 use futures::stream;
-use parameter::Values;
-use parameter::rows::RowsSlot;
 use parking_lot::Mutex;
 use proto::{
     Clock, ColumnPredicate, CommitSeq, Error, FragmentRequest, LastPoint, MetadataSink, MovingBound, OwnChanges,
@@ -53,7 +53,7 @@ pub fn bind(
     admission: Option<&Arc<Admission>>,
     published: &Sources,
 ) -> Result<Plan> {
-    let values = parameter::decode(&request.values)?;
+    let values = crate::parameter::decode(&request.values)?;
     let bound_scan = |scan: &ChunkScan| -> Result<BoundScan> {
         let Some(chunks) = request.scans.iter().find(|chunks| chunks.scan == scan.scan) else {
             let message = format!("fragment without chunks for scan {}", scan.scan);
@@ -72,7 +72,7 @@ pub fn bind(
     {
         return Ok(own);
     }
-    let bound = parameter::instance_by(plan, &|node| operators::with_values(node, &values), &mut |leaf| {
+    let bound = crate::parameter::instance_by(plan, &|node| operators::with_values(node, &values), &mut |leaf| {
         if let Some(rows) = leaf.downcast_ref::<ShuffledRows>() {
             let input = request.shuffle.inputs.iter().find(|input| input.input == rows.input).ok_or_else(|| {
                 let message = format!("fragment that is not told who publishes rows {}", rows.input);
@@ -100,11 +100,11 @@ fn small_selector(
 ) -> Option<Plan> {
     let filter = series.input.downcast_ref::<FilterExec>().filter(|_| series.task_text().is_none())?;
     let scan = filter.input().downcast_ref::<ChunkScan>().filter(|scan| scan.limit.is_none())?;
-    let filter = Arc::new(SampleFilter::of(filter, &|expr| parameter::constant(expr, values))?);
+    let filter = Arc::new(SampleFilter::of(filter, &|expr| crate::parameter::constant(expr, values))?);
     let mut scan = bound_scan(scan).ok().filter(|scan| scan.shortcuts.allows(Shortcut::ScanPredicates))?.coded()?;
     let kind = PredicateKind::Test(Arc::<SampleFilter>::clone(&filter));
     scan.predicates.push(ColumnPredicate { column: scan.columns[filter.key_at].id, kind });
-    let task = parameter::with_values(&series.task, &series.input.schema(), values).ok()?;
+    let task = crate::parameter::with_values(&series.task, &series.input.schema(), values).ok()?;
     Some(series.over(Arc::new(scan), task, Some(filter)))
 }
 

@@ -72,7 +72,11 @@ impl Decoded {
     /// What one run binds.
     pub(crate) fn plan(&self) -> Result<Plan> {
         let plan = Arc::clone(&self.plan);
-        if self.is_lasting && self.has_subqueries { parameter::results::with_own_results(plan) } else { Ok(plan) }
+        if self.is_lasting && self.has_subqueries {
+            crate::parameter::results::with_own_results(plan)
+        } else {
+            Ok(plan)
+        }
     }
 
     /// Asked once for each brief run.

@@ -2,7 +2,7 @@
 //!
 //! `fragment` has what the planner and a node both know of one. [`Executor::start`] decodes it, and `bind` puts the store's chunks
 //! under its scans, which `cursor` reads. `operators` know how rows are stored and take the place of DataFusion's. `shuffle` holds
-//! rows for other nodes and fetches theirs. Batches stream back, and `metrics` at the end. `client` converts them for Arrow clients.
+//! rows for other nodes and fetches theirs. Batches stream back, and `metrics` at the end.
 //! `change` finds and changes one row by its key, without a fragment. `light` tells which plans need no thread of their own, and a `pipeline` needs
 //! no operators either. `widening` runs on the coordinator, and repeats a plan.
 //!
@@ -13,14 +13,16 @@
 
 pub mod bind;
 pub mod change;
-pub mod client;
 mod cursor;
 mod decoded;
 pub mod executor;
 pub mod fragment;
+mod grouping;
+mod joins;
 pub mod light;
 pub mod metrics;
 pub mod operators;
+pub mod parameter;
 mod pipeline;
 mod pool;
 pub mod shuffle;

@@ -3,6 +3,7 @@
 //!
 //! Past runs cannot tell this: the next pattern, or the next count of `repeat`, may take seconds.
 
+use crate::parameter::is_constant;
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::{JoinType, Operator, Volatility};
@@ -16,7 +17,6 @@ use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::joins::HashJoinExec;
 use functions::scalar::Function;
 use lowering::lazy;
-use parameter::is_constant;
 use semantics::plans::Plan;
 use std::sync::Arc;
 

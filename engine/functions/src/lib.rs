@@ -22,6 +22,7 @@ pub mod casts;
 pub mod columns;
 pub mod effects;
 pub mod error;
+pub mod extensions;
 pub mod internal;
 pub mod json;
 pub mod keys;

@@ -8,9 +8,9 @@ use crate::state::unsealed;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::{LogicalPlan, TableScan};
+use optimizer::subqueries::{needs_statistics, seal_subqueries};
 use parking_lot::Mutex;
 use std::sync::Arc;
-use subqueries::{needs_statistics, seal_subqueries};
 
 /// Each choice takes a pass over the outer plan.
 const CHOICES_MAX: usize = 16;
@@ -40,7 +40,7 @@ pub(crate) fn analyzed(
     let made = Arc::clone(&choices);
     let choose = move |[outer, inner]: [LogicalPlan; 2]| {
         let scope = scope.as_ref().filter(|_| made.lock().len() < CHOICES_MAX)?;
-        let placed = |side| cost::for_estimates(seal_subqueries(side, &config).ok()?, &config).ok();
+        let placed = |side| optimizer::cost::for_estimates(seal_subqueries(side, &config).ok()?, &config).ok();
         let sides = [placed(outer)?, placed(inner)?];
         let is_join = join_is_cheaper(&sides, &values, scope);
         made.lock().push(Choice(sides, is_join));
@@ -52,7 +52,7 @@ pub(crate) fn analyzed(
 
 fn join_is_cheaper(sides: &[LogicalPlan; 2], values: &[ScalarValue], scope: &Scope) -> Option<bool> {
     let [outer, inner] = sides.clone().map(|side| filled_in(side, values).ok());
-    cost::join_is_cheaper(&outer?, &inner?, &|scan: &TableScan| {
+    optimizer::cost::join_is_cheaper(&outer?, &inner?, &|scan: &TableScan| {
         recall(&scanned_relation(scan)?, scope);
         estimate_with(scan, &[], scope)
     })

@@ -13,9 +13,9 @@ use datafusion::execution::SessionState;
 use datafusion::logical_expr::LogicalPlan;
 use exec::operators::{conditions_in_turn, on_coordinator, runnable};
 use futures::future::BoxFuture;
+use optimizer::subqueries::{InnerPlans, TableOf};
 use proto::Shortcut;
 use semantics::plans::Plan;
-use subqueries::{InnerPlans, TableOf};
 use tree::stack::with_large_stack_async;
 
 pub(crate) struct CutInnerPlans;

@@ -6,10 +6,10 @@ use datafusion::common::{ParamValues, Result, ScalarValue};
 use datafusion::logical_expr::expr::Placeholder;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, LogicalPlan};
-use parameter::placeholder::{opaque, renumbered, valued};
+use exec::parameter::placeholder::{opaque, renumbered, valued};
+use optimizer::subqueries::Apply;
 use std::collections::HashMap;
 use std::sync::Arc;
-use subqueries::Apply;
 
 /// The values of the run that makes a template, from which scans estimate their rows. It is an extension of that run's config.
 pub(crate) struct TemplateValues(pub Vec<ScalarValue>);

@@ -8,7 +8,6 @@ use crate::prometheus;
 use crate::scans::catalog_table::narrowed;
 use crate::scans::provider::is_plain_scan;
 use crate::scans::statistics::{Needs, estimate};
-use cost::Estimator;
 use datafusion::catalog::Session;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{DFSchema, Result};
@@ -21,16 +20,17 @@ use exec::shuffle::SpoolScan;
 use exec::widening::{FirstRows, Widening, WideningExec};
 use functions::options::{QueryMemory, shortcuts};
 use futures::future::{BoxFuture, ready};
-use parameter::placeholder::{opaque, parameter};
+use optimizer::cost::Estimator;
+use optimizer::sharing::Sharing;
+use optimizer::subqueries::with_buffers;
+use exec::parameter::placeholder::{opaque, parameter};
 use proto::Shortcut;
 use semantics::as_of::{self, with_own_nodes};
 use semantics::gapfill;
 use semantics::plans::Plan;
 use semantics::rules::order;
 use semantics::security::{self, without_barriers};
-use sharing::Sharing;
 use std::sync::Arc;
-use subqueries::with_buffers;
 
 /// A subplan is not shared if its rows are expected to take more than one part in so many of query memory. They would be spilled.
 const SHARED_PART: usize = 8;
@@ -76,7 +76,7 @@ fn widened(plan: &LogicalPlan, session: &dyn Session) -> Result<Option<LogicalPl
     let Some(scope) = session.config().get_extension::<Scope>() else { return Ok(None) };
     let known_count = TemplateValues::of(session).map_or(scope.values().len(), |values| values.0.len());
     let further = |at: usize, field| opaque(parameter(known_count + at, field)).map(|call| call.data);
-    let guess = || cost::widened(plan, &*scope, &|scan| estimate(scan, session, &scope), &further);
+    let guess = || optimizer::cost::widened(plan, &*scope, &|scan| estimate(scan, session, &scope), &further);
     scope.shortcuts().try_attempt(Shortcut::Widening, guess)
 }
 
@@ -84,7 +84,7 @@ fn planned<'a>(plan: &'a LogicalPlan, session: &'a dyn Session, rewrites: Rewrit
     Box::pin(async move {
         let has_repeats = rewrites == Rewrites::WideningAndSharing
             && shortcuts(session.config_options()).allows(Shortcut::SharedSubplans)
-            && sharing::has_repeats(plan, is_plain_scan);
+            && optimizer::sharing::has_repeats(plan, is_plain_scan);
         let needs = Needs::of(plan, has_repeats, session)?;
         if let Some(needs) = &needs {
             needs.gather().await;
@@ -133,9 +133,9 @@ fn shared(plan: &LogicalPlan, session: &dyn Session) -> Result<Option<Sharing>> 
     };
     let scans = |scan: &TableScan| estimate(scan, session, &scope);
     let estimator = Estimator::new(&scans);
-    scope
-        .shortcuts()
-        .try_attempt(Shortcut::SharedSubplans, || sharing::shared(plan, is_plain_scan, &estimator, bytes_max))
+    scope.shortcuts().try_attempt(Shortcut::SharedSubplans, || {
+        optimizer::sharing::shared(plan, is_plain_scan, &estimator, bytes_max)
+    })
 }
 
 fn operators<'a>(
@@ -192,7 +192,7 @@ impl ExtensionPlanner for OwnNodes {
             .or_else(|| prometheus::physical(node, inputs, context));
         match operator {
             Some(operator) => Box::pin(ready(operator.map(Some))),
-            None => subqueries::physical(planner, node, inputs, session, &CutInnerPlans),
+            None => optimizer::subqueries::physical(planner, node, inputs, session, &CutInnerPlans),
         }
     }
 }

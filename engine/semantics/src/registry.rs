@@ -14,7 +14,8 @@ pub struct Registry {
 
 impl Registry {
     fn new() -> Registry {
-        let scalars = SCALARS.in_order.iter().cloned().chain(hyperfunctions::scalars()).chain(extensions::scalars());
+        let scalars =
+            SCALARS.in_order.iter().cloned().chain(hyperfunctions::scalars()).chain(functions::extensions::scalars());
         let scalars = Index::new(scalars, |function| (function.name(), function.aliases()));
         let aggregates = aggregates::all().chain(hyperfunctions::aggregates());
         let aggregates = Index::new(aggregates, |function| (function.name(), function.aliases()));

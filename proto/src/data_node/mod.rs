@@ -273,6 +273,11 @@ pub struct Traffic {
 /// Dropping it cancels the fragment.
 pub type FragmentStream = BoxStream<'static, Result<FragmentMessage>>;
 
+/// The error for a [`FragmentStream`] that ends before its last message.
+pub fn cut_short() -> crate::Error {
+    crate::Error::new(crate::SqlState::CONNECTION_FAILURE, "the answer ended early").reaction(crate::Reaction::Retry)
+}
+
 /// Commits of a replica, in frames of the store's encoding. Each fits into a message; the last says that it is the last.
 pub type FrameStream = BoxStream<'static, Result<Bytes>>;
 

@@ -25,6 +25,7 @@
 
 pub mod address;
 pub mod decimals;
+mod encodings;
 pub mod keys;
 pub mod projection;
 pub mod uuids;
@@ -54,10 +55,10 @@ mod tests;
 mod texts;
 mod write;
 
+pub use crate::encodings::PAGE_ROWS;
 pub use address::{KeyRange, Place};
 pub use columns::{comparable, storable};
 pub use dump::dump_segment;
-pub use encodings::PAGE_ROWS;
 pub use index::{PageIndex, ValueFilter, build_index, check_index, index_file_name};
 pub use matching::{by_code, matches, matches_rows};
 pub use metadata::{last_rows, tells_last};

@@ -3,9 +3,9 @@
 //! Eviction is by CLOCK. A full cache admits only a few of the pages that it is offered, so a scan of more than fits leaves most
 //! of it in place (bimodal insertion: Qureshi and others, "Adaptive insertion policies for high performance caching").
 
+use crate::encodings::page::Kind;
 use crate::pages::CompactPage;
 use arrow::array::ArrayRef;
-use encodings::page::Kind;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};

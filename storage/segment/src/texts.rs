@@ -1,13 +1,13 @@
 //! Texts of a page: themselves, or as places in the dictionary of their row group, from which they are made for the rows that
 //! are wanted only.
 
+use crate::encodings::hybrid;
 use crate::error::Result;
 use arrow::array::{
     Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, StringArray, StringBuilder, UInt32Array, make_array,
 };
 use arrow::buffer::{Buffer, NullBuffer, OffsetBuffer};
 use arrow::compute::{concat, take};
-use encodings::hybrid;
 use kernels::arrays::filter;
 use parquet::basic::Encoding;
 use std::sync::Arc;

@@ -4,8 +4,8 @@
 use super::state::Phase;
 use super::{Core, Store, committed_otherwise, refused};
 use crate::error::{Result, StorageError};
+use crate::redo::Kind;
 use proto::{CommitMode, CommitSeq, TxnId, TxnStep, failpoint};
-use redo::Kind;
 use std::collections::BTreeSet;
 use wal::Lsn;
 

@@ -11,9 +11,9 @@ use super::state::{Phase, State, Txn};
 use super::{Core, Store, refused};
 use crate::deletes::RowSet;
 use crate::error::{Result, StorageError};
+use crate::redo::Kind;
 use parking_lot::MutexGuard;
 use proto::{ScanTally, SubTxn, TxnId, failpoint};
-use redo::Kind;
 use std::ops::Range;
 
 impl Store {

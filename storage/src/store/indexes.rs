@@ -6,10 +6,10 @@
 
 use super::state::Job;
 use super::{Core, Store};
+use crate::agenda::{Point, Ranking, Watch};
 use crate::error::{Result, SYNC, StorageError};
-use agenda::{Point, Ranking, Watch};
+use crate::manifest::directory::{INDEXES_DIR, index_files};
 use crossbeam::channel::{Receiver, Sender};
-use manifest::directory::{INDEXES_DIR, index_files};
 use parking_lot::Mutex;
 use proto::{IndexKey, IndexList, IndexSize, ReplicaId, ScanTally};
 use segment::{PageIndex, Segment, build_index, index_file_name};

@@ -2,9 +2,9 @@
 
 use super::Core;
 use super::state::{Chunk, Job, State};
+use crate::agenda::Watch;
 use crate::error::{Result, StorageError};
 use crate::manifest::{Edit, Manifest, ManifestFile, Progress};
-use agenda::Watch;
 use proto::CommitSeq;
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;

@@ -55,17 +55,17 @@ mod tests;
 mod usage;
 mod write;
 
-pub use delta::ScanRequest;
-pub use manifest::directory::{LOG_DIR, SEGMENTS_DIR};
+pub use crate::delta::ScanRequest;
+pub use crate::manifest::directory::{LOG_DIR, SEGMENTS_DIR};
 pub use read::best_first::BestFirst;
 pub use read::scan::ChunkScan;
 pub use replica::{Frames, Import};
 
+use crate::agenda::Sizes;
 use crate::delta::Intakes;
 use crate::error::{Result, StorageError};
 use crate::manifest::{Edit, ManifestFile};
 use crate::vfs::{DirLock, Vfs};
-use agenda::Sizes;
 use headroom::{Allowance, Writer};
 use parking_lot::{Condvar, Mutex};
 use proto::{Clock, CommitSeq, NodeIdentity, NodeStatus, ReplicaId, Rng, ScanTally, TxnId, in_place};

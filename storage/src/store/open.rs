@@ -11,11 +11,11 @@ use crate::deletes::{self, Part, Removal, RowSet};
 use crate::delta::{DeltaRows, Intakes};
 use crate::error::{Result, StorageError};
 use crate::manifest::{Manifest, ManifestFile, Stored};
+use crate::redo::{Kind, decode};
 use crate::vfs::Vfs;
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
 use proto::{Clock, CommitSeq, Rng, SubTxn, WriteKind, failpoint};
-use redo::{Kind, decode};
 use segment::{OpenFiles, Segment};
 use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
@@ -57,7 +57,7 @@ pub(super) fn open(
     let log_dir = dir.join(LOG_DIR);
     let mut segment_next = manifest.segment_next;
     #[cfg(test)]
-    delta::lower_thresholds_for_tests();
+    crate::delta::lower_thresholds_for_tests();
     let intakes = Intakes::new(super::memory::intake_bytes_max(&options));
     let log = Log::open(Arc::clone(&vfs), &log_dir, log_options, &mut |lsn, bytes| {
         replay(&mut state, &intakes, &manifest, &places.local, &mut segment_next, lsn, &bytes, now)

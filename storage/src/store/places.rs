@@ -8,9 +8,9 @@
 
 use super::StoreOptions;
 use crate::error::{Result, StorageError};
+use crate::manifest::directory::{SEGMENTS_DIR, TIER_PATH_FILE, last_tier_dir};
+use crate::manifest::{ChunkRecord, Manifest};
 use crate::vfs::{DirLock, Vfs, read_all};
-use manifest::directory::{SEGMENTS_DIR, TIER_PATH_FILE, last_tier_dir};
-use manifest::{ChunkRecord, Manifest};
 use proto::ReplicaId;
 use proto::bucket::Objects;
 use segment::{Place, Segment, SegmentRecord};
@@ -113,7 +113,7 @@ fn open_tier(
         (vfs.list(dir).map_err(StorageError::io("list", dir))?, format!("{IDENTITY_PREFIX}{incarnation:016x}"));
     if !names.contains(&own) {
         let has_segments = vfs.list(&dir.join(SEGMENTS_DIR)).is_ok_and(|names| !names.is_empty());
-        if has_segments || names.iter().any(|name| name.starts_with(IDENTITY_PREFIX) || name == manifest::FILE) {
+        if has_segments || names.iter().any(|name| name.starts_with(IDENTITY_PREFIX) || name == crate::manifest::FILE) {
             return refused(
                 "belongs to another data directory; each data node needs one of its own, which is empty at first",
             );

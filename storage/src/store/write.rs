@@ -17,9 +17,9 @@ use super::{Core, Store, committed_otherwise, refused};
 use crate::deletes::{Part, Removal};
 use crate::delta::{DeltaRows, Intakes};
 use crate::error::{Result, StorageError};
+use crate::redo::{Kind, Record, encode, stage_parts};
 use parking_lot::MutexGuard;
 use proto::{ChunkWrite, ClusterId, CommitSeq, SubTxn, TxnId, TxnOutcome, WriteKind, failpoint, in_place};
-use redo::{Kind, Record, encode, stage_parts};
 use std::sync::Arc;
 use wal::Lsn;
 

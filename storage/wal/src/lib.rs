@@ -9,6 +9,7 @@
 //! - Nothing is retried after a failed fsync.
 
 pub mod error;
+pub mod replication;
 
 mod log;
 mod reserve;

@@ -12,6 +12,7 @@ use crate::cluster::{Cluster, Process, Shape, binary, scratch_dir};
 use crate::slt;
 use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch, StringArray};
 use arrow::datatypes::DataType;
+use arrow_clients::incoming;
 use arrow_flight::encode::FlightDataEncoderBuilder;
 use arrow_flight::sql::{
     ActionCreatePreparedStatementRequest, ActionCreatePreparedStatementResult, CommandGetCatalogs,
@@ -25,7 +26,6 @@ use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use client::{Client, unpacked};
 use definitions::Settings;
-use exec::client::incoming;
 use futures::{TryStreamExt, stream};
 use sqllogictest::{AsyncDB, DBOutput, DefaultColumnType, Runner};
 use std::net::SocketAddr;

@@ -12,12 +12,12 @@ use definitions::ChunkDef;
 use futures::TryStreamExt;
 use gateway::{CatalogBackup, Cluster, Transaction};
 use proto::{ChunkId, CommitSeq, ReplicaId, Result, SqlState};
-use replication::ExportHead;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::{SimVfs, Store, StoreOptions};
+use wal::replication::ExportHead;
 
 /// For each chunk.
 const ATTEMPTS_MAX: usize = 3;

@@ -2,8 +2,8 @@
 
 use definitions::ChunkKey;
 use proto::{CommitSeq, NodeName};
-use replication::HintChunks;
 use serde::{Deserialize, Serialize};
+use wal::replication::HintChunks;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Hints {

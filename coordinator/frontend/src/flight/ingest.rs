@@ -6,7 +6,7 @@ use super::statement::prepared;
 use crate::quoted;
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};
-use exec::client::{column_type, incoming};
+use arrow_clients::{column_type, incoming};
 use futures::TryStreamExt;
 use proto::budget::WRITES;
 use proto::flight::{BatchStream, Ingest, IngestMode};

@@ -3,7 +3,7 @@
 use super::session::Session;
 use super::statement::texts;
 use arrow::datatypes::{Field, Schema};
-use exec::client::client_field;
+use arrow_clients::client_field;
 use proto::flight::{ForeignKeyEntry, KeyAction, KeyEntry, TableEntry};
 use proto::{Error, Result};
 use std::collections::HashMap;

@@ -7,8 +7,8 @@
 use super::settings::SharedSettings;
 use super::statement::PreparedStatement;
 use crate::worker::Worker;
+use arrow_clients::Forms;
 use bytes::Bytes;
-use exec::client::Forms;
 use parking_lot::Mutex;
 use proto::flight::FlightEnd;
 use proto::tls::Origin;

@@ -3,8 +3,8 @@
 use super::memory::Memory;
 use crate::worker::Worker;
 use arrow::array::{AsArray, RecordBatch};
+use arrow_clients::incoming;
 use datafusion::scalar::ScalarValue;
-use exec::client::incoming;
 use futures::TryStreamExt;
 use proto::{Error, Result, SqlState};
 use service::{Outcome, OutputColumn, Statement};

@@ -8,7 +8,7 @@
 use super::client::Client;
 use super::points::{self, SERIES, TIME, WriteContext};
 use arrow::array::AsArray;
-use exec::client::incoming;
+use arrow_clients::incoming;
 use foldhash::quality::RandomState;
 use foldhash::{HashMap, HashSet};
 use futures::TryStreamExt;

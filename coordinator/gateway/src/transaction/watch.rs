@@ -103,7 +103,7 @@ impl Watch {
     async fn identities(&self, node: &NodeName, writes: Vec<ChunkWrite>) -> Result<Vec<u128>> {
         let mut all = Vec::new();
         for body in self.cluster.nodes.link(node)?.identify(self.txn, writes).await? {
-            all.extend(replication::identity::decode(&body)?.into_iter().flat_map(|group| group.rows));
+            all.extend(wal::replication::identity::decode(&body)?.into_iter().flat_map(|group| group.rows));
         }
         Ok(all)
     }

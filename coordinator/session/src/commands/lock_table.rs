@@ -1,12 +1,12 @@
 //! The statements that only lock tables: LOCK TABLE, and those of maintenance.
 
+use crate::state::{Nesting, TransactionState};
 use catalog::{CatalogState, Privilege, Relation};
 use cluster::locks::{Mode, Object, Wanted};
 use ddl::no_relation;
 use definitions::TableDef;
 use proto::{Error, Result, SqlState, TableId};
 use service::Outcome;
-use state::{Nesting, TransactionState};
 use std::sync::Arc;
 use syntax::ast::{LockMode, LockStmt};
 

@@ -1,10 +1,10 @@
 //! BEGIN, and what a transaction is like: its isolation level, and whether it may write.
 
 use crate::outcomes::done;
+use crate::state::{Block, BlockState, Client, Isolation, ServerState, TransactionState};
 use proto::{Result, SqlState};
 use service::{Notice, Outcome};
 use settings::Variables;
-use state::{Block, BlockState, Client, Isolation, ServerState, TransactionState};
 use syntax::ast::{IsolationLevel, TransactionMode};
 
 pub fn begin(

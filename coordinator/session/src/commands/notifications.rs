@@ -1,9 +1,9 @@
 //! The statements and functions of LISTEN and NOTIFY. `registry::Subscription` does the work.
 
 use crate::outcomes::done;
+use crate::state::{Client, TransactionState};
 use proto::Result;
 use service::Outcome;
-use state::{Client, TransactionState};
 use syntax::ast::{ChannelStmt, Ident};
 
 pub fn run(txn: &mut TransactionState, client: &Client, command: &ChannelStmt) -> Result<Outcome> {

@@ -4,10 +4,10 @@
 //! part of a transaction stays: prepared statements, the snapshot, how far a cursor has read.
 
 use crate::outcomes::done;
+use crate::state::{Cursors, TransactionState};
 use gateway::Savepoint;
 use proto::Result;
 use service::Outcome;
-use state::{Cursors, TransactionState};
 use syntax::ast::Ident;
 
 pub async fn open(txn: &mut TransactionState, name: &Ident) -> Result<Outcome> {

@@ -1,6 +1,7 @@
 //! PostgreSQL's functions that change the session, stop another one, or wait: settings, notifications, sleep and advisory locks.
 
 use super::{setting_statements, snapshots};
+use crate::state::{Client, Nesting, ServerState, TransactionState};
 use cluster::locks::{AdvisoryKey, Mode, Object, Term, Wanted};
 use ddl::interval_us;
 use management::{Arguments, void};
@@ -9,7 +10,6 @@ use proto::{Error, Result, SqlState};
 use registry::Signal;
 use service::Notice;
 use service::statistics::{Key, SessionWait};
-use state::{Client, Nesting, ServerState, TransactionState};
 use std::time::Duration;
 
 /// `None` for any other function.

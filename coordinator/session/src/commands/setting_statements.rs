@@ -1,10 +1,12 @@
 //! SET, SHOW, RESET, DISCARD. What values a setting takes, `settings` knows; here are the checks that need the session.
 
 use crate::outcomes::{done, text_rows};
+use crate::state::{
+    BlockState, Client, Cursors, Isolation, Nesting, TransactionState, check_role, check_user, temporary,
+};
 use proto::{Result, SqlState};
 use service::{Notice, Outcome, OutputColumn};
 use settings::{Variables, all_definitions, check_settable, is_on, needs_superuser};
-use state::{BlockState, Client, Cursors, Isolation, Nesting, TransactionState, check_role, check_user, temporary};
 use syntax::ast::{DiscardMode, VariableSetStmt};
 use types::PgType;
 

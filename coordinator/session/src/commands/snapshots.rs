@@ -1,8 +1,8 @@
 //! `pg_export_snapshot()` and `SET TRANSACTION SNAPSHOT`, with PostgreSQL's rules for who may share a snapshot.
 
+use crate::state::{Isolation, ServerState, TransactionState};
 use cluster::leader::Exporter;
 use proto::{Error, Result, SqlState};
-use state::{Isolation, ServerState, TransactionState};
 
 pub async fn export(server: &ServerState, txn: &mut TransactionState) -> Result<String> {
     if txn.block.has_savepoints() {

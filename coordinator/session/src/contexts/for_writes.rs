@@ -4,6 +4,7 @@ use crate::query;
 use crate::query::calls::served;
 use crate::routines::procedure::trigger::TriggerBody;
 use crate::session::Session;
+use crate::state::Reading;
 use arrow::array::ArrayRef;
 use catalog::FunctionDef;
 use cluster::locks::Mode;
@@ -12,7 +13,6 @@ use definitions::{Settings, TableDef, TriggerDef};
 use pgcatalog::privileges::HiddenKeys;
 use planner::{Bindable, Engine};
 use service::RowStream;
-use state::Reading;
 use std::sync::Arc;
 use write::{Circumstances, Context, DirectRead, LocalRelations, QueryPlan, Reply, Scope, State, Undo, View};
 

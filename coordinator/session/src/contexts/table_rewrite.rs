@@ -2,6 +2,7 @@
 
 use crate::query;
 use crate::session::Session;
+use crate::state::TransactionState;
 use catalog::CatalogChange;
 use cluster::locks::Mode;
 use definitions::TableDef;
@@ -9,7 +10,6 @@ use futures::StreamExt;
 use gateway::ingest::ScatteredRows;
 use planner::Bindable;
 use proto::{Error, Result};
-use state::TransactionState;
 use std::sync::Arc;
 use write::RowCoercion;
 

@@ -1,13 +1,13 @@
 //! Writes and open cursors: WHERE CURRENT OF gets the identity of the cursor's row as further parameters, and cursors learn of
 //! statements that change identities.
 
+use crate::state::{Cursors, TransactionState, values_at};
 use arrow::array::RecordBatch;
 use datafusion::scalar::ScalarValue;
 use definitions::TableDef;
 use functions::error::to_error;
 use lowering::routine::{held_as, null};
 use proto::{Error, Result, SqlState};
-use state::{Cursors, TransactionState, values_at};
 use std::borrow::Cow;
 use tree::CursorName;
 use write::{Action, WritePlan, identity_columns};

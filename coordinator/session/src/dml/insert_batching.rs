@@ -5,6 +5,7 @@
 //! is found when the rows are written, before any of their statements is answered.
 
 use crate::session::Session;
+use crate::state::Start;
 use crate::statements::cache::{lacks_constants, parsed_of};
 use crate::statements::plan::Plan;
 use catalog::CatalogState;
@@ -14,7 +15,6 @@ use gateway::ingest::check_nulls;
 use proto::{Result, Shortcut};
 use service::statistics::Execution;
 use service::{Gathered, Prepared};
-use state::Start;
 use std::sync::Arc;
 use types::TimeContext;
 use write::{RowCoercion, Rows, WritePlan, check_pending, inserted, is_current};

@@ -8,7 +8,7 @@ use arrow::datatypes::Float64Type;
 use datafusion::scalar::ScalarValue;
 use functions::scalar_value::parse_scalar;
 use futures::TryStreamExt;
-use lease::testing::World;
+use leader::lease::testing::World;
 use proto::{Clock, Error, Result, Rng};
 use service::SqlSession;
 use std::sync::Arc;

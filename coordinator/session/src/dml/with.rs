@@ -4,6 +4,7 @@
 use crate::query;
 use crate::renewal::Renewal;
 use crate::session::Session;
+use crate::state::{Reading, Start, WithParts};
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use binder::{Environment, Part, Variables, bind_parts};
 use cluster::locks::Mode;
@@ -13,7 +14,6 @@ use lowering::fitted_array;
 use planner::{Bindable, ForClient, TextForm};
 use proto::{Error, Result, SqlState};
 use service::{Outcome, OutputColumn};
-use state::{Reading, Start, WithParts};
 use std::sync::Arc;
 use syntax::ast::Statement;
 use tree::Column;

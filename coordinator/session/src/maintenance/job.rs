@@ -2,6 +2,7 @@
 
 use crate::routines::call_by_name;
 use crate::session::Session;
+use crate::state::ServerState;
 use catalog::{Action, Age, CatalogChange, Job};
 use cluster::locks::{Mode, Object, Term, Wanted};
 use datafusion::common::ScalarValue;
@@ -11,7 +12,6 @@ use gateway::{Cluster, Locks};
 use jobs::{JobRunner, Success, due_chunks, tiering_changes};
 use proto::{Error, Result, SqlState, TimeRanges};
 use service::Startup;
-use state::ServerState;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;

@@ -2,13 +2,13 @@
 
 use crate::scope::nodes::{FAILOVERS_MAX, may_fail_over};
 use crate::session::Session;
+use crate::state::{Isolation, Start};
 use cluster::locks::Mode;
 use ddl::{Commits, Partials, Refresh};
 use definitions::continuous::RANGES_MAX;
 use planner::Maintenance;
 use proto::{Error, Result, SqlState, TimeRanges};
 use service::Notice;
-use state::{Isolation, Start};
 use std::sync::Arc;
 
 /// With so many new partials a refresh commits and goes on, if it may, so that a failure does not undo all its work.

@@ -6,6 +6,7 @@
 
 use crate::kinds::leaves_failed_block;
 use crate::session::Session;
+use crate::state::{BlockState, Client, Freshness, TransactionState};
 use crate::statements::cache::parsed_of;
 use crate::statements::plan::Plan;
 use datafusion::scalar::ScalarValue;
@@ -13,7 +14,6 @@ use proto::{Error, Result};
 use registry::failover::{explained, guarded, is_lease_lost, lease_lost, started};
 use service::{Outcome, Prepared, Statement};
 use settings::IDEMPOTENCY_KEY;
-use state::{BlockState, Client, Freshness, TransactionState};
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

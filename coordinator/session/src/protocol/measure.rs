@@ -1,12 +1,12 @@
 //! What a statement took and gave, for monitoring.
 
+use crate::state::ServerState;
 use futures::{Stream, StreamExt};
 use pgcatalog::SlowQuery;
 use proto::Result;
 use proto::metrics::METRICS;
 use resources::bytes_of;
 use service::{Outcome, RowStream, Tag};
-use state::ServerState;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};

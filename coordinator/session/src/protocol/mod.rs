@@ -13,6 +13,7 @@ mod replication;
 use crate::parse_memory::{parse_counted, reserve};
 use crate::query::endpoints;
 use crate::session::Session;
+use crate::state::{BlockState, Freshness, ServerState, check_carried};
 use crate::statements::cache::{Cacheable, parsed_of};
 use crate::statements::prepared;
 use crate::{dml, kinds};
@@ -27,7 +28,6 @@ use service::{
     BatchSink, Gathered, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn, OwnSettings, Prepared,
     SqlSession, Statement, Statements, TcpSettings, TransactionStatus,
 };
-use state::{BlockState, Freshness, ServerState, check_carried};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;

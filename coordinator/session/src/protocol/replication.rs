@@ -3,6 +3,7 @@
 use crate::outcomes::done;
 use crate::query::changes::WindowReader;
 use crate::session::Session;
+use crate::state::{BlockState, Ending, Isolation, TransactionState};
 use arrow::array::RecordBatch;
 use changes::{Command, Options, Plugin, Rights, Sender, SlotSnapshot, Tables};
 use cluster::leader::Exporter;
@@ -14,7 +15,6 @@ use gateway::{Cluster, Window};
 use proto::{Error, Lsn, Result, SqlState};
 use registry::failover::unless_ended;
 use service::{CopyBoth, Outcome, OutputColumn, ReplicationSession, Reply, RowStream, Tag, audit};
-use state::{BlockState, Ending, Isolation, TransactionState};
 use std::sync::Arc;
 use std::time::Duration;
 use tree::Stored;

@@ -1,16 +1,16 @@
 //! Large results that clients fetch from the data nodes themselves: each node keeps its part of the query under a ticket,
 //! and the same part can be had here, for clients that do not reach the node.
 
+use crate::state::{Isolation, TransactionState};
+use arrow_clients::ClientRows;
 use bytes::Bytes;
 use cluster::{Link, Snapshot};
-use exec::client::ClientRows;
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use planner::Direct;
 use proto::{FragmentRequest, NodeQueries, Offer, Shortcut};
 use service::{OfferRequest, OfferedRows};
 use settings::FLIGHT_ENDPOINTS;
-use state::{Isolation, TransactionState};
 use std::sync::Arc;
 
 /// Where the rows of the last SELECT come from. What it reads is kept as long as somebody may read it.

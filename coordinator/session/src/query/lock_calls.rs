@@ -5,12 +5,12 @@
 
 use super::row_locks::{found_addresses, lock_rows, unless_held};
 use crate::scope::relations::StatementRelations;
+use crate::state::TransactionState;
 use arrow::array::{AsArray, BooleanArray};
 use cluster::locks::Mode;
 use definitions::TableDef;
 use proto::{Error, ReplicaId, Result, SqlState, WriteKind};
 use semantics::host::{Answer, HostCall};
-use state::TransactionState;
 use std::sync::Arc;
 use tree::LockWait;
 

@@ -4,12 +4,12 @@
 //! Rows are locked on their nodes and keys on the leader. A statement lets go of its rows while it waits for a key, because the
 //! key's holder may be about to update one of them.
 
+use crate::state::TransactionState;
 use binder::BoundQuery;
 use catalog::CatalogState;
 use cluster::locks::Wanted;
 use proto::{Error, Result, TableId};
 use resources::Spool;
-use state::TransactionState;
 use std::collections::BTreeSet;
 use write::Target;
 

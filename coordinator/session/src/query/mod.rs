@@ -17,6 +17,7 @@ use crate::scope::nodes::{ClusterNodes, with_failover};
 use crate::scope::relations::StatementRelations;
 use crate::scope::system::System;
 use crate::session::Session;
+use crate::state::{Client, Start, TransactionState};
 use calls::{answering, served};
 use catalog::{CatalogState, Relation as Found};
 use cluster::{Reads, Snapshot};
@@ -27,7 +28,6 @@ use planner::{Bindable, Engine, ExplainOptions, Explained, Prepared, QueryContex
 use proto::{Error, Result, SqlState};
 use resources::interrupt::stop_if_interrupted;
 use service::{Notice, Outcome, OutputColumn, RowStream, Tag};
-use state::{Client, Start, TransactionState};
 use std::sync::Arc;
 use syntax::ast::Statement;
 use types::PgType;

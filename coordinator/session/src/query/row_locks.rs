@@ -1,5 +1,6 @@
 //! Locks rows on their nodes, by the addresses that a query has read.
 
+use crate::state::TransactionState;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::compute::{filter_record_batch, is_not_null};
 use definitions::TableDef;
@@ -7,7 +8,6 @@ use gateway::Savepoint;
 use gateway::ingest::{Addresses, Met};
 use planner::target::ADDRESS;
 use proto::{Error, Result, SqlState, WriteKind};
-use state::TransactionState;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,5 +1,6 @@
 //! The data nodes as a query reaches them, and its failover to other replicas.
 
+use crate::state::ServerState;
 use catalog::CatalogState;
 use cluster::Reads;
 use cluster::errors::is_node_failure;
@@ -10,7 +11,6 @@ use planner::{Nodes, Prepared, QueryContext};
 use proto::{Error, NodeAddress, NodeIdentity, NodeName, NodeQueries, QueryId, Result, SqlState};
 use service::RowStream;
 use service::statistics::SessionWait;
-use state::ServerState;
 use std::sync::Arc;
 
 /// Each finds at least one more node down, or one more replica damaged.

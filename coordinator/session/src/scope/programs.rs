@@ -1,12 +1,12 @@
 //! Binds a body that needs no session as a whole, so that the engine can run it over batches.
 
+use crate::plpgsql::body::{Body, Operation, Output, SlotType, Sql, Visible};
+use crate::plpgsql::site::{Meaning, Operand, Site, Wanted, parameter_type};
+use crate::plpgsql::{compile, failure};
 use binder::{Environment, RoutineBody, Visibility, bind_query, bind_type};
 use catalog::{CatalogState, FunctionDef};
 use ddl::routines::{self, plain_query};
 use functions::sequences::is_of_sequences;
-use plpgsql::body::{Body, Operation, Output, SlotType, Sql, Visible};
-use plpgsql::site::{Meaning, Operand, Site, Wanted, parameter_type};
-use plpgsql::{compile, failure};
 use proto::{Result, SqlState};
 use std::sync::Arc;
 use syntax::ast;

@@ -7,6 +7,7 @@
 use super::host::StatementHost;
 use super::locked::LockedRelations;
 use super::past::Present;
+use crate::state::{Client, TransactionState};
 use catalog::search_path::find;
 use catalog::{CatalogState, Privilege, Relation as Found, Securable, Tag};
 use cluster::{Reads, Snapshot};
@@ -20,7 +21,6 @@ use pgcatalog::SystemCatalog;
 use planner::{Aggregates, Relation, Relations};
 use proto::{Error, Result, SqlState, TableId, TimeRanges};
 use semantics::host::Host;
-use state::{Client, TransactionState};
 use std::sync::Arc;
 use tree::{Reader, RelationName};
 use write::LocalRelations;

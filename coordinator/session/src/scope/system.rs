@@ -1,6 +1,7 @@
 //! The session and its cluster as catalog queries see them: one statement's version of the catalog, and sizes asked from
 //! the nodes when a query wants them.
 
+use crate::state::{Client, Cursors, Declared, ServerState, TransactionState};
 use catalog::temporary::with_own;
 use catalog::{CatalogState, DomainDef, Extension, FunctionDef, Job, SequenceDef, SequencePosition, Tag, TypeDef};
 use cluster::admin::ListedReplica;
@@ -22,7 +23,6 @@ use service::access::Line;
 use service::statistics::StatementStatistics;
 use service::{Notice, Statements};
 use settings::{SERVER_VERSION, Shown, Variables};
-use state::{Client, Cursors, Declared, ServerState, TransactionState};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock};
 use tree::Stored;

@@ -2,6 +2,7 @@
 
 use super::SqlServer;
 use crate::maintenance::job::JobSessions;
+use crate::state::temporary;
 use crate::statements::upgrade;
 use catalog::{CatalogChange, RoleAlteration};
 use ddl::KeyValues;
@@ -11,7 +12,6 @@ use jobs::Scheduler;
 use proto::{Error, Result, SqlState};
 use service::cancel::server_of;
 use service::scram::Verifier;
-use state::temporary;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;

@@ -5,6 +5,7 @@ pub mod gate;
 mod leases;
 
 use crate::session::Session;
+use crate::state::{ServerState, SqlServerOptions, check_role_limit};
 use crate::statements::cache::StatementCache;
 use futures::future::BoxFuture;
 use gateway::Cluster;
@@ -18,7 +19,6 @@ use service::cancel::server_of;
 use service::scram::Verifier;
 use service::statistics::StatementStatistics;
 use service::{Authentication, Cancels, Connector, SqlSession, Startup, audit};
-use state::{ServerState, SqlServerOptions, check_role_limit};
 use std::sync::Arc;
 
 /// The longest cancel key that a client is given.

@@ -1,13 +1,13 @@
 //! How a session's transaction ends: the last checks, and then the commit or the rollback.
 
 use super::Session;
+use crate::state::{BlockState, Ending, Freshness, Opener, temporary};
 use cluster::admin::Notifications;
 use proto::Result;
 use proto::failpoint::has_bug;
 use registry::failover::{explained, lease_lost, unless_ended};
 use service::statistics::Counter;
 use settings::IDEMPOTENCY_KEY;
-use state::{BlockState, Ending, Freshness, Opener, temporary};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -7,6 +7,7 @@ use crate::commands::modes;
 use crate::outcomes::done;
 use crate::scope::past::instant;
 use crate::session::Session;
+use crate::state::{Client, Isolation, ServerState, SharedTransaction, TransactionState, temporary};
 use bytes::{Bytes, BytesMut};
 use catalog::{CatalogChange, Restorer};
 use futures::future::BoxFuture;
@@ -15,7 +16,6 @@ use gateway::{CatalogBackup, Cluster, PartialRestore};
 use parking_lot::Mutex;
 use proto::{BATCH_BYTES_MAX, Error, FrameStream, Result, SqlState, TableId};
 use service::{CopyBlock, CopyFormat, CopySink, Outcome};
-use state::{Client, Isolation, ServerState, SharedTransaction, TransactionState, temporary};
 use std::sync::Arc;
 use syntax::ast::BackupStmt;
 

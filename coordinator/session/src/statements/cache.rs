@@ -10,6 +10,7 @@
 
 use crate::query;
 use crate::session::Session;
+use crate::state::TransactionState;
 use catalog::CatalogState;
 use datafusion::scalar::ScalarValue;
 use definitions::cache::{Cache, Key};
@@ -18,7 +19,6 @@ use parking_lot::Mutex;
 use planner::constant_exchange::{Exchanged, exchange};
 use proto::{Error, Result, Shortcut, SqlState};
 use service::OutputColumn;
-use state::TransactionState;
 use std::borrow::Cow;
 use std::fmt;
 use std::sync::{Arc, Weak};

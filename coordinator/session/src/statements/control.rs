@@ -3,9 +3,9 @@
 use crate::commands::{modes, savepoint, snapshots};
 use crate::outcomes::done;
 use crate::session::Session;
+use crate::state::{BlockState, Ending};
 use proto::{Result, SqlState};
 use service::{Notice, Outcome};
-use state::{BlockState, Ending};
 use syntax::ast::TransactionStmt;
 
 pub async fn run(session: &mut Session, statement: &TransactionStmt) -> Result<Outcome> {

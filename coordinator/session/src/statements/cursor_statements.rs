@@ -3,10 +3,10 @@
 use crate::outcomes::done;
 use crate::query::{self, locking};
 use crate::session::Session;
+use crate::state::{BlockState, Client, Cursors, Declared, Opened, Opener, Sources, TransactionState};
 use datafusion::scalar::ScalarValue;
 use proto::{Error, Result, SqlState};
 use service::Outcome;
-use state::{BlockState, Client, Cursors, Declared, Opened, Opener, Sources, TransactionState};
 use std::sync::Arc;
 use syntax::ast::{DeclareCursorStmt, FetchDirection, Ident, SelectStmt, Statement};
 use types::PgType;

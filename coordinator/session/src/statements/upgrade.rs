@@ -2,12 +2,12 @@
 //! `ddl::former_keys` rebuilds their keys, and in which their range types get multirange types.
 
 use crate::session::Session;
+use crate::state::{Client, ServerState, TransactionState};
 use catalog::CatalogState;
 use ddl::upgrade::{Pass, bind_schema, places};
 use gateway::Cluster;
 use proto::{Error, Result};
 use service::{Notice, Startup};
-use state::{Client, ServerState, TransactionState};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 

@@ -49,14 +49,14 @@ impl KeyedWrite {
         let values = row.chain(self.parameters.iter().map(|(number, column)| param(*number, &column.ty)));
         let values = values.collect::<Option<Vec<_>>>()?;
         let key = self.key.iter().map(|(at, value)| match value {
-            KeyValue::Constant(value) => parameter::scalar(value),
-            KeyValue::Parameter(number, ty) => parameter::scalar(&param(*number, ty)?),
-            KeyValue::Proposed => parameter::scalar(values.get(*at)?),
+            KeyValue::Constant(value) => crate::parameter::scalar(value),
+            KeyValue::Parameter(number, ty) => crate::parameter::scalar(&param(*number, ty)?),
+            KeyValue::Proposed => crate::parameter::scalar(values.get(*at)?),
         });
         let key = key.collect::<Option<Vec<_>>>()?;
         let dimension = |id: ColumnId| {
             let place = self.key.iter().position(|(at, _)| table.columns[*at].id == id)?;
-            parameter::value(&key[place], &table.column_by_id(id)?.ty.arrow())?.to_array().ok()
+            crate::parameter::value(&key[place], &table.column_by_id(id)?.ty.arrow())?.to_array().ok()
         };
         let (mut time, mut slot) = (0, NULL_SLOT);
         if let Some(hypertable) = &table.hypertable {
@@ -72,7 +72,7 @@ impl KeyedWrite {
 
 /// As `parameter::value` reads it.
 fn sent(value: &ScalarValue) -> Option<Scalar> {
-    parameter::scalar(value).or_else(|| {
+    crate::parameter::scalar(value).or_else(|| {
         let row = RecordBatch::try_from_iter([("", value.to_array().ok()?)]).ok()?;
         Some(Scalar::Bytes(ipc::encode_body(&row).ok()?.to_vec()))
     })

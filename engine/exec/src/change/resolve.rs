@@ -226,7 +226,7 @@ fn constant_parts(expr: &Expr, rows: &[Column], found: &mut Vec<Expr>) {
 /// One value of the column's type.
 fn array(value: Option<&Scalar>, column: &Column) -> Option<ArrayRef> {
     match value {
-        Some(value) => parameter::value(value, &column.ty.arrow())?.to_array().ok(),
+        Some(value) => crate::parameter::value(value, &column.ty.arrow())?.to_array().ok(),
         None => Some(new_null_array(&column.ty.arrow(), 1)),
     }
 }

@@ -2,12 +2,8 @@
 
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
-use proto::{Error, Reaction, SqlState};
+use proto::Error;
 use std::sync::Arc;
-
-pub fn cut_short() -> Error {
-    Error::new(SqlState::CONNECTION_FAILURE, "the answer ended early").reaction(Reaction::Retry)
-}
 
 /// As [`conformed`], for a reader that takes dictionaries.
 pub fn conformed_with_codes(batch: RecordBatch, schema: &SchemaRef) -> proto::Result<RecordBatch> {

@@ -18,6 +18,8 @@ use crate::fragment::function_codec;
 use crate::fragment::resort::resorted;
 use crate::fragment::scan::{ChunkScan, FirstBuckets, ScannedColumn};
 use crate::fragment::shuffled_rows::ShuffledRows;
+use crate::parameter::Slot;
+use crate::parameter::rows::RowsSlot;
 use crate::shuffle::SpoolExec;
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
@@ -39,8 +41,6 @@ use datafusion_proto::physical_plan::{
 };
 use datafusion_proto::protobuf::{PhysicalExprNode, PhysicalPlanNode};
 use functions::error::{from_datafusion, raise};
-use parameter::Slot;
-use parameter::rows::RowsSlot;
 use proto::{ColumnId, Error, LastPoint, SqlState, ipc, version};
 use samples::{Mode, SeriesExec};
 use semantics::as_of::AsOfMergeExec;

@@ -34,7 +34,7 @@ pub fn compared(op: Operator, value: Scalar) -> Option<PredicateKind> {
 /// A literal of exactly the column's type. NULL and NaN say nothing here; a list of nothing but NULL is empty.
 pub fn scalar(value: &ScalarValue, ty: &DataType) -> Option<Scalar> {
     let is_nan = |scalar: &Scalar| matches!(scalar, Scalar::Float(v) if v.is_nan());
-    is_same_kind(ty, &value.data_type()).then(|| parameter::scalar(value))?.filter(|scalar| !is_nan(scalar))
+    is_same_kind(ty, &value.data_type()).then(|| crate::parameter::scalar(value))?.filter(|scalar| !is_nan(scalar))
 }
 
 /// Whether values of the second type are compared as those of the column are.

@@ -43,7 +43,7 @@ impl Bound {
     /// No value after `last` is wanted. It has the column's type, and NULL moves nothing.
     pub fn move_to(&self, last: &ScalarValue) -> Result<()> {
         let descending = self.rows.order.descending;
-        let kind = match (last, parameter::scalar(last)) {
+        let kind = match (last, crate::parameter::scalar(last)) {
             (ScalarValue::BinaryView(_) | ScalarValue::Decimal128(..), _) => {
                 Some(PredicateKind::Test(Arc::new(NumericBound { last: last.clone(), is_upper: !descending })))
             }

@@ -6,6 +6,7 @@ use super::filter::sieve::SieveExec;
 use super::join::SpillingJoinExec;
 use super::substitute::SubstituteExec;
 use crate::bind::BoundScan;
+pub(super) use crate::grouping::dictionary::{is_coded, is_each_once, is_same, texts};
 use arrow::array::{
     Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array,
     new_null_array,
@@ -24,7 +25,6 @@ use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::projection::ProjectionExec;
 use functions::scalar::copies::Copies;
-pub(super) use grouping::dictionary::{is_coded, is_each_once, is_same, texts};
 use kernels::Kernels;
 use lowering::routine::RoutineFunction;
 use parking_lot::Mutex;

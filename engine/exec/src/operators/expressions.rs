@@ -3,6 +3,8 @@
 use super::comparisons::vectorized;
 use super::dictionary::{OfEntries, over_any_codes, texts};
 use super::steps::{self, with_steps};
+use crate::grouping::case::{Case, Expr, Operands};
+use crate::grouping::formula::Formula;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::{FieldRef, Schema};
 use datafusion::common::Result;
@@ -11,8 +13,6 @@ use datafusion::logical_expr::ColumnarValue;
 use datafusion::physical_expr::expressions::{Column, LikeExpr};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use functions::scalar::Function;
-use grouping::case::{Case, Expr, Operands};
-use grouping::formula::Formula;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;

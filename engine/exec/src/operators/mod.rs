@@ -44,6 +44,8 @@ pub(crate) use sort::sequence::{SequenceExec, stretches};
 pub(crate) use sort::top_rows::SortBound;
 pub use substitute::SubstituteExec;
 
+use crate::grouping::lists::{Lists, with_lists};
+use crate::parameter::Values;
 use aggregate::distinct::has_lists;
 use aggregate::from_metadata::FromMetadata;
 use aggregate::grouping_sets::GroupingSets;
@@ -60,9 +62,7 @@ use datafusion::physical_plan::sorts::sort::SortExec;
 use dictionary::coded;
 use filter::first_of_group::FirstOfGroup;
 use filter::sieve::{Sieve, SieveExec};
-use grouping::lists::{Lists, with_lists};
 use join::SpillingJoinExec;
-use parameter::Values;
 use projection::Projection;
 use proto::{Shortcut, Shortcuts};
 use resources::cooperative::interruptible;
@@ -76,7 +76,7 @@ use window::functions::WindowFunctions;
 /// any values.
 pub(crate) fn with_values(node: Plan, values: &dyn Values) -> Result<Plan> {
     if let Some(filter) = node.downcast_ref::<FilterExec>() {
-        let predicate = parameter::with_values(filter.predicate(), &filter.input().schema(), values)?;
+        let predicate = crate::parameter::with_values(filter.predicate(), &filter.input().schema(), values)?;
         if let Some(scan) = filter.input().downcast_ref::<crate::bind::BoundScan>() {
             scan.require(&predicate, filter.projection().as_deref());
         }
@@ -88,13 +88,13 @@ pub(crate) fn with_values(node: Plan, values: &dyn Values) -> Result<Plan> {
         });
     }
     if let Some(series) = node.downcast_ref::<SeriesExec>() {
-        let task = parameter::with_values(&series.task, &series.input.schema(), values)?;
+        let task = crate::parameter::with_values(&series.task, &series.input.schema(), values)?;
         return Ok(series.over(Arc::clone(&series.input), task, None));
     }
-    let projection = node.downcast_ref::<ProjectionExec>().filter(|_| parameter::has_any(node.as_ref()));
+    let projection = node.downcast_ref::<ProjectionExec>().filter(|_| crate::parameter::has_any(node.as_ref()));
     let Some(projection) = projection else { return Ok(node) };
     let schema = projection.input().schema();
-    let exprs = projection.expr().iter().map(|column| parameter::with_values(&column.expr, &schema, values));
+    let exprs = projection.expr().iter().map(|column| crate::parameter::with_values(&column.expr, &schema, values));
     Ok(SubstituteExec::plan(&node, Arc::clone(projection.input()), Projection(exprs.collect::<Result<_>>()?)))
 }
 

@@ -2,6 +2,7 @@
 //! in slices, and the copies for each slice are announced first. EXPLAIN does not show the operator that does so.
 
 use super::buckets::{taken, with_columns};
+use crate::joins::definition::{Expr, JoinDef, LEFT, RIGHT, values};
 use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::hash_utils::{RandomState, create_hashes};
@@ -25,7 +26,6 @@ use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, Pla
 use functions::scalar::copies::{Copies, NARROW_BYTES_MAX, STEP_BYTES, longest_bytes, may_be_long};
 use functions::scalar::slices::value_bytes;
 use futures::{StreamExt, TryStreamExt, stream};
-use joins::definition::{Expr, JoinDef, LEFT, RIGHT, values};
 use parking_lot::Mutex;
 use resources::{bytes_of, cooperative};
 use semantics::operator_methods;

@@ -1,5 +1,8 @@
 //! An aggregate of a pipeline, over one batch that has all its rows.
 
+use crate::grouping::accumulator;
+use crate::grouping::groups::Groups;
+use crate::joins::definition::{Expr, values};
 use arrow::array::{ArrayRef, RecordBatch};
 use datafusion::common::Result;
 use datafusion::logical_expr::EmitTo;
@@ -8,9 +11,6 @@ use datafusion::physical_plan::aggregates::{
     AggregateExec, AggregateInputMode, AggregateMode, AggregateOutputMode, aggregate_expressions, create_accumulators,
     finalize_aggregation,
 };
-use grouping::accumulator;
-use grouping::groups::Groups;
-use joins::definition::{Expr, values};
 use std::sync::Arc;
 
 pub(super) struct Aggregate {

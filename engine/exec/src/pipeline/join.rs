@@ -1,14 +1,14 @@
 //! A hash join of two chains. It reads the build side, tells the scans of the probe side its keys, and then joins all rows at once.
 
 use super::{Chain, ROWS_MAX, Run, united};
+use crate::joins::definition::{Expr, JoinDef, LEFT, RIGHT};
+use crate::joins::hash::HashJoin;
 use crate::operators::keyed_scans;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use datafusion::physical_plan::memory::MemoryStream;
 use datafusion::physical_plan::metrics::Time;
 use futures::{FutureExt, TryStreamExt};
-use joins::definition::{Expr, JoinDef, LEFT, RIGHT};
-use joins::hash::HashJoin;
 use semantics::plans::Plan;
 use std::sync::Arc;
 

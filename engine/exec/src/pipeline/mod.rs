@@ -16,6 +16,9 @@ mod step;
 
 use crate::fragment::metrics::{FragmentMetrics, OperatorMetrics};
 use crate::fragment::scan::ChunkScan;
+use crate::parameter::Values;
+use crate::parameter::results::OwnResults;
+use crate::parameter::rows::RowsSlot;
 use crate::store::ChunkStore;
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::compute::concat_batches;
@@ -24,9 +27,6 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::physical_plan::joins::HashJoinExec;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use join::{Join, ProbeKey};
-use parameter::Values;
-use parameter::results::OwnResults;
-use parameter::rows::RowsSlot;
 use proto::{Clock, FragmentRequest, Scalar, Shortcut, in_place};
 use resources::bytes_of;
 use scan::Scan;
@@ -105,7 +105,7 @@ impl Pipeline {
             store,
             clock,
             started: clock.elapsed(),
-            values: parameter::decode(&request.values).ok()?,
+            values: crate::parameter::decode(&request.values).ok()?,
             results: self.has_subqueries.then(|| OwnResults::new(&self.operators[0])),
             learnt: Vec::new(),
             operators: operators.collect(),

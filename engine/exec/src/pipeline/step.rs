@@ -2,7 +2,9 @@
 
 use super::aggregate::Aggregate;
 use crate::fragment::scan::ChunkScan;
+use crate::joins::definition::Expr;
 use crate::operators::{in_turn, passed};
+use crate::parameter::{Values, with_values};
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 use datafusion::common::Result;
@@ -13,8 +15,6 @@ use datafusion::physical_plan::limit::GlobalLimitExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::sorts::sort::{SortExec, sort_batch};
 use functions::scalar::copies::Copies;
-use joins::definition::Expr;
-use parameter::{Values, with_values};
 use semantics::plans::Plan;
 use std::sync::Arc;
 

@@ -3,7 +3,7 @@
 //! It asks when its rows are wanted and not before, so that a connection carries what is being read. One that ends without
 //! having asked says so to those who publish, or they would keep the rows.
 
-use crate::fragment::answer::{conformed, cut_short};
+use crate::fragment::answer::conformed;
 use crate::fragment::shuffled_rows::ShuffledRows;
 use crate::shuffle::publish::{Exchanges, Rows};
 use arrow::array::RecordBatch;
@@ -18,6 +18,7 @@ use datafusion::physical_plan::{
 use functions::error::raise;
 use futures::stream::{self, select_all};
 use futures::{StreamExt, TryStreamExt};
+use proto::data_node::cut_short;
 use proto::{
     CommitSeq, Error, FetchRequest, FragmentMessage, FragmentStream, NodeAddress, Publisher, Publishers,
     PublishingNode, ShuffledInput, SqlState,

@@ -8,8 +8,8 @@ mod relations;
 mod restricted;
 mod scope;
 
-pub use catalog_lookups::{Allowed, CatalogTable, Effort, Key};
 pub use dependencies::Dependencies;
+pub use optimizer::catalog_lookups::{Allowed, CatalogTable, Effort, Key};
 pub(crate) use relations::session_catalog;
 pub use relations::{Aggregates, Nodes, QueryContext, Relation, Relations};
 pub use restricted::Restricted;

@@ -6,11 +6,11 @@ use crate::target::Narrowing;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use binder::Catalog;
-use catalog_lookups::CatalogTable;
 use definitions::continuous::ContinuousDef;
 use definitions::measurement::Measurements;
 use definitions::{Settings, SharedMap, TableChunks, TableDef};
 use functions::sequences::Sequences;
+use optimizer::catalog_lookups::CatalogTable;
 use proto::{
     CommitSeq, NodeAddress, NodeName, NodeQueries, OwnChanges, QueryId, Result, ScanWindow, TableId, TimeRanges,
 };

@@ -2,9 +2,9 @@
 
 use super::relations::{QueryContext, Relation};
 use super::restricted::Restricted;
-use cost::{StatisticsCache, TableStatistics};
 use datafusion::common::ScalarValue;
 use definitions::continuous::Imported;
+use optimizer::cost::{StatisticsCache, TableStatistics};
 use parking_lot::Mutex;
 use proto::{Result, Shortcut, Shortcuts, TableId};
 use resources::queue::Meter;

@@ -13,11 +13,11 @@ use datafusion::execution::SessionState;
 use datafusion::logical_expr::{LogicalPlan, ident};
 use definitions::continuous::ContinuousDef;
 use functions::scalar::cast_to;
+use optimizer::subqueries::seal_subqueries;
 use proto::{ChunkId, TimeRanges};
 use semantics::continuous::{in_ranges, span_start};
 use semantics::plans::{filtered, projected};
 use std::collections::BTreeSet;
-use subqueries::seal_subqueries;
 
 pub enum Maintenance {
     /// New partials, with all their columns and then the number of their rows.

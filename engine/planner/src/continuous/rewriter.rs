@@ -16,11 +16,11 @@ use definitions::AggregateUse;
 use definitions::continuous::ContinuousDef;
 use functions::error::raise;
 use hyperfunctions::Accuracy;
+use optimizer::subqueries::seal_subqueries;
 use proto::{Error, Shortcut, TableId, TimeRanges};
 use semantics::plans::any_node;
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
-use subqueries::seal_subqueries;
 use tree::{Reader, RelationName};
 
 /// A query of the hypertable is not answered from partials that stand for fewer rows.

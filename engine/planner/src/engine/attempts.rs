@@ -12,10 +12,10 @@ use datafusion::execution::TaskContext;
 use datafusion::logical_expr::LogicalPlan;
 use exec::widening::{Attempt, AttemptPlanner, SLICES_RATIO_MIN, WideningExec};
 use futures::future::BoxFuture;
+use optimizer::subqueries::ApplyExec;
 use semantics::plans::{Plan, any_node};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use subqueries::ApplyExec;
 use tree::stack::with_large_stack_async;
 
 pub(super) struct Attempts;

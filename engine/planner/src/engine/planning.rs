@@ -329,7 +329,7 @@ impl ScanRunner for Engine {
 /// Binds the statement again if its relations have changed, or if its plan holds settings, values or a time that are not those of the run.
 fn lowered(prepared: &Prepared, params: &[ScalarAndMetadata], state: &SessionState, scope: &Scope) -> Result<Lowered> {
     let inlined = |plan| match scope.shortcuts().allows(Shortcut::OptimizerRules) {
-        true => exclusion::with_named_times(plan).map_err(from_datafusion),
+        true => optimizer::exclusion::with_named_times(plan).map_err(from_datafusion),
         false => Ok(plan),
     };
     if prepared.dependencies.hold_in(scope) && prepared.holds_for(&scope.context.settings) {

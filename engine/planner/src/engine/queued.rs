@@ -8,6 +8,7 @@ use datafusion::common::ScalarValue;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::Expr;
 use futures::{StreamExt, stream};
+use optimizer::subqueries::ApplyExec;
 use proto::{Error, Result};
 use resources::queue::{Profile, Query};
 use resources::workers::Rows;
@@ -15,7 +16,6 @@ use semantics::host;
 use semantics::plans::{Plan, any_expr, any_node};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
-use subqueries::ApplyExec;
 use tree::stack::with_large_stack;
 
 /// A statement with the values of one run.

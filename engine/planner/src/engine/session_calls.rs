@@ -3,10 +3,10 @@
 use crate::cut::makes_call;
 use crate::prometheus::PromqlExec;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
+use optimizer::subqueries::ApplyExec;
 use resources::cooperative::is_row_by_row;
 use semantics::host::HostFunction;
 use semantics::plans::Plan;
-use subqueries::ApplyExec;
 
 /// Whether a plan that went through `row_by_row` calls the session, or waits for a sequence in each row.
 pub(crate) fn waits_for_session(plan: &Plan) -> bool {

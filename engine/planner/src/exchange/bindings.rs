@@ -4,8 +4,8 @@ use crate::scans::provider::{Located, narrowed};
 use arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue};
 use exec::fragment::scan::ChunkScan;
-use parameter::Values;
-use parameter::results::OwnResults;
+use exec::parameter::Values;
+use exec::parameter::results::OwnResults;
 use semantics::plans::Plan;
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ impl Bindings {
     /// A fragment's plan as if it had been cut for this run.
     pub fn applied(&self, plan: &Plan) -> Result<Plan> {
         proto::mark!("query: a kept broadcast has too many rows in this run");
-        parameter::instance(plan, self, &mut |leaf| located(leaf, &self.tables))
+        exec::parameter::instance(plan, self, &mut |leaf| located(leaf, &self.tables))
     }
 }
 

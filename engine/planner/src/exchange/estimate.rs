@@ -8,7 +8,7 @@ use exec::fragment::shuffled_rows::ShuffledRows;
 
 /// The estimate of a physical plan, which may have been cut.
 pub(crate) fn estimate(plan: &dyn ExecutionPlan) -> Estimate {
-    cost::estimate(plan, &of_exchange)
+    optimizer::cost::estimate(plan, &of_exchange)
 }
 
 /// The estimate of rows that come from another process.

@@ -33,7 +33,7 @@ impl Rerun<'_> {
 
     pub fn copy(&mut self, plan: &Plan) -> Result<Plan> {
         let bindings: &Bindings = self.bindings;
-        parameter::instance(plan, bindings, &mut |node| {
+        exec::parameter::instance(plan, bindings, &mut |node| {
             if let Some(side) = node.downcast_ref::<CollectedExec>() {
                 return Ok(Some(side.again(self.copy(node.children()[0])?, self.own(&side.collected))));
             }

@@ -21,8 +21,8 @@ use exec::fragment::codec;
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shuffled_rows::ShuffledRows;
 use exec::operators::{ColumnBounds, conditions_in_turn, hinted_values, on_coordinator_above, runnable};
+use exec::parameter::rows::with_rows;
 use exec::shuffle::SpoolExec;
-use parameter::rows::with_rows;
 use proto::{ColumnPredicate, ReplicaId, Shortcut};
 use resources::shared::Shared;
 use semantics::plans::Plan;
@@ -279,7 +279,8 @@ fn narrow(
         let told = scan.and_then(|scan| Some((scan, predicates.get(&scan.scan)?, scan.source.as_ref()?)));
         if let Some((scan, more, source)) = told {
             let source = fragment.runtime.bindings.as_ref().map_or(source, |own| &own.tables[&scan.scan].source);
-            let surviving = exclusion::surviving(&source.table, &source.chunks.iter().cloned().collect(), more);
+            let surviving =
+                optimizer::exclusion::surviving(&source.table, &source.chunks.iter().cloned().collect(), more);
             let told = more.iter().map(|predicate| Learnt {
                 predicate: predicate.clone(),
                 scan: scan.scan,

@@ -19,8 +19,8 @@ use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::scalar_subquery::{ScalarSubqueryExec, ScalarSubqueryLink};
 use datafusion::scalar::ScalarValue;
 use exec::fragment::comparisons::of_subquery;
+use exec::parameter::Slot;
 use functions::error::raise;
-use parameter::Slot;
 use proto::{ColumnPredicate, Error};
 use semantics::plans::Plan;
 use std::sync::{Arc, OnceLock};
@@ -70,10 +70,10 @@ impl WithSlots {
         let mut values = runtime.bindings.as_ref().map_or_else(Vec::new, |own| own.values.clone());
         let first = values.len();
         values.extend((0..).map_while(|index| results.get(SubqueryIndex::new(index))));
-        let fits = |value: &ScalarValue| value.size() <= VALUE_BYTES_MAX && parameter::scalar(value).is_some();
+        let fits = |value: &ScalarValue| value.size() <= VALUE_BYTES_MAX && exec::parameter::scalar(value).is_some();
         values[first..].iter().all(fits).then_some(())?;
         let (known, bytes) = self.0.get_or_init(|| (Arc::clone(plan), with_slots(plan, runtime, first)));
-        Some((bytes.clone().filter(|_| Arc::ptr_eq(known, plan))?, parameter::encode(&values).ok()?))
+        Some((bytes.clone().filter(|_| Arc::ptr_eq(known, plan))?, exec::parameter::encode(&values).ok()?))
     }
 }
 
@@ -90,7 +90,7 @@ fn with_slots(plan: &Plan, runtime: &RuntimeInputs, first: usize) -> Option<Byte
             field: part.return_field(&Schema::empty())?,
         })))
     };
-    let plan = Arc::clone(plan).transform_up(|node| parameter::replaced_in(node, &slot));
+    let plan = Arc::clone(plan).transform_up(|node| exec::parameter::replaced_in(node, &slot));
     let plan = plan.ok()?.data;
     results_used(&plan).ok()?.is_none().then(|| Cutter::encoded(&plan, runtime).ok())?
 }
@@ -116,7 +116,7 @@ pub(crate) fn predicates(plan: &Plan, bindings: Option<&Bindings>) -> Result<Vec
     plan.apply(|node| {
         if let Some(filter) = node.downcast_ref::<FilterExec>() {
             let condition = match bindings {
-                Some(own) => parameter::with_values(filter.predicate(), &filter.input().schema(), own)?,
+                Some(own) => exec::parameter::with_values(filter.predicate(), &filter.input().schema(), own)?,
                 None => Arc::clone(filter.predicate()),
             };
             let terms = split_conjunction(&condition);

@@ -36,7 +36,7 @@ impl Estimate {
             let all = estimate(leaf);
             Some(Rows { rows: (all.rows * share).max(1.0), cost: all.cost * share, ..all })
         };
-        Estimate::shown(&cost::estimate(plan, &own))
+        Estimate::shown(&optimizer::cost::estimate(plan, &own))
     }
 
     fn shown(rows: &Rows) -> Estimate {

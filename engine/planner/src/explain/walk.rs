@@ -27,13 +27,13 @@ use exec::fragment::shuffled_rows::ShuffledRows;
 use exec::operators::JoinDef;
 use exec::shuffle::SpoolScan;
 use exec::widening::WideningExec;
+use optimizer::subqueries::{ApplyExec, OuterRowExec};
 use proto::{PredicateKind, ScanTotals, Shortcut, Shortcuts};
 use resources::cooperative;
 use semantics::continuous::ranges_of;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use subqueries::{ApplyExec, OuterRowExec};
 
 pub(crate) struct Walk<'a> {
     pub options: &'a ExplainOptions,

@@ -22,7 +22,7 @@ use functions::lists::innermost;
 use functions::scalar::{Function, Overload};
 use functions::time::gapfill::BUCKET;
 use functions::types::{Class, class};
-use parameter::placeholder::parameter;
+use exec::parameter::placeholder::parameter;
 use proto::Error;
 use std::sync::Arc;
 

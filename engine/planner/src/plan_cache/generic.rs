@@ -15,13 +15,13 @@ use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::Optimizer;
 use definitions::{Settings, SettingsKey, Stage};
 use functions::error::raise;
+use optimizer::subqueries::Apply;
 use parking_lot::Mutex;
 use proto::{Error, Shortcut};
 use semantics::host::{self, HostFunction};
 use semantics::plans::rule::around;
 use semantics::plans::{any_expr, any_node};
 use std::sync::Arc;
-use subqueries::Apply;
 
 pub(crate) struct GenericPlan {
     /// Its template and its cuts have no other key.

@@ -32,10 +32,10 @@ use exec::fragment::narrow::narrow;
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shards::home;
 use exec::light::is_light;
+use exec::parameter::placeholder::slot_for;
+use exec::parameter::results::OwnResults;
 use exec::shuffle::SpoolExec;
 use exec::widening::WideningExec;
-use parameter::placeholder::slot_for;
-use parameter::results::OwnResults;
 use parking_lot::Mutex;
 use proto::{NodeName, Shortcut};
 use semantics::host::HostFunction;
@@ -133,7 +133,7 @@ impl Template {
         finish: impl FnOnce(Plan) -> Result<Plan>,
     ) -> Result<Option<Template>> {
         let slot = |part: &Arc<dyn PhysicalExpr>| Ok(slot_for(part).map(|slot| Arc::new(slot.clone()) as _));
-        let plan = finish(plan.transform_up(|node| parameter::replaced_in(node, &slot)).data()?)?;
+        let plan = finish(plan.transform_up(|node| exec::parameter::replaced_in(node, &slot)).data()?)?;
         let (mut leaves, mut count, mut has_joins, mut has_subqueries) = (Vec::new(), 0, false, false);
         let (mut widenings, mut has_locks) = (Vec::new(), false);
         let is_unfit = plan.exists(|node| {
@@ -155,7 +155,7 @@ impl Template {
             let locks = makes_call(node, |function| function.lock_wait().is_some());
             has_locks |= locks;
             let is_stuck = |part: &Arc<dyn PhysicalExpr>| {
-                let is_in_join = part.is::<parameter::Slot>() && Join::of(node).is_some();
+                let is_in_join = part.is::<exec::parameter::Slot>() && Join::of(node).is_some();
                 Ok(slot_for(part).is_some() || is_in_join || (part.is::<ScalarSubqueryExpr>() && !is_replaced))
             };
             let walk = node.apply_expressions(&mut |expr| {
@@ -203,7 +203,7 @@ impl Template {
         let Some((Some(wide), cut)) = cut.as_ref().map(|cut| (&cut.plan, cut)) else {
             let plan = with_large_stack(|| {
                 let leaf = &mut |leaf: &Plan| Ok(located(leaf, &own.tables)?.or_else(|| inputs.rows(leaf)));
-                let plan = parameter::instance(&self.plan, &*own, leaf)?;
+                let plan = exec::parameter::instance(&self.plan, &*own, leaf)?;
                 let plan = if self.has_locks { with_own_locks(plan, &options())? } else { plan };
                 fragment(plan, scope, &options())
             });
@@ -216,7 +216,7 @@ impl Template {
         let plan = cut.narrow.get().filter(|_| small).unwrap_or(wide);
         let mut rerun = Rerun {
             bindings: &own,
-            encoded: parameter::encode(values)?,
+            encoded: exec::parameter::encode(values)?,
             rows: &|leaf| inputs.rows(leaf),
             forecast: Forecast { load: Arc::clone(&cut.load), is_small: small },
             collected: Vec::new(),
@@ -238,7 +238,8 @@ impl Template {
     /// The whole answer, if the plan only lists constants.
     pub fn constant_row(&self, values: &[ScalarValue]) -> Option<RecordBatch> {
         let list = self.plan.downcast_ref::<ProjectionExec>().filter(|it| it.input().name() == "PlaceholderRowExec")?;
-        let columns = list.expr().iter().map(|column| parameter::constant(&column.expr, &values)?.to_array().ok());
+        let columns =
+            list.expr().iter().map(|column| exec::parameter::constant(&column.expr, &values)?.to_array().ok());
         let options = RecordBatchOptions::new().with_row_count(Some(1));
         RecordBatch::try_new_with_options(list.schema(), columns.collect::<Option<_>>()?, &options).ok()
     }
@@ -349,7 +350,7 @@ pub(super) fn locks_row(function: &ScalarUDF) -> bool {
 fn with_own_locks(plan: Plan, options: &ConfigOptions) -> Result<Plan> {
     let own = plan.transform_up(|node| {
         let schema = node.schema();
-        parameter::replaced_in(node, &|part| {
+        exec::parameter::replaced_in(node, &|part| {
             let call = part.downcast_ref::<ScalarFunctionExpr>().filter(|call| locks_row(call.fun()));
             let Some(call) = call else { return Ok(None) };
             let (function, args, field) =

@@ -94,7 +94,7 @@ impl BareRequest {
         let call = plan.downcast_ref::<PromqlExec>().filter(|call| call.is_request && !call.calls_session())?;
         let row =
             call.arguments.downcast_ref::<ProjectionExec>().filter(|it| it.input().name() == "PlaceholderRowExec")?;
-        let argument = parameter::constant(&row.expr().first()?.expr, &values)?;
+        let argument = exec::parameter::constant(&row.expr().first()?.expr, &values)?;
         Some(BareRequest { reading: Arc::new(call.reading(&context())), argument })
     }
 

@@ -19,7 +19,7 @@ use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
 use exec::fragment::scan::{ChunkScan, RelationName};
 use exec::fragment::shards::{column as index, outputs};
-use parameter::is_constant;
+use exec::parameter::is_constant;
 use proto::{ColumnId, LastPoint};
 use semantics::plans::Plan;
 use std::collections::{BTreeMap, BTreeSet};

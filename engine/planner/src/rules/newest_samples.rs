@@ -8,7 +8,7 @@ use datafusion::physical_expr::{PhysicalExpr, split_conjunction};
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::replace_children_if_necessary;
 use exec::fragment::scan::ChunkScan;
-use parameter::is_constant;
+use exec::parameter::is_constant;
 use proto::LastPoint;
 use samples::{Identity, KEY, SeriesExec, TIME};
 use semantics::plans::Plan;

@@ -5,15 +5,15 @@ use crate::scans::provider::{scanned_relation, scanned_table, with_slices};
 use datafusion::logical_expr::{Expr, LogicalPlan, TableScan};
 use definitions::Slices;
 use exec::widening::Widening;
+use optimizer::subqueries::{Apply, outer_row_number};
 use semantics::host::HostFunction;
 use semantics::plans::{any_expr, any_node};
 use semantics::rules::effects::all_nodes;
 use semantics::rules::order::is_in_order;
 use semantics::security::is_barrier;
-use subqueries::{Apply, outer_row_number};
 use tree::LockWait;
 
-impl cost::Sources for Scope {
+impl optimizer::cost::Sources for Scope {
     fn may_repeat(&self, plan: &LogicalPlan) -> bool {
         may_repeat(plan, None)
     }

@@ -7,7 +7,6 @@ use super::rows_scan::{CatalogRows, RowsScan};
 use crate::context::CatalogTable;
 use crate::parameters::{TemplateValues, map_inner};
 use arrow::datatypes::SchemaRef;
-use catalog_lookups::{Scan, graph_of};
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{DFSchema, Result, TableReference};
@@ -15,10 +14,11 @@ use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::{EmptyRelation, Expr, LogicalPlan, LogicalPlanBuilder, TableScan, TableType};
 use futures::future::{BoxFuture, ready};
+use optimizer::catalog_lookups::{Scan, graph_of};
+use optimizer::subqueries::Apply;
 use proto::Shortcut;
 use semantics::plans::{Plan, any_node};
 use std::sync::{Arc, OnceLock};
-use subqueries::Apply;
 use tree::RelationName;
 
 /// The plan that reads `table`, whose columns are qualified by `reference`.

@@ -24,9 +24,9 @@ use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::filter::FilterExec;
 use definitions::{Slices, TableDef};
 use exec::fragment::scan::{ChunkScan, RelationName, ScanSource, ScannedColumn};
+use exec::parameter::placeholder::with_values;
 use functions::error::raise;
 use futures::future::{BoxFuture, ready};
-use parameter::placeholder::with_values;
 use proto::{ColumnId, ColumnPredicate, Error, Shortcut};
 use semantics::plans::{Plan, any_node};
 use std::sync::Arc;
@@ -226,14 +226,14 @@ impl Located {
         let mut conditions = with_values(filters, values)?;
         conditions.extend(narrowing.clone());
         let zone = &scope.context.settings.time_zone;
-        let mut predicates = exclusion::predicates(&table, zone, &conditions);
+        let mut predicates = optimizer::exclusion::predicates(&table, zone, &conditions);
         let scanned_count = predicates.len();
-        predicates.extend(exclusion::caseless_lists(&table, zone, &conditions));
+        predicates.extend(optimizer::exclusion::caseless_lists(&table, zone, &conditions));
         let excludes = scope.shortcuts().takes(Shortcut::ChunkExclusion, !predicates.is_empty());
         let excluding = if excludes { &predicates[..] } else { &[] };
         let is_shown = scope.statistics.access.get().is_none_or(|access| access.is_for_explain);
         let count = if is_shown { chunks.count() } else { chunks.rough_count() };
-        let chunks = exclusion::surviving_in(slices, &table, &chunks, excluding);
+        let chunks = optimizer::exclusion::surviving_in(slices, &table, &chunks, excluding);
         predicates.truncate(scanned_count);
         let chunks_total = count.max(chunks.len());
         let (relation, filters) = (name.clone(), filters.to_vec());
@@ -258,7 +258,7 @@ impl Located {
         };
         if let Some(statistics) = scope.statistics.of(source.table.id).filter(|_| source.window.is_none()) {
             conditions.retain(|condition| {
-                exclusion::predicates(&source.table, zone, std::slice::from_ref(condition)).is_empty()
+                optimizer::exclusion::predicates(&source.table, zone, std::slice::from_ref(condition)).is_empty()
             });
             let now_us = scope.context.settings.now_us;
             source.estimate = statistics.scan(&source, schema, &predicates, &conditions, now_us).map(Arc::new);

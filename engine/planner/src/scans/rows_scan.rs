@@ -6,7 +6,6 @@ use crate::context::{Relation, Scope};
 use crate::parameters::TemplateValues;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
-use catalog_lookups::Graph;
 use datafusion::catalog::Session;
 use datafusion::catalog::memory::MemorySourceConfig;
 use datafusion::common::config::ConfigOptions;
@@ -19,6 +18,7 @@ use datafusion::physical_plan::{ExecutionPlan, PlanProperties, SendableRecordBat
 use exec::fragment::scan::{RelationName, scan_properties};
 use functions::error::raise;
 use futures::StreamExt;
+use optimizer::catalog_lookups::Graph;
 use proto::Error;
 use resources::Spool;
 use semantics::plans::Plan;
@@ -40,7 +40,7 @@ impl CatalogRows {
         scope: &Scope,
         options: &ConfigOptions,
     ) -> Result<CatalogRows> {
-        let rows = catalog_lookups::read(&graph, values, options, |name| match scope.relation(name) {
+        let rows = optimizer::catalog_lookups::read(&graph, values, options, |name| match scope.relation(name) {
             Some(Relation::Catalog(table)) => Ok(table),
             _ => Err(changed()),
         })?;

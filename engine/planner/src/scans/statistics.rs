@@ -7,17 +7,17 @@
 use super::provider::{Located, scanned_relation, scanned_table};
 use crate::context::{Relation, Scope, StatisticsAccess};
 use crate::parameters::TemplateValues;
-use cost::{Demand, Freshness, partition_keys};
 use datafusion::catalog::Session;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, TableScan};
 use exec::fragment::estimate::Estimate;
+use optimizer::cost::{Demand, Freshness, partition_keys};
+use optimizer::subqueries::unique_keys;
 use proto::NodeName;
 use semantics::plans::any_node;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
-use subqueries::unique_keys;
 use tree::RelationName;
 
 /// What a plan needs to know about its tables.
@@ -77,13 +77,13 @@ impl Needs {
 
     /// `cost::optimized`, by what was gathered.
     pub fn optimized(&self, plan: &LogicalPlan, session: &dyn Session) -> Option<LogicalPlan> {
-        cost::optimized(plan, &|scan| estimate(scan, session, &self.scope), self.scope.shortcuts())
+        optimizer::cost::optimized(plan, &|scan| estimate(scan, session, &self.scope), self.scope.shortcuts())
     }
 }
 
 /// By the statistics that were gathered.
 pub(crate) fn estimate(scan: &TableScan, session: &dyn Session, scope: &Scope) -> Option<Estimate> {
-    if let Some(shared) = sharing::estimate(scan) {
+    if let Some(shared) = optimizer::sharing::estimate(scan) {
         return Some(shared);
     }
     let template = TemplateValues::of(session);

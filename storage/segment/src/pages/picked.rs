@@ -2,11 +2,11 @@
 //! decoded as a whole.
 
 use super::{ColumnPages, Form, Loaded, Place};
+use crate::encodings::page::Kind;
+use crate::encodings::{PAGE_ROWS, packed};
 use crate::error::Result;
 use crate::page_cache::CachedPage;
 use arrow::array::{Array, ArrayRef, BooleanArray};
-use encodings::page::Kind;
-use encodings::{PAGE_ROWS, packed};
 use std::cell::OnceCell;
 use std::ops::Range;
 

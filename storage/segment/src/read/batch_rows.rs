@@ -2,9 +2,9 @@
 
 use super::SegmentScan;
 use crate::address::PartView;
+use crate::encodings::PAGE_ROWS;
 use crate::error::Result;
 use crate::prune::rows_in;
-use encodings::PAGE_ROWS;
 use std::collections::VecDeque;
 use std::ops::Range;
 

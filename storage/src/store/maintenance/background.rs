@@ -1,12 +1,12 @@
 //! The store's own threads: one spills, and seals what is due by size, by age, for lack of writes or for memory; one merges; one makes
 //! commits durable that nobody waited for; one builds indexes.
 
+use crate::agenda::{Point, Watch};
 use crate::error::{Result, StorageError};
 use crate::manifest::Edit;
 use crate::store::seal::Cause;
 use crate::store::state::State;
 use crate::store::{Core, Store};
-use agenda::{Point, Watch};
 use crossbeam::channel::Receiver;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;

@@ -5,11 +5,11 @@
 //! The leader learns of it from the node's usage.
 
 use super::merge::{Merging, watch_claimed};
+use crate::agenda::{Point, Sizes, Watch};
 use crate::deletes::{Part, emptied_by};
 use crate::error::Result;
 use crate::store::Core;
 use crate::store::state::{Chunk, Job};
-use agenda::{Point, Sizes, Watch};
 use proto::{CommitSeq, ReplicaId, ScanTally};
 use segment::Segment;
 use std::sync::Arc;

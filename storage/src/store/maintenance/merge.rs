@@ -9,12 +9,12 @@
 //! made again later. A removal whose log record names an old segment is never outlived by it: such segments wait until
 //! the removal is sealed.
 
+use crate::agenda::{Point, Watch};
 use crate::deletes::{self, ChunkDeletes, DeletesRecord, Part, PartDeletes, PartView};
 use crate::error::{Result, SYNC, StorageError};
 use crate::manifest::{ChunkEdit, Edit, Replaced};
 use crate::store::state::{Chunk, Job, State};
 use crate::store::{Core, Store};
-use agenda::{Point, Watch};
 use arrow::array::{Array, AsArray, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array};
 use arrow::compute::{cast, partition, take};
 use arrow::datatypes::{DataType, Field, Int64Type, Schema, UInt32Type};

@@ -2,10 +2,10 @@
 //!
 //! A round lasts until none is left, and tries each chunk once, so that small ones get their turn.
 
+use crate::agenda::{Point, Ranking, Sizes, Watch};
 use crate::store::Core;
 use crate::store::seal::Cause;
 use crate::store::state::{Chunk, Job, State};
-use agenda::{Point, Ranking, Sizes, Watch};
 use proto::{ReplicaId, TableId};
 use std::collections::HashSet;
 use std::time::Duration;

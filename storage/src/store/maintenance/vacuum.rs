@@ -5,11 +5,11 @@
 //! The log still has them, and their removals behind them. When its beginning is cut off, it may have a removal without
 //! the rows: these were gone, and recovery passes over it.
 
+use crate::agenda::{Point, Watch};
 use crate::deletes::{Part, Removal};
 use crate::error::StorageError;
 use crate::store::Store;
 use crate::store::state::{Chunk, Job, State};
-use agenda::{Point, Watch};
 use proto::{CommitSeq, TxnId};
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -11,11 +11,11 @@ use crate::store::{Core, Store, refused};
 use arrow::array::RecordBatch;
 use bytes::Bytes;
 use proto::{ChunkLayout, ChunkWrite, MESSAGE_BYTES_MAX, ReplicaId, ScanTally, TxnId, WriteKind};
-use replication::identity::{self, Group, Identity};
 use roaring::RoaringBitmap;
 use std::collections::HashMap;
 use std::iter::once;
 use std::sync::Arc;
+use wal::replication::identity::{self, Group, Identity};
 
 /// Rows that one write of `Store::staged` names.
 const CLAIM_ROWS_MAX: usize = if cfg!(test) { 4 } else { 16 << 10 };

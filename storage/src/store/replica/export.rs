@@ -16,14 +16,14 @@ use arrow::datatypes::{DataType, Field, Schema};
 use bytes::{BufMut, Bytes};
 use proto::failpoint::has_bug;
 use proto::{CommitSeq, MESSAGE_BYTES_MAX, ReplicaId};
-use replication::frame::{self, ExportHead, bad};
-use replication::hints::{HINTED_REMOVALS, holds_hints};
-use replication::identity;
 use segment::{OpenSegment, Place, SegmentRecord};
 use std::collections::HashMap;
 use std::iter::once;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use wal::replication::frame::{self, ExportHead, bad};
+use wal::replication::hints::{HINTED_REMOVALS, holds_hints};
+use wal::replication::identity;
 
 /// Of a file, in one frame.
 pub(super) const PIECE_BYTES: usize = 1 << 20;

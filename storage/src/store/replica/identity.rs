@@ -17,8 +17,8 @@ use arrow::compute::cast;
 use arrow::datatypes::{DataType, Float32Type, Float64Type};
 use bytes::BufMut;
 use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar, UniqueKey};
-use replication::identity::{Bounds, Group, Identity};
 use segment::SegmentRecord;
+use wal::replication::identity::{Bounds, Group, Identity};
 use xxhash_rust::xxh3::xxh3_128;
 
 /// Columns whose bounds travel along. More of them seldom narrow a search further.

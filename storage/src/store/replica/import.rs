@@ -11,12 +11,12 @@ use arrow::array::{AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::Int64Type;
 use bytes::{Buf, Bytes};
 use proto::{ColumnId, CommitSeq, MESSAGE_BYTES_MAX, ReplicaId};
-use replication::frame::{self, ExportHead, bad};
 use roaring::RoaringBitmap;
 use segment::{OpenSegment, Place, SegmentRecord, Shape};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use wal::replication::frame::{self, ExportHead, bad};
 
 /// Dropped before `finish`, it removes what it wrote.
 pub struct Import {

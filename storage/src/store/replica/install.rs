@@ -18,12 +18,12 @@ use crate::store::state::{Chunk, Phase, State};
 use crate::store::{Core, Store};
 use proto::failpoint::has_bug;
 use proto::{CommitSeq, ReplicaId};
-use replication::ExportHead;
 use roaring::RoaringBitmap;
 use segment::{Segment, SegmentRecord};
 use std::path::PathBuf;
 use std::sync::Arc;
 use wal::Lsn;
+use wal::replication::ExportHead;
 
 /// What becomes of the rows that the replica has.
 pub(super) enum Listing {

@@ -26,4 +26,4 @@ pub(super) use claims::names_identities;
 pub use export::Frames;
 pub use import::Import;
 
-type Head = replication::frame::Head<segment::SegmentRecord>;
+type Head = wal::replication::frame::Head<segment::SegmentRecord>;

@@ -6,11 +6,11 @@ use crate::error::{Result, StorageError};
 use crate::vfs::VfsFile;
 use bytes::Bytes;
 use proto::CommitSeq;
-use replication::frame::{self, bad};
-use replication::identity::{self, Group};
 use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::Arc;
+use wal::replication::frame::{self, bad};
+use wal::replication::identity::{self, Group};
 
 /// The bounds of a group take about as much memory as the search for so many rows.
 const GROUP_WEIGHT: usize = 4;

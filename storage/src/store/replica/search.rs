@@ -11,11 +11,11 @@ use crate::error::Result;
 use crate::store::Core;
 use crate::store::key_index::{Entry, KeyIndex};
 use proto::{ChunkWrite, CommitSeq, TxnId};
-use replication::identity::{Group, Identity};
 use roaring::RoaringBitmap;
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use wal::replication::identity::{Group, Identity};
 
 /// For each identity, the addresses of all rows that have it and that no commit has removed, in order.
 pub(super) type Found = HashMap<Identity, Vec<(Part, u32)>>;

@@ -1,7 +1,7 @@
 //! The store's chunks. Whoever borrows one mutably puts it on the agenda of every job, so no change can go unnoticed.
 
 use super::Chunk;
-use agenda::{Agenda, Watch};
+use crate::agenda::{Agenda, Watch};
 use foldhash::HashMap;
 use proto::ReplicaId;
 use std::collections::BTreeSet;

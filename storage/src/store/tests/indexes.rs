@@ -1,13 +1,13 @@
 //! Index files through their life, and predicates that are evaluated once for each series.
 
 use super::*;
+use crate::manifest::directory::index_files;
+use crate::verify::verify;
 use crate::vfs::Fault;
 use arrow::array::ArrayRef;
 use arrow::buffer::BooleanBuffer;
-use manifest::directory::index_files;
 use proto::{IndexKey, IndexList, IndexTerms, PredicateKind, Scalar, ScanTotals, UniqueKey, ValueTest};
 use segment::PAGE_ROWS;
-use verify::verify;
 
 fn list(version: u64, columns: &[ColumnId]) -> IndexList {
     let keys = columns.iter().map(|column| IndexKey { column: *column, terms: IndexTerms::Value });

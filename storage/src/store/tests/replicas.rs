@@ -96,7 +96,7 @@ fn transaction(dice: &mut Dice, seq: u64, one: &Replica, other: Option<&Replica>
 
 #[test]
 fn a_replica_and_its_hints_show_the_rows_of_every_snapshot() {
-    let chunks = replication::HintChunks { rows: ReplicaId(3), removals: ReplicaId(4) };
+    let chunks = wal::replication::HintChunks { rows: ReplicaId(3), removals: ReplicaId(4) };
     for seed in 0..12 * rounds() {
         println!("seed {seed}");
         let (mut dice, mut rows, mut snapshots) = (Dice(seed), Vec::new(), BTreeMap::new());
@@ -128,7 +128,7 @@ fn a_replica_and_its_hints_show_the_rows_of_every_snapshot() {
         }
         let middle = left + 1 + dice.below(last - left - 1);
         for [after, until] in [[left, middle], [middle, last]].map(|range| range.map(CommitSeq)) {
-            let mut replay = replication::HintReplay::new(after, until, layout());
+            let mut replay = wal::replication::HintReplay::new(after, until, layout());
             let frames = chunks.ids().into_iter().flat_map(|id| third.store().export(id, after, until).unwrap());
             let frames = frames.filter_map(|frame| replay.translate(frame.unwrap()).unwrap()).collect::<Vec<_>>();
             away.import(&frames).unwrap();

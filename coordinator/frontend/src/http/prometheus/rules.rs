@@ -4,7 +4,7 @@
 use super::parameters::{Parameters, invalid_parameter};
 use crate::http::client::Client;
 use arrow::array::AsArray;
-use exec::client::incoming;
+use arrow_clients::incoming;
 use promql::{Filter, Matcher};
 use proto::{Error, Result};
 use serde_json::{Value, json};

@@ -1,9 +1,9 @@
 //! A compiled body with what a session has learned by running it.
 
 use super::sites::Bound;
+use crate::plpgsql::body::Body;
 use crate::routines::statement::Statement;
 use parking_lot::Mutex;
-use plpgsql::body::Body;
 use proto::Result;
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};

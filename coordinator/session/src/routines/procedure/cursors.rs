@@ -2,11 +2,11 @@
 
 use super::run::Run;
 use super::sql::Ready;
+use crate::plpgsql::body::Opening;
 use crate::session::Session;
+use crate::state::{Cursors, Declared, Opener};
 use datafusion::scalar::ScalarValue;
-use plpgsql::body::Opening;
 use proto::{Error, Result, SqlState};
-use state::{Cursors, Declared, Opener};
 use syntax::ast::FetchDirection;
 use types::PgType;
 

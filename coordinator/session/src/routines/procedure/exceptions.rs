@@ -2,10 +2,10 @@
 
 use super::run::Run;
 use crate::commands::savepoint;
-use plpgsql::body::{Guard, Operation};
+use crate::plpgsql::body::{Guard, Operation};
+use crate::state::{Cursors, Nesting, TransactionState};
 use proto::{Error, Result, SqlState};
 use registry::failover::{explained, is_lease_lost};
-use state::{Cursors, Nesting, TransactionState};
 
 impl Run<'_> {
     /// Continues at the innermost handler for the error.

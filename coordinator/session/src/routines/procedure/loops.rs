@@ -2,15 +2,15 @@
 
 use super::run::{Loop, Run};
 use super::sql::records_of;
+use crate::plpgsql::body::{Over, SlotType};
 use crate::routines::statement::Statement;
 use crate::session::Session;
+use crate::state::{Client, Cursors, Nesting, Opener, TransactionState};
 use arrow::array::{Array, ArrayRef, AsArray};
 use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
 use lowering::routine::null;
-use plpgsql::body::{Over, SlotType};
 use proto::{Error, Result, SqlState};
-use state::{Client, Cursors, Nesting, Opener, TransactionState};
 use syntax::ast::FetchDirection;
 use types::PgType;
 

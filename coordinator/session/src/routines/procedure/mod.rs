@@ -27,12 +27,12 @@ pub mod trigger;
 mod values;
 
 use crate::outcomes::done;
+use crate::plpgsql::compile;
 use crate::session::Session;
 use arrow::array::ArrayRef;
 use catalog::FunctionDef;
 use compiled::Compiled;
 use datafusion::scalar::ScalarValue;
-use plpgsql::compile;
 use proto::Result;
 use run::Run;
 use service::Outcome;
@@ -74,7 +74,7 @@ pub async fn call(
     let mut run = run.map_err(|error| error.context(format!("PL/pgSQL function {}", def.signature())))?;
     if !def.returns_set {
         // A row that is NULL differs from one whose fields are.
-        if let plpgsql::body::Output::Row(slot) = body.output
+        if let crate::plpgsql::body::Output::Row(slot) = body.output
             && run.frame.value(slot)?.is_null()
         {
             return Ok(None);

@@ -3,16 +3,16 @@
 use super::exceptions::diagnostic;
 use super::run::Run;
 use crate::commands::savepoint;
+use crate::plpgsql::body::{Operation, SlotType, Sql};
 use crate::routines::scope::Scope;
 use crate::routines::statement::{Answer, Statement};
 use crate::session::Session;
+use crate::state::{Ending, Opener};
 use arrow::array::Array;
 use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
-use plpgsql::body::{Operation, SlotType, Sql};
 use proto::{Error, Result, SqlState};
 use service::{Notice, Severity};
-use state::{Ending, Opener};
 use syntax::ast;
 
 impl Run<'_> {

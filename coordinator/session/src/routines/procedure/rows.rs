@@ -1,18 +1,18 @@
 //! The result of a function: RETURN NEXT, RETURN QUERY, and the one row of a function that returns no set.
 
 use super::run::Run;
+use crate::plpgsql::body::Output;
 use crate::routines::scope::Scope;
 use crate::routines::statement::Answer;
 use crate::session::Session;
+use crate::state::TransactionState;
 use arrow::array::{Array, ArrayRef, new_empty_array};
 use arrow::compute::concat;
 use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
 use lowering::routine::held_as;
 use planner::{Engine, Memory};
-use plpgsql::body::Output;
 use proto::{Error, Result, SqlState};
-use state::TransactionState;
 use types::PgType;
 
 /// Small pieces are joined when there are this many.

@@ -3,12 +3,12 @@
 use super::compiled::Compiled;
 use super::rows::Rows;
 use super::sites::Sites;
+use crate::plpgsql::body::SlotType;
 use arrow::array::ArrayRef;
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::scalar::ScalarValue;
 use lowering::routine::Frame;
 use planner::Memory;
-use plpgsql::body::SlotType;
 use proto::{Error, Result};
 use std::collections::{HashMap, VecDeque};
 

@@ -1,10 +1,10 @@
 //! The expressions of a body as they are bound, and which of them a run has found valid.
 
+use crate::plpgsql::body::{Body, SlotType};
 use crate::routines::scope::{Epoch, Scope};
 use binder::Variables;
 use datafusion::logical_expr::ColumnarValue;
 use lowering::routine::{Computation, Expression, Frame};
-use plpgsql::body::{Body, SlotType};
 use std::sync::Arc;
 use write::QueryPlan;
 

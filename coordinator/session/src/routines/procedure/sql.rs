@@ -2,19 +2,19 @@
 
 use super::run::Run;
 use crate::parse_memory::{counted, parse_counted};
+use crate::plpgsql::body::{SlotType, Sql};
+use crate::plpgsql::site::parameter_type;
 use crate::routines::statement::{Answer, Statement, held_type, nameless};
 use crate::session::Session;
+use crate::state::TransactionState;
 use arrow::array::{ArrayRef, RecordBatch, StructArray, new_null_array};
 use arrow::datatypes::DataType;
 use binder::{Domains, Variables};
 use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
 use lowering::routine::held_as;
-use plpgsql::body::{SlotType, Sql};
-use plpgsql::site::parameter_type;
 use proto::{Error, Result};
 use service::OutputColumn;
-use state::TransactionState;
 use std::sync::Arc;
 use syntax::Parsed;
 use types::PgType;

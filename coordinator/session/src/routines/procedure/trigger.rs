@@ -3,6 +3,8 @@
 use super::compiled::Compiled;
 use super::run::Run;
 use super::sql::records;
+use crate::plpgsql::body::{Body, Output};
+use crate::plpgsql::compile;
 use crate::routines::scope::{Epoch, Scope};
 use crate::scope::programs;
 use crate::session::Session;
@@ -16,8 +18,6 @@ use functions::error::to_error;
 use futures::future::BoxFuture;
 use lowering::Surroundings;
 use lowering::routine::{Computation, Expression, Frame, Routine, held_as, null};
-use plpgsql::body::{Body, Output};
-use plpgsql::compile;
 use proto::{Error, Result};
 use std::sync::Arc;
 use tree::program::field;

@@ -2,6 +2,8 @@
 
 use super::run::Run;
 use super::sites::{Bound, Form, Used};
+use crate::plpgsql::body::{Body, SlotType};
+use crate::plpgsql::site::Meaning;
 use crate::query;
 use crate::routines::scope::{Epoch, Scope};
 use crate::session::Session;
@@ -11,8 +13,6 @@ use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
 use futures::StreamExt;
 use lowering::routine::{Computation, Expression, held_as, null};
-use plpgsql::body::{Body, SlotType};
-use plpgsql::site::Meaning;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 use types::PgType;

@@ -1,9 +1,9 @@
 //! COPY to and from a file of the server: the file takes the place of the client.
 
+use crate::state::{ServerState, TransactionState};
 use futures::{StreamExt, TryStreamExt};
 use proto::{Error, Result, SqlState};
 use service::{CopyFiles, Outcome};
-use state::{ServerState, TransactionState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use syntax::ast::CopyTarget;

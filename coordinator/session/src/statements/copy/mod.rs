@@ -8,6 +8,7 @@ pub mod points;
 use crate::query;
 use crate::routines::statement::rows_of_any;
 use crate::session::Session;
+use crate::state::TransactionState;
 use ::copy::{BinaryParser, BinaryWriter, CopyDirection, CopyForm, CopyWriter, ParallelParser, ParquetTarget};
 use arrow::array::{ArrayRef, AsArray, RecordBatch, new_null_array};
 use arrow::compute::filter_record_batch;
@@ -27,7 +28,6 @@ use planner::{Bindable, ForClient};
 use proto::budget::Pressure;
 use proto::{ColumnId, Error, Result, SqlState};
 use service::{BatchSink, CopyBlock, CopyFormat, CopySink, CopyStream, Outcome, OutputColumn, RowStream};
-use state::TransactionState;
 use std::sync::Arc;
 use std::time::Duration;
 use syntax::ast::{CopySource, CopyStmt, Expr, Ident};
@@ -198,7 +198,7 @@ async fn copy_in(
         }
         CopyForm::Parquet => {
             let table = target.table.name.clone();
-            let wanted = ParquetTarget { table, columns: typed, is_listed, context, convert: exec::client::incoming };
+            let wanted = ParquetTarget { table, columns: typed, is_listed, context, convert: arrow_clients::incoming };
             let engine = session.txn.engine();
             Input::Parquet(Upload::new(wanted, engine.spool(), engine.memory("pages of a Parquet file")))
         }

@@ -1,8 +1,8 @@
 //! COPY with `FORMAT parquet`. A file that comes in is kept whole before it is read, on disk unless it is small.
 
 use ::copy::{ParquetLimits, ParquetReader, ParquetTarget, ParquetWriter};
+use arrow_clients::{Forms, outgoing};
 use bytes::Bytes;
-use exec::client::{Forms, outgoing};
 use futures::{StreamExt, TryStreamExt, stream};
 use planner::Memory;
 use proto::budget::{self, Load};

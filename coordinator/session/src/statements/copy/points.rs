@@ -4,10 +4,10 @@
 use super::{defaults, generated_column, is_computed};
 use crate::session::Session;
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
+use arrow_clients::incoming;
 use catalog::{CatalogState, Privilege, Relation};
 use cluster::locks::Mode;
 use definitions::{ColumnDef, TableDef};
-use exec::client::incoming;
 use gateway::TableRows;
 use proto::upsert::{ColumnRule, Overwrite};
 use proto::{ColumnId, Error, Result, Shortcut, SqlState};

@@ -4,6 +4,7 @@
 
 use crate::bind::BoundScan;
 use crate::fragment::scan::FirstBuckets;
+use crate::grouping::first_keys::FirstKeys;
 use crate::operators::best_first::Bound;
 use crate::operators::buckets::with_columns;
 use crate::operators::filter::sieve::SieveExec;
@@ -24,7 +25,6 @@ use datafusion::physical_plan::{
 };
 use functions::time::bucket_ranges::Buckets;
 use futures::StreamExt;
-use grouping::first_keys::FirstKeys;
 use semantics::plans::Plan;
 use semantics::{display_by_name, operator_methods};
 use std::collections::BTreeSet;

@@ -2,6 +2,7 @@
 //! memory, or a message. Here such states are taken apart, and `overflow` puts the results together.
 
 use super::hashed::add_empty_groups;
+use crate::grouping::accumulator;
 use crate::operators::buckets::{Batches, listed, with_columns};
 use arrow::array::{Array, ArrayRef, AsArray, ListArray, RecordBatch, UInt32Array};
 use arrow::buffer::OffsetBuffer;
@@ -15,7 +16,6 @@ use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_plan::aggregates::AggregateExec;
 use functions::keys::nested_keys::keys;
 use futures::{StreamExt, TryStreamExt, stream};
-use grouping::accumulator;
 use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 use types::PgType;

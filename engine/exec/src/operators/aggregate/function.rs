@@ -1,5 +1,10 @@
 //! One call in a hash aggregation: its arguments, and the ways in which a batch reaches its accumulator.
 
+use crate::grouping::accumulator;
+use crate::grouping::batch_sums::{BatchSums, GroupedRows};
+use crate::grouping::formula::Formula;
+use crate::grouping::lists::Lists;
+use crate::grouping::runs::{Fold, Runs, fold, masked};
 use crate::operators::comparisons::vectorized;
 use crate::operators::dictionary::{over_any_codes, takes_codes};
 use crate::operators::expressions::{prepared, with_operands};
@@ -13,11 +18,6 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_expr::expressions::{CaseExpr, Column, Literal};
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateInputMode};
-use grouping::accumulator;
-use grouping::batch_sums::{BatchSums, GroupedRows};
-use grouping::formula::Formula;
-use grouping::lists::Lists;
-use grouping::runs::{Fold, Runs, fold, masked};
 use lowering::lazy::evaluate_where;
 use std::sync::Arc;
 

@@ -5,6 +5,8 @@ use super::distinct::{has_lists, with_short_lists};
 use super::function::Function;
 use super::keys::{Grouped, Keys};
 use super::overflow::{merged, states_schema};
+use crate::grouping::batch_sums::{BatchSums, GroupedRows};
+use crate::grouping::groups::Groups;
 use crate::operators::buckets::{HELD_BYTES_MIN, deferred, with_columns};
 use crate::operators::dictionary::over_any_codes;
 use crate::operators::substitute::{Operator, Run};
@@ -23,8 +25,6 @@ use datafusion::physical_plan::metrics::BaselineMetrics;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, SendableRecordBatchStream};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
-use grouping::batch_sums::{BatchSums, GroupedRows};
-use grouping::groups::Groups;
 use std::cell::OnceCell;
 use std::sync::Arc;
 

@@ -6,6 +6,8 @@
 
 use super::distinct::{any_value, has_lists, listed_value, unnested, without_distinct};
 use super::hashed::add_empty_groups;
+use crate::grouping::accumulator;
+use crate::grouping::groups::Groups;
 use crate::operators::buckets::{
     BUCKETS_COUNT, Batches, Bucket, DEPTH_MAX, HELD_BYTES_MIN, Workspace, by_hash, chained, deferred, keeping, taken,
     with_columns,
@@ -22,8 +24,6 @@ use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateInputMode, AggregateMode};
 use datafusion::physical_plan::{ExecutionPlan, SendableRecordBatchStream};
 use futures::{StreamExt, TryStreamExt, stream};
-use grouping::accumulator;
-use grouping::groups::Groups;
 use std::ops::Range;
 use std::sync::Arc;
 

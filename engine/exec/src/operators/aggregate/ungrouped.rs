@@ -3,6 +3,10 @@
 use super::distinct::{state_of, with_short_lists};
 use super::hashed::twins;
 use super::overflow::{merged, states_schema};
+use crate::grouping::batch_sums::{BatchSums, GroupedRows};
+use crate::grouping::formula::Formula;
+use crate::grouping::lists::Lists;
+use crate::grouping::runs::{Fold, Runs, fold};
 use crate::operators::buckets::{HELD_BYTES_MIN, deferred, listed, with_columns};
 use crate::operators::comparisons::vectorized;
 use crate::operators::dictionary::{coded, computes_on_texts, over_codes, takes_codes};
@@ -22,10 +26,6 @@ use datafusion::physical_plan::aggregates::{
 };
 use datafusion::physical_plan::metrics::BaselineMetrics;
 use futures::{StreamExt, TryStreamExt, stream};
-use grouping::batch_sums::{BatchSums, GroupedRows};
-use grouping::formula::Formula;
-use grouping::lists::Lists;
-use grouping::runs::{Fold, Runs, fold};
 use semantics::plans::Plan;
 use std::sync::Arc;
 use types::numeric::FREE;

@@ -1,6 +1,7 @@
 //! Leaves out rows that cannot be among the first of their group: as many as are wanted came before them in the order. What is left
 //! holds the first rows of each group, and others that were met early.
 
+use crate::grouping::groups::Groups;
 use crate::operators::dictionary::values_or_codes;
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch};
 use arrow::buffer::BooleanBuffer;
@@ -13,7 +14,6 @@ use datafusion::logical_expr::ColumnarValue;
 use datafusion::physical_expr::expressions::Literal;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use functions::internal::first_of_group::{BEFORE_KEYS, FIRST_OF_GROUP};
-use grouping::groups::Groups;
 use parking_lot::Mutex;
 use std::collections::BinaryHeap;
 use std::fmt;

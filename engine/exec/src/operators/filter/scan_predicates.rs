@@ -6,6 +6,7 @@
 
 use crate::bind::BoundScan;
 use crate::operators::comparisons::vectorized;
+use crate::parameter::Values;
 use crate::store::ScanColumn;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, new_null_array};
 use arrow::buffer::BooleanBuffer;
@@ -24,7 +25,6 @@ use functions::internal::first_of_group::FIRST_OF_GROUP;
 use functions::internal::in_set::InSet;
 use functions::text::padding::WITHOUT_BLANKS;
 use lowering::routine::RoutineFunction;
-use parameter::Values;
 use proto::{
     ColumnId, ColumnPredicate, JsonCondition, PredicateKind, Scalar, SeriesSelector, TextCondition, ValueTest,
 };
@@ -50,7 +50,7 @@ pub(crate) fn filtered(input: &Plan, condition: &Expr, values: &dyn Values) -> O
     };
     let (scan, schema) = (projection.input().downcast_ref::<BoundScan>()?, projection.input().schema());
     let inlined = Arc::clone(condition).transform_up(|part| match part.downcast_ref::<Column>().map(Column::index) {
-        Some(at) => parameter::with_values(&projection.expr()[at].expr, &schema, values).map(Transformed::yes),
+        Some(at) => crate::parameter::with_values(&projection.expr()[at].expr, &schema, values).map(Transformed::yes),
         None => Ok(Transformed::no(part)),
     });
     replace_children_if_necessary(Arc::clone(input), vec![scan.below_filter(&inlined.ok()?.data)?]).ok()

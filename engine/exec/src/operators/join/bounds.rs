@@ -1,13 +1,13 @@
 //! The values of a column that can satisfy the inequalities of a join, given all rows of its other side.
 
 use crate::fragment::shards::copied;
+use crate::joins::definition::Expr;
+use crate::joins::range::Inequality;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use arrow::compute::{SortOptions, cast, concat, sort_limit};
 use arrow::datatypes::{DataType, Int64Type, Schema, TimeUnit};
 use datafusion::common::ScalarValue;
 use functions::keys::canonical::canonical;
-use joins::definition::Expr;
-use joins::range::Inequality;
 use proto::{PredicateKind, Scalar, TimeRange, TimeRanges};
 use std::collections::BTreeMap;
 
@@ -91,6 +91,6 @@ pub fn hinted_values(expr: &Expr, rows: &[RecordBatch]) -> Option<ArrayRef> {
 fn extreme(values: &ArrayRef, is_greatest: bool, is_null_unbounded: bool) -> Option<Scalar> {
     let order = SortOptions { descending: is_greatest, nulls_first: is_null_unbounded };
     let first = sort_limit(&canonical(values), Some(order), Some(1)).ok().filter(|first| !first.is_empty())?;
-    let end = parameter::scalar(&ScalarValue::try_from_array(&first, 0).ok()?);
+    let end = crate::parameter::scalar(&ScalarValue::try_from_array(&first, 0).ok()?);
     end.filter(|end| !matches!(end, Scalar::Float(end) if end.is_nan()))
 }

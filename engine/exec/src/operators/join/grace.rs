@@ -3,6 +3,8 @@
 //! So are all rows of a range join without keys.
 
 use super::{block, unmetered};
+use crate::joins::definition::{JoinDef, LEFT, RIGHT, values};
+use crate::joins::range::RangeJoin;
 use crate::operators::buckets::{
     BUCKETS_COUNT, Batches, Block, Bucket, DEPTH_MAX, Input, Workspace, by_hash, chained, deferred, keeping, listed,
     taken, with_columns,
@@ -19,8 +21,6 @@ use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::joins::{HashJoinExecBuilder, PartitionMode};
 use datafusion::physical_plan::metrics::Time;
 use futures::{StreamExt, TryStreamExt, stream};
-use joins::definition::{JoinDef, LEFT, RIGHT, values};
-use joins::range::RangeJoin;
 use resources::cooperative::interruptible;
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -1,5 +1,7 @@
 //! A join that runs many times while one of its sides stays the same. That side is indexed once, as for a range join.
 
+use crate::joins::definition::JoinDef;
+use crate::joins::range::{ROW_BYTES, RangeJoin};
 use crate::operators::buckets::with_columns;
 use crate::operators::feed::Feed;
 use crate::operators::filter::in_turn::of_join;
@@ -8,8 +10,6 @@ use arrow::array::RecordBatch;
 use datafusion::common::Result;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use joins::definition::JoinDef;
-use joins::range::{ROW_BYTES, RangeJoin};
 use resources::bytes_of;
 use semantics::plans::Plan;
 use std::sync::Arc;

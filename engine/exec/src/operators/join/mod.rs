@@ -14,9 +14,9 @@ mod probe_keys;
 mod swap;
 pub(super) mod texts;
 
+pub use crate::joins::definition::JoinDef;
+pub use crate::joins::range::Inequality;
 pub use bounds::{ColumnBounds, hinted_values};
-pub use joins::definition::JoinDef;
-pub use joins::range::Inequality;
 pub use kept::with_kept_side;
 pub(crate) use probe_keys::keyed_scans;
 
@@ -24,6 +24,10 @@ use super::buckets::{Batches, Block, Input, ROW_BYTES, Workspace, deferred, keep
 use super::feed::Feed;
 use super::repeats::{guarded_probe, partners_max, row_bytes_max};
 use super::substitute::Run;
+use crate::joins::definition::{LEFT, RIGHT};
+use crate::joins::hash::HashJoin;
+use crate::joins::in_types_of;
+use crate::joins::range::{self, RangeJoin};
 use crate::pool::with_pool;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
@@ -43,10 +47,6 @@ use functions::scalar::copies::{Copies, STEP_BYTES};
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
 use grace::{Grace, Side};
-use joins::definition::{LEFT, RIGHT};
-use joins::hash::HashJoin;
-use joins::in_types_of;
-use joins::range::{self, RangeJoin};
 use parking_lot::Mutex;
 use proto::{Shortcut, Shortcuts};
 use resources::bytes_of;

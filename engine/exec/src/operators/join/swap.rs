@@ -1,6 +1,8 @@
 //! Corrects the choice of the build side. When that has turned out to be large, the join looks at the first rows of the probe side.
 //! If these are all, and far fewer, they become the hash table.
 
+use crate::joins::definition::{JoinDef, RIGHT};
+use crate::joins::in_types_of;
 use crate::operators::buckets::{Batches, ROW_BYTES, keeping, listed};
 use crate::operators::feed::Feed;
 use arrow::array::RecordBatch;
@@ -17,8 +19,6 @@ use datafusion::physical_plan::statistics::{StatisticsArgs, StatisticsContext};
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, Partitioning};
 use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
-use joins::definition::{JoinDef, RIGHT};
-use joins::in_types_of;
 use resources::{bytes_of, cooperative};
 use semantics::plans::{Plan, any_physical_expr};
 use std::sync::Arc;

@@ -2,6 +2,7 @@
 //! above do with a text is done once for each of its rows.
 
 use super::{Join, Method, SpillingJoinExec};
+use crate::joins::definition::{JoinDef, RIGHT};
 use crate::operators::dictionary::{coded_type, over_codes};
 use crate::operators::filter::sieve::with_schema;
 use arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
@@ -10,7 +11,6 @@ use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::physical_expr::{conjunction, split_conjunction};
 use datafusion::physical_plan::joins::utils::JoinFilter;
 use datafusion::physical_plan::{ExecutionPlan, PlanProperties};
-use joins::definition::{JoinDef, RIGHT};
 use lowering::in_turn::{in_turn, unguarded};
 use proto::{Shortcut, Shortcuts, in_place};
 use semantics::plans::Plan;

@@ -5,6 +5,7 @@
 
 use super::top_rows::publish;
 use crate::bind::BoundScan;
+use crate::grouping::sort::{Entry, first_rows, in_order};
 use crate::operators::buckets::taken;
 use crate::operators::feed::Feed;
 use crate::operators::substitute::{Operator, Run};
@@ -21,7 +22,6 @@ use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
 use futures::{StreamExt, TryStreamExt, stream};
-use grouping::sort::{Entry, first_rows, in_order};
 use resources::bytes_of;
 use std::sync::Arc;
 

@@ -2,6 +2,8 @@
 //! window partitions it has. DataFusion keeps a state for each partition, which costs microseconds: as much as hundreds of rows.
 
 use super::held::{counted, in_batches};
+use crate::grouping::frames::{FrameCursor, FramedCall, WindowRows, changes};
+use crate::grouping::positions::PositionCall;
 use crate::operators::substitute::{Operator, Run};
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
@@ -14,8 +16,6 @@ use datafusion::physical_plan::InputOrderMode;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::windows::BoundedWindowAggExec;
 use futures::{TryStreamExt, stream};
-use grouping::frames::{FrameCursor, FramedCall, WindowRows, changes};
-use grouping::positions::PositionCall;
 use std::ops::Range;
 use std::sync::Arc;
 

@@ -3,6 +3,8 @@
 //!
 //! They cannot spill, so they may take whatever the process has left. In the pool of queries they would starve the sorts around them.
 
+use crate::grouping::frames::{FramedCall, WindowRows};
+use crate::grouping::positions::PositionCall;
 use crate::operators::buckets::{Batches, taken, with_columns};
 use crate::operators::feed::Feed;
 use crate::operators::repeats::{constants_bytes, default_of};
@@ -18,8 +20,6 @@ use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
 use functions::error::raise;
 use functions::scalar::copies::{Copies, may_be_long};
 use futures::{StreamExt, TryStreamExt, stream};
-use grouping::frames::{FramedCall, WindowRows};
-use grouping::positions::PositionCall;
 use parking_lot::Mutex;
 use proto::budget::{Held, Pressure};
 use proto::footprint::array_bytes;

@@ -8,9 +8,9 @@ use crate::store::replica::Import;
 use crate::store::replica::export::PIECE_BYTES;
 use crate::store::state::{Chunk, State};
 use proto::{CommitSeq, ReplicaId};
-use replication::ExportHead;
 use segment::{Place, Segment, SegmentRecord};
 use std::sync::Arc;
+use wal::replication::ExportHead;
 
 impl Core {
     pub(super) fn download(self: &Arc<Self>, id: ReplicaId, version: CommitSeq, pace: Pace) -> Result<()> {

@@ -13,7 +13,6 @@ use crate::store::replica::history::{ObjectAccess, Run, Versions, versions_of};
 use arrow::array::{ArrayRef, AsArray, Int64Array};
 use arrow::datatypes::DataType;
 use proto::{ChunkLayout, ColumnId, ColumnPredicate, CommitSeq, PredicateKind, ReplicaId, Scalar, ScalarRef};
-use replication::ExportHead;
 use roaring::RoaringBitmap;
 use segment::projection::ScanColumn;
 use segment::{KeyRange, Place, SegmentRecord, Selection, Shape};
@@ -21,6 +20,7 @@ use std::cmp::Ordering;
 use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
+use wal::replication::ExportHead;
 
 /// With so many, a range is rarely off by more than a quarter.
 const SAMPLES_PER_RANGE: usize = 64;

@@ -15,9 +15,9 @@ use crate::store::replica::{Head, Import};
 use bytes::{Buf, BufMut, Bytes};
 use proto::bucket::{missing, wrong_size};
 use proto::{CommitSeq, ReplicaId, SqlState};
-use replication::frame::{self, ExportHead};
 use segment::{OpenSegment, Place, SegmentRecord};
 use std::sync::Arc;
+use wal::replication::frame::{self, ExportHead};
 
 impl Core {
     pub(super) fn write_set(self: &Arc<Self>, id: ReplicaId, set: &str, version: CommitSeq, pace: Pace) -> Result<()> {

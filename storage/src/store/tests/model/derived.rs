@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::deletes::{Part, emptied_by};
-use manifest::directory::index_files;
+use crate::manifest::directory::index_files;
 use proto::{IndexKey, IndexList, IndexTerms};
 use std::collections::BTreeSet;
 

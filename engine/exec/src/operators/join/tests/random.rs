@@ -1,6 +1,7 @@
 //! Random hash and range joins of every kind, in memory and spilled, against DataFusion's joins; and how many pairs they try.
 
 use crate::executor::{EngineOptions, runtime, task};
+use crate::joins::definition::Expr;
 use crate::operators::join::SpillingJoinExec;
 use JoinType::*;
 use Operator::{Gt, GtEq, Lt, LtEq};
@@ -17,7 +18,6 @@ use datafusion::physical_plan::joins::utils::{JoinFilter, build_join_schema};
 use datafusion::physical_plan::joins::{HashJoinExec, HashJoinExecBuilder, NestedLoopJoinExec, PartitionMode};
 use datafusion::prelude::SessionConfig;
 use functions::internal::first_of_group::NEAREST_MATCHES;
-use joins::definition::Expr;
 use proptest::prelude::*;
 use proptest::sample::select;
 use proto::{Shortcuts, SystemClock};

@@ -1,0 +1,33 @@
+//! Hints as the source of a catch-up.
+
+use crate::sequencer::Sequencer;
+use crate::sequencer::decisions::push;
+use catalog::{Hints, errors};
+use futures::{StreamExt, TryStreamExt};
+use proto::failpoint::has_bug;
+use proto::tier::SetAccess;
+use proto::{CommitSeq, Error, FrameStream, NodeReplicas, Result};
+use wal::replication::HintReplay;
+
+impl Sequencer {
+    /// As `NodeReplicas::export` of the replica that is in sync. All commits on the chunk up to `until` have ended.
+    pub(crate) async fn export_hints(&self, hints: &Hints, after: CommitSeq, until: CommitSeq) -> Result<FrameStream> {
+        let (link, chunks) = (self.nodes.link(&hints.place.node)?, hints.place.chunks);
+        let owed = self.owed.lock().commits_of(link.name());
+        for (txn, seq) in if has_bug("hints-replayed-untold") { Vec::new() } else { owed } {
+            // After a failure the node is down until a handshake has told it.
+            push(self, txn, seq, &link).await;
+        }
+        let from = if has_bug("hints-replayed-from-start") { hints.after } else { after };
+        let rows = link.export(chunks.rows, from, until, until.epoch(), SetAccess::Read).await?;
+        let removals = link.export(chunks.removals, from, until, until.epoch(), SetAccess::Read).await?;
+        // A node with a new disk would answer that there are no hints.
+        let catalog = self.catalog();
+        let table = catalog.table_by_id(hints.chunk.table).filter(|_| catalog.hints(hints.chunk.id) == Some(hints));
+        let layout = table.ok_or_else(|| errors::changed_meanwhile("the chunk"))?.layout();
+        proto::mark!("recovery: a replica catches up from hints");
+        let mut replay = HintReplay::new(after, until, layout);
+        let translate = move |frame| std::future::ready(replay.translate(frame).map_err(Error::from));
+        Ok(rows.chain(removals).try_filter_map(translate).boxed())
+    }
+}

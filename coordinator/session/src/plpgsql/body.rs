@@ -1,0 +1,207 @@
+//! A compiled body.
+
+use crate::plpgsql::site::Site;
+use binder::{Conflict, Domains, Variable, Variables};
+use syntax::ast::FetchDirection;
+use tree::RelationName;
+use tree::program::{Raise, Step};
+use types::{DomainRef, PgType};
+
+#[derive(Default)]
+pub struct Body {
+    /// The arguments come first, so `$1` is the first slot.
+    pub slots: Vec<Slot>,
+    /// The arguments and the OUT variables, which `$1 …` name.
+    pub numbered_count: usize,
+    pub steps: Vec<Step>,
+    /// The expressions of the steps.
+    pub sites: Vec<Site>,
+    pub operations: Vec<Operation>,
+    /// How many [`Sql::Written`] the operations have.
+    pub statements_count: usize,
+    /// The types of the function's result.
+    pub columns: Vec<PgType>,
+    /// Those of the `columns`. Missing entries mean none.
+    pub column_domains: Vec<Option<DomainRef>>,
+    /// Where the result is at the end, and at a RETURN NEXT without a value.
+    pub output: Output,
+    /// The slots of FOUND, ROW_COUNT and TG_ARGV.
+    pub found: usize,
+    pub row_count: usize,
+    pub trigger_arguments: Option<usize>,
+    pub conflict: Conflict,
+    /// The transition tables of its trigger.
+    pub tables: Vec<(String, RelationName)>,
+}
+
+pub struct Slot {
+    /// It is empty for an intermediate value.
+    pub name: String,
+    /// The name of its function, or the label of its block.
+    pub qualifier: Option<String>,
+    /// Its type at the start. A declaration gives a variable its own when it is executed.
+    pub ty: SlotType,
+    /// It is declared as `record`, and takes the type of each value.
+    pub is_record: bool,
+    pub not_null: bool,
+    /// The slot for which it is only another name.
+    pub alias_of: Option<usize>,
+    /// The variables that are visible beside it.
+    pub outer: Visible,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct SlotType {
+    pub base: PgType,
+    /// Each value that is assigned to the slot must meet their constraints.
+    pub domains: Domains,
+}
+
+impl From<PgType> for SlotType {
+    fn from(base: PgType) -> SlotType {
+        SlotType { base, domains: Domains::default() }
+    }
+}
+
+/// The innermost variable that is visible at some place. Its [`Slot::outer`] leads to the others.
+pub type Visible = Option<usize>;
+
+#[derive(Clone)]
+pub enum Output {
+    /// One for each column.
+    Slots(Vec<usize>),
+    /// A record with a field for each column.
+    Row(usize),
+}
+
+impl Default for Output {
+    fn default() -> Output {
+        Output::Slots(Vec::new())
+    }
+}
+
+/// What a [`Step::Session`] does. `row` is a slot that gets a row of the result as a record; `cursor` is a slot that has the
+/// name of a cursor, and `guard` is an operation.
+pub enum Operation {
+    Run {
+        sql: Sql,
+        row: Option<usize>,
+        strict: bool,
+    },
+    /// Begins a loop over rows or elements.
+    BeginLoop(Over),
+    /// The head of the innermost such loop. It puts the next value into the slot `item`, or jumps to `end`.
+    Next {
+        item: usize,
+        has_run: usize,
+        end: usize,
+    },
+    EndLoop,
+    Open(Opening),
+    /// MOVE has no `row`. The value in the slot `count` takes the place of the number in `direction`.
+    Fetch {
+        cursor: usize,
+        direction: FetchDirection,
+        count: Option<usize>,
+        row: Option<usize>,
+    },
+    Close {
+        cursor: usize,
+    },
+    EndTransaction {
+        commits: bool,
+        chain: bool,
+    },
+    ReturnNext(Output),
+    ReturnQuery(Sql),
+    Notice {
+        level: String,
+        raise: Raise,
+    },
+    /// Begins a block that has EXCEPTION.
+    Guard(Guard),
+    /// Ends the innermost such block, and keeps what it did.
+    Release,
+    RaiseAgain {
+        guard: usize,
+    },
+    /// Puts an item of GET STACKED DIAGNOSTICS into a slot.
+    Diagnose {
+        guard: usize,
+        item: String,
+        slot: usize,
+    },
+}
+
+pub enum Over {
+    Query(Sql),
+    Cursor(Opening),
+    /// The parts of the array in a slot that have `slice` dimensions.
+    Elements {
+        array: usize,
+        slice: usize,
+        must_be_rows: bool,
+    },
+}
+
+pub struct Opening {
+    pub cursor: usize,
+    pub scrollable: Option<bool>,
+    pub sql: Sql,
+}
+
+#[derive(Default)]
+pub struct Guard {
+    /// Names of conditions, and the step at which their handler begins.
+    pub handlers: Vec<(Vec<String>, usize)>,
+    /// The slots of SQLSTATE and SQLERRM.
+    pub code: usize,
+    pub message: usize,
+}
+
+pub enum Sql {
+    /// It is parsed when it is first reached. The written statements of a body are numbered from zero.
+    Written { sql: syntax::plpgsql::Sql, visible: Visible, number: usize },
+    /// Of EXECUTE: the slots of its text and of its parameters.
+    Computed { text: usize, using: Vec<usize> },
+}
+
+impl Body {
+    /// The innermost comes first.
+    pub fn visible(&self, visible: Visible) -> impl Iterator<Item = usize> {
+        std::iter::successors(visible, |slot| self.slots[*slot].outer)
+    }
+
+    /// The variable `name`, or `qualifier.name`.
+    pub fn find(&self, visible: Visible, qualifier: Option<&String>, name: &str) -> Option<usize> {
+        let is_it = |slot: &Slot| slot.name == name && qualifier.is_none_or(|it| slot.qualifier.as_ref() == Some(it));
+        let numbered =
+            || name.strip_prefix('$')?.parse::<usize>().ok()?.checked_sub(1).filter(|slot| *slot < self.numbered_count);
+        let slot = self.visible(visible).find(|slot| is_it(&self.slots[*slot])).or_else(numbered)?;
+        Some(self.slots[slot].alias_of.unwrap_or(slot))
+    }
+
+    /// The slots as the binder sees them. `held` gives the base type in which a visible one is passed; the others are nameless booleans.
+    pub fn variables(&self, visible: Visible, types: &[SlotType], held: impl Fn(&PgType) -> PgType) -> Variables {
+        let hidden = Variable { qualifier: None, name: String::new(), ty: PgType::Bool };
+        let mut all = vec![hidden; visible.map_or(0, |innermost| innermost + 1)];
+        let mut domains = Vec::new();
+        for slot in self.visible(visible) {
+            let Slot { name, qualifier, .. } = &self.slots[slot];
+            all[slot] = Variable { qualifier: qualifier.clone(), name: name.clone(), ty: held(&types[slot].base) };
+            if !types[slot].domains.is_empty() {
+                domains.resize(all.len(), Domains::default());
+                domains[slot].clone_from(&types[slot].domains);
+            }
+        }
+        Variables {
+            all,
+            domains,
+            conflict: self.conflict,
+            aliases: self.visible(visible).filter_map(|slot| Some((slot, self.slots[slot].alias_of?))).collect(),
+            tables: self.tables.clone(),
+            zero_based: self.trigger_arguments,
+            numbered_count: Some(self.numbered_count),
+        }
+    }
+}

@@ -1,0 +1,23 @@
+//! The functions and operators of `pg_trgm`, `citext`, `cube` and `earthdistance`, and those of `point`.
+//!
+//! Each has a module, and `rows` makes a kernel of a function of single values. The types themselves are in `types`, the keys by
+//! which they are compared in `crate::keys`, and the trigram index in `segment`.
+//!
+//! Invariants
+//! - Floats are combined in the order that gives PostgreSQL's last digit.
+
+mod citext;
+mod cube;
+mod earth;
+mod point;
+mod rows;
+mod trigrams;
+
+use crate::scalar::Function;
+use datafusion::logical_expr::ScalarUDF;
+use std::sync::Arc;
+
+pub fn scalars() -> impl Iterator<Item = Arc<ScalarUDF>> {
+    let all = [citext::functions(), cube::functions(), earth::functions(), point::functions(), trigrams::functions()];
+    all.into_iter().flatten().map(Function::udf)
+}

@@ -1,0 +1,112 @@
+//! An index in memory for scans that select series by their keys, as PromQL does. Queries build it for the metrics that they read.
+//!
+//! 1. The sealed keys of a metric are kept once for the whole chunk, in a dictionary. For each segment, `runs` tell where the rows
+//!    of each key are. After that, a `scan` decodes no keys.
+//! 2. A selector is tested once for each entry of such a dictionary, or of the delta's. These `matches` are extended when it grows.
+//! 3. A listing needs one row of each class of keys. If it spans all metrics, `witnesses` has such rows for each segment.
+//!    The matches find them once for each block of the delta.
+//!
+//! All this lives in one bounded `cache`. It describes every stored row, so each scan still applies its own snapshot, removals and
+//! range of time.
+
+mod cache;
+mod matches;
+mod runs;
+mod scan;
+mod witnesses;
+
+pub use cache::SeriesCache;
+pub(crate) use matches::Matches;
+pub use scan::IndexScan;
+
+use crate::delta::ScanRequest;
+use arrow::datatypes::{DataType, Field};
+use proto::{ColumnId, ColumnPredicate, PredicateKind, ReplicaId, Scalar, ValueTest};
+use segment::SegmentRecord;
+use segment::address::is_address;
+use segment::projection::{ScanColumn, is_coded};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+/// The classes of which a listing has a row already.
+pub type Listed = foldhash::HashSet<u128>;
+
+/// The predicates of a scan that the index serves.
+pub struct Selector {
+    cache: Arc<SeriesCache>,
+    chunk: ReplicaId,
+    pub key: ScanColumn,
+    time: ScanColumn,
+    times: RangeInclusive<i64>,
+    /// Ranges of the key.
+    ranges: Vec<ColumnPredicate>,
+    test: Arc<dyn ValueTest>,
+    /// These name the ranges in the cache, without and with the test.
+    ranges_name: Arc<str>,
+    name: Arc<str>,
+    has_one_metric: bool,
+    /// One row of each class is enough.
+    pub is_listing: bool,
+}
+
+impl Selector {
+    /// `None` if the index is of no use to the scan.
+    pub fn of(request: &ScanRequest, time: ColumnId, cache: &Arc<SeriesCache>) -> Option<Selector> {
+        let (key, test, told) = request.predicates.iter().find_map(|predicate| match &predicate.kind {
+            PredicateKind::Test(test) => Some((predicate.column, test, test.selector()?)),
+            _ => None,
+        })?;
+        let (mut ranges, mut times, mut others_count) = (Vec::new(), i64::MIN..=i64::MAX, 0);
+        let bound = |value: &Option<Scalar>, open: i64| match value {
+            Some(Scalar::Int(value)) => Some(*value),
+            Some(_) => None,
+            None => Some(open),
+        };
+        for predicate in &request.predicates {
+            match &predicate.kind {
+                PredicateKind::Range { .. } if predicate.column == key => ranges.push(predicate.clone()),
+                PredicateKind::Range { min, max } if predicate.column == time => {
+                    times = bound(min, i64::MIN)?.max(*times.start())..=bound(max, i64::MAX)?.min(*times.end());
+                }
+                PredicateKind::Test(other) if Arc::ptr_eq(other, test) => {}
+                _ => others_count += 1,
+            }
+        }
+        let has_one_metric = told.has_one_metric && !ranges.is_empty();
+        let is_listing = request.last_point.is_some();
+        let is_served = if is_listing { told.is_listing && others_count == 0 } else { has_one_metric };
+        let has_sink = request.shared.as_ref().is_some_and(|shared| shared.sink.is_some());
+        if !is_served || has_sink || request.columns.iter().any(|column| is_address(column.id)) {
+            return None;
+        }
+        let column = |id: ColumnId| request.columns.iter().find(|column| column.id == id).cloned();
+        let ranges_name = format!("{} {key} {ranges:?}", request.chunk);
+        Some(Selector {
+            cache: Arc::clone(cache),
+            chunk: request.chunk,
+            key: column(key).filter(|key| is_coded(key.field.data_type()))?,
+            time: column(time)?,
+            times,
+            ranges,
+            test: Arc::clone(test),
+            name: format!("{ranges_name} {is_listing} {}", told.text).into(),
+            ranges_name: ranges_name.into(),
+            has_one_metric,
+            is_listing,
+        })
+    }
+
+    /// Whether some of the segment's times may be wanted.
+    pub fn overlaps(&self, segment: &SegmentRecord) -> bool {
+        segment.time.is_none_or(|(min, max)| min <= *self.times.end() && *self.times.start() <= max)
+    }
+
+    fn covers(&self, segment: &SegmentRecord) -> bool {
+        segment.time.is_some_and(|(min, max)| self.times.contains(&min) && self.times.contains(&max))
+    }
+}
+
+/// The position of each row in its segment.
+fn position_column() -> ScanColumn {
+    ScanColumn { id: ColumnId::ROW, field: Field::new("position", DataType::Int64, false), missing: None }
+}

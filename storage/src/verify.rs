@@ -1,0 +1,229 @@
+//! Reads everything that a data node's directory holds, and says what is wrong with it. The tests of `storage` call it after their faults.
+//!
+//! Invariants
+//! - It changes nothing. The store must be closed.
+//! - It knows the formats but not the store, so it does not repeat the store's mistakes.
+
+use crate::manifest::deletes::{self, DeletesRecord};
+use crate::manifest::directory::{LOG_DIR, SEGMENTS_DIR, index_files, last_tier_dir};
+use crate::manifest::{ChunkRecord, Manifest};
+use crate::redo::{Kind, decode};
+use arrow::array::{Array, ArrayRef, AsArray};
+use arrow::compute::{cast, concat, max, min};
+use arrow::datatypes::{DataType, Field, Int64Type};
+use bytes::Bytes;
+use proto::{ChunkLayout, CommitSeq, ReplicaId, TxnId};
+use segment::address::{Part, PartView};
+use segment::projection::{Projection, ScanColumn};
+use segment::{OpenSegment, Place, SEQ, SegmentRecord, SegmentScan, check_order};
+use std::collections::HashMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use vfs::Vfs;
+use wal::error::{Result, StorageError};
+use wal::{Log, Lsn};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Problem {
+    pub path: PathBuf,
+    pub message: String,
+}
+
+/// Checksums of manifest, log, segments and deletes files; row counts, order, time and commit bounds of segments against
+/// the manifest, their statistics against their values; that removed rows exist; that indexes match their segments.
+/// It includes the tier directory, but not the bucket.
+pub fn verify(vfs: &dyn Vfs, dir: &Path) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    let mut note = |path: &Path, outcome: Result<()>| {
+        let found = outcome.err().map(|error| Problem { path: path.to_owned(), message: error.to_string() });
+        problems.extend(found);
+    };
+    let log = dir.join(LOG_DIR);
+    let mut spilled = Spilled::default();
+    let mut read_log = |durable_end| Log::verify(vfs, &log, durable_end, &mut |lsn, bytes| spilled.read(lsn, &bytes));
+    let manifest = match Manifest::load(vfs, dir) {
+        Ok(Some(manifest)) => Ok(manifest),
+        Ok(None) => Err(StorageError::damaged(dir, 0, "there is no manifest")),
+        Err(error) => Err(error),
+    };
+    match manifest {
+        Err(error) => {
+            note(&log, read_log(Lsn(0)).map(drop));
+            note(dir, Err(error));
+        }
+        Ok(manifest) => {
+            note(&log, read_log(manifest.log_end).and_then(|held| manifest.check_log(&log, held)));
+            for (commit_lsn, (id, layout, records)) in &spilled.committed {
+                let is_sealed = manifest.chunks.get(id).is_some_and(|chunk| *commit_lsn < chunk.sealed_before);
+                for record in records.iter().filter(|_| !is_sealed && !manifest.dropped.contains(*id)) {
+                    let path = dir.join(SEGMENTS_DIR).join(record.file_name(*id));
+                    note(&path, verify_segment(vfs, &path, *id, layout, record));
+                }
+            }
+            match index_files(vfs, dir) {
+                Ok(files) => files.iter().for_each(|path| note(path, verify_index(vfs, dir, path, &manifest))),
+                Err(error) => note(dir, Err(error)),
+            }
+            for (id, chunk) in &manifest.chunks {
+                for record in &chunk.segments {
+                    match segment_path(vfs, dir, *id, record) {
+                        Ok(Some(path)) => note(&path, verify_segment(vfs, &path, *id, &chunk.layout, record)),
+                        other => note(dir, other.map(drop)),
+                    }
+                }
+                if let Some(record) = &chunk.deletes {
+                    let segments = dir.join(SEGMENTS_DIR);
+                    note(&segments.join(record.file_name(*id)), verify_deletes(vfs, &segments, *id, chunk, record));
+                }
+            }
+        }
+    }
+    problems
+}
+
+type Segments = (ReplicaId, ChunkLayout, Vec<SegmentRecord>);
+
+/// The segments that the log names.
+#[derive(Default)]
+struct Spilled {
+    open: HashMap<TxnId, Vec<Segments>>,
+    /// With the position of the commit record.
+    committed: Vec<(Lsn, Segments)>,
+}
+
+impl Spilled {
+    fn read(&mut self, lsn: Lsn, bytes: &Bytes) -> Result<()> {
+        let record = decode(bytes).map_err(|reason| StorageError::Replay { lsn, reason: reason.to_owned() })?;
+        match record.kind {
+            Kind::Segments(id, layout, records) => self.open.entry(record.txn).or_default().push((id, layout, records)),
+            Kind::Reset => drop(self.open.remove(&record.txn)),
+            Kind::Commit(_) => self
+                .committed
+                .extend(self.open.remove(&record.txn).into_iter().flatten().map(|segments| (lsn, segments))),
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+/// `None` for a segment in the bucket.
+fn segment_path(vfs: &dyn Vfs, dir: &Path, id: ReplicaId, record: &SegmentRecord) -> Result<Option<PathBuf>> {
+    let folder = match record.place {
+        Place::Local => dir.join(SEGMENTS_DIR),
+        Place::Directory => last_tier_dir(vfs, dir)?.join(SEGMENTS_DIR),
+        Place::Object(_) => return Ok(None),
+    };
+    Ok(Some(folder.join(record.file_name(id))))
+}
+
+fn verify_segment(
+    vfs: &dyn Vfs,
+    path: &Path,
+    id: ReplicaId,
+    layout: &ChunkLayout,
+    record: &SegmentRecord,
+) -> Result<()> {
+    let segment = Arc::new(OpenSegment::open(vfs, path, record)?);
+    segment.verify_blocks()?;
+    let wrong = |reason: String| StorageError::damaged(path, 0, format!("chunk {id}: {reason}"));
+    let sort = record.sort.iter().map(|column| {
+        let field = segment.field(*column).ok_or_else(|| wrong(format!("the sort column {column} is missing")))?;
+        Ok(ScanColumn { id: *column, field, missing: None })
+    });
+    let mut columns = sort.collect::<Result<Vec<_>>>()?;
+    let sorted = columns.len();
+    columns.push(ScanColumn { id: SEQ, field: Field::new("seq", DataType::Int64, false), missing: None });
+    let projection = Projection::new(columns);
+    let time = layout.time.and_then(|time| record.sort.iter().position(|column| *column == time));
+    let view = PartView::whole(id, Part::segment(record.number));
+    let mut rows = 0;
+    let starts = segment.group_starts().to_vec();
+    let mut before: Option<Vec<ArrayRef>> = None;
+    segment.verify_metadata()?;
+    for batch in SegmentScan::new(segment, view, projection, &[], CommitSeq::MAX, segment::READ_ROWS)? {
+        let batch = batch?;
+        if let Some((low, high)) = extremes(batch.column(sorted))?
+            && ((low as u64) < record.seq_min || high as u64 > record.seq_max)
+        {
+            let listed = record.seq_min..=record.seq_max;
+            return Err(wrong(format!("commits {low}..={high} are outside of the listed {listed:?}")));
+        }
+        let sorted = &batch.columns()[..sorted];
+        if let Some((keys, values)) = record.keys.as_ref().zip(sorted.first())
+            && let Some(inside) = segment::matches(&keys.predicate(), values)
+            && inside.true_count() + values.null_count() < values.len()
+        {
+            return Err(wrong(format!("a series is outside of the listed {keys:?}")));
+        }
+        let seam = before.filter(|_| starts.binary_search(&(rows as u32)).is_err());
+        let seam = seam.map(|before| meeting(&before, sorted)).transpose()?;
+        let torn = seam.map(|seam| check_order(&seam)).transpose()?.flatten().map(|_| 0);
+        if let Some(row) = torn.map_or_else(|| unsorted(sorted, rows as u32, &starts), |row| Ok(Some(row)))? {
+            return Err(wrong(format!("row {} is out of order", rows + row as u64)));
+        }
+        before = Some(sorted.iter().map(|column| column.slice(column.len() - 1, 1)).collect());
+        rows += batch.num_rows() as u64;
+        if let (Some(at), Some(bounds)) = (time, record.time)
+            && let Some((low, high)) = extremes(batch.column(at))?
+            && (low < bounds.0 || high > bounds.1)
+        {
+            return Err(wrong(format!("times {low}..={high} are outside of the listed {bounds:?}")));
+        }
+    }
+    match rows == record.rows {
+        true => Ok(()),
+        false => Err(wrong(format!("{rows} rows instead of the listed {}", record.rows))),
+    }
+}
+
+/// The first row of a batch that is smaller than the one before it in its row group; the batch begins with row `first` of the
+/// segment, and row groups at `starts`.
+fn unsorted(columns: &[ArrayRef], first: u32, starts: &[u32]) -> Result<Option<usize>> {
+    let rows = columns.first().map_or(0, |column| column.len());
+    let inside = starts.iter().filter_map(|start| start.checked_sub(first)).map(|start| start as usize);
+    let cuts =
+        [0].into_iter().chain(inside.filter(|start| (1..rows).contains(start))).chain([rows]).collect::<Vec<_>>();
+    for cut in cuts.windows(2) {
+        let part = columns.iter().map(|column| column.slice(cut[0], cut[1] - cut[0])).collect::<Vec<_>>();
+        if let Some(row) = check_order(&part)? {
+            return Ok(Some(cut[0] + row));
+        }
+    }
+    Ok(None)
+}
+
+/// The last row of a batch and the first of the next.
+fn meeting(last: &[ArrayRef], next: &[ArrayRef]) -> Result<Vec<ArrayRef>> {
+    let pairs = last.iter().zip(next).map(|(last, next)| Ok(concat(&[last.as_ref(), next.slice(0, 1).as_ref()])?));
+    pairs.collect()
+}
+
+/// A file whose segment has gone is no problem, because the store removes it. A damaged segment is reported by itself.
+fn verify_index(vfs: &dyn Vfs, dir: &Path, path: &Path, manifest: &Manifest) -> Result<()> {
+    let open = || {
+        let mut parts = path.file_name()?.to_str()?.split('-');
+        let (id, number) = (ReplicaId(parts.next()?.parse().ok()?), parts.next()?.parse::<u64>().ok()?);
+        let record = manifest.chunks.get(&id)?.segments.iter().find(|record| record.number == number)?;
+        let segment = OpenSegment::open(vfs, &segment_path(vfs, dir, id, record).ok()??, record).ok()?;
+        Some((id, Arc::new(segment)))
+    };
+    match open().map(|(id, segment)| segment::check_index(vfs, path, id, &segment)) {
+        Some(Err(StorageError::Damaged { path: other, .. })) if other != path => Ok(()),
+        checked => checked.unwrap_or(Ok(())),
+    }
+}
+
+fn verify_deletes(vfs: &dyn Vfs, dir: &Path, id: ReplicaId, chunk: &ChunkRecord, record: &DeletesRecord) -> Result<()> {
+    let deletes = deletes::load(vfs, dir, id, record)?;
+    deletes::check(&deletes, &chunk.segments).map_err(|reason| {
+        let path = dir.join(record.file_name(id));
+        StorageError::damaged(&path, 0, format!("chunk {id}: {reason}"))
+    })
+}
+
+/// The smallest and the largest value, unless all are NULL.
+fn extremes(values: &ArrayRef) -> Result<Option<(i64, i64)>> {
+    let integers = cast(values, &DataType::Int64)?;
+    let integers = integers.as_primitive::<Int64Type>();
+    Ok(min(integers).zip(max(integers)))
+}
