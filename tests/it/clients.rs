@@ -70,8 +70,8 @@ fn the_alert_rules_pass_promtool() {
     for arguments in [
         ["check", "rules", "docs/examples/alerts.yml"],
         ["test", "rules", "tests/clients/alerts.yml"],
-        ["test", "rules", "engine/alerting/cases/states_test.yml"],
-        ["test", "rules", "engine/alerting/cases/templates_test.yml"],
+        ["test", "rules", "engine/prometheus/alerting/cases/states_test.yml"],
+        ["test", "rules", "engine/prometheus/alerting/cases/templates_test.yml"],
     ] {
         let output = Command::new("promtool").current_dir(env!("CARGO_MANIFEST_DIR")).args(arguments).output().unwrap();
         assert!(output.status.success(), "{output:?}");

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-const FOLDERS: [&str; 2] = ["coordinator/bin", "coordinator/tools/src"];
+const FOLDERS: [&str; 2] = ["coordinator/cli/bin", "coordinator/cli/tools/src"];
 /// Their SQL is shown to users as an example or as advice.
 const EXAMPLES: [&str; 3] = ["demo/tutorial.rs", "demo/wind_farm.rs", "status/problems.rs"];
 /// Forms of the grammar, which only look like calls.
@@ -49,7 +49,7 @@ fn literals(source: &str) -> Vec<String> {
 fn every_call_names_its_schema() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let read = |path: &PathBuf| std::fs::read_to_string(path).unwrap();
-    let tables = files(&root.join("engine/tree/src/signatures"));
+    let tables = files(&root.join("engine/sql/tree/src/signatures"));
     let tables =
         tables.iter().filter(|path| path.extension().is_some_and(|it| it == "txt")).map(read).collect::<String>();
     let signatures = tables.lines().filter(|line| !line.starts_with('#')).filter_map(|line| calls(line).next());

@@ -30,24 +30,24 @@ pub const CRATES: &[Crate] = &[
         edges: &["proto", "vfs", "wal", "replication", "segment", "manifest", "agenda", "redo", "delta", "verify"],
     },
     Crate { name: "tier", folder: "storage/tier", edges: &["proto", "vfs"] },
-    Crate { name: "types", folder: "engine/types", edges: &["proto"] },
-    Crate { name: "syntax", folder: "engine/syntax", edges: &["proto", "types"] },
-    Crate { name: "syntax-fuzz", folder: "engine/syntax/fuzz", edges: &["syntax"] },
-    Crate { name: "tree", folder: "engine/tree", edges: &["proto", "types"] },
-    Crate { name: "binder", folder: "engine/binder", edges: &["proto", "types", "syntax", "tree"] },
-    Crate { name: "patterns", folder: "engine/patterns", edges: &["proto", "types"] },
-    Crate { name: "promql", folder: "engine/promql", edges: &["proto", "patterns"] },
-    Crate { name: "alerting", folder: "engine/alerting", edges: &["proto", "patterns", "promql"] },
-    Crate { name: "definitions", folder: "engine/definitions", edges: &["proto", "types", "tree"] },
-    Crate { name: "resources", folder: "engine/resources", edges: &["proto"] },
+    Crate { name: "types", folder: "engine/sql/types", edges: &["proto"] },
+    Crate { name: "syntax", folder: "engine/sql/syntax", edges: &["proto", "types"] },
+    Crate { name: "syntax-fuzz", folder: "engine/sql/syntax/fuzz", edges: &["syntax"] },
+    Crate { name: "tree", folder: "engine/sql/tree", edges: &["proto", "types"] },
+    Crate { name: "binder", folder: "engine/sql/binder", edges: &["proto", "types", "syntax", "tree"] },
+    Crate { name: "patterns", folder: "engine/functions/patterns", edges: &["proto", "types"] },
+    Crate { name: "promql", folder: "engine/prometheus/promql", edges: &["proto", "patterns"] },
+    Crate { name: "alerting", folder: "engine/prometheus/alerting", edges: &["proto", "patterns", "promql"] },
+    Crate { name: "definitions", folder: "engine/sql/definitions", edges: &["proto", "types", "tree"] },
+    Crate { name: "resources", folder: "engine/run/resources", edges: &["proto"] },
     Crate {
         name: "functions",
-        folder: "engine/functions",
+        folder: "engine/functions/scalar",
         edges: &["kernels", "proto", "types", "tree", "patterns", "definitions", "resources"],
     },
     Crate {
         name: "aggregates",
-        folder: "engine/aggregates",
+        folder: "engine/functions/aggregates",
         edges: &["kernels", "proto", "types", "tree", "functions"],
     },
     Crate {
@@ -55,10 +55,14 @@ pub const CRATES: &[Crate] = &[
         folder: "engine/extensions",
         edges: &["proto", "types", "patterns", "resources", "functions"],
     },
-    Crate { name: "hyperfunctions", folder: "engine/hyperfunctions", edges: &["proto", "types", "functions"] },
+    Crate {
+        name: "hyperfunctions",
+        folder: "engine/functions/hyperfunctions",
+        edges: &["proto", "types", "functions"],
+    },
     Crate {
         name: "semantics",
-        folder: "engine/semantics",
+        folder: "engine/plan/semantics",
         edges: &[
             "proto",
             "types",
@@ -73,12 +77,12 @@ pub const CRATES: &[Crate] = &[
     },
     Crate {
         name: "samples",
-        folder: "engine/samples",
+        folder: "engine/prometheus/samples",
         edges: &["proto", "types", "tree", "promql", "definitions", "functions", "resources", "semantics"],
     },
     Crate {
         name: "lowering",
-        folder: "engine/lowering",
+        folder: "engine/plan/lowering",
         edges: &[
             "proto",
             "types",
@@ -105,7 +109,7 @@ pub const CRATES: &[Crate] = &[
     },
     Crate {
         name: "exec",
-        folder: "engine/exec",
+        folder: "engine/run/exec",
         edges: &[
             "joins",
             "grouping",
@@ -146,7 +150,7 @@ pub const CRATES: &[Crate] = &[
     },
     Crate {
         name: "planner",
-        folder: "engine/planner",
+        folder: "engine/plan/planner",
         edges: &[
             "catalog_lookups",
             "parameter",
@@ -170,16 +174,20 @@ pub const CRATES: &[Crate] = &[
         ],
     },
     Crate { name: "node", folder: "node", edges: &["proto", "storage", "types", "resources", "exec"] },
-    Crate { name: "consensus", folder: "coordinator/raft", edges: &["proto", "vfs", "wal"] },
+    Crate { name: "consensus", folder: "coordinator/cluster/raft", edges: &["proto", "vfs", "wal"] },
     Crate {
         name: "catalog",
-        folder: "coordinator/catalog",
+        folder: "coordinator/cluster/catalog",
         edges: &["proto", "replication", "types", "tree", "definitions"],
     },
-    Crate { name: "cluster", folder: "coordinator/cluster", edges: &["proto", "wal", "definitions", "catalog"] },
+    Crate {
+        name: "cluster",
+        folder: "coordinator/cluster/cluster",
+        edges: &["proto", "wal", "definitions", "catalog"],
+    },
     Crate {
         name: "gateway",
-        folder: "coordinator/gateway",
+        folder: "coordinator/cluster/gateway",
         edges: &["proto", "replication", "types", "definitions", "consensus", "catalog", "cluster"],
     },
     Crate {
@@ -197,26 +205,34 @@ pub const CRATES: &[Crate] = &[
         folder: "coordinator/lease",
         edges: &["proto", "vfs", "definitions", "catalog", "cluster", "gateway", "sequencer", "membership"],
     },
-    Crate { name: "service", folder: "coordinator/service", edges: &["proto", "types", "syntax", "resources", "exec"] },
+    Crate {
+        name: "service",
+        folder: "coordinator/protocols/service",
+        edges: &["proto", "types", "syntax", "resources", "exec"],
+    },
     Crate {
         name: "frontend",
-        folder: "coordinator/frontend",
+        folder: "coordinator/protocols/frontend",
         edges: &["proto", "types", "syntax", "promql", "functions", "samples", "exec", "service", "lineprotocol"],
     },
-    Crate { name: "settings", folder: "coordinator/settings", edges: &["proto", "types", "definitions", "service"] },
+    Crate {
+        name: "settings",
+        folder: "coordinator/sql/settings",
+        edges: &["proto", "types", "definitions", "service"],
+    },
     Crate {
         name: "registry",
-        folder: "coordinator/registry",
+        folder: "coordinator/cluster/registry",
         edges: &["proto", "syntax", "catalog", "cluster", "gateway", "service"],
     },
     Crate {
         name: "jobs",
-        folder: "coordinator/jobs",
+        folder: "coordinator/cluster/jobs",
         edges: &["proto", "types", "definitions", "catalog", "cluster", "gateway"],
     },
     Crate {
         name: "pgcatalog",
-        folder: "coordinator/pgcatalog",
+        folder: "coordinator/sql/pgcatalog",
         edges: &[
             "proto",
             "types",
@@ -236,7 +252,7 @@ pub const CRATES: &[Crate] = &[
     },
     Crate {
         name: "ddl",
-        folder: "coordinator/ddl",
+        folder: "coordinator/sql/ddl",
         edges: &[
             "proto",
             "types",
@@ -257,7 +273,7 @@ pub const CRATES: &[Crate] = &[
     },
     Crate {
         name: "management",
-        folder: "coordinator/management",
+        folder: "coordinator/sql/management",
         edges: &[
             "proto",
             "types",
@@ -278,7 +294,7 @@ pub const CRATES: &[Crate] = &[
     },
     Crate {
         name: "write",
-        folder: "coordinator/write",
+        folder: "coordinator/sql/write",
         edges: &[
             "proto",
             "types",
@@ -301,7 +317,7 @@ pub const CRATES: &[Crate] = &[
             "ddl",
         ],
     },
-    Crate { name: "copy", folder: "coordinator/copy", edges: &["kernels", "proto", "types", "syntax"] },
+    Crate { name: "copy", folder: "coordinator/sql/copy", edges: &["kernels", "proto", "types", "syntax"] },
     Crate {
         name: "plpgsql",
         folder: "coordinator/plpgsql",
@@ -333,7 +349,7 @@ pub const CRATES: &[Crate] = &[
     },
     Crate {
         name: "changes",
-        folder: "coordinator/changes",
+        folder: "coordinator/protocols/changes",
         edges: &[
             "proto",
             "types",
@@ -349,7 +365,7 @@ pub const CRATES: &[Crate] = &[
     },
     Crate {
         name: "session",
-        folder: "coordinator/session",
+        folder: "coordinator/sql/session",
         edges: &[
             "proto",
             "types",
@@ -382,14 +398,14 @@ pub const CRATES: &[Crate] = &[
     },
     Crate {
         name: "rules",
-        folder: "coordinator/rules",
+        folder: "coordinator/protocols/rules",
         edges: &["proto", "promql", "alerting", "catalog", "cluster", "gateway", "service", "frontend"],
     },
-    Crate { name: "lineprotocol", folder: "coordinator/lineprotocol", edges: &[] },
-    Crate { name: "sniffer", folder: "coordinator/sniffer", edges: &["types", "lineprotocol"] },
+    Crate { name: "lineprotocol", folder: "coordinator/protocols/lineprotocol", edges: &[] },
+    Crate { name: "sniffer", folder: "coordinator/cli/sniffer", edges: &["types", "lineprotocol"] },
     Crate {
         name: "tools",
-        folder: "coordinator/tools",
+        folder: "coordinator/cli/tools",
         edges: &[
             "proto",
             "storage",

@@ -16,11 +16,11 @@ const HOMES: &[Home] = &[
         homes: &[
             "storage/vfs/",
             "proto/src/failpoint/marks.rs",
-            "coordinator/bin/",
-            "coordinator/sniffer/",
-            "coordinator/tools/",
-            "engine/resources/src/spill.rs",
-            "engine/resources/src/spool/file.rs",
+            "coordinator/cli/bin/",
+            "coordinator/cli/sniffer/",
+            "coordinator/cli/tools/",
+            "engine/run/resources/src/spill.rs",
+            "engine/run/resources/src/spool/file.rs",
         ],
     },
     Home { words: &["tonic::", "prost::", "arrow_flight::"], homes: &["proto/src/wire/"] },
@@ -31,17 +31,23 @@ const HOMES: &[Home] = &[
         homes: &["nowhere"],
     },
     // It skips the limits of `syntax::parse`, so it is only for the views that earlier releases stored as text.
-    Home { words: &["stored_statement"], homes: &["engine/syntax/src/", "coordinator/ddl/src/former/former_views.rs"] },
+    Home {
+        words: &["stored_statement"],
+        homes: &["engine/sql/syntax/src/", "coordinator/sql/ddl/src/former/former_views.rs"],
+    },
     // A syntax tree becomes text again only to be shown.
-    Home { words: &["syntax::print"], homes: &["engine/syntax/", "coordinator/session/src/routines/statement.rs"] },
+    Home {
+        words: &["syntax::print"],
+        homes: &["engine/sql/syntax/", "coordinator/sql/session/src/routines/statement.rs"],
+    },
     // Everybody reads a mirror, but only the leader's commits and updates move it.
     Home {
         words: &["sequence.open(", "sequence.close(", "sequence.raise_to(", "catalog.publish("],
-        homes: &["coordinator/leader/src/sequencer/", "coordinator/cluster/src/mirror.rs"],
+        homes: &["coordinator/cluster/leader/src/sequencer/", "coordinator/cluster/cluster/src/mirror.rs"],
     },
-    Home { words: &["pgwire::"], homes: &["coordinator/frontend/src/pg/"] },
+    Home { words: &["pgwire::"], homes: &["coordinator/protocols/frontend/src/pg/"] },
     // Who has one can ask a node for everything, which nodes must not.
-    Home { words: &["GrpcNode"], homes: &["proto/src/wire/", "coordinator/bin/"] },
+    Home { words: &["GrpcNode"], homes: &["proto/src/wire/", "coordinator/cli/bin/"] },
 ];
 
 /// Tests and `bench` are outside: they look at the system from the world's side.

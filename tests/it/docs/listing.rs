@@ -5,7 +5,7 @@ use super::parts::{Part, Parts, check};
 use management::listed;
 use std::collections::BTreeSet;
 
-const SIGNATURES_FOLDER: &str = "engine/tree/src/signatures/data";
+const SIGNATURES_FOLDER: &str = "engine/sql/tree/src/signatures/data";
 /// The files whose functions have their arguments described on other pages.
 const NAMES_ONLY: [&str; 3] = ["admin", "hyperfunctions", "prometheus"];
 const NAMES_PER_LINE: usize = 4;

@@ -22,7 +22,7 @@ fn trigger_on(table: &str) -> String {
 
 /// The first query of the map of chunks, as the page's script has it.
 fn console_query() -> String {
-    let script = include_str!("../../../coordinator/frontend/console/cluster/chunks.js");
+    let script = include_str!("../../../coordinator/protocols/frontend/console/cluster/chunks.js");
     let between = |start: &str, end: char| script.split_once(start).unwrap().1.split_once(end).unwrap().0;
     between("const HYPERTABLES = `", '`').replace("${NAME}", between("const NAME = \"", '"'))
 }

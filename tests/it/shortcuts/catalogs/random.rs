@@ -6,7 +6,7 @@ use generators::budget::Budget;
 use generators::dice::Dice;
 use std::collections::BTreeMap;
 
-const LOOKUPS: &str = include_str!("../../../../coordinator/pgcatalog/src/data/lookups.tsv");
+const LOOKUPS: &str = include_str!("../../../../coordinator/sql/pgcatalog/src/data/lookups.tsv");
 
 /// Each query has the oids `a` and `b`, and the name `n`.
 const LEAVES: &[&str] = &[

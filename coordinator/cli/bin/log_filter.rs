@@ -54,7 +54,10 @@ mod tests {
     #[test]
     fn a_level_for_the_coordinator_reaches_its_crates() {
         assert_eq!(with_parts("info,storage=debug"), "wal=debug,info,storage=debug");
-        assert_eq!(with_parts("cluster=debug"), "gateway=debug,sequencer=debug,membership=debug,leader::sequencer=debug,leader::membership=debug,cluster=debug");
+        assert_eq!(
+            with_parts("cluster=debug"),
+            "gateway=debug,sequencer=debug,membership=debug,leader::sequencer=debug,leader::membership=debug,cluster=debug"
+        );
         assert_eq!(with_parts("coordinator::frontend::pg=debug"), "frontend::pg=debug,coordinator::frontend::pg=debug");
         assert_eq!(
             with_parts("coordinator::cluster=warn"),
@@ -62,7 +65,10 @@ mod tests {
         );
         assert_eq!(with_parts("lease::remote=debug"), "leader::lease::remote=debug,lease::remote=debug");
         let both = with_parts("coordinator::service=warn,coordinator=debug");
-        assert!(both.contains("service=debug,frontend=debug,") && both.contains("membership=debug,service=warn,"), "{both}");
+        assert!(
+            both.contains("service=debug,frontend=debug,") && both.contains("membership=debug,service=warn,"),
+            "{both}"
+        );
         assert_eq!(with_parts("coordinator::jobs=debug"), "jobs=debug,coordinator::jobs=debug");
     }
 }

@@ -14,6 +14,7 @@ use datafusion::logical_expr::simplify::SimplifyContext;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, Volatility, binary_expr, cast};
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
+use exec::parameter::placeholder::parameter;
 use functions::LARGE_BYTES;
 use functions::casts::cast::TIME_CASTS;
 use functions::error::raise;
@@ -22,7 +23,6 @@ use functions::lists::innermost;
 use functions::scalar::{Function, Overload};
 use functions::time::gapfill::BUCKET;
 use functions::types::{Class, class};
-use exec::parameter::placeholder::parameter;
 use proto::Error;
 use std::sync::Arc;
 

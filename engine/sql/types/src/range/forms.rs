@@ -4,7 +4,7 @@
 //! flags u8 | for each bound that it has: length i32, the binary form of the subtype
 //! ```
 
-use super::{DATA_EXCEPTION, Point, Range, RangeType, float_of_rank, rank_of_float};
+use super::{Point, Range, RangeType, float_of_rank, rank_of_float};
 use crate::datetime::{
     parse_date, parse_time, parse_timestamp, parse_timestamptz, write_date, write_time, write_timestamp,
     write_timestamptz,
@@ -174,7 +174,7 @@ pub(super) fn parse_brackets(brackets: Option<&str>) -> Result<(bool, bool)> {
         Some(&[lower @ (b'[' | b'('), upper @ (b']' | b')')]) => Ok((lower == b'[', upper == b']')),
         Some(_) => Err(Error::new(SqlState::SYNTAX_ERROR, "invalid range bound flags")
             .hint("Valid values are \"[]\", \"[)\", \"(]\", and \"()\".")),
-        None => Err(Error::new(DATA_EXCEPTION, "range constructor flags argument must not be null")),
+        None => Err(Error::new(SqlState::DATA_EXCEPTION, "range constructor flags argument must not be null")),
     }
 }
 

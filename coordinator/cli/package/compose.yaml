@@ -1,5 +1,5 @@
 # Three servers on one machine, with certificates of their own:
-#   SERIATIM_SUPERUSER_PASSWORD=secret docker compose -f coordinator/package/compose.yaml up --detach
+#   SERIATIM_SUPERUSER_PASSWORD=secret docker compose -f coordinator/cli/package/compose.yaml up --detach
 name: seriatim
 
 x-environment: &environment
@@ -30,7 +30,7 @@ services:
   # Makes one certificate for all three names. The CA's key stays in a volume that no server has.
   certificates:
     image: seriatim:0.5.0
-    build: {context: ../.., dockerfile: coordinator/package/Dockerfile}
+    build: {context: ../../.., dockerfile: coordinator/cli/package/Dockerfile}
     pull_policy: build
     entrypoint: [sh, -ec]
     command:

@@ -24,7 +24,7 @@ END
 
 main() {
     read_arguments "$@"
-    cd "$(dirname "$0")/../.."
+    cd "$(dirname "$0")/../../.."
     target="${CARGO_TARGET_DIR:-target}"
     out="${out:-$target/package}"
     if [ -z "$binary" ]; then
@@ -87,11 +87,11 @@ read_arguments() {
 
 install_files() {
     install -D -m 755 "$binary" "$root/usr/bin/seriatim"
-    install -D -m 644 "coordinator/package/seriatim@.service" "$root/usr/lib/systemd/system/seriatim@.service"
+    install -D -m 644 "coordinator/cli/package/seriatim@.service" "$root/usr/lib/systemd/system/seriatim@.service"
     for command in embedded server coordinator node; do
-        install -D -m 644 "coordinator/package/$command.toml" "$root/etc/seriatim/$command.toml"
+        install -D -m 644 "coordinator/cli/package/$command.toml" "$root/etc/seriatim/$command.toml"
     done
-    install -D -m 644 coordinator/frontend/console/vendor/LICENSES.txt "$root/usr/share/doc/seriatim/console-licenses.txt"
+    install -D -m 644 coordinator/protocols/frontend/console/vendor/LICENSES.txt "$root/usr/share/doc/seriatim/console-licenses.txt"
     install -D -m 644 LICENSE "$root/usr/share/doc/seriatim/copyright"
     install -D -m 644 CHANGELOG.md "$root/usr/share/doc/seriatim/CHANGELOG.md"
     share="$root/usr/share"
@@ -147,7 +147,7 @@ build_image() {
     # The files that the Dockerfile takes from its stage "build".
     install -D -m 755 "$binary" "$scratch/build/usr/local/bin/seriatim"
     tar -C "$scratch/build" -xf "$base" ./etc/ssl/certs/ca-certificates.crt
-    private_buildah build --quiet --pull-never --isolation chroot --format docker --file coordinator/package/Dockerfile \
+    private_buildah build --quiet --pull-never --isolation chroot --format docker --file coordinator/cli/package/Dockerfile \
         --build-arg BASE=localhost/base --build-context "build=$scratch/build" --iidfile "$scratch/id" . >/dev/null
     private_buildah push --quiet "$(cat "$scratch/id")" "docker-archive:$scratch/image.tar:seriatim:$version"
     mv "$scratch/image.tar" "$out/$name.image.tar"

@@ -1,4 +1,4 @@
-# From the root of the repository: docker build -f coordinator/package/Dockerfile -t seriatim:0.5.0 .
+# From the root of the repository: docker build -f coordinator/cli/package/Dockerfile -t seriatim:0.5.0 .
 # build.sh uses this file too. It brings its own base, and a folder that takes the place of the stage "build".
 ARG BASE=debian:bookworm-slim
 
@@ -15,7 +15,7 @@ FROM ${BASE}
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /usr/local/bin/seriatim /usr/local/bin/
 COPY LICENSE /usr/share/doc/seriatim/copyright
-COPY coordinator/frontend/console/vendor/LICENSES.txt /usr/share/doc/seriatim/console-licenses.txt
+COPY coordinator/protocols/frontend/console/vendor/LICENSES.txt /usr/share/doc/seriatim/console-licenses.txt
 RUN useradd --uid 10001 --user-group --no-log-init --home-dir /var/lib/seriatim seriatim \
     && install -d -o seriatim -g seriatim /var/lib/seriatim /etc/seriatim
 USER 10001:10001

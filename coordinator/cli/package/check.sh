@@ -12,7 +12,7 @@ command_seconds_max=300
 container_seconds_max=600
 
 main() {
-    cd "$(dirname "$0")/../.."
+    cd "$(dirname "$0")/../../.."
     out="${1:-${CARGO_TARGET_DIR:-target}/package}"
     check_checksums
     if [ "$(id -u)" -ne 0 ] || ! command -v podman >/dev/null || ! command -v runc >/dev/null; then
@@ -43,7 +43,7 @@ check_checksums() {
 
 # With the image's own user, volume and command, and the variables of docs/operate/containers.md.
 start_container() {
-    for file in coordinator/package/compose.yaml coordinator/package/kubernetes.yaml docs/operate/containers.md; do
+    for file in coordinator/cli/package/compose.yaml coordinator/cli/package/kubernetes.yaml docs/operate/containers.md; do
         grep -qF "seriatim:$version" "$file" || fail "$file does not name the image seriatim:$version"
     done
     private_podman load --quiet --input "$out/$name.image.tar"
