@@ -17,12 +17,10 @@ use std::borrow::Cow;
 use tree::signatures::{resolve_operator, row_locking};
 use tree::{
     Body, Call, Case, Column, Comparison, Computed, Constant, Expr, ExprKind, FromEntry, FromItem, LockStrength,
-    LockWait, Query, RelationName, Rows,
+    LockWait, Query, RelationName, Rows, SKIPPED_ROWS_MAX,
 };
 use types::PgType;
 
-/// So many locked rows are passed over in the search for free ones.
-pub const SKIPPED_ROWS_MAX: i64 = 1000;
 /// More rows than any table has.
 const COUNT_MAX: i64 = 1 << 60;
 /// Chunk, part and row.
@@ -61,8 +59,8 @@ pub fn with_addresses(mut bound: BoundQuery, environment: &Environment) -> Resul
 }
 
 /// How many rows a query must give for its locks: its limit, its offset, and with SKIP LOCKED the rows that may be skipped.
-pub(crate) fn limit_before_locks(limit: Option<&Expr>, offset: Option<&Expr>, skipped: i64) -> Option<Expr> {
-    let (mut known, mut unknown) = (skipped, Vec::new());
+pub(crate) fn limit_before_locks(limit: Option<&Expr>, offset: Option<&Expr>, skipped: u16) -> Option<Expr> {
+    let (mut known, mut unknown) = (i64::from(skipped), Vec::new());
     let is_given = |count: &&Expr| count.as_constant() != Some(&Constant::Null);
     for count in [limit.filter(is_given)?].into_iter().chain(offset.filter(is_given)) {
         match count.as_constant() {

@@ -37,7 +37,7 @@ pub use change::*;
 pub use conditions::condition_code;
 pub use dependencies::Dependencies;
 pub use expr::*;
-pub use locks::{LockStrength, LockWait, RowLock};
+pub use locks::{LockStrength, LockWait, RowLock, SKIPPED_GUESSES, SKIPPED_ROWS_MAX};
 pub use program::Program;
 pub use query::*;
 pub use relation::*;

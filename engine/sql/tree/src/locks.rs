@@ -25,3 +25,8 @@ pub enum LockWait {
     Skip,
     Fail,
 }
+
+/// SKIP LOCKED passes over at most this many locked rows in its search for free ones.
+pub const SKIPPED_ROWS_MAX: u16 = 1000;
+/// Before it reads that many, SKIP LOCKED tries these guesses of how many rows are locked.
+pub const SKIPPED_GUESSES: [u16; 2] = [8, 64];

@@ -6,20 +6,14 @@ use datafusion::logical_expr::{Expr, LogicalPlan, TableScan};
 use definitions::Slices;
 use exec::widening::Widening;
 use optimizer::subqueries::{Apply, outer_row_number};
-use semantics::host::HostFunction;
 use semantics::plans::{any_expr, any_node};
 use semantics::rules::effects::all_nodes;
 use semantics::rules::order::is_in_order;
 use semantics::security::is_barrier;
-use tree::LockWait;
 
 impl optimizer::cost::Sources for Scope {
     fn may_repeat(&self, plan: &LogicalPlan) -> bool {
         may_repeat(plan, None)
-    }
-
-    fn is_apply(&self, node: &LogicalPlan) -> bool {
-        Apply::of(node).is_some_and(|apply| apply.is_sealed)
     }
 
     fn is_sorted_by(&self, scan: &TableScan, column: &str) -> bool {
@@ -46,12 +40,6 @@ impl optimizer::cost::Sources for Scope {
 
     fn is_in_utc(&self) -> bool {
         matches!(&*self.context.settings.time_zone, "UTC" | "Etc/UTC")
-    }
-
-    fn skipped_rows_max(&self, condition: &Expr) -> Option<usize> {
-        let Expr::ScalarFunction(call) = condition else { return None };
-        let skips = HostFunction::of(&call.func)?.lock_wait()? == LockWait::Skip;
-        skips.then_some(binder::SKIPPED_ROWS_MAX as usize)
     }
 }
 

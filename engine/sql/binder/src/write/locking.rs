@@ -3,7 +3,7 @@
 //! All other queries take their locks as `crate::locking` has it.
 
 use super::target::Writable;
-use crate::locking::{SKIPPED_ROWS_MAX, limit_before_locks};
+use crate::locking::limit_before_locks;
 use crate::query::{row_locks, selection};
 use crate::scope::Role;
 use crate::{Binder, BoundQuery, Environment, errors};
@@ -11,15 +11,12 @@ use proto::{Error, Result, SqlState};
 use syntax::ast;
 use tree::{
     Body, Column, Constant, Expr, ExprKind, FromEntry, LockStrength, LockWait, Query, RelationName, Right, RowLock,
-    Rows, Select, Target,
+    Rows, SKIPPED_GUESSES, SKIPPED_ROWS_MAX, Select, Target,
 };
 use types::PgType;
 
 /// The errors of a view that cannot be written through.
 const NOT_UPDATABLE: [SqlState; 2] = [SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, SqlState::WRONG_OBJECT_TYPE];
-
-/// How many rows SKIP LOCKED expects to skip at first, and then.
-const SKIPPED_GUESSES: [u16; 2] = [8, 64];
 
 #[derive(Debug, Clone)]
 pub struct BoundLocking {
@@ -73,9 +70,7 @@ pub fn bind_locking(
     if query.locks() != locks {
         return Ok(None);
     }
-    let guess = |skipped: u16| {
-        Some((skipped, limit_before_locks(query.limit.as_ref(), query.offset.as_ref(), skipped.into())?))
-    };
+    let guess = |skipped| Some((skipped, limit_before_locks(query.limit.as_ref(), query.offset.as_ref(), skipped)?));
     let guesses = SKIPPED_GUESSES.into_iter().filter(|_| wait == LockWait::Skip).filter_map(guess).collect();
     let waiting = match wait {
         LockWait::Wait => Some(Waiting::Wait),

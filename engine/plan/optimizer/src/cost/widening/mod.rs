@@ -13,6 +13,7 @@ mod slices;
 mod time_bounds;
 
 use crate::cost::logical::{Estimator, Scans};
+use crate::subqueries::Apply;
 use arrow::datatypes::FieldRef;
 use datafusion::common::Result;
 use datafusion::common::tree_node::Transformed;
@@ -31,9 +32,6 @@ pub trait Sources {
     /// Whether the plan may run several times, and by itself.
     fn may_repeat(&self, plan: &LogicalPlan) -> bool;
 
-    /// Whether the node adds the results of a subquery to each row of its only input.
-    fn is_apply(&self, node: &LogicalPlan) -> bool;
-
     /// Whether the table is a plain one, and its sealed rows are in the order of this column.
     fn is_sorted_by(&self, scan: &TableScan, column: &str) -> bool;
 
@@ -43,9 +41,6 @@ pub trait Sources {
     fn sliced(&self, scan: TableScan, slices: Slices) -> TableScan;
 
     fn is_in_utc(&self) -> bool;
-
-    /// For the condition of `SKIP LOCKED`: how many rows the limit below it allows for skipping.
-    fn skipped_rows_max(&self, condition: &Expr) -> Option<usize>;
 }
 
 /// Makes a parameter, given its position after those that the plan has.
@@ -87,7 +82,9 @@ impl Guesser<'_> {
                 LogicalPlan::Filter(filter) if matches!(*filter.input, LogicalPlan::Window(_)) => {
                     self.first_ranks(filter)?
                 }
-                LogicalPlan::Filter(filter) => self.unlocked_rows(filter)?,
+                LogicalPlan::Filter(filter) if rows::skips_locked_rows(&filter.predicate) => {
+                    self.unlocked_rows(filter)?
+                }
                 _ => None,
             };
             Ok(new.filter(|_| self.may_repeat_input(&node)).map_or(Transformed::no(node), Transformed::yes))
@@ -113,6 +110,11 @@ impl Guesser<'_> {
 
 fn growing(first: usize) -> impl Iterator<Item = usize> {
     std::iter::successors(Some(first), |guess| guess.checked_mul(GROWTH))
+}
+
+/// Whether the node adds the results of a subquery to each row of its only input.
+fn is_apply(node: &LogicalPlan) -> bool {
+    Apply::of(node).is_some_and(|apply| apply.is_sealed)
 }
 
 /// The input of a node that treats each row by itself, and adds none.

@@ -1,6 +1,6 @@
 //! Guesses of how many sorted rows a query needs: of one side of a join, for its first ranks, or to find some that nobody has locked.
 
-use super::{Guesser, ROWS_MAX, growing, position, row_wise_input};
+use super::{Guesser, ROWS_MAX, growing, is_apply, position, row_wise_input};
 use crate::cost::ROWS_MIN;
 use crate::cost::logical::column_of;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
@@ -10,9 +10,11 @@ use datafusion::logical_expr::{
 };
 use exec::widening::{Enough, FirstRows, GROWTH, Widening};
 use functions::effects::{Rewrite, may};
+use semantics::host::HostFunction;
 use semantics::plans::any_node;
 use semantics::rules::order::is_in_order;
 use std::sync::Arc;
+use tree::{LockWait, SKIPPED_GUESSES, SKIPPED_ROWS_MAX};
 
 /// A smaller side is joined sooner than a guess has been to its node and back. Tests cross the limit with few rows.
 const SIDE_ROWS_MIN: f64 = if cfg!(debug_assertions) { 16.0 } else { 5_000.0 };
@@ -36,10 +38,9 @@ struct Side<'a> {
 impl Guesser<'_> {
     /// Whatever the side's later rows give comes after all that its first rows give.
     pub(super) fn first_of_join(&self, sort: &Sort, count: usize) -> Result<Option<Widening>> {
-        let Some(side) = self.ordering_side(sort) else { return Ok(None) };
+        let Some(side) = ordering_side(sort) else { return Ok(None) };
         let plain = LogicalPlan::Sort(sort.clone());
-        let guess = |count| replaced(plain.clone(), &side.path, &self.first_rows(&side, count)?);
-        let guesses = self.counts(sort, &side, count).into_iter().map(guess).collect::<Result<_>>()?;
+        let guesses = self.by_rows(&plain, &side, &self.counts(sort, &side, count))?;
         Ok(Some(Widening { guesses, plain, enough: Enough::Rows(count) }))
     }
 
@@ -73,76 +74,29 @@ impl Guesser<'_> {
         is_filter(node) && matches!(below, LogicalPlan::Aggregate(_)) && self.estimator.of(below).cost >= ROWS_MIN
     }
 
-    /// The table below the deepest join from which the first key of the sort comes.
-    fn ordering_side<'a>(&self, sort: &'a Sort) -> Option<Side<'a>> {
-        let keys = sort.expr.iter().take_while(|key| is_movable(key, &sort.input)).cloned().collect();
-        let (mut side, mut found) = (Side { plan: &sort.input, path: vec![0], keys, needs_ties: false }, None);
-        loop {
-            let node = side.plan;
-            let below = node.inputs().into_iter().enumerate().find_map(|(number, input)| {
-                let keys = side.keys.iter().map_while(|key| self.key_below(key, node, number)).collect::<Vec<_>>();
-                (!keys.is_empty()).then_some((number, input, keys))
-            });
-            let Some((number, input, keys)) = below else { break };
-            side.needs_ties |= keys.len() < sort.expr.len() || matches!(node, LogicalPlan::Aggregate(_));
-            side.path.push(number);
-            (side.plan, side.keys) = (input, keys);
-            if matches!(node, LogicalPlan::Join(_)) || self.sources.is_apply(node) {
-                found = Some(side.clone());
-            }
-        }
-        found.filter(|side| is_table(side.plan) && side.can_tell_ties())
-    }
-
-    /// The key over the columns of the node's input with this number.
-    fn key_below(&self, key: &SortExpr, node: &LogicalPlan, number: usize) -> Option<SortExpr> {
-        let (schema, mut is_found) = (node.inputs()[number].schema(), key.expr.any_column_refs());
-        let expr = key.expr.clone().transform_up(|part| {
-            let Expr::Column(_) = &part else { return Ok(Transformed::no(part)) };
-            let at = position(&part, node).and_then(|at| self.origin(node, at, number));
-            let at = at.filter(|at| *at < schema.fields().len());
-            is_found &= at.is_some();
-            Ok(Transformed::yes(at.map_or(part, |at| Expr::Column(Column::from(schema.qualified_field(at))))))
-        });
-        Some(key.with_expr(expr.ok().filter(|_| is_found)?.data))
-    }
-
-    /// Where that input has a column of the node, if leaving out rows by this column there leaves out only their own results.
-    fn origin(&self, node: &LogicalPlan, at: usize, number: usize) -> Option<usize> {
-        use JoinType::{Inner, Left, LeftAnti, LeftMark, LeftSemi, Right, RightAnti, RightSemi};
-        match node {
-            LogicalPlan::Filter(_) | LogicalPlan::SubqueryAlias(_) => Some(at),
-            LogicalPlan::Projection(own) => position(&own.expr[at], &own.input),
-            LogicalPlan::Aggregate(own) => position(own.group_expr.get(at)?, &own.input),
-            LogicalPlan::Join(join) => match (join.join_type, number) {
-                (Inner | Left | LeftSemi | LeftAnti | LeftMark, 0) | (RightSemi | RightAnti, 1) => Some(at),
-                (Inner | Right, 1) => at.checked_sub(join.left.schema().fields().len()),
-                _ => None,
-            },
-            _ => self.sources.is_apply(node).then_some(at),
-        }
-    }
-
-    /// The sort may get guesses of its own.
-    fn first_rows(&self, side: &Side<'_>, count: usize) -> Result<LogicalPlan> {
-        let sort = Sort { expr: side.keys.clone(), input: Arc::new(side.plan.clone()), fetch: Some(count) };
-        let tie_keys = side.keys.iter().filter(|_| side.needs_ties).map(|key| key.expr.clone()).collect();
-        Ok(FirstRows { input: self.everywhere(LogicalPlan::Sort(sort))?.data, count, tie_keys }.node())
+    /// Makes a copy of `plain` for each count, which reads only so many first rows of the side. Their sort may get guesses of its own.
+    fn by_rows(&self, plain: &LogicalPlan, side: &Side<'_>, counts: &[usize]) -> Result<Vec<LogicalPlan>> {
+        let guess = |count: usize| {
+            let sort = Sort { expr: side.keys.clone(), input: Arc::new(side.plan.clone()), fetch: Some(count) };
+            let tie_keys = side.keys.iter().filter(|_| side.needs_ties).map(|key| key.expr.clone()).collect();
+            let first = FirstRows { input: self.everywhere(LogicalPlan::Sort(sort))?.data, count, tie_keys };
+            replaced(plain.clone(), &side.path, &first.node())
+        };
+        counts.iter().copied().map(guess).collect()
     }
 
     /// `WITH TIES` is a condition on `rank()`. If a guess has n rows and ends between two different keys, all other rows rank lower.
     pub(super) fn first_ranks(&self, filter: &Filter) -> Result<Option<LogicalPlan>> {
         let Some((side, count)) = ranked_side(filter) else { return Ok(None) };
         let plain = LogicalPlan::Filter(filter.clone());
-        let guess = |count| replaced(plain.clone(), &side.path, &self.first_rows(&side, count)?);
         let counts = growing(2 * count + GROWTH).take_while(|count| *count <= ROWS_MAX);
-        let guesses = counts.map(guess).collect::<Result<_>>()?;
+        let guesses = self.by_rows(&plain, &side, &Vec::from_iter(counts))?;
         Ok(Some(Widening { guesses, plain, enough: Enough::Rows(count) }.node()))
     }
 
     /// A guess ends between two different keys. So the next one begins with the same rows, and no row is tried twice.
     pub(super) fn unlocked_rows(&self, filter: &Filter) -> Result<Option<LogicalPlan>> {
-        let Some(skipped_max) = self.sources.skipped_rows_max(&filter.predicate) else { return Ok(None) };
+        let skipped_max = usize::from(SKIPPED_ROWS_MAX);
         let Some((sort, depth)) = sort_below(&filter.input) else { return Ok(None) };
         let wanted =
             sort.fetch.filter(|count| *count <= 2 * skipped_max).and_then(|count| count.checked_sub(skipped_max));
@@ -150,9 +104,7 @@ impl Guesser<'_> {
         let is_fit = side.keys.iter().all(|key| is_movable(key, side.plan)) && side.can_tell_ties();
         let Some(wanted) = wanted.filter(|_| is_fit && !any_node(side.plan, may_vary)) else { return Ok(None) };
         let plain = LogicalPlan::clone(&filter.input);
-        let guess = |skipped| replaced(plain.clone(), &side.path, &self.first_rows(&side, wanted + skipped)?);
-        let skipped = growing(GROWTH).take_while(|skipped| *skipped <= skipped_max / GROWTH);
-        let guesses = skipped.map(guess).collect::<Result<_>>()?;
+        let guesses = self.by_rows(&plain, &side, &SKIPPED_GUESSES.map(|skipped| wanted + usize::from(skipped)))?;
         let widening = Widening { guesses, plain: self.everywhere(plain)?.data, enough: Enough::ReaderStops };
         replaced(LogicalPlan::Filter(filter.clone()), &[0], &widening.node()).map(Some)
     }
@@ -165,6 +117,61 @@ impl Side<'_> {
             |key: &SortExpr| key.expr.get_type(self.plan.schema()).is_ok_and(|ty| !ty.is_floating() && !ty.is_nested());
         !self.needs_ties || self.keys.iter().all(is_exact)
     }
+}
+
+/// The table below the deepest join from which the first key of the sort comes.
+fn ordering_side(sort: &Sort) -> Option<Side<'_>> {
+    let keys = sort.expr.iter().take_while(|key| is_movable(key, &sort.input)).cloned().collect();
+    let (mut side, mut found) = (Side { plan: &sort.input, path: vec![0], keys, needs_ties: false }, None);
+    loop {
+        let node = side.plan;
+        let below = node.inputs().into_iter().enumerate().find_map(|(number, input)| {
+            let keys = side.keys.iter().map_while(|key| key_below(key, node, number)).collect::<Vec<_>>();
+            (!keys.is_empty()).then_some((number, input, keys))
+        });
+        let Some((number, input, keys)) = below else { break };
+        side.needs_ties |= keys.len() < sort.expr.len() || matches!(node, LogicalPlan::Aggregate(_));
+        side.path.push(number);
+        (side.plan, side.keys) = (input, keys);
+        if matches!(node, LogicalPlan::Join(_)) || is_apply(node) {
+            found = Some(side.clone());
+        }
+    }
+    found.filter(|side| is_table(side.plan) && side.can_tell_ties())
+}
+
+/// The key over the columns of the node's input with this number.
+fn key_below(key: &SortExpr, node: &LogicalPlan, number: usize) -> Option<SortExpr> {
+    let (schema, mut is_found) = (node.inputs()[number].schema(), key.expr.any_column_refs());
+    let expr = key.expr.clone().transform_up(|part| {
+        let Expr::Column(_) = &part else { return Ok(Transformed::no(part)) };
+        let at = position(&part, node).and_then(|at| origin(node, at, number));
+        let at = at.filter(|at| *at < schema.fields().len());
+        is_found &= at.is_some();
+        Ok(Transformed::yes(at.map_or(part, |at| Expr::Column(Column::from(schema.qualified_field(at))))))
+    });
+    Some(key.with_expr(expr.ok().filter(|_| is_found)?.data))
+}
+
+/// Where that input has a column of the node, if leaving out rows by this column there leaves out only their own results.
+fn origin(node: &LogicalPlan, at: usize, number: usize) -> Option<usize> {
+    use JoinType::{Inner, Left, LeftAnti, LeftMark, LeftSemi, Right, RightAnti, RightSemi};
+    match node {
+        LogicalPlan::Filter(_) | LogicalPlan::SubqueryAlias(_) => Some(at),
+        LogicalPlan::Projection(own) => position(&own.expr[at], &own.input),
+        LogicalPlan::Aggregate(own) => position(own.group_expr.get(at)?, &own.input),
+        LogicalPlan::Join(join) => match (join.join_type, number) {
+            (Inner | Left | LeftSemi | LeftAnti | LeftMark, 0) | (RightSemi | RightAnti, 1) => Some(at),
+            (Inner | Right, 1) => at.checked_sub(join.left.schema().fields().len()),
+            _ => None,
+        },
+        _ => is_apply(node).then_some(at),
+    }
+}
+
+pub(super) fn skips_locked_rows(condition: &Expr) -> bool {
+    let Expr::ScalarFunction(call) = condition else { return false };
+    HostFunction::of(&call.func).is_some_and(|function| function.lock_wait() == Some(LockWait::Skip))
 }
 
 /// The table and the n of `rank() OVER (ORDER BY …) <= n`.

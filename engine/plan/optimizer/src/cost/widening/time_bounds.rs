@@ -1,7 +1,7 @@
 //! `WHERE time > (SELECT …)`. A runtime filter excludes chunks only after the plan has listed them all. So with many chunks, the
 //! bounds are computed first, and become parameters of the rest.
 
-use super::{NewParameter, Sources};
+use super::{NewParameter, Sources, is_apply};
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::utils::split_conjunction;
@@ -41,7 +41,7 @@ pub(super) fn computed_first(
     })?;
     // The optimizer may have copied a subquery, and a second run of it might give another result.
     let may_have_copy = |node: &LogicalPlan| match node {
-        LogicalPlan::Extension(own) => own.node.as_any().is::<Widening>() || sources.is_apply(node),
+        LogicalPlan::Extension(own) => own.node.as_any().is::<Widening>() || is_apply(node),
         _ => matches!(node, LogicalPlan::Subquery(_)),
     };
     if any_node(&rest.data, may_have_copy) || !sources.may_repeat(&rest.data) {
