@@ -1,5 +1,5 @@
 //! The guesses of an outermost SKIP LOCKED: its query with lower limits. The session takes the locks of such a query after its plan has
-//! ended, so `exec::widening` could not tell whether a guess was enough.
+//! ended, so it calls `exec::widening::widen` itself: no operator could tell whether a guess was enough.
 
 use crate::query::prepare_bindable;
 use crate::session::Session;

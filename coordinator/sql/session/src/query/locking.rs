@@ -15,6 +15,7 @@ use arrow::compute::take_record_batch;
 use binder::{BoundLocking, BoundQuery, Environment, RowsCount, Variables, Waiting, bind_locking};
 use cluster::locks::Mode;
 use datafusion::scalar::ScalarValue;
+use exec::widening::{Verdict, widen};
 use futures::StreamExt;
 use gateway::ingest::Addresses;
 use gateway::{RowName, RowTurn};
@@ -26,7 +27,7 @@ use service::{Outcome, OutputColumn, Tag};
 use std::collections::HashSet;
 use std::sync::Arc;
 use syntax::ast::{LockClauseStrength, SelectStmt};
-use tree::LockStrength;
+use tree::{LockStrength, SKIPPED_GUESSES};
 use types::PgType;
 use write::{Basis, LocalRelations, QueryPlan, RowKey, Target, identity_columns, is_unchanged};
 
@@ -232,18 +233,32 @@ async fn locked_rows(
     if let Some(key) = &plan.row_key {
         start.turn = key.turn(session, params).await?;
     }
-    let (mut current, mut waits_count) = (plan.renewal.take(), 0);
-    let mut skipped = 0;
+    let mut locked = widen(SKIPPED_GUESSES.len(), (session, start), move |(session, start), guess| {
+        try_guess(session, start, query, plan, params, guess)
+    });
+    locked.next().await.expect("the attempt without a guess gives rows or an error")
+}
+
+/// Runs the query until no other transaction makes it begin again. Only SKIP LOCKED makes use of the guess.
+async fn try_guess<'a>(
+    session: &'a mut Session,
+    mut start: Start,
+    query: &SelectStmt,
+    plan: &LockingPlan,
+    params: &[ScalarValue],
+    guess: Option<usize>,
+) -> Result<(Option<Spool>, Verdict<(&'a mut Session, Start)>)> {
+    let (renewal, mut current, mut waits_count) = (&plan.renewal, plan.renewal.take(), 0);
     let locked = loop {
         current = renewed(session, query, plan, current).await?;
         let plan = current.as_ref().unwrap_or(plan);
-        let locked = match attempt(session, plan, params, skipped).await {
+        let locked = match attempt(session, plan, params, guess).await {
             Ok(Found::Locked(locked)) => locked,
-            Ok(Found::TooFew { skipped: more }) => {
-                proto::mark!("retry: more rows were locked than guessed");
+            Ok(Found::TooFew { is_widest }) => {
                 start.roll_back(&mut session.txn, &mut session.client).await?;
-                skipped = more;
-                continue;
+                renewal.keep(current);
+                let state = (session, start);
+                return Ok((None, if is_widest { Verdict::GiveUp(state) } else { Verdict::TooSmall(state) }));
             }
             Err(error) => {
                 start.again(&mut session.txn, &mut session.client, error, false).await?;
@@ -266,11 +281,11 @@ async fn locked_rows(
         }
         session.txn.refresh().await?;
     };
-    plan.renewal.keep(current);
+    renewal.keep(current);
     if !locked.is_empty() {
         start.keep_turn(&mut session.txn).await;
     }
-    Ok(locked)
+    Ok((Some(locked), Verdict::Enough))
 }
 
 /// # Errors
@@ -323,12 +338,17 @@ enum Found {
     Locked(Spool),
     /// Others hold more rows than a guess has allowed for.
     TooFew {
-        skipped: usize,
+        is_widest: bool,
     },
 }
 
-/// It expects to skip more than `skipped` rows.
-async fn attempt(session: &mut Session, plan: &LockingPlan, params: &[ScalarValue], skipped: usize) -> Result<Found> {
+/// Runs the query once. It takes a wider guess than `guess` if more rows are known to be held.
+async fn attempt(
+    session: &mut Session,
+    plan: &LockingPlan,
+    params: &[ScalarValue],
+    guess: Option<usize>,
+) -> Result<Found> {
     let own = relations(session, &plan.targets).await?;
     // These may be changed by the time they are tried, and would make the statement begin again.
     let mut held = HashSet::new();
@@ -339,7 +359,8 @@ async fn attempt(session: &mut Session, plan: &LockingPlan, params: &[ScalarValu
         let transaction = transaction.lock().await;
         held.retain(|row| !transaction.has_turn(*row));
     }
-    let guess = Guess::above(skipped.max(held.len()), &plan.guesses, session);
+    let guesses = guess.and_then(|number| plan.guesses.get(number..)).unwrap_or_default();
+    let guess = Guess::above(held.len(), guesses, session);
     let chosen = if let Some(guess) = guess { Box::pin(guess.plan(session, &own)).await? } else { &plan.query };
     let (_, stream) = query::rows_with(session, chosen, params, &own).await?;
     let rows = session.txn.spool().filled(stream).await?;
@@ -350,7 +371,7 @@ async fn attempt(session: &mut Session, plan: &LockingPlan, params: &[ScalarValu
             let locked = free(&mut session.txn, plan, (limit, offset), &rows, &held).await?;
             let spare = (rows.rows_count() as u64).saturating_sub(limit.saturating_add(offset));
             Ok(match guess.filter(|guess| (locked.rows_count() as u64) < limit && spare >= guess.skipped as u64) {
-                Some(guess) => Found::TooFew { skipped: guess.skipped },
+                Some(guess) => Found::TooFew { is_widest: guesses.iter().all(|it| it.skipped <= guess.skipped) },
                 None => Found::Locked(locked),
             })
         }

@@ -2,7 +2,7 @@
 //! `cost::widened` decides where, and makes the guesses. None of this travels to a node.
 //!
 //! A [`Widening`] is a leaf that holds one plan for each guess, and last the plan without a guess. The `operator` has each one planned
-//! when its turn comes. A guess limits a scan to some time slices, or a sort to its `first_rows`.
+//! when the `search` comes to it. A guess limits a scan to some time slices, or a sort to its `first_rows`.
 //!
 //! Invariants
 //! - All runs read the statement's snapshot, and none calls a volatile function or the session.
@@ -10,9 +10,11 @@
 
 mod first_rows;
 mod operator;
+mod search;
 
 pub use first_rows::FirstRows;
 pub use operator::{Attempt, AttemptPlanner, WideningExec};
+pub use search::{Verdict, widen};
 
 use datafusion::common::{DFSchemaRef, Result};
 use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalNodeCore};

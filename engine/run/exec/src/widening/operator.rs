@@ -1,6 +1,7 @@
 //! The operator that tries one guess after the other. It can be executed any number of times.
 
 use super::first_rows::{collected, has_all_rows};
+use super::search::{Verdict, widen};
 use super::{Enough, Widening};
 use crate::fragment::answer::conformed;
 use arrow::array::{Array, RecordBatch};
@@ -98,13 +99,18 @@ impl WideningExec {
     /// # Errors
     /// Of planning.
     pub async fn first_plan(&self, context: &TaskContext) -> Result<Plan> {
-        let number = if self.enough == Enough::Parameters { self.attempts.len() - 1 } else { 0 };
+        let number = if self.enough == Enough::Parameters { self.guesses_count() } else { 0 };
         Ok(self.planned(number, &[], context).await?.0)
+    }
+
+    /// This is also the number of the attempt without a guess.
+    fn guesses_count(&self) -> usize {
+        self.attempts.len() - 1
     }
 
     /// Plans the attempt with this number, or the last one in its place. Also tells whether the plan has a guess.
     async fn planned(&self, number: usize, found: &[ScalarValue], context: &TaskContext) -> Result<(Plan, bool)> {
-        let (planner, plain) = (planner(context), self.attempts.len() - 1);
+        let (planner, plain) = (planner(context), self.guesses_count());
         let is_guess = number < plain && !planner.saves_little(&self.attempts[number], context);
         // The plan before may hold the table of a join.
         let runs_count = self.latest.lock().take().map_or(0, |(count, _)| count);
@@ -115,21 +121,22 @@ impl WideningExec {
         Ok((plan, is_guess))
     }
 
-    /// Returns the rows to pass on, and where to go on if the reader wants more.
+    /// Runs one attempt, and returns the rows to pass on. Earlier attempts have passed on `given` rows.
     async fn run(
-        &self,
-        Progress { number, given }: Progress,
-        context: &Arc<TaskContext>,
-    ) -> Result<(Rows, Option<Progress>)> {
-        let ((plan, is_guess), plain) = (self.planned(number, &[], context).await?, self.attempts.len() - 1);
-        let rows = execute_stream(Arc::clone(&plan), Arc::clone(context))?;
+        self,
+        guess: Option<usize>,
+        given: usize,
+        context: Arc<TaskContext>,
+    ) -> Result<(Option<Rows>, Verdict<usize>)> {
+        let (plan, is_guess) = self.planned(guess.unwrap_or(self.guesses_count()), &[], &context).await?;
+        let rows = execute_stream(Arc::clone(&plan), Arc::clone(&context))?;
         if !is_guess {
-            return Ok((after(given, rows.boxed()), None));
+            return Ok((Some(after(given, rows.boxed())), Verdict::Enough));
         }
-        let (batches, memory) = match collected(rows, context).await.map_err(from_datafusion) {
+        let (batches, memory) = match collected(rows, &context).await.map_err(from_datafusion) {
             Err(error) if may_come_from_guess(&error) => {
                 proto::mark!("retry: a guess has failed");
-                return Ok((stream::empty().boxed(), Some(Progress { number: plain, given })));
+                return Ok((None, Verdict::GiveUp(given)));
             }
             outcome => outcome.map_err(raise)?,
         };
@@ -138,24 +145,19 @@ impl WideningExec {
             Enough::Rows(wanted) => count >= wanted,
             Enough::Values => batches.iter().flat_map(RecordBatch::columns).all(|it| it.logical_null_count() == 0),
             Enough::ReaderStops => false,
-            Enough::Parameters => return Ok((self.with_parameters(batches, context).await?, None)),
+            Enough::Parameters => return Ok((Some(self.with_parameters(batches, &context).await?), Verdict::Enough)),
         };
         let rows = stream::iter(batches).map(move |batch| {
             let _kept = &memory;
             Ok(batch)
         });
-        let rows = after(given, rows.boxed());
-        if is_enough || has_all_rows(&plan) {
-            return Ok((rows, None));
-        }
+        let rows = Some(after(given, rows.boxed()));
         Ok(match self.enough {
+            _ if is_enough || has_all_rows(&plan) => (rows, Verdict::Enough),
             // All new rows tie, and those of the next guess probably would too.
-            Enough::ReaderStops if count <= given => (rows, Some(Progress { number: plain, given })),
-            Enough::ReaderStops => (rows, Some(Progress { number: number + 1, given: count })),
-            _ => {
-                proto::mark!("retry: a guess was too small");
-                (stream::empty().boxed(), Some(Progress { number: number + 1, given }))
-            }
+            Enough::ReaderStops if count <= given => (rows, Verdict::GiveUp(given)),
+            Enough::ReaderStops => (rows, Verdict::TooSmall(count)),
+            _ => (None, Verdict::TooSmall(given)),
         })
     }
 
@@ -173,14 +175,6 @@ impl WideningExec {
         self.is_small.fetch_and(was_small, Ordering::Relaxed);
         Ok(execute_stream(plan, Arc::clone(context))?.boxed())
     }
-}
-
-#[derive(Default)]
-struct Progress {
-    /// Of the next attempt.
-    number: usize,
-    /// How many rows have been passed on.
-    given: usize,
 }
 
 fn planner(context: &TaskContext) -> &'static dyn AttemptPlanner {
@@ -217,13 +211,8 @@ impl ExecutionPlan for WideningExec {
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let (own, schema, metrics) = (self.clone(), self.schema(), BaselineMetrics::new(&self.metrics, partition));
-        let runs = stream::try_unfold(Some(Progress::default()), move |progress| {
-            let (own, context) = (own.clone(), Arc::clone(&context));
-            async move {
-                let Some(progress) = progress else { return Ok(None) };
-                own.run(progress, &context).await.map(Some)
-            }
-        });
+        let runs =
+            widen(self.guesses_count(), 0, move |given, guess| own.clone().run(guess, given, Arc::clone(&context)));
         let rows = runs.try_flatten().map(move |batch: Result<RecordBatch>| {
             let batch = batch?;
             metrics.record_output(batch.num_rows());

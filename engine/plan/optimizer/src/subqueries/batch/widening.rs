@@ -8,20 +8,22 @@ use super::numbered::{Numbered, Rewriter, columns_of};
 use super::references::{reference, resolved, substituted};
 use super::{Inputs, Query, Stage};
 use crate::subqueries::answer::{call, grouped};
-use crate::subqueries::pace::{GROWTH, RUNS_PER_PLAN};
+use crate::subqueries::pace::RUNS_PER_PLAN;
 use crate::subqueries::runs::Run;
 use crate::subqueries::tables::{TableOf, is_stored_time};
 use arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch};
 use arrow::compute::{and_not, cast, concat_batches, filter, filter_record_batch, is_not_null};
 use arrow::datatypes::{DataType, Field, Int64Type, SchemaRef, TimeUnit};
-use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::{DataFusionError, Result};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{
     Aggregate, BinaryExpr, Expr, ExprSchemable, Filter, JoinType, LogicalPlan, Operator, Sort, SortExpr, TableScan,
     binary_expr,
 };
 use datafusion::physical_expr::PhysicalExpr;
+use exec::widening::{GROWTH, Verdict, widen};
+use futures::TryStreamExt;
 use semantics::plans::filtered;
 use semantics::security::is_barrier;
 use std::sync::Arc;
@@ -228,27 +230,28 @@ impl Widening {
     ) -> Result<RecordBatch> {
         let outer = RecordBatch::try_new(Arc::clone(&self.outer), inputs.outer[..self.outer.fields().len()].to_vec())?;
         let near = self.near.evaluate(&outer)?.into_array(outer.num_rows())?;
-        let (mut lacking, mut width, mut found) = (is_not_null(&near)?, self.width.load(Ordering::Relaxed), Vec::new());
-        for guesses in 0..=GUESSES_MAX {
-            let (mut round, is_open) = (inputs.clone(), guesses == GUESSES_MAX);
-            round.outer[self.position + 1] = self.far_ends(&near, width, is_open)?;
-            round.outer = round.outer.iter().map(|column| filter(column, &lacking)).collect::<Result<_, _>>()?;
+        let (near, mut lacking) = (&near, is_not_null(&near)?);
+        let first = (&mut lacking, self.width.load(Ordering::Relaxed));
+        let rounds = widen(GUESSES_MAX, first, |(lacking, width), guess: Option<usize>| async move {
+            let (mut round, is_open) = (inputs.clone(), guess.is_none());
+            round.outer[self.position + 1] = self.far_ends(near, width, is_open)?;
+            round.outer = round.outer.iter().map(|column| filter(column, lacking)).collect::<Result<_, _>>()?;
             let rows = query.rows(&round, run).await?;
             let counts = query.counts(&rows, inputs);
-            if counts.iter().filter(|count| **count == self.rows_count).count() > outer.num_rows() / 2 {
+            if counts.iter().filter(|count| **count == self.rows_count).count() > near.len() / 2 {
                 self.width.store(width, Ordering::Relaxed);
             }
             let counts = counts.into_iter().zip(lacking.values());
             let done = counts.map(|(count, lacks)| lacks && (is_open || count == self.rows_count)).collect::<Vec<_>>();
             let kept = query.numbers(&rows).iter().map(|number| done[*number as usize]).collect::<Vec<_>>();
-            found.push(filter_record_batch(&rows, &BooleanArray::from(kept))?);
-            lacking = and_not(&lacking, &BooleanArray::from(done))?;
-            if lacking.true_count() < RUNS_PER_PLAN {
-                break;
-            }
-            proto::mark!("subqueries: an open range is widened");
-            width = width.saturating_mul(GROWTH as i64);
-        }
+            *lacking = and_not(lacking, &BooleanArray::from(done))?;
+            let verdict = match lacking.true_count() < RUNS_PER_PLAN {
+                true => Verdict::Enough,
+                false => Verdict::TooSmall((lacking, width.saturating_mul(GROWTH as i64))),
+            };
+            Ok::<_, DataFusionError>((Some(filter_record_batch(&rows, &BooleanArray::from(kept))?), verdict))
+        });
+        let found: Vec<RecordBatch> = rounds.try_collect().await?;
         unanswered.extend(lacking.values().set_indices());
         Ok(concat_batches(&found[0].schema(), &found)?)
     }
