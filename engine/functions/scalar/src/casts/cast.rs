@@ -251,7 +251,7 @@ fn numeric_to_float(value: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
     }
     let floats = match value.as_binary_view_opt().and_then(crate::numbers::digits::to_doubles) {
         Some(floats) => floats,
-        None => crate::numbers::long::to_doubles(value).map_err(raise)?,
+        None => types::numeric::to_doubles(value).map_err(raise)?,
     };
     Ok(Arc::new(Float64Array::new(floats.into(), value.logical_nulls())))
 }

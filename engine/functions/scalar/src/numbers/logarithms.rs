@@ -1,9 +1,8 @@
 //! Logarithms of numerics in binary fixed point, without allocations. Each gives the digits and the scale that `Numeric` gives, or `None`.
 
-use super::long::Long;
 use arrow::datatypes::i256;
 use proto::numeric::LONG_POWERS;
-use types::numeric::{LongScaled, SIGNIFICANT_DIGITS_MIN};
+use types::numeric::{Long, LongScaled, SIGNIFICANT_DIGITS_MIN};
 
 /// The bits after the point. The last `UNSURE_BITS` of a logarithm may be wrong.
 const BITS: u8 = 112;
@@ -24,7 +23,7 @@ pub(super) fn log10(value: Long) -> Option<LongScaled> {
 /// The logarithm, and the scale that PostgreSQL gives it.
 fn natural(value: Long) -> Option<(i128, u16)> {
     value.digits.to_i128().filter(|digits| *digits > 0 && value.scale <= 24)?;
-    let float = value.to_f64();
+    let float = value.nearest_float()?;
     // The scale follows from an estimate of the result, so values near its steps are left out.
     let magnitude = match float.ln().abs() {
         0.11..9.99 => 0,

@@ -2,7 +2,6 @@
 //! to be computed of a `numeric` is `numeric`'s and `types::numeric`'s.
 
 use super::arithmetic::{checked, float_out_of_range, out_of_range};
-use super::long::Long;
 use super::{logarithms, numeric};
 use crate::raise;
 use crate::scalar::{Call, Function, Overload};
@@ -17,7 +16,7 @@ use datafusion::logical_expr::ReturnFieldArgs;
 use kernels::Kernels;
 use proto::{Error, SqlState};
 use std::sync::Arc;
-use types::numeric::{LongScaled, Numeric, Rounding, Word};
+use types::numeric::{Long, LongScaled, Numeric, Rounding, Word};
 
 pub fn functions() -> Vec<Function> {
     vec![

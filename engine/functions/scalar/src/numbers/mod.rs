@@ -7,7 +7,6 @@ pub mod float_digits;
 pub mod greatest;
 mod integers;
 mod logarithms;
-pub mod long;
 mod math;
 pub mod money;
 mod numeric;

@@ -1,7 +1,6 @@
 //! Operators and functions of numerics, each value with a scale of its own. Arguments come in whatever form holds exact
 //! numbers; results are computed numerics.
 
-use super::long::Long;
 use crate::options::shortcuts;
 use crate::raise;
 use crate::scalar::{Call, Function, Overload};
@@ -13,7 +12,7 @@ use datafusion::common::Result;
 use datafusion::logical_expr::ColumnarValue;
 use proto::{Error, Shortcut};
 use std::sync::Arc;
-use types::numeric::{LongScaled, Numbers, Numeric, Rounding, Scaled, Word, computed, computed_long, to_free};
+use types::numeric::{Long, LongScaled, Numbers, Numeric, Rounding, Scaled, Word, computed, computed_long, to_free};
 
 pub fn functions() -> Vec<Function> {
     vec![
@@ -76,7 +75,7 @@ impl Operand {
         }
         let value = numbers.get(0).map_err(raise)?;
         let nulls = value.is_none().then(|| NullBuffer::new_null(rows));
-        let constant = Some((numbers.word(0), Long::read(&numbers, 0), value.unwrap_or(Numeric::NaN)));
+        let constant = Some((numbers.word(0), numbers.long(0), value.unwrap_or(Numeric::NaN)));
         Ok(Operand { numbers, nulls, constant })
     }
 
@@ -92,7 +91,7 @@ impl Operand {
     fn long(&self, row: usize) -> Option<Long> {
         match &self.constant {
             Some((_, long, _)) => *long,
-            None => Long::read(&self.numbers, row),
+            None => self.numbers.long(row),
         }
     }
 

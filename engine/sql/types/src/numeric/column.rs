@@ -1,6 +1,6 @@
 //! Columns of exact numbers, in each of the Arrow forms that hold them, and the one form that holds every `numeric`.
 
-use super::{Decimal, Integer, Numeric, Scaled, Word, out_of_range};
+use super::{Decimal, Integer, Long, Numeric, Scaled, Word, out_of_range};
 use crate::PgType;
 use arrow::array::{
     Array, ArrayRef, AsArray, BinaryViewArray, Decimal128Array, Decimal256Array, Int64Array, NullBufferBuilder,
@@ -8,7 +8,7 @@ use arrow::array::{
 use arrow::buffer::NullBuffer;
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Decimal128Type, Decimal256Type, Int64Type, i256};
-use proto::numeric::{ViewMaker, read_view};
+use proto::numeric::{LONG_POWERS, ViewMaker, read_long, read_view};
 use proto::{Error, Result};
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use std::sync::Arc;
 pub const FREE: DataType = DataType::BinaryView;
 
 /// As [`Scaled`], in 256 bits. The digits are not `i256::MIN`.
-pub type LongScaled = (i256, u16);
+pub type LongScaled = Scaled<i256>;
 
 /// The decimal type, and the digits in it, that hold a value with its scale; `None` for more than 38 digits.
 pub fn as_decimal(value: &Numeric) -> Option<(i128, u8, i8)> {
@@ -65,6 +65,22 @@ impl Numbers {
             _ => return None,
         };
         Some(Word { digits, scale })
+    }
+
+    /// `None` for a value that does not fit into 256 bits, or cannot be negated there. The answer for a NULL is arbitrary.
+    #[inline]
+    pub fn long(&self, row: usize) -> Option<Long> {
+        let (digits, scale) = match self {
+            Numbers::Free(values) => match read_view(values.views()[row]) {
+                Some((digits, scale)) => (i256::from(digits), scale),
+                None => read_long(values.value(row))?,
+            },
+            Numbers::Decimals(values, scale) => (i256::from_i128(values.value(row)), u16::try_from(*scale).ok()?),
+            Numbers::Wide(values, scale) => (values.value(row), u16::try_from(*scale).ok()?),
+            Numbers::Integers(values) => (i256::from(values.value(row)), 0),
+            Numbers::Nulls => return None,
+        };
+        (usize::from(scale) < LONG_POWERS.len() && digits != i256::MIN).then_some(Long { digits, scale })
     }
 
     /// A result for each row: from `quick` if it has one, and otherwise from `general`. That of a NULL is arbitrary.
@@ -226,6 +242,23 @@ pub fn to_free(array: &ArrayRef) -> Result<ArrayRef> {
     let numbers = Numbers::new(array)?;
     let general = |row| Ok(numbers.get(row)?.unwrap_or(Numeric::ZERO));
     computed(array.len(), array.logical_nulls(), |row| numbers.word(row).map(Word::scaled), general)
+}
+
+/// The nearest float for each of some exact numbers. That of a NULL is arbitrary.
+///
+/// # Errors
+/// 22003 for a value that is too large, or too small to be told from zero.
+pub fn to_doubles(array: &ArrayRef) -> Result<Vec<f64>> {
+    let (numbers, mut floats) = (Numbers::new(array)?, vec![0.0; array.len()]);
+    for (row, float) in floats.iter_mut().enumerate() {
+        let long = || numbers.long(row).and_then(Long::nearest_float);
+        if let Some(nearest) = numbers.word(row).and_then(Word::to_f64).or_else(long) {
+            *float = nearest;
+        } else if let Some(number) = numbers.get(row)? {
+            *float = number.to_f64()?;
+        }
+    }
+    Ok(floats)
 }
 
 /// Brings numbers to a column of `numeric(p,s)`.

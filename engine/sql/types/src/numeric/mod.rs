@@ -3,7 +3,8 @@
 //!
 //! `column` has the Arrow forms of such values. `integer` holds the digits; here are sums, products, quotients and rounding;
 //! `functions` has roots, logarithms and powers, `moments` sums and variances, `text` the text and binary forms and floats,
-//! `key` the bytes that columns hold. `word` computes the same results faster for values that fit into a machine word.
+//! `key` the bytes that columns hold. `fixed` computes the same results faster in an integer of some `width`, and `word` has
+//! the conversions of the narrowest.
 //!
 //! How many digits a result has follows PostgreSQL 15: a quotient has 16 significant digits or
 //! more, counted in groups of four.
@@ -12,11 +13,13 @@
 //! - At most 131,072 digits before the point and 16,383 after it; operations that leave this range fail with 22003.
 
 mod column;
+mod fixed;
 mod functions;
 mod integer;
 mod key;
 mod moments;
 mod text;
+mod width;
 mod word;
 
 #[cfg(test)]
@@ -25,11 +28,12 @@ mod laws;
 mod tests;
 
 pub use column::{
-    FREE, LongScaled, Numbers, NumericBuilder, as_decimal, computed, computed_long, limited, to_decimals, to_free,
+    FREE, LongScaled, Numbers, NumericBuilder, as_decimal, computed, computed_long, limited, to_decimals, to_doubles,
+    to_free,
 };
+pub use fixed::{Fixed, Long, Rounding, Scaled, Word};
 pub use integer::Integer;
 pub use moments::{Moments, Spread};
-pub use word::{Rounding, Scaled, Word};
 
 use super::PgType;
 use super::decimal::overflow;
@@ -155,11 +159,17 @@ impl Decimal {
     }
 }
 
-/// How many digits a quotient gets after the point.
 fn quotient_scale(left: &Decimal, right: &Decimal) -> u32 {
     let ((left_place, left_group), (right_place, right_group)) = (left.first_group(), right.first_group());
-    let place = left_place - right_place - i32::from(left_group <= right_group);
-    result_scale(SIGNIFICANT_DIGITS_MIN - place * 4, &[left, right])
+    scale_from_groups(left_place - right_place, left_group > right_group, left.scale.max(right.scale))
+}
+
+/// How many digits a quotient gets after the point. The dividend's first group of four digits lies `places_apart` groups before the
+/// divisor's, and `is_greater` says whether its value is the greater one. `scale_min` is the larger scale of the two operands.
+#[inline(always)]
+fn scale_from_groups(places_apart: i32, is_greater: bool, scale_min: u32) -> u32 {
+    let place = places_apart - i32::from(!is_greater);
+    (SIGNIFICANT_DIGITS_MIN - place * 4).max(scale_min as i32).min(RESULT_SCALE_MAX) as u32
 }
 
 /// `wanted`, but no less than the operands have.

@@ -1,44 +1,9 @@
-//! Numerics whose digits fit into a machine word. Each operation gives exactly the digits and the scale that `Numeric` gives, or
-//! `None`, after which the caller asks `Numeric`. So no error is raised here.
+//! Conversions of a `Word` from and to text, floats and decimals. Each gives exactly what `Numeric` gives, or `None`, after which the
+//! caller asks `Numeric`.
 
+use super::fixed::{Rounding, Word};
 use super::integer::POWERS as WIDE_POWERS;
-use super::{Decimal, Integer, Numeric, SIGNIFICANT_DIGITS_MIN};
-use proto::numeric::POWERS;
-
-/// `digits * 10^-scale`. The scale is at most 38. Equal words have the same scale too.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Word {
-    pub digits: i64,
-    pub scale: u16,
-}
-
-/// The digits and the scale of a result, which may need two words.
-pub type Scaled = (i128, u16);
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Rounding {
-    HalfAway,
-    Zero,
-    Up,
-    Down,
-}
-
-#[inline(always)]
-fn power(exponent: u16) -> Option<i64> {
-    POWERS.get(usize::from(exponent)).map(|power| *power as i64)
-}
-
-/// `magnitude / 10^exponent` for an exponent up to 18. Division by a constant compiles to a multiplication.
-#[inline(always)]
-fn shifted_down(magnitude: u64, exponent: u16) -> u64 {
-    match exponent {
-        1 => magnitude / 10,
-        2 => magnitude / 100,
-        3 => magnitude / 1_000,
-        4 => magnitude / 10_000,
-        _ => magnitude / POWERS[usize::from(exponent)],
-    }
-}
+use super::width::Width;
 
 impl Word {
     /// Reads up to 18 digits with an optional minus sign and point.
@@ -62,7 +27,7 @@ impl Word {
     /// The first `significant` digits of a float, at most 15, rounded half to even as `printf` does, and trimmed.
     #[inline]
     pub fn from_float(value: f64, significant: u16) -> Option<Word> {
-        let bound = power(significant)?;
+        let bound = i64::power_of_ten(significant)?;
         if !(1e-7..bound as f64).contains(&value.abs()) {
             return (value == 0.0).then_some(Word { digits: 0, scale: 0 });
         }
@@ -84,7 +49,8 @@ impl Word {
     pub fn rounded_float(value: f64, significant: u16, places: u16) -> Option<i64> {
         /// A sum with it has no bits after the point, and its lowest bits are the nearest integer.
         const ROUNDER: f64 = (3_u64 << 51) as f64;
-        let (scaled, tolerance) = (value * power(places)? as f64, 10.0 / power(significant)? as f64);
+        let (scaled, tolerance) =
+            (value * i64::power_of_ten(places)? as f64, 10.0 / i64::power_of_ten(significant)? as f64);
         let sum = scaled + ROUNDER;
         let is_clear = (scaled - (sum - ROUNDER)).abs() + scaled.abs() * tolerance < 0.5;
         is_clear.then_some(sum.to_bits().wrapping_sub(ROUNDER.to_bits()) as i64)
@@ -101,78 +67,6 @@ impl Word {
         self
     }
 
-    #[inline(always)]
-    pub fn scaled(self) -> Scaled {
-        (self.digits.into(), self.scale)
-    }
-
-    /// The digits at a scale that is no smaller.
-    #[inline(always)]
-    pub fn widened(self, scale: u16) -> Option<i128> {
-        Some(i128::from(self.digits) * i128::from(power(scale.checked_sub(self.scale)?)?))
-    }
-
-    #[inline(always)]
-    pub fn plus(self, other: Word) -> Option<Scaled> {
-        let scale = self.scale.max(other.scale);
-        Some((self.widened(scale)? + other.widened(scale)?, scale))
-    }
-
-    #[inline(always)]
-    pub fn minus(self, other: Word) -> Option<Scaled> {
-        let scale = self.scale.max(other.scale);
-        Some((self.widened(scale)? - other.widened(scale)?, scale))
-    }
-
-    #[inline(always)]
-    pub fn times(self, other: Word) -> Option<Scaled> {
-        Some((i128::from(self.digits) * i128::from(other.digits), self.scale + other.scale))
-    }
-
-    #[inline]
-    pub fn modulo(self, other: Word) -> Option<Scaled> {
-        let scale = self.scale.max(other.scale);
-        Some((self.widened(scale)?.checked_rem(other.widened(scale)?)?, scale))
-    }
-
-    #[inline]
-    pub fn divided_by(self, other: Word) -> Option<Scaled> {
-        let ((left_place, left_group), (right_place, right_group)) = (self.first_group(), other.first_group());
-        let place = left_place - right_place - i32::from(left_group <= right_group);
-        let scale = (SIGNIFICANT_DIGITS_MIN - place * 4).max(self.scale.max(other.scale).into()) as u16;
-        let unit = *WIDE_POWERS.get(usize::from(scale + other.scale - self.scale))? as u128;
-        let (dividend, divisor) = (u128::from(self.digits.unsigned_abs()), u128::from(other.digits.unsigned_abs()));
-        let quotient = dividend.checked_mul(unit)?.checked_add(divisor / 2)?.checked_div(divisor)?;
-        let quotient = i128::try_from(quotient).ok()?;
-        Some((if (self.digits < 0) == (other.digits < 0) { quotient } else { -quotient }, scale))
-    }
-
-    /// As `Decimal::first_group`.
-    #[inline]
-    fn first_group(self) -> (i32, u64) {
-        let magnitude = self.digits.unsigned_abs();
-        let Some(first) = magnitude.checked_ilog10() else { return (0, 0) };
-        let place = (first as i32 - i32::from(self.scale)).div_euclid(4);
-        match i32::from(self.scale) + 4 * place {
-            down @ 1.. => (place, shifted_down(magnitude, down as u16)),
-            up => (place, magnitude * POWERS[up.unsigned_abs() as usize]),
-        }
-    }
-
-    /// The digits at the scale `places`.
-    #[inline(always)]
-    pub fn rounded(self, places: u16, rounding: Rounding) -> Option<i128> {
-        let Some(cut @ 1..) = self.scale.checked_sub(places) else { return self.widened(places) };
-        let unit = power(cut)? as u64;
-        let added = match (rounding, self.digits < 0) {
-            (Rounding::HalfAway, _) => unit / 2,
-            (Rounding::Up, false) | (Rounding::Down, true) => unit - 1,
-            _ => 0,
-        };
-        let magnitude = shifted_down(self.digits.unsigned_abs() + added, cut) as i64;
-        Some((if self.digits < 0 { -magnitude } else { magnitude }).into())
-    }
-
     /// The digits that a `numeric(precision, scale)` holds.
     #[inline(always)]
     pub fn limited(self, precision: u8, scale: i8) -> Option<i128> {
@@ -183,20 +77,14 @@ impl Word {
     /// Both operands are exact floats, so the division rounds once.
     #[inline(always)]
     pub fn to_f64(self) -> Option<f64> {
-        (self.digits.unsigned_abs() <= 1 << 53).then_some(self.digits as f64 / power(self.scale)? as f64)
-    }
-}
-
-impl From<Scaled> for Numeric {
-    #[inline]
-    fn from((digits, scale): Scaled) -> Numeric {
-        Numeric::Finite(Decimal::new(Integer::Small(digits), scale.into()))
+        (self.digits.unsigned_abs() <= 1 << 53).then_some(self.digits as f64 / i64::power_of_ten(self.scale)? as f64)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::numeric::{Numeric, Scaled};
     use proptest::prelude::*;
     use proto::Result;
 
@@ -226,20 +114,11 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(5000))]
 
         #[test]
-        fn words_compute_as_numerics_do(left in words(), right in words(), places in 0..20_u16) {
-            let (a, b) = (Numeric::from(left.scaled()), Numeric::from(right.scaled()));
-            assert_same(left.plus(right), a.plus(&b));
-            assert_same(left.minus(right), a.minus(&b));
-            assert_same(left.times(right), a.times(&b));
-            assert_same(left.divided_by(right), a.divided_by(&b));
-            assert_same(left.modulo(right), a.modulo(&b));
-            assert_same(left.rounded(places, Rounding::HalfAway).zip(Some(places)), a.round(places.into()));
-            assert_same(left.rounded(places, Rounding::Zero).zip(Some(places)), a.trunc(places.into()));
-            assert_same(left.rounded(0, Rounding::Up).zip(Some(0)), a.ceil());
-            assert_same(left.rounded(0, Rounding::Down).zip(Some(0)), a.floor());
-            assert_same(left.limited(12, places as i8).zip(Some(places)), a.limited(12, places as i16));
+        fn words_convert_as_numerics_do(word in words(), places in 0..20_u16) {
+            let a = Numeric::from(word.scaled());
+            assert_same(word.limited(12, places as i8).zip(Some(places)), a.limited(12, places as i16));
             let text = a.to_string();
-            prop_assert!(left.to_f64().is_none_or(|float| Ok(float) == text.parse::<f64>()));
+            prop_assert!(word.to_f64().is_none_or(|float| Ok(float) == text.parse::<f64>()));
             assert_same(Word::parse(text.as_bytes()).map(Word::scaled), Ok(a));
         }
 

@@ -45,12 +45,7 @@ pub(super) fn rounded_quotients(dividends: &Narrow, divisor: Word, places: u16, 
     if unit.checked_mul(1 << dividends.magnitude())? > ROUNDED_DIVIDEND_MAX || !(1..1 << 62).contains(&by) {
         return None;
     }
-    let (if_positive, if_negative) = match rounding {
-        Rounding::HalfAway => (by / 2, by / 2),
-        Rounding::Zero => (0, 0),
-        Rounding::Up => (by - 1, 0),
-        Rounding::Down => (0, by - 1),
-    };
+    let [if_positive, if_negative] = [false, true].map(|is_negative| rounding.bias(by as i64, is_negative) as u64);
     let quotients = dividends.values.iter().map(|digits| {
         let (sign, added) = if digits ^ divisor.digits < 0 { (-1, if_negative) } else { (1, if_positive) };
         sign * ((digits.unsigned_abs() * unit + added) / by) as i64
