@@ -45,6 +45,7 @@ pub mod shortcut;
 pub mod shuffle;
 pub mod slots;
 pub mod statistics;
+pub mod thrift;
 pub mod tier;
 pub mod time;
 pub mod time_ranges;

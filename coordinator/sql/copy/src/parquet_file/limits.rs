@@ -3,12 +3,12 @@
 
 use super::invalid;
 use super::pages::{PageHeader, check_lengths};
-use super::thrift::{Header, TOP};
 use parquet::arrow::ProjectionMask;
 use parquet::basic::Type as PhysicalType;
 use parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData};
 use parquet::file::reader::ChunkReader;
 use parquet::file::serialized_reader::SerializedPageReader;
+use proto::thrift::{Header, TOP};
 use proto::{Error, Result, SqlState};
 use std::io::Read;
 use std::sync::Arc;

@@ -1,12 +1,11 @@
 //! `FORMAT parquet`. A type that Parquet has keeps it, and any other travels as its text, so every value comes back as it was.
 //!
 //! `write` streams a file, a row group at a time. `read` needs the whole file, because its directory is at the end. `limits`
-//! looks at a client's file before anything is allocated for it: at its headers, which are in `thrift`, and at its `pages`.
+//! looks at a client's file before anything is allocated for it: at its footer and at its `pages`.
 
 mod limits;
 mod pages;
 mod read;
-mod thrift;
 mod write;
 
 pub use limits::ParquetLimits;

@@ -1,12 +1,12 @@
 //! Whether a page is what its header says. The decoders take that on trust.
 
 use super::invalid;
-use super::thrift::{Header, TOP, varint};
 use flate2::CrcReader;
 use flate2::read::MultiGzDecoder;
 use parquet::basic::{Compression, Encoding};
 use parquet::column::page::Page;
 use parquet::schema::types::ColumnDescriptor;
+use proto::thrift::{Header, TOP, varint};
 use proto::{Error, Result};
 use std::io::{self, Read};
 

@@ -4,13 +4,13 @@ use std::io::{self, Read};
 
 const DEPTH_MAX: usize = 16;
 /// In place of a field's id: the outermost struct.
-pub(super) const TOP: usize = 0;
+pub const TOP: usize = 0;
 /// In place of a field's id: a struct whose fields are not kept.
 const SKIPPED: usize = usize::MAX;
 
 /// The first fields of a struct, and of the structs that are among them. A list is kept as its length, and a boolean as 0 or 1.
 #[derive(Default)]
-pub(super) struct Header([[Option<i64>; 9]; 9]);
+pub struct Header([[Option<i64>; 9]; 9]);
 
 impl Header {
     pub fn read(input: &mut impl Read) -> io::Result<Header> {
@@ -80,7 +80,7 @@ fn byte(input: &mut impl Read) -> io::Result<u8> {
     input.read_exact(&mut byte).map(|()| byte[0])
 }
 
-pub(super) fn varint(input: &mut impl Read) -> io::Result<u64> {
+pub fn varint(input: &mut impl Read) -> io::Result<u64> {
     let mut number = 0;
     for shift in (0..64).step_by(7) {
         let byte = byte(input)?;
