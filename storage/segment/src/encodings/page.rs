@@ -4,17 +4,18 @@
 
 use crate::encodings::packed::SLACK_BYTES;
 use parquet::basic::{Compression, Encoding};
+use proto::thrift::{DATA_V2, DICTIONARY, FALSE, Header, I32, TOP};
 use std::cell::RefCell;
 use std::io::Cursor;
 use zstd::bulk::Decompressor;
 
 type Decoded<T> = Result<T, String>;
 
-const DICTIONARY: i64 = 2;
-const DATA_V2: i64 = 3;
+const DICTIONARY_PAGE: usize = 2;
+const DATA_PAGE_V2: usize = 3;
 /// Parquet counts the bytes of a page in 31 bits.
 const PAGE_BYTES_MAX: usize = i32::MAX as usize;
-/// Statistics hold lists of no structures; nobody nests deeper.
+/// How deep structs and lists may nest in a header.
 const DEPTH_MAX: usize = 8;
 
 /// What a page holds.
@@ -24,50 +25,37 @@ pub enum Kind {
     Data { rows: usize, nulls: usize, encoding: Encoding, levels: usize },
 }
 
-#[derive(Debug, Default)]
-struct Header {
-    kind: i64,
-    plain: i64,
-    stored: i64,
-    dictionary: Option<Fields>,
-    data: Option<Fields>,
-}
-
-/// The numbers of a structure by their id: none that we need has a larger one.
-type Fields = [Option<i64>; 9];
-
 /// The page that `bytes` begin with. Its buffer has room for `SLACK_BYTES` more.
 ///
 /// # Errors
 /// What is wrong with it.
-pub fn read(bytes: &[u8], compression: Compression) -> Decoded<(Kind, Vec<u8>)> {
-    let mut input = Thrift(bytes);
-    let header = input.header()?;
-    let size = |size: i64| usize::try_from(size).map_err(|_| "a page of a negative size".to_owned());
-    let (plain, stored) = (size(header.plain)?, size(header.stored)?);
+pub fn read(mut bytes: &[u8], compression: Compression) -> Decoded<(Kind, Vec<u8>)> {
+    let header =
+        Header::read(&mut bytes, DEPTH_MAX).map_err(|error| format!("a page's header cannot be read: {error}"))?;
+    let need = |parent: usize, id: usize| -> Decoded<usize> {
+        let number = header.typed(parent, id, I32).ok_or_else(|| format!("a page's header without field {id}"))?;
+        usize::try_from(number).map_err(|_| "a page of a negative size".to_owned())
+    };
+    let (plain, stored) = (need(TOP, 2)?, need(TOP, 3)?);
     if plain > PAGE_BYTES_MAX {
         return Err(format!("a page of {plain} bytes"));
     }
-    let stored = input.0.get(..stored).ok_or("a page is cut off")?;
-    let of = |fields: &Option<Fields>, id: usize| fields.and_then(|fields| fields[id]);
-    let need = |fields: &Option<Fields>, id: usize| {
-        size(of(fields, id).ok_or_else(|| format!("a page's header without field {id}"))?)
-    };
-    match header.kind {
-        DICTIONARY => {
-            let kind = Kind::Dictionary { values: need(&header.dictionary, 1)? };
+    let stored = bytes.get(..stored).ok_or("a page is cut off")?;
+    match need(TOP, 1)? {
+        DICTIONARY_PAGE => {
+            let kind = Kind::Dictionary { values: need(DICTIONARY, 1)? };
             Ok((kind, decompressed(&[], stored, plain, compression)?))
         }
-        DATA_V2 => {
-            let data = &header.data;
-            let (levels, repetition) = (need(data, 5)?, need(data, 6)?);
+        DATA_PAGE_V2 => {
+            let (levels, repetition) = (need(DATA_V2, 5)?, need(DATA_V2, 6)?);
             if repetition != 0 || levels > stored.len() || levels > plain {
                 return Err("a page is shorter than its levels".to_owned());
             }
-            let encoding = encoding(of(data, 4))?;
-            let kind = Kind::Data { rows: need(data, 3)?, nulls: need(data, 2)?, encoding, levels };
+            let encoding = encoding(header.typed(DATA_V2, 4, I32))?;
+            let kind = Kind::Data { rows: need(DATA_V2, 3)?, nulls: need(DATA_V2, 2)?, encoding, levels };
             // Levels are never compressed; values are unless the header says otherwise.
-            let compression = if of(data, 7) == Some(0) { Compression::UNCOMPRESSED } else { compression };
+            let compression =
+                if header.typed(DATA_V2, 7, FALSE).is_some() { Compression::UNCOMPRESSED } else { compression };
             Ok((kind, decompressed(&stored[..levels], &stored[levels..], plain, compression)?))
         }
         _ => Err("a page of another version".to_owned()),
@@ -116,120 +104,6 @@ fn decompressed(before: &[u8], stored: &[u8], plain: usize, compression: Compres
     }
     Ok(page)
 }
-
-struct Thrift<'a>(&'a [u8]);
-
-impl Thrift<'_> {
-    fn header(&mut self) -> Decoded<Header> {
-        let mut header = Header::default();
-        let mut last = 0;
-        while let Some((id, ty)) = self.field(&mut last)? {
-            match (id, ty) {
-                (1, 5) => header.kind = self.zigzag()?,
-                (2, 5) => header.plain = self.zigzag()?,
-                (3, 5) => header.stored = self.zigzag()?,
-                (7, 12) => header.dictionary = Some(self.numbers()?),
-                (8, 12) => header.data = Some(self.numbers()?),
-                (_, ty) => self.skip(ty, DEPTH_MAX)?,
-            }
-        }
-        Ok(header)
-    }
-
-    fn numbers(&mut self) -> Decoded<Fields> {
-        let (mut fields, mut last) = (Fields::default(), 0);
-        while let Some((id, ty)) = self.field(&mut last)? {
-            let value = match ty {
-                1 => Some(1),
-                2 => Some(0),
-                5 => Some(self.zigzag()?),
-                _ => {
-                    self.skip(ty, DEPTH_MAX)?;
-                    None
-                }
-            };
-            if let Some(field) = usize::try_from(id).ok().and_then(|id| fields.get_mut(id)) {
-                *field = value;
-            }
-        }
-        Ok(fields)
-    }
-
-    /// The next field's id and type; `None` at the end of the structure.
-    fn field(&mut self, last: &mut i64) -> Decoded<Option<(i64, u8)>> {
-        let byte = self.byte()?;
-        if byte == 0 {
-            return Ok(None);
-        }
-        *last = match byte >> 4 {
-            0 => self.zigzag()?,
-            more => last.checked_add(i64::from(more)).ok_or("a page's header with an endless number")?,
-        };
-        Ok(Some((*last, byte & 15)))
-    }
-
-    fn skip(&mut self, ty: u8, depth: usize) -> Decoded<()> {
-        let depth = depth.checked_sub(1).ok_or("a page's header nests too deeply")?;
-        match ty {
-            1 | 2 => {}
-            3 => self.advance(1)?,
-            4..=6 => {
-                self.varint()?;
-            }
-            7 => self.advance(8)?,
-            8 => {
-                let length = self.varint()?;
-                self.advance(usize::try_from(length).map_err(|_| CUT.to_owned())?)?;
-            }
-            9 | 10 => {
-                let byte = self.byte()?;
-                let count = if byte >> 4 == 15 { self.varint()? } else { u64::from(byte >> 4) };
-                for _ in 0..count {
-                    // In a list a boolean is a byte.
-                    if matches!(byte & 15, 1 | 2) { self.advance(1)? } else { self.skip(byte & 15, depth)? }
-                }
-            }
-            12 => {
-                let mut last = 0;
-                while let Some((_, ty)) = self.field(&mut last)? {
-                    self.skip(ty, depth)?;
-                }
-            }
-            _ => return Err(format!("a page's header with a field of type {ty}")),
-        }
-        Ok(())
-    }
-
-    fn zigzag(&mut self) -> Decoded<i64> {
-        let value = self.varint()?;
-        Ok((value >> 1) as i64 ^ -((value & 1) as i64))
-    }
-
-    fn varint(&mut self) -> Decoded<u64> {
-        let mut value = 0;
-        for shift in (0..64).step_by(7) {
-            let byte = self.byte()?;
-            value |= u64::from(byte & 127) << shift;
-            if byte < 128 {
-                return Ok(value);
-            }
-        }
-        Err("a page's header with an endless number".to_owned())
-    }
-
-    fn byte(&mut self) -> Decoded<u8> {
-        let (first, rest) = self.0.split_first().ok_or(CUT)?;
-        self.0 = rest;
-        Ok(*first)
-    }
-
-    fn advance(&mut self, bytes: usize) -> Decoded<()> {
-        self.0 = self.0.get(bytes..).ok_or(CUT)?;
-        Ok(())
-    }
-}
-
-const CUT: &str = "a page's header is cut off";
 
 #[cfg(test)]
 mod tests {

@@ -2,7 +2,7 @@
 //! memory is reserved.
 
 use super::invalid;
-use super::pages::{PageHeader, check_lengths};
+use super::pages::{DEPTH_MAX, PageHeader, check_lengths};
 use parquet::arrow::ProjectionMask;
 use parquet::basic::Type as PhysicalType;
 use parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData};
@@ -46,7 +46,7 @@ impl ParquetLimits<'_> {
             return Err(too_large("the footer"));
         }
         let mut footer = file.get_read(end - length).map_err(invalid)?.take(length);
-        if Header::read(&mut footer).map_err(invalid)?.size(TOP, 2) > SCHEMA_ELEMENTS_MAX {
+        if Header::read(&mut footer, DEPTH_MAX).map_err(invalid)?.size(TOP, 2) > SCHEMA_ELEMENTS_MAX {
             return Err(too_large("the schema"));
         }
         (self.reserve)((length * FOOTER_GROWTH) as usize)

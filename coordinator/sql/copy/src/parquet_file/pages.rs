@@ -6,15 +6,12 @@ use flate2::read::MultiGzDecoder;
 use parquet::basic::{Compression, Encoding};
 use parquet::column::page::Page;
 use parquet::schema::types::ColumnDescriptor;
-use proto::thrift::{Header, TOP, varint};
+use proto::thrift::{DATA_V1, DATA_V2, DICTIONARY, Header, TOP, varint};
 use proto::{Error, Result};
 use std::io::{self, Read};
 
-// The fields of a page's header that describe each kind of page.
-const DATA_V1: usize = 5;
-const DICTIONARY: usize = 7;
-const DATA_V2: usize = 8;
-
+/// How deep structs and lists may nest in a header or a footer.
+pub(super) const DEPTH_MAX: usize = 15;
 const DICTIONARY_PAGE: u64 = 2;
 const DELTA_LENGTH_BYTE_ARRAY: u64 = 6;
 const DELTA_BYTE_ARRAY: u64 = 7;
@@ -37,7 +34,7 @@ pub(super) struct PageHeader {
 
 impl PageHeader {
     pub fn read(input: &mut impl Read) -> Result<PageHeader> {
-        let header = Header::read(input).map_err(invalid)?;
+        let header = Header::read(input, DEPTH_MAX).map_err(invalid)?;
         let encodings = [header.size(DATA_V1, 2), header.size(DATA_V2, 4)];
         let levels_bytes = header.size(DATA_V2, 5) + header.size(DATA_V2, 6);
         Ok(PageHeader {
