@@ -26,8 +26,7 @@
 
 use crate::bank::{Bank, Clients, Fate};
 use crate::cluster::{Cluster, Member, Session, Shape, connect};
-use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use dice::Dice;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -136,7 +135,7 @@ async fn a_follower_that_was_left_behind_dies_over_the_snapshot_it_is_sent() {
 
 /// How often a process dies at each point: at its first passage, and then at random ones. `SERIATIM_ROUNDS` multiplies it.
 fn runs() -> usize {
-    2 * std::env::var("SERIATIM_ROUNDS").map_or(1, |text| text.parse::<usize>().unwrap())
+    2 * dice::rounds() as usize
 }
 
 fn all_coordinators(passages: [usize; 3]) -> [(Member, usize); 3] {
@@ -161,7 +160,7 @@ enum Load {
 struct Trial {
     cluster: Cluster,
     bank: Arc<Bank>,
-    rng: StdRng,
+    dice: Dice,
     deaths: BTreeMap<String, usize>,
     recoveries: Vec<Duration>,
     snapshots: usize,
@@ -169,17 +168,15 @@ struct Trial {
 
 impl Trial {
     async fn start(shape: Shape) -> Trial {
-        let seed = std::env::var("SERIATIM_SEED").map_or_else(|_| rand::random(), |text| text.parse().unwrap());
-        println!("SERIATIM_SEED={seed}");
         let cluster = Cluster::start(shape).await;
         let bank = Arc::new(Bank::open(&cluster.connect().await).await);
-        let rng = StdRng::seed_from_u64(seed);
-        Trial { cluster, bank, rng, deaths: BTreeMap::new(), recoveries: Vec::new(), snapshots: 0 }
+        let dice = Dice::from_environment();
+        Trial { cluster, bank, dice, deaths: BTreeMap::new(), recoveries: Vec::new(), snapshots: 0 }
     }
 
     /// The first one in the first run, any later.
     fn passage(&mut self, run: usize, max: usize) -> usize {
-        if run == 0 { 1 } else { self.rng.random_range(2..=max) }
+        if run == 0 { 1 } else { self.dice.between(2..max + 1) }
     }
 
     /// The victims are started again to die at `point`, each at its passage of it; then all is checked.
@@ -190,7 +187,7 @@ impl Trial {
         for (member, passage) in victims {
             self.cluster.restart_armed(*member, point, *passage);
         }
-        let mut work = Work::start(&self.bank, &self.cluster, load, &mut self.rng);
+        let mut work = Work::start(&self.bank, &self.cluster, load, &self.dice);
         let since_restart = self.await_deaths(point, members, &work).await;
         let session = self.recovered(since_restart, &when).await;
         work.stop().await;
@@ -203,7 +200,7 @@ impl Trial {
     async fn leave_dead(&mut self, point: &str, victim: Member, passage: usize) {
         self.cluster.kill_if_running(victim);
         self.cluster.restart_armed(victim, point, passage);
-        let mut work = Work::start(&self.bank, &self.cluster, Load::Transactions, &mut self.rng);
+        let mut work = Work::start(&self.bank, &self.cluster, Load::Transactions, &self.dice);
         let (since, mut ticks) = (Instant::now(), tokio::time::interval(LOOK_INTERVAL));
         while !self.cluster.has_died_at(victim, point) {
             assert!(since.elapsed() < HIT_MAX, "{point} was not hit by {victim:?}");
@@ -337,12 +334,12 @@ struct Work {
 }
 
 impl Work {
-    fn start(bank: &Arc<Bank>, cluster: &Cluster, load: Load, rng: &mut StdRng) -> Work {
+    fn start(bank: &Arc<Bank>, cluster: &Cluster, load: Load, dice: &Dice) -> Work {
         let configs = if let Load::Through(only) = load { vec![cluster.config_of(only)] } else { cluster.configs() };
         if load == Load::Nothing {
             return Work { clients: None, driver: None };
         }
-        let clients = Some(Clients::start(bank, &configs, WRITERS, 1, rng));
+        let clients = Some(Clients::start(bank, &configs, WRITERS, 1, dice));
         let statement = match load {
             Load::Seals => Some("SELECT compress_chunk(c, true) FROM show_chunks('ledger') AS c".to_owned()),
             Load::Definitions => Some(definition()),

@@ -1,9 +1,7 @@
 //! Texts and names with quotes, backslashes and comment marks come back unchanged through every way of writing and defining.
 
 use crate::cluster::{Server, Session};
-use rand::rngs::StdRng;
-use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use dice::Dice;
 
 const PIECES: &[&str] =
     &["'", "''", "\\", "\\'", "\"", "\"\"", "\\\"", "--", "/*", "*/", "$$", ";", "%", "\n", " ", "ü", "a"];
@@ -65,15 +63,13 @@ const WAYS: &[&str] = &[
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn random_texts_come_back_unchanged() {
-    let seed = std::env::var("SERIATIM_SEED").map_or_else(|_| rand::random(), |text| text.parse().unwrap());
-    println!("SERIATIM_SEED={seed}");
-    let mut rng = StdRng::seed_from_u64(seed);
+    let dice = Dice::from_environment();
     let server = Server::start().await;
     let session = server.connect().await;
     session
         .run("CREATE TABLE t (i int PRIMARY KEY, a text, list text[]); INSERT INTO t VALUES (1, 'first', '{x}')")
         .await;
-    let random = |_| (0..rng.random_range(1..8)).map(|_| *PIECES.choose(&mut rng).unwrap()).collect::<String>();
+    let random = |_| (0..dice.between(1..8)).map(|_| dice.pick(PIECES)).collect::<String>();
     let known = ["x''y", "C:\\'s", "a\"\"b\\\"c"].map(str::to_owned);
     let mut failures = Vec::new();
     for text in known.into_iter().chain((0..3).map(random)) {

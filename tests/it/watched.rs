@@ -53,7 +53,7 @@ pub mod runtime {
         #[expect(clippy::print_stderr, reason = "the process ends before the test could fail")]
         pub fn block_on<T>(self, test: impl Future<Output = T>) -> T {
             let name = std::thread::current().name().unwrap_or("a test").to_owned();
-            let rounds = std::env::var("SERIATIM_ROUNDS").ok().and_then(|text| text.parse::<u64>().ok());
+            let rounds = dice::number("SERIATIM_ROUNDS");
             let test_max = match name.split("::").next() {
                 _ if BUDGETS.iter().any(|variable| std::env::var_os(variable).is_some()) => LONG_RUN_MAX,
                 Some("killpoints") => KILLPOINTS_MAX,

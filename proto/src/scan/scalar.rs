@@ -63,9 +63,9 @@ mod tests {
     /// Decimal text is not read back exactly by every reader.
     #[test]
     fn a_bound_keeps_its_last_bit_on_the_wire() {
-        let mut bits = 0x9e37_79b9_7f4a_7c15_u64;
+        let dice = dice::Dice::new(1);
         for _ in 0..10_000 {
-            bits = bits.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+            let bits = dice.roll();
             let value = f64::from_bits(bits);
             let json = serde_json::to_vec(&Scalar::Float(value)).unwrap();
             let Scalar::Float(back) = serde_json::from_slice(&json).unwrap() else { panic!("another kind") };

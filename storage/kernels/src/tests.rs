@@ -1,6 +1,7 @@
 //! Each kernel against its scalar twin, with every instruction set of this machine.
 
 use super::*;
+use dice::Dice;
 use std::fmt::Debug;
 
 const ODD_FLOATS: [f64; 9] =
@@ -8,12 +9,8 @@ const ODD_FLOATS: [f64; 9] =
 
 /// Random words, in slices of every length around those of vectors and of a mask's words.
 fn samples() -> impl Iterator<Item = Vec<u64>> {
-    let mut state = 7u64;
-    let mut next = move || {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        state ^ (state >> 32)
-    };
-    (0..200).chain([1000, 4099]).map(move |count| (0..count).map(|_| next()).collect())
+    let dice = Dice::new(7);
+    (0..200).chain([1000, 4099]).map(move |count| (0..count).map(|_| dice.roll()).collect())
 }
 
 fn mapped<T>(words: &[u64], value: impl Fn(u64) -> T) -> Vec<T> {

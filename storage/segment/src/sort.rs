@@ -106,21 +106,18 @@ mod tests {
     use crate::encode::Column;
     use arrow::array::{Int64Array, StringArray};
     use arrow::compute::take;
+    use dice::Dice;
     use std::sync::Arc;
 
     #[test]
     fn keyed_sorting_agrees_with_comparing_the_columns() {
-        let mut random = 7u64;
-        let mut below = |bound: u64| {
-            random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            (random >> 33) % bound
-        };
+        let dice = Dice::new(7);
         for round in 0..200 {
-            let rows = below(60);
-            let texts = (0..rows).map(|_| Some(below(7)).filter(|n| *n > 0).map(|n| format!("h{}", n * 7 % 10)));
+            let rows = dice.below(60);
+            let texts = (0..rows).map(|_| Some(dice.below(7)).filter(|n| *n > 0).map(|n| format!("h{}", n * 7 % 10)));
             let texts: ArrayRef = Arc::new(texts.collect::<StringArray>());
             let extremes = [i64::MIN, -1, 0, 1, 5, i64::MAX - round % 2];
-            let times = (0..rows).map(|_| Some(below(7)).filter(|n| *n < 6).map(|n| extremes[n as usize]));
+            let times = (0..rows).map(|_| Some(dice.below(7)).filter(|n| *n < 6).map(|n| extremes[n as usize]));
             let times: ArrayRef = Arc::new(times.collect::<Int64Array>());
             for columns in [vec![texts.clone()], vec![texts.clone(), times.clone()], vec![times, texts]] {
                 let key = |column: &ArrayRef| Column::of(&[column], true).unwrap().values;

@@ -9,6 +9,7 @@ use arrow::array::{
 };
 use arrow::compute::{concat_batches, take_record_batch};
 use arrow::datatypes::Schema;
+use dice::Dice;
 use proto::data_node::FIELD_ID;
 use proto::{ChunkLayout, ColumnPredicate, CommitSeq, PredicateKind, Scalar, ScanTally, TableId};
 use roaring::RoaringBitmap;
@@ -17,25 +18,12 @@ use vfs::SimVfs;
 const CHUNK: ReplicaId = ReplicaId(7);
 const COLUMNS: u32 = 11;
 
-struct Dice(u64);
-
-impl Dice {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % bound
-    }
-
-    fn one_in(&mut self, bound: u64) -> bool {
-        self.below(bound) == 0
-    }
-}
-
 /// Columns: 1 series, 2 time, 3 short decimals, 4 floats with NaN, 5 single floats, 6 smallint, 7 integer, 8 bigint,
 /// 9 date, 10 text of many values, 11 boolean.
-fn rows(dice: &mut Dice, count: usize) -> RecordBatch {
+fn rows(dice: &Dice, count: usize) -> RecordBatch {
     let series = 1 + dice.below(40);
-    let null_in = [2, 50, u64::MAX][dice.below(3) as usize];
-    let mut column = |id: u32| -> ArrayRef {
+    let null_in = dice.pick(&[2, 50, u64::MAX]);
+    let column = |id: u32| -> ArrayRef {
         let mut cells =
             (0..count).map(|_| (!dice.one_in(null_in)).then(|| dice.below(1 << 30) as i64)).collect::<Vec<_>>();
         let cells = cells.drain(..);
@@ -57,7 +45,7 @@ fn rows(dice: &mut Dice, count: usize) -> RecordBatch {
             _ => Arc::new(cells.map(|v| v.map(|v| v % 3 == 0)).collect::<BooleanArray>()),
         }
     };
-    let arrays = (1..=COLUMNS).map(&mut column).collect::<Vec<_>>();
+    let arrays = (1..=COLUMNS).map(column).collect::<Vec<_>>();
     let fields = arrays.iter().zip(1..).map(|(array, id)| field(id, array.data_type())).collect::<Vec<_>>();
     RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays).unwrap()
 }
@@ -107,9 +95,9 @@ fn passes(predicate: &ColumnPredicate, rows: &RecordBatch, row: usize) -> bool {
     }
 }
 
-fn predicate(dice: &mut Dice, rows: &RecordBatch) -> Option<ColumnPredicate> {
+fn predicate(dice: &Dice, rows: &RecordBatch) -> Option<ColumnPredicate> {
     let id = 1 + dice.below(10) as u32;
-    let mut some = || scalar(rows, id, dice.below(rows.num_rows() as u64) as usize);
+    let some = || scalar(rows, id, dice.below(rows.num_rows()));
     let (a, b) = (some()?, some()?);
     if let (Scalar::Int(a), Scalar::Int(b), 0) = (&a, &b, dice.below(4)) {
         let around = |at: i64| proto::TimeRanges::between(at.saturating_sub(2), at.saturating_add(1_000));
@@ -118,10 +106,8 @@ fn predicate(dice: &mut Dice, rows: &RecordBatch) -> Option<ColumnPredicate> {
     }
     let kind = match dice.below(6) {
         4 => {
-            let count = [0, 30, 150][dice.below(3) as usize];
-            PredicateKind::one_of(
-                (0..count).filter_map(|_| scalar(rows, id, dice.below(rows.num_rows() as u64) as usize)),
-            )
+            let count = dice.pick(&[0, 30, 150]);
+            PredicateKind::one_of((0..count).filter_map(|_| scalar(rows, id, dice.below(rows.num_rows()))))
         }
         5 => {
             let alternatives = vec![predicate(dice, rows)?, predicate(dice, rows)?];
@@ -149,13 +135,13 @@ fn filter_range(predicate: &ColumnPredicate) -> Option<proto::FilterRange> {
 }
 
 /// The first and last values of every type, and stretches without any, of whole pages too. Columns as in `rows`.
-fn extreme_rows(dice: &mut Dice, count: usize) -> RecordBatch {
+fn extreme_rows(dice: &Dice, count: usize) -> RecordBatch {
     let texts = ["", "a", "host", &"long ".repeat(30), &"\u{10ffff}".repeat(40)].map(|text| text.to_owned());
     let integers = [i64::MIN, i64::MAX, 0, -1, 1];
     let floats = [-0.0, f64::INFINITY, f64::NEG_INFINITY, f64::MIN_POSITIVE, f64::MAX];
     let decimals = [0.0, 9_007_199_254_740_992.0, -9_007_199_254_740_992.0, 1.0, -1.0];
-    let mut column = |id: u32| -> ArrayRef {
-        let (a, b) = (dice.below(count as u64 + 1) as usize, dice.below(count as u64 + 1) as usize);
+    let column = |id: u32| -> ArrayRef {
+        let (a, b) = (dice.below(count + 1), dice.below(count + 1));
         let gap = if dice.one_in(4) { 0..count } else { a.min(b)..a.max(b) };
         let cells = (0..count).map(|row| (!gap.contains(&row)).then(|| dice.below(5) as usize)).collect::<Vec<_>>();
         let cells = cells.into_iter();
@@ -172,19 +158,19 @@ fn extreme_rows(dice: &mut Dice, count: usize) -> RecordBatch {
             _ => Arc::new(cells.map(|v| v.map(|v| v > 2)).collect::<BooleanArray>()),
         }
     };
-    let arrays = (1..=COLUMNS).map(&mut column).collect::<Vec<_>>();
+    let arrays = (1..=COLUMNS).map(column).collect::<Vec<_>>();
     let fields = arrays.iter().zip(1..).map(|(array, id)| field(id, array.data_type())).collect::<Vec<_>>();
     RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays).unwrap()
 }
 
 /// Whether the scan showed the rows it has to, none it must not, and each as it was written.
-fn check(dice: &mut Dice, seed: u64, whole: RecordBatch) -> (bool, bool) {
+fn check(dice: &Dice, seed: u64, whole: RecordBatch) -> (bool, bool) {
     let count = whole.num_rows();
-    let split = dice.below(count as u64 + 1) as usize;
+    let split = dice.below(count + 1);
     let vfs = SimVfs::new(seed);
     vfs.create_dir(Path::new("d")).unwrap();
     let any = 1 + dice.below(10) as u32;
-    let sort = [vec![1, 2], vec![2], vec![9, 1, 2], vec![], vec![any]][dice.below(5) as usize].clone();
+    let sort = [vec![1, 2], vec![2], vec![9, 1, 2], vec![], vec![any]][dice.below(5)].clone();
     let sort = sort.into_iter().map(ColumnId).collect();
     let layout = ChunkLayout { table: TableId(1), sort, time: Some(ColumnId(2)), keys: Vec::new() };
     let parts = [(whole.slice(0, split), 5), (whole.slice(split, count - split), 9)];
@@ -202,7 +188,7 @@ fn check(dice: &mut Dice, seed: u64, whole: RecordBatch) -> (bool, bool) {
     let directory = series::place(segment.parquet()).is_some();
     for _ in 0..4 {
         let predicates = (0..dice.below(4)).filter_map(|_| predicate(dice, &sorted)).collect::<Vec<_>>();
-        let snapshot = CommitSeq([5, 9][dice.below(2) as usize]);
+        let snapshot = CommitSeq(dice.pick(&[5, 9]));
         let hidden = (0..count as u32).filter(|_| dice.one_in(7)).collect::<RoaringBitmap>();
         let hidden = dice.one_in(2).then_some(hidden);
         let wanted = (1..=COLUMNS).filter(|_| dice.one_in(3)).collect::<Vec<_>>();
@@ -217,7 +203,7 @@ fn check(dice: &mut Dice, seed: u64, whole: RecordBatch) -> (bool, bool) {
             seq <= snapshot.0 && hidden.as_ref().is_none_or(|hidden| !hidden.contains(row))
         };
         let view = PartView { chunk: CHUNK, part: Part::segment(1), hidden: hidden.clone().map(Arc::new) };
-        let batch_rows = [1000, 8192, 100_000][dice.below(3) as usize];
+        let batch_rows = dice.pick(&[1000, 8192, 100_000]);
         let (tally, columns) = (Arc::default(), projection.clone());
         let rows = selected(&segment, &predicates, &tally).unwrap();
         let scan = SegmentScan::of(segment.clone(), view, columns, &predicates, rows, snapshot, batch_rows, tally);
@@ -247,13 +233,13 @@ fn check(dice: &mut Dice, seed: u64, whole: RecordBatch) -> (bool, bool) {
 
 #[test]
 fn a_scan_shows_what_it_must_and_nothing_hidden() {
-    let first = std::env::var("SERIATIM_SEED").ok().and_then(|seed| seed.parse().ok());
+    let first = dice::number("SERIATIM_SEED");
     let (mut directories, mut narrowed) = (0, 0);
     for seed in first.map_or(0..60, |seed: u64| seed..seed + 1) {
-        let mut dice = Dice(seed);
-        let count = [1, 40, 900, 9000, 70_000][dice.below(5) as usize];
-        let whole = rows(&mut dice, count);
-        let (directory, narrow) = check(&mut dice, seed, whole);
+        let dice = Dice::new(seed);
+        let count = dice.pick(&[1, 40, 900, 9000, 70_000]);
+        let whole = rows(&dice, count);
+        let (directory, narrow) = check(&dice, seed, whole);
         directories += usize::from(directory);
         narrowed += usize::from(narrow);
     }
@@ -263,11 +249,11 @@ fn a_scan_shows_what_it_must_and_nothing_hidden() {
 #[test]
 fn extremes_pages_without_values_and_a_row_group_of_one_row_come_back() {
     for seed in 0..24 {
-        let mut dice = Dice(seed);
-        let count = [1, 2, 9000, 30_000][dice.below(4) as usize];
+        let dice = Dice::new(seed);
+        let count = dice.pick(&[1, 2, 9000, 30_000]);
         let count = if seed == 0 { ROW_GROUP_ROWS + 1 } else { count };
-        let whole = extreme_rows(&mut dice, count);
-        check(&mut dice, seed, whole);
+        let whole = extreme_rows(&dice, count);
+        check(&dice, seed, whole);
     }
 }
 
@@ -295,7 +281,7 @@ fn texts_make_the_same_file_whether_they_come_plain_or_as_codes() {
         Arc::new(arrow::array::DictionaryArray::new(codes, Arc::clone(array)))
     };
     for seed in 0..6 {
-        let whole = if seed < 3 { rows(&mut Dice(seed), 9000) } else { extreme_rows(&mut Dice(seed), 9000) };
+        let whole = if seed < 3 { rows(&Dice::new(seed), 9000) } else { extreme_rows(&Dice::new(seed), 9000) };
         let [a, b] = [false, true].map(|has_null_codes| {
             let arrays = whole.columns().iter().map(|array| coded(array, has_null_codes)).collect::<Vec<_>>();
             let fields = arrays.iter().zip(1..).map(|(array, id)| field(id, array.data_type())).collect::<Vec<_>>();
@@ -315,7 +301,7 @@ fn texts_make_the_same_file_whether_they_come_plain_or_as_codes() {
 
 #[test]
 fn rows_from_before_and_after_a_column_lost_its_not_null_share_a_segment() {
-    let whole = rows(&mut Dice(3), 900);
+    let whole = rows(&Dice::new(4), 900);
     let filled = |array: &ArrayRef| {
         let valid = (0..900).find(|row| array.is_valid(*row)).unwrap() as u32;
         arrow::compute::take(array, &UInt32Array::from(vec![valid; 10]), None).unwrap()
@@ -334,7 +320,7 @@ fn rows_from_before_and_after_a_column_lost_its_not_null_share_a_segment() {
 fn what_is_read_of_open_segments_is_bounded_in_number_and_in_bytes() {
     let (vfs, dir) = (SimVfs::new(1), Path::new("d"));
     let segment = || {
-        let record = segment_of(&vfs, vec![rows(&mut Dice(3), 900)]).unwrap().record.clone();
+        let record = segment_of(&vfs, vec![rows(&Dice::new(4), 900)]).unwrap().record.clone();
         vfs.rename(&dir.join(record.file_name(CHUNK)), &dir.join(record.file_name(ReplicaId(99)))).unwrap();
         Segment::new(record, dir, ReplicaId(99))
     };
@@ -353,7 +339,7 @@ fn what_is_read_of_open_segments_is_bounded_in_number_and_in_bytes() {
 
 #[test]
 fn the_directory_is_read_for_who_asks_for_a_series() {
-    let segment = segment_of(&SimVfs::new(1), vec![rows(&mut Dice(3), 9000)]).unwrap();
+    let segment = segment_of(&SimVfs::new(1), vec![rows(&Dice::new(4), 9000)]).unwrap();
     assert!(series::place(segment.parquet()).is_some());
     let input = blocks::BlockReader::new(Arc::clone(&segment), Arc::default());
     let select = |column, value| {
@@ -370,7 +356,7 @@ fn a_text_that_is_not_there_is_found_missing_without_reading_it() {
     let (vfs, dir) = (SimVfs::new(1), Path::new("d"));
     vfs.create_dir(dir).unwrap();
     let layout = ChunkLayout { table: TableId(1), sort: vec![ColumnId(2)], time: Some(ColumnId(2)), keys: Vec::new() };
-    let whole = rows(&mut Dice(3), 20_000);
+    let whole = rows(&Dice::new(4), 20_000);
     let batches = vec![(same_seq(CommitSeq(5), whole.num_rows()), whole.clone())];
     let ids = (1..=COLUMNS).map(ColumnId).collect();
     let (record, _) = write(&vfs, dir, CHUNK, 1, &layout, SegmentRows { batches, ids, time: None }).unwrap();

@@ -1,5 +1,6 @@
 //! Which seeds a search tries, and when it stops.
 
+use dice::number;
 use std::time::{Duration, Instant};
 
 #[derive(Debug, Clone, Copy)]
@@ -32,10 +33,4 @@ impl Budget {
         let seeds = self.first_seed..self.first_seed.saturating_add(self.seeds_max);
         seeds.take_while(move |_| start.elapsed() < self.duration_max)
     }
-}
-
-/// The value of an environment variable, if it is set.
-pub fn number(variable: &str) -> Option<u64> {
-    let text = std::env::var(variable).ok()?;
-    Some(text.parse().unwrap_or_else(|_| panic!("{variable} must be a number")))
 }

@@ -9,7 +9,6 @@
 
 pub mod budget;
 pub mod connection;
-pub mod dice;
 pub mod histories;
 pub mod interleavings;
 pub mod nesting;

@@ -4,9 +4,9 @@ use crate::bank::{Bank, Clients};
 use crate::cluster::{Cluster, Member, Process, Session, Shape, binary, connect, required, scratch_dir};
 use arrow::array::{ArrayRef, Int32Array, RecordBatch};
 use bytes::Bytes;
+use dice::Dice;
 use flate2::read::GzDecoder;
 use futures::SinkExt;
-use rand::SeedableRng;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
@@ -133,7 +133,7 @@ async fn backups_under_load_add_up_to_whole_transactions() {
     let (dir, source) = (scratch_dir(), Cluster::start(Shape::Processes).await);
     let (place, session) = (dir.path().to_str().unwrap(), source.connect().await);
     let bank = Arc::new(Bank::open(&session).await);
-    let clients = Clients::start(&bank, &source.configs(), 3, 0, &mut rand::rngs::StdRng::seed_from_u64(1));
+    let clients = Clients::start(&bank, &source.configs(), 3, 0, &Dice::new(1));
     let mut acknowledged = bank.acknowledged();
     while acknowledged.len() < 300 && !clients.has_failed() {
         session.run("SELECT compress_chunk(c) FROM show_chunks('ledger') c").await;

@@ -1,8 +1,8 @@
 //! `FOR SYSTEM_TIME CHANGES SINCE` against a naive model, across DDL and failures, and who may read it.
 
 use crate::cluster::{Cluster, Member, Session, Shape};
+use dice::Dice;
 use generators::budget::Budget;
-use generators::dice::Dice;
 
 /// Each with a statement that removes the rows before the time 10, and one that seals rows if there is such.
 const TABLES: [(&str, &str, &str); 3] = [
@@ -87,7 +87,8 @@ async fn changes_are_the_differences_between_the_states_of_a_model() {
     let session = cluster.connect().await;
     for seed in Budget::from_environment(3).seeds() {
         println!("SERIATIM_SEED={seed}");
-        let (dice, (kind, drop_early, seal)) = (Dice::new(seed, "changes"), TABLES[seed as usize % TABLES.len()]);
+        let (dice, (kind, drop_early, seal)) =
+            (Dice::for_purpose(seed, "changes"), TABLES[seed as usize % TABLES.len()]);
         session.run(&format!("SELECT seriatim.set_default_replication_factor({})", 1 + dice.below(2))).await;
         session.run(&format!("CREATE TABLE t (time int, id int, v int, PRIMARY KEY (id, time)) {kind}")).await;
         let (mut rows, mut next_id, mut starts) = (Vec::<Row>::new(), 0, Vec::new());

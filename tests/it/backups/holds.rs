@@ -4,8 +4,7 @@ use crate::backups::backup::{layers, manifests, run};
 use crate::bank::{Bank, Clients, Fate};
 use crate::cluster::{Cluster, Member, Session, Shape, binary, scratch_dir};
 use crate::replicas::until;
-use rand::SeedableRng;
-use rand::rngs::StdRng;
+use dice::Dice;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -105,7 +104,7 @@ async fn the_bank_is_restored(shape: Shape, moments_count: usize, per_backup: us
     session.run(READINGS).await;
     let back_up = add_policy(&session, 100).await;
     session.run(&back_up).await;
-    let (mut rng, mut expected) = (StdRng::seed_from_u64(1), Vec::new());
+    let (dice, mut expected) = (Dice::new(1), Vec::new());
     for (round, changes) in CHANGES[..moments_count].chunks(per_backup).enumerate() {
         let mut times = Vec::new();
         for change in changes {
@@ -113,7 +112,7 @@ async fn the_bank_is_restored(shape: Shape, moments_count: usize, per_backup: us
                 session = fail_over(&mut cluster).await;
             }
             let (clients, count) =
-                (Clients::start(&bank, &cluster.configs(), 2, 0, &mut rng), bank.count(Fate::Committed));
+                (Clients::start(&bank, &cluster.configs(), 2, 0, &dice), bank.count(Fate::Committed));
             while bank.count(Fate::Committed) < count + 8 {
                 session.run("SELECT pg_sleep(0.01)").await;
             }

@@ -2,8 +2,7 @@
 
 use super::{Bank, Fate, Kind, Number, View, claimed_key};
 use crate::cluster::{Session, connect};
-use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use dice::Dice;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -26,15 +25,15 @@ pub struct Clients {
 
 impl Clients {
     /// `configs`: one for each coordinator, over which the clients spread. Every writer is a session of its own in the bank.
-    pub fn start(bank: &Arc<Bank>, configs: &[Config], writers: usize, readers: usize, rng: &mut StdRng) -> Clients {
+    pub fn start(bank: &Arc<Bank>, configs: &[Config], writers: usize, readers: usize, dice: &Dice) -> Clients {
         static SESSIONS: AtomicUsize = AtomicUsize::new(0);
         let stopped = Arc::new(AtomicBool::new(false));
-        let mut client = || Client {
+        let client = || Client {
             bank: Arc::clone(bank),
             configs: configs.to_vec(),
             session: None,
             number: SESSIONS.fetch_add(1, Ordering::Relaxed),
-            rng: StdRng::seed_from_u64(rng.random()),
+            dice: dice.split(),
             stopped: Arc::clone(&stopped),
         };
         let mut tasks = (0..writers).map(|_| tokio::spawn(client().write())).collect::<Vec<_>>();
@@ -70,7 +69,7 @@ struct Client {
     configs: Vec<Config>,
     session: Option<Session>,
     number: usize,
-    rng: StdRng,
+    dice: Dice,
     stopped: Arc<AtomicBool>,
 }
 
@@ -104,7 +103,7 @@ impl Client {
             let Some(session) = self.connected().await else { break };
             let kind = self.draw(&mut removable);
             let number = self.bank.begin(self.number, kind);
-            let gives_up = self.rng.random_ratio(1, 8) && kind != Kind::Bare && kind != Kind::Append;
+            let gives_up = self.dice.one_in(8) && kind != Kind::Bare && kind != Kind::Append;
             let work = self.transaction(&session, number, kind, gives_up);
             let fate = tokio::time::timeout(STATEMENT_TIMEOUT, work).await;
             let fate = fate.unwrap_or_else(|_| panic!("transaction {number} ({kind:?}) hangs"));
@@ -121,7 +120,7 @@ impl Client {
     }
 
     fn draw(&mut self, removable: &mut Vec<Number>) -> Kind {
-        match self.rng.random_range(0..12) {
+        match self.dice.below(12) {
             0..3 => Kind::Bare,
             3..6 => Kind::Transfer,
             6..8 => Kind::Append,
@@ -132,9 +131,9 @@ impl Client {
     }
 
     async fn transaction(&mut self, session: &Session, number: Number, kind: Kind, gives_up: bool) -> Fate {
-        let (from, to) = (self.rng.random_range(0..ACCOUNTS), self.rng.random_range(0..ACCOUNTS));
+        let (from, to) = (self.dice.below(ACCOUNTS), self.dice.below(ACCOUNTS));
         // Now and then the rows open a chunk, so that the catalog changes with them.
-        let day = if self.rng.random_ratio(1, 20) { self.rng.random_range(1..2000) } else { 0 };
+        let day = if self.dice.one_in(20) { self.dice.between(1..2000) } else { 0 };
         let time = format!("'2024-01-01'::timestamptz + interval '{day} days'");
         let transfer = format!(
             "INSERT INTO ledger VALUES ({time}, {from}, {number}, -{number}), ({time}, {to}, {number}, {number})"

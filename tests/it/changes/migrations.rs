@@ -3,8 +3,8 @@
 
 use crate::cluster::{Cluster, Session, Shape, connect, postgres, scratch_database};
 use crate::replicas::until;
+use dice::Dice;
 use generators::budget::Budget;
-use generators::dice::Dice;
 
 const COMMITS_COUNT: usize = 40;
 const TABLES: [&str; 5] = ["a", "b", "other.a", "third.a", "parts"];
@@ -143,7 +143,7 @@ async fn a_subscriber_has_our_rows_after_random_migrations() {
         println!("SERIATIM_SEED={seed}");
         let cluster = Cluster::start(Shape::Embedded).await;
         let target = connect(&scratch_database(&postgres()).await).await.unwrap();
-        let pair = Pair { source: cluster.connect().await, target, dice: Dice::new(seed, "migrations") };
+        let pair = Pair { source: cluster.connect().await, target, dice: Dice::for_purpose(seed, "migrations") };
         for statements in [SCHEMA, SOURCE, PUBLISH_ALL] {
             pair.source.run(statements).await;
         }

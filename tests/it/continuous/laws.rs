@@ -9,9 +9,7 @@
 //! At the end, after a refresh of everything, the partials alone give the same, and a second refresh finds nothing to do.
 
 use crate::cluster::{Cluster, Session, Shape};
-use rand::rngs::StdRng;
-use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use dice::Dice;
 
 const STEPS: usize = 40;
 /// From the 25th of March 2024 on: a month ends, and summer time begins in Berlin.
@@ -61,10 +59,8 @@ const CALLS: &[&str] = &[
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow: it compares many aggregates after each step"]
 async fn aggregates_equal_their_definitions_whatever_happens() {
-    let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
-    let (first, mut automatic) = (number("SERIATIM_SEED").unwrap_or(1), 0);
-    for seed in first..first + number("SERIATIM_ROUNDS").unwrap_or(2) {
-        println!("SERIATIM_SEED={seed}");
+    let mut automatic = 0;
+    for seed in dice::seeds(2) {
         let mut life = Life::begin(seed).await;
         for _ in 0..STEPS {
             life.step().await;
@@ -74,7 +70,7 @@ async fn aggregates_equal_their_definitions_whatever_happens() {
         life.end().await;
     }
     println!("{automatic} queries were answered from partials");
-    assert!(automatic > 0 || number("SERIATIM_SEED").is_some());
+    assert!(automatic > 0 || dice::number("SERIATIM_SEED").is_some());
 }
 
 #[derive(Clone)]
@@ -97,7 +93,7 @@ impl Query {
 }
 
 struct Life {
-    rng: StdRng,
+    dice: Dice,
     cluster: Cluster,
     session: Session,
     queries: Vec<Query>,
@@ -110,10 +106,10 @@ struct Life {
 
 impl Life {
     async fn begin(seed: u64) -> Life {
-        let (cluster, rng) = (Cluster::start_with_bucket(Shape::Processes, &[]).await, StdRng::seed_from_u64(seed));
+        let (cluster, dice) = (Cluster::start_with_bucket(Shape::Processes, &[]).await, Dice::new(seed));
         let session = cluster.connect().await;
         let mut life = Life {
-            rng,
+            dice,
             cluster,
             session,
             queries: Vec::new(),
@@ -134,13 +130,16 @@ impl Life {
         .await;
         life.insert(3000, 0, MINUTES).await;
         for number in 0..3 {
-            let calls = CALLS.choose_multiple(&mut life.rng, 4).copied().collect();
-            let key = if number == 0 { "device" } else { life.pick(KEYS) };
-            let query = Query { bucket: life.pick(BUCKETS), key, condition: life.pick(CONDITIONS).to_owned(), calls };
+            let mut calls = CALLS.to_vec();
+            life.dice.shuffle(&mut calls);
+            calls.truncate(4);
+            let key = if number == 0 { "device" } else { life.dice.pick(KEYS) };
+            let query =
+                Query { bucket: life.dice.pick(BUCKETS), key, condition: life.dice.pick(CONDITIONS).to_owned(), calls };
             life.create(query.over("raw"), query.over("twin")).await;
             life.queries.push(query);
         }
-        let bucket = life.pick(BUCKETS).replace(", time,", ", bucket,").replace(", time)", ", bucket)");
+        let bucket = life.dice.pick(BUCKETS).replace(", time,", ", bucket,").replace(", time)", ", bucket)");
         let key = if seed.is_multiple_of(2) { "key % 2" } else { "key" };
         let upper = |lower: &str| {
             format!("SELECT {bucket} AS bucket, {key} AS key, sum(n) AS n, avg(n), count(*) FROM {lower} GROUP BY 1, 2")
@@ -150,7 +149,7 @@ impl Life {
     }
 
     async fn create(&mut self, query: String, over_twin: String) {
-        let (name, data) = (format!("v{}", self.views.len()), self.pick(&["", "", "WITH NO DATA"]));
+        let (name, data) = (format!("v{}", self.views.len()), self.dice.pick(&["", "", "WITH NO DATA"]));
         self.run(&format!("CREATE MATERIALIZED VIEW {name} WITH (timescaledb.continuous) AS {query} {data}")).await;
         self.run(&format!("CREATE TABLE {name}_imported AS {over_twin} WITH NO DATA")).await;
         let model = format!("SELECT * FROM ({over_twin}) v WHERE NOT EXISTS (SELECT FROM imports WHERE name = '{name}' AND bucket BETWEEN low AND high)
@@ -159,9 +158,9 @@ impl Life {
     }
 
     async fn step(&mut self) {
-        match self.rng.random_range(0..12) {
+        match self.dice.below(12) {
             0 => {
-                let victim = self.pick(&self.cluster.members());
+                let victim = self.dice.pick(&self.cluster.members());
                 println!("-- {victim:?} dies");
                 self.cluster.kill(victim);
                 self.cluster.restart(victim);
@@ -170,7 +169,7 @@ impl Life {
                     "SELECT chunk_name FROM seriatim_information.replicas WHERE state <> 'in sync' OR NOT node_up";
                 crate::replicas::until(&self.session, behind, &[]).await;
             }
-            1 if self.rng.random_bool(0.5) => {
+            1 if self.dice.percent(50) => {
                 let views = self.views.iter().map(|(name, _)| format!(", '{name}'")).collect::<String>();
                 self.run(&format!("SELECT tier_chunk(c, true) FROM unnest(ARRAY['raw'{views}]) t, show_chunks(t) c"))
                     .await;
@@ -178,19 +177,19 @@ impl Life {
             }
             1 => self.run("SELECT compress_chunk(c, true) FROM show_chunks('raw') c").await,
             2 | 3 => {
-                let begin = self.pick(&["BEGIN", "BEGIN ISOLATION LEVEL REPEATABLE READ"]);
+                let begin = self.dice.pick(&["BEGIN", "BEGIN ISOLATION LEVEL REPEATABLE READ"]);
                 self.run(&format!("{begin}; SAVEPOINT s")).await;
                 for _ in 0..3 {
                     self.change().await;
-                    let next = self.pick(&["SAVEPOINT s", "SAVEPOINT s", "ROLLBACK TO s"]);
+                    let next = self.dice.pick(&["SAVEPOINT s", "SAVEPOINT s", "ROLLBACK TO s"]);
                     self.run(next).await;
                     self.check_view().await;
                 }
-                let end = self.pick(&["COMMIT", "COMMIT", "ROLLBACK"]);
+                let end = self.dice.pick(&["COMMIT", "COMMIT", "ROLLBACK"]);
                 self.run(end).await;
             }
             4 => {
-                let (moment, until) = (self.session.value("SELECT now()").await, self.rng.random_range(1..MINUTES));
+                let (moment, until) = (self.session.value("SELECT now()").await, self.dice.between(1..MINUTES));
                 for minute in [until / 2, until] {
                     self.run(&format!("SELECT drop_chunks('raw', older_than => {})", at(minute))).await;
                     self.insert(5, 0, until).await;
@@ -202,14 +201,14 @@ impl Life {
     }
 
     async fn change(&mut self) {
-        let (from, length) = (self.rng.random_range(0..MINUTES), self.pick(&[30, 300, 3000]));
-        let series = self.pick(&["true", "device = 1", "device > 1", "tag = 't1'"]);
+        let (from, length) = (self.dice.below(MINUTES), self.dice.pick(&[30, 300, 3000]));
+        let series = self.dice.pick(&["true", "device = 1", "device > 1", "tag = 't1'"]);
         let rows = format!(
             "NOT dropped AND {series} AND time >= {} AND time < {} AND id % 3 <> 1",
             at(from),
             at(from + length)
         );
-        match self.rng.random_range(0..16) {
+        match self.dice.below(16) {
             0..3 => self.insert(length / 30, from, length).await,
             3 => self.on_both(&format!("DELETE FROM @ WHERE {rows}")).await,
             4 => self.on_both(&format!("UPDATE @ SET v = v + 7, tag = 'u', f = NULL WHERE {rows}")).await,
@@ -233,10 +232,11 @@ impl Life {
             }
             9 | 10 => self.import(from, length).await,
             _ => {
-                let (forced, view) = (self.rng.random_bool(0.25), self.rng.random_range(0..self.views.len()));
+                let (forced, view) = (self.dice.percent(25), self.dice.below(self.views.len()));
                 // The twin cannot forget the history that a forced refresh would remove.
                 let time = at(if forced { from.max(self.dropped_until) } else { from });
-                let window = if forced { "@, NULL, true" } else { self.pick(&["NULL, NULL", "NULL, @", "@, NULL"]) };
+                let window =
+                    if forced { "@, NULL, true" } else { self.dice.pick(&["NULL, NULL", "NULL, @", "@, NULL"]) };
                 let window = window.replace('@', &time);
                 if forced {
                     self.run(&format!(
@@ -252,7 +252,7 @@ impl Life {
 
     /// Imports some buckets with other counts than they have. It stays clear of the history of dropped chunks, which would refuse it.
     async fn import(&mut self, from: i64, minutes: i64) {
-        let ((name, model), start) = (self.views.choose(&mut self.rng).unwrap().clone(), at(from));
+        let ((name, model), start) = (self.dice.pick(&self.views), at(from));
         let end = at(from + 2 * minutes);
         self.run(&format!(
             "CREATE TABLE given AS SELECT * FROM ({model}) v WHERE bucket >= {} AND bucket <= {end}
@@ -281,10 +281,10 @@ impl Life {
     }
 
     async fn check_view(&mut self) {
-        let (name, over_twin) = self.views.choose(&mut self.rng).unwrap().clone();
-        let time = at(self.rng.random_range(0..MINUTES));
+        let (name, over_twin) = self.dice.pick(&self.views);
+        let time = at(self.dice.below(MINUTES));
         let condition =
-            self.pick(&["true", "true", "bucket >= @", "bucket < @ AND key::text > '1'"]).replace('@', &time);
+            self.dice.pick(&["true", "true", "bucket >= @", "bucket < @ AND key::text > '1'"]).replace('@', &time);
         self.same(
             &format!("SELECT * FROM {name} WHERE {condition}"),
             &format!("SELECT * FROM ({over_twin}) v WHERE {condition}"),
@@ -294,16 +294,20 @@ impl Life {
 
     /// Of one that is like a definition. Says whether partials answered it.
     async fn check_query(&mut self) -> bool {
-        let mut query = self.queries.choose(&mut self.rng).unwrap().clone();
-        let (other, own) = (self.pick(BUCKETS), query.bucket);
-        query.bucket = self.pick(&[own, own, other, "date_trunc('month', time)", "date_trunc('day', time)", "0 + 0"]);
-        let other = self.pick(KEYS);
-        query.key = self.pick(&[query.key, query.key, other, "1 + 1"]);
-        query.calls.retain(|_| self.rng.random_bool(0.4));
-        let time = at(self.rng.random_range(0..MINUTES));
-        query.condition +=
-            &self.pick(&["", " AND time > @", " AND time <= @", " AND device = 1", " OR v = 1"]).replace('@', &time);
-        let (zone, push_down) = (self.pick(&["UTC", "UTC", "Europe/Berlin"]), self.pick(&["on", "on", "off"]));
+        let mut query = self.dice.pick(&self.queries);
+        let (other, own) = (self.dice.pick(BUCKETS), query.bucket);
+        query.bucket =
+            self.dice.pick(&[own, own, other, "date_trunc('month', time)", "date_trunc('day', time)", "0 + 0"]);
+        let other = self.dice.pick(KEYS);
+        query.key = self.dice.pick(&[query.key, query.key, other, "1 + 1"]);
+        query.calls.retain(|_| self.dice.percent(40));
+        let time = at(self.dice.below(MINUTES));
+        query.condition += &self
+            .dice
+            .pick(&["", " AND time > @", " AND time <= @", " AND device = 1", " OR v = 1"])
+            .replace('@', &time);
+        let (zone, push_down) =
+            (self.dice.pick(&["UTC", "UTC", "Europe/Berlin"]), self.dice.pick(&["on", "on", "off"]));
         self.run(&format!("SET TIME ZONE '{zone}'; SET enable_partitionwise_aggregate = {push_down}")).await;
         self.same(&query.over("raw"), &query.over("(SELECT * FROM twin WHERE NOT dropped) t")).await;
         super::explained(&self.session, &query.over("raw")).await.contains("(partials")
@@ -342,10 +346,6 @@ impl Life {
     async fn run(&self, statement: &str) {
         println!("{statement};");
         self.session.run(statement).await;
-    }
-
-    fn pick<T: Copy>(&mut self, of: &[T]) -> T {
-        *of.choose(&mut self.rng).unwrap()
     }
 }
 

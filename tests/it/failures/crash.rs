@@ -6,9 +6,8 @@
 
 use crate::cluster::{Cluster, Member, Session, Shape, connect};
 use bytes::Bytes;
+use dice::Dice;
 use futures::SinkExt;
-use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
 use std::collections::BTreeSet;
 use std::pin::pin;
 use std::time::Duration;
@@ -39,9 +38,7 @@ async fn acknowledged_transactions_survive_in_a_group() {
 }
 
 async fn rounds(shape: Shape, count: usize) {
-    let seed = std::env::var("SERIATIM_SEED").map_or_else(|_| rand::random(), |text| text.parse().unwrap());
-    println!("SERIATIM_SEED={seed}");
-    let mut rng = StdRng::seed_from_u64(seed);
+    let dice = Dice::from_environment();
     let mut cluster = Cluster::start(shape).await;
     let session = cluster.connect().await;
     session.run("CREATE TABLE t (time timestamptz NOT NULL, device integer, txn bigint)").await;
@@ -55,8 +52,8 @@ async fn rounds(shape: Shape, count: usize) {
 
     let mut ledger = Ledger { next: 1, acknowledged: BTreeSet::from([0]), unknown: BTreeSet::new() };
     for round in 0..count {
-        let victims = draw_victims(&cluster, &mut rng).await;
-        let steps = rng.random_range(1..=STEPS_MAX);
+        let victims = draw_victims(&cluster, &dice).await;
+        let steps = dice.between(1..STEPS_MAX + 1);
         let (sender, mut progress) = mpsc::channel(1);
         let writer = tokio::spawn(write_until_refused(cluster.config("postgres"), ledger, sender));
         for _ in 0..steps {
@@ -77,12 +74,12 @@ async fn rounds(shape: Shape, count: usize) {
 }
 
 /// The coordinator that leads, one node, or all: each of them is missed by a writer.
-async fn draw_victims(cluster: &Cluster, rng: &mut StdRng) -> Vec<Member> {
+async fn draw_victims(cluster: &Cluster, dice: &Dice) -> Vec<Member> {
     let all = cluster.members();
     let leader = if cluster.is_group() { cluster.leader().await } else { 0 };
     let followed = |member: &Member| matches!(member, Member::Coordinator(index) if *index != leader);
     let members = all.iter().copied().filter(|member| !followed(member)).collect::<Vec<_>>();
-    match rng.random_range(0..=members.len()) {
+    match dice.below(members.len() + 1) {
         last if last == members.len() => all,
         one => vec![members[one]],
     }

@@ -3,8 +3,7 @@
 
 use crate::bank::{Bank, Clients, Fate};
 use crate::cluster::{Cluster, Shape};
-use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use dice::Dice;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,17 +25,15 @@ async fn every_read_is_a_point_of_one_history_in_a_group() {
 }
 
 async fn history(shape: Shape, deaths: usize) {
-    let seed = std::env::var("SERIATIM_SEED").map_or_else(|_| rand::random(), |text| text.parse().unwrap());
-    println!("SERIATIM_SEED={seed}");
-    let mut rng = StdRng::seed_from_u64(seed);
+    let dice = Dice::from_environment();
     let mut cluster = Cluster::start(shape).await;
     let bank = Arc::new(Bank::open(&cluster.connect().await).await);
-    let clients = Clients::start(&bank, &cluster.configs(), WRITERS, READERS, &mut rng);
+    let clients = Clients::start(&bank, &cluster.configs(), WRITERS, READERS, &dice);
     for death in 0..deaths {
-        let life = Duration::from_millis(rng.random_range(0..LIFE_MAX_MS));
+        let life = Duration::from_millis(dice.below(LIFE_MAX_MS));
         tokio::time::timeout(life, clients.failed()).await.ok();
         let members = cluster.members();
-        let victim = members[rng.random_range(0..members.len())];
+        let victim = dice.pick(&members);
         println!("death {death}: {victim:?}");
         cluster.kill(victim);
         if cluster.is_group() {

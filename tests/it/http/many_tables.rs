@@ -4,8 +4,8 @@ use super::prometheus::{self, field, sample, series};
 use super::{Port, started};
 use crate::cluster::Machines;
 use crate::writing::locks::until_one_waits;
+use dice::Dice;
 use generators::budget::Budget;
-use generators::dice::Dice;
 use std::collections::BTreeMap;
 
 const TABLES_COUNT: u64 = 30;
@@ -84,7 +84,7 @@ async fn a_request_calls_each_node_once_however_many_tables_it_has() {
 async fn random_requests_store_what_a_map_does_with_and_without_shortcuts() {
     for seed in Budget::from_environment(1).seeds() {
         println!("SERIATIM_SEED={seed}");
-        compare_with_map(Dice::new(seed, "points")).await;
+        compare_with_map(Dice::for_purpose(seed, "points")).await;
     }
 }
 

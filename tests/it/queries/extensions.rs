@@ -2,9 +2,9 @@
 
 use super::indexes::{plan_has, until_built};
 use crate::cluster::{Cluster, Shape};
+use dice::Dice;
 use futures::{SinkExt, TryStreamExt};
 use generators::budget::Budget;
-use generators::dice::Dice;
 
 const SEAL: &str = "SELECT count(compress_chunk(c)) FROM show_chunks('logs') c";
 /// Two pages. Most lines repeat, so that a debug build indexes them quickly.
@@ -59,7 +59,7 @@ async fn a_trigram_index_skips_pages_and_changes_no_answer() {
     let lines = plain.lines("SELECT line FROM logs WHERE n % 10 = 0 ORDER BY n").await;
     for seed in Budget::from_environment(1).seeds() {
         println!("SERIATIM_SEED={seed}");
-        let dice = Dice::new(seed, "trigrams");
+        let dice = Dice::for_purpose(seed, "trigrams");
         for _ in 0..40 {
             let query = format!("SELECT count(*), sum(n) FROM logs WHERE {}", condition(&dice, &lines));
             assert_eq!(session.lines(&query).await, plain.lines(&query).await, "{query}");

@@ -2,9 +2,7 @@
 //! becomes of those sessions, each table must be as its creator was told.
 
 use crate::cluster::{Machines, Session};
-use rand::Rng;
-use rand::rngs::StdRng;
-use rand::seq::IndexedRandom;
+use dice::Dice;
 
 const DEFINITIONS: [&str; 5] = [
     "CREATE TABLE {} (n serial)",
@@ -25,14 +23,14 @@ pub struct Bystanders {
 
 impl Bystanders {
     /// Leaves a transaction open on each of the two other machines.
-    pub async fn begin(machines: &Machines, victim: usize, rng: &mut StdRng) -> Bystanders {
+    pub async fn begin(machines: &Machines, victim: usize, dice: &Dice) -> Bystanders {
         let mut sessions = Vec::new();
         for machine in (0..3).filter(|machine| *machine != victim) {
-            let (name, definition) = (new_name(rng), *DEFINITIONS.choose(rng).unwrap());
+            let (name, definition) = (new_name(dice), dice.pick(&DEFINITIONS));
             let begin = format!("ROLLBACK; BEGIN; {}; SELECT true", definition.replace("{}", &name));
             sessions.push((machines.until(machine, &begin).await, name, definition));
         }
-        Bystanders { sessions, tables: (0..TABLES_COUNT).map(|_| new_name(rng)).collect(), machine: (victim + 1) % 3 }
+        Bystanders { sessions, tables: (0..TABLES_COUNT).map(|_| new_name(dice)).collect(), machine: (victim + 1) % 3 }
     }
 
     pub async fn create_tables(&self, machines: &Machines) {
@@ -41,9 +39,9 @@ impl Bystanders {
     }
 
     /// Ends the transactions, once the cluster is whole again.
-    pub async fn check(self, machines: &Machines, rng: &mut StdRng) {
+    pub async fn check(self, machines: &Machines, dice: &Dice) {
         for (session, name, definition) in &self.sessions {
-            let end = *["COMMIT", "ROLLBACK"].choose(rng).unwrap();
+            let end = dice.pick(&["COMMIT", "ROLLBACK"]);
             let is_committed = session.try_rows(end).await.is_ok() && end == "COMMIT";
             // A session that had to be ended has no answer.
             if let Ok(rows) = session.try_rows(&format!("SELECT 1 WHERE to_regclass('{name}') IS NOT NULL")).await {
@@ -56,6 +54,6 @@ impl Bystanders {
     }
 }
 
-fn new_name(rng: &mut StdRng) -> String {
-    format!("relation_{}", rng.random::<u64>())
+fn new_name(dice: &Dice) -> String {
+    format!("relation_{}", dice.roll())
 }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::cluster::{Member, member_dir, scratch_dir};
 use crate::failures::full_disk::SmallDisk;
-use rand::Rng;
+use dice::Dice;
 use std::sync::Arc;
 
 const STATES: &str = "SELECT DISTINCT node_name, state FROM seriatim_information.replicas ORDER BY 1, 2";
@@ -12,11 +12,11 @@ const SUM: &str = "SELECT count(*), sum(v) FROM t";
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow: it waits for many restarts or elections"]
 async fn the_bank_goes_on_without_any_one_node() {
-    let (mut rng, (mut cluster, session)) = (seeded(), replicated(3, &[]).await);
+    let (dice, (mut cluster, session)) = (Dice::from_environment(), replicated(3, &[]).await);
     let bank = Arc::new(Bank::open(&session).await);
-    let clients = Clients::start(&bank, &cluster.configs(), 4, 1, &mut rng);
+    let clients = Clients::start(&bank, &cluster.configs(), 4, 1, &dice);
     for round in 0..6 {
-        let node = Member::Node(rng.random_range(0..3));
+        let node = Member::Node(dice.below(3));
         work(&bank, &clients, 20).await;
         if round % 3 == 1 {
             cluster.pause(node, true);

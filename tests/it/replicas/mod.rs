@@ -23,8 +23,6 @@ mod survivor;
 
 use crate::bank::{Bank, Clients, Fate};
 use crate::cluster::{Cluster, Session, Shape};
-use rand::SeedableRng;
-use rand::rngs::StdRng;
 use std::time::Duration;
 
 const ASK_INTERVAL: Duration = Duration::from_millis(50);
@@ -106,10 +104,4 @@ async fn work(bank: &Bank, clients: &Clients, transactions: usize) {
         }
     }
     panic!("nothing is committed: {:?}", bank.take_errors().last());
-}
-
-fn seeded() -> StdRng {
-    let seed = std::env::var("SERIATIM_SEED").map_or_else(|_| rand::random(), |seed| seed.parse().unwrap());
-    println!("SERIATIM_SEED={seed}");
-    StdRng::seed_from_u64(seed)
 }

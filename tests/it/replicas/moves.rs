@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::cluster::Member;
+use dice::Dice;
 use std::sync::Arc;
 
 /// To the other of two nodes.
@@ -19,7 +20,7 @@ async fn nodes_come_and_go_under_the_bank_and_no_client_sees_an_error() {
     let mut cluster = Cluster::start(Shape::Processes).await;
     let session = cluster.connect().await;
     let bank = Arc::new(Bank::open(&session).await);
-    let clients = Clients::start(&bank, &cluster.configs(), 4, 1, &mut seeded());
+    let clients = Clients::start(&bank, &cluster.configs(), 4, 1, &Dice::from_environment());
     work(&bank, &clients, 20).await;
     for _ in 0..2 {
         move_over(&session, "counters").await;

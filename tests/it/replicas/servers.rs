@@ -4,8 +4,7 @@ use super::bystanders::Bystanders;
 use super::*;
 use crate::cluster::{Machines, binary, connect};
 use crate::security::ran;
-use rand::Rng;
-use rand::seq::SliceRandom;
+use dice::Dice;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
@@ -95,7 +94,7 @@ async fn any_one_of_three_machines_may_be_cut_off() {
 }
 
 async fn bank_outlives(kinds: &[Fault], mut machines: Machines) {
-    let (mut rng, faults) = (seeded(), faults(kinds, kinds.len()));
+    let (dice, faults) = (Dice::from_environment(), faults(kinds, kinds.len()));
     (0..3).for_each(|machine| machines.start(machine));
     readings(&machines.until(0, THREE_UP).await, 10).await;
     let (mut outages, mut commits) = (BTreeMap::<_, Vec<_>>::new(), 0);
@@ -103,24 +102,24 @@ async fn bank_outlives(kinds: &[Fault], mut machines: Machines) {
         let session = machines.until(0, "DROP TABLE IF EXISTS ledger, lists, counters; SELECT true").await;
         let bank = Arc::new(Bank::open(&session).await);
         for fault in faults.iter().copied() {
-            let victim = rng.random_range(0..3);
+            let victim = dice.below(3);
             // One writer at each server, and a reader that is mostly at the one that fails.
             let configs = [0, 1, 2].map(|machine| machines.config(machine));
-            let clients = Clients::start(&bank, &configs, 3, 0, &mut rng);
-            let read_at = (victim + usize::from(rng.random_ratio(1, 3))) % 3;
-            let reader = Clients::start(&bank, &[machines.config(read_at)], 0, 1, &mut rng);
-            work(&bank, &clients, rng.random_range(4..16)).await;
-            let bystanders = Bystanders::begin(&machines, victim, &mut rng).await;
+            let clients = Clients::start(&bank, &configs, 3, 0, &dice);
+            let read_at = (victim + usize::from(dice.one_in(3))) % 3;
+            let reader = Clients::start(&bank, &[machines.config(read_at)], 0, 1, &dice);
+            work(&bank, &clients, dice.between(4..16)).await;
+            let bystanders = Bystanders::begin(&machines, victim, &dice).await;
             let role = if machines.leads(victim) { "leader" } else { "follower" };
             outages.entry((fault, role)).or_default().push(outage(&mut machines, victim, fault).await);
             bystanders.create_tables(&machines).await;
-            work(&bank, &clients, rng.random_range(4..16)).await;
+            work(&bank, &clients, dice.between(4..16)).await;
             mend(&mut machines, victim, fault);
             whole(&machines, victim).await;
             clients.stop().await;
             reader.stop().await;
             bank.verify_at_rest(&whole(&machines, victim).await, &format!("after {fault:?} of a {role}")).await;
-            bystanders.check(&machines, &mut rng).await;
+            bystanders.check(&machines, &dice).await;
         }
         bank.check_order();
         verify_all(&whole(&machines, 0).await).await;
@@ -141,13 +140,13 @@ async fn bank_outlives(kinds: &[Fault], mut machines: Machines) {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow: it keeps a cluster under load for a minute"]
 async fn the_bank_stays_whole_from_three_servers_to_five_and_back() {
-    let (mut rng, mut machines) = (seeded(), Machines::on_hosts(&["--insecure", BRISK[0], BRISK[1]]));
+    let (dice, mut machines) = (Dice::from_environment(), Machines::on_hosts(&["--insecure", BRISK[0], BRISK[1]]));
     (0..3).for_each(|machine| machines.start(machine));
     let session = machines.until(0, THREE_UP).await;
     readings(&session, 10).await;
     let bank = Arc::new(Bank::open(&session).await);
     let configs = [0, 1, 2, 3, 4].map(|machine| machines.config(machine));
-    let clients = Clients::start(&bank, &configs[..3], 3, 1, &mut rng);
+    let clients = Clients::start(&bank, &configs[..3], 3, 1, &dice);
     for machine in 3..5 {
         work(&bank, &clients, 5).await;
         machines.start(machine);
@@ -155,12 +154,12 @@ async fn the_bank_stays_whole_from_three_servers_to_five_and_back() {
     }
     clients.stop().await;
 
-    let clients = Clients::start(&bank, &configs, 5, 1, &mut rng);
+    let clients = Clients::start(&bank, &configs, 5, 1, &dice);
     machines.until(3, "SELECT seriatim.set_voters(ARRAY[1, 2, 3, 4, 5]); SELECT true").await;
     let mut kinds = DEATHS.into_iter().chain(CUTS).filter(|fault| *fault != Fault::Lost).collect::<Vec<_>>();
-    kinds.shuffle(&mut rng);
+    dice.shuffle(&mut kinds);
     for fault in faults(&kinds, 1) {
-        let victim = rng.random_range(0..5);
+        let victim = dice.below(5);
         println!("{fault:?} of server {}", victim + 1);
         outage(&mut machines, victim, fault).await;
         work(&bank, &clients, 5).await;

@@ -36,7 +36,7 @@ fn on_both(statement: &str) -> String {
 }
 
 fn insert(client: &Client, hours: std::ops::Range<u64>) -> String {
-    let roll = |numbers| client.dice.among(numbers);
+    let roll = |numbers| client.dice.between(numbers);
     format!("INSERT INTO @ VALUES ({}, {}, {}, {})", at(roll(hours)), roll(0..4), roll(0..1_000_000), roll(1..1000))
 }
 
@@ -89,9 +89,9 @@ async fn drop_and_restore(client: &mut Client) -> Result<(), Fate> {
 }
 
 async fn attempt(client: &mut Client) -> Result<(), Fate> {
-    let (hour, kept) = (client.dice.among(0..HOURS), client.dice.among(KEPT_FROM..HOURS));
+    let (hour, kept) = (client.dice.below(HOURS), client.dice.between(KEPT_FROM..HOURS));
     let some = format!("time BETWEEN {} AND {}", at(kept), at(kept + 8));
-    let (what, statement) = match client.dice.among(0..100) {
+    let (what, statement) = match client.dice.below(100) {
         0..25 => ("written", on_both(&insert(client, 0..HOURS))),
         25..30 => (
             "removed",
@@ -106,8 +106,8 @@ async fn attempt(client: &mut Client) -> Result<(), Fate> {
         }
         35..50 => ("written in haste", in_haste(client, hour)),
         50..70 => {
-            let view = client.dice.one_of(&["daily", "daily", "hasty_daily"]).unwrap();
-            let window = client.dice.one_of(&["NULL, NULL", "NULL, @", "@, NULL"]).unwrap().replace('@', &at(hour));
+            let view = client.dice.pick(&["daily", "daily", "hasty_daily"]);
+            let window = client.dice.pick(&["NULL, NULL", "NULL, @", "@, NULL"]).replace('@', &at(hour));
             ("refreshed", format!("CALL refresh_continuous_aggregate('{view}', {window})"))
         }
         70..76 => ("dropped", drop_old_chunks()),

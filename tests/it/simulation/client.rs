@@ -1,8 +1,9 @@
 //! A client that finds whoever leads, and knows what an error says of its transaction.
 
-use super::dice::Dice;
+use super::network::delay;
 use super::world::World;
 use crate::cluster::{Session, connect};
+use dice::Dice;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -39,7 +40,7 @@ impl Client {
             step(&mut self, &mut state).await;
             drop(passing);
             world.steps.fetch_add(1, Ordering::SeqCst);
-            self.dice.delay(0..5).await;
+            delay(self.dice.below(5)).await;
         }
         state
     }

@@ -6,6 +6,7 @@
 //! - In the end all replicas have the same rows, also after a disk was lost.
 
 use super::client::{Client, Fate, Rows};
+use super::network::delay;
 use super::world::World;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -95,12 +96,12 @@ impl Book {
 }
 
 async fn book(client: &mut Client, book: &mut Book) {
-    let (entry, amount) = (book.entries.len() as u64 * CLIENTS + book.client, client.dice.among(1..1000));
+    let (entry, amount) = (book.entries.len() as u64 * CLIENTS + book.client, client.dice.between(1..1000));
     let week = client.world.steps.load(Ordering::SeqCst) / SLICE_STEPS;
-    let (first, table) = (client.dice.among(0..6), table_of(entry));
+    let (first, table) = (client.dice.below(6), table_of(entry));
     book.keys.insert(
         entry,
-        [first, first + client.dice.among(1..4)].map(|account| (format!("'{}-01-01'", 2020 + week), account)),
+        [first, first + client.dice.between(1..4)].map(|account| (format!("'{}-01-01'", 2020 + week), account)),
     );
     let rows = book.rows(entry, amount);
     let outcome = match client.dice.percent(60) {
@@ -109,7 +110,7 @@ async fn book(client: &mut Client, book: &mut Book) {
         false => {
             async {
                 client.ask(&format!("BEGIN; INSERT INTO {table} VALUES {}", rows[0])).await?;
-                client.dice.delay(0..80).await;
+                delay(client.dice.below(80)).await;
                 client.ask(&format!("INSERT INTO {table} VALUES {}; COMMIT", rows[1])).await
             }
             .await
@@ -121,9 +122,7 @@ async fn book(client: &mut Client, book: &mut Book) {
 
 async fn change(client: &mut Client, book: &mut Book) {
     let known = book.entries.iter().filter(|(_, possible)| possible.len() == 1 && possible[0] > 0);
-    let Some((entry, before)) =
-        client.dice.one_of(&known.map(|(entry, amount)| (*entry, amount[0])).collect::<Vec<_>>())
-    else {
+    let Some((entry, before)) = client.dice.choose(known.map(|(entry, amount)| (*entry, amount[0]))) else {
         return;
     };
     let (table, amount) = (table_of(entry), if client.dice.percent(60) { before + 1 } else { 0 });
@@ -138,7 +137,7 @@ async fn change(client: &mut Client, book: &mut Book) {
     let by_key = |(time, account): &(String, u64)| {
         format!("{statement} WHERE account = {account} AND time = {time} AND entry = {entry} RETURNING entry")
     };
-    let (way, sql) = match (table, client.dice.among(0..4)) {
+    let (way, sql) = match (table, client.dice.below(4)) {
         ("keyed", 0) => ("changed by key", book.keys[&entry].each_ref().map(by_key).join("; ")),
         // Without RETURNING, the nodes overwrite the rows by themselves.
         ("keyed", 1) if amount > 0 => (
@@ -177,7 +176,7 @@ async fn increment(client: &mut Client, book: &mut Book) {
 }
 
 async fn step(client: &mut Client, own: &mut Book) {
-    match client.dice.among(0..100) {
+    match client.dice.below(100) {
         0..10 => increment(client, own).await,
         10..42 => book(client, own).await,
         42..65 => change(client, own).await,
@@ -191,7 +190,7 @@ async fn step(client: &mut Client, own: &mut Book) {
         }
         80..85 => client.ask(CLAIMS).await.iter().for_each(|claims| own.check_claims(claims)),
         _ => {
-            let table = table_of(client.dice.among(0..2 * CLIENTS));
+            let table = table_of(client.dice.below(2 * CLIENTS));
             if let Ok(rows) = client.ask(&totals(table)).await {
                 own.check(table, &rows);
                 client.world.count("read");

@@ -6,7 +6,6 @@
 
 mod aggregates;
 mod client;
-mod dice;
 mod hints;
 mod ledger;
 mod network;
@@ -14,17 +13,10 @@ mod world;
 
 use std::time::Duration;
 
-fn seeds() -> std::ops::Range<u64> {
-    let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
-    let first = number("SERIATIM_SEED").unwrap_or(1);
-    first..first + number("SERIATIM_ROUNDS").unwrap_or(1)
-}
-
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow: it waits for many restarts or elections"]
 async fn replicas_agree_and_lose_nothing() {
-    for seed in seeds() {
-        println!("SERIATIM_SEED={seed}");
+    for seed in dice::seeds(1) {
         ledger::life(seed).await;
     }
 }
@@ -32,8 +24,7 @@ async fn replicas_agree_and_lose_nothing() {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow: it waits for many restarts or elections"]
 async fn aggregates_equal_their_rows() {
-    for seed in seeds() {
-        println!("SERIATIM_SEED={seed}");
+    for seed in dice::seeds(1) {
         aggregates::life(seed, Duration::ZERO).await;
     }
 }
@@ -41,16 +32,14 @@ async fn aggregates_equal_their_rows() {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow: it waits for many restarts or elections"]
 async fn restored_chunks_count_once() {
-    for seed in seeds() {
-        println!("SERIATIM_SEED={seed}");
+    for seed in dice::seeds(1) {
         aggregates::life(seed, Duration::from_secs(3)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn hints_are_complete_or_not_used() {
-    for seed in seeds() {
-        println!("SERIATIM_SEED={seed}");
+    for seed in dice::seeds(1) {
         hints::life(seed).await;
     }
 }

@@ -1,9 +1,9 @@
 //! The machines of the data nodes, and calls to them that come late, never, or without an answer.
 
-use super::dice::Dice;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::NodeConnector;
+use dice::Dice;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use node::{Node, NodeOptions};
@@ -31,8 +31,8 @@ pub const NEVER: Duration = Duration::from_hours(24);
 #[derive(Clone, Copy, Default)]
 pub struct Line {
     /// Of requests, and of answers.
-    pub lost_percent: u64,
-    pub late_percent: u64,
+    pub lost_percent: usize,
+    pub late_percent: usize,
 }
 
 pub struct Machine {
@@ -130,7 +130,7 @@ impl Publishers for Nobody {
 #[derive(Clone)]
 pub struct Network {
     pub machines: Vec<Arc<Machine>>,
-    pub dice: Dice,
+    pub dice: Arc<Dice>,
     /// Counts the coordinators; one whose number is not `own` any more is dead.
     pub generation: Arc<AtomicU64>,
     pub own: u64,
@@ -188,7 +188,7 @@ impl Wire {
         request: impl FnOnce(Arc<Node>) -> F + Send + 'static,
     ) -> Result<T> {
         let lost = move || lost(on_loss);
-        let (machine, dice) = (Arc::clone(&self.machine), self.network.dice.clone());
+        let (machine, dice) = (Arc::clone(&self.machine), Arc::clone(&self.network.dice));
         let is_alive = self.network.generation.load(Ordering::SeqCst) == self.network.own;
         let is_known = |node: &Arc<Node>| std::ptr::eq(Arc::as_ptr(node), self.process.as_ptr());
         let node = machine.process().filter(|node| is_alive && is_known(node)).ok_or_else(lost)?;
@@ -196,7 +196,7 @@ impl Wire {
         let arrives = async move || {
             let line = *machine.line.lock().unwrap();
             if dice.percent(line.late_percent) {
-                dice.delay(1..40).await;
+                delay(dice.between(1..40)).await;
             }
             !dice.percent(line.lost_percent) && machine.runs(&node)
         };
@@ -298,4 +298,8 @@ calls! {
     async fn export(&self, replica: ReplicaId, after: CommitSeq, until: CommitSeq, epoch: u64, sets: SetAccess) -> Result<FrameStream> {
         self.stream(move |node| async move { node.export(replica, after, until, epoch, sets).await }).await
     }
+}
+
+pub async fn delay(ms: u64) {
+    tokio::time::sleep(Duration::from_millis(ms)).await;
 }

@@ -1,11 +1,11 @@
 //! The cluster, and what befalls it.
 
 use super::client::Client;
-use super::dice::Dice;
-use super::network::{Line, Machine, NEVER, Network};
+use super::network::{Line, Machine, NEVER, Network, delay};
 use catalog::{CatalogState, ReplicaChange};
 use cluster::ClusterOptions;
 use cluster::admin::NewNode;
+use dice::Dice;
 use exec::EngineOptions;
 use frontend::pg::{ServeOptions, serve};
 use gateway::Cluster;
@@ -107,8 +107,8 @@ impl World {
     /// The history must be short, because the world is whole only when dropped chunks are gone.
     pub async fn with_history(seed: u64, statements: &[&str], history: Duration) -> Arc<World> {
         let dice = Dice::new(seed);
-        let machines = ["dn1", "dn2", "dn3"].map(|name| Arc::new(Machine::new(name, dice.among(0..u64::MAX)))).to_vec();
-        let network = Network { machines, dice: dice.split(), generation: Arc::default(), own: 0 };
+        let machines = ["dn1", "dn2", "dn3"].map(|name| Arc::new(Machine::new(name, dice.roll()))).to_vec();
+        let network = Network { machines, dice: Arc::new(dice.split()), generation: Arc::default(), own: 0 };
         let leader = lead(&network, SimVfs::new(seed), ClusterOptions { history, ..ClusterOptions::default() }).await;
         for machine in &network.machines {
             machine.start();
@@ -153,7 +153,7 @@ impl World {
     pub async fn until(&self, what: &str, holds: impl Fn() -> bool) {
         let waiting = async {
             while !holds() {
-                self.network.dice.delay(2..5).await;
+                delay(self.network.dice.between(2..5)).await;
             }
         };
         if tokio::time::timeout(PATIENCE, waiting).await.is_err() {
@@ -220,7 +220,7 @@ impl World {
     }
 
     async fn work(&self, steps: std::ops::Range<u64>) {
-        let goal = self.steps.load(Ordering::SeqCst) + self.dice.among(steps);
+        let goal = self.steps.load(Ordering::SeqCst) + self.dice.between(steps);
         self.until("clients got answers", || self.steps.load(Ordering::SeqCst) >= goal).await;
     }
 
@@ -245,37 +245,34 @@ impl World {
     }
 
     async fn fault(&self) {
-        let machine = self.dice.one_of(&self.network.machines).unwrap();
+        let machine = self.dice.pick(&self.network.machines);
         let set_line = |lost_percent, late_percent| *machine.line.lock().unwrap() = Line { lost_percent, late_percent };
-        let what = self
-            .dice
-            .one_of(&[
-                "kill",
-                "power",
-                "power",
-                "cut",
-                "loss",
-                "slow",
-                "full",
-                "full once",
-                "full once",
-                "leader",
-                "move",
-                "move",
-                "disk",
-                "old copy",
-                "second loss",
-            ])
-            .unwrap();
+        let what = self.dice.pick(&[
+            "kill",
+            "power",
+            "power",
+            "cut",
+            "loss",
+            "slow",
+            "full",
+            "full once",
+            "full once",
+            "leader",
+            "move",
+            "move",
+            "disk",
+            "old copy",
+            "second loss",
+        ]);
         match what {
             "kill" | "power" => self.crash(&machine, (what == "power").then_some(Loss::Random)),
             "cut" => set_line(100, 0),
             "loss" => set_line(10, 20),
             "slow" => set_line(0, 80),
-            "full" => machine.disk().set_fault(Fault::Full(self.dice.among(0..5))),
+            "full" => machine.disk().set_fault(Fault::Full(self.dice.below(5))),
             "full once" => {
                 for _ in 0..5 {
-                    machine.disk().set_fault(Fault::FullOnce(self.dice.among(0..3)));
+                    machine.disk().set_fault(Fault::FullOnce(self.dice.below(3)));
                     self.work(3..8).await;
                 }
             }
@@ -327,7 +324,8 @@ impl World {
         }
         self.work(10..25).await;
         let others = self.network.machines.iter().filter(|other| other.name != away.name).cloned().collect::<Vec<_>>();
-        self.lose_for_good(&self.dice.one_of(&others).unwrap());
+        let other = self.dice.pick(&others);
+        self.lose_for_good(&other);
         self.leader().cluster.nodes().probe().await;
         self.mend();
         self.until("the first machine had caught up, and the second was filled", || self.is_whole()).await;
@@ -336,7 +334,7 @@ impl World {
 
     pub fn lose_for_good(&self, machine: &Machine) {
         self.crash(machine, None);
-        machine.replace_disk(SimVfs::new(self.dice.among(0..u64::MAX)));
+        machine.replace_disk(SimVfs::new(self.dice.roll()));
         let catalog = self.catalog();
         for chunk in catalog.all_chunks().filter(|chunk| chunk.nodes().all(|node| *node == machine.name)) {
             assert!(catalog.hints(chunk.id).is_some(), "acknowledged rows were on one disk: {chunk:?}");
@@ -361,7 +359,7 @@ impl World {
             catalog.all_chunks().filter(|chunk| chunk.replica_on(&machine.name).is_none()).collect::<Vec<_>>();
         chunks.sort_by_key(|chunk| std::cmp::Reverse(chunk.id));
         for chunk in chunks.into_iter().take(4) {
-            let instead_of = self.dice.one_of(&chunk.replicas).map(|replica| replica.id);
+            let instead_of = self.dice.choose(&chunk.replicas).map(|replica| replica.id);
             let add = ReplicaChange::Add { node: machine.name.clone(), instead_of }.of(chunk, cluster.new_replica_id());
             // It may be on its way elsewhere.
             let _ = cluster.change(vec![add]).await;
@@ -412,7 +410,7 @@ impl World {
         }
         let incarnation = || self.catalog().node(&machine.name).unwrap().incarnation;
         let before = incarnation();
-        machine.replace_disk(SimVfs::new(self.dice.among(0..u64::MAX)));
+        machine.replace_disk(SimVfs::new(self.dice.roll()));
         drop(still);
         self.mend();
         self.until("an empty disk was taken for the lost one", || incarnation() != before).await;

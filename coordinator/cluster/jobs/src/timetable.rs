@@ -45,26 +45,23 @@ impl Timetable {
 mod tests {
     use super::*;
     use catalog::{Action, Age, CatalogChange, Job, JobRuns, Span};
-    use rand::rngs::StdRng;
-    use rand::{Rng, SeedableRng};
+    use dice::Dice;
 
     #[test]
     fn the_due_jobs_are_those_that_a_walk_finds() {
         const MINUTE_US: i64 = 60_000_000;
-        let seed = std::env::var("SERIATIM_SEED").map_or_else(|_| rand::random(), |seed| seed.parse().unwrap());
-        println!("SERIATIM_SEED={seed}");
-        let mut rng = StdRng::seed_from_u64(seed);
+        let dice = Dice::from_environment();
         let (mut catalog, mut timetable, mut now_us) =
             (Arc::new(CatalogState::new(proto::ClusterId([1; 16]))), Timetable::default(), 0);
         for _ in 0..3000 {
-            now_us += rng.random_range(-1..4) * MINUTE_US;
-            let [next_start_us, last_start_us] = [(); 2].map(|()| Some(now_us + rng.random_range(-9..30) * MINUTE_US));
-            let id = rng.random_range(0..12);
+            now_us += dice.between(-1..4) * MINUTE_US;
+            let [next_start_us, last_start_us] = [(); 2].map(|()| Some(now_us + dice.between(-9..30) * MINUTE_US));
+            let id = dice.below(12);
             let job = Job::new(id, None, Action::Retention(Age::Units(1)), Span::default(), Span::default());
-            let change = match rng.random_range(0..6) {
+            let change = match dice.below(6) {
                 _ if catalog.job(id).is_none() => CatalogChange::AddJob(job),
                 0 => CatalogChange::DropJob(id),
-                1 => CatalogChange::AlterJob(Job { scheduled: rng.random(), next_start_us, ..job }),
+                1 => CatalogChange::AlterJob(Job { scheduled: dice.one_in(2), next_start_us, ..job }),
                 _ => CatalogChange::RecordRuns {
                     job: id,
                     runs: JobRuns { next_start_us, last_start_us, ..JobRuns::default() },

@@ -202,6 +202,7 @@ fn syntax(text: &str, ty: &str) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use dice::Dice;
 
     fn float8(text: &str) -> String {
         let mut out = Vec::new();
@@ -222,17 +223,11 @@ mod tests {
             let text = ryu::Buffer::new().format_finite(value).to_owned();
             text.strip_suffix(".0").map_or(text.clone(), str::to_owned)
         };
-        let mut bits = 88_172_645_463_325_252_u64;
-        let mut draw = |limit: u64| {
-            bits ^= bits << 13;
-            bits ^= bits >> 7;
-            bits ^= bits << 17;
-            bits % limit
-        };
+        let dice = Dice::new(1);
         for round in 0..300_000 {
-            let digits = draw(1_000_000_000_000_000) / 10_u64.pow(draw(15) as u32);
-            let mut value = digits as f64 / 10_f64.powi(draw(5) as i32);
-            value = f64::from_bits(value.to_bits().wrapping_add(draw(3)).wrapping_sub(draw(3)));
+            let digits = dice.below(1_000_000_000_000_000_u64) / 10_u64.pow(dice.below(15));
+            let mut value = digits as f64 / 10_f64.powi(dice.below(5));
+            value = f64::from_bits(value.to_bits().wrapping_add(dice.below(3)).wrapping_sub(dice.below(3)));
             if round % 2 == 0 {
                 value = -value;
             }

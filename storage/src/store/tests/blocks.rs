@@ -34,12 +34,12 @@ fn sizes_that_alternate_make_few_blocks_too() {
 #[test]
 fn addresses_stay_true_while_blocks_merge() {
     let (vfs, mut store) = new_store();
-    let rng = TestRng(AtomicU64::new(7));
+    let dice = Dice::new(7);
     let hosts = (0..40).map(|host| row(host, "h", 0.5, 0)).collect::<Vec<_>>();
     insert(&store, 1, 1, 1, &hosts).unwrap();
     let mut model = (0..40).map(|time| (time, 0)).collect::<BTreeMap<_, _>>();
     for n in 2..=1500u64 {
-        let time = (rng.next_u64().wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 40) as i64 % 40;
+        let time = dice.below(40_i64);
         let all = addressed(&store, request(1, n)).unwrap();
         let at = all.into_iter().find(|(row, _)| row.time == time).unwrap().1;
         let updated = write(1, &[row(time, "h", 0.5, n as i64)]);

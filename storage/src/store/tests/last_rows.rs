@@ -58,7 +58,7 @@ fn last_rows_are_those_of_all_rows_whatever_happened_to_them() {
     let mut left_out = [0; 2];
     let mut count = |by: [usize; 2]| left_out.iter_mut().zip(by).for_each(|(sum, by)| *sum += by);
     for seed in 0..12 {
-        let (vfs, mut dice) = (SimVfs::new(seed), Dice(seed));
+        let (vfs, dice) = (SimVfs::new(seed), Dice::new(seed));
         let store = try_open_with(&vfs, StoreOptions { address_pin: Duration::ZERO, ..options() }).unwrap();
         store.attach(identity()).unwrap();
         let (mut made, mut seq) = (0, 0);
@@ -72,7 +72,7 @@ fn last_rows_are_those_of_all_rows_whatever_happened_to_them() {
                     let apart = [1, 1000, 10_000][seed as usize % 3];
                     let rows = (0..1 + dice.below(400)).map(|_| {
                         made += 1;
-                        Row { time: made * 7919 % 100_003 / apart, ..dice.row(made) }
+                        Row { time: made * 7919 % 100_003 / apart, ..random_row(&dice, made) }
                     });
                     insert(&store, seq, seq, 1, &rows.collect::<Vec<_>>()).unwrap();
                 }
@@ -127,7 +127,7 @@ fn history_is_read_only_for_series_that_have_no_better_row() {
 #[test]
 fn listed_series_keep_their_last_rows_among_late_and_missing_ones() {
     for seed in 0..8 {
-        let (store, mut dice) = (open(&SimVfs::new(seed)), Dice(seed));
+        let (store, dice) = (open(&SimVfs::new(seed)), Dice::new(seed));
         let (hosts, mut all) = (["host_0", "host_1", "host_2"], Vec::new());
         for seq in 1..=6 {
             let (start, hosts_count) = (dice.below(4) as i64 * 300, 2 + dice.below(2) as usize);

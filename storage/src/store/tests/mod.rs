@@ -29,6 +29,7 @@ use crate::manifest::Manifest;
 use crate::vfs::SimVfs;
 use arrow::array::{Array, AsArray, Float64Array, Int64Array, RecordBatch, StringArray, TimestampMicrosecondArray};
 use arrow::datatypes::{DataType, Field, Float64Type, Int64Type, Schema, TimeUnit, TimestampMicrosecondType};
+use dice::{Dice, rounds};
 use proto::data_node::FIELD_ID;
 use proto::{ChunkLayout, ChunkWrite, ClusterId, ColumnId, ColumnPredicate, CommitMode, SubTxn, TableId, WriteKind};
 use segment::projection::ScanColumn;
@@ -290,35 +291,17 @@ pub(super) fn range(column: ColumnId, min: Option<proto::Scalar>, max: Option<pr
     ColumnPredicate { column, kind: proto::PredicateKind::Range { min, max } }
 }
 
-/// splitmix64, for reproducible choices.
-pub(super) struct Dice(pub(super) u64);
-
-impl Dice {
-    pub(super) fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (z ^ (z >> 31)) % bound
-    }
-
-    pub(super) fn row(&mut self, number: i64) -> Row {
-        let host = Some(self.below(6)).filter(|n| *n > 0).map(|n| format!("host_{n}"));
-        let value = match self.below(12) {
-            0 => None,
-            1 => Some(f64::NAN),
-            2 => Some(-0.0),
-            3 => Some(0.1 + 0.2),
-            n => Some(n as f64 / 4.0),
-        };
-        let time = self.below(1000) as i64 - 500;
-        Row { time, host, value: value.map(f64::to_bits), number: Some(number) }
-    }
-}
-
-/// How many times as long the tests of faults and of random lives run; 1 but for long runs.
-pub(super) fn rounds() -> u64 {
-    std::env::var("SERIATIM_ROUNDS").map_or(1, |rounds| rounds.parse().expect("SERIATIM_ROUNDS is a number"))
+fn random_row(dice: &Dice, number: i64) -> Row {
+    let host = Some(dice.below(6)).filter(|n| *n > 0).map(|n| format!("host_{n}"));
+    let value = match dice.below(12) {
+        0 => None,
+        1 => Some(f64::NAN),
+        2 => Some(-0.0),
+        3 => Some(0.1 + 0.2),
+        n => Some(n as f64 / 4.0),
+    };
+    let time = dice.below(1000) as i64 - 500;
+    Row { time, host, value: value.map(f64::to_bits), number: Some(number) }
 }
 
 /// How often what happened in a test. Printed at its end: a fault that never struck proves nothing.

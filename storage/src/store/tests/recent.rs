@@ -23,7 +23,7 @@ fn commit(store: &Store, seq: u64, write: ChunkWrite) -> Result<()> {
 #[test]
 fn predicates_find_what_a_look_at_each_row_finds_in_any_form() {
     for seed in 0..12 {
-        let (store, mut dice, mut all) = (open(&SimVfs::new(seed)), Dice(seed), Vec::new());
+        let (store, dice, mut all) = (open(&SimVfs::new(seed)), Dice::new(seed), Vec::new());
         let text = |n: u64| match seed % 3 {
             0 => format!("hôte {}", n % 20),
             1 => uuid(n),
@@ -33,7 +33,7 @@ fn predicates_find_what_a_look_at_each_row_finds_in_any_form() {
         for seq in 1..=12 {
             let rows = (0..1 + dice.below(120)).map(|n| {
                 let host = Some(text(dice.below(3000))).filter(|_| dice.below(9) > 0);
-                Row { host, ..dice.row((seq + n % 5) as i64) }
+                Row { host, ..random_row(&dice, (seq + n % 5) as i64) }
             });
             let rows = rows.collect::<Vec<_>>();
             let mut write = write(1, &rows);
@@ -48,7 +48,7 @@ fn predicates_find_what_a_look_at_each_row_finds_in_any_form() {
                 found.sort();
                 assert!(found.iter().eq(all.iter().filter(|row| passes(row))), "seed {seed}: {predicate:?}");
             };
-            let [a, b] = [(); 2].map(|()| all[dice.below(all.len() as u64) as usize].host.clone().unwrap_or_default());
+            let [a, b] = [(); 2].map(|()| all[dice.below(all.len())].host.clone().unwrap_or_default());
             let [low, high] = [&a, &b].map(|text| Scalar::Text(text.clone()));
             for _ in 0..2 {
                 let kind = PredicateKind::one_of([low.clone(), high.clone()]);
@@ -90,7 +90,7 @@ fn a_series_is_kept_once_and_rows_in_time_order_are_not_hashed() {
 #[test]
 fn watermarks_let_no_duplicate_in() {
     for seed in 0..8 {
-        let (vfs, mut dice, mut keys) = (SimVfs::new(seed), Dice(seed), BTreeSet::new());
+        let (vfs, dice, mut keys) = (SimVfs::new(seed), Dice::new(seed), BTreeSet::new());
         let mut store = open(&vfs);
         for seq in 1..=80 {
             let rows =

@@ -54,12 +54,13 @@ impl Replica {
 }
 
 /// Adds and removes rows, equal ones and its own among them. `other` gets each write, or reads all back at the end.
-fn stage_some(dice: &mut Dice, seq: u64, one: &Replica, other: Option<&Replica>, rows: &mut Vec<Row>) {
+fn stage_some(dice: &Dice, seq: u64, one: &Replica, other: Option<&Replica>, rows: &mut Vec<Row>) {
     let at_once = other.filter(|_| dice.below(3) > 0);
     for step in 0..1 + dice.below(4) {
         if step == 0 || dice.below(2) == 0 {
-            let new =
-                (0..1 + dice.below(3)).flat_map(|_| vec![dice.row(0); 1 + dice.below(3) as usize]).collect::<Vec<_>>();
+            let new = (0..1 + dice.below(3))
+                .flat_map(|_| vec![random_row(dice, 0); 1 + dice.below(3) as usize])
+                .collect::<Vec<_>>();
             [one].into_iter().chain(at_once).for_each(|replica| replica.stage(seq, write(0, &new)).unwrap());
             rows.extend(new);
             continue;
@@ -87,7 +88,7 @@ fn stage_some(dice: &mut Dice, seq: u64, one: &Replica, other: Option<&Replica>,
     rows.sort();
 }
 
-fn transaction(dice: &mut Dice, seq: u64, one: &Replica, other: Option<&Replica>, rows: &mut Vec<Row>) {
+fn transaction(dice: &Dice, seq: u64, one: &Replica, other: Option<&Replica>, rows: &mut Vec<Row>) {
     stage_some(dice, seq, one, other, rows);
     for replica in [one].into_iter().chain(other) {
         replica.store().commit(txn(seq), CommitSeq(seq), CommitMode::OnePhase).unwrap();
@@ -99,13 +100,13 @@ fn a_replica_and_its_hints_show_the_rows_of_every_snapshot() {
     let chunks = wal::replication::HintChunks { rows: ReplicaId(3), removals: ReplicaId(4) };
     for seed in 0..12 * rounds() {
         println!("seed {seed}");
-        let (mut dice, mut rows, mut snapshots) = (Dice(seed), Vec::new(), BTreeMap::new());
+        let (dice, mut rows, mut snapshots) = (Dice::new(seed), Vec::new(), BTreeMap::new());
         let [one, mut away, mut third] = [1, 2, 3].map(|id| Replica::new(seed, id));
         let first = CommitSeq::before(1).0 + 1;
         let (left, last) = (first + 2, first + 14);
-        (first..=left).for_each(|seq| transaction(&mut dice, seq, &one, Some(&away), &mut rows));
+        (first..=left).for_each(|seq| transaction(&dice, seq, &one, Some(&away), &mut rows));
         for seq in left + 1..=last {
-            stage_some(&mut dice, seq, &one, None, &mut rows);
+            stage_some(&dice, seq, &one, None, &mut rows);
             snapshots.insert(seq, rows.clone());
             one.store().prepare(txn(seq)).unwrap();
             let staged = one.store().staged(txn(seq), ReplicaId(one.id)).unwrap();
@@ -147,7 +148,7 @@ fn replicas_show_the_same_rows_at_every_snapshot_whatever_one_has_missed() {
     let mut counts = Counts::new("catch-ups");
     for seed in 0..60 * rounds() {
         println!("seed {seed}");
-        let mut dice = Dice(seed);
+        let dice = Dice::new(seed);
         let (mut one, mut other) = (Replica::new(seed, 1), Replica::new(seed, 2));
         let first = CommitSeq::before(1).0;
         let (mut seq, mut horizon, mut behind) = (first, first, Some(0));
@@ -191,7 +192,7 @@ fn replicas_show_the_same_rows_at_every_snapshot_whatever_one_has_missed() {
                 _ => {
                     let mut rows = snapshots[&seq].clone();
                     seq += 1;
-                    transaction(&mut dice, seq, &one, behind.is_none().then_some(&other), &mut rows);
+                    transaction(&dice, seq, &one, behind.is_none().then_some(&other), &mut rows);
                     snapshots.insert(seq, rows);
                 }
             }

@@ -74,15 +74,15 @@ fn compare(store: &Store, request: &ScanRequest, times: RangeInclusive<i64>, con
 #[test]
 fn the_index_of_series_follows_snapshots_removals_and_times() {
     for (seed, open_bytes_max) in (0..9).zip([1 << 20, 8 << 10, 1 << 10].into_iter().cycle()) {
-        let (vfs, mut dice) = (SimVfs::new(seed), Dice(seed));
+        let (vfs, dice) = (SimVfs::new(seed), Dice::new(seed));
         let store =
             try_open_with(&vfs, StoreOptions { address_pin: Duration::ZERO, open_bytes_max, ..options() }).unwrap();
         store.attach(identity()).unwrap();
         for seq in 1..=12 {
             let context = format!("seed {seed}, commit {seq}");
             let rows = (0..1 + dice.below(60)).map(|number| {
-                let key = format!("{}{}", ["a", "b", "c"][dice.below(3) as usize], dice.below(3 * seq));
-                Row { host: (dice.below(100) > 0).then_some(key), ..dice.row(number as i64) }
+                let key = format!("{}{}", dice.pick(&["a", "b", "c"]), dice.below(3 * seq));
+                Row { host: (dice.below(100) > 0).then_some(key), ..random_row(&dice, number as i64) }
             });
             let added = write(1, &rows.collect::<Vec<_>>());
             let found = addressed(&store, request(1, seq - 1)).unwrap().into_iter().map(|(_, address)| address);

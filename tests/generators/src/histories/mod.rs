@@ -15,7 +15,8 @@ mod tally;
 pub use run::Servers;
 pub use tally::Tally;
 
-use crate::budget::{Budget, number};
+use crate::budget::Budget;
+use dice::number;
 use markup::{Dialect, with_parameters};
 use run::{Databases, Side, Verdict};
 use std::collections::BTreeSet;

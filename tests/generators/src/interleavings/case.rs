@@ -71,7 +71,7 @@ impl Step {
 
 impl Case {
     pub fn new(seed: u64) -> Case {
-        let mut dice = Dice(StdRng::seed_from_u64(seed));
+        let mut dice = Choices(StdRng::seed_from_u64(seed));
         let (has_ddl, tables) = (DDL_SEEDS.contains(&(seed % DDL_SEEDS.end)), dice.tables());
         let unprepared = dice.pick(&[Protocol::Simple, Protocol::Simple, Protocol::Unnamed]);
         // Planning costs more than all the rest, and only tables without DDL keep their plans from case to case.
@@ -101,9 +101,10 @@ impl Case {
     }
 }
 
-struct Dice(StdRng);
+/// The interleavings in `.ci/seeds.txt` depend on the numbers of `StdRng`, which `dice::Dice` does not repeat.
+struct Choices(StdRng);
 
-impl Dice {
+impl Choices {
     fn chance(&mut self, probability: f64) -> bool {
         self.0.random_bool(probability)
     }
@@ -142,7 +143,7 @@ const TOPICS: [Topic; 12] = [
 ];
 
 struct Generator {
-    dice: Dice,
+    dice: Choices,
     case: Case,
     topics: Vec<Topic>,
     /// `None` if the levels are mixed.

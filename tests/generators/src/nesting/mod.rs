@@ -3,7 +3,7 @@
 //! Each statement must end with an answer or at a limit, while another client gets its answers. The caller watches the server's memory.
 
 use crate::connection::{Connection, Server};
-use crate::dice::Dice;
+use dice::Dice;
 use std::time::{Duration, Instant};
 
 const SETUP: &str = "CREATE TABLE t (i integer, b boolean, s text);
@@ -46,7 +46,7 @@ pub fn each_in_itself(depth: usize) -> Vec<String> {
 
 /// A statement in which three kinds alternate.
 pub fn mixed(seed: u64) -> String {
-    let (dice, families) = (Dice::new(seed, "nesting"), families());
+    let (dice, families) = (Dice::for_purpose(seed, "nesting"), families());
     let family = &families[dice.below(families.len())];
     family.nest(&[(); 3].map(|()| dice.pick(&family.kinds)), 1 + dice.below(DEPTH_MAX))
 }

@@ -4,7 +4,7 @@
 //! `{name}` refers to a rule. A rule whose name has a blank is a topic, and its first word says how the text is run.
 //! The caller fills in `#name`, which is a column, and a text between backticks, which is the value of a parameter.
 
-use generators::dice::Dice;
+use dice::Dice;
 use std::collections::BTreeMap;
 
 /// From this depth on, `{name}` means `{name_leaf}` if there is such a rule. Every recursive rule needs one.

@@ -11,8 +11,8 @@ mod outcome;
 mod scripts;
 
 use crate::cluster::{Cluster, RawClient, Shape, connect, postgres, scratch_database};
+use dice::{Dice, number};
 use generators::connection::{Error, Row};
-use generators::dice::Dice;
 use grammar::{Grammar, first_column, with_columns, with_parameters};
 use outcome::{Outcome, ask, is_extension, is_other_bad_value, mismatch};
 use scripts::{AFTER, BEFORE, BETWEEN, COLUMNS, DATABASE, DISTRIBUTE, FORMS, VIEW};
@@ -31,7 +31,6 @@ const ZONES: [&str; 4] = ["UTC", "Europe/Warsaw", "America/New_York", "Asia/Toky
 #[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
 async fn every_form_gets_the_answers_of_postgres() {
     let config = postgres();
-    let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
     let (first, rounds) = (number("SERIATIM_SEED").unwrap_or(1), number("SERIATIM_ROUNDS").unwrap_or(ROUNDS));
     let [Host::Tcp(host)] = config.get_hosts() else { panic!("SERIATIM_REFERENCE names one host, by TCP") };
     let addr = format!("{host}:{}", config.get_ports().first().unwrap_or(&5432)).parse().unwrap();
@@ -87,7 +86,7 @@ impl Round<'_> {
     fn run(mut self) {
         self.postgres.send_at_once();
         self.ours.send_at_once();
-        let placeholders = Placeholders::of_table(&self.rows(SERIES_ROWS, &Dice::new(self.seed, "series")));
+        let placeholders = Placeholders::of_table(&self.rows(SERIES_ROWS, &Dice::for_purpose(self.seed, "series")));
         self.prepare(&placeholders.fill_all(DATABASE));
         for text in DISTRIBUTE {
             must_run(&mut self.ours, text);
@@ -97,7 +96,7 @@ impl Round<'_> {
             let is_expression = topic.starts_with("expression ");
             let cases = if is_expression { EXPRESSIONS } else { STATEMENTS };
             for number in 0..cases {
-                let dice = Dice::new(self.seed, &format!("{topic} {number}"));
+                let dice = Dice::for_purpose(self.seed, &format!("{topic} {number}"));
                 if is_expression { self.expression(topic, &dice) } else { self.statement(topic, &dice) }
             }
         }

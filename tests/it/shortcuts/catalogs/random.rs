@@ -2,8 +2,8 @@
 
 use super::{FAST, PLAIN, filled, sorted};
 use crate::cluster::Session;
+use dice::Dice;
 use generators::budget::Budget;
-use generators::dice::Dice;
 use std::collections::BTreeMap;
 
 const LOOKUPS: &str = include_str!("../../../../coordinator/sql/pgcatalog/src/data/lookups.tsv");
@@ -186,7 +186,7 @@ async fn check_columns(session: &Session, dice: &Dice, percent: usize) {
 #[ignore = "slow: a query for each value of each column"]
 async fn each_value_finds_all_its_rows() {
     let (_cluster, session, _) = filled().await;
-    check_columns(&session, &Dice::new(1, "columns"), 100).await;
+    check_columns(&session, &Dice::for_purpose(1, "columns"), 100).await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
@@ -195,7 +195,7 @@ async fn random_queries_answer_as_without_lookups() {
     let (_cluster, session, _) = filled().await;
     for seed in Budget::from_environment(1).seeds() {
         println!("SERIATIM_SEED={seed}");
-        let dice = Dice::new(seed, "catalogs");
+        let dice = Dice::for_purpose(seed, "catalogs");
         session.run("BEGIN").await;
         for change in CHANGES.iter().filter(|_| dice.percent(40)) {
             session.run(change).await;

@@ -5,10 +5,8 @@ use crate::tests::{chunk, empty, node, retention, view};
 use crate::*;
 use definitions::partition::{Bound, KeyItem, Literal, Scheme, Strategy};
 use definitions::{ChunkDef, IndexDef, TableDef};
+use dice::Dice;
 use proto::{ChunkId, ColumnId, ColumnPredicate, CommitSeq, PredicateKind, ReplicaId, Scalar, TableId, TimeRanges};
-use rand::rngs::StdRng;
-use rand::seq::IteratorRandom;
-use rand::{Rng, SeedableRng};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::PgType;
@@ -19,15 +17,13 @@ const NAMES: [&str; 6] = ["a", "ab", "b", "c", "d", "public"];
 
 #[test]
 fn lookups_find_what_a_walk_finds() {
-    let seed = std::env::var("SERIATIM_SEED").map_or_else(|_| rand::random(), |seed| seed.parse().unwrap());
-    println!("SERIATIM_SEED={seed}");
-    let mut rng = StdRng::seed_from_u64(seed);
-    for _ in 0..std::env::var("SERIATIM_ROUNDS").map_or(1, |rounds| rounds.parse().unwrap()) {
+    let dice = Dice::from_environment();
+    for _ in 0..dice::rounds() {
         let mut catalog = empty();
         catalog.apply_commit(CommitSeq(1), &["dn1", "dn2"].map(|name| CatalogChange::AddNode(node(name)))).unwrap();
         for oid in 20_000..21_000 {
             let before = catalog.clone();
-            let Some(change) = random_change(&catalog, oid, &mut rng) else { continue };
+            let Some(change) = random_change(&catalog, oid, &dice) else { continue };
             if catalog.apply(&change).is_err() {
                 assert!(catalog == before, "{change:?} has left a trace");
                 continue;
@@ -36,32 +32,36 @@ fn lookups_find_what_a_walk_finds() {
             assert!(catalog == rebuilt, "an index is wrong after {change:?}");
             check_relations(&catalog);
             check_roles(&catalog);
-            check_partitions(&catalog, &mut rng);
-            check_chunks(&catalog, &before, &mut rng);
+            check_partitions(&catalog, &dice);
+            check_chunks(&catalog, &before, &dice);
         }
     }
 }
 
-fn random_change(catalog: &CatalogState, oid: u32, rng: &mut StdRng) -> Option<CatalogChange> {
+fn random_change(catalog: &CatalogState, oid: u32, dice: &Dice) -> Option<CatalogChange> {
     use CatalogChange as C;
-    let [name, other, role] = [(); 3].map(|()| NAMES[rng.random_range(0..NAMES.len())].to_owned());
+    let [name, other, role] = [(); 3].map(|()| dice.pick(&NAMES).to_owned());
     let (database, grantee) = (DATABASE.to_owned(), Grantee::Role(role.clone()));
-    let table = catalog.tables.keys().copied().choose(rng);
-    let relation = catalog.tables.keys().chain(catalog.views.keys()).copied().choose(rng);
-    let (stored, sequence) = (catalog.all_chunks().choose(rng), catalog.sequences().choose(rng));
+    let table = dice.choose(catalog.tables.keys().copied());
+    let relation = dice.choose(catalog.tables.keys().chain(catalog.views.keys()).copied());
+    let (stored, sequence) = (dice.choose(catalog.all_chunks()), dice.choose(catalog.sequences()));
     let grant = Grant {
-        is_grantable: rng.random(),
-        grantor: rng.random_bool(0.3).then(|| other.clone()),
+        is_grantable: dice.one_in(2),
+        grantor: dice.percent(30).then(|| other.clone()),
         ..Grant::plain(grantee.clone(), Privilege::Select)
     };
-    Some(match rng.random_range(0..44) {
+    Some(match dice.below(44) {
         0 => C::CreateRole(Role::new(oid, &role)),
         1 => C::DropRole(role),
         2 | 3 => C::GrantRole { role, member: other },
         4 => C::RevokeRole { role, member: other },
         5 => C::AlterRole {
             name,
-            alteration: RoleAlteration { inherit: Some(rng.random()), login: Some(rng.random()), ..Default::default() },
+            alteration: RoleAlteration {
+                inherit: Some(dice.one_in(2)),
+                login: Some(dice.one_in(2)),
+                ..Default::default()
+            },
         },
         6 => C::CreateSchema {
             database,
@@ -69,7 +69,7 @@ fn random_change(catalog: &CatalogState, oid: u32, rng: &mut StdRng) -> Option<C
             schema: Schema { oid, owner: role, relations: Default::default(), comment: None, rights: None },
         },
         7 => C::RenameSchema { database, name, to: other },
-        8 => C::SetRight { database, schema: Some(name), grantee, right: Right::Usage, held: rng.random() },
+        8 => C::SetRight { database, schema: Some(name), grantee, right: Right::Usage, held: dice.one_in(2) },
         9..=11 => C::CreateTable(TableDef { name, schema: other, ..conditions(oid, &["dn1"]) }),
         12 => C::DropTable(table?),
         13 => C::CreateView(ViewDef { schema: other, ..view(oid, &name, &[relation?.0]) }),
@@ -105,24 +105,23 @@ fn random_change(catalog: &CatalogState, oid: u32, rng: &mut StdRng) -> Option<C
             C::AlterColumn { table: table?, column: ColumnId(2), alteration }
         }
         25 => C::DropChunk { table: stored?.table, chunk: stored?.id },
-        26 => C::MarkChunk { table: stored?.table, chunk: stored?.id, compressed: rng.random() },
+        26 => C::MarkChunk { table: stored?.table, chunk: stored?.id, compressed: dice.one_in(2) },
         27 => ReplicaChange::Add { node: "dn2".into(), instead_of: None }.of(stored?, ReplicaId(oid)),
         28 => ReplicaChange::Remove.of(stored?, stored?.replicas.last()?.id),
         29 => C::Truncate(table?),
         30 => {
-            let (schema, privilege) = (rng.random_bool(0.7).then_some(name), Privilege::Select);
+            let (schema, privilege) = (dice.percent(70).then_some(name), Privilege::Select);
             let grant = DefaultGrant { maker: other, schema, of_sequences: false, of_types: false, grantee, privilege };
-            C::SetDefaultGrant { database, grant, held: rng.random() }
+            C::SetDefaultGrant { database, grant, held: dice.one_in(2) }
         }
         31 | 32 => {
             let mut new = TableDef { name, schema: other, hypertable: None, ..conditions(oid, &["dn1"]) };
             let scheme = Scheme::new(Strategy::Range, vec![KeyItem::Column(ColumnId(2))], true);
-            new.partition.scheme = rng.random_bool(0.3).then(|| Arc::new(scheme));
+            new.partition.scheme = dice.percent(30).then(|| Arc::new(scheme));
             C::CreateTable(new)
         }
         33..=37 => {
-            let (parent, start) =
-                (catalog.tables().filter(|it| it.is_partitioned()).choose(rng)?.id, rng.random_range(0..12));
+            let (parent, start) = (dice.choose(catalog.tables().filter(|it| it.is_partitioned()))?.id, dice.below(12));
             let [from, to] =
                 [start, start + 2].map(|it: i32| vec![Literal::new(it.to_string(), &PgType::Int4).unwrap()]);
             let bound = if start == 0 { Bound::Default } else { Bound::Range { from, to } };
@@ -131,12 +130,8 @@ fn random_change(catalog: &CatalogState, oid: u32, rng: &mut StdRng) -> Option<C
         38 => C::Partition(table?, PartitionChange::Detach),
         _ if catalog.tables[&table?].is_partitioned() => return None,
         _ => {
-            let new = chunk(oid, rng.random_range(0..8) * WEEK_US, rng.random_range(0..2));
-            C::AddChunk(Arc::new(ChunkDef {
-                table: table?,
-                created_us: rng.random_range(0..5),
-                ..ChunkDef::clone(&new)
-            }))
+            let new = chunk(oid, dice.below(8) * WEEK_US, dice.below(2));
+            C::AddChunk(Arc::new(ChunkDef { table: table?, created_us: dice.below(5), ..ChunkDef::clone(&new) }))
         }
     })
 }
@@ -195,7 +190,7 @@ fn check_roles(catalog: &CatalogState) {
     }
 }
 
-fn check_chunks(catalog: &CatalogState, before: &CatalogState, rng: &mut StdRng) {
+fn check_chunks(catalog: &CatalogState, before: &CatalogState, dice: &Dice) {
     let find = |catalog: &CatalogState, id: ChunkId| catalog.all_chunks().find(|chunk| chunk.id == id).cloned();
     let all = || catalog.all_chunks().chain(before.all_chunks());
     let ids = all().map(|chunk| (chunk.table, chunk.id)).collect::<BTreeSet<_>>();
@@ -224,7 +219,7 @@ fn check_chunks(catalog: &CatalogState, before: &CatalogState, rng: &mut StdRng)
         assert!(own.newest().eq(Vec::from_iter(own.by_id().values()).into_iter().rev()));
         let (indexed, listed) =
             (catalog.table_chunks(table), definitions::TableChunks::from_iter(catalog.chunks_in(table.id).cloned()));
-        let [a, b, c, d] = [(); 4].map(|()| rng.random_range(-1..10) * WEEK_US + rng.random_range(-1..2));
+        let [a, b, c, d] = [(); 4].map(|()| dice.between(-1..10) * WEEK_US + dice.between(-1..2));
         let bounds =
             [TimeRanges::between(a, b).union(&TimeRanges::between(c, c + 1)), TimeRanges::between(i64::MIN, d)];
         assert_eq!(indexed.matching(&bounds, |_| true), listed.matching(&bounds, |_| true));
@@ -233,12 +228,12 @@ fn check_chunks(catalog: &CatalogState, before: &CatalogState, rng: &mut StdRng)
 }
 
 /// A range of keys must reach the chunks that each of its keys reaches.
-fn check_partitions(catalog: &CatalogState, rng: &mut StdRng) {
+fn check_partitions(catalog: &CatalogState, dice: &Dice) {
     for table in catalog.tables() {
         let Some(scheme) = &table.partition.scheme else { continue };
         let surviving = |kind| scheme.surviving(table, &[ColumnPredicate { column: ColumnId(2), kind }]);
-        let min: i64 = rng.random_range(-1..14);
-        let max = rng.random_range(min..15);
+        let min: i64 = dice.between(-1..14);
+        let max = dice.between(min..15);
         let found = surviving(PredicateKind::Range { min: Some(Scalar::Int(min)), max: Some(Scalar::Int(max)) });
         assert_eq!(found, surviving(PredicateKind::OneOf((min..=max).map(Scalar::Int).collect())));
         let expected = catalog.chunks_in(table.id).filter(|chunk| found.contains(&chunk.table));

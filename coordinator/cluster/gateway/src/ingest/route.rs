@@ -189,6 +189,7 @@ mod tests {
     use arrow::datatypes::Int32Type;
     use catalog::testing::conditions;
     use cluster::testing::{NEW_YEAR_US, WEEK_US, readings};
+    use dice::Dice;
     use proto::slots::slot_of_i64;
 
     /// What `route` must do, a row at a time.
@@ -232,13 +233,9 @@ mod tests {
     #[test]
     fn every_row_goes_where_a_walk_row_by_row_sends_it() {
         let table = conditions(20_000, &["dn1", "dn2"]);
-        let mut random = 42_u64;
-        let mut draw = |below: u64| {
-            random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            (random >> 33) % below
-        };
+        let dice = Dice::new(42);
         for weeks in [1, 3, 20] {
-            let mut pair = || (NEW_YEAR_US + (draw(weeks * WEEK_US as u64)) as i64, draw(50) as i32);
+            let pair = || (NEW_YEAR_US + dice.below(weeks * WEEK_US), dice.below(50));
             let pairs = (0..2000).map(|_| pair()).collect::<Vec<_>>();
             let expected = naive(&table, &pairs);
             let (found, asked) = routed(&table, &pairs);

@@ -13,7 +13,6 @@
 //! others than the first.
 
 pub mod app;
-pub mod dice;
 #[cfg(test)]
 mod directories;
 pub mod member;

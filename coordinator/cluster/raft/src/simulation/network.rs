@@ -1,17 +1,17 @@
 //! Links between sites, the members first: who can reach whom, how long it takes, what is lost on the way.
 
-use super::dice::Dice;
 use super::tally::{Event, Tally};
+use dice::Dice;
 
 pub const MEMBERS: usize = 3;
 
 pub struct Network {
-    loss_percent: u64,
-    duplication_percent: u64,
+    loss_percent: usize,
+    duplication_percent: usize,
     /// Most messages take up to this long …
     delay_ms_max: u64,
     /// … and some of them much longer.
-    late_percent: u64,
+    late_percent: usize,
     /// `cut[from][to]`
     cut: Vec<Vec<bool>>,
     slowed: Vec<Vec<bool>>,
@@ -20,12 +20,12 @@ pub struct Network {
 }
 
 impl Network {
-    pub fn new(dice: &mut Dice, sites: usize) -> Network {
+    pub fn new(dice: &Dice, sites: usize) -> Network {
         Network {
-            loss_percent: dice.one_of(&[0, 0, 1, 5, 15, 30]),
-            duplication_percent: dice.one_of(&[0, 1, 10, 50]),
-            delay_ms_max: dice.one_of(&[2, 10, 50, 150]),
-            late_percent: dice.one_of(&[0, 1, 10]),
+            loss_percent: dice.pick(&[0, 0, 1, 5, 15, 30]),
+            duplication_percent: dice.pick(&[0, 1, 10, 50]),
+            delay_ms_max: dice.pick(&[2, 10, 50, 150]),
+            late_percent: dice.pick(&[0, 1, 10]),
             cut: vec![vec![false; sites]; sites],
             slowed: vec![vec![false; sites]; sites],
             last_arrival_ms: vec![vec![0; sites]; sites],
@@ -33,13 +33,7 @@ impl Network {
     }
 
     /// When the message arrives: never, once or twice.
-    pub fn arrivals(
-        &mut self,
-        (from, to): (usize, usize),
-        now_ms: u64,
-        dice: &mut Dice,
-        tally: &mut Tally,
-    ) -> Vec<u64> {
+    pub fn arrivals(&mut self, (from, to): (usize, usize), now_ms: u64, dice: &Dice, tally: &mut Tally) -> Vec<u64> {
         if self.cut[from][to] {
             tally.count(Event::MessageCutOff);
             return Vec::new();
@@ -56,13 +50,13 @@ impl Network {
         arrivals
     }
 
-    fn arrival(&mut self, (from, to): (usize, usize), now_ms: u64, dice: &mut Dice, tally: &mut Tally) -> u64 {
-        let mut delay_ms = dice.between(0, self.delay_ms_max + 1);
+    fn arrival(&mut self, (from, to): (usize, usize), now_ms: u64, dice: &Dice, tally: &mut Tally) -> u64 {
+        let mut delay_ms = dice.below(self.delay_ms_max + 1);
         if dice.percent(self.late_percent) {
-            delay_ms += dice.between(0, 3_000);
+            delay_ms += dice.below(3_000);
         }
         if self.slowed[from][to] {
-            delay_ms += dice.between(100, 1_500);
+            delay_ms += dice.between(100..1_500);
         }
         let at_ms = now_ms + delay_ms;
         let last_ms = &mut self.last_arrival_ms[from][to];

@@ -71,26 +71,26 @@ impl App for Proposer {
         let size = world.members.len();
         let leaders = (0..size).filter(|member| leads(&world.members[*member])).collect::<Vec<_>>();
         let anybody = leaders.is_empty() || world.dice.percent(10);
-        let to = if anybody { world.dice.between(0, size as u64) as usize } else { world.dice.one_of(&leaders) };
-        let count = match world.dice.between(0, 100) {
+        let to = if anybody { world.dice.below(size) } else { world.dice.pick(&leaders) };
+        let count = match world.dice.below(100) {
             0..80 => 1,
-            80..97 => world.dice.between(2, 12),
-            _ => world.dice.between(20, 80),
+            80..97 => world.dice.between(2..12),
+            _ => world.dice.between(20..80),
         };
         for _ in 0..count {
             world.app.proposals_count += 1;
             let id = world.app.proposals_count;
-            let padding = world.dice.between(0, 120) as usize;
+            let padding = world.dice.below(120) as usize;
             world.members[to].receive(Input::Propose(Proposal { id, data: proposal(id, padding) }));
         }
         if world.app.founders_count.is_some() && !world.healed {
             use MemberChange::{Dismiss, Learn, Promote};
-            let member = world.dice.between(1, size as u64 + 1);
-            let change = world.dice.one_of(&[Learn(member), Promote(member), Promote(member), Dismiss(member)]);
+            let member = world.dice.between(1..size as u64 + 1);
+            let change = world.dice.pick(&[Learn(member), Promote(member), Promote(member), Dismiss(member)]);
             world.members[to].receive(Input::Configure(change));
         }
         world.work(to);
-        let delay_ms = world.dice.between(1, 2 * world.rates.proposal_ms);
+        let delay_ms = world.dice.between(1..2 * world.rates.proposal_ms);
         world.after_app(delay_ms, Client);
     }
 

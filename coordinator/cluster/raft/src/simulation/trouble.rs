@@ -1,9 +1,9 @@
 //! What can go wrong, how often in this seed, and for how long.
 
 use super::app::App;
-use super::dice::Dice;
 use super::tally::Event as Counted;
 use super::world::{Happening, World};
+use dice::Dice;
 use vfs::{Fault, SimVfs};
 
 /// Drawn once per seed, so that seeds differ in kind: some are all network, some all disk.
@@ -13,7 +13,7 @@ pub struct Rates {
     pub proposal_ms: u64,
     pub sync_ms_max: u64,
     pub down_ms_max: u64,
-    pub interrupted_start_percent: u64,
+    pub interrupted_start_percent: usize,
     /// One bit per kind of trouble.
     kinds: Vec<Kind>,
 }
@@ -59,14 +59,14 @@ pub enum Trouble {
 }
 
 impl Rates {
-    pub fn new(dice: &mut Dice) -> Rates {
+    pub fn new(dice: &Dice) -> Rates {
         let kinds = KINDS.into_iter().filter(|_| dice.percent(60)).collect();
         Rates {
-            trouble_ms: dice.one_of(&[200, 500, 1_500, 5_000]),
-            proposal_ms: dice.one_of(&[20, 60, 150]),
-            sync_ms_max: dice.one_of(&[0, 3, 20, 100]),
-            down_ms_max: dice.one_of(&[50, 1_000, 4_000]),
-            interrupted_start_percent: dice.one_of(&[0, 20, 50]),
+            trouble_ms: dice.pick(&[200, 500, 1_500, 5_000]),
+            proposal_ms: dice.pick(&[20, 60, 150]),
+            sync_ms_max: dice.pick(&[0, 3, 20, 100]),
+            down_ms_max: dice.pick(&[50, 1_000, 4_000]),
+            interrupted_start_percent: dice.pick(&[0, 20, 50]),
             kinds,
         }
     }
@@ -85,24 +85,24 @@ impl Rates {
 
 impl<A: App> World<A> {
     pub fn trouble(&mut self) {
-        let delay_ms = self.dice.between(1, 2 * self.rates.trouble_ms);
+        let delay_ms = self.dice.between(1..2 * self.rates.trouble_ms);
         self.after(delay_ms, Happening::Trouble);
         if self.rates.kinds.is_empty() {
             return;
         }
-        let kind = self.dice.one_of(&self.rates.kinds);
+        let kind = self.dice.pick(&self.rates.kinds);
         let count = self.members.len();
-        let site = self.dice.between(0, count as u64) as usize;
-        let other = (site + self.dice.between(1, count as u64) as usize) % count;
-        let lasts_ms = self.dice.one_of(&[50, 500, 3_000, 8_000]);
-        let lasts_ms = self.dice.between(1, lasts_ms);
+        let site = self.dice.below(count);
+        let other = (site + self.dice.between(1..count)) % count;
+        let lasts_ms = self.dice.pick(&[50, 500, 3_000, 8_000]);
+        let lasts_ms = self.dice.between(1..lasts_ms);
         self.note(format_args!("{kind:?} of {site}, {other} for {lasts_ms}"));
         let runs = self.members[site].process.is_some();
         let lasting = match kind {
             Kind::Kill if runs => return self.crash(site, false),
             Kind::PowerLoss if runs => return self.crash(site, true),
             Kind::PowerLossInWrite if runs => {
-                let at = self.dice.between(0, 8);
+                let at = self.dice.below(8);
                 return self.vfs(site).set_fault(Fault::Crash(at));
             }
             Kind::SyncFailure if runs => return self.vfs(site).set_fault(Fault::SyncFails(0)),
@@ -177,7 +177,7 @@ impl<A: App> World<A> {
         if skewed {
             self.tally.count(Counted::ClockSkewed);
         }
-        self.members[site].tick_ms = if skewed { self.dice.one_of(&[10, 50, 200, 1_000]) } else { 100 };
+        self.members[site].tick_ms = if skewed { self.dice.pick(&[10, 50, 200, 1_000]) } else { 100 };
     }
 
     fn crash(&mut self, site: usize, power: bool) {

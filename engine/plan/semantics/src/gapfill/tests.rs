@@ -5,6 +5,7 @@ use super::filling::{Fill, Filling, How, output};
 use super::grid::Grid;
 use arrow::array::{Array, AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Field, Int64Type, Schema};
+use dice::Dice;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -116,15 +117,11 @@ fn twin(rows: &[Row]) -> Vec<Out> {
 
 /// Multiples of the width, some out of range; values with halves between them.
 fn rows(seed: u64) -> Vec<Row> {
-    let mut state = seed;
-    let mut below = |limit: u64| {
-        state = state.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
-        (state >> 33) % limit
-    };
+    let dice = Dice::new(seed);
     let mut rows = BTreeMap::new();
-    for _ in 0..below(25) {
-        let (key, time) = (below(4) as i64, below(12) as i64 * WIDTH - 30);
-        rows.insert((key, time), (below(4) > 0).then(|| below(40) as i64 - 20));
+    for _ in 0..dice.below(25) {
+        let (key, time) = (dice.below(4) as i64, dice.below(12) as i64 * WIDTH - 30);
+        rows.insert((key, time), (dice.below(4) > 0).then(|| dice.below(40) as i64 - 20));
     }
     rows.into_iter().map(|((key, time), value)| (key, time, value)).collect()
 }

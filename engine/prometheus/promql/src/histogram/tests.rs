@@ -6,9 +6,8 @@ use std::collections::BTreeMap;
 
 /// Whole numbers of eighths, so that sums are exact. They repeat, and many lie on the bound of a bucket.
 fn observations(seed: u64, count: usize) -> Vec<f64> {
-    let states =
-        std::iter::successors(Some(seed), |state| Some(state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1)));
-    states.skip(2).take(count).map(|state| ((state >> 40) % 400) as f64 / 8.0 - 10.0).collect()
+    let dice = dice::Dice::new(seed);
+    (0..count).map(|_| f64::from(dice.below(400_u32)) / 8.0 - 10.0).collect()
 }
 
 fn counted(indexes: impl Iterator<Item = i32>) -> Vec<(i32, f64)> {

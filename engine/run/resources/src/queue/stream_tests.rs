@@ -1,10 +1,10 @@
 //! Streams go through the queue in a random order of polls, pauses, cancellations and changes of pressure.
 
 use super::core::WHOLE;
-use super::tests::seeds;
 use super::*;
 use arrow::array::{ArrayRef, AsArray, UInt32Array};
 use arrow::datatypes::UInt32Type;
+use dice::{Dice, seeds};
 use futures::FutureExt;
 use std::cell::Cell;
 use std::task::Poll;
@@ -80,20 +80,20 @@ fn a_reader_gets_each_row_once_and_effects_are_not_repeated() {
     // Nothing drives it, so no timer fires.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
     let _entered = runtime.enter();
-    for mut below in seeds() {
+    for dice in seeds(30).map(Dice::new) {
         let (core, clock) = (Mutex::new(Core::new(4, || PRESSURE.get())), Arc::new(SimulatedClock));
         let queue = Arc::new(Queue { core, pool_bytes: 1 << 20, clock });
         let readers = (0..30).map(|_| {
             let query = Counting {
-                profile: Profile { shape: below(5).into(), values: below(2).into(), is_repeatable: below(4) > 0 },
+                profile: Profile { shape: dice.below(5), values: dice.below(2), is_repeatable: dice.below(4) > 0 },
                 meter: queue.meter(),
-                batches_count: below(8),
-                batch_rows: if below(8) == 0 { 100_000 } else { 1 },
-                memory: WHOLE >> below(14),
-                grows_at: below(8),
-                fails_at: (below(5) == 0).then(|| below(6)),
+                batches_count: dice.below(8),
+                batch_rows: if dice.below(8) == 0 { 100_000 } else { 1 },
+                memory: WHOLE >> dice.below(14),
+                grows_at: dice.below(8),
+                fails_at: (dice.below(5) == 0).then(|| dice.below(6)),
             };
-            (queue.admit(query.clone(), query.rows(), &query.meter, below(5) == 0), query, 0)
+            (queue.admit(query.clone(), query.rows(), &query.meter, dice.below(5) == 0), query, 0)
         });
         let mut readers = readers.collect::<Vec<_>>();
         for step in 0.. {
@@ -101,15 +101,15 @@ fn a_reader_gets_each_row_once_and_effects_are_not_repeated() {
             if readers.is_empty() {
                 break;
             }
-            NOW.set(NOW.get() + Duration::from_millis(if below(100) == 0 { 5000 } else { 5 }));
+            NOW.set(NOW.get() + Duration::from_millis(if dice.below(100) == 0 { 5000 } else { 5 }));
             if step % 50 == 0 {
-                PRESSURE.set([Pressure::Low, Pressure::High, Pressure::Critical][below(3) as usize]);
+                PRESSURE.set(dice.pick(&[Pressure::Low, Pressure::High, Pressure::Critical]));
             }
             queue.core.lock().schedule(NOW.get());
-            let at = below(readers.len() as u32) as usize;
+            let at = dice.below(readers.len());
             let (rows, query, read_count) = &mut readers[at];
             match rows.next().now_or_never() {
-                None if below(200) > 0 => continue,
+                None if dice.below(200) > 0 => continue,
                 None => {}
                 Some(Some(Ok(batch))) => {
                     *read_count += 1;

@@ -2,6 +2,7 @@
 
 use super::core::{LARGE_IDLE_AFTER, PATIENCE, TRIAL_TIME, TRIALS_MAX, WHOLE};
 use super::*;
+use dice::{Dice, seeds};
 
 const PLACES: u32 = 16;
 const STEP: Duration = Duration::from_millis(50);
@@ -168,26 +169,14 @@ fn under_pressure_queries_begin_one_at_a_time_and_unread_results_are_limited() {
     }
 }
 
-/// For each seed, a source of random numbers below a bound.
-pub(super) fn seeds() -> impl Iterator<Item = impl FnMut(u32) -> u32> {
-    let number = |name: &str, default: u64| std::env::var(name).map_or(default, |text| text.parse().unwrap());
-    (number("SERIATIM_SEED", 1)..).take(number("SERIATIM_ROUNDS", 30) as usize).map(|mut state: u64| {
-        println!("SERIATIM_SEED={state}");
-        move |end: u32| {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            (state >> 33) as u32 % end
-        }
-    })
-}
-
 #[test]
 fn in_any_mix_every_query_ends_after_few_restarts() {
-    for mut below in seeds() {
+    for dice in seeds(30).map(Dice::new) {
         let clients = (0..60).map(|at: u32| Client {
-            arrives: STEP * below(40),
-            has_effects: below(4) == 0,
-            waits_for: (at < 59 && below(4) == 0).then(|| (at + 1 + below(59 - at)) as usize),
-            ..client(below(5).into(), 10 << below(10), WHOLE >> below(14))
+            arrives: STEP * dice.below(40),
+            has_effects: dice.below(4) == 0,
+            waits_for: (at < 59 && dice.below(4) == 0).then(|| (at + 1 + dice.below(59 - at)) as usize),
+            ..client(dice.below(5), 10 << dice.below(10), WHOLE >> dice.below(14))
         });
         let mut clients = clients.chain([client(0, ENDLESS, WHOLE / 2)]).collect::<Vec<_>>();
         simulate(&mut clients);

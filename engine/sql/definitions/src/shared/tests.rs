@@ -1,28 +1,25 @@
 //! The map against `BTreeMap`.
 
 use super::SharedMap;
-use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use dice::Dice;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
 #[test]
 fn every_version_answers_as_a_copy_would() {
     const KEYS_COUNT: u32 = 1500;
-    let seed = std::env::var("SERIATIM_SEED").map_or_else(|_| rand::random(), |seed| seed.parse().unwrap());
-    println!("SERIATIM_SEED={seed}");
-    let mut rng = StdRng::seed_from_u64(seed);
+    let dice = Dice::from_environment();
     let (mut map, mut model, mut versions) = (SharedMap::new(), BTreeMap::new(), Vec::new());
     for step in 0..20_000 {
-        let key = rng.random_range(0..KEYS_COUNT);
+        let key = dice.below(KEYS_COUNT);
         // It grows, and then shrinks to nothing.
-        if step % 5000 < 3000 && rng.random_bool(0.8) {
+        if step % 5000 < 3000 && dice.percent(80) {
             assert_eq!(map.insert(key, step), model.insert(key, step));
         } else {
             let near = model.range(key..).chain(&model).next().map_or(key, |(near, _)| *near);
             assert_eq!([key, near].map(|key| map.remove(&key)), [key, near].map(|key| model.remove(&key)));
         }
-        let key = rng.random_range(0..KEYS_COUNT);
+        let key = dice.below(KEYS_COUNT);
         assert_eq!(map.get_mut(&key).map(|value| *value += 1), model.get_mut(&key).map(|value| *value += 1));
         assert_eq!((map.len(), map.floor(&key)), (model.len(), model.range(..=key).next_back()));
         assert!(map.iter_from(&key).take(20).eq(model.range(key..).take(20)));

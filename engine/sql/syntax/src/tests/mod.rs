@@ -8,8 +8,8 @@ use crate::grammar::rules::{GRAMMAR, Pattern};
 use crate::plpgsql::parse_block_at;
 use crate::script::{parse_tokens, tokenize};
 use crate::{parse, print, stored_statement};
+use dice::Dice;
 use proto::{Error, SqlState};
-use rand::prelude::*;
 
 fn tree(sql: &str) -> Statement {
     parse(sql).unwrap_or_else(|error| panic!("{sql}: {error}")).remove(0).statement
@@ -17,7 +17,7 @@ fn tree(sql: &str) -> Statement {
 
 /// Draws statements that use no feature that is marked as missing.
 struct Generator {
-    rng: StdRng,
+    dice: Dice,
     /// The fewest tokens that each rule can have.
     lengths: Vec<usize>,
     words: Vec<&'static str>,
@@ -28,7 +28,7 @@ impl Generator {
 
     fn new(seed: u64) -> Generator {
         let lengths = vec![Self::IMPOSSIBLE; GRAMMAR.rules.len()];
-        let mut generator = Generator { rng: StdRng::seed_from_u64(seed), lengths, words: Vec::new() };
+        let mut generator = Generator { dice: Dice::new(seed), lengths, words: Vec::new() };
         loop {
             let shorter = GRAMMAR.rules.iter().map(|rule| generator.length(rule)).collect();
             if std::mem::replace(&mut generator.lengths, shorter) == generator.lengths {
@@ -55,21 +55,21 @@ impl Generator {
 
     /// The deeper a rule is, the more likely it takes its shortest form.
     fn draw(&mut self, pattern: &Pattern, depth: usize) {
-        let is_free = self.words.len() < 100 && self.rng.random_range(0..16) >= depth;
+        let is_free = self.words.len() < 100 && self.dice.below(16) >= depth;
         match pattern {
             Pattern::Text(text) => self.words.push(text),
-            Pattern::Class(class) => self.words.push(examples(*class).choose(&mut self.rng).unwrap()),
+            Pattern::Class(class) => self.words.push(self.dice.pick(examples(*class))),
             Pattern::Feature(_) => unreachable!(),
             Pattern::Rule(rule) => self.draw(&GRAMMAR.rules[*rule], depth + 1),
             Pattern::Sequence(parts) => parts.iter().for_each(|part| self.draw(part, depth)),
             Pattern::Choice(choices) => {
                 let length_max = if is_free { Self::IMPOSSIBLE - 1 } else { self.length(pattern) };
                 let fitting = choices.iter().filter(|choice| self.length(choice) <= length_max).collect::<Vec<_>>();
-                let chosen = *fitting.choose(&mut self.rng).unwrap();
+                let chosen = self.dice.pick(&fitting);
                 self.draw(chosen, depth);
             }
             Pattern::Repeat(part) => {
-                while is_free && self.length(part) < Self::IMPOSSIBLE && self.rng.random_ratio(1, 3) {
+                while is_free && self.length(part) < Self::IMPOSSIBLE && self.dice.one_in(3) {
                     self.draw(part, depth);
                 }
             }
@@ -92,7 +92,7 @@ fn examples(class: Class) -> &'static [&'static str] {
 
 #[test]
 fn a_random_statement_is_no_syntax_error_and_prints_as_the_same_tree() {
-    let seed = std::env::var("SERIATIM_SEED").map_or(1, |seed| seed.parse().unwrap());
+    let seed = dice::number("SERIATIM_SEED").unwrap_or(1);
     println!("SERIATIM_SEED={seed}");
     let (mut generator, mut printed_counts) = (Generator::new(seed), [0, 0]);
     for _ in 0..4000 {

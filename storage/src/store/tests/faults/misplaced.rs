@@ -10,7 +10,7 @@ const BLOCK: usize = 64 << 10;
 fn blocks_of_rows(seed: u64) -> (SimVfs, Vec<Row>) {
     let vfs = SimVfs::new(seed);
     let store = open(&vfs);
-    let mut dice = Dice(seed);
+    let dice = Dice::new(seed);
     for number in 1..=2 {
         let row = |i| row(i, "host_1", f64::from_bits(dice.below(u64::MAX) >> 2), number as i64);
         let rows = (0..20_000).map(row).collect::<Vec<_>>();
@@ -86,18 +86,17 @@ fn blocks_that_changed_places_are_found() {
     const SWAPS: u64 = 500;
     let mut counts = Counts::new("swapped sectors and blocks, all found");
     for round in 0..rounds() {
-        let mut dice = Dice(round);
+        let dice = Dice::new(round);
         for (size, name, (vfs, expected), swaps) in
             [(SECTOR, "sectors", sealed_and_not(round), SWAPS), (BLOCK, "blocks", blocks_of_rows(round), SWAPS / 20)]
         {
             let files = files(&vfs).into_iter().map(|path| (vfs.contents(&path).unwrap(), path)).collect::<Vec<_>>();
             let mut tried = 0;
             while tried < swaps {
-                let mut below = |count: usize| dice.below(count as u64) as usize;
-                let from = below(files.len());
+                let from = dice.below(files.len());
                 let (a, a_path) = &files[from];
-                let (b, b_path) = &files[if tried % 2 == 0 { from } else { below(files.len()) }];
-                let (a_at, b_at) = (below(a.len().div_ceil(size)), below(b.len().div_ceil(size)));
+                let (b, b_path) = &files[if tried % 2 == 0 { from } else { dice.below(files.len()) }];
+                let (a_at, b_at) = (dice.below(a.len().div_ceil(size)), dice.below(b.len().div_ceil(size)));
                 let (a_block, b_block) = (block(a, a_at, size), block(b, b_at, size));
                 let count = a_block.len().min(b_block.len());
                 if a_block[..count] == b_block[..count] {

@@ -60,13 +60,13 @@ fn a_torn_write_loses_nothing_that_was_acknowledged() {
 fn any_subset_of_unsynced_sectors_may_vanish() {
     let mut counts = Counts::new("vanished sectors");
     for round in 0..rounds() {
-        let mut dice = Dice(round);
+        let dice = Dice::new(round);
         at_every_cut(round * STEPS_MAX, |step, vfs, lived| {
             let sectors = vfs.unsynced_sectors();
             let subsets = if sectors <= 3 {
                 (1..1u64 << sectors).collect()
             } else {
-                (0..8).map(|_| dice.below(1 << sectors)).collect::<Vec<_>>()
+                (0..8).map(|_| dice.below(1_u64 << sectors)).collect::<Vec<_>>()
             };
             for (lost, stale) in subsets.into_iter().flat_map(|lost| [(lost, false), (lost, true)]) {
                 let holey = vfs.fork();
@@ -86,7 +86,7 @@ fn power_cut_at_every_step_of_work_and_of_recovery() {
     let mut counts = Counts::new("power cuts");
     let mut recoveries = Counts::new("power cuts in a row, in recovery");
     for round in 0..rounds() {
-        let mut dice = Dice(round);
+        let dice = Dice::new(round);
         at_every_cut(round * STEPS_MAX, |step, vfs, lived| {
             counts.add(place(vfs, lived));
             let context = format!("round {round}, step {step}");

@@ -43,7 +43,7 @@ fn a_flipped_bit_anywhere_is_found_and_never_changes_an_answer() {
     for round in 0..rounds() {
         let (vfs, expected) = closed_store(round, 6);
         let manifest = Manifest::load(&vfs, Path::new(DIR)).unwrap().unwrap();
-        let mut dice = Dice(round);
+        let dice = Dice::new(round);
         let mut flips = Vec::new();
         for path in files(&vfs) {
             let found = regions(&path, &vfs.contents(&path).unwrap(), &manifest);

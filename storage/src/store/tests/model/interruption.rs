@@ -46,7 +46,7 @@ impl Life {
         let store = self.store.take().expect("it is open between two steps");
         let what = match self.dice.below(9) {
             0 => {
-                let rows = (0..20).map(|_| self.dice.row(0)).collect::<Vec<_>>();
+                let rows = (0..20).map(|_| random_row(&self.dice, 0)).collect::<Vec<_>>();
                 let outcome =
                     (0..30).try_for_each(|_| store.stage(txn(self.number + 1), SubTxn::FIRST, vec![write(0, &rows)]));
                 assert!(outcome.is_err(), "the disk or the chunk is gone");
@@ -54,7 +54,7 @@ impl Life {
                 "stage"
             }
             1 => {
-                if let Some(id) = pick(&mut self.dice, &self.twin.staged) {
+                if let Some(id) = pick(&self.dice, &self.twin.staged) {
                     let voted = store.prepare(txn(id)).is_ok();
                     if voted {
                         let work = self.twin.staged.remove(&id).unwrap();
@@ -65,7 +65,7 @@ impl Life {
             }
             2 => {
                 self.seq += 1;
-                if let Some(id) = pick(&mut self.dice, &self.twin.staged)
+                if let Some(id) = pick(&self.dice, &self.twin.staged)
                     && store.commit(txn(id), CommitSeq(self.seq), CommitMode::OnePhase).is_ok()
                 {
                     self.twin.commit(id, self.seq);
@@ -74,7 +74,7 @@ impl Life {
             }
             3 => {
                 self.seq += 1;
-                if let Some(id) = pick(&mut self.dice, &self.twin.prepared)
+                if let Some(id) = pick(&self.dice, &self.twin.prepared)
                     && store.commit(txn(id), CommitSeq(self.seq), CommitMode::Prepared).is_ok()
                 {
                     self.twin.commit(id, self.seq);
@@ -82,9 +82,9 @@ impl Life {
                 "commit"
             }
             4 => {
-                if let Some(id) = pick(&mut self.dice, &self.twin.staged) {
+                if let Some(id) = pick(&self.dice, &self.twin.staged) {
                     let mut work = self.twin.staged[&id].clone();
-                    let subs = work.take_back(&mut self.dice);
+                    let subs = work.take_back(&self.dice);
                     if store.discard(txn(id), subs).is_ok() {
                         self.twin.staged.insert(id, work);
                         let _ = store.prepare(txn(id));
@@ -102,7 +102,7 @@ impl Life {
                 "reorder"
             }
             7 => {
-                if let Some(id) = pick(&mut self.dice, &self.twin.staged) {
+                if let Some(id) = pick(&self.dice, &self.twin.staged) {
                     let _ = spill(&store, id).and_then(|_| store.prepare(txn(id)));
                 }
                 "spill"

@@ -24,8 +24,7 @@ const CHUNKS: u64 = 3;
 
 #[test]
 fn a_store_is_a_list_of_committed_rows() {
-    let replayed = std::env::var("SERIATIM_SEED").ok().map(|seed| seed.parse::<u64>().unwrap());
-    lives(replayed.map_or(0..LIVES / 10, |seed| seed..seed + 1));
+    lives(dice::number("SERIATIM_SEED").map_or(0..LIVES / 10, |seed| seed..seed + 1));
 }
 
 #[test]
@@ -54,8 +53,8 @@ fn keyed(chunk: u32, rows: &[Row]) -> ChunkWrite {
     write
 }
 
-fn pick<V>(dice: &mut Dice, map: &BTreeMap<u64, V>) -> Option<u64> {
-    let at = dice.below(map.len().max(1) as u64) as usize;
+fn pick<V>(dice: &Dice, map: &BTreeMap<u64, V>) -> Option<u64> {
+    let at = dice.below(map.len().max(1));
     map.keys().nth(at).copied()
 }
 
@@ -80,7 +79,7 @@ impl Life {
     fn new(seed: u64) -> Life {
         let (vfs, clock) = (SimVfs::new(seed), Arc::new(TestClock(AtomicU64::new(0))));
         let mut life = Life {
-            dice: Dice(seed),
+            dice: Dice::new(seed),
             vfs,
             clock,
             store: None,
@@ -145,7 +144,7 @@ impl Life {
         let (spill_bytes, log_buffer_bytes) = (self.spill_bytes, 2 << 10);
         let options = self.bucket.as_ref().map_or_else(options, super::tiers::options_with);
         let options = StoreOptions { merge_segments_min: 2, spill_bytes, log_buffer_bytes, ..options };
-        let seal_bytes = [2 << 10, 16 << 10, options.seal_bytes][self.dice.below(3) as usize];
+        let seal_bytes = self.dice.pick(&[2 << 10, 16 << 10, options.seal_bytes]);
         self.store = Some(open_at(&self.vfs, StoreOptions { seal_bytes, ..options }, &self.clock).unwrap());
         self.twin.indexes = None;
     }
@@ -156,7 +155,7 @@ impl Life {
 
     /// An open transaction, so many times `of` so many; else, or if there is none, a new one.
     fn any_txn(&mut self, times: u64, of: u64) -> u64 {
-        let old = if self.dice.below(of) < times { pick(&mut self.dice, &self.twin.staged) } else { None };
+        let old = if self.dice.below(of) < times { pick(&self.dice, &self.twin.staged) } else { None };
         old.unwrap_or_else(|| {
             self.number += 1;
             self.number
@@ -169,19 +168,19 @@ impl Life {
     }
 
     fn savepoint(&mut self) {
-        let Some(id) = pick(&mut self.dice, &self.twin.staged) else { return };
+        let Some(id) = pick(&self.dice, &self.twin.staged) else { return };
         self.twin.staged.get_mut(&id).expect("just picked").savepoint();
         self.counts.add("savepoint");
     }
 
     fn discard(&mut self) {
-        let Some(id) = pick(&mut self.dice, &self.twin.staged) else { return };
+        let Some(id) = pick(&self.dice, &self.twin.staged) else { return };
         self.take_back(id);
         self.counts.add("discard");
     }
 
     fn take_back(&mut self, id: u64) {
-        let subs = self.twin.staged.entry(id).or_default().take_back(&mut self.dice);
+        let subs = self.twin.staged.entry(id).or_default().take_back(&self.dice);
         self.store().discard(txn(id), subs.clone()).unwrap();
         if self.dice.below(2) == 0 {
             self.store().discard(txn(id), subs).unwrap();
@@ -209,7 +208,7 @@ impl Life {
         let most = if chunk == KEYED { 4 } else { 30 };
         let rows = (0..1 + self.dice.below(most)).map(|_| {
             self.row_number += 1;
-            self.dice.row(self.row_number)
+            random_row(&self.dice, self.row_number)
         });
         let mut rows = rows.collect::<Vec<_>>();
         let (mut writes, mut removed) = (Vec::new(), Vec::new());
@@ -221,7 +220,7 @@ impl Life {
             rows.truncate(1);
             let update = self.dice.below(2) == 0 && !found.is_empty();
             if update {
-                let (old, _) = &found[self.dice.below(found.len() as u64) as usize];
+                let (old, _) = &found[self.dice.below(found.len())];
                 (rows[0].time, rows[0].host) = (old.time, old.host.clone());
             }
             let same = |row: &Row| row.time == rows[0].time && row.host == rows[0].host;
@@ -248,7 +247,7 @@ impl Life {
                 .chain(open.map(|(chunk, row)| (*chunk, row)));
             let kept = all.filter(|(chunk, _)| *chunk == KEYED).collect::<Vec<_>>();
             if !kept.is_empty() {
-                let old = kept[self.dice.below(kept.len() as u64) as usize].1;
+                let old = kept[self.dice.below(kept.len())].1;
                 (rows[0].time, rows[0].host) = (old.time, old.host.clone());
                 what = "insert";
             }
@@ -344,7 +343,7 @@ impl Life {
     }
 
     fn prepare(&mut self) {
-        let Some(id) = pick(&mut self.dice, &self.twin.staged) else { return };
+        let Some(id) = pick(&self.dice, &self.twin.staged) else { return };
         if self.twin.staged[&id].touches(|chunk| self.twin.dropped.contains(&chunk)) {
             assert!(self.store().prepare(txn(id)).is_err());
             self.store().abort(txn(id)).unwrap();
@@ -362,7 +361,7 @@ impl Life {
             0 => (&self.twin.staged, CommitMode::OnePhase),
             _ => (&self.twin.prepared, CommitMode::Prepared),
         };
-        let Some(id) = pick(&mut self.dice, from) else { return };
+        let Some(id) = pick(&self.dice, from) else { return };
         self.seq += 1;
         let gone = from[&id].touches(|chunk| self.twin.dropped.contains(&chunk));
         let committed = self.store().commit(txn(id), CommitSeq(self.seq), mode);
@@ -383,7 +382,7 @@ impl Life {
     fn abort(&mut self) {
         let staged = self.dice.below(2) == 0;
         let from = if staged { &self.twin.staged } else { &self.twin.prepared };
-        let Some(id) = pick(&mut self.dice, from) else { return };
+        let Some(id) = pick(&self.dice, from) else { return };
         self.store().abort(txn(id)).unwrap();
         self.twin.staged.remove(&id);
         self.twin.prepared.remove(&id);
@@ -423,7 +422,7 @@ impl Life {
             self.check_series(chunk, snapshot, &expected);
             expected.retain(inside);
             assert_eq!(found, expected);
-            if let Some(id) = pick(&mut self.dice, &self.twin.staged) {
+            if let Some(id) = pick(&self.dice, &self.twin.staged) {
                 let own = ScanRequest { txn: Some(txn(id).into()), ..request(chunk, snapshot) };
                 let mut found = rows_of(self.store().scan(own).unwrap()).unwrap();
                 found.sort();

@@ -69,7 +69,7 @@ impl Life {
 
     /// The range of a segment's series hides no row.
     pub(super) fn check_series(&self, chunk: u32, snapshot: u64, rows: &[Row]) {
-        let host = Some(format!("host_{}", self.dice.0 % 6));
+        let host = Some(format!("host_{}", self.dice.clone().below(6)));
         let predicates = vec![range(HOST, host.clone().map(Scalar::Text), host.clone().map(Scalar::Text))];
         let found =
             rows_of(self.store().scan(ScanRequest { predicates, ..request(chunk, snapshot) }).unwrap()).unwrap();

@@ -24,8 +24,8 @@ impl Work {
     }
 
     /// Back to a savepoint, or to the start: the sub-transactions that go.
-    pub(super) fn take_back(&mut self, dice: &mut Dice) -> std::ops::Range<SubTxn> {
-        let at = dice.below(self.savepoints.len() as u64 + 1) as usize;
+    pub(super) fn take_back(&mut self, dice: &Dice) -> std::ops::Range<SubTxn> {
+        let at = dice.below(self.savepoints.len() + 1);
         let (from, added, removed) = at.checked_sub(1).map_or((0, 0, 0), |at| self.savepoints[at]);
         self.savepoints.truncate(at);
         self.added.truncate(added);

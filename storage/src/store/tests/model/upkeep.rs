@@ -12,7 +12,7 @@ impl Life {
     }
 
     pub(super) fn spill(&mut self) {
-        if pick(&mut self.dice, &self.twin.staged).is_some_and(|id| spill(self.store(), id).unwrap()) {
+        if pick(&self.dice, &self.twin.staged).is_some_and(|id| spill(self.store(), id).unwrap()) {
             self.counts.add("spill of rows");
         }
     }
@@ -58,7 +58,7 @@ impl Life {
     pub(super) fn any_layout(&mut self) -> ChunkLayout {
         let sorts =
             [vec![HOST, TIME], vec![TIME], vec![NUMBER, TIME], vec![VALUE, HOST, TIME], vec![HOST], vec![NUMBER]];
-        let at = self.dice.below(sorts.len() as u64) as usize;
+        let at = self.dice.below(sorts.len());
         ChunkLayout { sort: sorts[at].clone(), ..layout() }
     }
 

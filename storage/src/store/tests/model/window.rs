@@ -6,7 +6,7 @@ use super::Life;
 impl Life {
     /// The window begins at `after`, and may end with a drop of the chunk.
     pub(super) fn check_window(&self, chunk: u32, after: u64) {
-        let mut dice = Dice(self.dice.0);
+        let dice = self.dice.clone();
         let until = after + dice.below(self.seq + 3 - after);
         let found = changes(self.store(), request(chunk, until), &window_after(after));
         let first = match read(self.store(), chunk, after) {

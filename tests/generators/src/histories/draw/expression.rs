@@ -2,8 +2,8 @@
 
 use super::schema::{Column, FIXED_COLUMNS, Relation, Schema, Table};
 use super::types::{TYPES, Type, named};
-use crate::dice::Dice;
 use crate::histories::markup::{Constant, expression, optional};
+use dice::Dice;
 use std::cell::Cell;
 
 /// The cost of a statement grows quickly with its nested queries, so each draws one of these limits.
@@ -76,7 +76,7 @@ pub fn listed(items: impl IntoIterator<Item = impl Into<String>>) -> String {
 
 impl<'a> Draw<'a> {
     pub fn new(schema: &'a Schema, shape: u64, values: &'a Dice) -> Draw<'a> {
-        let shape = Dice::new(shape, "shape");
+        let shape = Dice::for_purpose(shape, "shape");
         let subqueries_left = Cell::new(shape.pick(&SUBQUERIES_MAX));
         Draw { schema, shape, values, numbers: Cell::new(0), subqueries_left }
     }

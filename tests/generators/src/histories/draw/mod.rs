@@ -11,7 +11,7 @@ mod write;
 
 use super::markup::{ours, theirs};
 use super::step::{Format, Kind, Protocol, ROLE, SAVEPOINT, Step};
-use crate::dice::Dice;
+use dice::Dice;
 use expression::{Allowed, Draw, Scope, listed};
 use query::outputs;
 use schema::{Column, Feature, Layout, Origin, Relation, Schema, Table};
@@ -24,7 +24,7 @@ const LENGTHS: [usize; 4] = [600, 300, 300, 800];
 const CHANGES_MAX: usize = 12;
 
 pub fn history(seed: u64) -> Vec<Step> {
-    let dice = &Dice::new(seed, "history");
+    let dice = &Dice::for_purpose(seed, "history");
     let (schema, steps) = (Schema::default(), define::PRELUDE.map(Step::command).to_vec());
     let mut history = History { dice, schema, steps, shapes: Vec::new(), pending: Vec::new(), agents: Vec::new() };
     history.change_setting();

@@ -2,6 +2,7 @@
 
 use super::*;
 use cluster::locks::AdvisoryKey;
+use dice::Dice;
 
 const TERM: Term = Term::Transaction(1);
 
@@ -80,19 +81,6 @@ fn a_waiter_that_a_savepoint_has_woken_up_is_part_of_no_deadlock() {
     assert!(core.wait(&end_of(1, 20), Need::Exclusion).is_ok());
 }
 
-/// splitmix64.
-struct Dice(u64);
-
-impl Dice {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (z ^ (z >> 31)) % bound
-    }
-}
-
 const OWNERS: u64 = 8;
 
 /// Owners that take locks and wait for each other as they like: two that exclude each other never hold the same, who is told
@@ -101,7 +89,7 @@ const OWNERS: u64 = 8;
 fn nobody_waits_for_ever_and_nobody_is_refused_without_a_cycle() {
     let (mut deadlocks, mut waits) = (0, 0);
     for seed in 0..3000 {
-        let (mut dice, mut core) = (Dice(seed), Core::default());
+        let (dice, mut core) = (Dice::new(seed), Core::default());
         let mut asleep = BTreeMap::<u64, Ticket>::new();
         (0..OWNERS).for_each(|owner| core.begin(owner, Owner(owner)));
         // Who waited for a transaction leaves the queue when it has ended.
@@ -122,7 +110,7 @@ fn nobody_waits_for_ever_and_nobody_is_refused_without_a_cycle() {
                     continue;
                 }
                 1..4 => Some(end_of(owner, dice.below(OWNERS))).filter(|wish| wish.object != end_of(0, owner).object),
-                _ => Some(wanted(owner, dice.below(5) as i64, MODES[dice.below(8) as usize])),
+                _ => Some(wanted(owner, dice.below(5) as i64, MODES[dice.below(8)])),
             };
             let Some(wish) = wish else { continue };
             if !matches!(wish.object, Object::Transaction(_)) && core.take(&wish) {
@@ -184,16 +172,16 @@ fn walked_blockers(core: &Core, ticket: Ticket) -> BTreeSet<Owner> {
 #[test]
 fn the_indexes_agree_with_a_walk_of_all_locks() {
     for seed in 0..300 {
-        let (mut dice, mut core) = (Dice(seed), Core::default());
+        let (dice, mut core) = (Dice::new(seed), Core::default());
         for _ in 0..60 {
-            let wish = wanted(dice.below(OWNERS), dice.below(3) as i64, MODES[dice.below(8) as usize]);
+            let wish = wanted(dice.below(OWNERS), dice.below(3) as i64, MODES[dice.below(8)]);
             let own = core.tickets_of(wish.owner).collect::<Vec<_>>();
             if dice.below(4) == 0 {
                 own.into_iter().for_each(|ticket| drop(core.leave(ticket)));
                 core.release_all(wish.owner, TERM);
             } else if own.iter().all(|ticket| core.wanted(*ticket).object != wish.object)
                 && !core.take(&wish)
-                && let Ok(ticket) = core.wait(&wish, [Need::Exclusion, Need::Fairness][dice.below(2) as usize])
+                && let Ok(ticket) = core.wait(&wish, dice.pick(&[Need::Exclusion, Need::Fairness]))
             {
                 assert!(core.may_close_cycle(ticket) || core.cycle(ticket, Core::blockers).is_none(), "seed {seed}");
                 core.reorder(ticket);
