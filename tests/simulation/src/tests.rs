@@ -9,6 +9,7 @@ use crate::faults::Scenario;
 use crate::workload::Workload;
 use crate::world::{Counts, World};
 use cluster::InjectedBug;
+use dice::number;
 use std::fmt::{self, Debug};
 use std::ops::Range;
 use std::process::Command;
@@ -170,10 +171,6 @@ const NAMED_BUGS: &[(&str, Workload, Scenario)] = &[
     ("tier-no-second-sweep", Workload::Tiers, Scenario::Delays),
     ("tier-backup-by-reference", Workload::Tiers, Scenario::Delays),
 ];
-
-fn number(variable: &str) -> Option<u64> {
-    std::env::var(variable).ok().map(|number| number.parse().unwrap())
-}
 
 pub fn seeds(count: u64) -> Range<u64> {
     let first = number("SERIATIM_SEED").unwrap_or(0);

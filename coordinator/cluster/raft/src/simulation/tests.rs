@@ -13,10 +13,6 @@ const SEEDS_PER_BUG: u64 = 400;
 const CHANGING_FROM: u64 = 1_000_000;
 const CHANGING_SEEDS: u64 = 45;
 
-fn from_environment(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|number| number.parse().expect("a number"))
-}
-
 fn proposer(seed: u64) -> Proposer {
     if seed < CHANGING_FROM { Proposer::default() } else { Proposer::changing_members([1, 3, 5][seed as usize % 3]) }
 }
@@ -37,7 +33,7 @@ fn run(seed: u64, bugs: InjectedBugs, traced: bool) -> Result<World<Proposer>, S
 #[test]
 #[ignore = "slow: it runs 400 seeds"]
 fn promises_hold_whatever_fails() {
-    let first = from_environment("SERIATIM_SEED").unwrap_or(0);
+    let first = dice::number("SERIATIM_SEED").unwrap_or(0);
     let (mut tally, mut simulated_ms) = (Tally::default(), 0);
     for seed in first..first + SEEDS {
         let world = run(seed, InjectedBugs::default(), false).unwrap_or_else(|broken| panic!("{broken}"));
@@ -54,7 +50,7 @@ fn promises_hold_whatever_fails() {
 
 #[test]
 fn promises_hold_while_members_come_and_go() {
-    let first = CHANGING_FROM + from_environment("SERIATIM_SEED").unwrap_or(0);
+    let first = CHANGING_FROM + dice::number("SERIATIM_SEED").unwrap_or(0);
     let mut electorates = std::collections::BTreeSet::new();
     for seed in first..first + CHANGING_SEEDS {
         let world = run(seed, InjectedBugs::default(), false).unwrap_or_else(|broken| panic!("{broken}"));
@@ -114,7 +110,7 @@ fn every_injected_bug_is_found() {
 #[test]
 #[ignore = "by hand: it prints the trace of SERIATIM_RAFT_SEED"]
 fn one_seed() {
-    let seed = from_environment("SERIATIM_RAFT_SEED").expect("this test needs SERIATIM_RAFT_SEED");
+    let seed = dice::number("SERIATIM_RAFT_SEED").expect("this test needs SERIATIM_RAFT_SEED");
     let mut world = World::new(seed, InjectedBugs::default(), proposer(seed), true);
     let ended = catch_unwind(AssertUnwindSafe(|| world.live()));
     print!("{}", world.trace());

@@ -1,7 +1,6 @@
 //! The members, the network between them, an app on them, and misfortune, on one clock from one seed.
 
 use super::app::App;
-use super::dice::Dice;
 use super::member::{Member, Process, Work};
 use super::network::Network;
 use super::tally::{Event as Counted, Tally};
@@ -9,6 +8,7 @@ use super::trouble::{Rates, Trouble};
 use crate::disk::Durable;
 use crate::injected::InjectedBugs;
 use crate::step::{After, Apply, Input, Persist, Role};
+use dice::Dice;
 use raft::prelude::Message;
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -65,10 +65,10 @@ pub struct World<A: App> {
 
 impl<A: App> World<A> {
     pub fn new(seed: u64, bugs: InjectedBugs, app: A, traced: bool) -> World<A> {
-        let mut dice = Dice::new(seed);
+        let dice = Dice::new(seed);
         let (count, founders_count) = app.size();
-        let network = Network::new(&mut dice, count);
-        let rates = Rates::new(&mut dice);
+        let network = Network::new(&dice, count);
+        let rates = Rates::new(&dice);
         let members = (0..count).map(|_| Member::new(dice.roll(), founders_count as u64)).collect();
         World {
             now_ms: 0,
@@ -155,7 +155,7 @@ impl<A: App> World<A> {
         let seed = self.dice.roll();
         let interrupt = attempt > 0 && attempt < INTERRUPTED_STARTS_MAX && !self.healed;
         if interrupt && self.dice.percent(self.rates.interrupted_start_percent) {
-            let at = self.dice.between(0, 6);
+            let at = self.dice.below(6);
             self.members[member].vfs.set_fault(vfs::Fault::Crash(at));
         }
         let genesis = self.app.genesis();
@@ -168,7 +168,7 @@ impl<A: App> World<A> {
                 A::restored(self, member);
                 self.exchange_reports(member);
                 let start = self.members[member].starts_count;
-                let delay_ms = self.dice.between(0, 100);
+                let delay_ms = self.dice.below(100);
                 self.after(delay_ms, Happening::Tick { member, start });
                 self.work(member);
             }
@@ -215,7 +215,7 @@ impl<A: App> World<A> {
         if self.members.iter().filter(|member| member.process.is_some()).count() < 2 {
             self.tally.count(Counted::QuorumGone);
         }
-        let delay_ms = if self.healed { 1 } else { self.dice.between(1, self.rates.down_ms_max) };
+        let delay_ms = if self.healed { 1 } else { self.dice.between(1..self.rates.down_ms_max) };
         self.after(delay_ms, Happening::Start { member, attempt: 1 });
     }
 
@@ -288,7 +288,7 @@ impl<A: App> World<A> {
             }
         };
         let takes_ms = match persist.must_sync {
-            true => self.dice.between(0, self.rates.sync_ms_max + 1),
+            true => self.dice.below(self.rates.sync_ms_max + 1),
             false => 0,
         };
         if takes_ms == 0 {
@@ -396,7 +396,7 @@ impl<A: App> World<A> {
     fn send(&mut self, from: usize, messages: Vec<Message>) {
         for message in messages {
             let to = message.to as usize - 1;
-            let arrivals = self.network.arrivals((from, to), self.now_ms, &mut self.dice, &mut self.tally);
+            let arrivals = self.network.arrivals((from, to), self.now_ms, &self.dice, &mut self.tally);
             self.note(format_args!("{from} sends {to} {:?}, arriving {arrivals:?}", message.get_msg_type()));
             for at_ms in arrivals {
                 let message = Box::new(message.clone());

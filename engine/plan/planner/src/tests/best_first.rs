@@ -1,7 +1,8 @@
 //! Rows and buckets at one end of time: which statements ask for them, and that reading from that end on changes no answer.
 
-use super::cluster::{Chance, Cluster, DAY_US, START_US, hypertable, rows, sent_scans, text};
+use super::cluster::{Cluster, DAY_US, START_US, hypertable, rows, sent_scans, text};
 use arrow::array::{Int32Array, RecordBatch, TimestampMicrosecondArray};
+use dice::Dice;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -11,10 +12,10 @@ fn cluster(count: usize, seed: u64) -> Arc<Cluster> {
     let mut def = hypertable(1, "conditions", &["dn1", "dn2"], 7);
     def.columns[0].nullable = false;
     let mut columns = rows(&def, count, 30, seed).columns().to_vec();
-    let mut chance = Chance(seed);
+    let dice = Dice::new(seed);
     // A few days have no rows.
-    let times = (0..count)
-        .map(|_| START_US + ((chance.below(30) | 4) as i64 * DAY_US) + chance.below(5000) as i64 * 17_280_000);
+    let times =
+        (0..count).map(|_| START_US + ((dice.below(30) | 4) as i64 * DAY_US) + dice.below(5000) as i64 * 17_280_000);
     columns[0] = Arc::new(TimestampMicrosecondArray::from_iter_values(times).with_timezone("UTC"));
     columns[1] = Arc::new(Int32Array::from_iter_values(0..count as i32));
     cluster.load(def.clone(), &RecordBatch::try_new(def.schema(), columns).unwrap());
@@ -70,22 +71,22 @@ async fn scans_under_the_first_buckets_are_told_and_no_others() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reading_from_one_end_changes_no_answer() {
     for seed in 0..25 {
-        let mut chance = Chance(seed);
-        let count = [0, 3, 200, 4000][chance.below(4) as usize];
+        let dice = Dice::new(seed);
+        let count = dice.pick(&[0, 3, 200, 4000]);
         let cluster = cluster(count, seed + 1);
         for _ in 0..12 {
-            let direction = ["", " DESC"][chance.below(2) as usize];
-            let limit = 1 + [chance.below(3), chance.below(40), chance.below(4000)][chance.below(3) as usize];
-            let filter = match chance.below(6) {
-                0 => format!(" WHERE temp > {}", chance.below(100)),
+            let direction = dice.pick(&["", " DESC"]);
+            let limit = 1 + [dice.below(3), dice.below(40), dice.below(4000)][dice.below(3)];
+            let filter = match dice.below(6) {
+                0 => format!(" WHERE temp > {}", dice.below(100)),
                 1 => " WHERE host = 'host_3' AND temp > 98".to_owned(),
-                2 => format!(" WHERE time < '2019-01-{:02}T07:11:00Z'::timestamptz", 1 + chance.below(31)),
-                3 => format!(" WHERE time >= '2019-01-{:02}T07:11:00Z'::timestamptz", 1 + chance.below(31)),
+                2 => format!(" WHERE time < '2019-01-{:02}T07:11:00Z'::timestamptz", 1 + dice.below(31)),
+                3 => format!(" WHERE time >= '2019-01-{:02}T07:11:00Z'::timestamptz", 1 + dice.below(31)),
                 4 => " WHERE temp > 1000".to_owned(),
                 _ => String::new(),
             };
-            let width = ["1 minute", "1 hour", "7 hours", "10 days"][chance.below(4) as usize];
-            let sql = match chance.below(4) {
+            let width = dice.pick(&["1 minute", "1 hour", "7 hours", "10 days"]);
+            let sql = match dice.below(4) {
                 0 => format!("SELECT * FROM conditions{filter} ORDER BY time{direction}, device LIMIT {limit}"),
                 1 => format!(
                     "SELECT device FROM conditions{filter} ORDER BY time{direction}, device LIMIT 2 OFFSET {limit}"

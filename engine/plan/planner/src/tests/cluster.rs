@@ -16,6 +16,7 @@ use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use definitions::placement::slots_of;
 use definitions::view::ViewQuery;
 use definitions::{ChunkDef, ColumnDef, Hypertable, Settings, Shuffling, SpaceDimension, TableChunks, TableDef};
+use dice::Dice;
 use exec::fragment::scan::ChunkScan;
 use exec::{ChunkRequest, ChunkRows, ChunkStore, EngineOptions, Executor};
 use futures::TryStreamExt;
@@ -247,20 +248,10 @@ pub fn hypertable(id: u32, name: &str, nodes: &[&str], days: i64) -> TableDef {
     }
 }
 
-/// A small deterministic generator; the seed is the test's.
-pub struct Chance(pub u64);
-
-impl Chance {
-    pub fn below(&mut self, limit: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
-        (self.0 >> 33) % limit
-    }
-}
-
 /// Rows over `days` days, quarters as temperatures so that sums are exact in any order; a few NULLs.
 pub fn rows(def: &TableDef, count: usize, days: u64, seed: u64) -> RecordBatch {
-    let mut chance = Chance(seed);
-    let mut some = |limit: u64| (chance.below(20) > 0).then(|| chance.below(limit));
+    let dice = Dice::new(seed);
+    let some = |limit: u64| (dice.below(20) > 0).then(|| dice.below(limit));
     let time = (0..count).map(|i| START_US + (i as i64 * days as i64 * DAY_US) / count as i64);
     let time = TimestampMicrosecondArray::from_iter_values(time).with_timezone("UTC");
     let device = Int32Array::from((0..count).map(|_| some(30).map(|v| v as i32)).collect::<Vec<_>>());

@@ -1,11 +1,12 @@
 //! Streams, errors, cancellation, parameters.
 
-use super::cluster::{Chance, Cluster, DAY_US, START_US, hypertable, rows, statement, text};
+use super::cluster::{Cluster, DAY_US, START_US, hypertable, rows, statement, text};
 use crate::Relation;
 use arrow::array::AsArray;
 use arrow::datatypes::Int64Type;
 use datafusion::common::ScalarValue;
 use definitions::TableChunks;
+use dice::Dice;
 use futures::{StreamExt, TryStreamExt};
 use proto::{Error, NodeName, SqlState};
 use std::sync::Arc;
@@ -117,18 +118,18 @@ async fn a_column_added_later_has_its_default_in_old_rows() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn exclusion_loses_no_row() {
     let cluster = Cluster::new(&["dn1", "dn2", "dn3"]);
-    let mut chance = Chance(99);
+    let dice = Dice::new(99);
     for round in 0..40 {
         let day = |n: u64| format!("'2019-01-{:02}T00:00:00Z'::timestamptz", n + 1);
-        let term = |chance: &mut Chance| match chance.below(5) {
-            0 => format!("device = {}", chance.below(30)),
-            1 => format!("device IN ({}, {})", chance.below(30), chance.below(30)),
-            2 => format!("time >= {}", day(chance.below(30))),
-            3 => format!("time < {}", day(chance.below(30))),
-            _ => format!("time BETWEEN {} AND {}", day(chance.below(15)), day(15 + chance.below(15))),
+        let term = |dice: &Dice| match dice.below(5) {
+            0 => format!("device = {}", dice.below(30)),
+            1 => format!("device IN ({}, {})", dice.below(30), dice.below(30)),
+            2 => format!("time >= {}", day(dice.below(30))),
+            3 => format!("time < {}", day(dice.below(30))),
+            _ => format!("time BETWEEN {} AND {}", day(dice.below(15)), day(15 + dice.below(15))),
         };
-        let joint = if chance.below(3) == 0 { "OR" } else { "AND" };
-        let filter = format!("{} {joint} {}", term(&mut chance), term(&mut chance));
+        let joint = if dice.below(3) == 0 { "OR" } else { "AND" };
+        let filter = format!("{} {joint} {}", term(&dice), term(&dice));
         let pruned = cluster.query(&format!("SELECT time FROM conditions WHERE {filter}"), true).await.unwrap();
         // The same filter over a value no bound can be read from.
         let opaque = filter

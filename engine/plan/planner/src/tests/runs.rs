@@ -1,7 +1,7 @@
 //! Aggregation by runs on the nodes gives what DataFusion's gives on the coordinator: every function, over rows in runs and
 //! in none, with NULLs everywhere, filters, and no rows at all.
 
-use super::cluster::{Chance, Cluster, DAY_US, START_US, column, hypertable, statement, text};
+use super::cluster::{Cluster, DAY_US, START_US, column, hypertable, statement, text};
 use crate::engine::tests::physical_plan;
 use crate::exchange::remote::RemoteExec;
 use crate::tests::cluster::Stored;
@@ -13,6 +13,7 @@ use arrow::datatypes::Int64Type;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::execution::TaskContext;
 use datafusion::physical_plan::collect;
+use dice::Dice;
 use exec::bind::bind;
 use exec::executor::runtime;
 use exec::fragment::codec::decode;
@@ -150,11 +151,11 @@ fn cluster(count: usize, order: Order, seed: u64) -> Arc<Cluster> {
     let more = [("n", PgType::Int8), ("amount", PgType::Numeric(Some((38, 16)))), ("ratio", PgType::Float4)];
     let more = more.into_iter().chain([("day", PgType::Date), ("odd", PgType::Bool)]);
     def.columns.extend((5..).zip(more).map(|(id, (name, ty))| column(id, name, ty)));
-    let mut chance = Chance(seed);
+    let dice = Dice::new(seed);
     // Times are all different, so that the order of rows within a group is told by them.
     let rows = (0..count).map(|row| {
         let time = START_US + (row as i64 * 30 * DAY_US) / count as i64;
-        ((chance.below(20) > 0).then(|| chance.below(12) as i32), time, chance.below(u64::MAX))
+        ((dice.below(20) > 0).then(|| dice.below(12_i32)), time, dice.below(u64::MAX))
     });
     let mut rows = rows.collect::<Vec<_>>();
     match order {
@@ -163,9 +164,9 @@ fn cluster(count: usize, order: Order, seed: u64) -> Arc<Cluster> {
         Order::Random => rows.sort_by_key(|row| row.2),
     }
     // NULLs come alone and in stretches.
-    let mut some = |limit: u64, row: usize| {
-        let there = chance.below(20) > 0 && row % 500 > 20;
-        there.then(|| chance.below(limit) as i64)
+    let some = |limit: u64, row: usize| {
+        let there = dice.below(20) > 0 && row % 500 > 20;
+        there.then(|| dice.below(limit) as i64)
     };
     let quarters = |value: Option<i64>| value.map(|value| value as f64 / 4.0);
     let schema = def.schema();
@@ -216,15 +217,15 @@ async fn runs_change_no_answer() {
         [(Order::Series, 3000), (Order::SeriesBackwards, 3000), (Order::Random, 1000), (Order::Series, 0)]
     {
         let cluster = cluster(count, order, count as u64 + 1);
-        let mut chance = Chance(7 + count as u64);
+        let dice = Dice::new(7 + count as u64);
         for groups in GROUPS {
             // A few functions at a time, so that they share what is found out about a batch.
             for calls in CALLS.chunks(8) {
-                let filter = ["", " FILTER (WHERE temp > 30)", " FILTER (WHERE odd)"][chance.below(3) as usize];
+                let filter = dice.pick(&["", " FILTER (WHERE temp > 30)", " FILTER (WHERE odd)"]);
                 let calls = calls.iter().map(|(_, call)| call.split_once('@').unwrap_or((call, "")));
                 let calls = calls.map(|(call, rest)| format!("{call}{filter}{rest}")).collect::<Vec<_>>().join(", ");
                 let filter = ["", " WHERE temp < 80", " WHERE time >= '2019-01-11T00:00:00Z'::timestamptz"];
-                let filter = filter[chance.below(3) as usize];
+                let filter = filter[dice.below(3)];
                 let keys = groups.join(", ");
                 let sql = format!("SELECT {keys}, {calls} FROM conditions{filter} GROUP BY {keys}");
                 let expected = cluster.query(&sql, false).await.unwrap_or_else(|error| panic!("{sql}: {error}"));

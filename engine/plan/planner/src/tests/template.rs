@@ -1,6 +1,6 @@
 //! Plans that are used again answer as new ones do.
 
-use super::cluster::{Chance, Cluster, DAY_US, START_US, hypertable, rows, statement, text};
+use super::cluster::{Cluster, DAY_US, START_US, hypertable, rows, statement, text};
 use super::equality::QUERIES;
 use crate::engine::tests::cached;
 use crate::{Prepared, QueryContext, Relation};
@@ -8,6 +8,7 @@ use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
 use arrow::datatypes::Schema;
 use datafusion::common::ScalarValue;
+use dice::Dice;
 use futures::TryStreamExt;
 use std::sync::Arc;
 use types::PgType;
@@ -52,43 +53,43 @@ async fn a_plan_that_runs_again_answers_the_same() {
 }
 
 /// One of `$1 …`: how it is written as a constant, and its value.
-type Draw = fn(&mut Chance) -> (String, ScalarValue);
+type Draw = fn(&Dice) -> (String, ScalarValue);
 
-fn device(chance: &mut Chance) -> (String, ScalarValue) {
-    let device = chance.below(32) as i32 - 1;
+fn device(dice: &Dice) -> (String, ScalarValue) {
+    let device = dice.below(32_i32) - 1;
     (format!("({device})"), ScalarValue::Int32(Some(device)))
 }
 
-fn host(chance: &mut Chance) -> (String, ScalarValue) {
-    let host = format!("host_{}", chance.below(8));
+fn host(dice: &Dice) -> (String, ScalarValue) {
+    let host = format!("host_{}", dice.below(8));
     (format!("'{host}'"), ScalarValue::Utf8(Some(host)))
 }
 
-fn moment(chance: &mut Chance) -> (String, ScalarValue) {
-    let us = START_US + (chance.below(34) as i64 - 2) * DAY_US;
+fn moment(dice: &Dice) -> (String, ScalarValue) {
+    let us = START_US + (dice.below(34) as i64 - 2) * DAY_US;
     let text = chrono::DateTime::from_timestamp_micros(us).unwrap().format("%Y-%m-%dT%H:%M:%SZ");
     (format!("'{text}'::timestamptz"), time(us))
 }
 
-fn temp(chance: &mut Chance) -> (String, ScalarValue) {
-    let temp = chance.below(400) as f64 / 4.0;
+fn temp(dice: &Dice) -> (String, ScalarValue) {
+    let temp = dice.below(400) as f64 / 4.0;
     (format!("{temp}::float8"), ScalarValue::Float64(Some(temp)))
 }
 
-fn limit(chance: &mut Chance) -> (String, ScalarValue) {
-    let limit = chance.below(4) as i64 + 1;
+fn limit(dice: &Dice) -> (String, ScalarValue) {
+    let limit = dice.below(4) as i64 + 1;
     (format!("{limit}"), ScalarValue::Int64(Some(limit)))
 }
 
 /// A moment after all that `moment` draws.
-fn late_moment(chance: &mut Chance) -> (String, ScalarValue) {
-    let days = 33 + chance.below(5) as i64;
+fn late_moment(dice: &Dice) -> (String, ScalarValue) {
+    let days = 33 + dice.below(5) as i64;
     (format!("'2019-02-{:02}T00:00:00Z'::timestamptz", days - 30), time(START_US + days * DAY_US))
 }
 
 /// Some do not fit an `integer`.
-fn wide_device(chance: &mut Chance) -> (String, ScalarValue) {
-    let device = chance.below(30) as i64 + if chance.below(4) == 0 { 1 << 32 } else { 0 };
+fn wide_device(dice: &Dice) -> (String, ScalarValue) {
+    let device = dice.below(30) as i64 + if dice.below(4) == 0 { 1 << 32 } else { 0 };
     (device.to_string(), ScalarValue::Int64(Some(device)))
 }
 
@@ -256,11 +257,11 @@ const SHAPES: &[(Kept, bool, &str, &[Draw])] = &[
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_values_get_their_own_answer() {
     let cluster = Cluster::new(&["dn1", "dn2", "dn3"]);
-    let mut chance = Chance(5);
+    let dice = Dice::new(5);
     for (kept, in_order, sql, draws) in SHAPES {
         let prepared = shared(&cluster, sql);
         for round in 0..12 {
-            let (constants, values): (Vec<_>, Vec<_>) = draws.iter().map(|draw| draw(&mut chance)).unzip();
+            let (constants, values): (Vec<_>, Vec<_>) = draws.iter().map(|draw| draw(&dice)).unzip();
             let mut literal = (*sql).to_owned();
             for (number, constant) in constants.iter().enumerate().rev() {
                 literal = literal.replace(&format!("${}", number + 1), constant);

@@ -292,20 +292,12 @@ mod tests {
     use datafusion::logical_expr::EmitTo;
     use datafusion::physical_expr::aggregate::AggregateExprBuilder;
     use datafusion::physical_expr::expressions::col;
-
-    struct Chance(u64);
-
-    impl Chance {
-        fn below(&mut self, limit: u64) -> u64 {
-            self.0 = self.0.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
-            (self.0 >> 33) % limit
-        }
-    }
+    use dice::Dice;
 
     /// Columns that the loops are for. Floats are quarters, so that sums are exact; some are no numbers.
-    fn columns(rows: usize, nulls: bool, chance: &mut Chance) -> Vec<ArrayRef> {
-        let mut values = |limit: u64| {
-            let value = |_| (!nulls || chance.below(3) > 0).then(|| chance.below(limit) as i64);
+    fn columns(rows: usize, nulls: bool, dice: &Dice) -> Vec<ArrayRef> {
+        let values = |limit: u64| {
+            let value = |_| (!nulls || dice.below(3) > 0).then(|| dice.below(limit) as i64);
             (0..rows).map(value).collect::<Vec<_>>()
         };
         let quarters = values(4000).into_iter().map(|v| v.map(|v| v as f64 / 4.0)).collect::<Vec<_>>();
@@ -331,24 +323,23 @@ mod tests {
     fn runs_make_the_states_that_rows_make() {
         let (functions, mut folded) = (aggregates::all().collect::<Vec<_>>(), 0);
         for seed in 0..200 {
-            let mut chance = Chance(seed);
-            let rows = 1 + chance.below(300) as usize;
-            let mut ends = (1..rows as u32).filter(|_| chance.below(1 + seed % 40) == 0).collect::<Vec<_>>();
+            let dice = Dice::new(seed);
+            let rows = 1 + dice.below(300) as usize;
+            let mut ends = (1..rows as u32).filter(|_| dice.below(1 + seed % 40) == 0).collect::<Vec<_>>();
             ends.push(rows as u32);
             // As they are found: each new one has the next number.
             let mut groups_count = 0;
             let groups = ends.iter().map(|_| {
-                let group = chance.below(groups_count as u64 + 1).min(5) as usize;
+                let group = dice.below(groups_count as u64 + 1).min(5) as usize;
                 groups_count = groups_count.max(group + 1);
                 group
             });
             let groups = groups.collect::<Vec<_>>();
             let of_rows = (0..rows as u32).map(|row| groups[ends.partition_point(|end| *end <= row)]);
             let of_rows = of_rows.collect::<Vec<_>>();
-            let filter = (seed % 3 == 0).then(|| {
-                (0..rows).map(|_| (chance.below(9) > 0).then(|| chance.below(2) > 0)).collect::<BooleanArray>()
-            });
-            for (column, name) in columns(rows, seed % 2 == 0, &mut chance)
+            let filter = (seed % 3 == 0)
+                .then(|| (0..rows).map(|_| (dice.below(9) > 0).then(|| dice.below(2) > 0)).collect::<BooleanArray>());
+            for (column, name) in columns(rows, seed % 2 == 0, &dice)
                 .into_iter()
                 .flat_map(|column| ["count", "sum", "avg", "min", "max"].map(|name| (Arc::clone(&column), name)))
             {
