@@ -3,6 +3,8 @@
 pub mod columns;
 pub mod excluded;
 mod frame_aggregate;
+pub mod frames;
+pub mod positions;
 pub mod range_frame;
 pub mod ranged;
 pub mod shift_by_row;

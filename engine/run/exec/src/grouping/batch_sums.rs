@@ -3,7 +3,7 @@
 
 use crate::grouping::case::Operands;
 use crate::grouping::formula::Term;
-use crate::grouping::frames::constant_count;
+use aggregates::windows::frames::constant_count;
 use arrow::array::{ArrayRef, Decimal128Array, Decimal256Array, Int64Array, RecordBatch, UInt64Array};
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::datatypes::{DataType, Schema, i256};

@@ -2,9 +2,9 @@
 //! window partitions it has. DataFusion keeps a state for each partition, which costs microseconds: as much as hundreds of rows.
 
 use super::held::{counted, in_batches};
-use crate::grouping::frames::{FrameCursor, FramedCall, WindowRows, changes};
-use crate::grouping::positions::PositionCall;
 use crate::operators::substitute::{Operator, Run};
+use aggregates::windows::frames::{FrameCursor, FramedCall, WindowRows, changes};
+use aggregates::windows::positions::PositionCall;
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
 use datafusion::common::Result;

@@ -3,12 +3,12 @@
 //!
 //! They cannot spill, so they may take whatever the process has left. In the pool of queries they would starve the sorts around them.
 
-use crate::grouping::frames::{FramedCall, WindowRows};
-use crate::grouping::positions::PositionCall;
 use crate::operators::buckets::{Batches, taken, with_columns};
 use crate::operators::feed::Feed;
 use crate::operators::repeats::{constants_bytes, default_of};
 use crate::operators::substitute::{Operator, Run, SubstituteExec};
+use aggregates::windows::frames::{FramedCall, WindowRows};
+use aggregates::windows::positions::PositionCall;
 use arrow::array::{Array, ArrayRef, RecordBatch};
 use arrow::compute::{SortColumn, concat, concat_batches};
 use datafusion::common::Result;

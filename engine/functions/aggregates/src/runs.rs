@@ -2,7 +2,7 @@
 //! consecutive values. Accumulators merge these as they merge states of other nodes, and stay what they are: DataFusion's,
 //! and ours over them. Functions without such a loop get their rows.
 
-use aggregates::sums::float_sums::signed;
+use crate::sums::float_sums::signed;
 use arrow::array::{
     Array, ArrayRef, ArrowPrimitiveType, AsArray, Int64Array, NullBufferBuilder, PrimitiveArray, UInt64Array,
 };
@@ -321,7 +321,7 @@ mod tests {
     /// The twin is the accumulator itself, fed row by row.
     #[test]
     fn runs_make_the_states_that_rows_make() {
-        let (functions, mut folded) = (aggregates::all().collect::<Vec<_>>(), 0);
+        let (functions, mut folded) = (crate::all().collect::<Vec<_>>(), 0);
         for seed in 0..200 {
             let dice = Dice::new(seed);
             let rows = 1 + dice.below(300) as usize;

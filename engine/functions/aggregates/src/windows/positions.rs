@@ -1,6 +1,6 @@
 //! The window functions that depend on a row's position and not on its frame: ranks, distributions, `lag` and `lead`.
 
-use crate::grouping::frames::{changes, column, constant_count};
+use super::frames::{changes, column, constant_count};
 use arrow::array::{ArrayRef, BooleanArray, Float64Array, RecordBatch, Scalar, UInt32Array, UInt64Array};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::kernels::zip::zip;

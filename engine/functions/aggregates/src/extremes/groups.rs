@@ -1,14 +1,13 @@
 //! `min` and `max` of intervals, numerics and texts, for all groups at once. The state is the result so far.
 
-use crate::grouping::best_texts::BestTexts;
-use aggregates::passes;
+use super::best_texts::BestTexts;
+use crate::passes;
 use arrow::array::{Array, ArrayRef, AsArray, BinaryViewBuilder, BooleanArray, IntervalMonthDayNanoArray};
 use arrow::compute::nullif;
 use arrow::datatypes::{DataType, IntervalMonthDayNano, IntervalMonthDayNanoType, IntervalUnit};
-use datafusion::common::Result;
+use datafusion::common::{HashMap, Result};
 use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
-use foldhash::HashMap;
 use std::cmp::Ordering;
 use std::sync::Arc;
 use types::calendar::US_PER_DAY;
@@ -16,7 +15,7 @@ use types::calendar::US_PER_DAY;
 /// So many bytes lie within a view.
 const INLINE_BYTES: usize = 12;
 
-pub(crate) struct Extremes {
+pub struct Extremes {
     /// How a value that loses compares with the best one. Of equal values the later one wins, as in PostgreSQL.
     loses: Ordering,
     best: Best,

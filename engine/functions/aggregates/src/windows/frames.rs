@@ -1,12 +1,12 @@
 //! The frames of a window call over sorted rows, which come a part at a time and may belong to many window partitions.
 //!
 //! Each row has a place in the window's order: its number, that of its peer group, or its key. A frame has the rows between two places,
-//! and both of its ends only move forward. `aggregates::windows::columns` computes the function.
+//! and both of its ends only move forward. `columns` computes the function.
 
-use aggregates::windows::columns::{Frame, Frames, OverFrames, over_frames};
-use aggregates::windows::range_frame::{Bound, RangeFrame};
-use aggregates::windows::ranged::Ranged;
-use aggregates::windows::windowed::WindowedFunction;
+use crate::windows::columns::{Frame, Frames, OverFrames, over_frames};
+use crate::windows::range_frame::{Bound, RangeFrame};
+use crate::windows::ranged::Ranged;
+use crate::windows::windowed::WindowedFunction;
 use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::partition;
 use arrow::datatypes::{DataType, Schema};
@@ -226,7 +226,7 @@ impl FrameCursor {
     }
 }
 
-pub(crate) fn constant_count(expr: &Expr) -> Option<i64> {
+pub fn constant_count(expr: &Expr) -> Option<i64> {
     i64::try_from(expr.downcast_ref::<Literal>()?.value().cast_to(&DataType::Int64).ok()?).ok()
 }
 

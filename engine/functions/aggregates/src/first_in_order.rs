@@ -1,7 +1,7 @@
 //! `first_value(x ORDER BY …)`, which `DISTINCT ON` becomes, for all groups at once. DataFusion keeps a list of scalars for each group;
 //! the states here are the same: the value, its sort keys, and whether there is one.
 
-use aggregates::passes;
+use crate::passes;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, UInt32Array, new_null_array};
 use arrow::compute::{LexicographicalComparator, SortColumn, SortOptions, concat, take, take_arrays};
 use arrow::datatypes::DataType;
@@ -17,7 +17,7 @@ const UNSET: u32 = 0;
 const BEATEN_MAX: usize = 4096;
 
 /// A candidate is a row that was the first of its group when it came.
-pub(crate) struct FirstInOrder {
+pub struct FirstInOrder {
     options: Vec<SortOptions>,
     converter: RowConverter,
     /// The sort keys of the candidates, as bytes that compare as they do.

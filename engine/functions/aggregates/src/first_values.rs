@@ -1,7 +1,7 @@
 //! `first_value` without an order, for all groups at once. It gives each group of numerics, intervals or `jsonb` the value that it shows.
 //! DataFusion keeps an accumulator for each group; the states here are the same: the value, and whether there is one.
 
-use aggregates::passes;
+use crate::passes;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, UInt32Array, new_null_array};
 use arrow::compute::{interleave, take};
 use arrow::datatypes::DataType;

@@ -1,8 +1,11 @@
 //! `min` and `max` of floating-point numbers by group, where NaN is greater than all others and equal to itself, as
 //! PostgreSQL has it. DataFusion's, which do everything else here, let it depend on the order of rows, and know nothing
-//! beyond the finite numbers. States are theirs. They compare intervals field by field, so those go to `interval_extremes`.
+//! beyond the finite numbers. States are theirs. They compare intervals field by field, so those go to `intervals`.
 
-use crate::interval_extremes::IntervalExtreme;
+mod best_texts;
+pub mod groups;
+mod intervals;
+
 use arrow::array::ArrowPrimitiveType;
 use arrow::datatypes::{DataType, FieldRef, Float32Type, Float64Type};
 use datafusion::common::float_semantics::has_float_leaf;
@@ -16,6 +19,7 @@ use datafusion::logical_expr::{
 };
 use datafusion_functions_aggregate_common::aggregate::groups_accumulator::prim_op::PrimitiveGroupsAccumulator;
 use functions::keys::canonical::has_intervals;
+use intervals::IntervalExtreme;
 use std::sync::Arc;
 
 pub fn functions() -> Vec<Arc<AggregateUDF>> {
