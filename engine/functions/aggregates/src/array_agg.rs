@@ -1,5 +1,6 @@
 //! DataFusion's `array_agg`, except that it asks for no sort of its input. Sorting each group by itself is quicker.
 
+use crate::Kind;
 use arrow::array::{ArrayRef, AsArray};
 use arrow::compute::filter;
 use arrow::datatypes::{DataType, FieldRef};
@@ -10,14 +11,13 @@ use datafusion::logical_expr::utils::AggregateOrderSensitivity;
 use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, GroupsAccumulator, Signature, Volatility};
 use std::sync::Arc;
 
-/// `(value, condition)`, for a FILTER over a window. Other aggregates skip a row if its value is made NULL.
-pub const FILTERED_ARRAY_AGG: &str = "filtered_array_agg";
+pub(crate) fn function(_: Kind) -> AggregateUDF {
+    ArrayAgg(array_agg_udaf()).into()
+}
 
-pub(crate) fn functions() -> Vec<Arc<AggregateUDF>> {
-    vec![
-        Arc::new(ArrayAgg(array_agg_udaf()).into()),
-        Arc::new(Filtered(Signature::any(2, Volatility::Immutable)).into()),
-    ]
+/// `(value, condition)`, for a FILTER over a window. Other aggregates skip a row if its value is made NULL.
+pub(crate) fn filtered(_: Kind) -> AggregateUDF {
+    Filtered(Signature::any(2, Volatility::Immutable)).into()
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
@@ -70,7 +70,7 @@ struct Filtered(Signature);
 
 impl AggregateUDFImpl for Filtered {
     fn name(&self) -> &str {
-        FILTERED_ARRAY_AGG
+        Kind::FilteredArrayAgg.name()
     }
 
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {

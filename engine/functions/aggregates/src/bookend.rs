@@ -4,6 +4,7 @@
 //! the winning key gives NULL; of equal keys the first seen wins. The state is (value, key), so states merge in any
 //! order.
 
+use crate::Kind;
 use crate::signature::typed_by;
 use crate::state::state_field;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, UInt64Array, new_empty_array, new_null_array};
@@ -22,9 +23,8 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-pub fn functions() -> Vec<Arc<AggregateUDF>> {
-    let of = |name, wins| Arc::new(Bookend { name, wins }.into());
-    vec![of("first", Ordering::Less), of("last", Ordering::Greater)]
+pub fn function(kind: Kind) -> AggregateUDF {
+    Bookend { name: kind.name(), wins: if kind == Kind::First { Ordering::Less } else { Ordering::Greater } }.into()
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]

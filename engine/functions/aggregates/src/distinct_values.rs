@@ -1,5 +1,6 @@
 //! `array_agg` and the JSON aggregates with DISTINCT. They return the first of all equal values, in the order of their keys.
 
+use crate::Kind;
 use crate::state::{item, list_of, state_field};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, new_empty_array};
 use arrow::compute::{concat, filter};
@@ -16,8 +17,9 @@ use std::sync::Arc;
 /// Duplicates are removed when the values have doubled, and grown by at least so many.
 const PENDING_ROWS_MIN: usize = 64;
 
-pub(crate) fn aggregate() -> Arc<AggregateUDF> {
-    Arc::new(AggregateUDF::new_from_impl(DistinctValues(Signature::any(2, Volatility::Immutable))))
+/// The aggregate `(value, an Order)`. Its state is the list of the values.
+pub(crate) fn function(_: Kind) -> AggregateUDF {
+    DistinctValues(Signature::any(2, Volatility::Immutable)).into()
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
@@ -25,7 +27,7 @@ struct DistinctValues(Signature);
 
 impl AggregateUDFImpl for DistinctValues {
     fn name(&self) -> &str {
-        DISTINCT_VALUES
+        Kind::DistinctValues.name()
     }
 
     fn signature(&self) -> &Signature {
@@ -120,6 +122,3 @@ impl Accumulator for Values {
 fn compacted(values: &ArrayRef) -> Result<ArrayRef> {
     Ok(list_of(Arc::clone(values)).compacted().to_array()?.as_list::<i32>().value(0))
 }
-
-/// The aggregate `(value, an Order)`. Its state is the list of the values.
-pub const DISTINCT_VALUES: &str = "distinct_values";

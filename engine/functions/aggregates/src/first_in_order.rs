@@ -33,7 +33,7 @@ pub struct FirstInOrder {
 
 impl FirstInOrder {
     pub fn of(function: &AggregateFunctionExpr) -> Option<FirstInOrder> {
-        if function.fun().name() != "first_value" || function.order_bys().is_empty() || function.ignore_nulls() {
+        if function.order_bys().is_empty() || function.ignore_nulls() {
             return None;
         }
         let state = function.state_fields().ok()?;

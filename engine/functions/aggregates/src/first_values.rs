@@ -26,8 +26,7 @@ impl FirstValues {
     pub fn of(function: &AggregateFunctionExpr) -> Option<FirstValues> {
         let ty = function.field().data_type().clone();
         let is_flat = ty.is_primitive() || matches!(ty, DataType::BinaryView | DataType::Binary | DataType::Utf8);
-        let is_plain =
-            function.fun().name() == "first_value" && function.order_bys().is_empty() && !function.ignore_nulls();
+        let is_plain = function.order_bys().is_empty() && !function.ignore_nulls();
         (is_flat && is_plain && function.state_fields().ok()?.len() == 2).then(|| FirstValues {
             pieces: vec![new_null_array(&ty, 1)],
             pieces_bytes: 0,

@@ -1,7 +1,9 @@
 //! DataFusion's aggregates that compute in `double precision`, for arguments of any number type. Those of two arguments keep only
 //! their names and states; `regression` computes them.
 
+use crate::Kind;
 use crate::fold::Fold;
+use crate::kind::upstream;
 use crate::regression::Statistic;
 use crate::signature::SIGNATURE;
 use arrow::datatypes::{DataType, FieldRef};
@@ -10,31 +12,20 @@ use datafusion::logical_expr::function::{AccumulatorArgs, AggregateFunctionSimpl
 use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, GroupsAccumulator, Signature};
 use functions::types::NUMERIC;
 use functions::upstream::floats::in_double;
-use std::sync::Arc;
 
-#[rustfmt::skip]
-const AGGREGATES: &[&str] = &[
-    "corr", "covar_pop", "covar_samp", "percentile_cont", "regr_avgx", "regr_avgy", "regr_count", "regr_intercept",
-    "regr_r2", "regr_slope", "regr_sxx", "regr_sxy", "regr_syy",
-];
-
-/// `function`, or its form for all numbers if it is one of these.
-pub fn aggregate(function: Arc<AggregateUDF>) -> Arc<AggregateUDF> {
-    match AGGREGATES.contains(&function.name()) {
-        true => Arc::new(AggregateUDF::new_from_impl(Aggregate { inner: function })),
-        false => function,
-    }
+pub fn function(kind: Kind) -> AggregateUDF {
+    Aggregate { inner: upstream(kind) }.into()
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Aggregate {
-    inner: Arc<AggregateUDF>,
+    inner: AggregateUDF,
 }
 
 impl Aggregate {
     /// `None` for a call that is left to DataFusion, which refuses DISTINCT.
     fn statistic(&self, args: &AccumulatorArgs) -> Option<Statistic> {
-        Statistic::named(self.name()).filter(|_| !args.is_distinct)
+        Statistic::of_kind(Kind::of(&self.inner)).filter(|_| !args.is_distinct)
     }
 }
 

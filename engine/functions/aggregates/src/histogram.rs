@@ -1,5 +1,6 @@
 //! `histogram(value, min, max, buckets)`: counts per bucket, below and above, as `integer[]` of `buckets + 2`.
 
+use crate::Kind;
 use crate::signature::typed_by;
 use crate::state::{list_of, state_field};
 use arrow::array::{Array, ArrayRef, AsArray, Int32Array};
@@ -16,8 +17,8 @@ use std::sync::Arc;
 /// More buckets than this are a mistake, and a state row per group that no node should send.
 const BUCKETS_MAX: i32 = 1 << 16;
 
-pub fn functions() -> Vec<Arc<AggregateUDF>> {
-    vec![Arc::new(Histogram.into())]
+pub fn function(_: Kind) -> AggregateUDF {
+    Histogram.into()
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]

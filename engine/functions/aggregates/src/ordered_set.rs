@@ -2,6 +2,7 @@
 //! `percentile_cont`, which may lie between two, for an array of fractions (DataFusion has it for one). All keep the values
 //! of a group, so their state is a list. If the values are sorted by a key, a last argument describes their type.
 
+use crate::Kind;
 use crate::percentile_groups::PercentileGroups;
 use crate::signature::SIGNATURE;
 use crate::state::{item, list_of};
@@ -28,8 +29,13 @@ use types::PgType;
 /// For more fractions one sort is quicker than a selection for each.
 const SELECTIONS_MAX: usize = 6;
 
-pub fn functions() -> Vec<Arc<AggregateUDF>> {
-    [Pick::Mode, Pick::Percentile, Pick::Between].map(|pick| Arc::new(OrderedSet { pick }.into())).to_vec()
+pub fn function(kind: Kind) -> AggregateUDF {
+    let pick = match kind {
+        Kind::Mode => Pick::Mode,
+        Kind::PercentileDisc => Pick::Percentile,
+        _ => Pick::Between,
+    };
+    OrderedSet { kind, pick }.into()
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -49,21 +55,15 @@ impl Pick {
     }
 }
 
-/// What `percentile_cont` is called for an array of fractions.
-pub const BETWEEN: &str = "percentile_cont_list";
-
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct OrderedSet {
+    kind: Kind,
     pick: Pick,
 }
 
 impl AggregateUDFImpl for OrderedSet {
     fn name(&self) -> &str {
-        match self.pick {
-            Pick::Mode => "mode",
-            Pick::Percentile => "percentile_disc",
-            Pick::Between => BETWEEN,
-        }
+        self.kind.name()
     }
 
     fn signature(&self) -> &Signature {

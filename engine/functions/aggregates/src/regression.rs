@@ -4,6 +4,7 @@
 //!
 //! The states are those of DataFusion's functions of the same names (`Statistic::parts`). Continuous aggregates store them.
 
+use crate::Kind;
 use crate::fold::{Fold, passing};
 use crate::frame_queue::Joinable;
 use crate::sums::float_sums::check;
@@ -151,20 +152,20 @@ pub(crate) enum Statistic {
 }
 
 impl Statistic {
-    pub fn named(name: &str) -> Option<Statistic> {
-        Some(match name {
-            "corr" => Statistic::Correlation,
-            "covar_pop" => Statistic::Covariance { sample: false },
-            "covar_samp" => Statistic::Covariance { sample: true },
-            "regr_count" => Statistic::Count,
-            "regr_avgx" => Statistic::Part(MEAN_X),
-            "regr_avgy" => Statistic::Part(MEAN_Y),
-            "regr_sxx" => Statistic::Part(SQUARES_X),
-            "regr_syy" => Statistic::Part(SQUARES_Y),
-            "regr_sxy" => Statistic::Part(PRODUCTS),
-            "regr_slope" => Statistic::Slope,
-            "regr_intercept" => Statistic::Intercept,
-            "regr_r2" => Statistic::Determination,
+    pub fn of_kind(kind: Kind) -> Option<Statistic> {
+        Some(match kind {
+            Kind::Corr => Statistic::Correlation,
+            Kind::CovarPop => Statistic::Covariance { sample: false },
+            Kind::CovarSamp => Statistic::Covariance { sample: true },
+            Kind::RegrCount => Statistic::Count,
+            Kind::RegrAvgx => Statistic::Part(MEAN_X),
+            Kind::RegrAvgy => Statistic::Part(MEAN_Y),
+            Kind::RegrSxx => Statistic::Part(SQUARES_X),
+            Kind::RegrSyy => Statistic::Part(SQUARES_Y),
+            Kind::RegrSxy => Statistic::Part(PRODUCTS),
+            Kind::RegrSlope => Statistic::Slope,
+            Kind::RegrIntercept => Statistic::Intercept,
+            Kind::RegrR2 => Statistic::Determination,
             _ => return None,
         })
     }
@@ -328,7 +329,7 @@ mod tests {
         let arguments: [ArrayRef; 2] = [Arc::new(ys), Arc::new(xs)];
         let mut tried = 0;
         for function in SessionStateDefaults::default_aggregate_functions() {
-            let Some(statistic) = Statistic::named(function.name()) else { continue };
+            let Some(statistic) = Statistic::of_kind(Kind::of(&function)) else { continue };
             let columns = vec![col("y", &schema).unwrap(), col("x", &schema).unwrap()];
             let call = AggregateExprBuilder::new(function, columns).schema(Arc::clone(&schema)).alias("f").build();
             let (mut theirs, mut ours) = (call.unwrap().create_accumulator().unwrap(), statistic.accumulator());

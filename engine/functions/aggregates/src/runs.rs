@@ -2,6 +2,7 @@
 //! consecutive values. Accumulators merge these as they merge states of other nodes, and stay what they are: DataFusion's,
 //! and ours over them. Functions without such a loop get their rows.
 
+use crate::Kind;
 use crate::sums::float_sums::signed;
 use arrow::array::{
     Array, ArrayRef, ArrowPrimitiveType, AsArray, Int64Array, NullBufferBuilder, PrimitiveArray, UInt64Array,
@@ -51,36 +52,36 @@ pub fn fold(function: &AggregateFunctionExpr, input: &Schema) -> Option<Fold> {
     let states = function.state_fields().ok()?;
     let states = states.iter().map(|field| field.data_type()).collect::<Vec<_>>();
     use DataType::*;
-    let fold: Fold = match (function.fun().name(), &argument, &states[..]) {
-        ("count", _, [Int64]) => |values, _, runs| Some(vec![counts(values.len(), runs)]),
-        ("sum", Int32, [Int64]) => {
+    let fold: Fold = match (Kind::of(function.fun()), &argument, &states[..]) {
+        (Kind::Count, _, [Int64]) => |values, _, runs| Some(vec![counts(values.len(), runs)]),
+        (Kind::Sum, Int32, [Int64]) => {
             |values, ty, runs| sums::<Int32Type, Int64Type>(values, ty, runs, |run| Kernels::best().sum_i32(run))
         }
-        ("sum", Float32, [Float64]) => |values, ty, runs| {
+        (Kind::Sum, Float32, [Float64]) => |values, ty, runs| {
             sums::<Float32Type, Float64Type>(values, ty, runs, |run| {
                 signed(sum_of(run), run.iter().copied().map(f64::from))
             })
         },
-        ("sum", Float64, [Float64]) => |values, ty, runs| {
+        (Kind::Sum, Float64, [Float64]) => |values, ty, runs| {
             sums::<Float64Type, Float64Type>(values, ty, runs, float_sum_of).filter(|states| are_finite(states))
         },
-        ("sum", Decimal128(..), [Decimal128(..)]) => {
+        (Kind::Sum, Decimal128(..), [Decimal128(..)]) => {
             |values, ty, runs| sums::<Decimal128Type, Decimal128Type>(values, ty, runs, sum_of)
         }
-        ("sum", Decimal128(..), [Decimal256(..)]) => {
+        (Kind::Sum, Decimal128(..), [Decimal256(..)]) => {
             |values, ty, runs| sums::<Decimal128Type, Decimal256Type>(values, ty, runs, wide_sum_of)
         }
-        ("avg", Float64, [UInt64, Float64]) => |values, ty, runs| {
+        (Kind::Avg, Float64, [UInt64, Float64]) => |values, ty, runs| {
             averages::<Float64Type, Float64Type>(values, ty, runs, float_sum_of).filter(|states| are_finite(states))
         },
-        ("avg", Decimal128(..), [UInt64, Decimal128(..)]) => {
+        (Kind::Avg, Decimal128(..), [UInt64, Decimal128(..)]) => {
             |values, ty, runs| averages::<Decimal128Type, Decimal128Type>(values, ty, runs, sum_of)
         }
-        ("avg", Decimal128(..), [UInt64, Decimal256(..)]) => {
+        (Kind::Avg, Decimal128(..), [UInt64, Decimal256(..)]) => {
             |values, ty, runs| averages::<Decimal128Type, Decimal256Type>(values, ty, runs, wide_sum_of)
         }
-        ("min", ty, [state]) if ty == *state => extreme(ty, false)?,
-        ("max", ty, [state]) if ty == *state => extreme(ty, true)?,
+        (Kind::Min, ty, [state]) if ty == *state => extreme(ty, false)?,
+        (Kind::Max, ty, [state]) if ty == *state => extreme(ty, true)?,
         _ => return None,
     };
     Some(fold)

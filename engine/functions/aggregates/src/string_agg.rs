@@ -1,5 +1,6 @@
 //! `string_agg`: DataFusion's for text, and the same for `bytea`, whose values are kept as an array until the end.
 
+use crate::Kind;
 use crate::signature::SIGNATURE;
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::{DataType, Field, FieldRef};
@@ -20,8 +21,8 @@ use std::sync::Arc;
 
 const SHORT_DELIMITER_BYTES_MAX: usize = 16;
 
-pub fn functions() -> Vec<Arc<AggregateUDF>> {
-    vec![Arc::new(StringAgg { texts: string_agg_udaf() }.into())]
+pub fn function(_: Kind) -> AggregateUDF {
+    StringAgg { texts: string_agg_udaf() }.into()
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]

@@ -7,6 +7,7 @@ use crate::rules::guarded_joins::guarded_joins;
 use crate::rules::missed_order::{missed_order, with_missing_sorts};
 use crate::rules::union_in_turn::unions_in_turn;
 use crate::scans::provider::scanned_table;
+use aggregates::Kind;
 use chrono::DateTime;
 use datafusion::common::{Result, TableReference};
 use datafusion::execution::object_store::ObjectStoreUrl;
@@ -25,7 +26,6 @@ use proto::Shortcut;
 use semantics::gapfill::fill_gaps;
 use semantics::host::{Host, attach, keep_effects, place_calls};
 use semantics::plans::rule;
-use semantics::registry::FUNCTIONS;
 use semantics::rules::bucket_ranges::bucket_ranges;
 use semantics::rules::equality::equal_values;
 use semantics::rules::optimizer::optimizer_rules;
@@ -142,7 +142,7 @@ fn base(omitted_rules: &[&str]) -> SessionState {
     logical.retain(|rule| !omitted_rules.contains(&rule.name()));
     physical.retain(|rule| !omitted_rules.contains(&rule.name()));
     debug_assert_eq!(logical.len() + physical.len() + omitted_rules.len(), rules_count, "a rule has been renamed");
-    let named = ["count", "first_value", "sum"].map(|name| FUNCTIONS.aggregate(name).cloned());
+    let named = [Kind::Count, Kind::FirstValue, Kind::Sum].map(Kind::function);
     SessionStateBuilder::new()
         .with_config(base_config())
         .with_runtime_env(runtime())
@@ -151,7 +151,7 @@ fn base(omitted_rules: &[&str]) -> SessionState {
         .with_physical_optimizer_rules(physical)
         .with_query_planner(Arc::new(OperatorPlanner))
         // Each statement copies the state's functions, and DataFusion's rules look up no others by name.
-        .with_aggregate_functions(named.into_iter().flatten().collect())
+        .with_aggregate_functions(named.into())
         .build()
 }
 

@@ -4,6 +4,7 @@
 //! Past runs cannot tell this: the next pattern, or the next count of `repeat`, may take seconds.
 
 use crate::parameter::is_constant;
+use aggregates::{Kind, Property};
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::{JoinType, Operator, Volatility};
@@ -45,7 +46,6 @@ const HOLDING: [&str; 11] = [
     "SortExec(TopK)",
     "SortPreservingMergeExec",
 ];
-const AGGREGATES: [&str; 5] = ["avg", "count", "max", "min", "sum"];
 /// They are quick for any short arguments. `Function` looks at the lengths.
 const FUNCTIONS: &str = "abs array_length array_subscript canonical_form cast_bool cast_decimal cast_float4 cast_float8 cast_int2 cast_int4
     cast_int8 cast_numeric cast_text ceil check_length column_type concat concat_ws date_part date_trunc enum_key extract floor
@@ -58,7 +58,7 @@ pub fn is_light(plan: &Plan) -> bool {
     let is_listed = match plan.downcast_ref::<AggregateExec>() {
         Some(aggregate) => {
             aggregate.group_expr().is_single()
-                && aggregate.aggr_expr().iter().all(|call| AGGREGATES.contains(&call.fun().name()))
+                && aggregate.aggr_expr().iter().all(|call| Kind::of(call.fun()).has(Property::Simple))
         }
         None => STREAMING.contains(&plan.name()) || HOLDING.contains(&plan.name()),
     };

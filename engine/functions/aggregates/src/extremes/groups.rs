@@ -1,6 +1,7 @@
 //! `min` and `max` of intervals, numerics and texts, for all groups at once. The state is the result so far.
 
 use super::best_texts::BestTexts;
+use crate::Kind;
 use crate::passes;
 use arrow::array::{Array, ArrayRef, AsArray, BinaryViewBuilder, BooleanArray, IntervalMonthDayNanoArray};
 use arrow::compute::nullif;
@@ -34,11 +35,7 @@ enum Best {
 
 impl Extremes {
     pub fn of(function: &AggregateFunctionExpr) -> Option<Extremes> {
-        let loses = match function.fun().name() {
-            "min" => Ordering::Greater,
-            "max" => Ordering::Less,
-            _ => return None,
-        };
+        let loses = if Kind::of(function.fun()) == Kind::Min { Ordering::Greater } else { Ordering::Less };
         let best = match function.field().data_type() {
             DataType::Interval(IntervalUnit::MonthDayNano) => Best::Intervals(Vec::new()),
             DataType::Utf8 => Best::Texts(BestTexts::default()),

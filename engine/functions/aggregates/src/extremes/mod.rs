@@ -6,11 +6,12 @@ mod best_texts;
 pub mod groups;
 mod intervals;
 
+use crate::Kind;
+use crate::kind::upstream;
 use arrow::array::ArrowPrimitiveType;
 use arrow::datatypes::{DataType, FieldRef, Float32Type, Float64Type};
 use datafusion::common::float_semantics::has_float_leaf;
 use datafusion::common::{Result, ScalarValue};
-use datafusion::functions_aggregate::min_max::{max_udaf, min_udaf};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::utils::AggregateOrderSensitivity;
 use datafusion::logical_expr::{
@@ -22,14 +23,13 @@ use functions::keys::canonical::has_intervals;
 use intervals::IntervalExtreme;
 use std::sync::Arc;
 
-pub fn functions() -> Vec<Arc<AggregateUDF>> {
-    let of = |inner: Arc<AggregateUDF>, greatest| Arc::new(AggregateUDF::new_from_impl(Extreme { inner, greatest }));
-    vec![of(min_udaf(), false), of(max_udaf(), true)]
+pub fn function(kind: Kind) -> AggregateUDF {
+    Extreme { inner: upstream(kind), greatest: kind == Kind::Max }.into()
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Extreme {
-    inner: Arc<AggregateUDF>,
+    inner: AggregateUDF,
     greatest: bool,
 }
 
@@ -150,7 +150,7 @@ mod tests {
             (&[inf, f64::NAN], inf, f64::NAN),
         ];
         let schema = Arc::new(Schema::new(vec![Field::new("v", DataType::Float64, true)]));
-        for (function, greatest) in functions().into_iter().zip([false, true]) {
+        for (function, greatest) in [(Kind::Min.function(), false), (Kind::Max.function(), true)] {
             for backwards in [false, true] {
                 let mut rows = groups
                     .iter()

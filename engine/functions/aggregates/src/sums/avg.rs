@@ -6,6 +6,7 @@ use super::float_moments::{Distinct, OfFloats};
 use super::float_sums::{FloatSums, Measure};
 use super::intervals::{OfIntervals, average_state_fields};
 use super::moments::{self, Moment};
+use crate::Kind;
 use crate::fold::Fold;
 use crate::signature::typed_by;
 use crate::state::with_type;
@@ -16,10 +17,9 @@ use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, GroupsAccumulator, ReversedUDAF};
 use functions::scalar::Overload;
 use functions::types::{Class, INTERVAL, NUMERIC, class};
-use std::sync::Arc;
 
-pub fn functions() -> Vec<Arc<AggregateUDF>> {
-    vec![Arc::new(Avg.into())]
+pub fn function(_: Kind) -> AggregateUDF {
+    Avg.into()
 }
 
 /// Exact types average to `numeric`.

@@ -1,7 +1,7 @@
 //! `sum`, `avg` and `variance` choose an accumulator by the type of their argument. The other files have those accumulators.
 
 mod adapter;
-mod avg;
+pub(crate) mod avg;
 mod distinct_intervals;
 pub(crate) mod float_moments;
 pub mod float_sums;
@@ -9,13 +9,6 @@ pub(crate) mod intervals;
 pub(crate) mod moments;
 mod money;
 pub(crate) mod squares;
-mod sum;
+pub(crate) mod sum;
 pub(crate) mod totals;
-mod variance;
-
-use datafusion::logical_expr::AggregateUDF;
-use std::sync::Arc;
-
-pub(crate) fn functions() -> Vec<Arc<AggregateUDF>> {
-    [avg::functions(), sum::functions(), variance::functions()].concat()
-}
+pub(crate) mod variance;

@@ -9,6 +9,7 @@ use super::float_sums::{FloatSums, Measure};
 use super::intervals::OfIntervals;
 use super::moments::{self, Moment};
 use super::money::MoneySum;
+use crate::Kind;
 use crate::fold::Fold;
 use crate::signature::typed_by;
 use crate::state::{state_field, with_type};
@@ -22,8 +23,8 @@ use functions::types::{Class, INTERVAL, NUMERIC, class};
 use std::sync::Arc;
 use types::PgType;
 
-pub fn functions() -> Vec<Arc<AggregateUDF>> {
-    vec![Arc::new(Sum.into())]
+pub fn function(_: Kind) -> AggregateUDF {
+    Sum.into()
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]

@@ -2,6 +2,7 @@
 
 use super::float_moments::{self, OfFloats};
 use super::moments::{self, Moment};
+use crate::Kind;
 use crate::fold::Fold;
 use crate::signature::typed_by;
 use crate::state::with_type;
@@ -15,18 +16,20 @@ use functions::types::{Class, FLOAT8, NUMERIC, class, is_exact};
 use std::sync::Arc;
 use types::numeric;
 
-pub fn functions() -> Vec<Arc<AggregateUDF>> {
-    let of = |name, alias: Option<&str>, sample, root| {
-        let (aliases, moment) =
-            (Vec::from_iter(alias.map(str::to_owned)), Moment::Spread(numeric::Spread { sample, root }));
-        Arc::new(Spread { name, aliases, inner: var_samp_udaf(), moment }.into())
-    };
-    vec![
-        of("variance", Some("var_samp"), true, false),
-        of("var_pop", None, false, false),
-        of("stddev", Some("stddev_samp"), true, true),
-        of("stddev_pop", None, false, true),
-    ]
+pub fn function(kind: Kind) -> AggregateUDF {
+    let spread = kind.spread().expect("the table calls this for variances");
+    let alias = spread.sample.then_some(if spread.root { "stddev_samp" } else { "var_samp" });
+    let aliases = Vec::from_iter(alias.map(str::to_owned));
+    Spread { name: kind.name(), aliases, inner: var_samp_udaf(), moment: Moment::Spread(spread) }.into()
+}
+
+impl Kind {
+    /// Which variance or standard deviation it is, if any.
+    pub fn spread(self) -> Option<numeric::Spread> {
+        let sample = matches!(self, Kind::Variance | Kind::Stddev);
+        let root = matches!(self, Kind::Stddev | Kind::StddevPop);
+        (sample || root || self == Kind::VarPop).then_some(numeric::Spread { sample, root })
+    }
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]

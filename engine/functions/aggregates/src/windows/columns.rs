@@ -2,6 +2,7 @@
 //!
 //! The rows of a moving frame come again with the next call. Those of a frame that only grows do not, so its state is carried over.
 
+use crate::Kind;
 use crate::fold::Fold;
 use crate::frame_queue::{FrameQueue, Joinable};
 use crate::regression::Statistic;
@@ -27,7 +28,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 use types::Zone;
-use types::numeric::{Numbers, Spread};
+use types::numeric::Numbers;
 
 /// Floats in shorter frames are added up anew for each, in the order of their rows. That gives PostgreSQL's last digits.
 const ADDED_ANEW_ROWS_MAX: usize = 128;
@@ -51,32 +52,31 @@ pub type OverFrames = Box<dyn FnMut(&[ArrayRef], &Frames<'_>) -> Result<ArrayRef
 
 /// For a call without DISTINCT and IGNORE NULLS whose result has the type `ty`. `None` if it has no loop here.
 /// The position of `nth_value` must be a positive constant, and the frames of `array_agg` must be short.
-pub fn over_frames(name: &str, ty: &DataType) -> Option<OverFrames> {
+pub fn over_frames(kind: Kind, ty: &DataType) -> Option<OverFrames> {
     use DataType::{BinaryView, Decimal128, Float32, Float64, Int64, Interval};
     let (measure, moment) =
-        if name == "avg" { (Measure::Average, Moment::Average) } else { (Measure::Sum, Moment::Sum) };
-    let spread = Spread { sample: !name.ends_with("pop"), root: name.starts_with("stddev") };
-    Some(match (name, ty) {
-        ("array_agg", DataType::List(item)) if item.data_type().is_primitive() => arrays(Arc::clone(item)),
+        if kind == Kind::Avg { (Measure::Average, Moment::Average) } else { (Measure::Sum, Moment::Sum) };
+    Some(match (kind, ty) {
+        (Kind::ArrayAgg, DataType::List(item)) if item.data_type().is_primitive() => arrays(Arc::clone(item)),
         (_, ty) if ty.is_null() || ty.is_nested() => return None,
-        ("count", Int64) => counts(),
-        ("sum" | "avg", Float32 | Float64) => float_totals(measure, moment, ty.clone()),
-        ("sum" | "avg", Int64 | Decimal128(_, 0..) | BinaryView) => {
+        (Kind::Count, Int64) => counts(),
+        (Kind::Sum | Kind::Avg, Float32 | Float64) => float_totals(measure, moment, ty.clone()),
+        (Kind::Sum | Kind::Avg, Int64 | Decimal128(_, 0..) | BinaryView) => {
             let ty = ty.clone();
             of_exact_numbers(Total::of, move |totals| typed_results(moment, totals, &ty))
         }
-        ("sum" | "avg", Interval(_)) => folded(OfIntervals(measure)),
-        ("stddev" | "stddev_pop" | "variance" | "var_pop", Float64) => folded(OfFloats(Moment::Spread(spread))),
-        ("stddev" | "stddev_pop" | "variance" | "var_pop", BinaryView) => {
+        (Kind::Sum | Kind::Avg, Interval(_)) => folded(OfIntervals(measure)),
+        (_, Float64) if let Some(spread) = kind.spread() => folded(OfFloats(Moment::Spread(spread))),
+        (_, BinaryView) if let Some(spread) = kind.spread() => {
             of_exact_numbers(Squares::of, move |sums| Squares::results(sums, spread))
         }
-        ("min" | "bool_and", _) => picked(ty, |values, _, frames| extremes(values, frames, false)),
-        ("max" | "bool_or", _) => picked(ty, |values, _, frames| extremes(values, frames, true)),
-        ("first_value" | "nth_value", _) => nth_values(ty),
-        ("last_value", _) => picked(ty, |_, _, frames| {
+        (Kind::Min | Kind::BoolAnd, _) => picked(ty, |values, _, frames| extremes(values, frames, false)),
+        (Kind::Max | Kind::BoolOr, _) => picked(ty, |values, _, frames| extremes(values, frames, true)),
+        (Kind::FirstValue | Kind::NthValue, _) => nth_values(ty),
+        (Kind::LastValue, _) => picked(ty, |_, _, frames| {
             Ok(frames.list.iter().map(|frame| frame.rows.clone().next_back().map(|row| row as u32)).collect())
         }),
-        _ => folded(Statistic::named(name)?),
+        _ => folded(Statistic::of_kind(kind)?),
     })
 }
 

@@ -1,6 +1,7 @@
 //! An aggregate over the frames of a window. One that cannot take rows out again is computed anew for each frame, as in
 //! PostgreSQL.
 
+use crate::Kind;
 use arrow::array::{Array, ArrayRef};
 use arrow::compute::concat;
 use arrow::datatypes::{FieldRef, Schema};
@@ -48,7 +49,7 @@ impl FrameAggregate {
     /// An accumulator that can also retract its oldest rows.
     pub fn moving(self) -> Box<dyn Accumulator> {
         // Of the accumulators for DISTINCT, only that of `count` knows how often it has seen a value.
-        let may_retract = !self.distinct || self.function.name() == "count";
+        let may_retract = !self.distinct || Kind::of(&self.function) == Kind::Count;
         match may_retract.then(|| self.function.create_sliding_accumulator(self.args())) {
             Some(Ok(own)) if own.supports_retract_batch() => own,
             _ => Box::new(Recomputed { aggregate: self, columns: Vec::new() }),

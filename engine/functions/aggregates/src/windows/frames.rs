@@ -3,6 +3,7 @@
 //! Each row has a place in the window's order: its number, that of its peer group, or its key. A frame has the rows between two places,
 //! and both of its ends only move forward. `columns` computes the function.
 
+use crate::Kind;
 use crate::windows::columns::{Frame, Frames, OverFrames, over_frames};
 use crate::windows::range_frame::{Bound, RangeFrame};
 use crate::windows::ranged::Ranged;
@@ -33,7 +34,7 @@ const ARRAY_ROWS_MAX: u64 = 256;
 /// No call has a FILTER, because lowering moves that into the argument.
 #[derive(Clone)]
 pub struct FramedCall {
-    name: String,
+    kind: Kind,
     ty: DataType,
     arguments: Vec<Expr>,
     extent: Extent,
@@ -53,9 +54,9 @@ impl FramedCall {
     pub fn of(call: &Arc<dyn WindowExpr>, input: &Schema) -> Option<FramedCall> {
         let (any, ty) = (call.as_any(), call.field().ok()?.data_type().clone());
         let plain = any.downcast_ref().map(PlainAggregateWindowExpr::get_aggregate_expr);
-        let (name, extent) = match plain.or(any.downcast_ref().map(SlidingAggregateWindowExpr::get_aggregate_expr)) {
+        let (kind, extent) = match plain.or(any.downcast_ref().map(SlidingAggregateWindowExpr::get_aggregate_expr)) {
             Some(function) if function.is_distinct() || function.ignore_nulls() => return None,
-            Some(function) => (function.fun().name(), Extent::counted(call)?),
+            Some(function) => (Kind::of(function.fun()), Extent::counted(call)?),
             None => {
                 let standard = any.downcast_ref::<StandardWindowExpr>()?.get_standard_func_expr();
                 let function = standard.as_any().downcast_ref::<WindowUDFExpr>()?.fun();
@@ -64,17 +65,17 @@ impl FramedCall {
                     None if function.inner().downcast_ref::<WindowedFunction>()?.ignore_nulls => return None,
                     None => Extent::counted(call)?,
                 };
-                (function.name(), extent)
+                (Kind::of_window(function), extent)
             }
         };
         let is_short = matches!(extent, Extent::Rows(from, to) if from.abs_diff(to) < ARRAY_ROWS_MAX);
-        if name == "array_agg" && (!is_short || extent.only_grows()) {
+        if kind == Kind::ArrayAgg && (!is_short || extent.only_grows()) {
             return None;
         }
-        if name == "nth_value" {
+        if kind == Kind::NthValue {
             constant_count(call.expressions().get(1)?).filter(|position| *position > 0)?;
         }
-        over_frames(name, &ty).map(|_| FramedCall { name: name.to_owned(), ty, arguments: call.expressions(), extent })
+        over_frames(kind, &ty).map(|_| FramedCall { kind, ty, arguments: call.expressions(), extent })
     }
 
     pub fn is_of_whole_partitions(&self) -> bool {
@@ -82,7 +83,7 @@ impl FramedCall {
     }
 
     pub fn start(&self) -> FrameCursor {
-        let function = over_frames(&self.name, &self.ty).expect("the call was made with it");
+        let function = over_frames(self.kind, &self.ty).expect("the call was made with it");
         FrameCursor { call: self.clone(), function, last: 0..0, frames: Vec::new(), of_rows: Vec::new() }
     }
 }

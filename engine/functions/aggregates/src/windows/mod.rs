@@ -10,20 +10,14 @@ pub mod ranged;
 pub mod shift_by_row;
 pub mod windowed;
 
+use crate::Kind;
 use datafusion::execution::SessionStateDefaults;
 use datafusion::logical_expr::{AggregateUDF, WindowUDF};
 use std::sync::Arc;
-
-/// DataFusion's window functions that we use.
-#[rustfmt::skip]
-const WINDOWS: &[&str] = &[
-    "row_number", "rank", "dense_rank", "percent_rank", "cume_dist", "ntile", "lag", "lead", "first_value", "last_value",
-    "nth_value",
-];
 
 /// All window functions. Among them is each of `aggregates` over frames that exclude rows.
 pub fn all(aggregates: &[Arc<AggregateUDF>]) -> impl Iterator<Item = Arc<WindowUDF>> {
     let theirs = SessionStateDefaults::default_window_functions().into_iter();
     let ours = excluded::functions(aggregates).chain(shift_by_row::functions());
-    theirs.filter(|function| WINDOWS.contains(&function.name())).chain(ours)
+    theirs.filter(|function| Kind::of_window(function) != Kind::Unknown).chain(ours)
 }

@@ -1,6 +1,7 @@
 //! The window functions that depend on a row's position and not on its frame: ranks, distributions, `lag` and `lead`.
 
 use super::frames::{changes, column, constant_count};
+use crate::Kind;
 use arrow::array::{ArrayRef, BooleanArray, Float64Array, RecordBatch, Scalar, UInt32Array, UInt64Array};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::kernels::zip::zip;
@@ -20,7 +21,7 @@ const OFFSET_MAX: usize = 1024;
 /// One call in one stream.
 #[derive(Clone)]
 pub struct PositionCall {
-    kind: Kind,
+    position: Position,
     order_by: Vec<Arc<dyn PhysicalExpr>>,
     /// Of the last row that has its value.
     row_number: u64,
@@ -28,7 +29,7 @@ pub struct PositionCall {
 }
 
 #[derive(Clone)]
-enum Kind {
+enum Position {
     RowNumber,
     Rank,
     DenseRank,
@@ -46,25 +47,25 @@ enum Kind {
 impl PositionCall {
     pub fn of(function: &Arc<dyn WindowExpr>) -> Option<PositionCall> {
         let order_by = function.order_by().iter().map(|key| Arc::clone(&key.expr)).collect();
-        Some(PositionCall { kind: Kind::of(function)?, order_by, row_number: 0, rank: 0 })
+        Some(PositionCall { position: Position::of(function)?, order_by, row_number: 0, rank: 0 })
     }
 
     /// How many rows before a row decide its value, and how many after it. `None` if it needs whole window partitions.
     pub fn reach(&self) -> Option<(usize, usize)> {
-        match self.kind {
-            Kind::RowNumber | Kind::Rank | Kind::DenseRank => Some((1, 0)),
-            Kind::Shift { rows, .. } => Some((rows.min(0).unsigned_abs(), rows.max(0).unsigned_abs())),
-            Kind::PercentRank | Kind::CumeDist | Kind::Ntile(_) => None,
+        match self.position {
+            Position::RowNumber | Position::Rank | Position::DenseRank => Some((1, 0)),
+            Position::Shift { rows, .. } => Some((rows.min(0).unsigned_abs(), rows.max(0).unsigned_abs())),
+            Position::PercentRank | Position::CumeDist | Position::Ntile(_) => None,
         }
     }
 
     /// The values of the `ready` rows, which are all of them for a call without a reach. `begins` marks the window partitions.
     pub fn values(&mut self, rows: &RecordBatch, ready: Range<usize>, begins: &[bool]) -> Result<ArrayRef> {
         let differs = || changes(&self.order_by, rows);
-        Ok(match &self.kind {
-            Kind::RowNumber | Kind::Rank | Kind::DenseRank => {
-                let differs = (!matches!(self.kind, Kind::RowNumber)).then(differs).transpose()?;
-                let is_dense = matches!(self.kind, Kind::DenseRank);
+        Ok(match &self.position {
+            Position::RowNumber | Position::Rank | Position::DenseRank => {
+                let differs = (!matches!(self.position, Position::RowNumber)).then(differs).transpose()?;
+                let is_dense = matches!(self.position, Position::DenseRank);
                 Arc::new(UInt64Array::from_iter_values(ready.map(|row| {
                     self.row_number = if begins[row] { 1 } else { self.row_number + 1 };
                     if begins[row] || differs.as_ref().is_none_or(|differs| differs[row]) {
@@ -73,29 +74,31 @@ impl PositionCall {
                     self.rank
                 })))
             }
-            Kind::Shift { value, rows: by, default } => shifted(&column(value, rows)?, begins, ready, *by, default)?,
-            Kind::PercentRank => fractions(begins, &differs()?, |peers, count| (peers.start, count.max(2) - 1)),
-            Kind::CumeDist => fractions(begins, &differs()?, |peers, count| (peers.end, count)),
-            Kind::Ntile(tiles_count) => tiles(begins, *tiles_count),
+            Position::Shift { value, rows: by, default } => {
+                shifted(&column(value, rows)?, begins, ready, *by, default)?
+            }
+            Position::PercentRank => fractions(begins, &differs()?, |peers, count| (peers.start, count.max(2) - 1)),
+            Position::CumeDist => fractions(begins, &differs()?, |peers, count| (peers.end, count)),
+            Position::Ntile(tiles_count) => tiles(begins, *tiles_count),
         })
     }
 }
 
-impl Kind {
-    fn of(function: &Arc<dyn WindowExpr>) -> Option<Kind> {
+impl Position {
+    fn of(function: &Arc<dyn WindowExpr>) -> Option<Position> {
         let call = function.as_any().downcast_ref::<StandardWindowExpr>()?.get_standard_func_expr();
         let udf = call.as_any().downcast_ref::<WindowUDFExpr>()?;
         let ty = function.field().ok()?.data_type().clone();
-        match (udf.fun().name(), &ty) {
-            ("row_number", DataType::UInt64) => Some(Kind::RowNumber),
-            ("rank", DataType::UInt64) => Some(Kind::Rank),
-            ("dense_rank", DataType::UInt64) => Some(Kind::DenseRank),
-            ("percent_rank", DataType::Float64) => Some(Kind::PercentRank),
-            ("cume_dist", DataType::Float64) => Some(Kind::CumeDist),
-            ("ntile", DataType::UInt64) => {
-                constant_count(udf.args().first()?).filter(|count| *count > 0).map(|count| Kind::Ntile(count as usize))
-            }
-            ("lag" | "lead", _) if ty != DataType::Null => {
+        match (Kind::of_window(udf.fun()), &ty) {
+            (Kind::RowNumber, DataType::UInt64) => Some(Position::RowNumber),
+            (Kind::Rank, DataType::UInt64) => Some(Position::Rank),
+            (Kind::DenseRank, DataType::UInt64) => Some(Position::DenseRank),
+            (Kind::PercentRank, DataType::Float64) => Some(Position::PercentRank),
+            (Kind::CumeDist, DataType::Float64) => Some(Position::CumeDist),
+            (Kind::Ntile, DataType::UInt64) => constant_count(udf.args().first()?)
+                .filter(|count| *count > 0)
+                .map(|count| Position::Ntile(count as usize)),
+            (Kind::Lag | Kind::Lead, _) if ty != DataType::Null => {
                 let offset = isize::try_from(udf.args().get(1).map_or(Some(1), constant_count)?.unsigned_abs()).ok()?;
                 // Only the evaluator knows the default, and which way it looks. With IGNORE NULLS it needs all rows.
                 let (mut evaluator, row) = (call.create_evaluator().ok()?, 2 * OFFSET_MAX);
@@ -104,7 +107,7 @@ impl Kind {
                 let alone = ScalarValue::try_from(&ty).ok()?.to_array().ok()?;
                 let default = evaluator.evaluate_all(&[alone], 1).ok()?;
                 let value = Arc::clone(function.expressions().first()?);
-                (is_near && rows.unsigned_abs() <= OFFSET_MAX).then_some(Kind::Shift { value, rows, default })
+                (is_near && rows.unsigned_abs() <= OFFSET_MAX).then_some(Position::Shift { value, rows, default })
             }
             _ => None,
         }

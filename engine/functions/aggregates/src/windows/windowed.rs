@@ -5,6 +5,7 @@
 //! what DataFusion's encoding leaves out of a call, so that it arrives on a data node (`exec::fragment::codec`).
 
 use super::frame_aggregate::FrameAggregate;
+use crate::Kind;
 use arrow::array::{ArrayRef, new_null_array};
 use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, FieldRef};
@@ -142,7 +143,8 @@ impl WindowUDFImpl for WindowedFunction {
 
     fn field(&self, args: WindowUDFFieldArgs) -> Result<FieldRef> {
         let field = self.function.field(args)?;
-        Ok(if self.name() == "ntile" { Arc::new(field.as_ref().clone().with_nullable(true)) } else { field })
+        let is_ntile = Kind::of_window(&self.function) == Kind::Ntile;
+        Ok(if is_ntile { Arc::new(field.as_ref().clone().with_nullable(true)) } else { field })
     }
 
     fn expressions(&self, args: ExpressionArgs) -> Vec<Arc<dyn PhysicalExpr>> {
@@ -150,14 +152,15 @@ impl WindowUDFImpl for WindowedFunction {
     }
 
     fn partition_evaluator(&self, args: PartitionEvaluatorArgs) -> Result<Box<dyn PartitionEvaluator>> {
+        let kind = Kind::of_window(&self.function);
         let count =
-            args.input_exprs().get(usize::from(self.name() != "ntile")).and_then(|it| it.downcast_ref::<Literal>());
-        match (self.name(), count.map(Literal::value)) {
+            args.input_exprs().get(usize::from(kind != Kind::Ntile)).and_then(|it| it.downcast_ref::<Literal>());
+        match (kind, count.map(Literal::value)) {
             (_, Some(count)) if count.is_null() => {
                 let result = self.field(WindowUDFFieldArgs::new(args.input_fields(), self.name()))?;
                 return Ok(Box::new(NullCount(result.data_type().clone())));
             }
-            ("nth_value", Some(ScalarValue::Int32(Some(0)) | ScalarValue::Int64(Some(0)))) => {
+            (Kind::NthValue, Some(ScalarValue::Int32(Some(0)) | ScalarValue::Int64(Some(0)))) => {
                 return Err(raise(Error::new(
                     SqlState::new("22016"),
                     "argument of nth_value must be greater than zero",

@@ -2,13 +2,13 @@
 
 use super::names::named;
 use super::value::Value;
+use aggregates::Kind;
 use datafusion::common::{Column, DFSchema, JoinConstraint, JoinType, NullEquality, Result, Spans, TableReference};
 use datafusion::logical_expr::expr::WindowFunction;
 use datafusion::logical_expr::{
     EmptyRelation, Expr, ExprFunctionExt, Filter, Join, LogicalPlan, Projection, Sort, SortExpr, Subquery,
-    SubqueryAlias, Window, WindowFunctionDefinition, lit,
+    SubqueryAlias, Window, lit,
 };
-use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 
 /// One row without columns.
@@ -64,13 +64,12 @@ pub(super) fn qualified(plan: LogicalPlan, qualifier: TableReference) -> Result<
 /// `plan` with a further column called `name`, which `function` (`row_number` or `rank`) fills.
 pub(super) fn numbered(
     plan: LogicalPlan,
-    function: &str,
+    kind: Kind,
     partition_by: Vec<Expr>,
     order_by: Vec<SortExpr>,
     name: &str,
 ) -> Result<LogicalPlan> {
-    let function = FUNCTIONS.windows.get(function).expect("functions called by the planner are registered");
-    let call = WindowFunction::new(WindowFunctionDefinition::WindowUDF(Arc::clone(function)), Vec::new());
+    let call = WindowFunction::new(kind.window(), Vec::new());
     let call = Expr::from(call).partition_by(partition_by);
     let call = if order_by.is_empty() { call.build()? } else { call.order_by(order_by).build()? };
     Window::try_new(vec![call.alias(name)], Arc::new(plan)).map(LogicalPlan::Window)

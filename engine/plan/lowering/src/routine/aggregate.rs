@@ -3,6 +3,7 @@
 
 use super::fold::{Compiled, Folder, Input, States};
 use crate::Surroundings;
+use aggregates::USER_PREFIX;
 use arrow::array::{Array, ArrayRef, BooleanArray, StructArray};
 use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::{Result, ScalarValue};
@@ -11,7 +12,6 @@ use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, EmitTo, GroupsAccumulator, Signature, Volatility,
 };
 use functions::options::{SqlOptions, base_config};
-use semantics::rules::order::USER_AGGREGATE;
 use std::hash::{Hash, Hasher};
 use std::sync::{Arc, Mutex, PoisonError};
 use tree::derived::{Accumulation, Stage};
@@ -43,7 +43,7 @@ impl UserAggregate {
     pub fn function(definition: Accumulation) -> Arc<AggregateUDF> {
         let fold = &definition.fold;
         let (name, compiled, wrapped) =
-            (format!("{USER_AGGREGATE}{}", fold.name), Compiled::new(fold), fold.wrapped().arrow());
+            (format!("{USER_PREFIX}{}", fold.name), Compiled::new(fold), fold.wrapped().arrow());
         let shared = Arc::new(Shared { definition, compiled, wrapped, idle: Mutex::default() });
         Arc::new(UserAggregate { shared, name, signature: Signature::any(1, Volatility::Immutable) }.into())
     }

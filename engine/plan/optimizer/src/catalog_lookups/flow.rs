@@ -3,6 +3,7 @@
 use crate::catalog_lookups::conditions::{Operands, Origin, equal, not_in};
 use crate::catalog_lookups::graph::{Form, Graph, Place, Source, SourceId};
 use crate::subqueries::{Apply, outer_row_number};
+use aggregates::Kind;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{JoinType, NullEquality, ScalarValue};
 use datafusion::logical_expr::logical_plan::{MaterializedCteId, MaterializedCtePlan};
@@ -163,7 +164,7 @@ impl Flow {
     fn picked(&mut self, call: &Expr, operands: Operands) -> Origin {
         match call {
             Expr::Alias(alias) => self.picked(&alias.expr, operands),
-            Expr::AggregateFunction(own) if matches!(own.func.name(), "min" | "max" | "first_value") => {
+            Expr::AggregateFunction(own) if matches!(Kind::of(&own.func), Kind::Min | Kind::Max | Kind::FirstValue) => {
                 let values = operands.origin(&own.params.args[0], &mut self.graph).values;
                 self.or_null(values)
             }

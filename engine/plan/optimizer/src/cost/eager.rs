@@ -18,6 +18,7 @@ use crate::cost::join_order::with_inputs;
 use crate::cost::logical::{Estimator, columns_of};
 use crate::cost::restrictions::can_be_copied;
 use crate::cost::{ROWS_MIN, built_in, has_effects, is_exact, unprojected};
+use aggregates::{Kind, Property};
 use arrow::datatypes::DataType;
 use datafusion::common::metadata::FieldMetadata;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
@@ -42,11 +43,6 @@ const WIDE_BYTES_MIN: f64 = if cfg!(debug_assertions) { 256.0 } else { 1e6 };
 /// The share of the bytes that may still travel.
 const WIDE_SHARE_MAX: f64 = 0.75;
 const STATE_BYTES: f64 = 16.0;
-
-/// Their states merge exactly, but for the rounding of floats.
-const DECOMPOSABLE: [&str; 7] = ["count", "sum", "avg", "min", "max", "bool_and", "bool_or"];
-/// Their results are the same however often a row comes.
-const IDEMPOTENT: [&str; 4] = ["min", "max", "bool_and", "bool_or"];
 
 /// `None`: `plan` stays as it is.
 pub(crate) fn grouped_early(plan: &LogicalPlan, estimator: &Estimator<'_>) -> Result<Option<LogicalPlan>> {
@@ -301,7 +297,8 @@ impl Lower<'_> {
             return Some(states.merged(columns.collect(), false));
         }
         self.keep_columns(&expr).ok()?;
-        (call.params.distinct || IDEMPOTENT.contains(&call.func.name())).then_some(expr)
+        let kind = Kind::of(&call.func);
+        (call.params.distinct || (kind.has(Property::Splits) && kind.has(Property::Idempotent))).then_some(expr)
     }
 
     fn can_compute(&self, call: &AggregateFunction) -> bool {
@@ -309,7 +306,7 @@ impl Lower<'_> {
         let [argument] = &params.args[..] else { return false };
         // A padded row has NULL for each state, which stands for no rows. So the call must ignore such a row.
         let ignores_padding = self.is_own(argument) || matches!(argument, Expr::Cast(cast) if self.is_own(&cast.expr));
-        DECOMPOSABLE.contains(&call.func.name())
+        Kind::of(&call.func).has(Property::Splits)
             && !params.distinct
             && params.order_by.is_empty()
             && (ignores_padding || !self.is_padded)

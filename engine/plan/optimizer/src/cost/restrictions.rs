@@ -11,6 +11,7 @@
 use crate::cost::joins::{JoinInputs, wants_matches_only};
 use crate::cost::logical::{Estimator, keys_of};
 use crate::cost::{ORDERED_ROWS_MIN, has_effects, is_exact};
+use aggregates::{Kind, Property};
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{JoinConstraint, JoinType, NullEquality, Result};
 use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, Join, LogicalPlan, TableType, ident};
@@ -27,8 +28,6 @@ const COPIES_MAX: usize = 64;
 const COPIED_OPERATORS_MAX: usize = 32;
 /// A side must cost less than this share afterwards.
 const COST_SHARE_MAX: f64 = 0.7;
-/// A scan may answer these from the first or last row of each series, unless a join comes between.
-const OF_ENDS: [&str; 6] = ["min", "max", "first", "last", "first_value", "last_value"];
 
 pub(crate) fn restricted(
     plan: LogicalPlan,
@@ -210,7 +209,10 @@ fn column_in(join: &Join, at: usize, number: usize) -> Option<Expr> {
 }
 
 fn can_cross(groups: &Aggregate) -> bool {
-    let takes_end = |call: &Expr| matches!(call.clone().unalias(), Expr::AggregateFunction(it) if OF_ENDS.contains(&it.func.name()));
+    let takes_end = |call: &Expr| match call.clone().unalias() {
+        Expr::AggregateFunction(call) => Kind::of(&call.func).has(Property::PicksEnd),
+        _ => false,
+    };
     let reads_ends = is_table(&groups.input) && groups.aggr_expr.iter().all(takes_end);
     !reads_ends && !groups.group_expr.iter().any(|key| matches!(key, Expr::GroupingSet(_)))
 }

@@ -11,6 +11,7 @@ use crate::cost::logical::{Estimator, columns_of};
 use crate::cost::restrictions::can_be_copied;
 use crate::cost::{ORDERED_ROWS_MIN, has_effects, is_exact};
 use aggregates::windows::windowed::WindowedAggregate;
+use aggregates::{Kind, Property};
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, JoinConstraint, JoinType, NullEquality, Result};
 use datafusion::logical_expr::{
@@ -20,11 +21,8 @@ use functions::types::NUMERIC;
 use lowering::lower::numbered_name;
 use proto::{Shortcut, Shortcuts};
 use semantics::plans::{any_node, projected};
-use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 
-/// Their results do not depend on the order of the rows, but for the rounding of floats.
-const UNORDERED: [&str; 9] = ["count", "sum", "avg", "min", "max", "stddev", "stddev_pop", "variance", "var_pop"];
 const PARTITION_ROWS_MIN: f64 = 32.0;
 
 pub(crate) fn as_joins(
@@ -78,13 +76,14 @@ fn of_partitions(call: &Expr, input: &DFSchema) -> Option<(Expr, Vec<Expr>)> {
     let Expr::WindowFunction(call) = call.clone().unalias_nested().data else { return None };
     let WindowFunctionDefinition::AggregateUDF(windowed) = &call.fun else { return None };
     let (function, params) = (&windowed.inner().downcast_ref::<WindowedAggregate>()?.0, &call.params);
-    let is_known = UNORDERED.contains(&function.name()) && FUNCTIONS.aggregates.get(function.name()) == Some(function);
+    let kind = Kind::of(function);
+    let ignores_order = (kind.has(Property::Simple) || kind.spread().is_some()) && kind.function() == *function;
     let is_whole = params.window_frame.start_bound.is_unbounded() && params.window_frame.end_bound.is_unbounded();
     let is_plain = !params.distinct
         && params.filter.is_none()
         && params.order_by.iter().all(|key| matches!(key.expr, Expr::Column(_) | Expr::Literal(..)))
         && params.args.iter().all(|arg| arg.get_type(input).is_ok_and(|ty| ty.is_primitive() || ty == NUMERIC));
-    (is_known && is_whole && is_plain).then(|| (function.call(params.args.clone()), params.partition_by.clone()))
+    (ignores_order && is_whole && is_plain).then(|| (function.call(params.args.clone()), params.partition_by.clone()))
 }
 
 /// A join would cost more to repeat than the sort saves.

@@ -3,6 +3,7 @@
 use crate::cost::Estimator;
 use crate::sharing::merge::Merged;
 use crate::sharing::sites::{Place, Site, is_costly, is_step, skips_rows};
+use aggregates::Kind;
 use datafusion::common::{Column, JoinType};
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, TableScan, Window};
 use semantics::plans::any_node;
@@ -76,7 +77,10 @@ fn has_groups(plan: &LogicalPlan) -> bool {
 
 fn only_ranks(window: &Window) -> bool {
     let mut calls = window.window_expr.iter().map(|call| call.clone().unalias());
-    calls.all(|call| matches!(call, Expr::WindowFunction(call) if matches!(call.fun.name(), "row_number" | "rank")))
+    calls.all(|call| match call {
+        Expr::WindowFunction(call) => matches!(Kind::over_window(&call.fun), Kind::RowNumber | Kind::Rank),
+        _ => false,
+    })
 }
 
 /// The share of an operator's rows that has to be computed. A limit above may stop it, and a join may tell its scans which keys it wants.

@@ -1,6 +1,7 @@
 //! The places where a plan may repeat itself. A site is an operator together with the filters, projections and aliases directly above it.
 
 use crate::sharing::IsStored;
+use aggregates::Kind;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::common::{JoinType, TableReference};
 use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, LogicalPlan, TableScan};
@@ -165,10 +166,10 @@ pub(crate) fn skips_rows(groups: &Aggregate) -> bool {
     let is_time = |expr: &Expr| expr.get_type(groups.input.schema()).is_ok_and(|ty| ty.is_temporal());
     let skips = |call: &Expr| {
         let Expr::AggregateFunction(call) = call.clone().unalias() else { return false };
-        match call.func.name() {
-            "first" | "last" | "first_value" | "last_value" => true,
-            "min" | "max" if call.params.args.iter().all(is_time) => true,
-            name => matches!(name, "min" | "max" | "count") && groups.group_expr.is_empty(),
+        match Kind::of(&call.func) {
+            Kind::First | Kind::Last | Kind::FirstValue | Kind::LastValue => true,
+            Kind::Min | Kind::Max if call.params.args.iter().all(is_time) => true,
+            kind => matches!(kind, Kind::Min | Kind::Max | Kind::Count) && groups.group_expr.is_empty(),
         }
     };
     !groups.aggr_expr.is_empty()

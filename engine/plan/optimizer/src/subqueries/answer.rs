@@ -5,12 +5,11 @@
 
 use crate::subqueries::columns::MARK;
 use crate::subqueries::outer::used;
+use aggregates::{Kind, Property};
 use datafusion::common::{Column, DFSchema, Result, ScalarValue};
-use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::{Aggregate, Expr, Limit, LogicalPlan, Operator, binary_expr, lit, when};
 use functions::effects::{Rewrite, may};
 use semantics::plans::projected;
-use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 
 /// What is asked of a sub-query's rows.
@@ -41,15 +40,15 @@ impl Question {
         let Question::Any { values, op } = self else {
             let (skip, fetch) = (None, Some(Box::new(lit(1_i64))));
             let one = LogicalPlan::Limit(Limit { skip, fetch, input: Arc::new(inner) });
-            let counted = grouped(one, vec![call("count", lit(1_i64)).alias(name("rows"))])?;
+            let counted = grouped(one, vec![Kind::Count.call(lit(1_i64)).alias(name("rows"))])?;
             return projected(counted, vec![column("rows").gt(lit(0_i64)).alias(name("answer"))]);
         };
         let hit = hit(values, op, inner.schema());
         let compared = projected(inner, vec![hit.alias(name("hit"))])?;
         let aggregates = vec![
-            call("bool_or", column("hit")).alias(name("any")),
-            call("count", lit(1_i64)).alias(name("rows")),
-            call("count", column("hit")).alias(name("known")),
+            Kind::BoolOr.call(column("hit")).alias(name("any")),
+            Kind::Count.call(lit(1_i64)).alias(name("rows")),
+            Kind::Count.call(column("hit")).alias(name("known")),
         ];
         let counted = grouped(compared, aggregates)?;
         let answer = when(column("any").is_true(), lit(true))
@@ -74,19 +73,12 @@ fn column(of: &str) -> Expr {
     Expr::Column(Column::new_unqualified(name(of)))
 }
 
-/// A call of an aggregate.
-pub fn call(function: &str, argument: Expr) -> Expr {
-    let function = Arc::clone(FUNCTIONS.aggregate(function).expect("aggregates called by the planner are registered"));
-    Expr::AggregateFunction(AggregateFunction::new_udf(function, vec![argument], false, None, Vec::new(), None))
-}
-
 /// What a common aggregate is over no rows, where the inner `None` is NULL. Other aggregates have to be asked.
 pub fn over_no_rows(call: &Expr) -> Option<Option<Expr>> {
     let Expr::AggregateFunction(call) = call.clone().unalias() else { return None };
-    match call.func.name() {
-        "array_agg" | "avg" | "bool_or" | "first" | "last" | "max" | "min" | "string_agg" | "sum" => Some(None),
-        "count" => Some(Some(lit(0_i64))),
-        _ => None,
+    match Kind::of(&call.func) {
+        Kind::Count => Some(Some(lit(0_i64))),
+        kind => kind.has(Property::NullIfEmpty).then_some(None),
     }
 }
 

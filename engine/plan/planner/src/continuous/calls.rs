@@ -14,6 +14,7 @@
 use super::collected::Collected;
 use super::grouping::{Grouping, inputs, invalid, is_of_source, replaced};
 use super::joined;
+use aggregates::Kind;
 use datafusion::common::{DFSchema, Result, internal_err};
 use datafusion::logical_expr::expr::{AggregateFunction, ScalarFunction};
 use datafusion::logical_expr::{Expr, ExprSchemable, lit, when};
@@ -25,7 +26,6 @@ use functions::types::described;
 use hyperfunctions::Accuracy;
 use lowering::routine::UserAggregate;
 use semantics::continuous::States;
-use semantics::registry::FUNCTIONS;
 use tree::derived::{Accumulation, Stage};
 use types::PgType;
 
@@ -88,7 +88,7 @@ fn combined_states(call: &AggregateFunction) -> Option<AggregateFunction> {
     let definition = UserAggregate::definition_of(&call.func)?;
     let at = |stage| UserAggregate::function(Accumulation { stage, ..definition.clone() });
     let stored = |func| Expr::AggregateFunction(AggregateFunction { func, params: call.params.clone() });
-    let presence = when(stored(FUNCTIONS.aggregate("count").cloned()?).gt(lit(0_i64)), lit(true)).end().ok()?;
+    let presence = when(stored(Kind::Count.function()).gt(lit(0_i64)), lit(true)).end().ok()?;
     let wrapped = vec![presence, lit(described(&definition.fold.wrapped())), stored(at(Stage::Store))];
     let args = vec![functions::call(MAKE_ROW, wrapped)];
     Some(AggregateFunction::new_udf(at(Stage::Merge), args, false, None, Vec::new(), None))
@@ -96,7 +96,7 @@ fn combined_states(call: &AggregateFunction) -> Option<AggregateFunction> {
 
 /// The first row of a group is the first among the first rows of its partials.
 fn first_of_firsts(call: &AggregateFunction, schema: &DFSchema) -> Option<AggregateFunction> {
-    if call.func.name() != "first_value" || call.params.null_treatment.is_some() {
+    if Kind::of(&call.func) != Kind::FirstValue || call.params.null_treatment.is_some() {
         return None;
     }
     let of_first_row = |value: &Expr| {

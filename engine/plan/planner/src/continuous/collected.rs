@@ -8,6 +8,7 @@
 use super::calls::StoredCall;
 use super::grouping::{paired, reads_source, replaced};
 use super::joined::SplitFilter;
+use aggregates::Kind;
 use datafusion::common::{Column, DFSchema, NullHandling, Result, UnnestOptions};
 use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::utils::conjunction;
@@ -41,7 +42,7 @@ impl Collected {
             });
         }
         let values = if columns.is_empty() { vec![lit(true)] } else { columns.clone() };
-        let lists = values.into_iter().map(|value| filter.stored("array_agg", value)).collect();
+        let lists = values.into_iter().map(|value| filter.stored(Kind::ArrayAgg, value)).collect();
         Collected { call, columns, lists }
     }
 

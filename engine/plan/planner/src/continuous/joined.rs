@@ -4,6 +4,7 @@
 //! is `count(*) * price`. These are states like any others, and merge as those do.
 
 use super::grouping::{inputs, is_of_source, reads_source};
+use aggregates::{Kind, Property};
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType};
 use datafusion::common::DFSchema;
 use datafusion::logical_expr::expr::AggregateFunction;
@@ -12,11 +13,6 @@ use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator, lit, w
 use functions::scalar::cast_to;
 use functions::types::NUMERIC;
 use semantics::continuous::States;
-use semantics::registry::FUNCTIONS;
-use std::sync::Arc;
-
-/// A repeated row does not change their results.
-const IDEMPOTENT: &[&str] = &["min", "max", "bool_and", "bool_or", "bit_and", "bit_or", "first", "last", "first_value"];
 
 /// The FILTER of a call.
 pub(super) struct SplitFilter {
@@ -33,14 +29,14 @@ impl SplitFilter {
     }
 
     /// A call over the source's rows that may pass the filter.
-    pub fn stored(&self, function: &str, argument: Expr) -> Expr {
-        let function = Arc::clone(FUNCTIONS.aggregate(function).expect("it is registered"));
+    pub fn stored(&self, kind: Kind, argument: Expr) -> Expr {
+        let function = kind.function();
         let filter = self.of_source.clone().map(Box::new);
         Expr::AggregateFunction(AggregateFunction::new_udf(function, vec![argument], false, filter, Vec::new(), None))
     }
 
     fn rows_count(&self) -> Expr {
-        self.stored("count", lit(1_i64))
+        self.stored(Kind::Count, lit(1_i64))
     }
 
     /// Whether any row of a joined partial passes.
@@ -55,7 +51,7 @@ pub(super) fn over_partials(call: &AggregateFunction, schema: &DFSchema) -> Opti
     if filter.rest.iter().any(reads_source) {
         return None;
     }
-    if (call.params.distinct || IDEMPOTENT.contains(&call.func.name())) && !inputs(call).any(reads_source) {
+    if (call.params.distinct || Kind::of(&call.func).has(Property::Idempotent)) && !inputs(call).any(reads_source) {
         let mut once = call.clone();
         once.params.filter = Some(Box::new(filter.has_rows()));
         return Some(once);
@@ -72,24 +68,24 @@ pub(super) fn over_partials(call: &AggregateFunction, schema: &DFSchema) -> Opti
 fn of_pair(state: &Expr, filter: &SplitFilter, schema: &DFSchema) -> Option<Expr> {
     let Expr::AggregateFunction(call) = state else { return None };
     let argument = call.params.args.first()?;
-    match call.func.name() {
-        name @ ("min" | "max") if is_of_source(argument) => Some(filter.stored(name, argument.clone())),
-        "first" | "last" if !reads_source(argument) => Some(argument.clone()),
-        "count" => {
+    match Kind::of(&call.func) {
+        kind @ (Kind::Min | Kind::Max) if is_of_source(argument) => Some(filter.stored(kind, argument.clone())),
+        Kind::First | Kind::Last if !reads_source(argument) => Some(argument.clone()),
+        Kind::Count => {
             let Product { of_source, others } = Product::of(argument, schema)?;
-            let count = filter.stored("count", of_source.unwrap_or_else(|| lit(1_i64)));
+            let count = filter.stored(Kind::Count, of_source.unwrap_or_else(|| lit(1_i64)));
             match conjunction(others.into_iter().map(Expr::is_not_null)) {
                 Some(are_known) => when(are_known, count).end().ok(),
                 None => Some(count),
             }
         }
-        "sum" => {
+        Kind::Sum => {
             let Product { of_source, others } = Product::of(argument, schema)?;
             let total = match of_source {
                 Some(factor) => {
                     let own = factor.get_type(schema).ok()?;
                     let wide = if own.is_floating() { DataType::Float64 } else { own.clone() };
-                    filter.stored("sum", cast_to(factor, &own, call.func.coerce_types(&[wide]).ok()?.first()?))
+                    filter.stored(Kind::Sum, cast_to(factor, &own, call.func.coerce_types(&[wide]).ok()?.first()?))
                 }
                 None => filter.rows_count(),
             };

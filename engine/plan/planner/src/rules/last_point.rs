@@ -6,6 +6,7 @@
 
 use crate::exchange::runtime_filter::{Traced, traced};
 use crate::join::{Join, Side};
+use aggregates::Kind;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::Operator;
@@ -112,7 +113,9 @@ fn last_times(plan: &Plan, keys: Vec<Option<usize>>) -> Option<LastTimes> {
         }
         let column = |at: usize| match at.checked_sub(groups.len()) {
             None => Some(groups[at]),
-            Some(function) => (aggregate.aggr_expr().get(function)?.fun().name() == "max").then_some(last_point.time),
+            Some(function) => {
+                (Kind::of(aggregate.aggr_expr().get(function)?.fun()) == Kind::Max).then_some(last_point.time)
+            }
         };
         let keys = keys.into_iter().map(|at| column(at?)).collect();
         return Some(LastTimes {
@@ -219,11 +222,11 @@ fn takes_last(
     if function.ignore_nulls() {
         return false;
     }
-    match (function.fun().name(), earliest) {
-        ("first_value", _) => ordered_by_time(!earliest),
-        ("last_value", _) => ordered_by_time(earliest),
-        ("last", false) | ("first", true) => arguments.get(1).is_some_and(is_time),
-        ("max", false) | ("min", true) => arguments.first().is_some_and(is_time),
+    match (Kind::of(function.fun()), earliest) {
+        (Kind::FirstValue, _) => ordered_by_time(!earliest),
+        (Kind::LastValue, _) => ordered_by_time(earliest),
+        (Kind::Last, false) | (Kind::First, true) => arguments.get(1).is_some_and(is_time),
+        (Kind::Max, false) | (Kind::Min, true) => arguments.first().is_some_and(is_time),
         _ => false,
     }
 }

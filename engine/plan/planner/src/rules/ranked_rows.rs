@@ -2,6 +2,7 @@
 //! in their group before it sends them; the window and its filter stay, and decide.
 
 use super::nearest::{self, only_moves_rows};
+use aggregates::Kind;
 use arrow::datatypes::DataType;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
@@ -120,7 +121,7 @@ fn below(plan: &Plan, limit: &Limit, config: &Arc<ConfigOptions>) -> Result<Opti
 fn is_rank(function: &Arc<dyn WindowExpr>) -> bool {
     let Some(standard) = function.as_any().downcast_ref::<StandardWindowExpr>() else { return false };
     let function = standard.get_standard_func_expr().as_any().downcast_ref::<WindowUDFExpr>();
-    function.is_some_and(|function| ["row_number", "rank"].contains(&function.fun().name()))
+    function.is_some_and(|function| matches!(Kind::of_window(function.fun()), Kind::RowNumber | Kind::Rank))
 }
 
 /// Rows are left out before they are sorted or sent, but not before a LIMIT has chosen them.

@@ -3,6 +3,7 @@
 
 use super::scalar_functions::ANY_ARGUMENTS;
 use crate::registry::FUNCTIONS;
+use aggregates::Kind;
 use arrow::array::{ArrayRef, BooleanArray};
 use arrow::compute::kernels::zip::zip;
 use arrow::compute::{SortOptions, cast, is_null, nullif};
@@ -145,17 +146,20 @@ impl<A> Halved<A> {
     fn states(&self, stored: &[ArrayRef]) -> Result<Vec<ArrayRef>> {
         let mut states =
             stored.iter().zip(&self.state_types).map(|(column, ty)| cast(column, ty)).collect::<Result<Vec<_>, _>>()?;
-        match (self.function.aggregation.name.as_str(), &self.state_types[..]) {
+        match (Kind::named(&self.function.aggregation.name), &self.state_types[..]) {
             // A count of 0 would be divided by. History may have either state without the other.
-            ("avg", [DataType::UInt64, DataType::Float64 | DataType::Decimal128(..) | DataType::Decimal256(..)]) => {
+            (
+                Kind::Avg,
+                [DataType::UInt64, DataType::Float64 | DataType::Decimal128(..) | DataType::Decimal256(..)],
+            ) => {
                 states[0] = nullif(&states[0], &is_null(&states[1])?)?;
                 states[1] = nullif(&states[1], &is_null(&states[0])?)?;
             }
             // The flag says whether there was a row.
-            ("first_value" | "last_value", [_, DataType::Boolean]) => {
+            (Kind::FirstValue | Kind::LastValue, [_, DataType::Boolean]) => {
                 states[1] = zip(&is_null(&states[1])?, &BooleanArray::new_scalar(false), &states[1])?;
             }
-            ("count", _) | (_, [DataType::UInt64, ..]) => {
+            (Kind::Count, _) | (_, [DataType::UInt64, ..]) => {
                 for state in states.iter_mut().filter(|state| state.null_count() > 0 && state.data_type().is_numeric())
                 {
                     *state = zip(&is_null(state)?, &ScalarValue::new_zero(state.data_type())?.to_scalar()?, state)?;

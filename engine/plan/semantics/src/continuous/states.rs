@@ -12,7 +12,7 @@
 use super::scalar_functions::PartialsScalar;
 use super::state_functions::{Aggregation, StateAggregate};
 use crate::registry::FUNCTIONS;
-use aggregates::distinct_values::DISTINCT_VALUES;
+use aggregates::{Kind, Property};
 use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::AggregateFunction;
@@ -34,17 +34,15 @@ pub struct States {
 
 enum Merge {
     /// The first state is the result, and this function merges them.
-    Results(String),
+    Results(Kind),
+    /// The state is the summary of a hyperfunction.
+    Rollup,
     Accumulator(Aggregation),
 }
 
 /// `count(*)`.
 pub fn rows_count() -> Expr {
-    registered("count").call(vec![lit(1_i64)])
-}
-
-fn registered(name: &str) -> Arc<AggregateUDF> {
-    Arc::clone(FUNCTIONS.aggregate(name).expect("it is registered"))
+    Kind::Count.call(lit(1_i64))
 }
 
 impl States {
@@ -54,35 +52,32 @@ impl States {
     /// `0A000` for one whose states cannot be stored.
     pub fn of(expr: &Expr, schema: &DFSchema) -> Result<States> {
         let Expr::AggregateFunction(call) = expr else { return Err(unstorable(&expr.to_string())) };
-        let (name, params) = (call.func.name(), &call.params);
+        let (kind, name, params) = (Kind::of(&call.func), call.func.name(), &call.params);
         let Some(first) = params.args.first() else { return Err(unstorable(name)) };
         let (argument, result) = (first.get_type(schema)?, expr.get_type(schema)?);
-        let of = |name: &str, argument: &Expr| with_filter_of(call, registered(name), vec![argument.clone()]);
+        let of = |kind: Kind, argument: &Expr| with_filter_of(call, kind.function(), vec![argument.clone()]);
         let sums = if argument.is_floating() { Accuracy::Rounded } else { Accuracy::Exact };
-        let by_results =
-            |calls, name: &str, accuracy| Ok(States { calls, accuracy, merge: Merge::Results(name.to_owned()) });
+        let by_results = |calls, accuracy| Ok(States { calls, accuracy, merge: Merge::Results(kind) });
         let by_accumulator =
             |calls, accuracy| Ok(States { calls, accuracy, merge: Merge::Accumulator(aggregation(call, schema)?) });
         if params.distinct || !params.order_by.is_empty() {
             return States::of_fields(call, schema, Accuracy::ViewsOnly);
         }
-        match (name, &argument) {
-            ("min" | "max" | "bool_and" | "bool_or" | "bit_and" | "bit_or" | "bit_xor", _) => {
-                by_results(vec![expr.clone()], name, Accuracy::Exact)
+        match (kind, &argument) {
+            _ if kind.has(Property::MergesResults) => by_results(vec![expr.clone()], Accuracy::Exact),
+            (Kind::First | Kind::Last, _) => {
+                let key = of(if kind == Kind::First { Kind::Min } else { Kind::Max }, &params.args[1]);
+                by_results(vec![expr.clone(), key], Accuracy::Rounded)
             }
-            ("first" | "last", _) => {
-                let key = of(if name == "first" { "min" } else { "max" }, &params.args[1]);
-                by_results(vec![expr.clone(), key], name, Accuracy::Rounded)
+            (Kind::Count, _) => by_accumulator(vec![of(Kind::Count, &counted(first))], Accuracy::Exact),
+            (Kind::Sum, DataType::Float32) => {
+                by_accumulator(vec![of(Kind::Sum, &cast(first.clone(), DataType::Float64))], sums)
             }
-            ("count", _) => by_accumulator(vec![of("count", &counted(first))], Accuracy::Exact),
-            ("sum", DataType::Float32) => {
-                by_accumulator(vec![of("sum", &cast(first.clone(), DataType::Float64))], sums)
-            }
-            ("sum", _) if matches!(result, DataType::Int64 | DataType::Decimal128(..)) => {
+            (Kind::Sum, _) if matches!(result, DataType::Int64 | DataType::Decimal128(..)) => {
                 by_accumulator(vec![expr.clone()], sums)
             }
-            ("sum", _) => by_results(vec![expr.clone()], name, sums),
-            ("avg", DataType::Float64 | DataType::Decimal128(..=28, _)) => {
+            (Kind::Sum, _) => by_results(vec![expr.clone()], sums),
+            (Kind::Avg, DataType::Float64 | DataType::Decimal128(..=28, _)) => {
                 let summed = match first {
                     Expr::Cast(widened)
                         if !argument.is_floating()
@@ -93,21 +88,16 @@ impl States {
                     }
                     first => first,
                 };
-                by_accumulator(vec![of("count", &counted(first)), of("sum", summed)], sums)
+                by_accumulator(vec![of(Kind::Count, &counted(first)), of(Kind::Sum, summed)], sums)
             }
             // Its sum has more digits than a column of decimals.
-            ("avg", DataType::Decimal128(..)) => {
-                States::of(&of(name, &cast_call(first.clone(), &NUMERIC).ok_or_else(|| unstorable(name))?), schema)
+            (Kind::Avg, DataType::Decimal128(..)) => {
+                States::of(&of(kind, &cast_call(first.clone(), &NUMERIC).ok_or_else(|| unstorable(name))?), schema)
             }
-            ("histogram", _) => States::of_fields(call, schema, Accuracy::Exact),
-            _ if ["avg", "stddev", "var", "corr", "covar_", "regr_"]
-                .iter()
-                .any(|moments| name.starts_with(moments)) =>
-            {
-                States::of_fields(call, schema, sums)
-            }
+            (Kind::Histogram, _) => States::of_fields(call, schema, Accuracy::Exact),
+            _ if kind.has(Property::Moments) => States::of_fields(call, schema, sums),
             _ => match accuracy_of(name) {
-                Some(accuracy) => by_results(vec![expr.clone()], ROLLUP, accuracy),
+                Some(accuracy) => Ok(States { calls: vec![expr.clone()], accuracy, merge: Merge::Rollup }),
                 None => States::of_fields(call, schema, Accuracy::ViewsOnly),
             },
         }
@@ -134,8 +124,11 @@ impl States {
     /// The aggregate over partials with these states. `of_one_series`: they differ in nothing but their time.
     pub fn merged(&self, states: Vec<Expr>, of_one_series: bool) -> Expr {
         match &self.merge {
-            Merge::Results(name) if name == ROLLUP && of_one_series => registered(ROLLUP_OF_HISTORY).call(states),
-            Merge::Results(name) => registered(name).call(states),
+            Merge::Rollup => {
+                let name = if of_one_series { ROLLUP_OF_HISTORY } else { ROLLUP };
+                FUNCTIONS.aggregate(name).expect("it is registered").call(states)
+            }
+            Merge::Results(kind) => kind.function().call(states),
             Merge::Accumulator(aggregation) => {
                 AggregateUDF::from(StateAggregate { aggregation: aggregation.clone(), field: None }).call(states)
             }
@@ -145,7 +138,7 @@ impl States {
     /// The result for a group that has one partial.
     pub fn finished(&self, mut states: Vec<Expr>) -> Expr {
         match &self.merge {
-            Merge::Results(_) => states.swap_remove(0),
+            Merge::Results(_) | Merge::Rollup => states.swap_remove(0),
             Merge::Accumulator(aggregation) => {
                 ScalarUDF::from(PartialsScalar::Finish(aggregation.clone())).call(states)
             }
@@ -185,10 +178,11 @@ fn aggregation(call: &AggregateFunction, schema: &DFSchema) -> Result<Aggregatio
     };
     let (arguments, result) =
         (params.args.iter().map(type_of).collect::<Result<_>>()?, type_of(&Expr::AggregateFunction(call.clone()))?);
-    let comparison = match (name, &params.args[..]) {
-        ("mode" | "percentile_disc" | DISTINCT_VALUES, [_, .., Expr::Literal(ScalarValue::Utf8(text), _)]) => {
-            text.clone()
-        }
+    let comparison = match (Kind::of(&call.func), &params.args[..]) {
+        (
+            Kind::Mode | Kind::PercentileDisc | Kind::DistinctValues,
+            [_, .., Expr::Literal(ScalarValue::Utf8(text), _)],
+        ) => text.clone(),
         _ => None,
     };
     Ok(Aggregation { name: name.to_owned(), arguments, comparison, distinct: params.distinct, order, result })

@@ -4,15 +4,14 @@
 //! Floats have two zeros. DataFusion compares and groups them as one, but sorts `-0` before `0`. That shows only where a later
 //! key orders the ties, or where ties are peers, and only there do floats get a key.
 
-use crate::registry::FUNCTIONS;
-use aggregates::distinct_values::DISTINCT_VALUES;
+use aggregates::Kind;
 use arrow::datatypes::Field;
 use datafusion::common::float_semantics::has_float_leaf;
 use datafusion::common::metadata::FieldMetadata;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Column, DFSchema, Result, ScalarValue};
 use datafusion::config::ConfigOptions;
-use datafusion::logical_expr::expr::{AggregateFunction, AggregateFunctionParams, Alias, Sort, WindowFunction};
+use datafusion::logical_expr::expr::{AggregateFunction, Alias, Sort, WindowFunction};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{
@@ -220,10 +219,12 @@ fn within_call(mut expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
                 | sorted_by_keys(&mut params.order_by, usize::MAX, schema)
                 | (params.distinct && distinct_by_keys(fun.name(), &mut params.args, schema))
         }
-        Expr::AggregateFunction(AggregateFunction { func, params }) if matches!(func.name(), "min" | "max") => {
+        Expr::AggregateFunction(AggregateFunction { func, params })
+            if matches!(Kind::of(func), Kind::Min | Kind::Max) =>
+        {
             let Some(key) = key_of(&params.args[0], schema, for_extremes) else { return Transformed::no(expr) };
-            (params.order_by, params.distinct) = (vec![key.sort(func.name() == "min", false)], false);
-            *func = Arc::clone(FUNCTIONS.aggregate("first_value").expect("it is registered"));
+            (params.order_by, params.distinct) = (vec![key.sort(Kind::of(func) == Kind::Min, false)], false);
+            *func = Kind::FirstValue.function();
             true
         }
         Expr::AggregateFunction(AggregateFunction { func, params }) => {
@@ -237,9 +238,10 @@ fn within_call(mut expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
 
 /// Replaces the arguments of a call with DISTINCT by their keys, as far as its result cannot show that.
 fn distinct_by_keys(function: &str, args: &mut [Expr], schema: &DFSchema) -> bool {
-    let is_hidden = |key: &Key| function == "count" || (key.function == NUMERIC_KEY && accuracy_of(function).is_some());
+    let kind = Kind::named(function);
+    let is_hidden = |key: &Key| kind == Kind::Count || (key.function == NUMERIC_KEY && accuracy_of(function).is_some());
     let mut changed = false;
-    for arg in args.iter_mut().filter(|_| function != DISTINCT_VALUES) {
+    for arg in args.iter_mut().filter(|_| kind != Kind::DistinctValues) {
         let one_zero = has_two_zeros(arg, schema).then(|| applied(CANONICAL, arg, None));
         if let Some(key) = key_of(arg, schema, |ty| Key::of(ty).filter(is_hidden)).or(one_zero) {
             (*arg, changed) = (key, true);
@@ -253,8 +255,8 @@ pub(super) fn has_distinct_keys(aggregate: &Aggregate) -> bool {
     let is_keyed = |arg: &Expr| group_key(arg, aggregate.input.schema()).is_some();
     aggregate.aggr_expr.iter().any(|expr| match expr {
         Expr::AggregateFunction(AggregateFunction { func, params }) if params.distinct => {
-            ["sum", "avg", "stddev", "var"].iter().any(|name| func.name().starts_with(name))
-                && params.args.iter().any(is_keyed)
+            let kind = Kind::of(func);
+            (matches!(kind, Kind::Sum | Kind::Avg) || kind.spread().is_some()) && params.args.iter().any(is_keyed)
         }
         _ => false,
     })
@@ -275,7 +277,7 @@ fn grouped_by_keys(aggregate: Aggregate) -> Result<LogicalPlan> {
             // It may be in several grouping sets.
             if !shown.iter().any(|(of, ..)| *of == column) {
                 let value_name = format!("first {key_name}");
-                values.push(first_value(expr.clone()).alias(&value_name));
+                values.push(Kind::FirstValue.call(expr.clone()).alias(&value_name));
                 shown.push((column, key_name.clone(), value_name));
             }
             key.alias(key_name)
@@ -314,16 +316,4 @@ fn grouped_by_keys(aggregate: Aggregate) -> Result<LogicalPlan> {
     });
     let columns = columns.collect::<Result<Vec<_>>>()?;
     Ok(LogicalPlan::Projection(Projection::try_new(columns, Arc::new(inner))?))
-}
-
-fn first_value(expr: Expr) -> Expr {
-    let function = FUNCTIONS.aggregate("first_value").expect("it is registered");
-    let params = AggregateFunctionParams {
-        args: vec![expr],
-        distinct: false,
-        filter: None,
-        order_by: Vec::new(),
-        null_treatment: None,
-    };
-    Expr::AggregateFunction(AggregateFunction { func: Arc::clone(function), params })
 }

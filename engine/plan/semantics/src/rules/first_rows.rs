@@ -5,7 +5,7 @@
 //! Each column has a call of its own. An order by chance, as in `ORDER BY device, random()`, is drawn once for all of them:
 //! else they would come from different rows.
 
-use crate::registry::FUNCTIONS;
+use aggregates::Kind;
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, Result};
 use datafusion::logical_expr::expr::{AggregateFunction, NullTreatment, Sort};
@@ -70,9 +70,9 @@ fn drawn_once(aggregate: &Aggregate) -> Result<Option<Aggregate>> {
 fn simpler(call: &Expr, groups: &[Expr], input: &DFSchema) -> Result<Option<Expr>> {
     let (relation, name) = call.qualified_name();
     let Expr::AggregateFunction(AggregateFunction { func, params }) = call.clone().unalias() else { return Ok(None) };
-    let takes_first = match func.name() {
-        "first_value" => true,
-        "last_value" => false,
+    let takes_first = match Kind::of(&func) {
+        Kind::FirstValue => true,
+        Kind::LastValue => false,
         _ => return Ok(None),
     };
     let mut order = params.order_by.into_iter().filter(|sort| !groups.contains(&sort.expr));
@@ -80,9 +80,8 @@ fn simpler(call: &Expr, groups: &[Expr], input: &DFSchema) -> Result<Option<Expr
     if params.distinct || params.null_treatment == Some(NullTreatment::IgnoreNulls) || key.nullable(input)? {
         return Ok(None);
     }
-    let function = if takes_first == asc { "first" } else { "last" };
-    let function = Arc::clone(FUNCTIONS.aggregate(function).expect("it is registered"));
+    let kind = if takes_first == asc { Kind::First } else { Kind::Last };
     let args = params.args.into_iter().chain([key]).collect();
-    let call = AggregateFunction::new_udf(function, args, false, params.filter, Vec::new(), None);
+    let call = AggregateFunction::new_udf(kind.function(), args, false, params.filter, Vec::new(), None);
     Ok(Some(Expr::AggregateFunction(call).alias_qualified(relation, name)))
 }

@@ -16,6 +16,7 @@ use super::typed_nulls::typed_nulls;
 use crate::plans::any_node;
 use crate::plans::rule::{LogicalRule, around, logical};
 use crate::security::{is_barrier, past_barrier};
+use aggregates::Kind;
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::common::tree_node::Transformed;
@@ -132,7 +133,7 @@ fn columns_of_sorted_distincts(aggregate: &Aggregate) -> Option<Vec<Expr>> {
 fn widens(aggregate: &Aggregate) -> Result<bool> {
     for expr in &aggregate.aggr_expr {
         if let Expr::AggregateFunction(call) = expr
-            && call.func.name() == "sum"
+            && Kind::of(&call.func) == Kind::Sum
             && !call.params.distinct
             && expr.get_type(aggregate.input.schema())? != DataType::Float64
         {

@@ -12,6 +12,7 @@
 
 use crate::plans::Plan;
 use crate::{display_by_name, node_methods, operator_methods};
+use aggregates::{Kind, Property};
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchemaRef, Result};
 use datafusion::config::ConfigOptions;
@@ -29,22 +30,6 @@ use datafusion::physical_plan::{
 use std::collections::HashSet;
 use std::fmt;
 use std::sync::Arc;
-
-/// Aggregates whose result has the order of their rows.
-pub const COLLECTING: &[&str] = &[
-    "array_agg",
-    "string_agg",
-    "json_agg",
-    "jsonb_agg",
-    "json_object_agg",
-    "jsonb_object_agg",
-    "first_value",
-    "last_value",
-    "nth_value",
-];
-
-/// What the names of users' aggregates begin with in a plan. Their results may have the order of their rows, too.
-pub const USER_AGGREGATE: &str = "state of ";
 
 pub fn visible_order(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
     let plan = super::sets_after_sort::moved(plan)?;
@@ -141,8 +126,8 @@ pub fn collects(expr: &Expr) -> bool {
     match expr {
         Expr::Alias(alias) => collects(&alias.expr),
         Expr::AggregateFunction(call) => {
-            let name = call.func.name().to_ascii_lowercase();
-            call.params.order_by.is_empty() && (COLLECTING.contains(&name.as_str()) || name.starts_with(USER_AGGREGATE))
+            let kind = Kind::of(&call.func);
+            call.params.order_by.is_empty() && (kind.has(Property::ShowsOrder) || kind == Kind::User)
         }
         _ => false,
     }

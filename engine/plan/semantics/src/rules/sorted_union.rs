@@ -1,13 +1,11 @@
 //! `a UNION ALL (b ORDER BY x)`: PostgreSQL returns one side after the other, each in its own order, and applications rely on that.
 //! DataFusion runs all sides at once, so their rows are numbered and merged by those numbers.
 
-use crate::registry::FUNCTIONS;
+use aggregates::Kind;
 use arrow::datatypes::DataType;
 use datafusion::common::{Column, Result};
 use datafusion::logical_expr::expr::WindowFunction;
-use datafusion::logical_expr::{
-    Expr, LogicalPlan, Projection, Sort, Union, Window, WindowFunctionDefinition, cast, lit,
-};
+use datafusion::logical_expr::{Expr, LogicalPlan, Projection, Sort, Union, Window, cast, lit};
 use std::sync::Arc;
 
 // These are numbered names, with a number that lowering gives to no column.
@@ -42,8 +40,7 @@ pub(super) fn in_sequence(union: &Union) -> Result<LogicalPlan> {
 
 fn numbered(side: &Arc<LogicalPlan>, number: i64) -> Result<Arc<LogicalPlan>> {
     let (input, position) = if is_sorted(side) {
-        let function = FUNCTIONS.windows.get("row_number").expect("row_number is registered");
-        let call = WindowFunction::new(WindowFunctionDefinition::WindowUDF(Arc::clone(function)), Vec::new());
+        let call = WindowFunction::new(Kind::RowNumber.window(), Vec::new());
         let window = Window::try_new(vec![Expr::from(call).alias(ROW_NUMBER)], Arc::clone(side))?;
         let position = cast(Expr::Column(Column::new_unqualified(ROW_NUMBER)), DataType::Int64);
         (Arc::new(LogicalPlan::Window(window)), position)

@@ -2,6 +2,7 @@
 //! distance becomes one of `aggregates::windows::ranged`. Running the rule twice changes nothing.
 
 use super::frames;
+use aggregates::Kind;
 use aggregates::windows::excluded::is_excluding;
 use aggregates::windows::ranged::{Ranged, RangedOptions};
 use aggregates::windows::windowed::{WindowedAggregate, WindowedFunction};
@@ -78,7 +79,8 @@ fn looks_at_frame(function: &WindowFunctionDefinition) -> bool {
     match function {
         WindowFunctionDefinition::AggregateUDF(_) => true,
         WindowFunctionDefinition::WindowUDF(function) => {
-            matches!(function.name(), "first_value" | "last_value" | "nth_value") || is_excluding(function)
+            matches!(Kind::of_window(function), Kind::FirstValue | Kind::LastValue | Kind::NthValue)
+                || is_excluding(function)
         }
     }
 }

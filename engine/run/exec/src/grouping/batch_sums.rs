@@ -3,6 +3,7 @@
 
 use crate::grouping::case::Operands;
 use crate::grouping::formula::Term;
+use aggregates::Kind;
 use aggregates::windows::frames::constant_count;
 use arrow::array::{ArrayRef, Decimal128Array, Decimal256Array, Int64Array, RecordBatch, UInt64Array};
 use arrow::buffer::{BooleanBuffer, NullBuffer};
@@ -53,7 +54,7 @@ impl BatchSums {
         input: &Schema,
         operands: &Operands<'_>,
     ) -> Option<BatchSums> {
-        let is_total = matches!(function.fun().name(), "sum" | "avg") && !function.is_distinct();
+        let is_total = matches!(Kind::of(function.fun()), Kind::Sum | Kind::Avg) && !function.is_distinct();
         let (argument, addend) = match is_total.then(|| argument.data_type(input))?.ok()? {
             DataType::Int32 if let Some((rest, addend)) = without_addend(argument) => (rest, Some(addend)),
             DataType::Int32 | DataType::Decimal128(..) => (argument, None),

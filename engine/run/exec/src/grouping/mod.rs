@@ -17,7 +17,6 @@ pub mod groups;
 pub mod lists;
 pub mod sort;
 
-use aggregates::{extremes, first_in_order, first_values};
 use datafusion::common::Result;
 use datafusion::logical_expr::GroupsAccumulator;
 use datafusion::physical_expr::GroupsAccumulatorAdapter;
@@ -26,14 +25,8 @@ use std::sync::Arc;
 
 /// The quickest accumulator for the groups of a call. They must leave it all together.
 pub fn accumulator(function: &Arc<AggregateFunctionExpr>) -> Result<Box<dyn GroupsAccumulator>> {
-    if let Some(values) = first_values::FirstValues::of(function) {
-        return Ok(Box::new(values));
-    }
-    if let Some(firsts) = first_in_order::FirstInOrder::of(function) {
-        return Ok(Box::new(firsts));
-    }
-    if let Some(extremes) = extremes::groups::Extremes::of(function) {
-        return Ok(Box::new(extremes));
+    if let Some(accumulator) = aggregates::groups_accumulator(function) {
+        return Ok(accumulator);
     }
     if let Some(lists) = lists::Lists::of(function) {
         return Ok(Box::new(lists));

@@ -7,6 +7,7 @@ use super::join::SpillingJoinExec;
 use super::substitute::SubstituteExec;
 use crate::bind::BoundScan;
 pub(super) use crate::grouping::dictionary::{is_coded, is_each_once, is_same, texts};
+use aggregates::Kind;
 use arrow::array::{
     Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array,
     new_null_array,
@@ -88,7 +89,7 @@ pub(super) fn computes_on_texts<'a>(
 
 /// Whether the function only asks if its argument is NULL, which a code tells as well as a text.
 pub(super) fn takes_codes(function: &AggregateFunctionExpr) -> bool {
-    function.fun().name() == "count" && !function.is_distinct()
+    Kind::of(function.fun()) == Kind::Count && !function.is_distinct()
 }
 
 /// `expr` for an input that has codes in place of some texts. `as_codes`: a text it makes may be one of them.

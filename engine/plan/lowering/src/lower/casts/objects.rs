@@ -5,6 +5,7 @@ use super::{cast, rows};
 use crate::lower::context::Context;
 use crate::lower::host;
 use crate::lower::value::Value;
+use aggregates::{Kind, Property};
 use datafusion::common::{Result, ScalarValue};
 use functions::raise;
 use proto::Error;
@@ -13,21 +14,17 @@ use tree::signatures::{Argument, CallForm, Signature, resolve_function};
 use tree::{Coercion, ExprKind};
 use types::PgType;
 
-/// The functions and aggregates whose result has the text of their arguments, whatever their types.
+/// The scalar functions whose result has the text of their arguments, whatever their types.
 const PRINTERS: &[&str] = &[
     "array_to_json",
     "array_to_string",
     "concat",
     "concat_ws",
     "format",
-    "json_agg",
     "json_build_array",
     "json_build_object",
-    "json_object_agg",
-    "jsonb_agg",
     "jsonb_build_array",
     "jsonb_build_object",
-    "jsonb_object_agg",
     "quote_literal",
     "quote_nullable",
     "row_to_json",
@@ -60,7 +57,11 @@ fn printed_type(ty: &PgType) -> Option<PgType> {
 
 /// The arguments of `function`, with texts for the objects and ranges that it would print.
 pub(crate) fn printed_arguments<'a>(function: &Signature, args: &'a [tree::Expr]) -> Cow<'a, [tree::Expr]> {
-    let is_printer = || PRINTERS.contains(&function.name) || PRINTERS.contains(&function.implementation);
+    let is_printer = || {
+        PRINTERS.contains(&function.name)
+            || PRINTERS.contains(&function.implementation)
+            || Kind::named(function.implementation).has(Property::Json)
+    };
     // These two quote a cast to text, which for an address differs from its output.
     let casts = matches!(function.name, "quote_literal" | "quote_nullable");
     let wanted = |ty: &PgType| if casts && *ty == PgType::Inet { Some(PgType::Text) } else { printed_type(ty) };

@@ -9,8 +9,7 @@ use crate::lower::casts::{objects, rows};
 use crate::lower::context::Context;
 use crate::lower::expression::scalar::{expression, expressions};
 use crate::lower::value::{Value, holds};
-use aggregates::BETWEEN;
-use aggregates::distinct_values::DISTINCT_VALUES;
+use aggregates::{Kind, Property};
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNode;
@@ -25,24 +24,8 @@ use proto::Error;
 use semantics::registry::FUNCTIONS;
 use std::borrow::Cow;
 use std::sync::Arc;
-use tree::signatures::Kind;
-use tree::{ExprKind, SortKey};
+use tree::{ExprKind, SortKey, signatures};
 use types::PgType;
-
-/// The aggregates whose result depends on the order of their rows. DataFusion would pass the sort keys to the accumulators
-/// of the others, which do not expect them.
-const ORDERED: &[&str] = &[
-    "array_agg",
-    "string_agg",
-    "first",
-    "last",
-    "first_value",
-    "last_value",
-    "nth_value",
-    "mode",
-    "percentile_disc",
-    BETWEEN,
-];
 
 /// Makes the SQL value of a column that DataFusion has computed.
 pub(super) type Finish = Box<dyn Fn(Value, &Context) -> Result<Value>>;
@@ -66,12 +49,13 @@ pub(super) fn aggregate(call: &tree::Aggregate, ty: &PgType, context: &Context) 
         None => accumulation(call, false, ty, context)?,
     };
     // DataFusion's interpolates in steps of a millionth.
-    if function.name() == "percentile_cont" {
-        function = registered_aggregate(BETWEEN)?;
+    if Kind::of(&function) == Kind::PercentileCont {
+        function = Kind::PercentileContList.function();
     }
-    let is_sorted_later = call.distinct && function.name() == "array_agg" && needs_key(&args[0], &call.args[0].ty);
-    let order_by = match ORDERED.contains(&function.name()) && !is_sorted_later {
-        true => order(call, function.name(), &args[0], context)?,
+    let kind = Kind::of(&function);
+    let is_sorted_later = call.distinct && kind == Kind::ArrayAgg && needs_key(&args[0], &call.args[0].ty);
+    let order_by = match kind.has(Property::TakesOrder) && !is_sorted_later {
+        true => order(call, kind, &args[0], context)?,
         false => Vec::new(),
     };
     let filter = call.filter.as_ref().map(|filter| expression(filter, context)).transpose()?;
@@ -89,13 +73,15 @@ pub(super) fn accumulation(
     context: &Context,
 ) -> Result<Accumulation> {
     // An ordered-set aggregate takes the ordered value first.
-    let ordered = call.order_by.iter().filter(|_| call.function.kind == Kind::OrderedSet).map(|key| &key.expr);
+    let ordered =
+        call.order_by.iter().filter(|_| call.function.kind == signatures::Kind::OrderedSet).map(|key| &key.expr);
     let given = objects::printed_arguments(&call.function, &call.args);
     let types: Vec<&PgType> = ordered.clone().chain(given.iter()).map(|arg| &arg.ty).collect();
     let mut args = expressions(ordered.chain(given.iter()), context)?;
-    let (name, finish) = match call.function.implementation {
-        "json_agg" | "jsonb_agg" | "json_object_agg" | "jsonb_object_agg" => {
-            // They are the `string_agg` of their elements, in brackets.
+    let name = call.function.implementation;
+    let written = Kind::named(name);
+    let (kind, finish) = match written {
+        _ if written.has(Property::Json) => {
             let element = if args.len() == 1 { "json_element" } else { "json_pair" };
             if call.distinct && !is_window {
                 // An argument that is cast to be printed is compared as it was before.
@@ -106,75 +92,76 @@ pub(super) fn accumulation(
                 args = vec![value, distinct_order(call, &row, Some)];
                 let conversion = vec![Value::literal(compared.len() as u64), Value::literal(element)];
                 let conversion = with_types(element, conversion, types);
-                (DISTINCT_VALUES, after(JOINED_ROWS, conversion, json_brackets(call, ty)))
+                (Kind::DistinctValues, after(JOINED_ROWS, conversion, json_brackets(call, ty)))
             } else {
                 args = vec![
                     registered(element, with_types(element, args, types), &PgType::Text, context)?,
                     Value::literal(", "),
                 ];
-                ("string_agg", json_brackets(call, ty))
+                (Kind::StringAgg, json_brackets(call, ty))
             }
         }
-        "count" if args.is_empty() => {
+        Kind::Count if args.is_empty() => {
             args.push(Value::literal(1_i64));
-            ("count", result_of(ty))
+            (Kind::Count, result_of(ty))
         }
-        "sum" if call.distinct && *ty == PgType::Money => {
+        Kind::Sum if call.distinct && *ty == PgType::Money => {
             args = vec![Value::call(money::CENTS, args)?];
             (
-                "sum",
+                Kind::Sum,
                 Box::new(|cents, context: &Context| {
                     called(money::OF_CENTS, vec![convert(cents, &DataType::Int64, context)?], context)
                 }) as Finish,
             )
         }
         // Over groups, `semantics::equality` finds these extremes.
-        name @ ("min" | "max") if is_window && let Some(key) = order_key(&args[0], ty)? => {
+        Kind::Min | Kind::Max if is_window && let Some(key) = order_key(&args[0], ty)? => {
             args.push(key);
-            (if name == "min" { "first" } else { "last" }, result_of(ty))
+            (if written == Kind::Min { Kind::First } else { Kind::Last }, result_of(ty))
         }
-        name @ ("first" | "last") if !context.stores_as_text(&call.args[1].ty) => {
+        Kind::First | Kind::Last if !context.stores_as_text(&call.args[1].ty) => {
             if let Some(key) = order_key(&args[1], &call.args[1].ty)? {
                 args[1] = key;
             }
-            (name, result_of(ty))
+            (written, result_of(ty))
         }
-        name @ ("counter_agg" | "gauge_agg") => {
+        Kind::CounterAgg | Kind::GaugeAgg => {
             args = crate::lower::expression::scalar::with_bounds_apart(&call.args, args, context)?;
-            (name, result_of(ty))
+            (written, result_of(ty))
         }
-        name @ ("mode" | "percentile_disc") if needs_key(&args[0], types[0]) => {
+        Kind::Mode | Kind::PercentileDisc if needs_key(&args[0], types[0]) => {
             args.push(Value::literal(described(types[0])));
-            (name, result_of(ty))
+            (written, result_of(ty))
         }
-        "array_agg" if call.distinct && (needs_key(&args[0], types[0]) || args[0].data_type().is_floating()) => {
+        Kind::ArrayAgg if call.distinct && (needs_key(&args[0], types[0]) || args[0].data_type().is_floating()) => {
             let order = distinct_order(call, types[0], |_| None);
             if has_equality_key(types[0]) {
                 args.push(order);
-                (DISTINCT_VALUES, result_of(ty))
+                (Kind::DistinctValues, result_of(ty))
             } else {
                 // DataFusion finds the duplicates, but sorts distinct values only by themselves.
-                ("array_agg", after(SORTED_BY_KEY, vec![order], result_of(ty)))
+                (Kind::ArrayAgg, after(SORTED_BY_KEY, vec![order], result_of(ty)))
             }
         }
         // These are functions of the array of their values.
-        name if name.ends_with("_all") => {
+        _ if name.ends_with("_all") => {
             let constants = ty.ranges().map(range_arguments).transpose()?.unwrap_or_default();
-            ("array_agg", after(name, constants, result_of(ty)))
+            (Kind::ArrayAgg, after(name, constants, result_of(ty)))
         }
-        name => (name, result_of(ty)),
+        _ => (written, result_of(ty)),
     };
-    let is_of_arrays = call.function.implementation == "array_agg" && ty.innermost().1 > 1;
+    let is_of_arrays = written == Kind::ArrayAgg && ty.innermost().1 > 1;
     let finish = if is_of_arrays { rectangular(finish, ty) } else { finish };
-    let function = registered_aggregate(name)?;
+    // The registry also has the hyperfunctions.
+    let function = if kind == written { registered_aggregate(name)? } else { kind.function() };
     if call.ignore_nulls && !function.supports_null_handling_clause() {
         return Err(raise(
             Error::unsupported(format_args!("{} with IGNORE NULLS", call.function.name))
                 .hint("Write FILTER (WHERE value IS NOT NULL) instead."),
         ));
     }
-    if matches!(name, "string_agg" | "nth_value") {
-        require_constants(name, &args[1..])?;
+    if matches!(kind, Kind::StringAgg | Kind::NthValue) {
+        require_constants(kind.name(), &args[1..])?;
     }
     if function.signature().type_signature == TypeSignature::UserDefined {
         let given = args.iter().map(|arg| arg.data_type().clone()).collect::<Vec<_>>();
@@ -214,23 +201,23 @@ pub(super) fn require_constants(function: &str, args: &[Value]) -> Result<()> {
     }
 }
 
-pub(super) fn registered_aggregate(name: &str) -> Result<Arc<AggregateUDF>> {
+fn registered_aggregate(name: &str) -> Result<Arc<AggregateUDF>> {
     let function = FUNCTIONS.aggregate(name).cloned();
     function.ok_or_else(|| raise(Error::internal(format!("the aggregate {name} is not registered"))))
 }
 
 /// The order of the rows for an aggregate that depends on it. `value` is its first argument.
-fn order(call: &tree::Aggregate, function: &str, value: &Value, context: &Context) -> Result<Vec<Sort>> {
+fn order(call: &tree::Aggregate, kind: Kind, value: &Value, context: &Context) -> Result<Vec<Sort>> {
     let by_value = |key: &SortKey| value.expr.clone().sort(!key.descending, key.nulls_first);
     // PostgreSQL sorts to find duplicates, and these two show that order. DataFusion sorts distinct values only by themselves.
-    if call.distinct && matches!(function, "array_agg" | "string_agg") {
+    if call.distinct && matches!(kind, Kind::ArrayAgg | Kind::StringAgg) {
         let key = call.order_by.iter().find(|key| is_sorted_by(&call.args[0], key));
         return Ok(vec![key.map_or_else(|| value.expr.clone().sort(true, false), by_value)]);
     }
     match call.function.kind {
         // PostgreSQL leaves the sorting to the functions of a user's aggregate.
         _ if call.function.is_own_ordered_set() => Ok(Vec::new()),
-        Kind::OrderedSet => Ok(call.order_by.iter().map(by_value).collect()),
+        signatures::Kind::OrderedSet => Ok(call.order_by.iter().map(by_value).collect()),
         _ => call.order_by.iter().map(|key| sort_key(key, context)).collect(),
     }
 }

@@ -11,6 +11,7 @@ use crate::lower::names::Names;
 use crate::lower::relations::misplaced_promql;
 use crate::lower::value::Value;
 use crate::lower::{host, nodes};
+use aggregates::Kind::RowNumber;
 use arrow::datatypes::DataType;
 use datafusion::common::{Column, NullHandling, Result, UnnestOptions};
 use datafusion::logical_expr::{Expr, LogicalPlan, Unnest, cast};
@@ -43,7 +44,7 @@ pub(super) fn source(calls: &[SetCall], ordinality: bool, around: Around) -> Res
     };
     if ordinality {
         let name = Names::beside(plan.schema(), around).unique("ordinality");
-        plan = nodes::numbered(plan, "row_number", Vec::new(), Vec::new(), &name)?;
+        plan = nodes::numbered(plan, RowNumber, Vec::new(), Vec::new(), &name)?;
         exprs.push(cast(Expr::Column(Column::new_unqualified(name)), DataType::Int64));
     }
     Ok((exprs, plan))

@@ -7,6 +7,7 @@ use crate::lower::context::{Around, Columns, Context, Input};
 use crate::lower::names::Names;
 use crate::lower::nodes;
 use crate::lower::value::Value;
+use ::aggregates::Kind;
 use arrow::datatypes::DataType;
 use datafusion::common::{Column, DFSchema, JoinType, Result, ScalarValue};
 use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, GroupingSet, LogicalPlan, cast, lit, when};
@@ -15,7 +16,6 @@ use functions::{call, raise};
 use proto::Error;
 use proto::budget::allowance;
 use semantics::plans::size::expr_bytes;
-use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 use tree::{Computed, Constant, ExprKind};
 use types::PgType;
@@ -55,14 +55,13 @@ pub(super) fn grouped(input: Input, grouping: &tree::Grouping, query: &tree::Que
     if results.iter().any(|(.., own)| own.is_some())
         && grouping.keys.iter().any(|key| operands::fills_gaps(&key.value.kind))
     {
-        let (call, column) = names.computed(aggregates::registered_aggregate("count")?.call(vec![lit(1_i64)]));
+        let (call, column) = names.computed(Kind::Count.call(lit(1_i64)));
         calls.push(call);
         rows_count = Some(column);
     }
     if keys.is_empty() && calls.is_empty() {
         // The operator must compute something.
-        let count = FUNCTIONS.aggregate("count").expect("it is registered");
-        calls.push(names.computed(count.call(vec![lit(1_i64)])).0);
+        calls.push(names.computed(Kind::Count.call(lit(1_i64))).0);
     }
     let exprs_of = |set: &[usize]| {
         let distinct = set.iter().enumerate().filter(|(place, at)| !set[..*place].contains(at));
@@ -137,8 +136,8 @@ fn keys(grouping: &tree::Grouping, names: &mut Names, context: &Context) -> Resu
 /// Whether the query reads `array_agg(x ORDER BY …)` only as `(…)[1]`.
 fn is_read_for_first_element(aggregate: &Computed<tree::Aggregate>, query: &tree::Query) -> bool {
     let Computed { column, value } = aggregate;
-    if value.function.name != "array_agg" || value.order_by.is_empty() || value.distinct || column.ty.innermost().1 > 1
-    {
+    let is_array_agg = Kind::named(value.function.name) == Kind::ArrayAgg;
+    if !is_array_agg || value.order_by.is_empty() || value.distinct || column.ty.innermost().1 > 1 {
         return false;
     }
     let (mut reads_count, mut first_count) = (0, 0);
@@ -157,7 +156,7 @@ fn is_read_for_first_element(aggregate: &Computed<tree::Aggregate>, query: &tree
 fn first_element(lowered: Lowered, ty: &PgType) -> Lowered {
     let (Expr::AggregateFunction(call), PgType::Array(element)) = (&lowered.call, ty.clone()) else { return lowered };
     let mut call = call.clone();
-    call.func = Arc::clone(FUNCTIONS.aggregate("first_value").expect("it is registered"));
+    call.func = Kind::FirstValue.function();
     let ty = ty.clone();
     Lowered {
         call: Expr::AggregateFunction(call),

@@ -5,6 +5,7 @@ use crate::lower::context::{Around, Columns, Context};
 use crate::lower::expression::folding;
 use crate::lower::names::Names;
 use crate::lower::nodes;
+use aggregates::Kind;
 use arrow::datatypes::DataType;
 use datafusion::common::{Column, Result, ScalarValue};
 use datafusion::logical_expr::{Expr, Limit, LogicalPlan, SortExpr, cast, lit, when};
@@ -51,16 +52,16 @@ pub(super) fn by_row_numbers(
     let (context, mut names) = (around.over_columns(&schema, &no_columns), Names::beside(&schema, around));
     let offset = count(query.offset.as_ref(), NEGATIVE_OFFSET, &context)?;
     let limit = count(query.limit.as_ref(), NEGATIVE_LIMIT, &context)?;
-    let mut keep = |function: &str, admits: &dyn Fn(Expr) -> Result<Expr>| -> Result<()> {
-        let name = names.unique(function);
-        let rows = nodes::numbered(std::mem::take(&mut plan), function, Vec::new(), keys.to_vec(), &name)?;
+    let mut keep = |kind: Kind, admits: &dyn Fn(Expr) -> Result<Expr>| -> Result<()> {
+        let name = names.unique(kind.name());
+        let rows = nodes::numbered(std::mem::take(&mut plan), kind, Vec::new(), keys.to_vec(), &name)?;
         let number = cast(Expr::Column(Column::new_unqualified(name)), DataType::Int64);
         plan = nodes::filtered(rows, admits(number)?)?;
         Ok(())
     };
     // The limit leaves out only rows at the end, so it does not change the numbers that the offset goes by.
     if let Some(limit) = &limit {
-        keep(if query.with_ties { "rank" } else { "row_number" }, &|number| {
+        keep(if query.with_ties { Kind::Rank } else { Kind::RowNumber }, &|number| {
             let place = match &offset {
                 Some(offset) => number - or_zero(offset)?,
                 None => number,
@@ -71,7 +72,7 @@ pub(super) fn by_row_numbers(
         })?;
     }
     if let Some(offset) = &offset {
-        keep("row_number", &|number| {
+        keep(Kind::RowNumber, &|number| {
             when(offset.clone().lt(lit(0_i64)), failure(NEGATIVE_OFFSET)).otherwise(number.gt(or_zero(offset)?))
         })?;
     }

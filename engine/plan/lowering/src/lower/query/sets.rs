@@ -8,6 +8,7 @@ use crate::lower::casts::common_type;
 use crate::lower::context::Around;
 use crate::lower::names::{self, Names};
 use crate::lower::nodes;
+use aggregates::Kind;
 use datafusion::common::{JoinConstraint, JoinType, NullEquality, Result};
 use datafusion::logical_expr::{Distinct, Join, LogicalPlan, Union, lit};
 use functions::call;
@@ -123,7 +124,7 @@ fn numbered_among_equals(plan: LogicalPlan) -> Result<LogicalPlan> {
     let mut names = Names::default();
     plan.schema().columns().iter().for_each(|column| names.reserve(column));
     let columns = nodes::columns_of(&plan);
-    nodes::numbered(plan, "row_number", columns, Vec::new(), &names.unique("number"))
+    nodes::numbered(plan, Kind::RowNumber, columns, Vec::new(), &names.unique("number"))
 }
 
 fn distinct(plan: LogicalPlan) -> LogicalPlan {

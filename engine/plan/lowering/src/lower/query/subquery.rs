@@ -8,6 +8,7 @@ use crate::lower::expression::scalar;
 use crate::lower::names::numbered_name;
 use crate::lower::value::Value;
 use crate::lower::{conditions, nodes};
+use ::aggregates::Kind;
 use datafusion::common::{Result, TableReference};
 use datafusion::functions::core::expr_fn::r#struct;
 use datafusion::logical_expr::expr::{Exists, InSubquery, SetComparison, SetQuantifier};
@@ -44,7 +45,8 @@ pub(crate) fn value(subquery: &tree::Subquery, context: &Context) -> Result<Valu
 
 /// `array_agg` of the one column. The analyzer keeps the order that it sees (`semantics::rules::order`).
 fn collected(plan: LogicalPlan, column: &tree::Column, context: &Context) -> Result<LogicalPlan> {
-    let resolved = resolve_function("array_agg", &[Argument { name: None, ty: &column.ty }], CallForm::default());
+    let resolved =
+        resolve_function(Kind::ArrayAgg.name(), &[Argument { name: None, ty: &column.ty }], CallForm::default());
     let resolved = resolved.map_err(|_| {
         raise(
             Error::unsupported(format!("ARRAY(SELECT …) of type {}", column.ty))

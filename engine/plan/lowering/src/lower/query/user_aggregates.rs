@@ -1,13 +1,13 @@
 //! Calls of users' aggregates. The arguments of each row become one value, which is NULL if the row does not count. Then either an
 //! accumulator keeps a state, or the rows are collected and folded afterwards. The second way is always right.
 
-use super::aggregates::{Accumulation, Finish, distinct_order, registered_aggregate, result_of};
+use super::aggregates::{Accumulation, Finish, distinct_order, result_of};
 use crate::lower::context::Context;
 use crate::lower::expression::scalar::{expression, expressions};
 use crate::lower::host;
 use crate::lower::value::Value;
 use crate::routine::{FoldResult, UserAggregate};
-use aggregates::distinct_values::DISTINCT_VALUES;
+use aggregates::Kind;
 use datafusion::common::Result;
 use functions::options::SqlOptions;
 use functions::raise;
@@ -51,7 +51,7 @@ pub(super) fn accumulation(
     };
     let function = if call.distinct {
         args.push(distinct_order(call, &row.ty, Some));
-        registered_aggregate(DISTINCT_VALUES)?
+        Kind::DistinctValues.function()
     } else if may_accumulate && !fold.steps_need_session && !fold.appends {
         let SqlOptions { time_zone, styles, disabled_shortcuts, .. } =
             context.config.extensions.get::<SqlOptions>().cloned().unwrap_or_default();
@@ -64,7 +64,7 @@ pub(super) fn accumulation(
             disabled_shortcuts,
         })
     } else {
-        registered_aggregate("array_agg")?
+        Kind::ArrayAgg.function()
     };
     Ok(Accumulation { function, args, finish: finish(routine, fold, direct.to_vec(), is_window, ty) })
 }

@@ -2,8 +2,7 @@
 //! RANGE frame with a distance (`semantics::rules::frames`).
 
 use super::aggregates::{
-    Accumulation, Finish, Lowered, accumulation, null_treatment, registered_aggregate, require_constants, result_of,
-    sort_key,
+    Accumulation, Finish, Lowered, accumulation, null_treatment, require_constants, result_of, sort_key,
 };
 use super::user_aggregates::{self, Over};
 use crate::lower::casts::common_type::alike;
@@ -11,8 +10,8 @@ use crate::lower::context::Context;
 use crate::lower::expression::folding::{RunValue, value_in_this_run};
 use crate::lower::expression::scalar::expression;
 use crate::lower::value::Value;
-use aggregates::FILTERED_ARRAY_AGG;
 use aggregates::windows::{excluded, shift_by_row};
+use aggregates::{Kind, Property};
 use datafusion::common::ScalarValue::{self, UInt64};
 use datafusion::common::{DFSchema, Dependency, Result};
 use datafusion::logical_expr::expr::{Sort, WindowFunction, WindowFunctionParams};
@@ -24,16 +23,8 @@ use functions::raise;
 use proto::{Error, SqlState};
 use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
-use tree::signatures::Kind;
-use tree::{Exclusion, FrameBound, FrameUnits};
+use tree::{Exclusion, FrameBound, FrameUnits, signatures};
 use types::{PgType, Zone};
-
-/// The aggregates that ignore a row whose first argument is NULL.
-#[rustfmt::skip]
-const IGNORE_NULL: &[&str] = &[
-    "avg", "bit_and", "bit_or", "bit_xor", "bool_and", "bool_or", "corr", "count", "covar_pop", "covar_samp", "max", "min",
-    "stddev", "stddev_pop", "string_agg", "sum", "var_pop", "variance",
-];
 
 /// A function, its arguments, and what makes the SQL value of its column.
 type Function = (WindowFunctionDefinition, Vec<Value>, Finish);
@@ -42,7 +33,7 @@ pub(super) fn window(window: &tree::WindowCall, ty: &PgType, context: &Context) 
     let call = &window.call;
     let exclusion = window.frame.as_ref().and_then(|frame| frame.exclusion);
     let (fun, args, finish) = match call.function.kind {
-        Kind::Window => window_function(call, exclusion, ty, context)?,
+        signatures::Kind::Window => window_function(call, exclusion, ty, context)?,
         _ => aggregate(call, exclusion, ty, context)?,
     };
     let partition_by = window.partition_by.iter().filter(|key| key.as_constant().is_none());
@@ -75,6 +66,7 @@ fn window_function(
     context: &Context,
 ) -> Result<Function> {
     let name = call.function.implementation;
+    let kind = Kind::named(name);
     if call.filter.is_some() {
         return Err(raise(
             Error::unsupported("FILTER for non-aggregate window functions")
@@ -82,9 +74,10 @@ fn window_function(
         ));
     }
     let mut args = call.args.iter().map(|arg| expression(arg, context)).collect::<Result<Vec<_>>>()?;
-    let varies = require_constants(name, args.get(usize::from(name != "ntile")..).unwrap_or_default());
+    let varies = require_constants(name, args.get(usize::from(kind != Kind::Ntile)..).unwrap_or_default());
     let reads_outer_row = args.iter().skip(1).any(|arg| arg.expr.contains_outer());
-    let shifts_by_row = (varies.is_err() || reads_outer_row) && matches!(name, "lag" | "lead") && !call.ignore_nulls;
+    let shifts_by_row =
+        (varies.is_err() || reads_outer_row) && matches!(kind, Kind::Lag | Kind::Lead) && !call.ignore_nulls;
     if !shifts_by_row {
         varies?;
     }
@@ -94,10 +87,10 @@ fn window_function(
         args = alike(args, ty)?;
         args.insert(1, offset);
     }
-    let function = match (name, exclusion) {
+    let function = match (kind, exclusion) {
         _ if shifts_by_row => registered_window(&shift_by_row::name(name))?,
-        ("first_value" | "last_value", Some(exclusion)) => registered_window(&excluded::name(name, exclusion))?,
-        ("nth_value", Some(_)) => {
+        (Kind::FirstValue | Kind::LastValue, Some(exclusion)) => registered_window(&excluded::name(name, exclusion))?,
+        (Kind::NthValue, Some(_)) => {
             return Err(raise(
                 Error::unsupported("nth_value over a frame with EXCLUDE")
                     .hint("Compute the value in a correlated subquery whose WHERE leaves out the excluded rows."),
@@ -114,12 +107,13 @@ fn aggregate(call: &tree::Aggregate, exclusion: Option<Exclusion>, ty: &PgType, 
         Some(routine) => user_aggregates::accumulation(call, routine, Over::Frames(exclusion), ty, context)?,
         None => accumulation(call, true, ty, context)?,
     };
+    let kind = Kind::of(&function);
     // DataFusion's encoding of a plan leaves out the FILTER of a window, so the condition goes into the argument.
     if let (Some(condition), None) = (&call.filter, call.function.routine()) {
         // `first` and `last` ignore a row without a key.
-        let at = usize::from(matches!(function.name(), "first" | "last"));
-        let keeps_nulls = function.name() == "array_agg";
-        if at == 0 && !keeps_nulls && !IGNORE_NULL.contains(&function.name()) && !function.name().starts_with("regr_") {
+        let at = usize::from(matches!(kind, Kind::First | Kind::Last));
+        let keeps_nulls = kind == Kind::ArrayAgg;
+        if at == 0 && !keeps_nulls && !kind.has(Property::SkipsNulls) {
             return Err(raise(
                 Error::unsupported(format_args!("{} with FILTER over a window", call.function.name))
                     .hint("Compute the aggregate in a correlated subquery, with the condition in its WHERE."),
@@ -136,12 +130,12 @@ fn aggregate(call: &tree::Aggregate, exclusion: Option<Exclusion>, ty: &PgType, 
         };
         args.insert(at, own_type.iter().fold(Value::new(filtered, context.schema())?, Value::typed));
         if keeps_nulls {
-            function = registered_aggregate(FILTERED_ARRAY_AGG)?;
+            function = Kind::FilteredArrayAgg.function();
             args.push(condition);
         }
     }
     let function = match exclusion {
-        Some(_) if call.distinct || function.name() == "nth_value" => {
+        Some(_) if call.distinct || kind == Kind::NthValue => {
             let distinct = if call.distinct { "(DISTINCT …)" } else { "" };
             return Err(raise(
                 Error::unsupported(format_args!("{}{distinct} over a frame with EXCLUDE", call.function.name))

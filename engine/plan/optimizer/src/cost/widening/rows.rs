@@ -3,6 +3,7 @@
 use super::{Guesser, ROWS_MAX, growing, is_apply, position, row_wise_input};
 use crate::cost::ROWS_MIN;
 use crate::cost::logical::column_of;
+use aggregates::Kind;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Column, JoinType, Result, ScalarValue};
 use datafusion::logical_expr::{
@@ -185,7 +186,7 @@ fn ranked_side(filter: &Filter) -> Option<(Side<'_>, usize)> {
     };
     let count = usize::try_from(*count).ok().filter(|count| (1..ROWS_MAX / GROWTH).contains(count))?;
     let side = Side { plan: &window.input, path: vec![0, 0], keys: call.params.order_by.clone(), needs_ties: true };
-    let is_rank = call.fun.name() == "rank"
+    let is_rank = Kind::over_window(&call.fun) == Kind::Rank
         && call.params.partition_by.is_empty()
         && position(&rank.expr, &filter.input)? == side.plan.schema().fields().len();
     let has_keys = side.keys.first()?.expr.any_column_refs() && side.keys.iter().all(|key| is_movable(key, side.plan));

@@ -1,6 +1,7 @@
 //! Guesses of how many time slices a query needs. Slices do not overlap, so each row of the newest ones is newer than all others.
 
 use super::{Guesser, growing, position, row_wise_input};
+use aggregates::Kind;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, LogicalPlanBuilder, Sort};
@@ -59,9 +60,9 @@ impl Guesser<'_> {
     fn end(&self, call: &Expr, input: &LogicalPlan) -> Option<(Time, bool)> {
         let (time, is_newest) = match call {
             Expr::Alias(alias) => return self.end(&alias.expr, input),
-            Expr::AggregateFunction(call) => match (call.func.name(), &call.params.args[..]) {
-                ("max", [time]) | ("last", [_, time]) => (time, true),
-                ("min", [time]) | ("first", [_, time]) => (time, false),
+            Expr::AggregateFunction(call) => match (Kind::of(&call.func), &call.params.args[..]) {
+                (Kind::Max, [time]) | (Kind::Last, [_, time]) => (time, true),
+                (Kind::Min, [time]) | (Kind::First, [_, time]) => (time, false),
                 _ => return None,
             },
             _ => return None,

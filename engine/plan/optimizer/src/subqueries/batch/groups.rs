@@ -5,6 +5,7 @@ use super::numbered::{Numbered, Rewriter, named};
 use super::widening::open_range;
 use crate::subqueries::answer::{grouped, over_no_rows};
 use crate::subqueries::outer::once;
+use aggregates::{Kind, Property};
 use arrow::datatypes::DataType;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Column, JoinType, Result};
@@ -16,8 +17,7 @@ use datafusion::logical_expr::{
 };
 use functions::internal::column_type::typed_like;
 use semantics::plans::any_node;
-use semantics::registry::FUNCTIONS;
-use semantics::rules::order::{COLLECTING, USER_AGGREGATE, is_in_order};
+use semantics::rules::order::is_in_order;
 use std::sync::Arc;
 
 impl Rewriter<'_> {
@@ -107,8 +107,7 @@ impl Rewriter<'_> {
         number: Option<&Column>,
         order: Vec<SortExpr>,
     ) -> Result<(LogicalPlan, SortExpr)> {
-        let function = FUNCTIONS.windows.get("row_number").cloned().expect("it is registered");
-        let (mut call, place) = (WindowFunction::new(function, Vec::new()), self.name());
+        let (mut call, place) = (WindowFunction::new(Kind::RowNumber.window(), Vec::new()), self.name());
         call.params.partition_by.extend(number.cloned().map(Expr::Column));
         (call.params.order_by, call.params.window_frame) = (order, WindowFrame::new(Some(true)));
         let window = Window::try_new(vec![Expr::from(call).alias(&place.name)], Arc::new(plan))?;
@@ -126,11 +125,12 @@ fn absent_keys(keys_count: usize, ty: &DataType) -> Result<Expr> {
 /// Tells a call the order of its rows, if its result shows it. With `ties_count` that is also true of rows that its own keys leave tied.
 fn order_aggregate(call: &mut AggregateFunction, order: &[SortExpr], ties_count: bool) -> Result<()> {
     let AggregateFunction { func, params } = call;
-    if COLLECTING.contains(&func.name()) && !params.distinct && (params.order_by.is_empty() || ties_count) {
+    let kind = Kind::of(func);
+    if kind.has(Property::ShowsOrder) && !params.distinct && (params.order_by.is_empty() || ties_count) {
         params.order_by.extend_from_slice(order);
-    } else if matches!(func.name(), "first" | "last") && ties_count {
+    } else if matches!(kind, Kind::First | Kind::Last) && ties_count {
         return Err(declined("the first of sorted rows"));
-    } else if func.name().starts_with(USER_AGGREGATE) && !order.is_empty() {
+    } else if kind == Kind::User && !order.is_empty() {
         return Err(declined("a user's aggregate of sorted rows"));
     }
     Ok(())
@@ -141,10 +141,9 @@ fn order_window(call: &mut WindowFunction, order: &[SortExpr]) -> Result<()> {
     if order.is_empty() || call.params.order_by.iter().any(|key| key.expr.any_column_refs()) {
         return Ok(());
     }
-    let ignores_peers = match call.fun.name() {
-        "rank" | "dense_rank" | "percent_rank" | "cume_dist" => return Ok(()),
-        "row_number" | "ntile" | "lag" | "lead" | "first_value" | "last_value" | "nth_value" => true,
-        _ => matches!(call.fun, WindowFunctionDefinition::AggregateUDF(_)),
+    let ignores_peers = match Kind::over_window(&call.fun) {
+        Kind::Rank | Kind::DenseRank | Kind::PercentRank | Kind::CumeDist => return Ok(()),
+        kind => kind.has(Property::IgnoresPeers) || matches!(call.fun, WindowFunctionDefinition::AggregateUDF(_)),
     };
     if !ignores_peers || call.params.window_frame.units != WindowFrameUnits::Rows {
         return Err(declined("a window over peers"));

@@ -7,10 +7,11 @@
 use super::numbered::{Numbered, Rewriter, columns_of};
 use super::references::{reference, resolved, substituted};
 use super::{Inputs, Query, Stage};
-use crate::subqueries::answer::{call, grouped};
+use crate::subqueries::answer::grouped;
 use crate::subqueries::pace::RUNS_PER_PLAN;
 use crate::subqueries::runs::Run;
 use crate::subqueries::tables::{TableOf, is_stored_time};
+use aggregates::Kind;
 use arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch};
 use arrow::compute::{and_not, cast, concat_batches, filter, filter_record_batch, is_not_null};
 use arrow::datatypes::{DataType, Field, Int64Type, SchemaRef, TimeUnit};
@@ -90,10 +91,11 @@ impl Rewriter<'_> {
     pub(super) fn extreme_row(&self, aggregate: &Aggregate) -> Option<LogicalPlan> {
         let ([], [call]) = (&aggregate.group_expr[..], &aggregate.aggr_expr[..]) else { return None };
         let Expr::AggregateFunction(call) = call.clone().unalias() else { return None };
-        let ("min" | "max", [key], None) = (call.func.name(), &call.params.args[..], &call.params.filter) else {
+        let (Kind::Min | Kind::Max, [key], None) = (Kind::of(&call.func), &call.params.args[..], &call.params.filter)
+        else {
             return None;
         };
-        let expr = vec![key.clone().sort(call.func.name() == "min", false)];
+        let expr = vec![key.clone().sort(Kind::of(&call.func) == Kind::Min, false)];
         let sort = Sort { expr, input: Arc::clone(&aggregate.input), fetch: Some(1) };
         self.closed(&sort).map(|_| LogicalPlan::Sort(sort))
     }
@@ -203,7 +205,8 @@ impl Ends {
         }
         conditions.retain(|it| it.column_refs().len() == 1);
         let scan = LogicalPlan::TableScan(TableScan { filters: conditions.clone(), ..scan.clone() });
-        let extreme = call(if self.ascends { "min" } else { "max" }, key.clone());
+        let kind = if self.ascends { Kind::Min } else { Kind::Max };
+        let extreme = kind.call(key.clone());
         Some(Near::Stored(Box::new(grouped(filtered(scan, conditions).ok()?, vec![extreme]).ok()?)))
     }
 }

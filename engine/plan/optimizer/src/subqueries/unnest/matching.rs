@@ -9,9 +9,10 @@
 //! answer is NULL if S has a NULL, or if x is NULL and S has rows; else false.
 
 use super::{Asking, Pulled, Reach, Wanted, exchanged, has_fixed_rows, pulled};
-use crate::subqueries::answer::{Question, call, grouped};
+use crate::subqueries::answer::{Question, grouped};
 use crate::subqueries::columns::MARK;
 use crate::subqueries::outer::{from_outside, once};
+use aggregates::Kind;
 use arrow::datatypes::DataType;
 use datafusion::common::{Column, DFSchema, JoinType, NullEquality, Result, ScalarValue, TableReference};
 use datafusion::logical_expr::utils::can_hash;
@@ -130,7 +131,7 @@ fn not_before(input: &DFSchema, question: &Question, inner: &LogicalPlan) -> Res
         let times = matches!(value, Expr::Column(_)) && matches!(value.get_type(input)?, DataType::Timestamp(..));
         if times && is_latest(inner, &output)? && has_fixed_rows(inner) {
             let least = format!("{MARK}least");
-            let least = grouped(inner.clone(), vec![call("min", Expr::Column(output)).alias(least)])?;
+            let least = grouped(inner.clone(), vec![Kind::Min.call(Expr::Column(output)).alias(least)])?;
             return Ok(Some(value.clone().gt_eq(once(least))));
         }
     }
@@ -151,7 +152,8 @@ fn is_latest(plan: &LogicalPlan, output: &Column) -> Result<bool> {
         }
         LogicalPlan::Aggregate(aggregate) if !aggregate.group_expr.is_empty() => {
             let call = at.checked_sub(aggregate.group_expr.len()).and_then(|at| aggregate.aggr_expr.get(at));
-            matches!(call.cloned().map(Expr::unalias), Some(Expr::AggregateFunction(call)) if call.func.name() == "max")
+            let call = call.cloned().map(Expr::unalias);
+            matches!(call, Some(Expr::AggregateFunction(call)) if Kind::of(&call.func) == Kind::Max)
         }
         _ => false,
     })
@@ -200,7 +202,7 @@ pub fn mark(
     let ([value], true) = (&values[..], has_fixed_rows(inner)) else { return Ok(None) };
     let (rows, known) = (format!("{MARK}rows"), format!("{MARK}known"));
     let output = Expr::Column(inner.schema().columns().swap_remove(0));
-    let counts = vec![call("count", lit(1_i64)).alias(&rows), call("count", output).alias(&known)];
+    let counts = vec![Kind::Count.call(lit(1_i64)).alias(&rows), Kind::Count.call(output).alias(&known)];
     let counted = grouped(inner.clone(), counts)?;
     let column = |name: &str| Expr::Column(Column::new_unqualified(name));
     // 0: no rows; 1: none of them NULL; 2: one of them NULL.

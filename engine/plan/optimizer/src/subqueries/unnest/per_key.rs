@@ -9,18 +9,18 @@ use super::choice::{Sorted, prefers_join};
 use super::{Asking, Numbers, Pulled, Reach, Wanted, pulled};
 use crate::subqueries::outer::{from_outside, has_nested_use};
 use crate::subqueries::tables::is_stored_time;
+use aggregates::Kind;
 use arrow::datatypes::DataType;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Column, DFSchema, ExprSchema, Result};
 use datafusion::logical_expr::expr::{Sort as SortExpr, WindowFunction};
 use datafusion::logical_expr::{
     Aggregate, BinaryExpr, Distinct, Expr, ExprFunctionExt, ExprSchemable, FetchType, Limit, LogicalPlan, Operator,
-    SkipType, Window, WindowFunctionDefinition, lit,
+    SkipType, Window, lit,
 };
 use functions::effects::Rewrite;
 use functions::time::gapfill::BUCKET;
 use semantics::plans::{filtered, projected};
-use semantics::registry::FUNCTIONS;
 use semantics::rules::effects::node_may;
 use std::sync::Arc;
 use types::PgType;
@@ -108,9 +108,7 @@ fn numbered(
     order: Vec<SortExpr>,
     numbers: &Numbers,
 ) -> Result<(LogicalPlan, Expr)> {
-    let function = FUNCTIONS.windows.get("row_number").cloned();
-    let function = WindowFunctionDefinition::WindowUDF(function.expect("it is registered"));
-    let call = Expr::from(WindowFunction::new(function, Vec::new()));
+    let call = Expr::from(WindowFunction::new(Kind::RowNumber.window(), Vec::new()));
     let window_keys = keys.iter().map(|(key, _)| Expr::Column(key.clone())).collect();
     let call = call.partition_by(window_keys);
     let call = if order.is_empty() { call.build()? } else { call.order_by(order).build()? };

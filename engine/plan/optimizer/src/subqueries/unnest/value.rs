@@ -12,11 +12,12 @@
 
 use super::per_key::{is_sorted, keys};
 use super::{Asking, Numbers, Pulled, Wanted, exchanged, is_volatile, pulled, sees_order};
-use crate::subqueries::answer::{self, call};
+use crate::subqueries::answer;
 use crate::subqueries::columns::MARK;
 use crate::subqueries::node::Kind;
 use crate::subqueries::outer::{from_outside, has_nested_use, once_if_read};
 use crate::subqueries::tables::{TableOf, unique_keys};
+use aggregates::Kind::{Count, FirstValue};
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Column, JoinType, Result, ScalarValue, TableReference};
 use datafusion::logical_expr::expr::{AggregateFunction, Case, Sort as SortExpr};
@@ -28,7 +29,6 @@ use functions::internal::subquery::SINGLE_ROW;
 use proto::budget::allowance;
 use semantics::plans::size::expr_bytes;
 use semantics::plans::{filtered, projected};
-use semantics::registry::FUNCTIONS;
 use semantics::rules::effects::{expr_may, node_may};
 use std::sync::Arc;
 
@@ -272,9 +272,8 @@ fn read(outputs: &[Expr]) -> Vec<(Column, String)> {
 }
 
 fn first_value(column: &Column, order: &[SortExpr]) -> Expr {
-    let function = Arc::clone(FUNCTIONS.aggregate("first_value").expect("it is registered"));
     let args = vec![Expr::Column(column.clone())];
-    Expr::AggregateFunction(AggregateFunction::new_udf(function, args, false, None, order.to_vec(), None))
+    Expr::AggregateFunction(AggregateFunction::new_udf(FirstValue.function(), args, false, None, order.to_vec(), None))
 }
 
 fn first(
@@ -305,7 +304,7 @@ fn only(
     }
     let count = format!("{MARK}rows");
     let calls = columns.iter().map(|(column, name)| first_value(column, &[]).alias(name));
-    let calls = calls.chain([call("count", lit(1_i64)).alias(&count)]).collect();
+    let calls = calls.chain([Count.call(lit(1_i64)).alias(&count)]).collect();
     let grouped = LogicalPlan::Aggregate(Aggregate::try_new(Arc::new(plan), group_keys(keys), calls)?);
     Side::new(grouped, relation, keys.len(), columns, Some(&count))
 }

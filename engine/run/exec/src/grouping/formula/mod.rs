@@ -12,6 +12,7 @@ mod wide;
 pub(crate) use term::Term;
 
 use crate::grouping::case::{Expr, Operands};
+use aggregates::Kind;
 use arrow::array::{ArrayRef, BooleanArray, Float64Array, Int32Array, Int64Array, RecordBatch};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::{DataType, Schema};
@@ -59,7 +60,7 @@ impl Formula {
     /// For the argument of a `sum` or an `avg` that takes the rows of `input`, not states.
     pub fn of_argument(function: &AggregateFunctionExpr, input: &Schema, operands: &Operands<'_>) -> Option<Formula> {
         let [argument] = &function.expressions()[..] else { return None };
-        let is_total = matches!(function.fun().name(), "sum" | "avg") && function.order_bys().is_empty();
+        let is_total = matches!(Kind::of(function.fun()), Kind::Sum | Kind::Avg) && function.order_bys().is_empty();
         if !is_total || function.is_distinct() || argument.data_type(input).ok()? != FREE {
             return None;
         }

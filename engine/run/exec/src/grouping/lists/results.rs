@@ -4,7 +4,7 @@ use super::Lists;
 use super::rows::Block;
 use crate::grouping::sort::{Entry, in_order};
 use aggregates::windows::columns::{Frame, Frames, over_frames};
-use aggregates::{BETWEEN, Choice, Pick, discrete};
+use aggregates::{Choice, Kind, Pick, discrete};
 use arrow::array::{
     Array, ArrayRef, AsArray, Float64Array, LargeStringBuilder, ListArray, RecordBatch, RecordBatchOptions, UInt32Array,
 };
@@ -53,22 +53,22 @@ impl Finish {
                 value,
                 DataType::Utf8 | DataType::BinaryView | DataType::Boolean | DataType::FixedSizeBinary(_)
             );
-        let pick = match (function.fun().name(), function.is_distinct()) {
-            ("count", true) if is_flat && function.expressions().len() == 1 => return Some(Finish::Count),
-            (name @ ("sum" | "avg" | "stddev" | "stddev_pop" | "variance" | "var_pop"), true) if is_flat => {
-                return over_frames(name, function.field().data_type()).map(|_| Finish::Measure);
+        let pick = match (Kind::of(function.fun()), function.is_distinct()) {
+            (Kind::Count, true) if is_flat && function.expressions().len() == 1 => return Some(Finish::Count),
+            (kind, true) if is_flat && (matches!(kind, Kind::Sum | Kind::Avg) || kind.spread().is_some()) => {
+                return over_frames(kind, function.field().data_type()).map(|_| Finish::Measure);
             }
             _ if function.order_bys().is_empty() || value.is_null() => return None,
-            ("array_agg", is_distinct) if !is_distinct || (is_flat && !value.is_floating()) => {
+            (Kind::ArrayAgg, is_distinct) if !is_distinct || (is_flat && !value.is_floating()) => {
                 return Some(Finish::Array);
             }
-            ("string_agg", _) if *value == DataType::Utf8 => {
+            (Kind::StringAgg, _) if *value == DataType::Utf8 => {
                 let delimiter = constant(function.expressions().get(1)?)?;
                 return Some(Finish::Text(delimiter.try_as_str()?.unwrap_or_default().to_owned()));
             }
-            ("mode", false) if is_flat => Pick::Mode,
-            ("percentile_disc", false) if is_flat => Pick::Percentile,
-            (BETWEEN, false) if *value == DataType::Float64 => Pick::Between,
+            (Kind::Mode, false) if is_flat => Pick::Mode,
+            (Kind::PercentileDisc, false) if is_flat => Pick::Percentile,
+            (Kind::PercentileContList, false) if *value == DataType::Float64 => Pick::Between,
             _ => return None,
         };
         OrderedSet::of(function, pick).map(|set| Finish::OrderedSet(Box::new(set)))
@@ -182,7 +182,7 @@ fn measured(block: &Block, function: &AggregateFunctionExpr) -> Result<ArrayRef>
         }
         values = take(&values, &UInt32Array::from(kept), None)?;
     }
-    let mut measure = over_frames(function.fun().name(), function.field().data_type()).expect("it was asked before");
+    let mut measure = over_frames(Kind::of(function.fun()), function.field().data_type()).expect("it was asked before");
     measure(&[values], &Frames { list: &list, grown_to: Some(0) })
 }
 

@@ -9,6 +9,7 @@ use crate::operators::best_first::Bound;
 use crate::operators::buckets::with_columns;
 use crate::operators::filter::sieve::SieveExec;
 use crate::operators::sort::sequence::{over, source};
+use aggregates::Kind;
 use arrow::array::{Array, AsArray, BooleanArray, RecordBatch};
 use arrow::compute::{SortOptions, filter_record_batch};
 use arrow::datatypes::TimestampMicrosecondType;
@@ -69,15 +70,15 @@ impl BoundExec {
 
 fn extreme(aggregate: &AggregateExec) -> Option<(Option<BoundScan>, usize, Wanted)> {
     let ([function], [None]) = (aggregate.aggr_expr(), aggregate.filter_expr()) else { return None };
-    let name = function.fun().name();
-    if !aggregate.group_expr().is_true_no_grouping() || !matches!(name, "min" | "max") {
+    let kind = Kind::of(function.fun());
+    if !aggregate.group_expr().is_true_no_grouping() || !matches!(kind, Kind::Min | Kind::Max) {
         return None;
     }
     let [argument] = &function.expressions()[..] else { return None };
     let column = argument.downcast_ref::<Column>()?.index();
     let (scan, at) = source(aggregate.input(), column)?;
     (function.field().data_type() == scan.schema().field(at).data_type()).then_some(())?;
-    let scan = scan.best_first(at, SortOptions { descending: name == "max", nulls_first: false }, false, None)?;
+    let scan = scan.best_first(at, SortOptions { descending: kind == Kind::Max, nulls_first: false }, false, None)?;
     let wanted = Wanted::Extreme(scan.bound()?, Arc::clone(function));
     Some((Some(scan), column, wanted))
 }

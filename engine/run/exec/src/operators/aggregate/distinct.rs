@@ -4,6 +4,7 @@
 use super::hashed::add_empty_groups;
 use crate::grouping::accumulator;
 use crate::operators::buckets::{Batches, listed, with_columns};
+use aggregates::Kind;
 use arrow::array::{Array, ArrayRef, AsArray, ListArray, RecordBatch, UInt32Array};
 use arrow::buffer::OffsetBuffer;
 use arrow::compute::{interleave, take};
@@ -16,7 +17,6 @@ use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_plan::aggregates::AggregateExec;
 use functions::keys::nested_keys::keys;
 use futures::{StreamExt, TryStreamExt, stream};
-use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 use types::PgType;
 use types::numeric::FREE as NUMERIC;
@@ -30,9 +30,9 @@ pub(super) fn listed_value(function: &AggregateFunctionExpr) -> Option<FieldRef>
     let states = function.is_distinct().then(|| function.state_fields().ok())??;
     let [state] = &states[..] else { return None };
     let DataType::List(element) = state.data_type() else { return None };
-    let is_plain = match function.fun().name() {
-        "count" => true,
-        "sum" | "avg" => element.data_type().is_numeric() || *element.data_type() == NUMERIC,
+    let is_plain = match Kind::of(function.fun()) {
+        Kind::Count => true,
+        Kind::Sum | Kind::Avg => element.data_type().is_numeric() || *element.data_type() == NUMERIC,
         _ => false,
     };
     (is_plain && function.order_bys().is_empty()).then(|| Arc::clone(element))
@@ -57,9 +57,9 @@ pub(super) fn without_distinct(
 
 /// An aggregate that picks one of the values in a `column` of `rows`. Each value is a state of it.
 pub(super) fn any_value(rows: SchemaRef, column: usize) -> Result<Arc<AggregateFunctionExpr>> {
-    let min = Arc::clone(FUNCTIONS.aggregate("min").expect("it is registered"));
+    let min = Kind::Min.function();
     let call = AggregateExprBuilder::new(min, vec![Arc::new(Column::new(rows.field(column).name(), column))]);
-    Ok(Arc::new(call.schema(rows).alias("min").build()?))
+    Ok(Arc::new(call.schema(rows).alias(Kind::Min.name()).build()?))
 }
 
 pub(crate) fn has_lists(aggregate: &AggregateExec) -> bool {

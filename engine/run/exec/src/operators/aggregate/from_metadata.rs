@@ -11,6 +11,7 @@ use crate::bind::BoundScan;
 use crate::operators::best_first::Bound;
 use crate::operators::filter::sieve::SieveExec;
 use crate::operators::substitute::{Operator, Run, SubstituteExec};
+use aggregates::Kind;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch};
 use arrow::compute::{cast, filter, filter_record_batch};
 use arrow::datatypes::{DataType, Int64Type, TimeUnit};
@@ -217,12 +218,14 @@ impl Function {
         if function.is_distinct() || function.ignore_nulls() || !function.order_bys().is_empty() {
             return None;
         }
-        let (name, arguments) = (function.fun().name(), function.expressions());
-        Some(match (name, &arguments[..]) {
-            ("count", [only]) if is_value(only) => Function::Count(None),
-            ("count", [only]) => Function::Count(Some(source(only, sources)?)),
-            ("min" | "max", [only]) => Function::Extreme { column: source(only, sources)?, is_max: name == "max" },
-            ("first" | "last", [value, key]) => {
+        let (kind, arguments) = (Kind::of(function.fun()), function.expressions());
+        Some(match (kind, &arguments[..]) {
+            (Kind::Count, [only]) if is_value(only) => Function::Count(None),
+            (Kind::Count, [only]) => Function::Count(Some(source(only, sources)?)),
+            (Kind::Min | Kind::Max, [only]) => {
+                Function::Extreme { column: source(only, sources)?, is_max: kind == Kind::Max }
+            }
+            (Kind::First | Kind::Last, [value, key]) => {
                 let is_integer = |at: &usize| {
                     matches!(
                         scan.schema().field(*at).data_type(),
@@ -230,7 +233,7 @@ impl Function {
                     )
                 };
                 let key = source(key, sources).filter(is_integer)?;
-                Function::Bookend { value: source(value, sources)?, key, is_max: name == "last" }
+                Function::Bookend { value: source(value, sources)?, key, is_max: kind == Kind::Last }
             }
             _ => return None,
         })

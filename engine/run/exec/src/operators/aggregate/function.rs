@@ -8,6 +8,7 @@ use crate::operators::comparisons::vectorized;
 use crate::operators::dictionary::{over_any_codes, takes_codes};
 use crate::operators::expressions::{prepared, with_operands};
 use aggregates::runs::{Fold, Runs, fold, masked};
+use aggregates::{Kind, Property};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, UInt32Array};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::take_arrays;
@@ -155,8 +156,7 @@ fn conditional(function: &AggregateFunctionExpr, input: &Schema) -> Option<[Arc<
     let (None, [(condition, value)], None) = (case.expr(), case.when_then_expr(), case.else_expr()) else {
         return None;
     };
-    let skips_nulls =
-        matches!(function.fun().name(), "count" | "sum" | "avg" | "min" | "max") && function.order_bys().is_empty();
+    let skips_nulls = Kind::of(function.fun()).has(Property::Simple) && function.order_bys().is_empty();
     let is_plain =
         (value.is::<Column>() || value.is::<Literal>()) && condition.data_type(input).ok()? == DataType::Boolean;
     (skips_nulls && is_plain).then(|| [Arc::clone(condition), Arc::clone(value)])

@@ -5,6 +5,7 @@ use super::distinct::empty_states;
 use super::hashed::Aggregation;
 use crate::operators::buckets::with_columns;
 use crate::operators::substitute::{Operator, Run};
+use aggregates::{Kind, Property};
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use arrow::datatypes::SchemaRef;
 use datafusion::common::Result;
@@ -28,9 +29,9 @@ impl GroupingSets {
     /// `None` if it has no sets, or a function whose result could show that rows were put into another order.
     pub fn of(aggregate: &AggregateExec) -> Result<Option<GroupingSets>> {
         let (groups, functions) = (aggregate.group_expr(), aggregate.aggr_expr());
-        let ignores_order = functions.iter().all(|function| {
-            matches!(function.fun().name(), "count" | "sum" | "avg" | "min" | "max") && function.order_bys().is_empty()
-        });
+        let ignores_order = functions
+            .iter()
+            .all(|function| Kind::of(function.fun()).has(Property::Simple) && function.order_bys().is_empty());
         if *aggregate.mode() != AggregateMode::Partial || groups.is_single() || groups.is_empty() || !ignores_order {
             return Ok(None);
         }

@@ -10,6 +10,7 @@ use crate::grouping::groups::Groups;
 use crate::operators::buckets::{HELD_BYTES_MIN, deferred, with_columns};
 use crate::operators::dictionary::over_any_codes;
 use crate::operators::substitute::{Operator, Run};
+use aggregates::Kind;
 use arrow::array::{BooleanArray, RecordBatch, new_null_array};
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::common::{DataFusionError, Result};
@@ -316,8 +317,8 @@ pub(super) fn twins(aggregate: &AggregateExec) -> Vec<Option<usize>> {
     let (input, merges) = (aggregate.input().schema(), aggregate.mode().input_mode() == AggregateInputMode::Partial);
     let totals = aggregate.aggr_expr().iter().zip(aggregate.filter_expr()).map(|(function, filter)| {
         let is_plain = !merges && filter.is_none() && !function.is_distinct() && function.order_bys().is_empty();
-        let argument =
-            function.expressions().pop().filter(|_| is_plain && matches!(function.fun().name(), "sum" | "avg"))?;
+        let is_total = matches!(Kind::of(function.fun()), Kind::Sum | Kind::Avg);
+        let argument = function.expressions().pop().filter(|_| is_plain && is_total)?;
         (argument.data_type(&input).ok()? == types::numeric::FREE).then_some(argument.downcast_ref::<Column>()?.index())
     });
     let totals: Vec<Option<usize>> = totals.collect();

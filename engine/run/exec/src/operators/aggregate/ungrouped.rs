@@ -12,6 +12,7 @@ use crate::operators::dictionary::{coded, computes_on_texts, over_codes, takes_c
 use crate::operators::expressions::{has_kernels, prepared, with_operands};
 use crate::operators::steps::has_steps;
 use crate::operators::substitute::{Operator, Run};
+use aggregates::Kind;
 use aggregates::runs::{Fold, Runs, fold};
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::compute::filter_record_batch;
@@ -91,7 +92,7 @@ fn batch_sums(aggregate: &AggregateExec, given: &Schema) -> Vec<Option<BatchSums
 fn folds(aggregate: &AggregateExec) -> Vec<Option<(Fold, DataType)>> {
     let (input, merges) = (aggregate.input().schema(), aggregate.mode().input_mode() == AggregateInputMode::Partial);
     let folds = aggregate.aggr_expr().iter().map(|function| {
-        let pays = matches!(function.fun().name(), "sum" | "avg") || *function.field().data_type() == FREE;
+        let pays = matches!(Kind::of(function.fun()), Kind::Sum | Kind::Avg) || *function.field().data_type() == FREE;
         let fold = (pays && !merges).then(|| fold(function, &input))??;
         Some((fold, function.state_fields().ok()?.last()?.data_type().clone()))
     });
