@@ -111,7 +111,7 @@ impl FirstInOrder {
 }
 
 /// These rows, without a hold on the bytes of the others.
-fn copied(values: &ArrayRef, rows: Vec<u32>) -> Result<ArrayRef> {
+pub(crate) fn copied(values: &ArrayRef, rows: Vec<u32>) -> Result<ArrayRef> {
     let taken = take(values, &UInt32Array::from(rows), None)?;
     Ok(match taken.data_type() {
         DataType::BinaryView => Arc::new(taken.as_binary_view().gc()),

@@ -1,9 +1,10 @@
 //! `first_value` without an order, for all groups at once. It gives each group of numerics, intervals or `jsonb` the value that it shows.
 //! DataFusion keeps an accumulator for each group; the states here are the same: the value, and whether there is one.
 
+use crate::first_in_order::copied;
 use crate::passes;
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, UInt32Array, new_null_array};
-use arrow::compute::{interleave, take};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, new_null_array};
+use arrow::compute::interleave;
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
@@ -59,10 +60,7 @@ impl GroupsAccumulator for FirstValues {
         if rows.is_empty() {
             return Ok(());
         }
-        let mut piece = take(&values[0], &UInt32Array::from(rows), None)?;
-        if let Some(views) = piece.as_binary_view_opt() {
-            piece = Arc::new(views.gc());
-        }
+        let piece = copied(&values[0], rows)?;
         self.set_count += piece.len();
         self.pieces_bytes += piece.get_array_memory_size();
         self.pieces.push(piece);

@@ -121,24 +121,11 @@ impl Runs<'_> {
         let starts = [0].into_iter().chain(self.ends.iter().map(|end| *end as usize));
         starts.zip(self.ends).map(|(start, end)| start..*end as usize)
     }
-
-    /// Calls `visit` with the rows of each run that has some, and `end` behind each run.
-    fn walk<A: Default>(&self, mut visit: impl FnMut(&mut A, Range<usize>), mut end: impl FnMut(A)) {
-        for run in self.ranges() {
-            let mut state = A::default();
-            if !run.is_empty() {
-                visit(&mut state, run);
-            }
-            end(state);
-        }
-    }
 }
 
 fn counts(rows: usize, runs: &Runs<'_>) -> ArrayRef {
     debug_assert_eq!(runs.ends.last().map_or(0, |end| *end as usize), rows);
-    let mut counts = Vec::with_capacity(runs.ends.len());
-    runs.walk(|count: &mut i64, rows| *count += rows.len() as i64, |count| counts.push(count));
-    Arc::new(Int64Array::from(counts))
+    Arc::new(Int64Array::from_iter_values(runs.ranges().map(|run| run.len() as i64)))
 }
 
 /// The sums of the runs and how many values are in each. States have room for them: nothing wraps.
@@ -148,16 +135,8 @@ fn added<T: ArrowPrimitiveType, S: ArrowPrimitiveType>(
     sum_of: impl Fn(&[T::Native]) -> S::Native,
 ) -> (Vec<S::Native>, Vec<u64>) {
     let values = values.as_primitive::<T>().values();
-    let (mut sums, mut counts) = (Vec::with_capacity(runs.ends.len()), Vec::with_capacity(runs.ends.len()));
-    let visit = |(sum, count): &mut (S::Native, u64), rows: Range<usize>| {
-        *count = rows.len() as u64;
-        *sum = sum_of(&values[rows]);
-    };
-    runs.walk(visit, |(sum, count)| {
-        sums.push(sum);
-        counts.push(count);
-    });
-    (sums, counts)
+    let sum = |run: &[T::Native]| if run.is_empty() { S::default_value() } else { sum_of(run) };
+    runs.ranges().map(|run| (sum(&values[run.clone()]), run.len() as u64)).unzip()
 }
 
 fn sum_of<N: Copy + Into<S>, S: ArrowNativeTypeOp>(values: &[N]) -> S {
@@ -230,22 +209,17 @@ fn extremes<T: ArrowPrimitiveType>(
     state: &DataType,
     runs: &Runs<'_>,
     bounds: impl Fn(Kernels, &[T::Native]) -> Option<(T::Native, T::Native)>,
-    pick: impl Fn(T::Native, T::Native) -> T::Native + Copy,
+    pick: impl Fn(T::Native, T::Native) -> T::Native,
 ) -> Option<Vec<ArrayRef>> {
     let values = values.as_primitive::<T>().values();
     let (mut found, mut counts) = (Vec::with_capacity(runs.ends.len()), Vec::with_capacity(runs.ends.len()));
-    let mut ordered = true;
-    let visit = |best: &mut Option<T::Native>, rows: Range<usize>| {
-        let picked = bounds(Kernels::best(), &values[rows]).map(|(min, max)| pick(min, max));
-        ordered &= picked.is_some();
-        *best = best.iter().copied().chain(picked).reduce(pick);
-    };
-    runs.walk(visit, |best| {
-        counts.push(best.is_some().into());
-        found.push(best.unwrap_or_default());
-    });
+    for run in runs.ranges() {
+        counts.push(run.len() as u64);
+        let ends = if run.is_empty() { None } else { Some(bounds(Kernels::best(), &values[run])?) };
+        found.push(ends.map(|(min, max)| pick(min, max)).unwrap_or_default());
+    }
     let found = PrimitiveArray::<T>::new(found.into(), where_counted(&counts)).with_data_type(state.clone());
-    ordered.then(|| vec![Arc::new(found) as ArrayRef])
+    Some(vec![Arc::new(found)])
 }
 
 /// The greatest numeric of each run, or the least if `inverted` has all bits set. `None` unless all lie within their views.
@@ -253,13 +227,11 @@ fn numeric_extremes(values: &ArrayRef, runs: &Runs<'_>, inverted: u128) -> Optio
     let views = Some(values.as_binary_view()).filter(|values| values.data_buffers().is_empty())?.views();
     let (mut found, mut counts) = (Vec::with_capacity(runs.ends.len()), Vec::with_capacity(runs.ends.len()));
     // With the length behind them, the bytes compare as one big-endian integer.
-    let visit = |best: &mut Option<u128>, rows: Range<usize>| {
-        *best = (*best).max(views[rows].iter().map(|view| view.rotate_right(32).swap_bytes() ^ inverted).max());
-    };
-    runs.walk(visit, |best| {
+    for run in runs.ranges() {
+        let best = views[run].iter().map(|view| view.rotate_right(32).swap_bytes() ^ inverted).max();
         counts.push(u64::from(best.is_some()));
         found.push(best.map_or(0, |key| (key ^ inverted).swap_bytes().rotate_left(32)));
-    });
+    }
     Some(vec![Arc::new(ViewMaker::default().finish(found, where_counted(&counts)))])
 }
 
