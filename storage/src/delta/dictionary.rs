@@ -6,7 +6,7 @@
 use super::budget::{Budget, Charge};
 use super::entries::{Entries, PIECE_BYTES};
 use super::short_texts::ShortTexts;
-use crate::delta::threshold::Threshold;
+use crate::delta::threshold;
 use arrow::array::{Array, ArrayRef, StringArray, UInt32Array};
 use arrow::buffer::{Buffer, OffsetBuffer};
 use hashbrown::HashTable;
@@ -16,8 +16,8 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Up to this size a dictionary grows although nothing repeats, and up to the second although little does.
-const TRIAL_BYTES: Threshold = Threshold { usual: 512 << 10, in_tests: 1 << 10 };
-const MODEST_BYTES: Threshold = TRIAL_BYTES.times(16);
+const TRIAL_BYTES: usize = threshold(512 << 10, 1 << 10);
+const MODEST_BYTES: usize = TRIAL_BYTES * 16;
 /// All entries must fit into one array.
 const BYTES_MAX: usize = 1 << 30;
 /// An entry's offset, its slot in a table that is two thirds full, and its place in the sorted order.
@@ -71,7 +71,7 @@ impl Dictionary {
         let bytes = writer.bytes;
         writer.charge.resize(bytes);
         self.len.store(writer.codes.len() as u32, Ordering::Relaxed);
-        if writer.tail.len() >= PIECE_BYTES.get() {
+        if writer.tail.len() >= PIECE_BYTES {
             writer.freeze();
             *self.frozen.lock() = writer.frozen.clone();
         }
@@ -156,8 +156,8 @@ impl Writer {
     fn pays(&self, more_rows: usize, expected: usize) -> bool {
         let (entries, rows) = (self.codes.len(), self.rows_count + more_rows);
         entries < expected
-            || self.bytes <= TRIAL_BYTES.get()
-            || (self.bytes <= MODEST_BYTES.get() && entries <= rows - rows / 32)
+            || self.bytes <= TRIAL_BYTES
+            || (self.bytes <= MODEST_BYTES && entries <= rows - rows / 32)
             || entries <= rows / 2
     }
 

@@ -1,6 +1,6 @@
 //! The frozen entries of a dictionary, in immutable pieces that are read without a lock.
 
-use crate::delta::threshold::Threshold;
+use crate::delta::threshold;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanBufferBuilder, StringArray, StringBuilder, UInt32Array};
 use arrow::compute::{concat, take};
 use proto::{PredicateKind, Scalar, in_place};
@@ -9,11 +9,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 /// Larger pieces are copied only for those who read a good part of them.
-pub(super) const PIECE_BYTES: Threshold = Threshold { usual: 4 << 20, in_tests: 256 };
+pub(super) const PIECE_BYTES: usize = threshold(4 << 20, 256);
 /// A piece is sorted once it has been searched so many times.
 const SEARCHES_MIN: usize = 2;
 /// The comparisons of a binary search cost as much as a look at so many entries.
-const SEARCH_ENTRIES: Threshold = Threshold { usual: 16, in_tests: 1 };
+const SEARCH_ENTRIES: usize = threshold(16, 1);
 
 #[derive(Clone, Default)]
 pub(super) struct Entries {
@@ -61,7 +61,7 @@ impl Entries {
         self.pieces.push((start, Piece::new(texts)));
         while let [.., (_, older), (_, newer)] = &self.pieces[..]
             && older.texts.len() <= 2 * newer.texts.len()
-            && older.texts.value_data().len() < PIECE_BYTES.get()
+            && older.texts.value_data().len() < PIECE_BYTES
         {
             self.unite_from(self.pieces.len() - 2);
         }
@@ -127,7 +127,7 @@ impl Piece {
         let is_searchable = |kind: &PredicateKind| match kind {
             PredicateKind::Range { min, max } => min.iter().chain(max).all(is_text),
             PredicateKind::OneOf(values) => {
-                values.len() * SEARCH_ENTRIES.get() <= self.texts.len() && values.as_texts().is_some()
+                values.len() * SEARCH_ENTRIES <= self.texts.len() && values.as_texts().is_some()
             }
             _ => false,
         };

@@ -8,7 +8,7 @@ use super::id_filter::folded_keys;
 use super::selected::SelectedKeys;
 use super::verdict::{Verdict, verdict};
 use super::view::DeltaView;
-use crate::delta::threshold::Threshold;
+use crate::delta::threshold;
 use arrow::array::{AsArray, BooleanBufferBuilder};
 use arrow::buffer::{BooleanBuffer, ScalarBuffer};
 use proto::{ColumnId, ColumnPredicate, PredicateKind};
@@ -17,7 +17,7 @@ use segment::{by_code, matches_rows};
 use std::sync::Arc;
 
 /// A lookup in the index costs as much as a look at so many rows.
-const LOOKUP_ROWS: Threshold = Threshold { usual: 64, in_tests: 2 };
+const LOOKUP_ROWS: usize = threshold(64, 2);
 /// A dictionary with more entries for each row to be read is not evaluated; the rows are. Entries that a binary search can
 /// find are much cheaper.
 const ENTRIES_PER_ROW_MAX: usize = 2;
@@ -55,7 +55,7 @@ impl Filter {
                 entries: Some(matches.entries.clone()),
             }));
         }
-        for (at, predicate) in predicates.iter().enumerate().filter(|_| rows_count > LOOKUP_ROWS.get()) {
+        for (at, predicate) in predicates.iter().enumerate().filter(|_| rows_count > LOOKUP_ROWS) {
             let column = predicate.column;
             if let PredicateKind::AnyOf(alternatives) = &predicate.kind {
                 filter.unions.push(alternatives.chunks(1).map(|one| Filter::new(one, views, None)).collect());
@@ -121,7 +121,7 @@ impl Filter {
         }
         let indexed = rows.indexed_column().filter(|_| left.len() == rows.len());
         if let Some((set, column)) = self.sets_of(view).find(|(set, _)| Some(set.column) == indexed)
-            && let Some(values) = set.within(column).filter(|values| values.len() * LOOKUP_ROWS.get() <= rows.len())
+            && let Some(values) = set.within(column).filter(|values| values.len() * LOOKUP_ROWS <= rows.len())
             && let Some(found) = column.look_up(values)
         {
             left = Positions::of(found);

@@ -2,7 +2,7 @@
 //! time, with or without an index, and takes 2.5 bytes a row until the block is sealed.
 
 use super::column::{Column, Form};
-use crate::delta::threshold::Threshold;
+use crate::delta::threshold;
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::{DataType, Decimal128Type, Int64Type};
 use proto::{KeyList, PredicateKind, Scalar};
@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 /// With fewer rows for each value, comparing them is quick enough.
-const ROWS_PER_VALUE_MIN: Threshold = Threshold { usual: 8, in_tests: 2 };
+const ROWS_PER_VALUE_MIN: usize = threshold(8, 2);
 
 #[derive(Default)]
 pub(super) struct IdFilter {
@@ -25,7 +25,7 @@ impl Column {
     pub(super) fn may_have_id(&self, kind: &PredicateKind) -> bool {
         let PredicateKind::OneOf(values) = kind else { return true };
         let has_ids = self.form == Form::Uuid || *self.array.data_type() == DataType::Utf8;
-        let pays = has_ids && values.len() * ROWS_PER_VALUE_MIN.get() <= self.array.len();
+        let pays = has_ids && values.len() * ROWS_PER_VALUE_MIN <= self.array.len();
         if !pays || !self.ids.was_wanted.swap(true, Ordering::Relaxed) {
             return true;
         }

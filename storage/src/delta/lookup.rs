@@ -2,7 +2,7 @@
 //! hashes that writes look through for duplicates finds them without a look at all the others.
 
 use super::rows::DeltaRows;
-use crate::delta::threshold::Threshold;
+use crate::delta::threshold;
 use arrow::array::{ArrayRef, Int64Array, StringArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, TimeUnit};
@@ -12,10 +12,10 @@ use std::sync::Arc;
 use wal::error::Result;
 
 /// Looking a key up costs as much as a look at so many rows.
-const KEY_ROWS: Threshold = Threshold { usual: 16, in_tests: 2 };
+const KEY_ROWS: usize = threshold(16, 2);
 
 /// Smaller blocks are filtered sooner than the key is hashed.
-const BLOCK_ROWS_MIN: Threshold = Threshold { usual: 256, in_tests: 2 };
+const BLOCK_ROWS_MIN: usize = threshold(256, 2);
 
 pub struct KeyLookup {
     columns: Vec<ColumnId>,
@@ -43,7 +43,7 @@ impl KeyLookup {
 
     /// Whether to use it for these rows. An index of series serves as well, and needs less memory than new hashes.
     pub(super) fn pays(&self, rows: &DeltaRows) -> bool {
-        rows.len() >= BLOCK_ROWS_MIN.get()
+        rows.len() >= BLOCK_ROWS_MIN
             && (rows.indexed_column().is_none_or(|id| !self.columns.contains(&id))
                 || rows.key_hashes(&self.columns).is_some())
     }
@@ -51,7 +51,7 @@ impl KeyLookup {
     /// Positions of the rows, removed ones included. `None`: only a look at each row can tell.
     pub fn positions(&mut self, rows: &DeltaRows) -> Result<Option<Vec<u32>>> {
         let types = self.columns.iter().map(|id| rows.data_type(*id).cloned()).collect::<Option<Vec<_>>>();
-        let Some(types) = types.filter(|_| self.keys_count <= rows.len().div_ceil(KEY_ROWS.get())) else {
+        let Some(types) = types.filter(|_| self.keys_count <= rows.len().div_ceil(KEY_ROWS)) else {
             return Ok(None);
         };
         if self.probe.as_ref().is_none_or(|(known, _)| *known != types) {

@@ -2,7 +2,7 @@
 
 use super::column::{Bounds, Column, is_integer};
 use super::view::DeltaView;
-use crate::delta::threshold::Threshold;
+use crate::delta::threshold;
 use arrow::array::{ArrayRef, Float64Array, Int64Array, new_null_array};
 use arrow::compute::cast;
 use arrow::datatypes::DataType;
@@ -11,7 +11,7 @@ use segment::projection::{Projection, ScanColumn};
 use wal::error::Result;
 
 /// Fewer rows are read sooner than described.
-const ROWS_MIN: Threshold = Threshold { usual: 256, in_tests: 1 };
+const ROWS_MIN: usize = threshold(256, 1);
 
 /// Removes the views that the sink takes, and returns how many visible rows they have.
 pub(super) fn offer(
@@ -21,7 +21,7 @@ pub(super) fn offer(
     sink: &dyn MetadataSink,
 ) -> Result<usize> {
     let whole = views.iter().filter(|view| view.is_whole()).collect::<Vec<_>>();
-    if whole.iter().map(|view| view.len()).sum::<usize>() < ROWS_MIN.get() {
+    if whole.iter().map(|view| view.len()).sum::<usize>() < ROWS_MIN {
         return Ok(0);
     }
     let parts = PartsMetadata {

@@ -38,7 +38,6 @@ mod rows;
 mod scan;
 mod selected;
 mod short_texts;
-mod threshold;
 mod verdict;
 mod view;
 mod watermarks;
@@ -54,11 +53,9 @@ pub use retired::Retired;
 pub use rows::{DeltaRows, bounds};
 pub use scan::DeltaScan;
 pub(crate) use selected::KeyDictionary;
-pub use threshold::lower_thresholds_for_tests;
 pub use view::DeltaView;
 pub use watermarks::{Arrival, Stamp};
 
-use crate::delta::threshold::Threshold;
 use crate::redo::Removal;
 use proto::CommitSeq;
 use roaring::RoaringBitmap;
@@ -67,13 +64,18 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use wal::Lsn;
 
+/// A size at which the code takes another path. The store's tests have few rows, and must meet all paths.
+const fn threshold(usual: usize, in_tests: usize) -> usize {
+    if cfg!(test) { in_tests } else { usual }
+}
+
 /// So many neighbours of about one size are merged. Tests have few rows, and should meet merged blocks.
-const MERGED_BLOCKS: Threshold = Threshold { usual: 8, in_tests: 3 };
+const MERGED_BLOCKS: usize = threshold(8, 3);
 /// Blocks that have more rows or bytes stay as they are: what a reader does once for each no longer matters.
 const SMALL_ROWS: u32 = 2048;
 const SMALL_BYTES: usize = 256 << 10;
 /// More small blocks than that are what versions that went have left behind.
-const SMALL_BLOCKS_MAX: Threshold = MERGED_BLOCKS.times(4);
+const SMALL_BLOCKS_MAX: usize = MERGED_BLOCKS * 4;
 
 #[derive(Default)]
 pub struct Delta {
@@ -127,14 +129,14 @@ impl Delta {
     /// From where on the last blocks are to be merged: eight are of one size, and none behind them is larger.
     fn due(&self) -> Option<usize> {
         let (mut largest, mut count) = (0, 0);
-        let last = self.blocks.iter().enumerate().rev().take(MERGED_BLOCKS.get() * MERGED_BLOCKS.get());
+        let last = self.blocks.iter().enumerate().rev().take(MERGED_BLOCKS * MERGED_BLOCKS);
         for (at, block) in last.take_while(|(_, block)| is_small(block)) {
             let size = size_class(block);
             if size > largest {
                 (largest, count) = (size, 0);
             }
             count += usize::from(size == largest);
-            if count == MERGED_BLOCKS.get() {
+            if count == MERGED_BLOCKS {
                 return Some(at);
             }
         }
@@ -201,7 +203,7 @@ impl Delta {
     /// Forgets writes.
     pub fn forget(&mut self, gone: &BTreeSet<Part>) {
         self.keep_without(|write| gone.contains(&write.part));
-        if self.blocks.iter().filter(|block| is_small(block)).count() > SMALL_BLOCKS_MAX.get() {
+        if self.blocks.iter().filter(|block| is_small(block)).count() > SMALL_BLOCKS_MAX {
             self.merge(0..self.blocks.len(), SMALL_ROWS);
         }
     }
@@ -230,7 +232,7 @@ fn is_small(block: &DeltaBlock) -> bool {
 
 /// Whether it may be decoded, under the store's lock, to be merged with a block of other forms.
 fn is_tiny(block: &DeltaBlock) -> bool {
-    block.len() < SMALL_ROWS / MERGED_BLOCKS.get() as u32
+    block.len() < SMALL_ROWS / MERGED_BLOCKS as u32
 }
 
 fn size_class(block: &DeltaBlock) -> u32 {

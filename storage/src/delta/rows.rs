@@ -5,7 +5,7 @@ use super::dictionary::SharedEntries;
 use super::intake::Intakes;
 use super::verdict::{Verdict, verdict};
 use super::watermarks::{Arrival, Stamp};
-use crate::delta::threshold::Threshold;
+use crate::delta::threshold;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, RecordBatchOptions};
 use arrow::compute::{cast, max, min};
 use arrow::datatypes::{DataType, Int64Type, Schema, SchemaRef, TimestampMicrosecondType};
@@ -25,7 +25,7 @@ const BATCH_OVERHEAD_BYTES: usize = 2 << 10;
 /// although a late row makes the blocks of its time build their hashes.
 const KEY_ROW_BYTES: usize = 16;
 /// Blocks of these sizes have an index of series, at two bytes a row.
-const INDEXED_ROWS_MIN: Threshold = Threshold { usual: 256, in_tests: 8 };
+const INDEXED_ROWS_MIN: usize = threshold(256, 8);
 const INDEXED_ROWS_MAX: usize = 1 << 16;
 /// Smaller writes to a table without a time stay plain. Such rows are mostly read and changed one by one.
 const ENCODED_BYTES_MIN: usize = 16 << 10;
@@ -141,8 +141,7 @@ impl DeltaRows {
     /// The column in which `Column::look_up` may be used.
     pub(super) fn indexed_column(&self) -> Option<ColumnId> {
         let has_integers = |id: &ColumnId| self.column(*id).is_some_and(|column| column.array.data_type().is_integer());
-        self.series_column
-            .filter(|id| (INDEXED_ROWS_MIN.get()..=INDEXED_ROWS_MAX).contains(&self.len) && has_integers(id))
+        self.series_column.filter(|id| (INDEXED_ROWS_MIN..=INDEXED_ROWS_MAX).contains(&self.len) && has_integers(id))
     }
 
     /// How many series the chunk's dictionary has, or 0.

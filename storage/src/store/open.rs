@@ -56,8 +56,6 @@ pub(super) fn open(
     let now = clock.elapsed();
     let log_dir = dir.join(LOG_DIR);
     let mut segment_next = manifest.segment_next;
-    #[cfg(test)]
-    crate::delta::lower_thresholds_for_tests();
     let intakes = Intakes::new(super::memory::intake_bytes_max(&options));
     let log = Log::open(Arc::clone(&vfs), &log_dir, log_options, &mut |lsn, bytes| {
         replay(&mut state, &intakes, &manifest, &places.local, &mut segment_next, lsn, &bytes, now)

@@ -2,7 +2,7 @@
 
 use super::cache::Subject;
 use super::{Listed, Selector};
-use crate::delta::threshold::Threshold;
+use crate::delta::threshold;
 use crate::delta::{DeltaRows, Dictionary};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanBufferBuilder, UInt32Array};
 use arrow::buffer::{BooleanBuffer, ScalarBuffer};
@@ -11,8 +11,8 @@ use segment::PAGE_ROWS;
 use std::sync::{Arc, Weak};
 
 /// A block gets witnesses if it has so many rows, and the classes have so many keys on average.
-const WITNESSED_ROWS_MIN: Threshold = Threshold { usual: 512, in_tests: 4 };
-const WITNESSED_KEYS_MIN: Threshold = Threshold { usual: 8, in_tests: 1 };
+const WITNESSED_ROWS_MIN: usize = threshold(512, 4);
+const WITNESSED_KEYS_MIN: usize = threshold(8, 1);
 
 pub(crate) struct Matches {
     dictionary: Weak<Dictionary>,
@@ -68,7 +68,7 @@ impl Selector {
         matches: &Matches,
     ) -> Option<Arc<BlockWitnesses>> {
         let Classes { numbers, hashes } = &matches.classes;
-        if codes.len() < WITNESSED_ROWS_MIN.get() || numbers.len() < hashes.len() * WITNESSED_KEYS_MIN.get() {
+        if codes.len() < WITNESSED_ROWS_MIN || numbers.len() < hashes.len() * WITNESSED_KEYS_MIN {
             return None;
         }
         let subject = Subject::Address(Arc::as_ptr(block).addr());
