@@ -16,6 +16,7 @@ use futures::future::BoxFuture;
 use optimizer::subqueries::{InnerPlans, TableOf};
 use proto::Shortcut;
 use semantics::plans::Plan;
+use semantics::plans::class::{Classified, Property};
 use tree::stack::with_large_stack_async;
 
 pub(crate) struct CutInnerPlans;
@@ -71,25 +72,7 @@ impl InnerPlans for CutInnerPlans {
                 let runtime = &remote.fragment.runtime;
                 runtime.sides.is_empty() && runtime.filters.is_empty() && runtime.inputs.is_empty()
             }
-            // A sort with a limit calls itself `SortExec(TopK)`.
-            None => matches!(
-                plan.name().split('(').next().unwrap_or_default(),
-                "AggregateExec"
-                    | "CoalescePartitionsExec"
-                    | "CooperativeExec"
-                    | "EmptyExec"
-                    | "FilterExec"
-                    | "GlobalLimitExec"
-                    | "LocalLimitExec"
-                    | "OuterRowExec"
-                    | "PlaceholderRowExec"
-                    | "ProjectionExec"
-                    | "RepartitionExec"
-                    | "ScalarSubqueryExec"
-                    | "SortExec"
-                    | "SortPreservingMergeExec"
-                    | "WideningExec"
-            ),
+            None => plan.has(Property::Reusable),
         };
         own && plan.children().into_iter().all(|child| self.is_reusable(child))
     }

@@ -7,6 +7,7 @@ use datafusion::physical_plan::joins::HashJoinExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shuffled_rows::ShuffledRows;
+use semantics::plans::class::{Classified, Property};
 use std::fmt;
 
 /// What an operator is called: `name (detail) on relation`.
@@ -76,38 +77,13 @@ pub(crate) fn operator(plan: &dyn ExecutionPlan) -> Title {
     if plan.downcast_ref::<SortExec>().is_some_and(|sort| sort.fetch().is_some()) {
         return Title::new("Sort").with("Sort Method", "top-N");
     }
-    Title::new(match plan.name() {
-        "BoundedWindowAggExec" | "WindowAggExec" => "WindowAgg",
-        "CoalescePartitionsExec" => "Gather",
-        "AsOfMergeExec" => "As-Of Join",
-        "CrossJoinExec" | "NestedLoopJoinExec" => "Nested Loop",
-        "DataSourceExec" => "Values Scan",
-        "LazyMemoryExec" | "StreamingTableExec" => "Function Scan",
-        "RecursiveQueryExec" => "Recursive Union",
-        "UnnestExec" => "ProjectSet",
-        "WorkTableExec" => "WorkTable Scan",
-        "PromqlExec" => return Title::custom("PromQL"),
-        "SeriesExec" => return Title::custom("Series"),
-        "WideningExec" => return Title::custom("Widening"),
-        "ApplyExec" => return Title::custom("Apply"),
-        "GapFillExec" | "LocalGapFillExec" => return Title::custom("GapFill"),
-        "GlobalLimitExec" | "LocalLimitExec" => "Limit",
-        "ScalarSubqueryExec" => "InitPlan",
-        "SentRows" => "Broadcast Scan",
-        "SpoolExec" => "Materialize",
-        "SpoolScan" => "Shared Scan",
-        "ShuffledRows"
-            if plan
-                .downcast_ref::<ShuffledRows>()
-                .and_then(|rows| rows.from.as_ref())
-                .is_some_and(|from| from.publication.is_some()) =>
-        {
-            "Shared Scan"
-        }
-        "ShuffledRows" => "Shuffle Scan",
-        "SortPreservingMergeExec" => "Merge Append",
-        "InterleaveExec" | "UnionExec" | "UnionInTurnExec" => "Append",
-        "PlaceholderRowExec" | "EmptyExec" => "Result",
-        other => other.strip_suffix("Exec").unwrap_or(other),
-    })
+    if plan
+        .downcast_ref::<ShuffledRows>()
+        .and_then(|rows| rows.from.as_ref())
+        .is_some_and(|from| from.publication.is_some())
+    {
+        return Title::new("Shared Scan");
+    }
+    let title = plan.class().title.unwrap_or(plan.name().trim_end_matches("Exec"));
+    if plan.has(Property::CustomScan) { Title::custom(title) } else { Title::new(title) }
 }

@@ -28,8 +28,8 @@ use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt, TryFutureExt, TryStreamExt};
 use promql::{Budget, Leaf, Partial};
 use proto::{Error, SqlState, in_place};
-use semantics::operator_methods;
 use semantics::plans::Plan;
+use semantics::{classify, operator_methods};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
@@ -92,6 +92,8 @@ impl DisplayAs for SeriesExec {
         write!(f, "SeriesExec: {:?}, {}", self.mode, self.task)
     }
 }
+
+classify!(SeriesExec: [Travels, Light, CustomScan]);
 
 impl ExecutionPlan for SeriesExec {
     operator_methods!(name("SeriesExec"), properties, input(input), metrics);

@@ -21,9 +21,7 @@ use datafusion::physical_expr::{PhysicalExpr, split_conjunction};
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use datafusion::physical_plan::{
-    DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
-};
+use datafusion::physical_plan::{ExecutionPlan, PlanProperties, SendableRecordBatchStream};
 use functions::error::raise;
 use futures::stream;
 use parking_lot::Mutex;
@@ -34,8 +32,8 @@ use proto::{
 };
 use resources::admission::Admission;
 use samples::{SampleFilter, SeriesExec};
-use semantics::operator_methods;
 use semantics::plans::Plan;
+use semantics::{classify, display_by_name, operator_methods};
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
@@ -380,11 +378,8 @@ impl fmt::Debug for BoundScan {
     }
 }
 
-impl DisplayAs for BoundScan {
-    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "BoundScan: chunks={}", self.chunks.len())
-    }
-}
+display_by_name!(BoundScan);
+classify!(BoundScan: []);
 
 impl ExecutionPlan for BoundScan {
     operator_methods!(name("BoundScan"), properties, leaf, no_expressions, metrics);

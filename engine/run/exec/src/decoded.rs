@@ -13,6 +13,7 @@ use functions::casts::cast::TIME_CASTS;
 use functions::types::{Class, class};
 use proto::in_place;
 use semantics::plans::Plan;
+use semantics::plans::class::{Classified, Property};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -110,7 +111,7 @@ fn is_lasting(plan: &Plan, is_light: bool) -> bool {
         let input = node.children().first().map(|child| child.schema());
         node.apply_expressions(&mut |expr| {
             expr.apply(|part| {
-                lasting &= !part.is::<ScalarSubqueryExpr>() || matches!(node.name(), "FilterExec" | "ProjectionExec");
+                lasting &= !part.is::<ScalarSubqueryExpr>() || node.has(Property::TakesParameters);
                 if let Some(call) = part.downcast_ref::<ScalarFunctionExpr>() {
                     lasting &= !may_read_clock(call, input.as_deref());
                 }

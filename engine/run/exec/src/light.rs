@@ -4,7 +4,7 @@
 //! Past runs cannot tell this: the next pattern, or the next count of `repeat`, may take seconds.
 
 use crate::parameter::is_constant;
-use aggregates::{Kind, Property};
+use aggregates::Kind;
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::{JoinType, Operator, Volatility};
@@ -19,33 +19,9 @@ use datafusion::physical_plan::joins::HashJoinExec;
 use functions::scalar::Function;
 use lowering::lazy;
 use semantics::plans::Plan;
+use semantics::plans::class::{Classified, Property};
 use std::sync::Arc;
 
-/// They hold no more than a batch.
-const STREAMING: [&str; 9] = [
-    "ChunkScan",
-    "CoalescePartitionsExec",
-    "CooperativeExec",
-    "EmptyExec",
-    "FilterExec",
-    "GlobalLimitExec",
-    "LocalLimitExec",
-    "PlaceholderRowExec",
-    "ProjectionExec",
-];
-const HOLDING: [&str; 11] = [
-    "CollectedExec",
-    "DataSourceExec",
-    "HashJoinExec",
-    "RemoteExec",
-    "RowsScan",
-    "RowsSlot",
-    "ScalarSubqueryExec",
-    "SeriesExec",
-    "SortExec",
-    "SortExec(TopK)",
-    "SortPreservingMergeExec",
-];
 /// They are quick for any short arguments. `Function` looks at the lengths.
 const FUNCTIONS: &str = "abs array_length array_subscript canonical_form cast_bool cast_decimal cast_float4 cast_float8 cast_int2 cast_int4
     cast_int8 cast_numeric cast_text ceil check_length column_type concat concat_ws date_part date_trunc enum_key extract floor
@@ -58,9 +34,9 @@ pub fn is_light(plan: &Plan) -> bool {
     let is_listed = match plan.downcast_ref::<AggregateExec>() {
         Some(aggregate) => {
             aggregate.group_expr().is_single()
-                && aggregate.aggr_expr().iter().all(|call| Kind::of(call.fun()).has(Property::Simple))
+                && aggregate.aggr_expr().iter().all(|call| Kind::of(call.fun()).has(aggregates::Property::Simple))
         }
-        None => STREAMING.contains(&plan.name()) || HOLDING.contains(&plan.name()),
+        None => plan.has(Property::Light),
     };
     // Further streams would be tasks of their own.
     is_listed
@@ -71,7 +47,7 @@ pub fn is_light(plan: &Plan) -> bool {
 
 /// Whether it needs no memory of its query.
 pub(crate) fn only_streams(plan: &Plan) -> bool {
-    STREAMING.contains(&plan.name()) && plan.children().into_iter().all(only_streams)
+    plan.has(Property::Light) && plan.has(Property::Streams) && plan.children().into_iter().all(only_streams)
 }
 
 fn has_light_exprs(plan: &Plan) -> bool {

@@ -1,11 +1,11 @@
 //! What the operators of a fragment report when it has run.
 
 use super::bind::BoundScan;
-use super::operators::{BoundExec, SequenceExec};
+use super::operators::SequenceExec;
 use crate::fragment::metrics::{FragmentMetrics, OperatorMetrics};
 use datafusion::physical_plan::ExecutionPlan;
-use resources::cooperative;
 use semantics::plans::Plan;
+use semantics::plans::class::{Classified, Property};
 
 pub(crate) fn fragment_metrics(plan: &dyn ExecutionPlan, elapsed_us: u64) -> FragmentMetrics {
     let mut operators = Vec::new();
@@ -39,7 +39,7 @@ fn visit(plan: &dyn ExecutionPlan, operators: &mut Vec<OperatorMetrics>) {
         operators.extend(together.unwrap_or_default());
         return;
     }
-    if plan.name() != cooperative::NAME && !plan.is::<BoundExec>() {
+    if !plan.has(Property::Hidden) {
         operators.push(operator_metrics(plan));
     }
     plan.children().iter().for_each(|child| visit(child.as_ref(), operators));

@@ -41,9 +41,6 @@ const SLICE_ROWS: usize = 16;
 const SLICE_TIME_MIN: Duration = Duration::from_millis(2);
 const SLICE_TIME_MAX: Duration = Duration::from_millis(20);
 
-/// By this name others know that the operator is not one of the plan that was made.
-pub const NAME: &str = "InterruptibleExec";
-
 type Plan = Arc<dyn ExecutionPlan>;
 
 /// # Errors
@@ -102,7 +99,7 @@ enum Place {
 }
 
 #[derive(Debug)]
-struct InterruptibleExec {
+pub struct InterruptibleExec {
     input: Plan,
     place: Place,
     read: AtomicBool,
@@ -116,13 +113,13 @@ impl InterruptibleExec {
 
 impl DisplayAs for InterruptibleExec {
     fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{NAME}: {:?}", self.place)
+        write!(f, "{}: {:?}", self.name(), self.place)
     }
 }
 
 impl ExecutionPlan for InterruptibleExec {
     fn name(&self) -> &str {
-        NAME
+        Self::static_name()
     }
 
     fn properties(&self) -> &Arc<PlanProperties> {

@@ -2,6 +2,7 @@
 
 use crate::cost::formulas::{self, EQUALITY, PATTERN, RANGE, UNKNOWN_ROWS};
 use crate::cost::joins::{JoinInputs, Key, passing_share};
+use crate::subqueries::Apply;
 use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::utils::{grouping_set_to_exprlist, split_conjunction};
@@ -55,7 +56,7 @@ impl<'a> Estimator<'a> {
             }
             LogicalPlan::Extension(own) if is_barrier(own.node.as_ref()) => self.of(plan.inputs()[0]),
             // A subquery mostly adds one value to each row.
-            LogicalPlan::Extension(own) if own.node.name() == "Apply" => self.of_many(plan.inputs()[0])?,
+            LogicalPlan::Extension(own) if own.node.as_any().is::<Apply>() => self.of_many(plan.inputs()[0])?,
             LogicalPlan::Unnest(unnest) => formulas::filtered(self.of_many(&unnest.input)?, ELEMENTS),
             LogicalPlan::Window(window) => {
                 let input = self.of(&window.input);

@@ -20,9 +20,9 @@ use functions::raise;
 use futures::stream;
 use proto::Error;
 use resources::memo::Part;
-use semantics::operator_methods;
 use semantics::plans::Plan;
 use semantics::rules::effects::{all_nodes, node_may};
+use semantics::{classify, operator_methods};
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
@@ -116,6 +116,8 @@ impl DisplayAs for ApplyExec {
         write!(f, "ApplyExec: {:?}", self.shape.kind)
     }
 }
+
+classify!(ApplyExec: [CustomScan]);
 
 impl ExecutionPlan for ApplyExec {
     operator_methods!(name("ApplyExec"), properties, input(outer), no_expressions, metrics);

@@ -24,7 +24,7 @@ use functions::raise;
 use proto::Error;
 use semantics::plans::{Plan, any_node, unordered};
 use semantics::rules::effects::{all_nodes, node_may};
-use semantics::{display_by_name, operator_methods};
+use semantics::{classify, display_by_name, operator_methods};
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -255,6 +255,7 @@ pub struct OuterRowExec {
 }
 
 display_by_name!(OuterRowExec);
+classify!(OuterRowExec: [Reusable]);
 
 impl ExecutionPlan for OuterRowExec {
     operator_methods!(name("OuterRowExec"), properties, leaf, no_expressions);

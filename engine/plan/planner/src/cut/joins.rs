@@ -18,12 +18,16 @@ use crate::join::{Join, SENT_ROWS_MAX, Side};
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::physical_expr_common::physical_expr::is_volatile;
+use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion::physical_plan::repartition::RepartitionExec;
+use datafusion::physical_plan::sorts::sort::SortExec;
+use datafusion::physical_plan::sorts::sort_preserving_merge::SortPreservingMergeExec;
 use datafusion::physical_plan::{Distribution, ExecutionPlanProperties, Partitioning, replace_children_if_necessary};
 use definitions::Shuffling;
 use exec::fragment::estimate::{Confidence, Estimate};
 use exec::fragment::shards::copied;
+use exec::fragment::shuffled_rows::ShuffledRows;
 use exec::operators::ColumnBounds;
 use optimizer::cost::build_weight;
 use proto::Shortcut;
@@ -174,8 +178,7 @@ impl Cutter<'_> {
     pub fn place_as_of(&mut self, plan: &Plan, join: &Join) -> Result<Piece> {
         let mut sides = Vec::with_capacity(2);
         for child in plan.children() {
-            let merge =
-                Some(child).filter(|child| child.name() == "SortPreservingMergeExec" && child.fetch().is_none());
+            let merge = Some(child).filter(|child| child.is::<SortPreservingMergeExec>() && child.fetch().is_none());
             sides.push((merge, self.place(Arc::clone(merge.map_or(child, |merge| merge.children()[0])))?));
         }
         let together = match (&sides[0].1.shards, &sides[1].1.shards) {
@@ -300,9 +303,8 @@ impl Cutter<'_> {
         let (input, other) = (&inputs[side as usize], &inputs[side.other() as usize]);
         let Some(shards) = input.piece.shards.as_ref().filter(|_| !other.is_refused_second()) else { return Ok(None) };
         // These operators would do all their work twice.
-        let holds_rows = |node: &Plan| {
-            Ok(["AggregateExec", "SortExec", "ShuffledRows"].iter().any(|name| node.name().starts_with(name)))
-        };
+        let holds_rows =
+            |node: &Plan| Ok(node.is::<AggregateExec>() || node.is::<SortExec>() || node.is::<ShuffledRows>());
         let rows_max = if side == Side::Left && !input.is_too_large(join) {
             join.rows_max()
         } else if self.scope.shortcuts().allows(Shortcut::AdaptiveJoins)

@@ -5,7 +5,9 @@ use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::physical_expr::ScalarFunctionExpr;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::repartition::RepartitionExec;
+use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
+use datafusion::physical_plan::union::UnionExec;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
 use datafusion::physical_plan::{ExecutionPlanProperties, Partitioning};
 use exec::fragment::scan::ChunkScan;
@@ -14,6 +16,7 @@ use functions::sequences::is_of_sequences;
 use semantics::gapfill::GapFillExec;
 use semantics::host::HostFunction;
 use semantics::plans::Plan;
+use semantics::plans::class::{Classified, Property};
 
 /// Part of the plan, and where its rows are: `None` is the coordinator.
 #[derive(Clone)]
@@ -36,7 +39,7 @@ pub(crate) fn whole(plan: &Plan) -> Option<Shards> {
         match node.downcast_ref::<ChunkScan>() {
             Some(scan) => scans.extend(scan.source.as_ref().and_then(|source| Shards::of(scan, source))),
             None => {
-                travels &= can_travel(node.name()) || node.name() == "ScalarSubqueryExec";
+                travels &= node.has(Property::Travels) || node.is::<ScalarSubqueryExec>();
                 travels &= calls_coordinator(node).is_none();
             }
         }
@@ -47,37 +50,6 @@ pub(crate) fn whole(plan: &Plan) -> Option<Shards> {
     (travels && shards.nodes.len() == 1).then_some(shards)
 }
 
-/// Operators whose encoding keeps their meaning, beside our leaves. `tests::round_trip` fails for one that it does not try.
-pub(crate) const TRAVELLING: &[&str] = &[
-    "AggregateExec",
-    "AsOfMergeExec",
-    "BoundedWindowAggExec",
-    "CoalescePartitionsExec",
-    "CooperativeExec",
-    "CrossJoinExec",
-    "EmptyExec",
-    "FilterExec",
-    "GapFillExec",
-    "GlobalLimitExec",
-    "HashJoinExec",
-    "LocalLimitExec",
-    "NestedLoopJoinExec",
-    "PlaceholderRowExec",
-    "ProjectionExec",
-    "RepartitionExec",
-    "SeriesExec",
-    "SortExec",
-    "SortPreservingMergeExec",
-    "UnionExec",
-    "UnnestExec",
-    "WindowAggExec",
-];
-
-pub(crate) fn can_travel(name: &str) -> bool {
-    // A sort with a limit calls itself `SortExec(TopK)`.
-    TRAVELLING.contains(&name.split('(').next().unwrap_or(name))
-}
-
 /// Whether `plan` stops after some rows and nothing above it will count again.
 pub(crate) fn limits_all(plan: &Plan) -> bool {
     plan.fetch().is_some() && plan.output_partitioning().partition_count() == 1
@@ -85,7 +57,7 @@ pub(crate) fn limits_all(plan: &Plan) -> bool {
 
 /// Why an operator must stay on the coordinator whatever its inputs are.
 pub(crate) fn cannot_travel(plan: &Plan) -> Option<String> {
-    if !can_travel(plan.name()) {
+    if !plan.has(Property::Travels) {
         return Some(format!("{} runs on the access node only", crate::titles::operator(plan.as_ref())));
     }
     calls_coordinator(plan)
@@ -119,7 +91,7 @@ pub(super) fn judge(plan: &Plan, pieces: &[Piece]) -> Result<Shards, String> {
     let inputs = pieces.iter().map(|piece| piece.shards.as_ref()).collect::<Option<Vec<_>>>();
     let inputs = inputs.ok_or("not all of its inputs are on data nodes")?;
     let all = Shards::union(&inputs);
-    if plan.name() == "UnionExec" {
+    if plan.is::<UnionExec>() {
         // Each node would run all sides, also those of which it has no chunks.
         let mut sides = pieces.iter().zip(&inputs);
         return match sides.any(|(side, own)| own.nodes.len() < all.nodes.len() && has_rows_without_input(&side.plan)) {
@@ -186,10 +158,9 @@ fn judge_unary(plan: &Plan, input: &Shards) -> Result<(), String> {
         let parted = sort.preserve_partitioning();
         return parted.then_some(()).ok_or_else(|| "one order over all data nodes is wanted".to_owned());
     }
-    match plan.name() {
-        // With one stream, a limit is taken for one over all rows.
-        _ if limits_all(plan) => Err("one limit over all data nodes is wanted".to_owned()),
-        "CooperativeExec" | "FilterExec" | "LocalLimitExec" | "ProjectionExec" | "UnnestExec" => Ok(()),
-        _ => Err("rows of all data nodes are wanted together".to_owned()),
+    // With one stream, a limit is taken for one over all rows.
+    if limits_all(plan) {
+        return Err("one limit over all data nodes is wanted".to_owned());
     }
+    plan.has(Property::Divisible).then_some(()).ok_or_else(|| "rows of all data nodes are wanted together".to_owned())
 }

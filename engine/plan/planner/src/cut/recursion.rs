@@ -5,7 +5,6 @@
 //! large for a broadcast, or reading all of it fails, the steps go on as before.
 
 use super::cutter::fragment;
-use super::placement::can_travel;
 use crate::context::Scope;
 use crate::exchange::build_side::{CollectedExec, Seen};
 use crate::exchange::estimate::estimate;
@@ -27,9 +26,10 @@ use exec::fragment::narrow::narrow;
 use exec::operators::{Feed, JoinDef, conditions_in_turn, on_coordinator, runnable, with_kept_side};
 use futures::{TryStreamExt, stream};
 use parking_lot::Mutex;
+use semantics::plans::class::{Classified, Property};
 use semantics::plans::{Plan, any_physical_expr};
 use semantics::rules::order::without_in_order;
-use semantics::{display_by_name, operator_methods};
+use semantics::{classify, display_by_name, operator_methods};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -110,10 +110,9 @@ impl Term {
 
 /// Whether it gives the same rows in each step. Shared rows are then defined outside of the recursion.
 fn is_constant(plan: &Plan) -> bool {
-    const OTHERS: [&str; 6] =
-        ["ChunkScan", "DataSourceExec", "InOrderExec", "LazyMemoryExec", "MaterializedCteScanExec", "UnionInTurnExec"];
-    let is_known = can_travel(plan.name()) || OTHERS.contains(&plan.name());
-    is_known && !any_physical_expr(plan, is_volatile) && plan.children().into_iter().all(is_constant)
+    plan.has(Property::Repeatable)
+        && !any_physical_expr(plan, is_volatile)
+        && plan.children().into_iter().all(is_constant)
 }
 
 impl KeptSidesExec {
@@ -129,6 +128,7 @@ impl KeptSidesExec {
 }
 
 display_by_name!(KeptSidesExec);
+classify!(KeptSidesExec: []);
 
 impl ExecutionPlan for KeptSidesExec {
     operator_methods!(name("KeptSidesExec"), properties, input(union), no_expressions, metrics);
@@ -216,6 +216,7 @@ struct StepExec {
 }
 
 display_by_name!(StepExec);
+classify!(StepExec: []);
 
 impl ExecutionPlan for StepExec {
     operator_methods!(name("StepExec"), properties, input(work_table), no_expressions);

@@ -15,6 +15,7 @@ use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::{ExecutionPlanProperties, Partitioning};
 use resources::cooperative::{in_growing_batches, is_row_by_row, one_row_at_a_time};
 use semantics::host::{Effects, HostFunction};
+use semantics::plans::class::{Classified, Property};
 use semantics::plans::{Plan, any_physical_expr};
 use std::sync::Arc;
 
@@ -78,9 +79,7 @@ fn in_row_order(top: Plan) -> Result<Transformed<Plan>> {
 }
 
 fn is_pipelined(node: &Plan) -> bool {
-    let name = node.name();
-    matches!(name, "ProjectionExec" | "FilterExec" | "GlobalLimitExec" | "LocalLimitExec")
-        || matches!(name, "CoalescePartitionsExec" | "CooperativeExec" | "RepartitionExec")
+    node.has(Property::Streams) && !node.children().is_empty()
 }
 
 pub(crate) fn makes_call(node: &Plan, is_one: fn(&HostFunction) -> bool) -> bool {

@@ -13,6 +13,7 @@ use proto::{Error, Result};
 use resources::queue::{Profile, Query};
 use resources::workers::Rows;
 use semantics::host;
+use semantics::plans::class::{Classified, Property};
 use semantics::plans::{Plan, any_expr, any_node};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
@@ -64,8 +65,7 @@ impl Engine {
 
 /// Other plans never wait, so that an operator can always look at the system views and cancel a query.
 fn may_read_much(plan: &Plan) -> bool {
-    matches!(plan.name(), "RemoteExec" | "PromqlExec" | "StreamingTableExec" | "LazyMemoryExec" | "WorkTableExec")
-        || matches!(plan.name(), "WideningExec" | "SpoolScan")
+    plan.has(Property::ReadsMuch)
         || plan.downcast_ref::<ApplyExec>().is_some_and(|apply| may_read_much(&apply.inner()))
         || plan.children().into_iter().any(may_read_much)
 }

@@ -6,15 +6,12 @@ use datafusion::catalog::memory::MemorySourceConfig;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::execution::TaskContext;
-use datafusion::physical_plan::{
-    DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
-};
+use datafusion::physical_plan::{ExecutionPlan, PlanProperties, SendableRecordBatchStream};
 use exec::fragment::estimate::Estimate;
 use functions::error::raise;
 use proto::Error;
-use semantics::operator_methods;
 use semantics::plans::{Plan, unordered};
-use std::fmt;
+use semantics::{classify, display_by_name, operator_methods};
 use std::sync::Arc;
 
 #[derive(Debug)]
@@ -48,11 +45,8 @@ impl SentRows {
     }
 }
 
-impl DisplayAs for SentRows {
-    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "SentRows: side={}", self.side)
-    }
-}
+display_by_name!(SentRows);
+classify!(SentRows as "Broadcast Scan": []);
 
 impl ExecutionPlan for SentRows {
     operator_methods!(name("SentRows"), properties, leaf, no_expressions);

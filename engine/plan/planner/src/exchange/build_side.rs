@@ -16,16 +16,15 @@ use datafusion::physical_plan::execution_plan::{ReplaceChildrenOptions, reset_pl
 use datafusion::physical_plan::statistics::StatisticsArgs;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
-    DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties, SendableRecordBatchStream,
-    execute_stream,
+    ExecutionPlan, Partitioning, PlanProperties, SendableRecordBatchStream, execute_stream,
 };
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use resources::bytes_of;
 use resources::shared::{Shared, WeakShared};
-use semantics::operator_methods;
 use semantics::plans::Plan;
+use semantics::{classify, display_by_name, operator_methods};
 use std::fmt;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -203,11 +202,8 @@ async fn head(input: Plan, rows_max: usize, context: &Arc<TaskContext>) -> Resul
     Ok(Head::of(Seen::All(concat_batches(&schema, &batches)?), None, context))
 }
 
-impl DisplayAs for CollectedExec {
-    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "CollectedExec: rows_max={}", self.rows_max)
-    }
-}
+display_by_name!(CollectedExec);
+classify!(CollectedExec: [Light, Minor]);
 
 impl ExecutionPlan for CollectedExec {
     operator_methods!(name("CollectedExec"), properties, input(input), no_expressions);

@@ -5,6 +5,7 @@ use super::remote::{Fragment, RemoteExec, request};
 use crate::context::Scope;
 use proto::{FragmentRequest, NodeName, Shuffle};
 use semantics::plans::Plan;
+use semantics::plans::class::{Classified, Property};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -25,7 +26,7 @@ pub struct Direct {
 impl Direct {
     /// `None` when the coordinator has to see the rows, or a transaction reads its own.
     pub(crate) fn of(mut plan: &Plan, scope: &Arc<Scope>) -> Option<Direct> {
-        while matches!(plan.name(), "CoalescePartitionsExec" | "CooperativeExec") && plan.fetch().is_none() {
+        while plan.has(Property::Forwards) && plan.has(Property::KeepsOrder) && plan.fetch().is_none() {
             plan = plan.children().first().copied()?;
         }
         let fragment = Arc::clone(&plan.downcast_ref::<RemoteExec>()?.fragment);

@@ -18,8 +18,7 @@ use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
 use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet};
 use datafusion::physical_plan::stream::{RecordBatchReceiverStream, RecordBatchStreamAdapter};
 use datafusion::physical_plan::{
-    DisplayAs, DisplayFormatType, EmptyRecordBatchStream, ExecutionPlan, Partitioning, PlanProperties,
-    SendableRecordBatchStream, execute_stream,
+    EmptyRecordBatchStream, ExecutionPlan, Partitioning, PlanProperties, SendableRecordBatchStream, execute_stream,
 };
 use definitions::Settings;
 use exec::fragment::metrics::{Answer, FragmentMetrics};
@@ -32,8 +31,8 @@ use proto::{CommitSeq, FragmentRequest, NodeName, ScanChunks, Shortcut, Shuffle,
 use resources::shared::{Shared, WeakShared};
 use resources::unread::{Unread, bytes_of};
 use resources::workers::{Rows, move_to_workers};
-use semantics::operator_methods;
 use semantics::plans::Plan;
+use semantics::{classify, display_by_name, operator_methods};
 use std::fmt;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
@@ -300,12 +299,8 @@ pub(crate) fn request(
     }
 }
 
-impl DisplayAs for RemoteExec {
-    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let nodes = self.fragment.parts.iter().map(|part| part.node.as_str()).collect::<Vec<_>>();
-        write!(f, "RemoteExec: fragment={}, nodes=[{}]", self.fragment.number, nodes.join(", "))
-    }
-}
+display_by_name!(RemoteExec);
+classify!(RemoteExec: [Remote, Light, ReadsMuch]);
 
 impl ExecutionPlan for RemoteExec {
     operator_methods!(name("RemoteExec"), properties, no_expressions, metrics);

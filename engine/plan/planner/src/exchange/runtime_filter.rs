@@ -10,12 +10,16 @@ use arrow::array::ArrayRef;
 use datafusion::common::JoinType;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::aggregates::AggregateExec;
+use datafusion::physical_plan::filter::FilterExec;
+use datafusion::physical_plan::projection::ProjectionExec;
+use datafusion::physical_plan::union::UnionExec;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
 use exec::fragment::estimate::Estimate;
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shards::{column, outputs};
 use proto::{ColumnId, PredicateKind};
 use semantics::plans::Plan;
+use semantics::plans::class::{Classified, Property};
 use std::sync::Arc;
 
 /// A column of a scan.
@@ -84,21 +88,14 @@ fn trace(plan: &Plan, index: usize, found: &mut Found) {
     if let Some(join) = Join::of(plan) {
         return trace_join(&join, index, found);
     }
-    let below = match plan.name() {
-        _ if let Some(side) = plan.downcast_ref::<CollectedExec>() => {
-            (found.enters_sides && side.collected.known().is_none()).then_some(index)
-        }
-        "ProjectionExec" | "FilterExec" => outputs(plan.as_ref()).get(index).copied().flatten(),
-        "AggregateExec" => group_column(plan, index),
-        "WindowAggExec" | "BoundedWindowAggExec" => Some(index).filter(|index| is_window_key(plan, *index)),
-        "CoalesceBatchesExec"
-        | "CoalescePartitionsExec"
-        | "CooperativeExec"
-        | "RepartitionExec"
-        | "SortExec"
-        | "SortPreservingMergeExec"
-        | "UnionExec" => Some(index),
-        _ => None,
+    let below = if let Some(side) = plan.downcast_ref::<CollectedExec>() {
+        (found.enters_sides && side.collected.known().is_none()).then_some(index)
+    } else if plan.is::<ProjectionExec>() || plan.is::<FilterExec>() {
+        outputs(plan.as_ref()).get(index).copied().flatten()
+    } else if plan.is::<AggregateExec>() {
+        group_column(plan, index)
+    } else {
+        (plan.has(Property::KeepsRows) || plan.is::<UnionExec>() || is_window_key(plan, index)).then_some(index)
     };
     if let Some(below) = below {
         plan.children().into_iter().for_each(|child| trace(child, below, found));

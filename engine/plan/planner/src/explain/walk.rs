@@ -5,7 +5,7 @@ use super::ExplainOptions;
 use super::estimate::Estimate;
 use super::spent::{input_rows, input_rows_of, size, subtotal, times, traffic, with_below};
 use super::tree::{Actual, PlanNode, Value};
-use super::words::{details, plumbing, rows_of, shown, silent, spool_of, unwrapped};
+use super::words::{details, plumbing, rows_of, shown, spool_of, unwrapped};
 use crate::cut::recursion::KeptSidesExec;
 use crate::exchange::broadcast::SentRows;
 use crate::exchange::build_side::{BYTES_MAX, CollectedExec, Seen};
@@ -29,8 +29,8 @@ use exec::shuffle::SpoolScan;
 use exec::widening::WideningExec;
 use optimizer::subqueries::{ApplyExec, OuterRowExec};
 use proto::{PredicateKind, ScanTotals, Shortcut, Shortcuts};
-use resources::cooperative;
 use semantics::continuous::ranges_of;
+use semantics::plans::class::{Classified, Property};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -65,8 +65,8 @@ impl Walk<'_> {
     }
 
     fn is_hidden(&self, plan: &dyn ExecutionPlan) -> bool {
-        let limits = plumbing(plan.name()) && plan.fetch().is_some();
-        let hidden = plan.name() == cooperative::NAME || (silent(plan.name()) && !self.options.verbose && !limits);
+        let limits = plumbing(plan) && plan.fetch().is_some();
+        let hidden = plan.has(Property::Hidden) || (plan.has(Property::Minor) && !self.options.verbose && !limits);
         hidden && plan.children().len() == 1
     }
 
@@ -97,7 +97,7 @@ impl Walk<'_> {
         }
         // Rows that data nodes have gathered or sorted are merged here, results of subqueries go along: nothing was left
         // undone.
-        if !plumbing(plan.name()) && !plan.is::<ScalarSubqueryExec>() {
+        if !plumbing(plan) && !plan.is::<ScalarSubqueryExec>() {
             let remains = || reads_nodes(plan).then(|| "the rows below are made on the access node".to_owned());
             let why = self.why_here(plan).or_else(remains);
             why.into_iter().for_each(|why| node.tell_text("Not pushed down", unwrapped(&why)));
@@ -139,7 +139,7 @@ impl Walk<'_> {
                 return Some(remote.fragment.why.clone()).filter(|why| !why.is_empty());
             }
             // A sort is there for whoever is above it.
-            if plumbing(child.name()) || (child.is::<SortExec>() && child.fetch().is_none()) {
+            if plumbing(child.as_ref()) || (child.is::<SortExec>() && child.fetch().is_none()) {
                 return self.why_here(child.as_ref());
             }
             let projection = child.is::<ProjectionExec>() && self.is_hidden(child.as_ref());

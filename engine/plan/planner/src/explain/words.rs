@@ -10,6 +10,7 @@ use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::joins::HashJoinExec;
+use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::sorts::sort_preserving_merge::SortPreservingMergeExec;
 use datafusion::scalar::ScalarValue;
@@ -20,27 +21,15 @@ use exec::operators::JoinDef;
 use exec::shuffle::{SpoolExec, SpoolScan};
 use functions::keys::canonical::original;
 use lowering::lower::without_numbers;
-use resources::cooperative;
 use samples::{Goal, SeriesExec};
+use semantics::plans::class::{Classified, Property};
 use std::sync::Arc;
 
 /// What only brings rows from here to there.
-pub(crate) fn plumbing(name: &str) -> bool {
-    matches!(name, cooperative::NAME | "SortPreservingMergeExec") || (silent(name) && name != "ProjectionExec")
-}
-
-/// What says nothing to a user.
-pub(crate) fn silent(name: &str) -> bool {
-    matches!(
-        name,
-        "CoalescePartitionsExec"
-            | "CoalesceBatchesExec"
-            | "CollectedExec"
-            | "CooperativeExec"
-            | "FirstRowsExec"
-            | "RepartitionExec"
-            | "ProjectionExec"
-    )
+pub(crate) fn plumbing(plan: &dyn ExecutionPlan) -> bool {
+    plan.has(Property::Forwards)
+        || plan.has(Property::Gathers)
+        || (plan.has(Property::Minor) && !plan.is::<ProjectionExec>())
 }
 
 /// What the operator does in particular.

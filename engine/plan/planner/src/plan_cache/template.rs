@@ -6,7 +6,6 @@
 
 use super::Options;
 use crate::context::Scope;
-use crate::cut::placement::can_travel;
 use crate::cut::{fragment, makes_call};
 use crate::exchange::bindings::{Bindings, Tables, located};
 use crate::exchange::build_side::CollectedExec;
@@ -21,10 +20,12 @@ use arrow::array::{RecordBatch, RecordBatchOptions};
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Result, ScalarValue};
+use datafusion::datasource::source::DataSourceExec;
 use datafusion::logical_expr::ScalarUDF;
 use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::placeholder_row::PlaceholderRowExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use definitions::ChunkDef;
@@ -40,6 +41,7 @@ use parking_lot::Mutex;
 use proto::{NodeName, Shortcut};
 use semantics::host::HostFunction;
 use semantics::plans::Plan;
+use semantics::plans::class::{Classified, Property};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use tree::stack::with_large_stack;
@@ -51,17 +53,6 @@ const OPERATORS_MAX: usize = 200;
 /// Joins are planned again when an input has grown or shrunk by this factor. Fewer rows than `FEW_ROWS` are all alike.
 const GROWTH_MAX: usize = 4;
 const FEW_ROWS: usize = 1_000;
-/// Beside those that travel to nodes, the operators of which `reset_state` gives a copy that shares nothing with other runs.
-const COPIED: [&str; 8] = [
-    "ChunkScan",
-    "DataSourceExec",
-    "FirstRowsExec",
-    "InOrderExec",
-    "PromqlExec",
-    "RowsScan",
-    "SpoolExec",
-    "WideningExec",
-];
 
 pub(crate) struct Template {
     /// Not cut yet.
@@ -151,7 +142,7 @@ impl Template {
             {
                 return Ok(true);
             }
-            let is_replaced = matches!(node.name(), "FilterExec" | "ProjectionExec");
+            let is_replaced = node.has(Property::TakesParameters);
             let locks = makes_call(node, |function| function.lock_wait().is_some());
             has_locks |= locks;
             let is_stuck = |part: &Arc<dyn PhysicalExpr>| {
@@ -161,7 +152,7 @@ impl Template {
             let walk = node.apply_expressions(&mut |expr| {
                 Ok(if expr.exists(is_stuck)? { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
             });
-            let is_copied = can_travel(node.name()) || COPIED.contains(&node.name()) || node.is::<ScalarSubqueryExec>();
+            let is_copied = node.has(Property::Copyable);
             Ok(walk? == TreeNodeRecursion::Stop || !is_copied || (locks && !is_replaced) || count > OPERATORS_MAX)
         })?;
         let equals = plan.exists(|node| Ok(node.is::<SpoolExec>()))?.then(|| first_equals(values));
@@ -237,7 +228,7 @@ impl Template {
 
     /// The whole answer, if the plan only lists constants.
     pub fn constant_row(&self, values: &[ScalarValue]) -> Option<RecordBatch> {
-        let list = self.plan.downcast_ref::<ProjectionExec>().filter(|it| it.input().name() == "PlaceholderRowExec")?;
+        let list = self.plan.downcast_ref::<ProjectionExec>().filter(|it| it.input().is::<PlaceholderRowExec>())?;
         let columns =
             list.expr().iter().map(|column| exec::parameter::constant(&column.expr, &values)?.to_array().ok());
         let options = RecordBatchOptions::new().with_row_count(Some(1));
@@ -311,7 +302,7 @@ impl Template {
             with_large_stack(|| fragment(Arc::clone(&self.plan).transform_up(placed).data()?, scope, &options()))?;
         let (remotes, collects) = (remotes(&plan), plan.exists(|node| Ok(node.is::<CollectedExec>()))?);
         let is_light =
-            is_light(&plan) && !plan.exists(|node| Ok(matches!(node.name(), "RemoteExec" | "DataSourceExec")))?;
+            is_light(&plan) && !plan.exists(|node| Ok(node.has(Property::Remote) || node.is::<DataSourceExec>()))?;
         let answers_count = match &remotes[..] {
             [_] => 1,
             several => several.iter().map(|remote| remote.fragment.parts.len()).sum(),

@@ -11,6 +11,7 @@ use datafusion::physical_expr::EquivalenceProperties;
 use datafusion::physical_expr::expressions::{Column, Literal};
 use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType, ReplaceChildrenOptions};
 use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet};
+use datafusion::physical_plan::placeholder_row::PlaceholderRowExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
@@ -24,7 +25,7 @@ use parking_lot::Mutex;
 use resources::workers::Rows;
 use samples::{Reading, SampleTable, Scan, Tables, parts_schema, points_schema};
 use semantics::plans::Plan;
-use semantics::{display_by_name, operator_methods};
+use semantics::{classify, display_by_name, operator_methods};
 use std::future::ready;
 use std::sync::Arc;
 
@@ -92,8 +93,7 @@ impl BareRequest {
             return BareRequest::of(names.input(), values, context);
         }
         let call = plan.downcast_ref::<PromqlExec>().filter(|call| call.is_request && !call.calls_session())?;
-        let row =
-            call.arguments.downcast_ref::<ProjectionExec>().filter(|it| it.input().name() == "PlaceholderRowExec")?;
+        let row = call.arguments.downcast_ref::<ProjectionExec>().filter(|it| it.input().is::<PlaceholderRowExec>())?;
         let argument = exec::parameter::constant(&row.expr().first()?.expr, &values)?;
         Some(BareRequest { reading: Arc::new(call.reading(&context())), argument })
     }
@@ -167,6 +167,7 @@ impl Tables for Scans {
 }
 
 display_by_name!(PromqlExec);
+classify!(PromqlExec as "PromQL": [ReadsMuch, Copyable, CustomScan]);
 
 impl ExecutionPlan for PromqlExec {
     operator_methods!(name("PromqlExec"), properties, input(arguments), no_expressions, metrics);

@@ -12,8 +12,10 @@ use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::physical_expr::expressions::{Column, Literal};
 use datafusion::physical_expr::{LexOrdering, PhysicalExpr, PhysicalSortExpr, ScalarFunctionExpr};
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateInputMode};
+use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::limit::GlobalLimitExec;
+use datafusion::physical_plan::limit::LocalLimitExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::sorts::sort_preserving_merge::SortPreservingMergeExec;
@@ -22,6 +24,7 @@ use exec::fragment::scan::{ChunkScan, FirstBuckets};
 use functions::effects::{Rewrite, may_physical};
 use functions::time::bucket_ranges::Buckets;
 use semantics::plans::Plan;
+use semantics::plans::class::{Classified, Property};
 use std::sync::Arc;
 
 type Expr = Arc<dyn PhysicalExpr>;
@@ -42,14 +45,14 @@ pub(crate) fn mark(plan: Plan) -> Result<Plan> {
 
 fn limited(limit: &Plan) -> Option<Plan> {
     let skipped =
-        limit.downcast_ref().map(GlobalLimitExec::skip).or((limit.name() == "CoalescePartitionsExec").then_some(0))?;
+        limit.downcast_ref().map(GlobalLimitExec::skip).or(limit.is::<CoalescePartitionsExec>().then_some(0))?;
     let below = in_some_order(limit.children()[0], limit.fetch()?.checked_add(skipped)?)?;
     replace_children_if_necessary(Arc::clone(limit), vec![below]).ok()
 }
 
 /// Any `count` of the groups that `plan` gives.
 fn in_some_order(plan: &Plan, count: usize) -> Option<Plan> {
-    if plan.is::<ProjectionExec>() || (plan.name() == "LocalLimitExec" && plan.fetch() == Some(count)) {
+    if plan.is::<ProjectionExec>() || (plan.is::<LocalLimitExec>() && plan.fetch() == Some(count)) {
         return replace_children_if_necessary(Arc::clone(plan), vec![in_some_order(plan.children()[0], count)?]).ok();
     }
     let aggregate = plan.downcast_ref::<AggregateExec>().filter(|_| plan.output_ordering().is_none())?;
@@ -101,8 +104,7 @@ fn groups(plan: &Plan, wanted: FirstBuckets) -> Option<Plan> {
             false => rows(input, through(key, wanted)?)?,
         }
     } else {
-        let passes = matches!(plan.name(), "CoalescePartitionsExec" | "CooperativeExec" | "RepartitionExec");
-        (passes && plan.fetch().is_none()).then(|| groups(input, wanted))??
+        (plan.has(Property::Forwards) && plan.fetch().is_none()).then(|| groups(input, wanted))??
     };
     replace_children_if_necessary(Arc::clone(plan), vec![below]).ok()
 }

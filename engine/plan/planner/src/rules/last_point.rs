@@ -17,12 +17,14 @@ use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::filter::FilterExec;
+use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
 use exec::fragment::scan::{ChunkScan, RelationName};
 use exec::fragment::shards::{column as index, outputs};
 use exec::parameter::is_constant;
 use proto::{ColumnId, LastPoint};
 use semantics::plans::Plan;
+use semantics::plans::class::{Classified, Property};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -124,13 +126,11 @@ fn last_times(plan: &Plan, keys: Vec<Option<usize>>) -> Option<LastTimes> {
             keys,
         });
     }
-    let keys = match plan.name() {
-        "ProjectionExec" | "FilterExec" => {
-            let outputs = outputs(plan.as_ref());
-            keys.into_iter().map(|at| outputs.get(at?).copied().flatten()).collect()
-        }
-        name if passes(name) => keys,
-        _ => return None,
+    let keys = if plan.is::<ProjectionExec>() || plan.is::<FilterExec>() {
+        let outputs = outputs(plan.as_ref());
+        keys.into_iter().map(|at| outputs.get(at?).copied().flatten()).collect()
+    } else {
+        plan.has(Property::Forwards).then_some(keys)?
     };
     last_times(plan.children().first()?, keys)
 }
@@ -140,17 +140,12 @@ fn is_raw(aggregate: &AggregateExec) -> bool {
     matches!(aggregate.mode(), AggregateMode::Partial | AggregateMode::Single | AggregateMode::SinglePartitioned)
 }
 
-/// Whether an operator passes rows on as they are, in whatever order.
-fn passes(name: &str) -> bool {
-    matches!(name, "CoalesceBatchesExec" | "CoalescePartitionsExec" | "CooperativeExec" | "RepartitionExec")
-}
-
 /// The first operator that `is` it, where only such are above it as pass rows on, or leave some out.
 fn below(plan: &Plan, is: fn(&Plan) -> bool) -> Option<&Plan> {
     let mut node = plan;
     while !is(node) {
         let [input] = node.children()[..] else { return None };
-        if node.name() != "FilterExec" && !passes(node.name()) {
+        if !node.is::<FilterExec>() && !node.has(Property::Forwards) {
             return None;
         }
         node = input;

@@ -16,6 +16,7 @@ use datafusion::physical_plan::{ExecutionPlanProperties, replace_children_if_nec
 use exec::fragment::shards::column;
 use functions::internal::first_of_group::NEAREST_MATCHES;
 use functions::keys::canonical::original;
+use semantics::plans::class::{Classified, Property};
 use semantics::plans::{Plan, any_physical_expr};
 use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
@@ -60,11 +61,7 @@ pub(crate) fn marked(
 }
 
 pub(super) fn only_moves_rows(plan: &Plan) -> bool {
-    let moves = matches!(
-        plan.name(),
-        "SortExec" | "RepartitionExec" | "CoalescePartitionsExec" | "SortPreservingMergeExec" | "CoalesceBatchesExec"
-    );
-    moves && plan.fetch().is_none()
+    plan.has(Property::KeepsRows) && plan.fetch().is_none()
 }
 
 /// The join's condition with the call that tells it so. `None` if it could not use that.

@@ -15,6 +15,7 @@ use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
+use datafusion::physical_plan::recursive_query::RecursiveQueryExec;
 use datafusion::physical_plan::replace_children_if_necessary;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowUDFExpr};
 use exec::parameter::is_constant;
@@ -26,7 +27,7 @@ use std::sync::Arc;
 /// Puts such a filter below each window that it serves. Before the plan is cut.
 pub(crate) fn mark(plan: Plan, config: &Arc<ConfigOptions>) -> Result<Plan> {
     // What runs again and again would take rows of earlier rounds for its own.
-    if plan.exists(|node| Ok(node.name() == "RecursiveQueryExec"))? {
+    if plan.exists(|node| Ok(node.is::<RecursiveQueryExec>()))? {
         return Ok(plan);
     }
     plan.transform_up(|node| {

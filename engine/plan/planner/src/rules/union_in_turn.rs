@@ -15,7 +15,7 @@ use datafusion::physical_plan::{
 use futures::{StreamExt, TryStreamExt, stream};
 use semantics::host::Effects;
 use semantics::plans::Plan;
-use semantics::{display_by_name, operator_methods};
+use semantics::{classify, display_by_name, operator_methods};
 use std::sync::Arc;
 
 /// It must come before the rules that rely on the streams of a union and on their order.
@@ -55,6 +55,7 @@ struct UnionInTurnExec {
 }
 
 display_by_name!(UnionInTurnExec);
+classify!(UnionInTurnExec as "Append": [Repeatable]);
 
 impl ExecutionPlan for UnionInTurnExec {
     operator_methods!(name("UnionInTurnExec"), properties, no_expressions);

@@ -22,7 +22,7 @@ use optimizer::catalog_lookups::Graph;
 use proto::Error;
 use resources::Spool;
 use semantics::plans::Plan;
-use semantics::{display_by_name, operator_methods};
+use semantics::{classify, display_by_name, operator_methods};
 use std::sync::Arc;
 
 /// The rows of all scans of catalogs in one run of a plan.
@@ -117,6 +117,7 @@ impl RowsScan {
 }
 
 display_by_name!(RowsScan);
+classify!(RowsScan: [Light, Copyable]);
 
 impl ExecutionPlan for RowsScan {
     operator_methods!(name("RowsScan"), properties, leaf, no_expressions);

@@ -10,7 +10,7 @@ use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType};
 use datafusion::physical_plan::{ExecutionPlan, Partitioning, PlanProperties, SendableRecordBatchStream};
 use functions::error::from_datafusion;
 use proto::SqlState;
-use semantics::{display_by_name, operator_methods};
+use semantics::{classify, display_by_name, operator_methods};
 use std::sync::Arc;
 
 /// A leaf of any partitioning.
@@ -18,6 +18,7 @@ use std::sync::Arc;
 struct Leaf(Arc<PlanProperties>);
 
 display_by_name!(Leaf);
+classify!(Leaf: []);
 
 impl ExecutionPlan for Leaf {
     operator_methods!(name("Leaf"), leaf, no_expressions);

@@ -4,7 +4,6 @@
 use super::cluster::{Cluster, statement, text};
 use crate::bindable::Written;
 use crate::context::Scope;
-use crate::cut::placement::TRAVELLING;
 use crate::prepare::Planner;
 use crate::state::session_state;
 use arrow::compute::{SortOptions, concat_batches};
@@ -29,6 +28,8 @@ use functions::options::QueryMemory;
 use samples::{Goal, Identity, Listing, Mode, Selection, SeriesExec, Task};
 use semantics::as_of::{AsOfMergeExec, Columns, Matching};
 use semantics::plans::Plan;
+use semantics::plans::class::{CLASSES, Property};
+use std::any::{Any, TypeId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tree::stack::{with_large_stack, with_large_stack_async};
@@ -114,14 +115,14 @@ async fn answer(plan: Plan, state: &SessionState) -> Vec<String> {
 }
 
 /// Compares `plan` with what is decoded of it, and notes its operators.
-async fn compare(plan: Plan, state: &SessionState, operators: &mut BTreeSet<String>) {
+async fn compare(plan: Plan, state: &SessionState, operators: &mut BTreeSet<TypeId>) {
     let shown = |plan: &Plan| displayable(plan.as_ref()).indent(true).to_string();
     let before = shown(&plan);
     let bytes = encode(&plan).unwrap_or_else(|error| panic!("{}\n{before}", error.message));
     let decoded = decode(&bytes, &state.task_ctx()).unwrap_or_else(|error| panic!("{}\n{before}", error.message));
     assert_eq!(shown(&decoded), before);
     let note = |node: &Plan| {
-        operators.extend(node.name().split('(').next().map(str::to_owned));
+        operators.insert((node.as_ref() as &dyn Any).type_id());
         Ok(TreeNodeRecursion::Continue)
     };
     plan.apply(note).unwrap();
@@ -142,7 +143,8 @@ async fn each_operator_that_travels_is_the_same_when_it_is_decoded() {
     let task = Task { selection: Selection::of(Vec::new()), goal: Goal::List(Listing::Names) };
     let mode = Mode { identity: Identity::Key, is_newest_only: true, has_whole_series: false };
     compare(SeriesExec::plan(keys, lit(task.encode()), mode), &state, &mut operators).await;
-    let untried = TRAVELLING.iter().filter(|name| !operators.contains(**name)).collect::<Vec<_>>();
+    let untried = CLASSES.iter().filter(|(id, (class, _))| class.has(Property::Travels) && !operators.contains(id));
+    let untried = untried.map(|(_, (_, entry))| entry.type_name).collect::<Vec<_>>();
     assert!(untried.is_empty(), "no plan of this test has {untried:?}");
 }
 

@@ -1,8 +1,8 @@
 //! The operator. Wants each side as one stream in the order of time.
 
 use super::merge::Merge;
-use crate::operator_methods;
 use crate::plans::{Plan, unordered};
+use crate::{classify, operator_methods};
 use arrow::compute::SortOptions;
 use arrow::datatypes::Schema;
 use datafusion::common::Result;
@@ -98,6 +98,8 @@ impl DisplayAs for AsOfMergeExec {
         write!(f, "AsOfMergeExec: {:?}", self.matching)
     }
 }
+
+classify!(AsOfMergeExec as "As-Of Join": [Travels]);
 
 impl ExecutionPlan for AsOfMergeExec {
     operator_methods!(name("AsOfMergeExec"), properties, no_expressions, metrics);

@@ -3,8 +3,8 @@
 use super::extent::Extent;
 use super::filler::Filler;
 use super::filling::{Filling, output};
-use crate::operator_methods;
 use crate::plans::Plan;
+use crate::{classify, operator_methods};
 use arrow::compute::SortOptions;
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNodeRecursion;
@@ -85,13 +85,11 @@ impl DisplayAs for GapFillExec {
     }
 }
 
-impl ExecutionPlan for GapFillExec {
-    operator_methods!(properties, input(input), metrics);
+// An extent cannot travel.
+classify!(GapFillExec: [KeepsColumns, Travels, CustomScan] if |gaps| gaps.extent.is_none());
 
-    fn name(&self) -> &str {
-        // Operators travel to data nodes by their names, and an extent cannot travel.
-        if self.extent.is_some() { "LocalGapFillExec" } else { "GapFillExec" }
-    }
+impl ExecutionPlan for GapFillExec {
+    operator_methods!(name("GapFillExec"), properties, input(input), metrics);
 
     fn apply_expressions(
         &self,

@@ -30,6 +30,7 @@ mod rewrite;
 mod tests;
 
 pub use exec::GapFillExec;
+pub use filling::Filling;
 pub use planner::physical;
 pub use rewrite::fill_gaps;
 

@@ -1,6 +1,7 @@
 //! What all rules and operators need of DataFusion's plans: searches and constructors here, rules made of functions in [`rule`], and the
-//! `methods` that are the same in most operators. [`size`] estimates the memory for planning.
+//! `methods` that are the same in most operators. Each operator has a [`class`]. [`size`] estimates the memory for planning.
 
+pub mod class;
 mod methods;
 pub mod rule;
 pub mod size;

@@ -11,7 +11,7 @@
 //! rows instead of what is made of them. [`without_in_order`] takes it out of a plan that was cut.
 
 use crate::plans::Plan;
-use crate::{display_by_name, node_methods, operator_methods};
+use crate::{classify, display_by_name, node_methods, operator_methods};
 use aggregates::{Kind, Property};
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchemaRef, Result};
@@ -203,6 +203,7 @@ struct InOrderExec {
 }
 
 display_by_name!(InOrderExec);
+classify!(InOrderExec: [Copyable, Repeatable]);
 
 impl ExecutionPlan for InOrderExec {
     operator_methods!(name("InOrderExec"), input(input));

@@ -7,7 +7,7 @@
 
 use crate::plans::Plan;
 use crate::rules::effects::{may_with_sources, plan_may};
-use crate::{display_by_name, node_methods, operator_methods};
+use crate::{classify, display_by_name, node_methods, operator_methods};
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchemaRef, Result};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
@@ -140,6 +140,7 @@ pub fn without_barriers(plan: Plan) -> Result<Plan> {
 struct BarrierExec(Plan);
 
 display_by_name!(BarrierExec);
+classify!(BarrierExec: []);
 
 impl ExecutionPlan for BarrierExec {
     operator_methods!(name(NAME), input(0), no_expressions);

@@ -1,5 +1,5 @@
-//! A fragment's plan as bytes. DataFusion encodes its own operators; this file adds our leaves and operators, told
-//! apart by how many inputs they have, and `Slot`. `function_codec` says how functions travel.
+//! A fragment's plan as bytes. DataFusion encodes its own operators; this file adds our leaves and `Slot`.
+//! `operator_codec` says how our other operators travel, and `function_codec` how functions do.
 //!
 //! ```text
 //! "PLAN"  wire version, u32 little-endian  DataFusion's encoding     only for a node of that version
@@ -12,23 +12,21 @@
 //! A leaf on the wire: `u32` length (little-endian) of a JSON header, the header, then an Arrow IPC body with one
 //! row, whose fields are the leaf's (made nullable) and whose values are the columns' `missing` values for `ChunkScan`, NULL
 //! for `ShuffledRows` and `RowsSlot`.
-//! An operator with one input on the wire: a `Unary` as JSON; `AsOfMergeExec`: its `Matching`.
+//! `AsOfMergeExec` on the wire: its `Matching` as JSON, without a tag.
 
-use crate::fragment::function_codec;
 use crate::fragment::resort::resorted;
 use crate::fragment::scan::{ChunkScan, FirstBuckets, ScannedColumn};
 use crate::fragment::shuffled_rows::ShuffledRows;
+use crate::fragment::{function_codec, operator_codec};
 use crate::parameter::Slot;
 use crate::parameter::rows::RowsSlot;
-use crate::shuffle::SpoolExec;
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
-use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use arrow::datatypes::{Field, Schema, SchemaRef};
 use bytes::Bytes;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF, WindowUDF};
-use datafusion::physical_expr::expressions::lit;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_expr_common::physical_expr::proto_decode::PhysicalExprDecodeCtx;
 use datafusion::physical_expr_common::physical_expr::proto_encode::PhysicalExprEncodeCtx;
@@ -42,12 +40,9 @@ use datafusion_proto::physical_plan::{
 use datafusion_proto::protobuf::{PhysicalExprNode, PhysicalPlanNode};
 use functions::error::{from_datafusion, raise};
 use proto::{ColumnId, Error, LastPoint, SqlState, ipc, version};
-use samples::{Mode, SeriesExec};
 use semantics::as_of::AsOfMergeExec;
-use semantics::gapfill::GapFillExec;
 use semantics::plans::Plan;
 use serde::{Deserialize, Serialize};
-use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 const PLAN: [u8; 4] = *b"PLAN";
@@ -159,23 +154,6 @@ impl PhysicalProtoConverterExtension for NamedTypes {
 #[derive(Debug)]
 struct ScanCodec;
 
-#[derive(Serialize, Deserialize)]
-enum Unary<F> {
-    /// A `Filling`, or a reference to one.
-    GapFill(F),
-    Series(Mode, Text),
-    Spool {
-        number: usize,
-        streams: NonZeroUsize,
-    },
-}
-
-#[derive(Serialize, Deserialize)]
-enum Text {
-    Literal(String),
-    Slot(usize),
-}
-
 /// What the leaf is.
 #[derive(Serialize, Deserialize)]
 enum Leaf {
@@ -236,22 +214,8 @@ fn read_schema(row: &RecordBatch, nullable: Vec<bool>) -> Result<SchemaRef> {
 
 impl PhysicalExtensionCodec for ScanCodec {
     fn try_encode(&self, plan: Plan, buffer: &mut Vec<u8>, _: &dyn PhysicalProtoConverterExtension) -> Result<()> {
-        if let Some(gaps) = plan.downcast_ref::<GapFillExec>() {
-            return serde_json::to_writer(buffer, &Unary::GapFill(gaps.filling())).map_err(damaged);
-        }
-        if let Some(series) = plan.downcast_ref::<SeriesExec>() {
-            let task = match series.task.downcast_ref::<Slot>() {
-                Some(slot) => Text::Slot(slot.number),
-                None => {
-                    Text::Literal(series.task_text().ok_or_else(|| damaged("its task is not constant"))?.to_owned())
-                }
-            };
-            return serde_json::to_writer(buffer, &Unary::<()>::Series(series.mode, task)).map_err(damaged);
-        }
-        if let Some(spool) = plan.downcast_ref::<SpoolExec>() {
-            let streams = spool.streams().try_into().map_err(damaged)?;
-            return serde_json::to_writer(buffer, &Unary::<()>::Spool { number: spool.number, streams })
-                .map_err(damaged);
+        if let Some(outcome) = operator_codec::encode(&plan, buffer) {
+            return outcome;
         }
         if let Some(join) = plan.downcast_ref::<AsOfMergeExec>() {
             return serde_json::to_writer(buffer, &join.matching).map_err(damaged);
@@ -291,20 +255,11 @@ impl PhysicalExtensionCodec for ScanCodec {
         _: &TaskContext,
         _: &dyn PhysicalProtoConverterExtension,
     ) -> Result<Plan> {
+        if let Some(operator) = operator_codec::decode(buffer, inputs) {
+            return operator;
+        }
         if inputs.len() == 2 {
             return AsOfMergeExec::over(inputs, serde_json::from_slice(buffer).map_err(damaged)?);
-        }
-        if let [input] = inputs {
-            let input = Arc::clone(input);
-            return Ok(match serde_json::from_slice::<Unary<_>>(buffer).map_err(damaged)? {
-                Unary::GapFill(filling) => Arc::new(GapFillExec::new(input, filling)?),
-                Unary::Spool { number, streams } => SpoolExec::plan(number, input, streams.get()),
-                Unary::Series(mode, Text::Literal(task)) => SeriesExec::plan(input, lit(task), mode),
-                Unary::Series(mode, Text::Slot(number)) => {
-                    let field = Arc::new(Field::new("", DataType::Utf8, false));
-                    SeriesExec::plan(input, Arc::new(Slot { number, field }), mode)
-                }
-            });
         }
         let (length, rest) = buffer.split_first_chunk::<4>().ok_or_else(|| damaged("too short"))?;
         let (json, body) = rest.split_at_checked(u32::from_le_bytes(*length) as usize).ok_or_else(|| damaged("cut"))?;

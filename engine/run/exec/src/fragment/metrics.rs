@@ -1,6 +1,8 @@
 //! What a fragment's run cost on its node, for EXPLAIN ANALYZE. Travels in postcard's format in the stream's last message.
 
 use bytes::Bytes;
+use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use proto::{ScanTotals, Traffic};
 use semantics::plans::Plan;
 use serde::{Deserialize, Serialize};
@@ -59,7 +61,8 @@ impl FragmentMetrics {
 
     /// Without the operator that the plan was sent below, if it was: what is left matches `plan`.
     pub fn of_plan(mut self, plan: &Plan) -> FragmentMetrics {
-        if self.operators.first().is_some_and(|first| first.name != plan.name() && first.name == "ScalarSubqueryExec") {
+        let wrapper = ScalarSubqueryExec::static_name();
+        if !plan.is::<ScalarSubqueryExec>() && self.operators.first().is_some_and(|first| first.name == wrapper) {
             self.operators.remove(0);
         }
         self

@@ -12,6 +12,7 @@ pub mod estimate;
 mod function_codec;
 pub mod metrics;
 pub mod narrow;
+pub(crate) mod operator_codec;
 pub(crate) mod resort;
 pub mod scan;
 pub mod shards;

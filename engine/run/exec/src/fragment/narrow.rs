@@ -8,6 +8,7 @@ use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::sorts::sort_preserving_merge::SortPreservingMergeExec;
 use semantics::plans::Plan;
+use semantics::plans::class::{Classified, Property};
 use std::sync::Arc;
 
 /// The same in one stream.
@@ -26,7 +27,7 @@ pub fn narrow(plan: Plan) -> Result<Plan> {
                 None => Arc::new(CoalescePartitionsExec::new(Arc::clone(input))),
             }));
         }
-        let unites = node.is::<CoalescePartitionsExec>() || node.is::<SortPreservingMergeExec>();
+        let unites = node.has(Property::Gathers);
         if unites && single && node.fetch().is_none() {
             return Ok(Transformed::yes(Arc::clone(input)));
         }

@@ -21,8 +21,8 @@ use datafusion::physical_plan::{
 use definitions::{ChunkDef, Slices, TableDef};
 use functions::error::raise;
 use proto::{ColumnId, ColumnPredicate, CommitSeq, Error, LastPoint, ReplicaId, ScanWindow};
-use semantics::operator_methods;
 use semantics::plans::{Plan, unordered};
+use semantics::{classify, operator_methods};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
@@ -194,6 +194,8 @@ impl DisplayAs for ChunkScan {
         Ok(())
     }
 }
+
+classify!(ChunkScan: [Streams, Light, Copyable, Repeatable]);
 
 impl ExecutionPlan for ChunkScan {
     operator_methods!(name("ChunkScan"), properties, leaf, no_expressions);

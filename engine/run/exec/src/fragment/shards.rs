@@ -10,6 +10,7 @@ use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use proto::{NodeName, SlotSet};
+use semantics::plans::class::{Classified, Property};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -114,7 +115,7 @@ impl Shards {
     pub fn after(&self, plan: &dyn ExecutionPlan) -> Shards {
         let outputs = match plan {
             _ if plan.is::<ProjectionExec>() || plan.is::<AggregateExec>() || plan.is::<FilterExec>() => outputs(plan),
-            _ if same_columns_first(plan.name()) => (0..plan.schema().fields().len()).map(Some).collect(),
+            _ if plan.has(Property::KeepsColumns) => (0..plan.schema().fields().len()).map(Some).collect(),
             _ => Vec::new(),
         };
         Shards {
@@ -197,24 +198,6 @@ pub fn outputs(plan: &dyn ExecutionPlan) -> Vec<Option<usize>> {
         };
     }
     Vec::new()
-}
-
-/// Operators that pass their input's columns on, in place; windows and filled gaps append theirs.
-fn same_columns_first(name: &str) -> bool {
-    matches!(
-        name.split('(').next().unwrap_or(name),
-        "CoalesceBatchesExec"
-            | "CoalescePartitionsExec"
-            | "CooperativeExec"
-            | "GapFillExec"
-            | "GlobalLimitExec"
-            | "LocalLimitExec"
-            | "RepartitionExec"
-            | "SortExec"
-            | "SortPreservingMergeExec"
-            | "WindowAggExec"
-            | "BoundedWindowAggExec"
-    )
 }
 
 /// Whether no slot is held by one node in `a` and by another in `b`.

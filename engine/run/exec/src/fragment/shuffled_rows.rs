@@ -13,8 +13,8 @@ use datafusion::physical_plan::{
 };
 use functions::error::raise;
 use proto::Error;
-use semantics::operator_methods;
 use semantics::plans::Plan;
+use semantics::{classify, operator_methods};
 use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
@@ -68,6 +68,8 @@ impl DisplayAs for ShuffledRows {
         write!(f, "ShuffledRows: input={}", self.input)
     }
 }
+
+classify!(ShuffledRows as "Shuffle Scan": []);
 
 impl ExecutionPlan for ShuffledRows {
     operator_methods!(name("ShuffledRows"), properties, leaf, no_expressions);

@@ -16,6 +16,7 @@ use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use proto::footprint::array_bytes;
 use semantics::plans::Plan;
+use semantics::plans::class::{Classified, Property};
 use std::sync::Arc;
 
 /// Small batches are gathered until they have so many rows, or are so many. Each may keep whole pages in memory.
@@ -28,7 +29,7 @@ type Coded = DictionaryArray<UInt32Type>;
 
 /// `plan` with codes for its texts. `None` unless it only scans and filters.
 pub(super) fn coded_plan(plan: &Plan) -> Result<Option<Plan>> {
-    if matches!(plan.name(), "CoalescePartitionsExec" | "CooperativeExec") {
+    if plan.has(Property::Forwards) && plan.has(Property::KeepsOrder) {
         let input = coded_plan(plan.children()[0])?;
         return input.map(|input| replace_children_if_necessary(Arc::clone(plan), vec![input])).transpose();
     }

@@ -68,6 +68,7 @@ use proto::{Shortcut, Shortcuts};
 use resources::cooperative::interruptible;
 use samples::SeriesExec;
 use semantics::plans::Plan;
+use semantics::plans::class::{Classified, Property};
 use sort::in_memory::Sort;
 use std::sync::Arc;
 use window::functions::WindowFunctions;
@@ -130,7 +131,7 @@ pub(crate) fn on_node(plan: Plan, takes_dictionaries: bool, shortcuts: Shortcuts
 
 /// Puts our operators into what a coordinator runs. Some of them may run several times.
 pub fn on_coordinator(plan: Plan, shortcuts: Shortcuts) -> Result<Plan> {
-    let reads_tables = plan.exists(|node| Ok(node.name() == "RemoteExec"))?;
+    let reads_tables = plan.exists(|node| Ok(node.has(Property::Remote)))?;
     let plan = if reads_tables { join::texts::prepared(plan, shortcuts)? } else { plan };
     on_coordinator_above(plan, |_| false, shortcuts)
 }

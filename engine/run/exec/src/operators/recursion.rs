@@ -14,14 +14,13 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
 use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet};
 use datafusion::physical_plan::recursive_query::RecursiveQueryExec;
-use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
+use datafusion::physical_plan::{ExecutionPlan, PlanProperties};
 use functions::keys::comparison::Key;
 use functions::keys::nested_keys::key_bytes;
 use futures::StreamExt;
-use semantics::operator_methods;
 use semantics::plans::Plan;
+use semantics::{classify, display_by_name, operator_methods};
 use std::collections::HashSet;
-use std::fmt;
 use std::sync::{Arc, Mutex};
 use types::PgType;
 
@@ -47,11 +46,8 @@ impl KeyedRecursionExec {
     }
 }
 
-impl DisplayAs for KeyedRecursionExec {
-    fn fmt_as(&self, format: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.original.fmt_as(format, f)
-    }
-}
+display_by_name!(KeyedRecursionExec);
+classify!(KeyedRecursionExec as "Recursive Union": []);
 
 impl ExecutionPlan for KeyedRecursionExec {
     operator_methods!(metrics);

@@ -22,16 +22,15 @@ use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::unnest::UnnestExec;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec, WindowUDFExpr};
-use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
+use datafusion::physical_plan::{ExecutionPlan, PlanProperties};
 use functions::scalar::copies::{Copies, NARROW_BYTES_MAX, STEP_BYTES, longest_bytes, may_be_long};
 use functions::scalar::slices::value_bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
-use resources::{bytes_of, cooperative};
-use semantics::operator_methods;
+use resources::bytes_of;
 use semantics::plans::Plan;
+use semantics::{classify, display_by_name, operator_methods};
 use std::any::Any;
-use std::fmt;
 use std::sync::Arc;
 
 /// `None` unless `node` may repeat long values.
@@ -228,18 +227,11 @@ struct RepeatsExec {
     place: Place,
 }
 
-impl DisplayAs for RepeatsExec {
-    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(cooperative::NAME)
-    }
-}
+display_by_name!(RepeatsExec);
+classify!(RepeatsExec: [KeepsOrder, Forwards, Hidden]);
 
 impl ExecutionPlan for RepeatsExec {
-    operator_methods!(input(input), no_expressions);
-
-    fn name(&self) -> &str {
-        cooperative::NAME
-    }
+    operator_methods!(name("RepeatsExec"), input(input), no_expressions);
 
     fn properties(&self) -> &Arc<PlanProperties> {
         self.input.properties()

@@ -27,6 +27,7 @@ use proto::{Error, Scalar, ipc};
 use results::OwnResults;
 use samples::SeriesExec;
 use semantics::plans::Plan;
+use semantics::plans::class::{Classified, Property};
 use std::fmt;
 use std::sync::Arc;
 
@@ -119,7 +120,7 @@ pub fn instance_by(plan: &Plan, own: &dyn Fn(Plan) -> Result<Plan>, leaf: &mut L
         plan.children().into_iter().map(|child| instance_by(child, own, leaf)).collect::<Result<Vec<_>>>()?;
     let copy = replace_children_if_necessary(Arc::clone(plan), children)?;
     // These have no state but their metrics, which a copy does not share.
-    let is_fresh = !Arc::ptr_eq(&copy, plan) && (copy.is::<FilterExec>() || copy.is::<ProjectionExec>());
+    let is_fresh = !Arc::ptr_eq(&copy, plan) && copy.has(Property::TakesParameters);
     own(if is_fresh { copy } else { copy.reset_state()? })
 }
 

@@ -18,8 +18,8 @@ use datafusion::physical_plan::{
 };
 use functions::error::raise;
 use proto::ipc;
-use semantics::operator_methods;
 use semantics::plans::{Plan, unordered};
+use semantics::{classify, operator_methods};
 use std::fmt;
 use std::sync::Arc;
 
@@ -87,6 +87,8 @@ impl DisplayAs for RowsSlot {
         write!(f, "RowsSlot: {}", self.number)
     }
 }
+
+classify!(RowsSlot: [Light]);
 
 impl ExecutionPlan for RowsSlot {
     operator_methods!(name("RowsSlot"), properties, leaf, no_expressions);

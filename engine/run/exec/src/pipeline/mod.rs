@@ -25,6 +25,7 @@ use arrow::compute::concat_batches;
 use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::physical_plan::joins::HashJoinExec;
+use datafusion::physical_plan::placeholder_row::PlaceholderRowExec;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use join::{Join, ProbeKey};
 use proto::{Clock, FragmentRequest, Scalar, Shortcut, in_place};
@@ -128,7 +129,7 @@ impl Chain {
             Source::Scan(Box::new(Scan::of(scan)?))
         } else if plan.is::<RowsSlot>() {
             Source::Broadcast
-        } else if plan.name() == "PlaceholderRowExec" {
+        } else if plan.is::<PlaceholderRowExec>() {
             let options = RecordBatchOptions::new().with_row_count(Some(1));
             Source::Constant(RecordBatch::try_new_with_options(plan.schema(), Vec::new(), &options).ok()?)
         } else if plan.is::<HashJoinExec>() {

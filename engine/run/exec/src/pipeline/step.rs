@@ -16,6 +16,7 @@ use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::sorts::sort::{SortExec, sort_batch};
 use functions::scalar::copies::Copies;
 use semantics::plans::Plan;
+use semantics::plans::class::{Classified, Property};
 use std::sync::Arc;
 
 pub(super) struct Step {
@@ -77,10 +78,7 @@ impl Step {
             } else {
                 self.kind = Kind::Aggregate(aggregate);
             }
-        } else if !matches!(
-            plan.name(),
-            "CoalescePartitionsExec" | "CooperativeExec" | "LocalLimitExec" | "SortPreservingMergeExec"
-        ) {
+        } else if !(plan.has(Property::KeepsRows) && plan.has(Property::KeepsOrder)) {
             return None;
         }
         Some(self)

@@ -12,9 +12,7 @@ use datafusion::common::{DataFusionError, Result};
 use datafusion::execution::TaskContext;
 use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use datafusion::physical_plan::{
-    DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
-};
+use datafusion::physical_plan::{ExecutionPlan, PlanProperties, SendableRecordBatchStream};
 use functions::error::raise;
 use futures::stream::{self, select_all};
 use futures::{StreamExt, TryStreamExt};
@@ -23,7 +21,7 @@ use proto::{
     CommitSeq, Error, FetchRequest, FragmentMessage, FragmentStream, NodeAddress, Publisher, Publishers,
     PublishingNode, ShuffledInput, SqlState,
 };
-use semantics::operator_methods;
+use semantics::{classify, display_by_name, operator_methods};
 use std::fmt;
 use std::sync::Arc;
 use tokio::runtime::Handle;
@@ -158,11 +156,8 @@ impl fmt::Debug for FetchExec {
     }
 }
 
-impl DisplayAs for FetchExec {
-    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "FetchExec: exchange={}, sources={}", self.input.exchange, self.input.sources.len())
-    }
-}
+display_by_name!(FetchExec);
+classify!(FetchExec: []);
 
 impl ExecutionPlan for FetchExec {
     operator_methods!(name("FetchExec"), properties, leaf, no_expressions, metrics);

@@ -4,6 +4,7 @@
 //! DataFusion's `MaterializedCteExec` does not fit: it must stand above all readers, and all runs of a plan share its buffer.
 
 use crate::fragment::estimate::Estimate;
+use crate::fragment::operator_codec::Encodable;
 use datafusion::common::runtime::SpawnedTask;
 use datafusion::common::{DataFusionError, Result};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
@@ -18,7 +19,9 @@ use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use proto::Error;
 use resources::spool::Spool;
 use semantics::plans::{Plan, unordered};
-use semantics::{display_by_name, operator_methods};
+use semantics::{classify, display_by_name, operator_methods};
+use serde::{Deserialize, Serialize};
+use std::num::NonZeroUsize;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 
@@ -104,7 +107,27 @@ async fn spooled(input: Plan, stream: usize, context: Arc<TaskContext>, metrics:
     Ok(spool)
 }
 
+#[derive(Serialize, Deserialize)]
+pub(crate) struct SpoolSettings {
+    number: usize,
+    streams: NonZeroUsize,
+}
+
+impl Encodable for SpoolExec {
+    const TAG: &str = "Spool";
+    type Settings = SpoolSettings;
+
+    fn settings(&self) -> Result<SpoolSettings> {
+        Ok(SpoolSettings { number: self.number, streams: self.streams().try_into().expect("a plan has a stream") })
+    }
+
+    fn from_settings(settings: SpoolSettings, inputs: &[Plan]) -> Result<Plan> {
+        Ok(SpoolExec::plan(settings.number, Arc::clone(&inputs[0]), settings.streams.get()))
+    }
+}
+
 display_by_name!(SpoolExec);
+classify!(SpoolExec as "Materialize": [Copyable]);
 
 impl ExecutionPlan for SpoolExec {
     operator_methods!(name("SpoolExec"), properties, input(input), no_expressions, metrics);
@@ -146,6 +169,7 @@ impl SpoolScan {
 }
 
 display_by_name!(SpoolScan);
+classify!(SpoolScan as "Shared Scan": [ReadsMuch]);
 
 impl ExecutionPlan for SpoolScan {
     operator_methods!(name("SpoolScan"), properties, leaf, no_expressions);

@@ -14,7 +14,7 @@ use datafusion::physical_plan::{
 };
 use futures::{TryStreamExt, stream};
 use semantics::plans::{Plan, unordered};
-use semantics::{display_by_name, incomparable, node_methods, operator_methods};
+use semantics::{classify, display_by_name, incomparable, node_methods, operator_methods};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -106,6 +106,7 @@ impl FirstRowsExec {
 }
 
 display_by_name!(FirstRowsExec);
+classify!(FirstRowsExec: [Copyable, Minor]);
 
 impl ExecutionPlan for FirstRowsExec {
     operator_methods!(name("FirstRowsExec"), properties, input(input), no_expressions);

@@ -27,7 +27,7 @@ use datafusion::physical_plan::{
 use functions::time::bucket_ranges::Buckets;
 use futures::StreamExt;
 use semantics::plans::Plan;
-use semantics::{display_by_name, operator_methods};
+use semantics::{classify, display_by_name, operator_methods};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -155,6 +155,7 @@ impl SeenBuckets {
 }
 
 display_by_name!(BoundExec);
+classify!(BoundExec: [Hidden]);
 
 impl ExecutionPlan for BoundExec {
     operator_methods!(name("BoundExec"), input(input), no_expressions);

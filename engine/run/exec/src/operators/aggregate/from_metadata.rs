@@ -30,6 +30,7 @@ use futures::{TryStreamExt, stream};
 use parking_lot::Mutex;
 use proto::{MetadataSink, PartsMetadata, ReplicaId, SortKey};
 use semantics::plans::Plan;
+use semantics::plans::class::{Classified, Property};
 use std::sync::Arc;
 
 #[derive(Clone)]
@@ -175,8 +176,7 @@ fn traced<'a>(plan: &'a Plan, conditions: &mut Vec<Condition>) -> Option<(&'a Bo
             projection.expr().iter().map(|column| source(&column.expr, &below)).collect::<Option<_>>()?,
         ));
     }
-    let passes = matches!(plan.name(), "CooperativeExec" | "CoalescePartitionsExec" | "RepartitionExec");
-    (passes && plan.fetch().is_none()).then_some((scan, below))
+    (plan.has(Property::Forwards) && plan.fetch().is_none()).then_some((scan, below))
 }
 
 fn source(expr: &Arc<dyn PhysicalExpr>, sources: &[usize]) -> Option<usize> {

@@ -19,12 +19,10 @@ use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::metrics::ExecutionPlanMetricsSet;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use datafusion::physical_plan::{
-    DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
-};
+use datafusion::physical_plan::{ExecutionPlan, PlanProperties, SendableRecordBatchStream};
 use futures::{StreamExt, TryStreamExt, stream};
-use semantics::operator_methods;
 use semantics::plans::Plan;
+use semantics::{classify, display_by_name, operator_methods};
 use std::fmt;
 use std::sync::Arc;
 
@@ -209,11 +207,8 @@ impl fmt::Debug for SieveExec {
     }
 }
 
-impl DisplayAs for SieveExec {
-    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "SieveExec: {}", self.sieve.predicate)
-    }
-}
+display_by_name!(SieveExec);
+classify!(SieveExec: []);
 
 impl ExecutionPlan for SieveExec {
     operator_methods!(name("SieveExec"), properties, input(input), metrics);

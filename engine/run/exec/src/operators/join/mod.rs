@@ -53,6 +53,7 @@ use resources::bytes_of;
 use resources::shared::Shared;
 use semantics::operator_methods;
 use semantics::plans::Plan;
+use semantics::plans::class::{Classified, Property};
 use std::any::Any;
 use std::collections::HashMap;
 use std::fmt;
@@ -358,7 +359,7 @@ async fn block(rows: Input, is_by_range: bool, context: &TaskContext) -> Result<
 /// A single stream may be sorted by columns that a projection has dropped since, here or on a node.
 fn may_be_ordered(plan: &Plan) -> Result<bool> {
     match plan.output_partitioning().partition_count() {
-        1 => plan.exists(|node| Ok(node.output_ordering().is_some() || node.name() == "RemoteExec")),
+        1 => plan.exists(|node| Ok(node.output_ordering().is_some() || node.has(Property::Remote))),
         _ => Ok(plan.output_ordering().is_some()),
     }
 }

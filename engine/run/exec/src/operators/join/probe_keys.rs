@@ -13,9 +13,10 @@ use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::filter::FilterExec;
+use datafusion::physical_plan::projection::ProjectionExec;
 use proto::PredicateKind;
-use resources::cooperative;
 use semantics::plans::Plan;
+use semantics::plans::class::{Classified, Property};
 
 /// Finding the range of so many keys costs as much as listing one.
 const RANGE_KEYS: usize = 32;
@@ -68,11 +69,13 @@ fn source(plan: &Plan, at: usize) -> Option<(&Plan, usize)> {
     }
     let has_all_groups = plan.downcast_ref::<AggregateExec>().is_some_and(|own| own.limit_options().is_none());
     let has_all_matches = plan.downcast_ref::<FilterExec>().is_some_and(|own| own.fetch().is_none());
-    let below = match plan.name() {
-        _ if let Some(sieve) = plan.downcast_ref::<SieveExec>() => sieve.source_of(at)?,
-        name if name == "ProjectionExec" || has_all_groups || has_all_matches => (*outputs(plan.as_ref()).get(at)?)?,
-        "RepartitionExec" | "CooperativeExec" | cooperative::NAME => at,
-        _ => return None,
+    let below = match plan.downcast_ref::<SieveExec>() {
+        Some(sieve) => sieve.source_of(at)?,
+        None if plan.is::<ProjectionExec>() || has_all_groups || has_all_matches => {
+            (*outputs(plan.as_ref()).get(at)?)?
+        }
+        None if plan.has(Property::Forwards) && !plan.has(Property::Gathers) => at,
+        None => return None,
     };
     source(plan.children().pop()?, below)
 }

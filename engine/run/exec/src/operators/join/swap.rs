@@ -1,15 +1,19 @@
 //! Corrects the choice of the build side. When that has turned out to be large, the join looks at the first rows of the probe side.
 //! If these are all, and far fewer, they become the hash table.
 
+use crate::bind::BoundScan;
 use crate::joins::definition::{JoinDef, RIGHT};
 use crate::joins::in_types_of;
 use crate::operators::buckets::{Batches, ROW_BYTES, keeping, listed};
 use crate::operators::feed::Feed;
+use crate::parameter::rows::RowsSlot;
+use crate::shuffle::SpoolScan;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use datafusion::common::runtime::SpawnedTask;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{DataFusionError, Result};
+use datafusion::datasource::source::DataSourceExec;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
@@ -19,7 +23,8 @@ use datafusion::physical_plan::statistics::{StatisticsArgs, StatisticsContext};
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, Partitioning};
 use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
-use resources::{bytes_of, cooperative};
+use resources::bytes_of;
+use semantics::plans::class::{Classified, Property};
 use semantics::plans::{Plan, any_physical_expr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -50,22 +55,20 @@ pub(super) fn is_possible(join: &HashJoinExec, probes_count: usize) -> Result<bo
 fn is_spread_by_chance(plan: &Plan) -> bool {
     match (plan.output_partitioning(), &plan.children()[..]) {
         (Partitioning::Hash(..) | Partitioning::Range(..), _) => false,
-        _ if matches!(plan.name(), "BoundScan" | "RepartitionExec" | "SpoolScan") => true,
-        (_, [input]) => plan.name() != "RemoteExec" && is_spread_by_chance(input),
+        _ if plan.is::<BoundScan>() || plan.is::<RepartitionExec>() || plan.is::<SpoolScan>() => true,
+        (_, [input]) => !plan.has(Property::Remote) && is_spread_by_chance(input),
         (_, inputs) => JoinDef::of(plan.as_ref()).is_some() && is_spread_by_chance(inputs[RIGHT]),
     }
 }
 
 /// How many rows of the build side decide the matter, if the probe side has been broadcast and so its size is known.
 pub(super) fn deciding_rows(probe: &Plan) -> Option<usize> {
-    match probe.name() {
-        "DataSourceExec" | "RowsSlot" => {
-            let statistics = StatisticsContext::new().compute(probe.as_ref(), &StatisticsArgs::new()).ok()?;
-            Some(BUILD_ROWS_MIN.max(statistics.num_rows.get_value()? * RATIO_MIN))
-        }
-        "CooperativeExec" | "RepartitionExec" | cooperative::NAME => deciding_rows(probe.children()[0]),
-        _ => None,
+    if probe.has(Property::Forwards) && !probe.has(Property::Gathers) {
+        return deciding_rows(probe.children()[0]);
     }
+    (probe.is::<DataSourceExec>() || probe.is::<RowsSlot>()).then_some(())?;
+    let statistics = StatisticsContext::new().compute(probe.as_ref(), &StatisticsArgs::new()).ok()?;
+    Some(BUILD_ROWS_MIN.max(statistics.num_rows.get_value()? * RATIO_MIN))
 }
 
 /// Reads the streams side by side, until they end or have too many rows beside `build_rows`.

@@ -13,14 +13,12 @@ use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
-    DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
-    replace_children_if_necessary,
+    ExecutionPlan, PlanProperties, SendableRecordBatchStream, replace_children_if_necessary,
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use proto::ReplicaId;
-use semantics::operator_methods;
 use semantics::plans::Plan;
-use std::fmt;
+use semantics::{classify, display_by_name, operator_methods};
 use std::sync::Arc;
 
 /// Each is a sort of its own in the plan.
@@ -104,11 +102,8 @@ pub(crate) fn over(plan: &Plan, scan: Plan) -> Result<Plan> {
     }
 }
 
-impl DisplayAs for SequenceExec {
-    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "SequenceExec: sorts={}", self.sorts.len())
-    }
-}
+display_by_name!(SequenceExec);
+classify!(SequenceExec: []);
 
 impl ExecutionPlan for SequenceExec {
     operator_methods!(name("SequenceExec"), properties, no_expressions);
