@@ -47,7 +47,7 @@ shortcuts! {
     PlanTemplates = "plan_templates",
     /// A cached plan that has read few rows runs in one stream, and its answer comes in one message.
     SmallQueries = "small_queries",
-    /// Data nodes keep decoded fragments and compiled writes by key. A simple fragment over few rows needs no operators.
+    /// Data nodes keep decoded fragments and compiled writes by key.
     NodeCache = "node_cache",
     /// Routines keep their bound expressions and prepared statements.
     RoutineCache = "routine_cache",
@@ -161,6 +161,10 @@ shortcuts! {
     KeyedCommits = "keyed_commits",
     /// A transaction that wrote to one node commits without a vote.
     OnePhaseCommits = "one_phase_commits",
+
+    // A shortcut's position is its bit on the wire, so new ones go here.
+    /// A data node runs a simple, cached fragment over few rows without operators.
+    Pipelines = "pipelines",
 }
 
 const _: () = assert!(Shortcut::ALL.len() <= u64::BITS as usize);
@@ -173,6 +177,7 @@ impl Shortcut {
             Shortcut::ScanPredicates => {
                 &[Shortcut::LastPoints, Shortcut::TimeLimits, Shortcut::MetadataAggregates, Shortcut::RuntimeFilters]
             }
+            Shortcut::NodeCache => &[Shortcut::Pipelines],
             _ => &[],
         }
     }

@@ -205,7 +205,7 @@ impl Executor {
     pub fn answer(&self, request: &FragmentRequest, known: &Decoded) -> Option<FragmentStream> {
         (!has_other_zones(request)).then_some(())?;
         let run = || known.in_pipeline(|pipeline| pipeline.run(request, self.store.as_ref(), self.clock.as_ref()));
-        let (rows, metrics) = request.shortcuts.attempt(Shortcut::NodeCache, run)?;
+        let (rows, metrics) = request.shortcuts.attempt(Shortcut::Pipelines, run)?;
         METRICS.fragments.add(Duration::from_micros(metrics.elapsed_us));
         let end = FragmentMessage::Metrics(metrics.encode(), None);
         Some(stream::iter(rows.map(FragmentMessage::Batch).into_iter().chain([end]).map(Ok)).boxed())
