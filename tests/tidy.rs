@@ -5,8 +5,8 @@
 
 #![allow(clippy::unwrap_used, reason = "all of this is test code")]
 
-#[path = "tidy/crates.rs"]
-mod crates;
+#[path = "tidy/classes.rs"]
+mod classes;
 #[path = "tidy/dependencies.rs"]
 mod dependencies;
 #[path = "tidy/modules.rs"]
@@ -18,7 +18,6 @@ mod sources;
 #[path = "tidy/words.rs"]
 mod words;
 
-use dependencies::{crate_edges, without_datafusion};
 use sources::Tree;
 use std::path::Path;
 use words::{honest_tests, no_machine, tools_at_home};
@@ -31,14 +30,19 @@ struct Rule {
 
 const RULES: &[Rule] = &[
     Rule {
-        name: "edges between crates",
-        why: "the map in docs/develop/architecture.md is the architecture: an edge that is not on it makes two crates one",
-        check: crate_edges,
+        name: "forbidden edges",
+        why: "see \"What never happens\" in docs/develop/architecture.md",
+        check: dependencies::forbidden_edges,
     },
     Rule {
-        name: "crates without DataFusion",
-        why: "they compile and test in seconds, and an edit of the planner does not compile them again",
-        check: without_datafusion,
+        name: "classes instead of names",
+        why: "a rule that compares names stops working without an error when a name changes",
+        check: classes::no_names_compared,
+    },
+    Rule {
+        name: "operators have classes",
+        why: "rules know an operator only by its properties",
+        check: classes::operators_are_classified,
     },
     Rule {
         name: "cycles of imports",
@@ -106,7 +110,7 @@ fn the_house_is_tidy() {
 fn crates_introduce_themselves(tree: &Tree) -> Vec<String> {
     let mut found = Vec::new();
     for known in tree.crates().filter(|known| !matches!(known.name, "bench" | "syntax-fuzz" | "unified-features")) {
-        let path = format!("{}/src/lib.rs", known.folder);
+        let path = format!("{}src/lib.rs", known.folder);
         match tree.file(&path) {
             None => found.push(format!("{path} is missing")),
             Some(file) if !file.introduction().contains("Invariants") => {

@@ -1,145 +1,81 @@
-//! Checks what each crate depends on.
+//! The dependencies that are forbidden. All others are allowed. The architecture page gives the reasons.
 
-use crate::crates::{CRATES, Crate, FEATURES};
-use crate::sources::Tree;
+use crate::sources::{Crate, Tree};
+use std::collections::BTreeSet;
 
-/// Edges for tests alone. They bind and plan real SQL, run both sides of a commit, and talk to sessions through a real front end.
-const TEST_EDGES: &[(&str, &str)] = &[
-    ("lowering", "syntax"),
-    ("lowering", "binder"),
-    ("node", "syntax"),
-    ("node", "tree"),
-    ("node", "definitions"),
-    ("node", "planner"),
-    ("pgcatalog", "syntax"),
-    ("pgcatalog", "semantics"),
-    ("pgcatalog", "exec"),
-    ("sequencer", "gateway"),
-    ("lease", "types"),
-    ("lease", "consensus"),
-    ("registry", "lease"),
-    ("jobs", "lease"),
-    ("session", "lease"),
-    ("session", "frontend"),
+/// It has no code, and only turns on features. All tests depend on it.
+const FEATURES: &str = "unified-features";
+
+/// The crates on the left never depend on those on the right, directly or through another of ours. Their tests may.
+/// A name that ends with `/` stands for all crates in that folder.
+const FORBIDDEN: &[(&str, &str)] = &[
+    ("proto", "storage/"),
+    ("proto storage/", "engine/ datafusion"),
+    ("proto storage/ engine/ node", "coordinator/"),
+    ("engine/ coordinator/", "node"),
+    ("engine/ coordinator/cluster/ coordinator/sql/ coordinator/protocols/", "storage segment tier"),
+    ("engine/sql/ patterns promql alerting", "datafusion"),
+    ("consensus catalog cluster gateway leader jobs copy lineprotocol coordinator/cli/", "datafusion"),
+    ("engine/functions/", "engine/plan/ exec"),
+    ("semantics lowering engine/run/ node", "optimizer planner"),
+    ("gateway registry jobs coordinator/sql/ coordinator/protocols/ coordinator/cli/", "leader"),
+    ("service frontend", "coordinator/sql/ coordinator/cluster/ exec"),
+    ("coordinator/cluster/ coordinator/sql/ coordinator/protocols/ coordinator/cli/", "session"),
+    ("coordinator/cluster/ coordinator/sql/", "frontend"),
+    ("bench generators", "proto"),
 ];
 
-/// Crates of others that would carry a layer where it does not belong, and those of ours that may name them.
-const CONFINED: &[(&str, &[&str])] = &[
-    (
-        "datafusion",
-        &[
-            "functions",
-            "aggregates",
-            "hyperfunctions",
-            "extensions",
-            "resources",
-            "semantics",
-            "samples",
-            "lowering",
-            "grouping",
-            "joins",
-            "exec",
-            "cost",
-            "sharing",
-            "exclusion",
-            "subqueries",
-            "parameter",
-            "catalog_lookups",
-            "planner",
-            "node",
-            "service",
-            "frontend",
-            "pgcatalog",
-            "ddl",
-            "management",
-            "write",
-            "state",
-            "session",
-        ],
-    ),
-    ("datafusion-proto", &["exec"]),
+/// These crates get the library through another of ours, and must not use it themselves.
+const UNUSED: &[(&str, &str)] = &[("storage catalog", "tokio"), ("bench", "arrow")];
+
+/// Libraries that would carry a layer where it does not belong, and the only crates that may name them.
+const CONFINED: &[(&str, &str)] = &[
+    ("datafusion-proto", "exec"),
     // DataFusion brings it along, but all SQL is read by `syntax`.
-    ("sqlparser", &[]),
-    ("promql-parser", &["promql"]),
-    ("fearless_simd", &["kernels"]),
-    ("raft", &["consensus"]),
-    ("tonic", &["proto", "generators"]),
-    ("prost", &["proto"]),
-    ("pgwire", &["frontend"]),
-    ("parquet", &["encodings", "segment", "storage", "copy", "sniffer", "tools"]),
+    ("sqlparser", ""),
+    ("promql-parser", "promql"),
+    ("fearless_simd", "kernels"),
+    ("raft", "consensus"),
+    ("tonic", "proto generators"),
+    ("prost", "proto"),
+    ("pgwire", "frontend"),
+    ("parquet", "segment storage copy sniffer tools"),
 ];
 
-/// Widely used crates that some of ours must do without.
-const STRANGERS: &[(&str, &str)] = &[("storage", "tokio"), ("catalog", "tokio"), ("bench", "arrow")];
-
-pub fn crate_edges(tree: &Tree) -> Vec<String> {
-    let manifests = tree.files.iter().filter_map(|file| file.path.strip_suffix("/Cargo.toml"));
-    let unknown = manifests.filter(|folder| CRATES.iter().all(|known| known.folder != *folder));
-    let mut found = unknown.map(|folder| format!("{folder} is not among the CRATES")).collect::<Vec<_>>();
-    for Crate { name, folder, edges } in tree.crates().filter(|known| known.name != FEATURES) {
-        for (dependency, for_tests) in tree.dependencies(folder) {
-            let dependency = dependency.as_str();
-            let ours = dependency == "seriatim" || CRATES.iter().any(|known| known.name == dependency);
-            let is_test_edge = dependency == FEATURES || TEST_EDGES.contains(&(name, dependency));
-            let allowed = edges.contains(&dependency) || (for_tests && is_test_edge);
-            let confined = CONFINED.iter().any(|(other, users)| *other == dependency && !users.contains(name));
-            if (ours && !allowed) || confined || STRANGERS.contains(&(name, dependency)) {
-                found.push(format!("{name} must not depend on {dependency}"));
-            }
+pub fn forbidden_edges(tree: &Tree) -> Vec<String> {
+    let crates = tree.crates().filter(|known| known.name != FEATURES).collect::<Vec<_>>();
+    let mut edges = BTreeSet::new();
+    for (users, forbidden) in FORBIDDEN {
+        for user in named(users, &crates) {
+            let reached = reached_from(user, &crates);
+            edges.extend(named(forbidden, &crates).intersection(&reached).map(|dependency| (user, *dependency)));
         }
     }
-    found
+    for Crate { name, dependencies, .. } in &crates {
+        let unused = UNUSED.iter().filter(|rule| named(rule.0, &crates).contains(name)).map(|rule| rule.1);
+        let confined = CONFINED.iter().filter(|rule| !named(rule.1, &crates).contains(name)).map(|rule| rule.0);
+        edges.extend(unused.chain(confined).filter(|it| dependencies.contains(it)).map(|library| (*name, library)));
+    }
+    edges.iter().map(|(user, dependency)| format!("{user} must not depend on {dependency}")).collect()
 }
 
-/// These depend on DataFusion neither directly nor through a crate of ours, and nor do their tests.
-const WITHOUT_DATAFUSION: &[&str] = &[
-    "proto",
-    "vfs",
-    "wal",
-    "replication",
-    "kernels",
-    "encodings",
-    "segment",
-    "manifest",
-    "agenda",
-    "redo",
-    "delta",
-    "verify",
-    "tier",
-    "storage",
-    "types",
-    "syntax",
-    "tree",
-    "binder",
-    "patterns",
-    "promql",
-    "alerting",
-    "definitions",
-    "consensus",
-    "catalog",
-    "cluster",
-    "gateway",
-    "sequencer",
-    "membership",
-    "lease",
-    "plpgsql",
-    "copy",
-    "lineprotocol",
-    "sniffer",
-    "tools",
-    "simulation",
-    "generators",
-];
+/// The crates that a rule names. A name that means nothing fails the test, so that a move cannot turn a rule off.
+fn named<'a>(list: &'a str, crates: &[Crate<'a>]) -> BTreeSet<&'a str> {
+    let matching = |word: &'a str| {
+        let is_meant = |known: &&Crate| known.name == word || (word.ends_with('/') && known.folder.starts_with(word));
+        let mut names = crates.iter().filter(is_meant).map(|known| known.name).collect::<Vec<_>>();
+        names.extend(crates.iter().any(|known| known.dependencies.contains(word)).then_some(word));
+        assert!(!names.is_empty(), "there is no {word}");
+        names
+    };
+    list.split_whitespace().flat_map(matching).collect()
+}
 
-pub fn without_datafusion(tree: &Tree) -> Vec<String> {
-    let mut found = Vec::new();
-    for known in tree.crates().filter(|known| WITHOUT_DATAFUSION.contains(&known.name)) {
-        for (dependency, _) in tree.dependencies(known.folder) {
-            let ours = dependency != FEATURES && CRATES.iter().any(|other| other.name == dependency);
-            if dependency.starts_with("datafusion") || (ours && !WITHOUT_DATAFUSION.contains(&dependency.as_str())) {
-                found.push(format!("{} must not depend on {dependency}", known.name));
-            }
-        }
+fn reached_from<'a>(user: &'a str, crates: &[Crate<'a>]) -> BTreeSet<&'a str> {
+    let (mut reached, mut open) = (BTreeSet::new(), vec![user]);
+    while let Some(name) = open.pop() {
+        let direct = crates.iter().filter(|known| known.name == name).flat_map(|known| &known.dependencies);
+        open.extend(direct.copied().filter(|dependency| reached.insert(*dependency)));
     }
-    found
+    reached
 }

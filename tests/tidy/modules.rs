@@ -13,7 +13,7 @@ type Imports<'a> = BTreeMap<&'a str, BTreeSet<&'a str>>;
 /// Each folder is checked by itself, and a folder inside it counts as one module.
 pub fn cycles(tree: &Tree) -> Vec<String> {
     let mut found = Vec::new();
-    for root in tree.crates().map(|known| format!("{}/src/", known.folder)).chain(["coordinator/cli/bin/".to_owned()]) {
+    for root in tree.crates().map(|known| format!("{}src/", known.folder)).chain(["coordinator/cli/bin/".to_owned()]) {
         let files = tree.rust().filter(|file| file.is_under(&root) && !file.is_test());
         let modules = files.map(|file| (module_of(&file.path[root.len()..]), paths_in(file))).collect();
         for (folder, imports) in imports_by_folder(&modules) {
@@ -25,7 +25,12 @@ pub fn cycles(tree: &Tree) -> Vec<String> {
 }
 
 /// Folders of a crate from the top down. None imports one above it.
-const LAYERS: &[(&str, &[&str])] = &[("engine/run/exec/src/", &["operators", "fragment"])];
+const LAYERS: &[(&str, &[&str])] = &[
+    ("engine/run/exec/src/", &["operators", "fragment"]),
+    ("coordinator/cluster/leader/src/", &["lease", "membership", "sequencer"]),
+    ("coordinator/sql/session/src/", &["session", "state", "plpgsql"]),
+    ("storage/src/", &["store", "delta", "manifest", "redo"]),
+];
 
 pub fn layers(tree: &Tree) -> Vec<String> {
     let mut found = Vec::new();

@@ -1,7 +1,6 @@
 //! The files of the repository, as text.
 
 use crate::TOP_LEVEL;
-use crate::crates::{CRATES, Crate};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -14,6 +13,14 @@ pub struct File {
     /// From the root, with `/`.
     pub path: String,
     pub text: String,
+}
+
+pub struct Crate<'a> {
+    pub name: &'a str,
+    /// It ends with `/`.
+    pub folder: &'a str,
+    /// Those that only its tests have are left out.
+    pub dependencies: BTreeSet<&'a str>,
 }
 
 impl Tree {
@@ -34,29 +41,15 @@ impl Tree {
         self.files.iter().find(|file| file.path == path)
     }
 
-    pub fn crates(&self) -> impl Iterator<Item = &'static Crate> {
-        CRATES.iter().filter(|known| self.file(&format!("{}/Cargo.toml", known.folder)).is_some())
-    }
-
-    /// Names in all dependency tables of a crate's manifest, each with whether it is for tests.
-    pub fn dependencies(&self, of: &str) -> BTreeSet<(String, bool)> {
-        let manifest = self.file(&format!("{of}/Cargo.toml")).unwrap_or_else(|| panic!("{of}/Cargo.toml is missing"));
-        let (mut inside, mut for_tests) = (false, false);
-        let mut names = BTreeSet::new();
-        for line in manifest.text.lines().map(str::trim) {
-            if line.starts_with('[') {
-                inside = line.trim_matches(['[', ']']).ends_with("dependencies");
-                for_tests = line.contains("dev-dependencies");
-            } else if inside && !line.starts_with('#') {
-                names.extend(
-                    line.split(['.', '=', ' '])
-                        .next()
-                        .filter(|name| !name.is_empty())
-                        .map(|name| (name.to_owned(), for_tests)),
-                );
-            }
-        }
-        names
+    /// All but the root package, which may depend on everything.
+    pub fn crates(&self) -> impl Iterator<Item = Crate<'_>> {
+        self.files.iter().filter_map(|file| {
+            let folder = file.path.strip_suffix("Cargo.toml").filter(|folder| !folder.is_empty())?;
+            let name = file.text.lines().find_map(|line| line.strip_prefix("name = "))?.trim_matches('"');
+            let tables = file.text.split("\n[").filter(|table| !table.starts_with("dev-"));
+            let lines = tables.filter_map(|table| table.split_once("dependencies]")).flat_map(|(_, rest)| rest.lines());
+            Some(Crate { name, folder, dependencies: lines.filter_map(|line| line.split(['.', ' ']).next()).collect() })
+        })
     }
 }
 

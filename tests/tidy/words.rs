@@ -66,12 +66,13 @@ pub fn tools_at_home(tree: &Tree) -> Vec<String> {
 }
 
 /// The crates whose asynchronous code `tests/simulation` runs.
-const SIMULATED: [&str; 5] = ["cluster", "gateway", "sequencer", "membership", "lease"];
+const SIMULATED: [&str; 3] = ["cluster", "gateway", "leader"];
 
 pub fn repeatable_runs(tree: &Tree) -> Vec<String> {
     let mut found = Vec::new();
-    let simulated =
-        tree.rust().filter(|file| SIMULATED.iter().any(|name| file.is_under(&format!("coordinator/{name}/src/"))));
+    let simulated = tree
+        .rust()
+        .filter(|file| SIMULATED.iter().any(|name| file.is_under(&format!("coordinator/cluster/{name}/src/"))));
     for file in simulated.filter(|file| !file.is_test() && !file.path.contains("/runtime/")) {
         for ((number, line), (_, next)) in file.product_lines().zip(file.product_lines().skip(1)) {
             if stands_in(line, "tokio::time") || stands_in(line, "tokio::spawn") {
