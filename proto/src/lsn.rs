@@ -6,7 +6,7 @@
 //! A commit sequence leaves no room for an ordinal, so commits are numbered more densely. Each epoch has a range of numbers that
 //! follows that of the epoch before. A leader that needs more than the usual range reserves them in the log.
 
-use crate::failpoint::has_bug;
+use crate::failpoint::Bug;
 use crate::{CommitSeq, Error, SqlState};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -76,7 +76,7 @@ impl Positions {
 
     /// The last commit that ends at or before the position.
     pub fn snapshot_at(&self, position: Lsn) -> CommitSeq {
-        let unfinished = if has_bug("confirmation-rounded-up") { 0 } else { END };
+        let unfinished = if Bug::ConfirmationRoundedUp.is_on() { 0 } else { END };
         let (mut epoch, mut rest) = (0, position.0.saturating_sub(unfinished) >> ORDINAL_BITS);
         for (&long, &count) in &self.reserved_counts {
             let Some(counter) = rest.checked_sub((long - epoch) * self.usual_count) else { break };

@@ -1,7 +1,7 @@
 //! The calls of `proto::NodeTransactions` that take more than one call of the store. They may block.
 
 use crate::{StorageError, Store};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{Changed, ChunkWrite, ReplicaId, Resolved, Round, SubTxn, TxnId, TxnOutcome, TxnStep, WriteKind};
 use std::borrow::Borrow;
 
@@ -31,7 +31,7 @@ fn resolved_writes(
     if let [change @ ChunkWrite { kind: WriteKind::Change, .. }] = &writes[..] {
         // Its statement has counted on one row, and must run again otherwise.
         let resolved = resolve(txn, change)
-            .filter(|resolved| !resolved.writes.is_empty() || has_bug("missing-row-counts-as-changed"));
+            .filter(|resolved| !resolved.writes.is_empty() || Bug::MissingRowCountsAsChanged.is_on());
         writes = resolved.ok_or(StorageError::Conflict(change.chunk))?.writes;
     }
     match continues {

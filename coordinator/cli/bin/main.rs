@@ -57,6 +57,7 @@ fn main() -> ExitCode {
     if let Some(dir) = std::env::var_os(uploads::FOLDER_VARIABLE) {
         return uploads::read_as_child(dir.as_ref()).map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS);
     }
+    proto::failpoint::Bug::check_environment();
     if proto::failpoint::ENABLED && std::env::var_os("SERIATIM_NEXT_RELEASE").is_some() {
         proto::version::pose_as_next_release();
     }

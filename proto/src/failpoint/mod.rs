@@ -5,13 +5,15 @@
 //!
 //! With `SERIATIM_FAILPOINT_PAUSES` set, the process gets SIGSTOP there instead, and goes on after SIGCONT.
 //!
-//! `has_bug` marks places at which such a build can be told to be wrong instead. [`mark!`](crate::mark) notes that a rare branch has run.
+//! A [`Bug`] makes such a build wrong instead. [`mark!`](crate::mark) notes that a rare branch has run.
 //!
 //! It is not for errors: those come from `SimVfs`. The points are named after the list that `tests/it/killpoints.rs`
 //! goes through.
 
+mod bugs;
 mod marks;
 
+pub use bugs::Bug;
 pub use marks::Mark;
 
 /// Whether this build has failpoints.
@@ -42,12 +44,6 @@ pub fn is_next(name: &str) -> bool {
     ENABLED && armed::is_next(name)
 }
 
-/// Whether the code is to be wrong here, as `SERIATIM_BUG` says: a randomized test must notice.
-#[inline]
-pub fn has_bug(name: &str) -> bool {
-    ENABLED && armed::BUG.as_deref() == Some(name)
-}
-
 mod armed {
     use std::path::Path;
     use std::sync::LazyLock;
@@ -62,8 +58,6 @@ mod armed {
         passages_left: AtomicU64,
         dying: AtomicBool,
     }
-
-    pub(super) static BUG: LazyLock<Option<String>> = LazyLock::new(|| std::env::var("SERIATIM_BUG").ok());
 
     static ARMED: LazyLock<Option<Armed>> = LazyLock::new(|| {
         let text = std::env::var("SERIATIM_FAILPOINT").ok()?;

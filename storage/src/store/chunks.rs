@@ -5,6 +5,7 @@ use super::state::Chunk;
 use crate::deletes;
 use crate::error::{Result, StorageError};
 use crate::manifest::Edit;
+use proto::failpoint::Bug;
 use proto::{ChunkStats, CommitSeq, ReplicaId};
 use segment::Segment;
 use std::collections::BTreeSet;
@@ -58,7 +59,7 @@ impl Store {
     /// For each chunk, a commit after which none has added or removed a row. All commits so far are durable on return.
     pub fn last_commits(&self, chunks: &[ReplicaId]) -> Result<Vec<CommitSeq>, StorageError> {
         self.core.check()?;
-        if !proto::failpoint::has_bug("refresh-without-sync") {
+        if !Bug::RefreshWithoutSync.is_on() {
             self.core.sync_committed()?;
         }
         let state = self.core.state.lock();

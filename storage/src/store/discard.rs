@@ -13,6 +13,7 @@ use crate::deletes::RowSet;
 use crate::error::{Result, StorageError};
 use crate::redo::Kind;
 use parking_lot::MutexGuard;
+use proto::failpoint::Bug;
 use proto::{ScanTally, SubTxn, TxnId, failpoint};
 use std::ops::Range;
 
@@ -32,7 +33,7 @@ impl Store {
             let spilled = core.spilled_under(&mut state, txn, &subs)?;
             let entry = core.discardable(&mut state, txn)?;
             entry.staging += 1;
-            let logged = if failpoint::has_bug("rollback-not-logged") { subs.end..subs.end } else { subs.clone() };
+            let logged = if Bug::RollbackNotLogged.is_on() { subs.end..subs.end } else { subs.clone() };
             let head = entry.record(txn, Kind::Discard(logged));
             state.discard(txn, &subs, &spilled);
             head

@@ -5,10 +5,10 @@ use crate::history::{Attempt, Read, View};
 use crate::session::{Session, scan};
 use crate::tables::{self, Key, REPLICATED, Row, RowId, SINGLE};
 use catalog::testing::WEEK_US;
-use cluster::InjectedBug;
 use cluster::locks::{AdvisoryKey, Mode, Object, Term, Wanted};
 use gateway::ingest::Addresses;
 use gateway::{Cluster, Transaction};
+use proto::failpoint::Bug;
 use proto::{CommitSeq, Result, SqlState, TableId, WriteKind};
 use std::sync::Arc;
 
@@ -77,7 +77,7 @@ async fn read(session: &Session, cluster: &Arc<Cluster>, refreshed: &mut CommitS
 async fn with_session_lock(session: &Session, cluster: &Arc<Cluster>) -> Result<()> {
     cluster.locks().acquire(advisory_lock(session, Term::Session), None).await?;
     let first = write(session, cluster, Write::UnderSessionLock).await;
-    let next = session.world.cluster(session.server).filter(|_| InjectedBug::AdvisorySurvives.is_on());
+    let next = session.world.cluster(session.server).filter(|_| Bug::AdvisorySurvives.is_on());
     let second = write(session, next.as_ref().unwrap_or(cluster), Write::UnderSessionLock).await;
     cluster.locks().release_session(session.owner);
     first.and(second)

@@ -1,10 +1,10 @@
 //! The lines between hosts, and the streams of leases over them.
 
 use crate::executor::{Host, between, now, percent, sleep, sleep_ms, spawn};
-use cluster::InjectedBug;
 use cluster::runtime::timeout;
 use futures::FutureExt;
 use parking_lot::Mutex;
+use proto::failpoint::Bug;
 use proto::frames::{FramePipe, FrameReceiver, FrameSender};
 use proto::{Error, Reaction, Result, SqlState};
 use std::collections::BTreeMap;
@@ -111,7 +111,7 @@ impl Stream {
         loop {
             let frame = from.receive().await;
             self.network.carry(self.leader, self.gateway).await;
-            if InjectedBug::UnorderedUpdates.is_on()
+            if Bug::UnorderedUpdates.is_on()
                 && let Ok(Ok(next)) = timeout(Duration::from_millis(20), from.receive()).await
             {
                 to.send(next).await?;

@@ -7,10 +7,10 @@ use crate::world::{Node, World};
 use crate::{by_key, tables};
 use async_trait::async_trait;
 use bytes::Bytes;
-use cluster::InjectedBug;
 use cluster::runtime::timeout;
 use futures::{StreamExt, TryStreamExt, stream};
 use proto::bucket::Objects;
+use proto::failpoint::Bug;
 use proto::health::DiskHealth;
 use proto::statistics::{ChangedSeries, ChangesRequest, Sample, SampleRequest};
 use proto::tier::{MoveStep, ReplicaMove, SetAccess, TierStats};
@@ -56,7 +56,7 @@ pub fn start(world: &Arc<World>, index: usize) {
     };
     for txn in store.status().in_doubt {
         world.count("vote in doubt after a restart");
-        if InjectedBug::ForgetPrepared.is_on() {
+        if Bug::ForgetPrepared.is_on() {
             let _ = store.abort(txn);
         }
     }

@@ -8,27 +8,31 @@ use crate::workload::Workload;
 use crate::world::World;
 use gateway::Cluster;
 use proto::Result;
+use proto::failpoint::Bug;
 use std::sync::Arc;
 use std::time::Duration;
 
 #[test]
 fn a_node_that_missed_a_rollback_does_not_show_its_rows() {
-    let ended = executor::run(0, async {
-        let world = World::new(Workload::Updates);
-        found_cluster(&world).await;
-        let (gateway, shared) = ((world.leader().unwrap() + 1) % 3, Arc::clone(&world));
-        on_server(&world, gateway, |cluster| async move { roll_back_unheard(&shared, &cluster).await.unwrap() }).await;
-    });
-    ended.unwrap();
+    miss_rollback().unwrap();
 }
 
 #[test]
 fn the_missed_rollback_shows_with_its_bug_put_back() {
-    let mut command = std::process::Command::new(std::env::current_exe().unwrap());
-    command.arg("a_node_that_missed_a_rollback").env("SERIATIM_BUG", "left-out-node-shows-own-changes");
-    let output = command.output().unwrap();
-    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert!(said.contains("the rows after ROLLBACK TO"), "{said}");
+    let find = |bug: Bug| {
+        Bug::inject([bug]);
+        miss_rollback().err().filter(|broken| broken.contains("the rows after ROLLBACK TO"))
+    };
+    assert_eq!(Bug::missed(Bug::MISSED_ROLLBACK, find), []);
+}
+
+fn miss_rollback() -> std::result::Result<(), String> {
+    executor::run(0, async {
+        let world = World::new(Workload::Updates);
+        found_cluster(&world).await;
+        let (gateway, shared) = ((world.leader().unwrap() + 1) % 3, Arc::clone(&world));
+        on_server(&world, gateway, |cluster| async move { roll_back_unheard(&shared, &cluster).await.unwrap() }).await;
+    })
 }
 
 async fn roll_back_unheard(world: &World, cluster: &Arc<Cluster>) -> Result<()> {

@@ -8,20 +8,20 @@ use crate::workload::Workload;
 use crate::world::{MACHINES_MAX, Stage, World};
 use crate::{backup, recovery, server, slots, tables, tiers};
 use catalog::node_of_member;
-use cluster::InjectedBug;
 use cluster::admin::NewNode;
 use cluster::runtime::timeout;
 use gateway::Cluster;
+use proto::failpoint::Bug;
 use std::sync::Arc;
 use std::time::Duration;
 
 const FAULTS_LENGTH: Duration = Duration::from_secs(7);
 const RECOVERY_MAX: Duration = Duration::from_secs(15);
 
-pub async fn run(world: &Arc<World>, scenario: Scenario, bug: Option<InjectedBug>) {
+pub async fn run(world: &Arc<World>, scenario: Scenario, bug: Option<Bug>) {
     let has_slots = world.workload == Workload::Slots;
-    let few_positions = has_slots.then_some(InjectedBug::FewPositions);
-    InjectedBug::set(few_positions.into_iter());
+    let few_positions = has_slots.then_some(Bug::FewPositions);
+    Bug::inject(few_positions);
     found_cluster(world).await;
     if world.workload.has_backups() {
         on_server(world, 0, backup::add_policy).await;
@@ -34,7 +34,7 @@ pub async fn run(world: &Arc<World>, scenario: Scenario, bug: Option<InjectedBug
     }
 
     // Not earlier, so that a bug is found by a rule and not by a failed start.
-    InjectedBug::set(bug.into_iter().chain(few_positions).chain(percent(50).then_some(InjectedBug::ShortMemory)));
+    Bug::inject(bug.into_iter().chain(few_positions).chain(percent(50).then_some(Bug::ShortMemory)));
     *world.stage.lock() = Stage::Faults;
     let end = now() + FAULTS_LENGTH;
     let end_if = |happens| if happens { end } else { now() };

@@ -13,7 +13,7 @@ use catalog::{CatalogState, node_of_member};
 use cluster::slots::NewSlot;
 use definitions::{ChunkDef, Replica};
 use gateway::{Cluster, OwnedSlot, Window};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{CommitSeq, Lsn, Result, SqlState, TableId};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -154,7 +154,7 @@ impl<'a> Sender<'a> {
             self.world.note_contents(&window.catalog, window.until, rows);
         }
         for commit in changes.chunk_by_mut(|one, next| one.0 == next.0) {
-            if has_bug("order-of-the-replica") && percent(50) {
+            if Bug::OrderOfTheReplica.is_on() && percent(50) {
                 commit.reverse();
             }
             let seq = commit[0].0;

@@ -8,11 +8,10 @@ use crate::executor;
 use crate::faults::Scenario;
 use crate::workload::Workload;
 use crate::world::{Counts, World};
-use cluster::InjectedBug;
 use dice::number;
+use proto::failpoint::Bug;
 use std::fmt::{self, Debug};
 use std::ops::Range;
-use std::process::Command;
 use tracing_subscriber::fmt::format::Writer;
 
 /// Each workload comes once. Eight times as many seeds in a row pair each with each scenario.
@@ -74,11 +73,12 @@ const EXPECTED: &[&str] = &[
     "error 40001",
 ];
 
-/// The bugs that appends find, each under the scenario that finds it soonest.
-const BUGS: [(Scenario, &[InjectedBug]); 6] = {
-    use InjectedBug::*;
-    [
+/// Each bug is listed under the workload and the scenario that find it soonest.
+const BUGS: &[(Workload, Scenario, &[Bug])] = {
+    use Bug::*;
+    &[
         (
+            Workload::Appends,
             Scenario::Delays,
             &[
                 SharedSync,
@@ -97,6 +97,7 @@ const BUGS: [(Scenario, &[InjectedBug]); 6] = {
             ],
         ),
         (
+            Workload::Appends,
             Scenario::Streams,
             &[
                 UnlockAtLeaseEnd,
@@ -108,82 +109,103 @@ const BUGS: [(Scenario, &[InjectedBug]); 6] = {
                 JoinKeepsFormer,
             ],
         ),
-        (Scenario::Gateways, &[SweepPreparedOnly]),
-        (Scenario::Leaders, &[UnconfirmedLeader, TellBeforeDurable, AbortUndecided, PresumeCommit, ForgetUndone]),
+        (Workload::Appends, Scenario::Gateways, &[SweepPreparedOnly]),
         (
-            Scenario::Nodes,
-            &[NoBarrier, CommitWithoutVote, LostIsNo, AbortDecided, UpBeforeTold, ForgetDecision, ForgetPrepared],
+            Workload::Appends,
+            Scenario::Leaders,
+            &[UnconfirmedLeader, TellBeforeDurable, AbortUndecided, PresumeCommit, ForgetUndone],
         ),
-        (Scenario::Routes, &[OwnNodeView]),
+        (
+            Workload::Appends,
+            Scenario::Nodes,
+            &[
+                NoBarrier,
+                CommitWithoutVote,
+                LostIsNo,
+                AbortDecided,
+                UpBeforeTold,
+                ForgetDecision,
+                ForgetPrepared,
+                WholeBatchInSync,
+            ],
+        ),
+        (Workload::Appends, Scenario::Routes, &[OwnNodeView]),
+        (
+            Workload::Updates,
+            Scenario::Delays,
+            &[ChangeStaysOnPrimary, MissingRowCountsAsChanged, UpsertForgetsStoredValues],
+        ),
+        (Workload::Updates, Scenario::Nodes, &[RollbackNotLogged]),
+        (Workload::Updates, Scenario::PowerCuts, &[EveryCommitAsynchronous]),
+        (Workload::Asynchronous, Scenario::Nodes, &[ExportWithoutSync]),
+        (Workload::Definitions, Scenario::Delays, &[TruncateSharesChunks, DroppedChunkTakesRows]),
+        (Workload::Definitions, Scenario::Leaders, &[OnCommitOutlivesRollback]),
+        (Workload::Moves, Scenario::Delays, &[StagedRowsNotHandedOver, InSyncWithoutLastRound]),
+        (Workload::Membership, Scenario::Leaders, &[ServerJoinsTwice]),
+        (Workload::Membership, Scenario::Delays, &[ServerLeavesWithItsVote, LeaderKeepsItsVote]),
+        (Workload::Growth, Scenario::Delays, &[LateTableMissesServers]),
+        (Workload::Clocks, Scenario::Delays, &[AnyClockDropsRows, HistoryByOwnClock]),
+        (Workload::History, Scenario::Delays, &[HistoryFillsDisk]),
+        (Workload::Backups, Scenario::Delays, &[ChangedChunkNotBackedUp, RemovalsNotExported]),
+        (Workload::Backups, Scenario::Leaders, &[NewLeaderForgetsHolds]),
+        (
+            Workload::Slots,
+            Scenario::Delays,
+            &[
+                WindowAboveOpenCommit,
+                WindowIgnoresHorizon,
+                DroppedChunkNotHeld,
+                OrderOfTheReplica,
+                SharedPosition,
+                OrdinalStopsAtLimit,
+                ConfirmationRoundedUp,
+                KeepaliveShowsSnapshot,
+                IdleHoldPassesUnconfirmed,
+            ],
+        ),
+        (Workload::Slots, Scenario::PowerCuts, &[WindowWithoutSync]),
+        (Workload::Slots, Scenario::Nodes, &[ReplicaBehindIsRead]),
+        (
+            Workload::Slots,
+            Scenario::Leaders,
+            &[
+                UnknownChunkSkipped,
+                ReleasedBeforeDurable,
+                NewLeaderForgetsHolds,
+                NumbersNotReserved,
+                SenderBehindConfirmation,
+            ],
+        ),
+        (
+            Workload::Tiers,
+            Scenario::Delays,
+            &[
+                TierReadersIgnored,
+                TierReplicaListUnchecked,
+                TierLowerVersion,
+                TierNoMarker,
+                TierGoalUnchecked,
+                TierUnlistedObjectsDeleted,
+                TierNoClaims,
+                TierNoDelay,
+                TierTakeoverKeepsDelays,
+                TierNoSecondSweep,
+                TierBackupByReference,
+            ],
+        ),
+        (Workload::Tiers, Scenario::Nodes, &[TierAbsentReplicaIgnored]),
     ]
 };
-
-/// Bugs of `proto::failpoint::has_bug`, which any crate can have. Each needs a process of its own.
-const NAMED_BUGS: &[(&str, Workload, Scenario)] = &[
-    ("change-stays-on-primary", Workload::Updates, Scenario::Delays),
-    ("missing-row-counts-as-changed", Workload::Updates, Scenario::Delays),
-    ("upsert-forgets-stored-values", Workload::Updates, Scenario::Delays),
-    ("rollback-not-logged", Workload::Updates, Scenario::Nodes),
-    ("every-commit-asynchronous", Workload::Updates, Scenario::PowerCuts),
-    ("export-without-sync", Workload::Asynchronous, Scenario::Nodes),
-    ("truncate-shares-chunks", Workload::Definitions, Scenario::Delays),
-    ("dropped-chunk-takes-rows", Workload::Definitions, Scenario::Delays),
-    ("on-commit-outlives-rollback", Workload::Definitions, Scenario::Leaders),
-    ("staged-rows-not-handed-over", Workload::Moves, Scenario::Delays),
-    ("in-sync-without-last-round", Workload::Moves, Scenario::Delays),
-    ("whole-batch-in-sync", Workload::Appends, Scenario::Nodes),
-    ("server-joins-twice", Workload::Membership, Scenario::Leaders),
-    ("late-table-misses-servers", Workload::Growth, Scenario::Delays),
-    ("server-leaves-with-its-vote", Workload::Membership, Scenario::Delays),
-    ("leader-keeps-its-vote", Workload::Membership, Scenario::Delays),
-    ("any-clock-drops-rows", Workload::Clocks, Scenario::Delays),
-    ("history-by-own-clock", Workload::Clocks, Scenario::Delays),
-    ("history-fills-disk", Workload::History, Scenario::Delays),
-    ("changed-chunk-not-backed-up", Workload::Backups, Scenario::Delays),
-    ("removals-not-exported", Workload::Backups, Scenario::Delays),
-    ("new-leader-forgets-holds", Workload::Backups, Scenario::Leaders),
-    ("window-above-open-commit", Workload::Slots, Scenario::Delays),
-    ("window-ignores-horizon", Workload::Slots, Scenario::Delays),
-    ("dropped-chunk-not-held", Workload::Slots, Scenario::Delays),
-    ("order-of-the-replica", Workload::Slots, Scenario::Delays),
-    ("shared-position", Workload::Slots, Scenario::Delays),
-    ("ordinal-stops-at-limit", Workload::Slots, Scenario::Delays),
-    ("confirmation-rounded-up", Workload::Slots, Scenario::Delays),
-    ("keepalive-shows-snapshot", Workload::Slots, Scenario::Delays),
-    ("idle-hold-passes-unconfirmed", Workload::Slots, Scenario::Delays),
-    ("window-without-sync", Workload::Slots, Scenario::PowerCuts),
-    ("replica-behind-is-read", Workload::Slots, Scenario::Nodes),
-    ("unknown-chunk-skipped", Workload::Slots, Scenario::Leaders),
-    ("released-before-durable", Workload::Slots, Scenario::Leaders),
-    ("new-leader-forgets-holds", Workload::Slots, Scenario::Leaders),
-    ("numbers-not-reserved", Workload::Slots, Scenario::Leaders),
-    ("sender-behind-confirmation", Workload::Slots, Scenario::Leaders),
-    ("tier-readers-ignored", Workload::Tiers, Scenario::Delays),
-    ("tier-absent-replica-ignored", Workload::Tiers, Scenario::Nodes),
-    ("tier-replica-list-unchecked", Workload::Tiers, Scenario::Delays),
-    ("tier-lower-version", Workload::Tiers, Scenario::Delays),
-    ("tier-no-marker", Workload::Tiers, Scenario::Delays),
-    ("tier-goal-unchecked", Workload::Tiers, Scenario::Delays),
-    ("tier-unlisted-objects-deleted", Workload::Tiers, Scenario::Delays),
-    ("tier-no-claims", Workload::Tiers, Scenario::Delays),
-    ("tier-no-delay", Workload::Tiers, Scenario::Delays),
-    ("tier-takeover-keeps-delays", Workload::Tiers, Scenario::Delays),
-    ("tier-no-second-sweep", Workload::Tiers, Scenario::Delays),
-    ("tier-backup-by-reference", Workload::Tiers, Scenario::Delays),
-];
 
 pub fn seeds(count: u64) -> Range<u64> {
     let first = number("SERIATIM_SEED").unwrap_or(0);
     first..first + number("SERIATIM_ROUNDS").unwrap_or(count)
 }
 
-fn is_chosen(variable: &str, choice: impl Debug) -> bool {
-    let own = format!("{choice:?}");
-    std::env::var(variable).ok().is_none_or(|names| names.split(',').any(|name| name == own.trim_matches('"')))
-}
-
 fn chosen<T: Debug + Copy>(variable: &str, all: &[T]) -> Vec<T> {
-    let chosen = all.iter().copied().filter(|choice| is_chosen(variable, choice)).collect::<Vec<_>>();
+    let Ok(names) = std::env::var(variable) else { return all.to_vec() };
+    let is_named = |choice: &T| names.split(',').any(|name| name == format!("{choice:?}"));
+    let chosen = all.iter().copied().filter(is_named).collect::<Vec<_>>();
     assert!(!chosen.is_empty(), "{variable} must name some of {all:?}");
     chosen
 }
@@ -196,7 +218,7 @@ fn run<T: Send + 'static>(
     seed: u64,
     workload: Workload,
     scenario: Scenario,
-    bug: Option<InjectedBug>,
+    bug: Option<Bug>,
     report: fn(&World) -> T,
 ) -> Result<T, String> {
     let _log = std::env::var("SERIATIM_LOG").ok().map(|filter| {
@@ -262,35 +284,19 @@ fn the_same_seed_gives_the_same_history() {
     }
 }
 
-/// The first failure of a process that has the bug.
-fn find_named(bug: &str, workload: Workload, scenario: Scenario) -> Option<String> {
-    let output = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "tests::promises_hold_whatever_fails"])
-        .envs([("SERIATIM_BUG", bug), ("SERIATIM_FAILURES", "1")])
-        .env("SERIATIM_WORKLOAD", format!("{workload:?}"))
-        .env("SERIATIM_SCENARIO", format!("{scenario:?}"))
-        .env("SERIATIM_ROUNDS", seeds(SEEDS_PER_BUG_MAX).count().to_string())
-        .output();
-    String::from_utf8_lossy(&output.unwrap().stdout)
-        .lines()
-        .find(|line| line.contains("SERIATIM_SEED="))
-        .map(str::to_owned)
+#[test]
+fn every_bug_has_a_workload() {
+    for bug in Bug::CLUSTER {
+        assert!(BUGS.iter().any(|(.., bugs)| bugs.contains(bug)), "add {bug:?} to BUGS");
+    }
 }
 
 #[test]
 #[ignore = "slow: it runs the simulation again for each injected bug"]
 fn every_injected_bug_is_found() {
-    let mut outcomes = Vec::new();
-    for (scenario, bugs) in BUGS {
-        for bug in bugs.iter().copied().filter(|bug| is_chosen("SERIATIM_BUGS", bug)) {
-            let failure = |seed| run(seed, Workload::Appends, scenario, Some(bug), |_| ()).err();
-            outcomes.push((format!("{bug:?}"), seeds(SEEDS_PER_BUG_MAX).find_map(failure)));
-        }
-    }
-    for &(bug, workload, scenario) in NAMED_BUGS.iter().filter(|(bug, ..)| is_chosen("SERIATIM_BUGS", bug)) {
-        outcomes.push((bug.to_owned(), find_named(bug, workload, scenario)));
-    }
-    assert!(!outcomes.is_empty(), "SERIATIM_BUGS names no bug");
-    outcomes.iter().for_each(|(bug, found)| println!("{bug}: {}", found.as_deref().unwrap_or("not found")));
-    assert!(outcomes.iter().all(|(_, found)| found.is_some()), "a bug was not found");
+    let missed = BUGS.iter().flat_map(|&(workload, scenario, bugs)| {
+        let failure = |seed, bug| run(seed, workload, scenario, Some(bug), |_| ()).err();
+        Bug::missed(bugs, |bug| seeds(SEEDS_PER_BUG_MAX).find_map(|seed| failure(seed, bug)))
+    });
+    assert_eq!(missed.collect::<Vec<_>>(), [], "these bugs were not found");
 }

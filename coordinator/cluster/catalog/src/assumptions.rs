@@ -10,7 +10,7 @@ use crate::{
     SequencePosition, Subject, errors,
 };
 use definitions::{ChunkDef, ColumnDef, Replica, TableDef};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{NodeName, ReplicaId, Result, TableId};
 use std::sync::Arc;
 use tree::{Dependencies, replace_type};
@@ -99,7 +99,7 @@ impl CatalogState {
     fn check_not_garbage(&self, chunk: &ChunkDef) -> Result<()> {
         // A chunk that is listed keeps the replicas that it has now.
         match !self.chunks(chunk.table).contains(chunk) && chunk.replicas.iter().any(|own| self.is_garbage(own)) {
-            true if !has_bug("truncate-shares-chunks") => {
+            true if !Bug::TruncateSharesChunks.is_on() => {
                 Err(errors::changed_meanwhile(&format!("chunk {}", chunk.id)))
             }
             _ => Ok(()),

@@ -10,7 +10,7 @@ use crate::{
 };
 use definitions::{ColumnDef, ColumnSource, IndexItem};
 use proto::TableId;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use std::collections::BTreeSet;
 use tree::{Dependencies, Stored};
 use types::PgType;
@@ -156,7 +156,7 @@ impl Claims {
                 table.query.iter().for_each(|own| self.dependencies(own.query.dependencies()));
             }
             C::DropTable(id) | C::DropSequence(id) => self.claim(Relation(*id), Redefine, &[Dependents, Naming]),
-            C::Truncate(_) if has_bug("truncate-shares-chunks") => {}
+            C::Truncate(_) if Bug::TruncateSharesChunks.is_on() => {}
             // It removes all rows, also those that its snapshot does not show.
             C::Truncate(id) => self.claim(Relation(*id), Redefine, &[]),
             C::AddColumn { table, column } => {
@@ -273,7 +273,7 @@ impl Claims {
             }
             C::CreateEnum(def) => self.user_type(def),
             // Definitions that use the type have a copy of it, which only committed ones would update.
-            C::AlterEnum(_) if has_bug("definitions-unchecked") => {}
+            C::AlterEnum(_) if Bug::DefinitionsUnchecked.is_on() => {}
             C::AlterEnum(def) => {
                 self.claim(Type(def.ty.oid), Redefine, &[Definition, Dependents]);
                 self.user_type(def);

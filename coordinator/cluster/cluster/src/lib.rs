@@ -9,7 +9,7 @@
 //! - Both read a [`Mirror`]. It has the snapshot (`sequence`), the catalog, a `link` to each of the `nodes`, the last
 //!   `removals` of keys, the [`running`] transactions, the [`clocks`] of the group and the [`tasks`] of the process.
 //! - Both plan new chunks by [`placement`], run with the same `options`, and give the same [`errors`].
-//! - The simulation takes over the [`runtime`], and must find the bugs that are `injected`.
+//! - The simulation takes over the [`runtime`].
 //!
 //! Invariants
 //! - A transaction has happened if and only if its `Commit` record is durable or, when it has one participant and
@@ -23,7 +23,6 @@ pub mod admin;
 pub mod cells;
 pub mod clocks;
 pub mod errors;
-mod injected;
 pub mod leader;
 mod link;
 pub mod locks;
@@ -44,8 +43,6 @@ pub mod tasks;
 pub mod testing;
 pub mod tier;
 
-#[doc(hidden)]
-pub use injected::InjectedBug;
 pub use link::{Acknowledged, DISK_CHECK_INTERVAL, DISK_REMEDY, DISK_STALL_TIMEOUTS, Link, within};
 pub use mirror::Mirror;
 pub use nodes::{NodeConnector, Nodes};

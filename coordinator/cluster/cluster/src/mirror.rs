@@ -17,7 +17,7 @@ use catalog::{Catalog, CatalogState, Hints};
 use definitions::{ChunkDef, Replica};
 use futures::future::join_all;
 use parking_lot::{Mutex, RwLock};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{Clock, ClusterId, CommitSeq, DataNode, Error, NodeName, Result, TxnId};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -202,7 +202,7 @@ impl Mirror {
     /// # Errors
     /// 55000 if the other servers do not bear that time out.
     pub fn check_clock(&self, now_us: i64) -> Result<()> {
-        if self.clocks.get().is_none_or(|clocks| clocks.vouches_for(now_us)) || has_bug("any-clock-drops-rows") {
+        if self.clocks.get().is_none_or(|clocks| clocks.vouches_for(now_us)) || Bug::AnyClockDropsRows.is_on() {
             return Ok(());
         }
         Err(refused("this server's clock cannot be trusted")
@@ -214,7 +214,7 @@ impl Mirror {
 
     /// See `Clocks::agreed_now_us`.
     pub fn agreed_now_us(&self) -> Option<i64> {
-        let clocks = self.clocks.get().filter(|_| !has_bug("history-by-own-clock"));
+        let clocks = self.clocks.get().filter(|_| !Bug::HistoryByOwnClock.is_on());
         clocks.map_or_else(|| Some(self.clock.now_us()), |clocks| clocks.agreed_now_us())
     }
 

@@ -7,9 +7,9 @@
 //! - On the leader `oldest` goes back only for a reader of the history. No snapshot that is held is below it.
 //! - Only the leader opens sequences. A gateway elsewhere raises its copy to the snapshots that it is sent.
 
-use crate::InjectedBug;
 use parking_lot::Mutex;
 use proto::CommitSeq;
+use proto::failpoint::Bug;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -87,9 +87,7 @@ struct State {
 
 impl State {
     fn snapshot(&self) -> CommitSeq {
-        CommitSeq(
-            self.open.first().filter(|_| !InjectedBug::SnapshotAboveOpen.is_on()).map_or(self.last, |first| first - 1),
-        )
+        CommitSeq(self.open.first().filter(|_| !Bug::SnapshotAboveOpen.is_on()).map_or(self.last, |first| first - 1))
     }
 }
 

@@ -10,9 +10,9 @@
 //! - After `Send`, the end of the lease never counts as an abort.
 //! - `Answer` or `AskOutcome` is the last output. Inputs that the state does not wait for change nothing.
 
-use cluster::InjectedBug;
 use cluster::errors::{not_decided, unanswered};
 use cluster::leader::{Protocol, Verdict};
+use proto::failpoint::Bug;
 use proto::{CommitSeq, Error, NodeName, Result, SqlState};
 use std::collections::BTreeMap;
 
@@ -85,7 +85,7 @@ impl Voting {
             }
             (State::Voting(mut votes), Input::Voted(node, vote)) => {
                 let is_lost = vote.as_ref().is_err_and(|error| error.code == SqlState::CONNECTION_FAILURE);
-                votes.insert(node, if is_lost && InjectedBug::CommitWithoutVote.is_on() { Ok(()) } else { vote });
+                votes.insert(node, if is_lost && Bug::CommitWithoutVote.is_on() { Ok(()) } else { vote });
                 self.count(votes)
             }
             (State::Voting(votes), Input::LeftOut(node)) => {

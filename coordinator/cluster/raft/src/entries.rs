@@ -10,7 +10,6 @@
 //! Memory: all entries since the last snapshot, `ENTRIES_KEPT` before it, and the snapshot itself.
 
 use super::configuration::Configuration;
-use super::injected::InjectedBugs;
 use bytes::Bytes;
 use proto::peer::{EntryId, LogState};
 use raft::prelude::{Entry, EntryType, HardState, Snapshot, SnapshotMetadata};
@@ -32,7 +31,6 @@ pub struct Entries {
     /// Index and term of the entry before the first.
     truncated: (u64, u64),
     entries: VecDeque<Entry>,
-    pub(super) bugs: InjectedBugs,
 }
 
 impl Entries {
@@ -42,14 +40,7 @@ impl Entries {
         let configuration = members.into();
         let snapshot = snapshot(&configuration, index, term, state);
         let state = HardState { term, commit: index, ..HardState::default() };
-        Entries {
-            state,
-            configuration,
-            snapshot,
-            truncated: (index, term),
-            entries: VecDeque::new(),
-            bugs: InjectedBugs::default(),
-        }
+        Entries { state, configuration, snapshot, truncated: (index, term), entries: VecDeque::new() }
     }
 
     pub fn voters(&self) -> &[u64] {

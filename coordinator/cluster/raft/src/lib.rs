@@ -24,8 +24,6 @@ mod driver;
 mod entries;
 #[cfg(test)]
 mod golden;
-#[doc(hidden)]
-pub mod injected;
 #[cfg(test)]
 pub mod simulation;
 mod step;

@@ -13,7 +13,7 @@ use crate::constraint::foreign_keys;
 use crate::lookup::table_with;
 use catalog::{CatalogState, Privilege, Subject};
 use cluster::locks::Mode;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{Result, TableId};
 use syntax::ast::{
     AlterObjectStmt, AlterTableCmd, ColumnChange, ConstrType, Constraint, CreateStmt, CreateTrigStmt, DdlStmt,
@@ -106,7 +106,7 @@ fn of_statement(statement: &DdlStmt) -> Vec<(Target, Mode)> {
             PartitionCmd::AttachIndex => vec![(Target::Index(parent.schema_and_name()), ShareRowExclusive)],
             PartitionCmd::Detach(_) => vec![relation(parent, AccessExclusive)],
         },
-        DdlStmt::Truncate(_) if has_bug("truncate-shares-chunks") => Vec::new(),
+        DdlStmt::Truncate(_) if Bug::TruncateSharesChunks.is_on() => Vec::new(),
         DdlStmt::Truncate(truncate) => {
             let names = truncate.relations.iter().map(|target| target.name.schema_and_name());
             names.map(|name| (Target::Granted(name, Privilege::Truncate), AccessExclusive)).collect()
@@ -128,7 +128,7 @@ fn of_statement(statement: &DdlStmt) -> Vec<(Target, Mode)> {
         | DdlStmt::RefreshMatView { name, .. }
         | DdlStmt::SecLabel { relation: name, .. }
         | DdlStmt::Drop(DropStmt { table: Some(name), .. }) => vec![relation(name, AccessExclusive)],
-        DdlStmt::AlterEnum { .. } if has_bug("definitions-unchecked") => Vec::new(),
+        DdlStmt::AlterEnum { .. } if Bug::DefinitionsUnchecked.is_on() => Vec::new(),
         DdlStmt::AlterEnum { name, .. }
         | DdlStmt::AlterCompositeType { name, .. }
         | DdlStmt::AlterDomain { name, .. } => vec![(Target::Type(name.schema_and_name()), AccessExclusive)],

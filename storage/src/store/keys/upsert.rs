@@ -15,7 +15,7 @@ use crate::store::{Core, Store};
 use arrow::array::{Array, RecordBatch};
 use arrow::compute::interleave;
 use bytes::Bytes;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::upsert::{ColumnRule, Overwrite};
 use proto::{ChunkWrite, CommitSeq, ReplicaId, SubTxn, TxnId, WriteKind};
 use segment::projection::{Projection, ScanColumn};
@@ -118,7 +118,7 @@ impl Core {
                 continue;
             }
             let kept = kept_columns(&write.rows, rules);
-            if !kept.is_empty() && !has_bug("upsert-forgets-stored-values") {
+            if !kept.is_empty() && !Bug::UpsertForgetsStoredValues.is_on() {
                 let stored = self.stored_values(write, &kept, &mut replaced, &mut room_bytes);
                 let Some(stored) = stored.inspect_err(|error| self.note_damage(write.chunk, error))? else { continue };
                 if let Some(body) = merged(&writes[at].body, &kept, &replaced, &stored)? {

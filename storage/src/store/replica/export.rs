@@ -14,7 +14,7 @@ use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, Schema};
 use bytes::{BufMut, Bytes};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{CommitSeq, MESSAGE_BYTES_MAX, ReplicaId};
 use segment::{OpenSegment, Place, SegmentRecord};
 use std::collections::HashMap;
@@ -71,7 +71,7 @@ impl Store {
             .map(|(_, rows)| rows.len())
             .sum::<u64>();
         let table = history.layout.as_ref().map(|layout| layout.table);
-        let has_forgotten = history.horizon > after && !table.is_some_and(holds_hints) && !has_bug("horizon-ignored");
+        let has_forgotten = history.horizon > after && !table.is_some_and(holds_hints) && !Bug::HorizonIgnored.is_on();
         if after > CommitSeq::ZERO
             && (has_forgotten || removals > removals_max() as u64 || !history.unopened.is_empty())
         {
@@ -81,7 +81,7 @@ impl Store {
             return Err(StorageError::CatchUp { replica: id, reason: "the source was tiered after the copy began" });
         }
         // What this node could still lose must not be found on another.
-        if !has_bug("export-without-sync") {
+        if !Bug::ExportWithoutSync.is_on() {
             self.core.sync_committed()?;
         }
         let tier_version =
@@ -134,7 +134,7 @@ pub(super) fn frames_of(run: &Run, seqs: Seqs, keeps_place: bool) -> Result<Fram
         let mut frames = Vec::new();
         rows(&versions.filtered(|seq, _| seqs.contains(&seq))?, &removed, &mut frames)?;
         let older = versions.filtered(|seq, position| seq < *seqs.start() && removed.contains_key(&position))?;
-        if let Some(group) = group_of(&older, None)?.filter(|_| !has_bug("removals-not-exported")) {
+        if let Some(group) = group_of(&older, None)?.filter(|_| !Bug::RemovalsNotExported.is_on()) {
             let by = older.positions.iter().map(|position| removed[position]).collect();
             frames.push(frame::encode(&Head::Removals { by }, &identity::encode(&[group])));
         }

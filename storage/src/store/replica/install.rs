@@ -16,7 +16,7 @@ use crate::manifest::{ChunkRecord, Edit, Manifest};
 use crate::store::seal::Cause;
 use crate::store::state::{Chunk, Phase, State};
 use crate::store::{Core, Store};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{CommitSeq, ReplicaId};
 use roaring::RoaringBitmap;
 use segment::{Segment, SegmentRecord};
@@ -174,7 +174,7 @@ impl Import {
     fn merge_with_replica(&mut self) -> Result<Listing> {
         let core = Arc::clone(&self.core);
         let is_outdated = self.head.tier_version.unwrap_or_default() < core.state.lock().tiers.version(self.id);
-        if self.is_whole() && is_outdated && !has_bug("tier-lower-version") {
+        if self.is_whole() && is_outdated && !Bug::TierLowerVersion.is_on() {
             return Err(self.refused("it has made a move between tiers that the source has not"));
         }
         let mut kept = Vec::new();

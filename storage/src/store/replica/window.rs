@@ -8,7 +8,7 @@ use crate::error::{Result, StorageError};
 use crate::store::{ScanRequest, Store};
 use arrow::array::{ArrayRef, BooleanArray, Int64Array, RecordBatch, UInt32Array};
 use arrow::compute::take;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{ColumnId, ColumnPredicate, CommitSeq, PredicateKind, Scalar, ScanTally, ScanWindow};
 use roaring::RoaringBitmap;
 use segment::projection::Projection;
@@ -44,11 +44,11 @@ impl Store {
         let history = self.core.history(request.chunk, None, |segment, deletes| {
             dropped_by.is_some() || overlaps(segment, &seqs) || deletes.within(seqs.clone()).next().is_some()
         })?;
-        if !has_bug("window-ignores-horizon") {
+        if !Bug::WindowIgnoresHorizon.is_on() {
             history.check_snapshot(window.after)?;
         }
         // A crash must not roll back an asynchronous commit that has been passed on.
-        if !has_bug("window-without-sync") {
+        if !Bug::WindowWithoutSync.is_on() {
             self.core.sync_committed()?;
         }
         request.tally.chunk(request.chunk, !history.runs.is_empty());

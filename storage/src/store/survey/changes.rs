@@ -10,7 +10,7 @@ use crate::store::Store;
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::Int64Type;
 use proto::Scalar;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::statistics::{ChangedSeries, ChangesRequest, ScalarKind};
 use roaring::RoaringBitmap;
 use segment::SEQ;
@@ -89,7 +89,7 @@ impl Store {
             }
         }
         for (seq, rows) in stored.deletes().into_iter().flat_map(|deletes| deletes.within(request.after..)) {
-            if seq > request.after && !has_bug("series-of-removals-missed") {
+            if seq > request.after && !Bug::SeriesOfRemovalsMissed.is_on() {
                 changed |= rows.as_ref();
             }
         }

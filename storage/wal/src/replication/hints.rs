@@ -11,7 +11,7 @@ use arrow::array::{ArrayRef, BinaryArray, RecordBatch};
 use arrow::datatypes::{DataType, Field, Schema};
 use bytes::Bytes;
 use proto::data_node::FIELD_ID;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{ChunkLayout, ChunkWrite, CommitSeq, ReplicaId, TableId, WriteKind};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -46,7 +46,7 @@ impl HintChunks {
                 let layout = ChunkLayout { table: HINTED_ROWS, keys: Vec::new(), ..write.layout };
                 Some(ChunkWrite::new(self.rows, layout, WriteKind::Insert, write.body))
             }
-            WriteKind::Delete if has_bug("removals-not-hinted") => None,
+            WriteKind::Delete if Bug::RemovalsNotHinted.is_on() => None,
             WriteKind::Delete => {
                 let layout = ChunkLayout { table: HINTED_REMOVALS, sort: Vec::new(), time: None, keys: Vec::new() };
                 Some(ChunkWrite::new(self.removals, layout, WriteKind::Insert, as_rows(&write.body)?))

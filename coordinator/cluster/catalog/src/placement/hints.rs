@@ -6,7 +6,7 @@
 
 use crate::{CatalogChange, CatalogState, ChunkKey, HintPlace, Hints, ReplicaChange};
 use definitions::{ChunkDef, Replica, ReplicaState};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{ChunkId, CommitSeq, NodeName, Result};
 use std::sync::Arc;
 
@@ -101,7 +101,7 @@ impl CatalogState {
             let is_useful = catalog.chunk(hints.chunk).is_some_and(|chunk| {
                 chunk.in_sync().count() == 1 && chunk.replicas.iter().any(|replica| hints.complete(replica))
             });
-            !is_useful && !has_bug("hints-never-ended")
+            !is_useful && !Bug::HintsNeverEnded.is_on()
         });
     }
 }

@@ -5,7 +5,7 @@
 
 use crate::{CatalogChange, CatalogState, node_of_member};
 use definitions::{Hypertable, TableDef};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{NodeName, Result, TableId};
 
 impl CatalogState {
@@ -77,7 +77,7 @@ impl CatalogState {
         };
         if !own.distributed
             || !own.had_all_nodes.unwrap_or_else(has_missed_first_join)
-            || has_bug("late-table-misses-servers")
+            || Bug::LateTableMissesServers.is_on()
         {
             return Vec::new();
         }

@@ -11,7 +11,7 @@
 
 use crate::{CatalogChange, CatalogState, ChunkKey, ReplicaChange, errors};
 use definitions::{ChunkDef, Replica, ReplicaState, TableDef};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{CommitSeq, Error, NodeName, ReplicaId, Result, SqlState, TableId};
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub fn is_second_copy(chunk: &ChunkDef, id: ReplicaId) -> bool {
     chunk.replica(id).is_some_and(Replica::is_in_sync)
         && chunk.in_sync().count() == 2
         && chunk.replicas.iter().any(|other| other.state > ReplicaState::EMPTY)
-        && !has_bug("move-leaves-one-copy")
+        && !Bug::MoveLeavesOneCopy.is_on()
 }
 
 /// Where a table's chunks are to be.
@@ -99,7 +99,7 @@ impl CatalogState {
         }) {
             return Err(errors::changed_meanwhile(&format!("data node \"{name}\"")));
         }
-        self.end_hints(|_, hints| hints.place.node == *name && !has_bug("hints-kept-on-new-disk"));
+        self.end_hints(|_, hints| hints.place.node == *name && !Bug::HintsKeptOnNewDisk.is_on());
         let seq = self.seq;
         let node = self.edit_node(name)?;
         (node.incarnation, node.renewed) = (incarnation, Some(seq));
@@ -137,7 +137,7 @@ impl CatalogState {
             }
             (ReplicaChange::Behind, Some(at)) if replicas[at].is_in_sync() => {
                 replicas[at].state = ReplicaState::Behind {
-                    after: CommitSeq(self.seq.0 - u64::from(!has_bug("marked-one-commit-late"))),
+                    after: CommitSeq(self.seq.0 - u64::from(!Bug::MarkedOneCommitLate.is_on())),
                 };
             }
             (ReplicaChange::Behind, _) => {}
@@ -181,7 +181,7 @@ impl CatalogState {
                 Error::new(SqlState::INSUFFICIENT_DATA_NODES, "insufficient number of data nodes").detail(detail)
             );
         }
-        gone.retain(|_| !has_bug("garbage-forgotten"));
+        gone.retain(|_| !Bug::GarbageForgotten.is_on());
         self.add_garbage(&gone);
         self.replica_ids_taken(&replicas);
         let chunk = chunk.with(replicas);

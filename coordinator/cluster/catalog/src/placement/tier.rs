@@ -8,7 +8,7 @@
 
 use crate::{BucketState, CatalogChange, CatalogState, ChunkKey, ChunkMove, RetiredSet, TierChange, errors};
 use definitions::{ChunkDef, ChunkTier, Replica, ReplicaState};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::tier::{ObjectSet, Place};
 use proto::{CommitSeq, Result};
 use std::sync::Arc;
@@ -50,8 +50,7 @@ impl CatalogState {
             }
             TierChange::Swept(sets) => {
                 for id in sets {
-                    if let Some(set) =
-                        retired.remove(id).filter(|set| !set.is_swept && !has_bug("tier-no-second-sweep"))
+                    if let Some(set) = retired.remove(id).filter(|set| !set.is_swept && !Bug::TierNoSecondSweep.is_on())
                     {
                         retired.insert(*id, RetiredSet { waits_since_us: None, is_swept: true, ..set });
                     }
@@ -79,9 +78,9 @@ impl CatalogState {
                 self.retire(tier.former_sets.pop_if(|(version, _)| *is_former_unused && *version == *former));
             }
             ChunkMove::Settle { version, replicas } => {
-                let has_goal = tier.goal.version == *version || has_bug("tier-goal-unchecked");
+                let has_goal = tier.goal.version == *version || Bug::TierGoalUnchecked.is_on();
                 let has_replicas = chunk.replicas.iter().map(|replica| &replica.id).eq(replicas)
-                    || has_bug("tier-replica-list-unchecked");
+                    || Bug::TierReplicaListUnchecked.is_on();
                 if !(has_goal && has_replicas) {
                     return Err(changed());
                 }

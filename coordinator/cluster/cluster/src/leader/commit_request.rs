@@ -6,7 +6,7 @@ use crate::cells::Written;
 use crate::errors::replicas_changed;
 use catalog::{CatalogChange, CatalogState, ChunkKey, ReplicaChange};
 use definitions::{ChunkDef, KeyDef, Replica};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{ChunkId, ChunkWrite, CommitSeq, Error, NodeName, Result, SubTxn, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -123,7 +123,7 @@ impl Holders {
             if !listed.in_sync().any(holds) || listed.nodes().any(|node| catalog.node(node).is_err()) {
                 return Err(replicas_changed());
             }
-            let lacking = listed.in_sync().filter(|replica| !holds(replica) && !has_bug("lacking-replica-not-marked"));
+            let lacking = listed.in_sync().filter(|replica| !holds(replica) && !Bug::LackingReplicaNotMarked.is_on());
             marks.extend(lacking.map(|replica| ReplicaChange::Behind.of(listed, replica.id)));
         }
         Ok(marks)
@@ -136,7 +136,7 @@ impl Holders {
 
     /// Whether a chunk that was written to has hints. The commit then needs a record.
     pub fn has_hints(&self, catalog: &CatalogState) -> bool {
-        self.touched.keys().any(|chunk| catalog.hints(*chunk).is_some()) && !has_bug("hinted-commit-in-one-round")
+        self.touched.keys().any(|chunk| catalog.hints(*chunk).is_some()) && !Bug::HintedCommitInOneRound.is_on()
     }
 
     /// Whether the node has a replica in sync of a chunk that was written to.

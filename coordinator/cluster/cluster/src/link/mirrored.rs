@@ -2,8 +2,8 @@
 //! so. If the gateway alone loses the node, it connects again to the same run of that node.
 
 use super::{Link, answered};
-use crate::InjectedBug;
 use crate::leader::NodeState;
+use proto::failpoint::Bug;
 use proto::{DataNode, Error, Reaction, Result, SqlState};
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,7 +48,7 @@ impl Link {
             (state.damaged, state.protocol) = (told.damaged.clone(), told.protocol);
         }
         match &told.generation {
-            Err(_) if InjectedBug::OwnNodeView.is_on() => {}
+            Err(_) if Bug::OwnNodeView.is_on() => {}
             Err(reason) => self.set_down(reason.clone()),
             Ok(generation) if mirrored.run() == Some((*generation, told.process)) => {}
             Ok(_) => {

@@ -12,7 +12,7 @@ use cluster::errors::{is_node_failure, refused};
 use consensus::FORMAT;
 use definitions::{ChunkDef, Replica};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::tier::SetAccess;
 use proto::{
     ChunkId, CommitSeq, Error, FrameStream, NodeChunks, NodeName, NodeReplicas, ReplicaId, Result, SqlState, TableId,
@@ -93,8 +93,7 @@ impl Transaction {
                 by_node.entry(chunk.preferred().node.clone()).or_default().extend([(chunk.id, chunk.preferred().id)]);
             }
         }
-        let (mut unchanged, after) =
-            (Vec::new(), if has_bug("changed-chunk-not-backed-up") { snapshot } else { after });
+        let (mut unchanged, after) = (Vec::new(), if Bug::ChangedChunkNotBackedUp.is_on() { snapshot } else { after });
         for (node, (ids, replicas)) in by_node {
             let Ok(link) = self.cluster.nodes.link(&node) else { continue };
             let lasts = link.last_commits(replicas).await.unwrap_or_default();
@@ -116,7 +115,7 @@ impl Transaction {
         let (cluster, chunk) = (Arc::clone(&self.cluster), Arc::clone(chunk));
         let link = cluster.nodes.link(&replica.node)?;
         let failure = move |error: Error| Arc::clone(&cluster).export_failure(Arc::clone(&chunk), error);
-        let access = if has_bug("tier-backup-by-reference") { SetAccess::Refer } else { SetAccess::Read };
+        let access = if Bug::TierBackupByReference.is_on() { SetAccess::Refer } else { SetAccess::Read };
         match link.export(replica.id, after, snapshot, self.cluster.epoch, access).await {
             Ok(frames) => Ok(frames.or_else(move |error| failure(error).map(Err)).boxed()),
             Err(error) => Err(failure(error).await),

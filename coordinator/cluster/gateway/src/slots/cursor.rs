@@ -5,7 +5,7 @@
 //! - The hold never passes the sender.
 
 use cluster::slots::SlotProgress;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{CommitSeq, Lsn, Positions};
 
 pub(super) struct Cursor {
@@ -45,7 +45,7 @@ impl Cursor {
 
     /// For the time between windows. A slot goes back a little in a failover, so its client may be ahead of the sender.
     pub(super) fn skip_confirmed(&mut self) {
-        if has_bug("sender-behind-confirmation") {
+        if Bug::SenderBehindConfirmation.is_on() {
             self.progress.held = self.progress.held.max(self.confirmed);
         } else {
             self.pass(self.confirmed);
@@ -53,7 +53,7 @@ impl Cursor {
     }
 
     fn move_hold(&mut self) {
-        let has_all = self.confirmed >= self.awaited || has_bug("idle-hold-passes-unconfirmed");
+        let has_all = self.confirmed >= self.awaited || Bug::IdleHoldPassesUnconfirmed.is_on();
         self.progress.held = self.progress.held.max(if has_all { self.sent } else { self.confirmed });
     }
 }

@@ -10,7 +10,7 @@ use cluster::leader::{Notice, Request};
 use cluster::runtime::{sleep, timeout};
 use cluster::slots::{CatalogCommits, ChangedChunks, GrantedSlot, SlotNotice, SlotRequest, SlotToken, slot_lost};
 use parking_lot::Mutex;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{CommitSeq, Error, Lsn, Positions, Result, TableId};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -60,7 +60,7 @@ impl OwnedSlot {
     /// What a keepalive may show. Clients confirm that without having seen more.
     pub fn sent(&self) -> Lsn {
         let sent =
-            if has_bug("keepalive-shows-snapshot") { self.claim.cluster.snapshot() } else { self.cursor.lock().sent };
+            if Bug::KeepaliveShowsSnapshot.is_on() { self.claim.cluster.snapshot() } else { self.cursor.lock().sent };
         self.claim.positions.end(sent)
     }
 
@@ -113,7 +113,7 @@ impl OwnedSlot {
         let (cluster, token) = (&self.claim.cluster, self.claim.token);
         self.update(Cursor::skip_confirmed);
         let after = self.cursor.lock().sent;
-        let newest = CommitSeq(cluster.snapshot().0 + u64::from(has_bug("window-above-open-commit")));
+        let newest = CommitSeq(cluster.snapshot().0 + u64::from(Bug::WindowAboveOpenCommit.is_on()));
         *self.looked.lock() = (newest, cluster.clock.elapsed());
         let today = cluster.catalog();
         let (base, CatalogCommits { commits, until, .. }) =

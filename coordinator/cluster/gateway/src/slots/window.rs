@@ -6,10 +6,9 @@
 
 use crate::Transaction;
 use catalog::{CatalogChange, CatalogState};
-use cluster::InjectedBug;
 use cluster::slots::ChangedChunks;
 use definitions::ChunkDef;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{ChunkId, CommitSeq, CommitTimes, Error, Lsn, NodeName, Positions, Result, TableId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -171,10 +170,10 @@ impl Window {
 
     /// The position of a commit's change with this index.
     pub fn change_lsn(&self, seq: CommitSeq, index: u64) -> Lsn {
-        let index = match InjectedBug::FewPositions.is_on() {
+        let index = match Bug::FewPositions.is_on() {
             false => index,
-            true if has_bug("shared-position") => 0,
-            true if has_bug("ordinal-stops-at-limit") => index.min(1),
+            true if Bug::SharedPosition.is_on() => 0,
+            true if Bug::OrdinalStopsAtLimit.is_on() => index.min(1),
             true => index % 2,
         };
         self.positions.change(seq, index)

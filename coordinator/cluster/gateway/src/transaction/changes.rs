@@ -8,7 +8,7 @@ use cluster::cells::{Cells, Written, cell_range, cell_width, set_bits};
 use cluster::leader::{Answer, Request, wait};
 use definitions::ChunkDef;
 use definitions::continuous::{ContinuousDef, RANGES_MAX};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{ChunkId, CommitSeq, Result, TableId, TimeRanges};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ impl ChangeView {
         let committed = wait(self.cluster.changed(catalog, aggregate));
         let own = self.own_times(catalog, aggregate);
         let changed = committed.values().flat_map(TimeRanges::iter).chain(own.iter()).collect();
-        let spans = if has_bug("cells-for-buckets") { changed } else { aggregate.spans_of(&changed) };
+        let spans = if Bug::CellsForBuckets.is_on() { changed } else { aggregate.spans_of(&changed) };
         spans.union(&coverage.stale).coarsened(RANGES_MAX)
     }
 
@@ -37,7 +37,7 @@ impl ChangeView {
     pub fn own_times(&self, catalog: &CatalogState, aggregate: &ContinuousDef) -> TimeRanges {
         let mut changed = Vec::new();
         for chunk in catalog.chunks(aggregate.hypertable).only(self.own.keys()) {
-            match self.own.get(&chunk.id).filter(|_| !has_bug("own-rows-missed")) {
+            match self.own.get(&chunk.id).filter(|_| !Bug::OwnRowsMissed.is_on()) {
                 None => {}
                 Some(Cells::All) => changed.push(chunk.time),
                 Some(Cells::Some(words)) => {

@@ -10,7 +10,7 @@ use cluster::errors::replicas_changed;
 use cluster::leader::Touched;
 use cluster::{Link, Reads};
 use definitions::{ChunkDef, Replica, TableChunks};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{ChunkId, CommitSeq, NodeChunks, NodeName, OwnChanges, ReplicaId, Result, SubTxn, TableId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,7 +38,7 @@ impl StatementLinks {
     /// # Errors
     /// `40001` for a node that was removed.
     pub fn link(&self, node: &NodeName) -> Result<Link> {
-        let is_left_out = self.left_out.contains(node) && !has_bug("left-out-node-shows-own-changes");
+        let is_left_out = self.left_out.contains(node) && !Bug::LeftOutNodeShowsOwnChanges.is_on();
         Ok(self.cluster.nodes.link(node)?.hiding_own_changes(is_left_out))
     }
 }
@@ -133,7 +133,7 @@ impl ReplicaChoice {
         if let [only] = &candidates.replicas[..] {
             return only;
         }
-        if has_bug("replica-behind-is-read") {
+        if Bug::ReplicaBehindIsRead.is_on() {
             return &candidates.replicas[0];
         }
         self.has_alternatives.store(true, Ordering::Relaxed);

@@ -11,7 +11,7 @@ use cluster::leader::{Answer, IdKind, Notice, Request, Sites};
 use cluster::placement::{Site, plan_chunk};
 use definitions::{ChunkDef, TableDef};
 use futures::future::join_all;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{ChunkId, Error, NodeName, Result, Slot, TableId};
 use std::sync::Arc;
 
@@ -50,7 +50,7 @@ impl Transaction {
                 continue;
             }
             asked_count += table.columns.len() + points.len();
-            if self.has_truncated(table.id) && !has_bug("truncate-shares-chunks") {
+            if self.has_truncated(table.id) && !Bug::TruncateSharesChunks.is_on() {
                 points.into_iter().try_for_each(|point| self.add_private_chunk(table, point))?;
             } else {
                 asked.push((table, points));

@@ -13,14 +13,15 @@ use crate::Cluster;
 use crate::voting::{Input, Output, Voting};
 use catalog::CatalogChange;
 use chrono::DateTime;
+use cluster::Link;
 use cluster::errors::{cut_short, not_decided, wrong_answer};
 use cluster::leader::{Answer, CommitRequest, Protocol, Request, Stage, Verdict};
 use cluster::running::Phase;
 use cluster::tasks::the_living;
-use cluster::{InjectedBug, Link};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
+use proto::failpoint::Bug;
 use proto::{ChunkId, CommitSeq, Error, NodeName, NodeTransactions, Result, Shortcut, SqlState, TableId, failpoint};
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
@@ -288,7 +289,7 @@ impl<'a> Ending<'a> {
             other => {
                 // Only the end of the lease makes sure that the request is not taken later.
                 self.cluster.end(other.err().unwrap_or_else(wrong_answer));
-                if InjectedBug::GatewayAbortsLate.is_on() {
+                if Bug::GatewayAbortsLate.is_on() {
                     for link in self.links.values() {
                         let _ = link.abort(self.txn.id).await;
                     }

@@ -15,12 +15,12 @@ use super::journal::Noted;
 use super::state::Transaction;
 use crate::ingest::Block;
 use catalog::{CatalogState, ChunkKey};
+use cluster::ReadSet;
 use cluster::errors::{is_node_failure, replicas_changed};
 use cluster::leader::{Holders, Notice, Request, check_held, outdated_holders};
-use cluster::{InjectedBug, ReadSet};
 use definitions::{ChunkDef, Replica};
 use futures::TryStreamExt;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{ChunkWrite, CommitSeq, Error, NodeName, NodeTransactions, ReplicaId, Result, SqlState, WriteKind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -153,7 +153,7 @@ impl Transaction {
                 return Err(replicas_changed());
             }
             placed.push(in_write_order(listed, holders));
-            for target in lacking.into_iter().filter(|_| !has_bug("staged-rows-not-handed-over")) {
+            for target in lacking.into_iter().filter(|_| !Bug::StagedRowsNotHandedOver.is_on()) {
                 by_node.entry(target.node).or_default().push((&**held, target.id));
             }
         }
@@ -269,7 +269,7 @@ impl Transaction {
         let catalog = loop {
             // Not inside: it may wait for another transaction, and that one for a barrier.
             self.follow_replicas().await?;
-            if self.may_gain_holders() && !InjectedBug::NoBarrier.is_on() {
+            if self.may_gain_holders() && !Bug::NoBarrier.is_on() {
                 let chunks = self.touched.keys().copied().collect();
                 cluster.leader.call(Request::Enter { txn, chunks }).await?;
             }

@@ -6,7 +6,7 @@ use crate::ingest::Blocks;
 use bytes::Bytes;
 use catalog::ChunkKey;
 use definitions::{ChunkDef, TableDef};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::metrics::METRICS;
 use proto::{Changed, ChunkWrite, Result, Slot, WriteKind};
 use std::sync::Arc;
@@ -72,7 +72,7 @@ impl Transaction {
             self.note_change(change)?;
             let mut blocks = Blocks::default();
             for (rank, replica) in replicas.iter().skip(1).enumerate() {
-                for write in changed.writes.iter().filter(|_| !has_bug("change-stays-on-primary")) {
+                for write in changed.writes.iter().filter(|_| !Bug::ChangeStaysOnPrimary.is_on()) {
                     blocks.add(&change.chunk, rank, &replica.node, ChunkWrite { chunk: replica.id, ..write.clone() });
                 }
             }
@@ -104,7 +104,7 @@ impl Transaction {
         self.note_effect(chunk.table, Effect::Removal);
         METRICS.rows_written.add(u64::from(!is_delete));
         match table.hypertable {
-            Some(_) if *is_delete && has_bug("removals-unmarked") => {}
+            Some(_) if *is_delete && Bug::RemovalsUnmarked.is_on() => {}
             Some(_) => self.note_written(chunk, self.has_aggregates(table).then_some(std::slice::from_ref(time))),
             None if *is_delete => self.own_keys.note_removal(table.id),
             None => {}

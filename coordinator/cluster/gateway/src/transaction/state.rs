@@ -15,7 +15,7 @@ use cluster::locks::Owner;
 use cluster::running::Phase;
 use cluster::{Reads, Snapshot};
 use definitions::{KeyDef, TableDef};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{ChunkId, CommitSeq, Error, NodeName, OwnChanges, Result, Shortcuts, SqlState, TableId, TxnId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -120,7 +120,7 @@ impl Transaction {
             turns: Vec::new(),
             watches: Default::default(),
             rewrites: Rewrites::default(),
-            asynchronous: has_bug("every-commit-asynchronous"),
+            asynchronous: Bug::EveryCommitAsynchronous.is_on(),
             is_client_write: false,
             reads: None,
             key: None,

@@ -14,6 +14,7 @@ use arrow::array::RecordBatch;
 use catalog::{CatalogChange, CatalogState};
 use cluster::errors::is_node_failure;
 use definitions::{ChunkDef, TableDef};
+use proto::failpoint::Bug;
 use proto::metrics::METRICS;
 use proto::upsert::Overwrite;
 use proto::{
@@ -282,10 +283,7 @@ impl Transaction {
             if kind == WriteKind::Delete && table.hypertable.is_none() && !rows.keeps_keys {
                 self.own_keys.note_removal(chunk.table);
             }
-            if kind == WriteKind::Delete
-                && table.hypertable.is_some()
-                && !proto::failpoint::has_bug("removals-unmarked")
-            {
+            if kind == WriteKind::Delete && table.hypertable.is_some() && !Bug::RemovalsUnmarked.is_on() {
                 self.note_written(&chunk, times.get(&write.chunk).map(Vec::as_slice));
             }
             match &held.replicas[..] {

@@ -2,11 +2,12 @@
 
 use crate::lease::messages::{ToGateway, ToLeader, append, take};
 use crate::lease::silence::{SILENCE_MAX, receive, with_heartbeats};
+use cluster::Mirror;
 use cluster::leader::{Answer, Leader, Notice, Request, Update};
 use cluster::runtime::spawn;
-use cluster::{InjectedBug, Mirror};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use proto::failpoint::Bug;
 use proto::frames::{FramePipe, FrameReceiver, FrameSender};
 use proto::{Error, PEER_MESSAGE_BYTES_MAX, Result, SqlState};
 use std::collections::BTreeMap;
@@ -72,7 +73,7 @@ impl Leader for RemoteLeader {
     fn sync(&self) -> BoxFuture<'_, Result<()>> {
         let (answer, answered) = oneshot::channel();
         if let Some(state) = self.0.state.lock().as_mut() {
-            let shares = InjectedBug::SharedSync.is_on() && !state.syncing.is_empty();
+            let shares = Bug::SharedSync.is_on() && !state.syncing.is_empty();
             let callers = if shares { &mut state.syncing } else { &mut state.next_syncing };
             callers.push(answer);
             if state.syncing.is_empty() {

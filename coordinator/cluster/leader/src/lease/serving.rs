@@ -3,12 +3,12 @@
 use crate::lease::messages::{ToGateway, ToLeader, append, take};
 use crate::lease::silence::{JOINING_SILENCE_MAX, SILENCE_MAX, receive, with_heartbeats};
 use crate::sequencer::Lease;
-use cluster::InjectedBug;
 use cluster::leader::{Answer, Leader, Notice, Request};
 use cluster::runtime::task;
 use futures::future::{AbortHandle, BoxFuture, abortable};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use proto::failpoint::Bug;
 use proto::frames::{FramePipe, FrameReceiver, FrameSender};
 use proto::metrics::METRICS;
 use proto::{Error, Result, SqlState};
@@ -31,7 +31,7 @@ pub(crate) async fn serve(lease: Arc<Lease>, pipe: FramePipe) -> Error {
         handles: BTreeMap::new(),
         failed: BTreeSet::new(),
     };
-    if InjectedBug::EndedLeaseCommits.is_on() {
+    if Bug::EndedLeaseCommits.is_on() {
         let (Err(error), _) = tokio::join!(calls.read(pipe.receiver), write(&lease, ready, pipe.sender));
         return error;
     }
@@ -158,7 +158,7 @@ async fn write(
     loop {
         let taking = async {
             ready.recv_many(&mut answers, CALLS_MAX).await;
-            if InjectedBug::GrantWithoutUpdate.is_on()
+            if Bug::GrantWithoutUpdate.is_on()
                 && matches!(&answers[..], [ToGateway::Answer { answer, .. }] if matches!(**answer, Ok(Answer::Done)))
             {
                 return Ok(Default::default());

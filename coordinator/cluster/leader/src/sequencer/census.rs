@@ -1,8 +1,8 @@
 //! Which transactions may still commit, over all gateways. The sweep aborts the others wherever a node holds them.
 
 use crate::sequencer::Sequencer;
-use cluster::InjectedBug;
 use cluster::running::{ListedTransaction, OWN_LEASE, Phase, Report, lease_of};
+use proto::failpoint::Bug;
 use proto::{ClusterId, TxnId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,13 +21,12 @@ impl Census {
     pub(crate) fn is_over(&self, cluster: ClusterId, epoch: u64, txn: &TxnId) -> bool {
         let is_given_up = match self.leases.get(&lease_of(txn.number)) {
             Some(report) => {
-                (txn.number <= report.last || InjectedBug::SweepUnreported.is_on())
-                    && !report.open.contains_key(&txn.number)
+                (txn.number <= report.last || Bug::SweepUnreported.is_on()) && !report.open.contains_key(&txn.number)
             }
             None => lease_of(txn.number) <= self.last_lease,
         };
         let is_deciding = self.deciding.contains_key(&txn.number)
-            && !(InjectedBug::SweepIgnoresDeciding.is_on() && lease_of(txn.number) != OWN_LEASE);
+            && !(Bug::SweepIgnoresDeciding.is_on() && lease_of(txn.number) != OWN_LEASE);
         txn.cluster == cluster && (txn.epoch < epoch || (txn.epoch == epoch && is_given_up && !is_deciding))
     }
 }

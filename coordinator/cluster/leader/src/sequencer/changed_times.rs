@@ -2,12 +2,12 @@
 
 use crate::sequencer::Sequencer;
 use catalog::CatalogState;
+use cluster::Link;
 use cluster::cells::MINUTE_US;
-use cluster::{InjectedBug, Link};
 use definitions::ChunkDef;
 use futures::future::join_all;
 use parking_lot::RwLockWriteGuard;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{ChunkId, CommitSeq, NodeChunks, NodeName, Result, TableId, TimeRanges};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,7 +30,7 @@ impl Sequencer {
         let candidates = maps.candidates(table, after).filter_map(|id| chunks.get(id));
         let changed = candidates.map(|chunk| (chunk.id, TimeRanges::from_iter(maps.changed(chunk, after))));
         let is_missed = |chunk: &ChunkId| {
-            InjectedBug::StaleChangeMaps.is_on() && maps.newest(*chunk).is_some_and(|(seq, _)| seq >= self.snapshot())
+            Bug::StaleChangeMaps.is_on() && maps.newest(*chunk).is_some_and(|(seq, _)| seq >= self.snapshot())
         };
         changed.filter(|(chunk, times)| !times.is_empty() && !is_missed(chunk)).collect()
     }
@@ -38,7 +38,7 @@ impl Sequencer {
     /// Whether rows of the chunk have changed in the last minutes.
     pub fn is_being_written(&self, chunk: ChunkId) -> bool {
         let newest = self.change_maps.read().newest(chunk);
-        newest.is_some_and(|(_, then)| self.clock.now_us().abs_diff(then) < ACTIVE_US) && !has_bug("late-rows-dropped")
+        newest.is_some_and(|(_, then)| self.clock.now_us().abs_diff(then) < ACTIVE_US) && !Bug::LateRowsDropped.is_on()
     }
 
     /// Of the replicas that the chunks prefer.

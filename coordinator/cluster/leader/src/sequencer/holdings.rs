@@ -6,13 +6,14 @@ use crate::sequencer::Sequencer;
 use crate::sequencer::locks::{KeyRangeLocks, has_ended};
 use crate::sequencer::state::Passage;
 use catalog::Placement;
+use cluster::Snapshot;
 use cluster::leader::{Notice, SharedSnapshot, Sites};
 use cluster::locks::{Owner, Term, Wanted};
 use cluster::placement::Site;
 use cluster::running::OWN_LEASE;
-use cluster::{InjectedBug, Snapshot};
 use definitions::ChunkDef;
 use parking_lot::Mutex;
+use proto::failpoint::Bug;
 use proto::{ChunkId, NodeName, Result, SubTxn, TableId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -89,7 +90,7 @@ impl Holdings {
                 // The new ones are held before the former ones go.
                 let snapshots =
                     report.oldest.iter().map(|(database, seq)| sequencer.sequence.inherit(*seq, *database)).collect();
-                self.state.lock().snapshots = if InjectedBug::HorizonOfLeader.is_on() { Vec::new() } else { snapshots };
+                self.state.lock().snapshots = if Bug::HorizonOfLeader.is_on() { Vec::new() } else { snapshots };
                 sequencer.leases.lock().note_report(self.lease, report);
             }
         }

@@ -13,7 +13,7 @@ use catalog::CatalogState;
 use cluster::leader::IdKind;
 use cluster::runtime::timeout;
 use parking_lot::Mutex;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{Result, SqlState};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -75,7 +75,7 @@ impl Ids {
     /// Begins after all ids that earlier leaders may have given, and has `new_chunks` do the same.
     pub(crate) fn new(machine: &Machine, new_chunks: &NewChunks) -> Ids {
         let listed = NextIds::of(&machine.catalog);
-        let reserved = machine.reserved_ids.filter(|_| !has_bug("on-commit-outlives-rollback"));
+        let reserved = machine.reserved_ids.filter(|_| !Bug::OnCommitOutlivesRollback.is_on());
         let next = reserved.map_or(listed, |reserved| reserved.combined(listed, u32::max));
         new_chunks.skip_to(next.chunk, next.replica);
         Ids {

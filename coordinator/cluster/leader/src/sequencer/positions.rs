@@ -3,8 +3,7 @@
 
 use crate::sequencer::Sequencer;
 use crate::sequencer::log::{Machine, Record};
-use cluster::InjectedBug;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{CommitSeq, Positions, Result};
 use std::sync::atomic::Ordering;
 
@@ -27,7 +26,7 @@ impl Sequencer {
     pub(crate) async fn secure_positions(&self) -> Result<()> {
         let used_count = self.snapshot().0 - CommitSeq::before(self.epoch).0;
         if used_count + AHEAD_MIN <= usual_count().max(self.reserved_positions.load(Ordering::Relaxed))
-            || has_bug("numbers-not-reserved")
+            || Bug::NumbersNotReserved.is_on()
         {
             return Ok(());
         }
@@ -43,5 +42,5 @@ impl Sequencer {
 }
 
 fn usual_count() -> u64 {
-    if InjectedBug::FewPositions.is_on() { 8 } else { USUAL_COUNT }
+    if Bug::FewPositions.is_on() { 8 } else { USUAL_COUNT }
 }

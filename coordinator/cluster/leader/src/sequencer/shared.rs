@@ -14,8 +14,9 @@ use cluster::leader::SharedSnapshot;
 use cluster::running::{OWN_LEASE, Phase};
 use cluster::status::{Roster, RulesReport};
 use cluster::tasks::repeat_for;
-use cluster::{ClusterOptions, InjectedBug, Link, Mirror, NodeConnector, Snapshot};
+use cluster::{ClusterOptions, Link, Mirror, NodeConnector, Snapshot};
 use parking_lot::{Mutex, MutexGuard, RwLock};
+use proto::failpoint::Bug;
 use proto::{CommitSeq, NodeName, Positions, Result};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
@@ -87,7 +88,7 @@ impl Sequencer {
     ) -> Sequencer {
         let catalog = Arc::clone(&machine.catalog);
         let mut owed = Owed::default();
-        for (txn, decision) in machine.undone.iter().filter(|_| !InjectedBug::ForgetUndone.is_on()) {
+        for (txn, decision) in machine.undone.iter().filter(|_| !Bug::ForgetUndone.is_on()) {
             proto::mark!("recovery: a new leader inherits an unfinished commit");
             owed.owe_commit(*txn, decision.seq, decision.participants.iter().cloned());
         }
@@ -168,7 +169,7 @@ impl Sequencer {
     /// Why nothing can be committed any more.
     pub async fn confirm_leadership(&self) -> Result<()> {
         self.check()?;
-        if InjectedBug::UnconfirmedLeader.is_on() {
+        if Bug::UnconfirmedLeader.is_on() {
             return Ok(());
         }
         self.log.confirm_leadership().await

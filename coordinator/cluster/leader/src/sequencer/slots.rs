@@ -15,7 +15,7 @@ use cluster::slots::{
 };
 use futures::future::join_all;
 use parking_lot::MutexGuard;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{ChunkId, CommitSeq, CommitTimes, Error, NodeChunks, Result, SqlState};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -198,7 +198,7 @@ impl Sequencer {
         let mut moved = if dropped.is_empty() { BTreeMap::new() } else { history.catalogs.placed_after(until) };
         drop(history);
         moved.retain(|chunk, _| dropped.contains(chunk));
-        let is_known = after.epoch() == self.epoch || has_bug("unknown-chunk-skipped");
+        let is_known = after.epoch() == self.epoch || Bug::UnknownChunkSkipped.is_on();
         Ok(ChangedChunks { written: self.changes.lock().written_after(after).filter(|_| is_known), moved, times })
     }
 

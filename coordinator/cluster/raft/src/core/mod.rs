@@ -20,11 +20,11 @@ pub use options::{ELECTION_TICKS, Options};
 use crate::configuration::Configuration;
 use crate::disk::Durable;
 use crate::entries::Entries;
-use crate::injected::{InjectedBug, InjectedBugs};
 use crate::step::{After, Apply, Decided, Input, Persist, Proposal, Refusal, Role, Step};
 use bytes::Bytes;
 use divergence::Divergence;
 use elections::{Candidacy, Reports, step_down};
+use proto::failpoint::Bug;
 use proto::peer::{EntryId, LogState};
 use raft::prelude::{Config, Entry, Message, MessageType, RawNode, Ready};
 use raft::{INVALID_ID, ProgressState, SnapshotStatus, StateRole};
@@ -74,14 +74,12 @@ pub struct Core {
     /// Since the last tick.
     appends_count: u32,
     followers: Followers,
-    bugs: InjectedBugs,
 }
 
 impl Core {
     /// Begins as a follower. Committed entries behind the snapshot come out of the first rounds.
     pub fn new(options: Options, mut entries: Entries) -> Core {
-        let bugs = entries.bugs;
-        if bugs.has(InjectedBug::QuorumOfOne) {
+        if Bug::QuorumOfOne.is_on() {
             entries.configuration = vec![options.member].into();
         }
         let config = Config {
@@ -96,7 +94,7 @@ impl Core {
             check_quorum: true,
             pre_vote: true,
             // Stays off: an append without entries takes up any that come later, whether or not they follow its index.
-            batch_append: bugs.has(InjectedBug::BatchAppend),
+            batch_append: Bug::BatchAppend.is_on(),
             ..Config::default()
         };
         let others = entries.voters().iter().copied().filter(|voter| *voter != options.member).collect();
@@ -118,7 +116,6 @@ impl Core {
             checks_quorum: true,
             appends_count: 0,
             followers: Followers::default(),
-            bugs,
         };
         core.hold_timeout();
         core
@@ -168,7 +165,7 @@ impl Core {
         self.propose(proposals, &mut refused);
         let mut ready = self.node.ready();
         let mut send = ready.take_messages();
-        if self.bugs.has(InjectedBug::SendBeforePersist) {
+        if Bug::SendBeforePersist.is_on() {
             send.extend(ready.take_persisted_messages());
         }
         let snapshot = (!ready.snapshot().is_empty()).then(|| ready.snapshot().clone());
@@ -198,7 +195,7 @@ impl Core {
             store.install(snapshot);
             after.apply.push(Apply::Restore { index, state });
         }
-        let early = match self.bugs.has(InjectedBug::ApplyBeforeCommit) {
+        let early = match Bug::ApplyBeforeCommit.is_on() {
             true => ready.entries().clone(),
             false => Vec::new(),
         };
@@ -214,7 +211,7 @@ impl Core {
         committed.extend(light.take_committed_entries());
         after.send.extend(light.take_messages());
         self.node.advance_apply();
-        if self.bugs.has(InjectedBug::ApplyBeforeCommit) {
+        if Bug::ApplyBeforeCommit.is_on() {
             committed = early;
         }
         self.hand_out(committed, &mut after);
@@ -400,7 +397,7 @@ impl Core {
             }
             after.apply.push(Apply::Entry { index: entry.index, term: entry.term, data: entry.data });
         }
-        if self.bugs.has(InjectedBug::AcknowledgeBeforeCommit) {
+        if Bug::AcknowledgeBeforeCommit.is_on() {
             let last = self.entries().last();
             let early = self.undecided.iter().filter(|(index, _)| **index <= last);
             let early = early.map(|(index, (_, id))| (*id, Decided::Committed { index: *index })).collect::<Vec<_>>();

@@ -3,7 +3,7 @@
 use super::options::ELECTION_TICKS;
 use crate::configuration::{Configuration, MemberChange};
 use crate::entries::Entries;
-use crate::injected::InjectedBug;
+use proto::failpoint::Bug;
 use raft::prelude::{ConfChange, ConfChangeType, Message, MessageType, RawNode};
 use raft::{INVALID_ID, Raft, StateRole};
 use std::collections::BTreeMap;
@@ -57,7 +57,7 @@ impl Followers {
         if !may_propose || is_early || 2 * keeping_up <= next.voters.len() {
             return;
         }
-        if entries.bugs.has(InjectedBug::ChangeManyVoters) && next.voters.len() < entries.voters().len() {
+        if Bug::ChangeManyVoters.is_on() && next.voters.len() < entries.voters().len() {
             next = Configuration::from(vec![raft.id]);
         }
         // A refusal is not reported: the caller asks until it sees the result.

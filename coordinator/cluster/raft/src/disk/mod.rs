@@ -19,10 +19,9 @@ mod tests;
 
 use super::configuration::Configuration;
 use super::entries::Entries;
-use super::injected::{InjectedBug, InjectedBugs};
 use super::step::Persist;
 use bytes::Bytes;
-use proto::failpoint;
+use proto::failpoint::{self, Bug};
 use raft::prelude::HardState;
 use snapshot::SnapshotFile;
 pub use snapshot::{FORMAT, SNAPSHOT_FILE};
@@ -68,7 +67,6 @@ pub struct Disk {
     records: VecDeque<(u64, Lsn)>,
     /// Records before it do not count.
     position: Lsn,
-    bugs: InjectedBugs,
     _lock: Box<dyn DirLock>,
 }
 
@@ -79,16 +77,6 @@ impl Disk {
     /// 55000 when another process has the directory, or its format or member is another; XX001 for damage, with file
     /// and offset.
     pub fn open(
-        vfs: Arc<dyn Vfs>,
-        dir: &Path,
-        options: LogOptions,
-        genesis: impl FnOnce() -> Genesis,
-    ) -> Result<(Disk, Entries), StorageError> {
-        Disk::open_with(InjectedBugs::default(), vfs, dir, options, genesis)
-    }
-
-    pub(super) fn open_with(
-        bugs: InjectedBugs,
         vfs: Arc<dyn Vfs>,
         dir: &Path,
         options: LogOptions,
@@ -109,7 +97,6 @@ impl Disk {
             snapshot::write(vfs.as_ref(), dir, FORMAT.oldest(), (member, incarnation), Lsn(0), &entries)?;
         }
         let SnapshotFile { format, member, incarnation, position, mut entries } = snapshot::read(vfs.as_ref(), &path)?;
-        entries.bugs = bugs;
         let mut records = VecDeque::new();
         let options = LogOptions { durable_end: position, ..options };
         let log = Log::open(Arc::clone(&vfs), &records_dir, options, &mut |lsn, bytes| {
@@ -121,7 +108,7 @@ impl Disk {
         check_commit(&entries, &records_dir)?;
         check_start(&records_dir, log.start(), position)?;
         let dir = dir.to_owned();
-        let mut disk = Disk { vfs, dir, log, format, member, incarnation, records, position, bugs, _lock: lock };
+        let mut disk = Disk { vfs, dir, log, format, member, incarnation, records, position, _lock: lock };
         disk.raise_format(FORMAT.oldest())?;
         Ok((disk, entries))
     }
@@ -156,14 +143,13 @@ impl Disk {
             return Ok(durable);
         }
         let mut state = persist.state.clone();
-        if self.bugs.has(InjectedBug::ForgetVote) {
+        if Bug::ForgetVote.is_on() {
             state.vote = 0;
         }
-        if self.bugs.has(InjectedBug::ForgetTerm) {
+        if Bug::ForgetTerm.is_on() {
             (state.term, state.vote) = (1, 0);
         }
-        if let Some(snapshot) = persist.snapshot.as_ref().filter(|_| !self.bugs.has(InjectedBug::SnapshotInMemoryOnly))
-        {
+        if let Some(snapshot) = persist.snapshot.as_ref().filter(|_| !Bug::SnapshotInMemoryOnly.is_on()) {
             proto::mark!("recovery: a member installs a snapshot of raft");
             let meta = snapshot.get_metadata();
             let members = Configuration::of_state(meta.get_conf_state());
@@ -175,7 +161,7 @@ impl Disk {
         }
         let lsn = self.log.append(&[&record::encode(&state, &persist.entries)])?;
         failpoint::pass("r1");
-        if persist.must_sync && !self.bugs.has(InjectedBug::SkipSync) {
+        if persist.must_sync && !Bug::SkipSync.is_on() {
             self.log.sync(lsn)?;
         }
         if let Some(last) = persist.entries.last() {
@@ -203,12 +189,12 @@ impl Disk {
 
     /// Records whose entries all lie at or below `covered` count no more.
     pub(super) fn replace_snapshot(&mut self, entries: &Entries, covered: u64) -> Result<(), StorageError> {
-        if !self.bugs.has(InjectedBug::SnapshotBeforeLog) {
+        if !Bug::SnapshotBeforeLog.is_on() {
             self.log.mark()?;
         }
         let superfluous = self.records.iter().take_while(|(last, _)| *last <= covered).count();
         let mut position = self.records.get(superfluous).map_or(self.log.end(), |(_, lsn)| *lsn);
-        if self.bugs.has(InjectedBug::CutTooMuch) {
+        if Bug::CutTooMuch.is_on() {
             position = self.log.end();
         }
         let me = (self.member, self.incarnation);
@@ -258,7 +244,7 @@ fn replay(entries: &mut Entries, position: Lsn, lsn: Lsn, bytes: Bytes) -> Resul
     for entry in recorded {
         if entry.index <= entries.snapshot_index() {
             // It is in the snapshot; what it replaced behind the snapshot must go all the same.
-            if !entries.bugs.has(InjectedBug::KeepReplacedTail) {
+            if !Bug::KeepReplacedTail.is_on() {
                 entries.forget_tail();
             }
             continue;

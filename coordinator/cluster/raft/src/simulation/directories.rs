@@ -6,7 +6,6 @@ use super::app::App;
 use super::network::MEMBERS;
 use super::proposer::Proposer;
 use super::world::World;
-use crate::injected::InjectedBugs;
 use crate::step::{Input, Role};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use vfs::SimVfs;
@@ -35,7 +34,7 @@ impl World<Proposer> {
 }
 
 fn live(seed: u64, has_reports: bool, life: Life) {
-    let mut world = World::new(seed, InjectedBugs::default(), Proposer::default(), false);
+    let mut world = World::new(seed, Proposer::default(), false);
     world.members.iter_mut().for_each(|member| member.has_reports = has_reports);
     world.heal();
     Proposer::begin(&mut world);

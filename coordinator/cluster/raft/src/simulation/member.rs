@@ -4,7 +4,6 @@ use super::app::App;
 use crate::core::{Core, Options};
 use crate::disk::{Disk, Durable, Genesis};
 use crate::entries::Entries;
-use crate::injected::InjectedBugs;
 use crate::step::{Input, Persist};
 use bytes::Bytes;
 use std::path::Path;
@@ -68,13 +67,13 @@ impl<A: App> Member<A> {
 
     /// # Errors
     /// Those of a disk that fails in the middle of it.
-    pub fn start(&mut self, member: usize, seed: u64, bugs: InjectedBugs, genesis: Bytes) -> Result<(), StorageError> {
+    pub fn start(&mut self, member: usize, seed: u64, genesis: Bytes) -> Result<(), StorageError> {
         self.starts_count += 1;
         let voters = (1..=self.founders_count).collect();
         let genesis = || Genesis { member: member as u64 + 1, incarnation: seed, voters, state: genesis };
         let options = LogOptions { segment_bytes_max: A::SEGMENT_BYTES_MAX, ..LogOptions::default() };
         let vfs = Arc::new(self.vfs.clone());
-        let (disk, entries) = Disk::open_with(bugs, vfs, Path::new("/raft"), options, genesis)?;
+        let (disk, entries) = Disk::open(vfs, Path::new("/raft"), options, genesis)?;
         if let Some(persisted) = self.persisted.take() {
             assert_eq!(durable_part(&entries), persisted, "member {member} starts with what was persisted");
         }

@@ -6,7 +6,6 @@ use super::network::Network;
 use super::tally::{Event as Counted, Tally};
 use super::trouble::{Rates, Trouble};
 use crate::disk::Durable;
-use crate::injected::InjectedBugs;
 use crate::step::{After, Apply, Input, Persist, Role};
 use dice::Dice;
 use raft::prelude::Message;
@@ -55,7 +54,6 @@ pub struct World<A: App> {
     pub tally: Tally,
     pub rates: Rates,
     pub app: A,
-    bugs: InjectedBugs,
     queue: BTreeMap<(u64, u64), Happening<A::Happening>>,
     happenings_count: u64,
     /// Trouble has ended.
@@ -64,7 +62,7 @@ pub struct World<A: App> {
 }
 
 impl<A: App> World<A> {
-    pub fn new(seed: u64, bugs: InjectedBugs, app: A, traced: bool) -> World<A> {
+    pub fn new(seed: u64, app: A, traced: bool) -> World<A> {
         let dice = Dice::new(seed);
         let (count, founders_count) = app.size();
         let network = Network::new(&dice, count);
@@ -78,7 +76,6 @@ impl<A: App> World<A> {
             tally: Tally::default(),
             rates,
             app,
-            bugs,
             queue: BTreeMap::new(),
             happenings_count: 0,
             healed: false,
@@ -151,7 +148,6 @@ impl<A: App> World<A> {
     // A member's life
 
     pub fn start(&mut self, member: usize, attempt: u64) {
-        let bugs = self.bugs;
         let seed = self.dice.roll();
         let interrupt = attempt > 0 && attempt < INTERRUPTED_STARTS_MAX && !self.healed;
         if interrupt && self.dice.percent(self.rates.interrupted_start_percent) {
@@ -159,7 +155,7 @@ impl<A: App> World<A> {
             self.members[member].vfs.set_fault(vfs::Fault::Crash(at));
         }
         let genesis = self.app.genesis();
-        match self.members[member].start(member, seed, bugs, genesis) {
+        match self.members[member].start(member, seed, genesis) {
             Ok(()) => {
                 self.members[member].vfs.heal();
                 let process = self.members[member].process.as_ref().expect("just started");

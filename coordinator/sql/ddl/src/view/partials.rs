@@ -11,7 +11,7 @@ use definitions::{ChunkDef, TableDef};
 use futures::TryStreamExt;
 use gateway::ingest::Addresses;
 use planner::{Layout, Maintenance};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{Error, Result, SqlState, TableId, TimeRange, TimeRanges};
 use service::RowStream;
 use std::sync::Arc;
@@ -181,9 +181,9 @@ impl Partials {
     pub async fn close(mut self, session: &mut dyn Context) -> Result<()> {
         // The partials count rows that this transaction may yet remove, and no node would then report their series as changed.
         self.coverage.stale = self.coverage.stale.union(&self.own);
-        if has_bug("refresh-point-is-newest") {
+        if Bug::RefreshPointIsNewest.is_on() {
             self.coverage.refreshed = session.cluster().snapshot();
-        } else if has_bug("refresh-point-without-partials") {
+        } else if Bug::RefreshPointWithoutPartials.is_on() {
             self.coverage.stale = TimeRanges::default();
         }
         session.transaction().lock().await.flush().await?;

@@ -8,7 +8,7 @@ use definitions::ChunkDef;
 use definitions::continuous::{ContinuousDef, RANGES_MAX};
 use futures::future::join_all;
 use planner::{Maintenance, Series, SeriesKey};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::statistics::{ChangedSeries, ChangesRequest};
 use proto::{CommitSeq, NodeChunks, Result, Scalar, TimeRange, TimeRanges};
 use std::cmp::Ordering;
@@ -42,7 +42,7 @@ impl Partials {
     /// Of the definition's query, and of nodes.
     pub async fn refresh_series(&mut self, session: &mut dyn Context, due: &TimeRanges) -> Result<()> {
         let mut left = due.without(&self.own).without(&self.coverage.former_rule);
-        if !has_bug("stale-spans-by-series") {
+        if !Bug::StaleSpansBySeries.is_on() {
             left = left.without(&self.aggregate.coverage.stale);
         }
         let Some((key, changes)) = self.changes(session, &left).await? else { return Ok(()) };

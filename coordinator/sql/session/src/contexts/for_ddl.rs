@@ -13,7 +13,7 @@ use ddl::{Caller, Commits, Context, NewHypertable, Server, Upkeep};
 use definitions::{Constraint, TableDef};
 use futures::future::BoxFuture;
 use planner::{Bindable, ExplainOptions, QueryContext};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::{Notice, OutputColumn, RowStream};
 use std::sync::Arc;
@@ -97,7 +97,7 @@ impl Context for Session {
 
     fn on_commit(&mut self, table: TableId, action: OnCommitAction) {
         self.txn.block.effects.on_commit.push((table, action));
-        if has_bug("on-commit-outlives-rollback") {
+        if Bug::OnCommitOutlivesRollback.is_on() {
             self.txn.temporary.emptied.push(table);
         }
     }

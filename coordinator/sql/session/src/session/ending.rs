@@ -4,7 +4,7 @@ use super::Session;
 use crate::state::{BlockState, Ending, Freshness, Opener, temporary};
 use cluster::admin::Notifications;
 use proto::Result;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use registry::failover::{explained, lease_lost, unless_ended};
 use service::statistics::Counter;
 use settings::IDEMPOTENCY_KEY;
@@ -71,7 +71,7 @@ impl Session {
             && self.txn.block.has_read_rows
             && (matches!(ending, Ending::Rollback) || self.txn.block.has_set(IDEMPOTENCY_KEY, &self.txn.variables));
         self.txn.block.end(*ended.as_ref().unwrap_or(&Ending::Rollback), &mut self.txn.variables);
-        let keeps_key = has_bug("key-outlives-attempt") && !matches!(ended, Ok(Ending::Commit));
+        let keeps_key = Bug::KeyOutlivesAttempt.is_on() && !matches!(ended, Ok(Ending::Commit));
         if (has_failed || was_attempt || (wrote && ended.is_ok())) && !keeps_key {
             self.txn.use_up_key();
         }
@@ -141,7 +141,7 @@ impl Session {
             }
             BlockState::Idle | BlockState::Failed => {}
         }
-        if self.txn.block.state == BlockState::Idle && !has_bug("key-outlives-attempt") {
+        if self.txn.block.state == BlockState::Idle && !Bug::KeyOutlivesAttempt.is_on() {
             self.txn.use_up_key();
         }
         self.txn.rest();

@@ -22,7 +22,7 @@ use crate::error::{Result, StorageError};
 use crate::store::state::State;
 use crate::store::{Core, Store};
 use proto::bucket::Objects;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::tier::{MoveStep, ReplicaMove};
 use proto::{CommitSeq, Error, Reaction, ReplicaId, SqlState};
 use segment::Place;
@@ -84,7 +84,7 @@ fn check_goal(state: &State, id: ReplicaId, version: CommitSeq) -> Result<()> {
     if state.dropped.contains(id) {
         return Err(StorageError::ChunkDropped(id));
     }
-    if version < state.tiers.version(id) && !has_bug("tier-lower-version") {
+    if version < state.tiers.version(id) && !Bug::TierLowerVersion.is_on() {
         return Err(refused("the replica has made a later move between tiers"));
     }
     Ok(())

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use catalog::{CatalogChange, ServerChange, ServerDef, node_of_member};
 use cluster::clocks;
 use cluster::errors::refused;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{Error, PeerIdentity, Result, SqlState};
 use std::sync::Arc;
 use std::time::Duration;
@@ -113,7 +113,7 @@ impl Coordinator {
         let (catalog, members) = self.driver.look(|machine| (Arc::clone(&machine.catalog), machine.members.clone()));
         let Announcement { address, has_data, .. } = announcement;
         if let Some(same) = catalog.servers().all().find(|other| members.get(&other.number) == Some(&incarnation))
-            && !has_bug("server-joins-twice")
+            && !Bug::ServerJoinsTwice.is_on()
         {
             return Ok(same.number);
         }

@@ -11,7 +11,7 @@ use cluster::errors::refused;
 use cluster::runtime::sleep;
 use consensus::Standing;
 use futures::future::{join, join_all};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{NodeName, Result};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -137,7 +137,7 @@ impl Coordinator {
             if !server.is_leaving {
                 let seconds = nodes().filter(|node| *node != node_of_member(server.number) && may_go(node));
                 changes.extend(seconds.map(CatalogChange::DropNode));
-            } else if (!self.driver.configuration().contains(server.number) || has_bug("server-leaves-with-its-vote"))
+            } else if (!self.driver.configuration().contains(server.number) || Bug::ServerLeavesWithItsVote.is_on())
                 && nodes().all(|node| may_go(&node))
             {
                 tracing::info!(server = server.number, "a server is removed");
@@ -176,7 +176,7 @@ impl Coordinator {
         sequencer.check()?;
         match next_step(&configuration, self.driver.member(), &candidates, servers.chosen().len().max(3)) {
             Some(Step::Change(change)) => leadership.configure(change),
-            Some(Step::HandOver) if has_bug("leader-keeps-its-vote") => {}
+            Some(Step::HandOver) if Bug::LeaderKeepsItsVote.is_on() => {}
             Some(Step::HandOver) => self.hand_over().await,
             None => {}
         }

@@ -10,7 +10,7 @@ use cluster::leader::CommitRequest;
 use cluster::runtime::sleep;
 use consensus::ELECTION_TICKS;
 use definitions::{ChunkDef, KeyDef};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{ChunkId, CommitSeq, Error, NodeControl, Reaction, Result, SqlState, TableId};
 use std::sync::Arc;
 
@@ -128,7 +128,7 @@ impl Sequencer {
                 || self.new_chunks.is_pending(chunk)
         };
         let lost = |text: &str| Err(Error::new(SqlState::SERIALIZATION_FAILURE, text).reaction(Reaction::Abort));
-        if !request.holders.touched.values().all(is_live) && !has_bug("dropped-chunk-takes-rows") {
+        if !request.holders.touched.values().all(is_live) && !Bug::DroppedChunkTakesRows.is_on() {
             return lost("could not serialize access due to a concurrent drop of chunks");
         }
         // Rows that are committed were checked against the keys their table has.

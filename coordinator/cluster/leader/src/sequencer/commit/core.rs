@@ -19,9 +19,9 @@
 //! - A transaction that may have committed keeps its locks until snapshots include its sequence, so that the next
 //!   holder of a lock sees what the previous one wrote.
 
-use cluster::InjectedBug;
 use cluster::errors::{not_decided, unknown_outcome};
 use cluster::leader::{Protocol, Verdict};
+use proto::failpoint::Bug;
 use proto::{CommitMode, CommitSeq, Error, NodeName, Reaction, Result, SqlState, TxnOutcome};
 use std::collections::BTreeSet;
 
@@ -189,10 +189,10 @@ impl Deciding {
                 if self.protocol == Protocol::Asynchronous { CommitMode::Asynchronous } else { CommitMode::OnePhase };
             return vec![Output::OweOutcome(only.clone()), Output::Commit(only, seq, mode)];
         }
-        if InjectedBug::AnswerBeforeDurable.is_on() {
+        if Bug::AnswerBeforeDurable.is_on() {
             return self.answer(Ok(seq));
         }
-        if InjectedBug::TellBeforeDurable.is_on() {
+        if Bug::TellBeforeDurable.is_on() {
             return self.recorded(seq);
         }
         self.state = State::Recording(seq);
@@ -207,7 +207,7 @@ impl Deciding {
         }
         outputs.push(Output::Publish);
         outputs.extend(self.participants.iter().map(|node| Output::Commit(node.clone(), seq, CommitMode::Prepared)));
-        if self.participants.is_empty() || InjectedBug::ShowBeforeTold.is_on() {
+        if self.participants.is_empty() || Bug::ShowBeforeTold.is_on() {
             outputs.extend(self.show(seq));
             return outputs;
         }
@@ -218,7 +218,7 @@ impl Deciding {
     /// Neither commit nor abort may be told: what the log says later, here or elsewhere, is how it ended. Until then the
     /// transaction stays taken, so that nobody aborts it.
     fn record_lost(&mut self, error: Error) -> Vec<Output> {
-        if InjectedBug::AbortUndecided.is_on() {
+        if Bug::AbortUndecided.is_on() {
             return self.abort(error);
         }
         let answer = Err(unknown_outcome(&error));
@@ -238,7 +238,7 @@ impl Deciding {
         let mut outputs = match told {
             _ if !known => Vec::new(),
             Ok(()) => vec![Output::Acknowledged(node)],
-            Err(_) if InjectedBug::ForgetDecision.is_on() => vec![Output::Acknowledged(node)],
+            Err(_) if Bug::ForgetDecision.is_on() => vec![Output::Acknowledged(node)],
             Err(error) => vec![Output::TakeDown(node, error)],
         };
         match waiting.is_empty() {
@@ -255,7 +255,7 @@ impl Deciding {
     /// An earlier sequence may still be open, and hides this one from snapshots until it is closed.
     fn await_visible(&mut self, seq: CommitSeq, answer: Result<CommitSeq>) -> Vec<Output> {
         self.state = State::Showing(answer);
-        match InjectedBug::UnlockBeforeVisible.is_on() {
+        match Bug::UnlockBeforeVisible.is_on() {
             true => vec![Output::End, Output::Unlock, Output::Await(seq)],
             false => vec![Output::End, Output::Await(seq)],
         }
@@ -266,7 +266,7 @@ impl Deciding {
 
     fn committed(&mut self, seq: CommitSeq, outcome: Result<()>, node_up: bool) -> Vec<Output> {
         let Err(cause) = outcome else { return self.happened(seq) };
-        if InjectedBug::LostIsNo.is_on() {
+        if Bug::LostIsNo.is_on() {
             return self.did_not_happen(seq, cause);
         }
         let mut outputs = Vec::new();

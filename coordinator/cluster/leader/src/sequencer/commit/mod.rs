@@ -24,15 +24,16 @@ use crate::sequencer::replicas::CommitHints;
 use crate::sequencer::state::Passage;
 use catalog::CatalogChange;
 use checks::Appended;
+use cluster::Link;
 use cluster::errors::{cut_short, not_decided, replicas_changed, unanswered, unknown_outcome, wrong_answer};
 use cluster::leader::{CommitRequest, Protocol, Stage, Verdict};
 use cluster::running::{Phase, lease_of};
 use cluster::runtime::{sleep, timeout};
 use cluster::tasks::{SeenThrough, the_living};
-use cluster::{InjectedBug, Link};
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use proto::failpoint::Bug;
 use proto::{CommitMode, CommitSeq, Error, NodeName, NodeTransactions, Result, TxnId, failpoint};
 use std::collections::{BTreeMap, VecDeque};
 use std::panic::AssertUnwindSafe;
@@ -160,7 +161,7 @@ impl Ending {
         let (sequencer, request) = (&self.sequencer, &mut *self.request);
         sequencer.check_unreached(request).await?;
         sequencer.secure_positions().await?;
-        if self.passage.is_none() && !InjectedBug::NoBarrier.is_on() {
+        if self.passage.is_none() && !Bug::NoBarrier.is_on() {
             let chunks = request.holders.touched.keys().copied().collect();
             self.passage = Some(sequencer.replication.barriers.pass(chunks).await);
         }
@@ -280,7 +281,7 @@ impl Ending {
                     sequencer.finish_commits();
                 }
             }
-            Output::Await(_) if InjectedBug::AnswerBeforeVisible.is_on() => self.inputs.push_back(Input::Visible),
+            Output::Await(_) if Bug::AnswerBeforeVisible.is_on() => self.inputs.push_back(Input::Visible),
             Output::Await(seq) => self.call(async move {
                 sequencer.wait_visible(seq).await;
                 if sequencer.snapshot() >= seq { Input::Visible } else { Input::LeadershipLost }
@@ -346,7 +347,7 @@ impl Sequencer {
     /// # Errors
     /// This leadership has ended. The next one may know.
     pub(crate) async fn outcome(&self, txn: TxnId, after: CommitSeq) -> Result<Verdict> {
-        let is_settled = InjectedBug::JoinKeepsFormer.is_on()
+        let is_settled = Bug::JoinKeepsFormer.is_on()
             || txn.epoch < self.epoch
             || (txn.epoch == self.epoch && self.leases.lock().is_released(lease_of(txn.number)));
         let found = Some(self.tip.lock().outcome(txn, after)).filter(|_| is_settled && txn.cluster == self.id);

@@ -14,8 +14,8 @@
 use crate::sequencer::census::Census;
 use crate::sequencer::state::Owed;
 use catalog::NodeDef;
-use cluster::InjectedBug;
 use cluster::running::Phase;
+use proto::failpoint::Bug;
 use proto::{
     ClusterId, CommitSeq, Error, NodeIdentity, NodeName, NodeStatus, Reaction, Result, SqlState, TxnId, TxnOutcome,
 };
@@ -124,12 +124,12 @@ impl Recovery {
 
     fn next(&mut self, owed: &mut Owed) -> Action {
         while let Some(txn) = self.undecided.pop_front() {
-            if InjectedBug::PresumeCommit.is_on() && !owed.is_decided(&txn) {
+            if Bug::PresumeCommit.is_on() && !owed.is_decided(&txn) {
                 let seq = CommitSeq((txn.epoch << 40) + txn.number);
                 self.waiting = Waiting::Commit(txn, seq);
                 return Action::Commit(txn, seq);
             }
-            if !owed.is_decided(&txn) || InjectedBug::AbortDecided.is_on() {
+            if !owed.is_decided(&txn) || Bug::AbortDecided.is_on() {
                 self.waiting = Waiting::AbortUndecided;
                 return Action::Abort(txn);
             }
@@ -139,7 +139,7 @@ impl Recovery {
             self.waiting = Waiting::AbortOpen(txn);
             return Action::Abort(txn);
         }
-        match owed.commits_of(&self.node).first().filter(|_| !InjectedBug::UpBeforeTold.is_on()) {
+        match owed.commits_of(&self.node).first().filter(|_| !Bug::UpBeforeTold.is_on()) {
             Some((txn, seq)) => {
                 self.waiting = Waiting::Commit(*txn, *seq);
                 Action::Commit(*txn, *seq)
@@ -161,9 +161,9 @@ pub(crate) fn never_decided(
     (cluster, epoch): (ClusterId, u64),
     owed: &Owed,
 ) -> Vec<TxnId> {
-    let staged: &[TxnId] = if InjectedBug::SweepPreparedOnly.is_on() { &[] } else { &status.staged };
+    let staged: &[TxnId] = if Bug::SweepPreparedOnly.is_on() { &[] } else { &status.staged };
     let over = [&status.in_doubt[..], staged].into_iter().flat_map(|held| over(held, before, cluster, epoch));
-    over.filter(|txn| !owed.is_decided(txn) || InjectedBug::AbortDecided.is_on()).collect()
+    over.filter(|txn| !owed.is_decided(txn) || Bug::AbortDecided.is_on()).collect()
 }
 
 /// Of the decisions owed to a node that is up, those that nobody is telling it now. `deciding` is looked at after them.
@@ -177,7 +177,7 @@ pub(crate) fn overdue(
 }
 
 fn over(held: &[TxnId], before: &Census, cluster: ClusterId, epoch: u64) -> impl Iterator<Item = TxnId> {
-    let is_over = move |txn: &&TxnId| before.is_over(cluster, epoch, txn) || InjectedBug::AbortRunning.is_on();
+    let is_over = move |txn: &&TxnId| before.is_over(cluster, epoch, txn) || Bug::AbortRunning.is_on();
     held.iter().filter(is_over).copied()
 }
 

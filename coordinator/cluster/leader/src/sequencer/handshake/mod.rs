@@ -17,6 +17,7 @@ use cluster::runtime::{sleep, timeout};
 use cluster::{Link, within};
 use consensus::DIVERGENCE_REMEDY;
 use futures::future::{join_all, try_join};
+use proto::failpoint::Bug;
 use proto::{
     ClusterId, CommitMode, CommitSeq, Error, NodeChunks, NodeControl, NodeName, NodeStatus, NodeTransactions, Reaction,
     ReplicaId, Result, SqlState, failpoint,
@@ -274,7 +275,7 @@ impl Sequencer {
             let (name, kept_from) = (node.name(), self.history.lock().horizon());
             let reachable_from = |database: Option<u32>| {
                 let read_from = self.sequence.oldest_in(database);
-                if database.is_some() && !failpoint::has_bug("dropped-chunk-not-held") {
+                if database.is_some() && !Bug::DroppedChunkNotHeld.is_on() {
                     read_from.min(kept_from)
                 } else {
                     read_from

@@ -9,13 +9,14 @@ use super::updates::Sent;
 use crate::sequencer::Sequencer;
 use crate::sequencer::holdings::Holdings;
 use crate::sequencer::state::{ListedLease, Revocable};
+use cluster::Snapshot;
 use cluster::errors::{lease_ended, not_decided};
 use cluster::leader::{Answer, Leader, Notice, Request, Update, Verdict, Welcome};
 use cluster::running::{LEASE_MAX, OWN_LEASE};
-use cluster::{InjectedBug, Snapshot};
 use futures::FutureExt;
 use futures::future::{BoxFuture, JoinAll, join_all};
 use parking_lot::{Mutex, RwLock};
+use proto::failpoint::Bug;
 use proto::{Error, Result, SqlState};
 use std::future::ready;
 use std::sync::{Arc, Weak};
@@ -42,7 +43,7 @@ impl Sequencer {
     /// The leadership has ended.
     pub async fn join(self: &Arc<Self>, server: u64) -> Result<(Arc<Lease>, Welcome)> {
         loop {
-            self.end_leases(|other| other == server && !InjectedBug::JoinKeepsFormer.is_on()).await;
+            self.end_leases(|other| other == server && !Bug::JoinKeepsFormer.is_on()).await;
             if let Some((number, lease)) = self.grant(server)? {
                 let update = lease.update().await?;
                 return Ok((lease, Welcome { epoch: self.epoch, lease: number, update }));
@@ -62,7 +63,7 @@ impl Sequencer {
             self.log.resign(&error);
             return Err(error);
         }
-        if leases.listed.values().any(|listed| listed.server == server) && !InjectedBug::JoinKeepsFormer.is_on() {
+        if leases.listed.values().any(|listed| listed.server == server) && !Bug::JoinKeepsFormer.is_on() {
             return Ok(None);
         }
         leases.last += 1;
@@ -112,7 +113,7 @@ impl Lease {
         let holdings = self.holdings.write().take();
         self.ended.cancel();
         if let Some(holdings) = holdings
-            && InjectedBug::UnlockAtLeaseEnd.is_on()
+            && Bug::UnlockAtLeaseEnd.is_on()
         {
             holdings.release_all();
         }
@@ -132,7 +133,7 @@ impl Lease {
 impl Leader for Lease {
     fn call(&self, request: Request) -> BoxFuture<'static, Result<Answer>> {
         match (self.holdings(), request) {
-            (Err(_), Request::Commit(_)) if !InjectedBug::EndedLeaseCommits.is_on() => {
+            (Err(_), Request::Commit(_)) if !Bug::EndedLeaseCommits.is_on() => {
                 Box::pin(ready(Ok(Answer::Verdict(Verdict::Ended(Err(not_decided()))))))
             }
             (holdings, Request::Commit(request)) => {

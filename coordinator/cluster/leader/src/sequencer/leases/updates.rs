@@ -1,8 +1,8 @@
 //! Works out what a gateway's mirror lacks.
 
 use crate::sequencer::Sequencer;
-use cluster::InjectedBug;
 use cluster::leader::{CatalogUpdate, NodeState, Update};
+use proto::failpoint::Bug;
 use proto::{CommitSeq, NodeName};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ impl Sent {
     pub(crate) fn advance(&mut self, sequencer: &Sequencer) -> Update {
         // Everything that is read afterwards is at least as new.
         let snapshot = sequencer.snapshot();
-        if InjectedBug::LateCatalog.is_on() && self.catalog.is_some() && snapshot.0.is_multiple_of(2) {
+        if Bug::LateCatalog.is_on() && self.catalog.is_some() && snapshot.0.is_multiple_of(2) {
             return Update { snapshot, ..Update::default() };
         }
         let states = sequencer.nodes.all().into_iter().map(|link| (link.state(), link)).collect::<Vec<_>>();

@@ -14,7 +14,7 @@ use definitions::{ChunkDef, Replica, ReplicaState};
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::metrics::METRICS;
 use proto::tier::SetAccess;
 use proto::{CommitSeq, Error, FrameStream, NodeChunks, NodeControl, NodeReplicas, ReplicaId, Result, SqlState};
@@ -164,7 +164,7 @@ impl<'a> Batch<'a> {
         let newest = Arc::clone(&sequencer.newest.read());
         let (mut ids, mut changes) = (Vec::new(), Vec::new());
         for (id, member) in &self.members {
-            if (barriers.contains_key(id) || has_bug("whole-batch-in-sync")) && member.listed(&newest).is_ok() {
+            if (barriers.contains_key(id) || Bug::WholeBatchInSync.is_on()) && member.listed(&newest).is_ok() {
                 ids.push(*id);
                 changes.push(ReplicaChange::InSync { from: member.replica.state }.of(&member.chunk, *id));
             }
@@ -194,8 +194,8 @@ impl<'a> Batch<'a> {
         let spent = Some(sequencer.clock.elapsed().saturating_sub(closed)).filter(|spent| *spent < limit / 2)?;
         let copying = async {
             let barrier = sequencer.replication.barriers.close(member.chunk.id).await;
-            let barrier = Some(barrier).filter(|_| !has_bug("in-sync-without-barrier"));
-            if has_bug("in-sync-without-last-round") {
+            let barrier = Some(barrier).filter(|_| !Bug::InSyncWithoutBarrier.is_on());
+            if Bug::InSyncWithoutLastRound.is_on() {
                 return (member.replica.id, Ok(member.after), barrier);
             }
             // Not up to the snapshot, which commits on other chunks may hold back.

@@ -7,7 +7,7 @@
 use catalog::CatalogState;
 use cluster::cells::{CELLS_COUNT, Cells, Written, cell_range, set_bits};
 use definitions::ChunkDef;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{ChunkId, CommitSeq, Error, Result, SqlState, TableId, TimeRange};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -124,7 +124,7 @@ impl ChangeMaps {
     pub(crate) fn changed(&self, chunk: &ChunkDef, after: CommitSeq) -> Vec<TimeRange> {
         match self.maps.get(&chunk.id).filter(|map| map.inherited.unwrap_or(self.leadership.0).max(map.whole) <= after)
         {
-            None if has_bug("unknown-chunk-is-unchanged")
+            None if Bug::UnknownChunkIsUnchanged.is_on()
                 && self.maps.get(&chunk.id).is_none_or(|map| map.whole <= after) =>
             {
                 Vec::new()
@@ -161,7 +161,7 @@ impl ChangeMaps {
     /// `40001` when a chunk that the transaction drops has rows which its aggregates have not seen.
     pub(crate) fn check_archived(&self, archived: &[(ChunkId, CommitSeq)]) -> Result<()> {
         let is_late = |(chunk, seen): &(ChunkId, CommitSeq)| self.maps.get(chunk).is_some_and(|map| map.newest > *seen);
-        if archived.iter().any(is_late) && !has_bug("late-rows-dropped") {
+        if archived.iter().any(is_late) && !Bug::LateRowsDropped.is_on() {
             let text = "could not serialize access: a chunk was written to while its rows became history";
             return Err(Error::new(SqlState::SERIALIZATION_FAILURE, text).hint("Drop the chunks again."));
         }

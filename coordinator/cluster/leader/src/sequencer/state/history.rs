@@ -14,7 +14,7 @@ use crate::sequencer::log::{Holds, Machine, Record, thinned};
 use catalog::{CatalogState, PastCatalog, Period, Versions};
 use cluster::{Mirror, Sequence, Snapshot};
 use definitions::TableDef;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{Clock, CommitSeq, Error, NodeName, NodeUsage, Positions, Result, SqlState, TableId};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -108,7 +108,7 @@ impl History {
     ) -> History {
         let recorded = machine.history.as_ref();
         let recorded = recorded.and_then(|past| Some((past.moments.clone(), past.catalogs(&machine.catalog)?)));
-        let mut holds = if has_bug("new-leader-forgets-holds") { Holds::default() } else { machine.holds.clone() };
+        let mut holds = if Bug::NewLeaderForgetsHolds.is_on() { Holds::default() } else { machine.holds.clone() };
         holds.give_up(|_, _, _| recorded.is_none().then(|| "the history began afresh".to_owned()));
         let (mut moments, catalogs) = recorded.unwrap_or_else(|| (VecDeque::new(), Versions::new(&machine.catalog)));
         // Moments that were recorded during a jump are no later than those that follow them.
@@ -160,7 +160,7 @@ impl History {
     /// It is never above the last moment, where a new hold begins.
     pub(crate) fn horizon(&self) -> CommitSeq {
         let recorded =
-            self.recorded.oldest.filter(|_| self.short_disk.is_none() && !has_bug("released-before-durable"));
+            self.recorded.oldest.filter(|_| self.short_disk.is_none() && !Bug::ReleasedBeforeDurable.is_on());
         recorded.into_iter().chain(self.oldest()).fold(self.last_moment().1, CommitSeq::min)
     }
 
@@ -288,7 +288,7 @@ impl History {
             let share = 2.0 * usable_bytes as f64 / (usage.disk_bytes / SHORT_PART).min(SHORT_BYTES) as f64 - 1.0;
             (node, share.max(0.0))
         });
-        let short = shares.filter(|(_, share)| *share < 1.0 && !has_bug("history-fills-disk"));
+        let short = shares.filter(|(_, share)| *share < 1.0 && !Bug::HistoryFillsDisk.is_on());
         self.short_disk = short.min_by(|(_, one), (_, other)| one.total_cmp(other));
         let share = self.short_disk.as_ref().map_or(1.0, |(_, share)| *share);
         self.length_us = (self.wanted_us as f64 * share) as i64;

@@ -1,7 +1,7 @@
 //! The leader's table of the leases of other processes.
 
-use cluster::InjectedBug;
 use cluster::running::{OWN_LEASE, Report};
+use proto::failpoint::Bug;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use tokio_util::sync::CancellationToken;
@@ -19,7 +19,7 @@ impl Leases {
         let counted = self
             .listed
             .iter()
-            .filter(|(_, listed)| !InjectedBug::SweepIgnoresDeciding.is_on() || listed.lease.strong_count() > 0);
+            .filter(|(_, listed)| !Bug::SweepIgnoresDeciding.is_on() || listed.lease.strong_count() > 0);
         (self.last, counted.map(|(number, listed)| (*number, Arc::clone(&listed.report))).collect())
     }
 

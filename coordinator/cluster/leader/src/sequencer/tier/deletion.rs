@@ -7,7 +7,7 @@ use crate::sequencer::Sequencer;
 use bytes::Bytes;
 use catalog::{CatalogChange, RetiredSet, TierChange};
 use cluster::clocks::Verdict;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{Result, Rng};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -54,7 +54,7 @@ impl Sequencer {
     pub(crate) async fn claim_tier(self: &Arc<Self>) -> Result<usize> {
         let _deleting = self.tiering.deleting.lock().await;
         let unknown = self.claims().await?.unknown_keys;
-        if !has_bug("tier-takeover-keeps-delays") {
+        if !Bug::TierTakeoverKeepsDelays.is_on() {
             self.change_tier(TierChange::ResetWaits).await?;
         }
         self.bucket()?.delete(&unknown).await?;
@@ -78,7 +78,7 @@ impl Sequencer {
         let waiting = self.retired(WAITS_PER_COMMIT, |retired| retired.waits_since_us.is_none());
         self.begin_waits(&waiting).await?;
         match now_us {
-            Some(now_us) if count == 0 || has_bug("tier-no-claims") => self.sweep_sets(now_us).await,
+            Some(now_us) if count == 0 || Bug::TierNoClaims.is_on() => self.sweep_sets(now_us).await,
             _ => Ok(0),
         }
     }
@@ -111,7 +111,7 @@ impl Sequencer {
     }
 
     async fn sweep_sets(self: &Arc<Self>, now_us: i64) -> Result<usize> {
-        if has_bug("tier-unlisted-objects-deleted") {
+        if Bug::TierUnlistedObjectsDeleted.is_on() {
             self.delete_unlisted().await?;
         }
         let kept_from = self.history.lock().horizon();
@@ -119,8 +119,8 @@ impl Sequencer {
         let keep_us = i64::try_from(self.options.tier.keep.as_micros()).unwrap_or(i64::MAX);
         let due = self.retired(SWEEPS_PER_ROUND, |retired| {
             let has_waited = retired.waits_since_us.is_some_and(|since_us| now_us.saturating_sub(since_us) > keep_us);
-            (retired.seq <= read_from || has_bug("tier-readers-ignored"))
-                && (has_waited || (!retired.is_swept && has_bug("tier-no-delay")))
+            (retired.seq <= read_from || Bug::TierReadersIgnored.is_on())
+                && (has_waited || (!retired.is_swept && Bug::TierNoDelay.is_on()))
         });
         let (mut swept, mut outcome) = (Vec::new(), Ok(due.len()));
         for retired in due {

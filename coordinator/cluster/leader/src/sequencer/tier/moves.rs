@@ -8,7 +8,7 @@ use cluster::Link;
 use cluster::errors::{refused, wrong_answer};
 use cluster::runtime::timeout;
 use definitions::{ChunkDef, ChunkTier, Replica};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::tier::{Goal, MoveStep, ObjectSet, Place, ReplicaMove, Tier};
 use proto::{CommitSeq, NodeChunks, NodeReplicas, ReplicaId, Result, Rng, SqlState};
 use std::sync::Arc;
@@ -77,7 +77,7 @@ impl Sequencer {
             outcome = outcome.and(reached);
         }
         outcome?;
-        if available.len() < chunk.replicas.len() && !has_bug("tier-absent-replica-ignored") {
+        if available.len() < chunk.replicas.len() && !Bug::TierAbsentReplicaIgnored.is_on() {
             return Ok(false);
         }
         for replica in &available {
@@ -168,7 +168,7 @@ impl Sequencer {
         let link = self.nodes.link(&replica.node)?;
         let generation = link.generation();
         let own = version_of(&link, replica.id).await?;
-        if !has_bug("tier-no-marker") {
+        if !Bug::TierNoMarker.is_on() {
             self.mark(&link).await?;
         }
         if own != version || link.generation() != generation {

@@ -3,6 +3,7 @@
 use cluster::Snapshot;
 use gateway::Transaction;
 use planner::Relation;
+use proto::failpoint::Bug;
 use proto::{CommitSeq, Error, Result, SqlState};
 use resources::Spool;
 use std::sync::Arc;
@@ -34,7 +35,7 @@ impl WithParts {
     }
 
     pub fn rerun_together(&self) -> bool {
-        self.is_running && !proto::failpoint::has_bug("with-parts-rerun-alone")
+        self.is_running && !Bug::WithPartsRerunAlone.is_on()
     }
 
     /// The snapshot that a query is to read.

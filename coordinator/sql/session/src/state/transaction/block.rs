@@ -4,7 +4,7 @@
 use super::effects::{Effects, Mark};
 use cluster::locks::{Mode, Wanted};
 use pgcatalog::privileges::HiddenKeys;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{Error, Result, SqlState};
 use settings::Variables;
 use std::collections::BTreeMap;
@@ -186,7 +186,7 @@ impl Block {
 
     pub fn reads_committed(&self) -> bool {
         self.characteristics.isolation == Isolation::ReadCommitted
-            || (self.state == BlockState::Implicit && has_bug("implicit-transaction-looks-anew"))
+            || (self.state == BlockState::Implicit && Bug::ImplicitTransactionLooksAnew.is_on())
     }
 
     /// Whether the setting has another value than when the transaction began.

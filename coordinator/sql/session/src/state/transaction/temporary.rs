@@ -6,7 +6,7 @@ use catalog::temporary::PREFIX;
 use catalog::{CatalogChange, CatalogState, FunctionDef, Object, Relation, Right, Schema, Tag};
 use definitions::SharedMap;
 use gateway::{Cluster, Transaction};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{Error, Result, SqlState, TableId};
 use std::sync::Arc;
 use syntax::ast::OnCommitAction;
@@ -67,7 +67,7 @@ pub async fn run_on_commit(txn: &mut TransactionState) -> Result<()> {
     let (schema, database) = (txn.temporary.schema.clone(), txn.database.clone());
     let is_in = |catalog: &CatalogState, table: TableId| {
         catalog.table_by_id(table).is_some_and(|it| {
-            (Some(&it.schema) == schema.as_ref() && it.database == database) || has_bug("on-commit-outlives-rollback")
+            (Some(&it.schema) == schema.as_ref() && it.database == database) || Bug::OnCommitOutlivesRollback.is_on()
         })
     };
     for (table, action) in std::mem::take(&mut txn.block.effects.on_commit) {

@@ -1,7 +1,7 @@
 //! The latest commits of the log, for a gateway that has lost the answer to one. They are kept in memory only.
 
 use super::Machine;
-use cluster::InjectedBug;
+use proto::failpoint::Bug;
 use proto::{CommitSeq, TxnId};
 use std::collections::VecDeque;
 
@@ -37,7 +37,7 @@ impl RecentCommits {
     pub(super) fn add(&mut self, previous: CommitSeq, seq: CommitSeq, txn: &TxnId) {
         if self.commits.is_empty() {
             self.forgotten = previous;
-        } else if self.commits.len() == COMMITS_MAX || InjectedBug::ShortMemory.is_on() {
+        } else if self.commits.len() == COMMITS_MAX || Bug::ShortMemory.is_on() {
             self.forgotten = self.commits.pop_front().expect("it is full").0;
         }
         self.commits.push_back((seq, txn.epoch, txn.number));
@@ -53,7 +53,7 @@ impl Machine {
         let found = later.find(|(_, epoch, number)| (*epoch, *number) == (txn.epoch, txn.number));
         match found.map(|(seq, ..)| *seq).or_else(|| self.undone.get(&txn).map(|decision| decision.seq)) {
             Some(seq) => Logged::Committed(seq),
-            None if forgotten <= after || InjectedBug::OutcomeIgnoresForgotten.is_on() => Logged::Absent,
+            None if forgotten <= after || Bug::OutcomeIgnoresForgotten.is_on() => Logged::Absent,
             None => Logged::Forgotten,
         }
     }

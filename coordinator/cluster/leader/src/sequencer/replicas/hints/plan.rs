@@ -8,7 +8,7 @@ use cluster::Link;
 use cluster::leader::Holders;
 use definitions::{ChunkDef, Replica};
 use proto::NodeName;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use wal::replication::HintChunks;
@@ -52,13 +52,13 @@ impl CommitHints {
             let (Some(source), None) = (holding.next(), holding.next()) else { continue };
             let place = match catalog.hints(held.id) {
                 Some(hints) if self.failed.contains(&hints.place.node) => {
-                    changes.extend((!has_bug("hints-kept-with-a-gap")).then(|| hints.end()));
+                    changes.extend((!Bug::HintsKeptWithAGap.is_on()).then(|| hints.end()));
                     continue;
                 }
-                Some(_) if has_bug("only-first-commit-hinted") => continue,
+                Some(_) if Bug::OnlyFirstCommitHinted.is_on() => continue,
                 Some(hints) => Arc::new(hints.place.clone()),
                 // Hints that begin after the others fell behind would complete none of them.
-                None if listed.in_sync().count() == 1 || has_bug("hints-not-written") => continue,
+                None if listed.in_sync().count() == 1 || Bug::HintsNotWritten.is_on() => continue,
                 None => {
                     let Some(place) = self.propose(sequencer, catalog, listed, source) else { continue };
                     changes.push(place.begin(key));
@@ -90,7 +90,7 @@ impl CommitHints {
 
     /// The record that decides the commit and its companions.
     pub(crate) fn record(&self, commit: Record) -> Record {
-        if self.companions.is_empty() || has_bug("hints-not-in-record") {
+        if self.companions.is_empty() || Bug::HintsNotInRecord.is_on() {
             return commit;
         }
         let companions = self.companions.iter().map(|companion| (companion.txn.id, companion.link.name().clone()));

@@ -4,7 +4,7 @@ use crate::sequencer::Sequencer;
 use crate::sequencer::decisions::push;
 use catalog::{Hints, errors};
 use futures::{StreamExt, TryStreamExt};
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::tier::SetAccess;
 use proto::{CommitSeq, Error, FrameStream, NodeReplicas, Result};
 use wal::replication::HintReplay;
@@ -14,11 +14,11 @@ impl Sequencer {
     pub(crate) async fn export_hints(&self, hints: &Hints, after: CommitSeq, until: CommitSeq) -> Result<FrameStream> {
         let (link, chunks) = (self.nodes.link(&hints.place.node)?, hints.place.chunks);
         let owed = self.owed.lock().commits_of(link.name());
-        for (txn, seq) in if has_bug("hints-replayed-untold") { Vec::new() } else { owed } {
+        for (txn, seq) in if Bug::HintsReplayedUntold.is_on() { Vec::new() } else { owed } {
             // After a failure the node is down until a handshake has told it.
             push(self, txn, seq, &link).await;
         }
-        let from = if has_bug("hints-replayed-from-start") { hints.after } else { after };
+        let from = if Bug::HintsReplayedFromStart.is_on() { hints.after } else { after };
         let rows = link.export(chunks.rows, from, until, until.epoch(), SetAccess::Read).await?;
         let removals = link.export(chunks.removals, from, until, until.epoch(), SetAccess::Read).await?;
         // A node with a new disk would answer that there are no hints.

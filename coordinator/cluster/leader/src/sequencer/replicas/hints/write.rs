@@ -10,7 +10,7 @@ use cluster::errors::{is_node_failure, replicas_changed};
 use cluster::runtime::sleep;
 use futures::TryStreamExt;
 use futures::future::join_all;
-use proto::failpoint::has_bug;
+use proto::failpoint::Bug;
 use proto::{CommitSeq, Error, NodeName, NodeTransactions, Reaction, ReplicaId, Result, SqlState, SubTxn, TxnId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -59,7 +59,7 @@ impl CommitHints {
         for (node, outcome) in by_node.into_keys().zip(outcomes) {
             match outcome {
                 Ok(companion) => self.companions.push(companion),
-                Err(Failure::OfSource(error)) if !has_bug("hints-ended-for-lost-source") => {
+                Err(Failure::OfSource(error)) if !Bug::HintsEndedForLostSource.is_on() => {
                     return Err(error.reaction(Reaction::Abort));
                 }
                 Err(Failure::OfTarget(error)) if error.code == SqlState::OUT_OF_MEMORY => return Err(error),
