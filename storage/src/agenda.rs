@@ -3,7 +3,7 @@
 //! A job reads the clock, the end of the log and the horizons only by asking a [`Watch`] whether they have reached some value. Each
 //! "not yet" sets an alarm. So a rule is written once, and says both whether work is due and when to ask again.
 //!
-//! It knows chunks only by their ids. The rules belong to `storage`, whose model test compares the outcome with a walk of all chunks.
+//! It knows chunks only by their ids. The rules belong to `store`, whose model test compares the outcome with a walk of all chunks.
 //!
 //! Invariants
 //! - An alarm stays until `Agenda::defer` replaces it. A chunk may be on an agenda without need, but is never missing from it.

@@ -1,7 +1,6 @@
 //! Bytes on disk: log, delta, segments, manifest, recovery. Synchronous; no SQL, no DataFusion, no sockets, no tokio.
 //!
-//! What it is: the storage engine of a data node ([`Store`]). What the coordinator uses too is in the crates `vfs`, `wal` and
-//! `replication`.
+//! What it is: the storage engine of a data node ([`Store`]). What the coordinator uses too is in the crates `vfs` and `wal`.
 //! What it is not: it does not know SQL types, who may read, or how transactions are decided. It keeps Arrow columns by
 //! `ColumnId` and does what a coordinator tells it.
 //!
@@ -20,7 +19,7 @@
 //! segments and delta in one critical section and needs no lock after it.
 //!
 //! A row's end: a scan gives its address → `stage` of a removal checks that nobody else removes it (`store::conflicts`)
-//! and that it is still there → with the commit, sets of positions hide it (`deletes`) → `seal` writes them to a deletes
+//! and that it is still there → with the commit, sets of positions hide it (`manifest::deletes`) → `seal` writes them to a deletes
 //! file → `merge` leaves the row out when no snapshot in use can see it. An update is a removal and a new row; that keys
 //! stay unique is looked after when rows are staged (`store::uniqueness`).
 //!
@@ -44,11 +43,6 @@ pub mod participant;
 mod redo;
 pub mod store;
 mod verify;
-
-mod deletes;
-
-use delta::series_index;
-use segment::keys;
 
 pub use segment::dump_segment;
 pub use segment::projection::ScanColumn;

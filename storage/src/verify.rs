@@ -1,4 +1,4 @@
-//! Reads everything that a data node's directory holds, and says what is wrong with it. The tests of `storage` call it after their faults.
+//! Reads everything that a data node's directory holds, and says what is wrong with it. The tests of `store` call it after their faults.
 //!
 //! Invariants
 //! - It changes nothing. The store must be closed.

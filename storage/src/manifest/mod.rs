@@ -2,7 +2,7 @@
 //! removed, and how far this covers the log.
 //!
 //! A change is an `edit`, which is appended to the `file`. So a seal writes what it adds, however many chunks there are.
-//! The removed rows of each chunk are in a file of their own (`deletes`). What an edit says, and when it is made, is up to `storage`.
+//! The removed rows of each chunk are in a file of their own (`deletes`). What an edit says, and when it is made, is up to `store`.
 //!
 //! Invariants
 //! - An edit is atomic, and changes the manifest in memory only once it is durable.

@@ -1,6 +1,6 @@
 //! The redo records in a data node's log: a `record` for each step of a transaction, and the sets of addresses of a `removal`.
 //!
-//! It only encodes and decodes. `wal` frames and syncs the bytes, and `storage` writes and replays them.
+//! It only encodes and decodes. `wal` frames and syncs the bytes, and `store` writes and replays them.
 //!
 //! Invariants
 //! - The bytes are part of the node format: a record that any release has written stays readable.

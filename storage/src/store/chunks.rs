@@ -2,9 +2,9 @@
 
 use super::Store;
 use super::state::Chunk;
-use crate::deletes;
 use crate::error::{Result, StorageError};
 use crate::manifest::Edit;
+use crate::manifest::deletes;
 use proto::failpoint::Bug;
 use proto::{ChunkStats, CommitSeq, ReplicaId};
 use segment::Segment;

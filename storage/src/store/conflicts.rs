@@ -8,11 +8,12 @@
 
 use super::state::{RowLock, StagedWrite, State};
 use super::{Core, Store};
-use crate::deletes::{Part, Removal};
 use crate::error::{Result, StorageError};
+use crate::redo::Removal;
 use parking_lot::MutexGuard;
 use proto::{ChunkWrite, CommitSeq, ReplicaId, SubTxn, TxnId, in_place};
 use roaring::RoaringBitmap;
+use segment::address::Part;
 use std::sync::Arc;
 use std::time::Duration;
 

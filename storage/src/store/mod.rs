@@ -186,7 +186,7 @@ struct Core {
     files: OpenFiles,
     sealed_keys: Mutex<keys::sealed_keys::SealedKeys>,
     intakes: Intakes,
-    series: Arc<crate::series_index::SeriesCache>,
+    series: Arc<crate::delta::series_index::SeriesCache>,
     last_points: Mutex<read::last_points::LastPointCache>,
     /// It is locked before `state`.
     ctids: Mutex<segment::address::CtidMap>,

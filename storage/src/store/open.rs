@@ -7,15 +7,16 @@ use super::places::{Places, lock};
 use super::private_segment::PrivateSegment;
 use super::state::{Chunk, ChunkMap, Damage, Ended, Phase, StagedRemoval, StagedWrite, State, Tiers, Txn, TxnMap};
 use super::{Core, LOG_DIR, SEGMENTS_DIR, Store, StoreOptions, format};
-use crate::deletes::{self, Part, Removal, RowSet};
 use crate::delta::{DeltaRows, Intakes};
 use crate::error::{Result, StorageError};
+use crate::manifest::deletes;
 use crate::manifest::{Manifest, ManifestFile, Stored};
-use crate::redo::{Kind, decode};
+use crate::redo::{Kind, Removal, RowSet, decode};
 use crate::vfs::Vfs;
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
 use proto::{Clock, CommitSeq, Rng, SubTxn, WriteKind, failpoint};
+use segment::address::Part;
 use segment::{OpenFiles, Segment};
 use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
@@ -73,7 +74,7 @@ pub(super) fn open(
     let (stopping, stopped) = crossbeam::channel::bounded(1);
     reserve.restore();
     let core = Arc::new(Core {
-        series: crate::series_index::SeriesCache::new(options.open_bytes_max as usize / 2),
+        series: crate::delta::series_index::SeriesCache::new(options.open_bytes_max as usize / 2),
         files: OpenFiles::new(options.open_files_max, options.open_bytes_max, options.page_bytes_max),
         ctids: Mutex::new(segment::address::CtidMap::new(state.incarnation ^ clock.now_us() as u64)),
         rows_allowance: Allowance::new(&vfs, dir, Writer::Rows),

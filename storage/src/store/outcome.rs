@@ -1,8 +1,7 @@
 //! What the end of a transaction does to the store's memory, at work and in recovery alike.
 
 use super::private_segment::Adopted;
-use super::state::{Chunk, StagedRemoval, State};
-use crate::deletes::DeltaRemoval;
+use super::state::{Chunk, DeltaRemoval, StagedRemoval, State};
 use proto::{CommitSeq, TxnId};
 use std::sync::Arc;
 use std::time::Duration;

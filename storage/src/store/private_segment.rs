@@ -1,9 +1,9 @@
 //! Segments that the manifest does not list: those of open transactions, and what becomes of them.
 
-use crate::deletes::Part;
 use parking_lot::Mutex;
 use proto::{ChunkLayout, SubTxn};
 use segment::Segment;
+use segment::address::Part;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use wal::Lsn;

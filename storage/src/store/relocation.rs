@@ -6,10 +6,11 @@
 
 use super::StoreOptions;
 use super::state::{State, Txn};
-use crate::deletes::{Part, Removal, RowSet};
 use crate::delta::DeltaBlock;
+use crate::redo::{Removal, RowSet};
 use arrow::array::UInt32Array;
 use proto::ReplicaId;
+use segment::address::Part;
 use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;

@@ -12,13 +12,15 @@
 use super::relocation::Relocation;
 use super::state::{Chunk, Phase, State, Txn};
 use super::{Core, Store};
-use crate::deletes::{self, ChunkDeletes, DeletesRecord, Part, Removal};
 use crate::delta::{DeltaBlock, SharedEntries, Stamp};
 use crate::error::{Result, SYNC, StorageError};
+use crate::manifest::deletes::{self, ChunkDeletes, DeletesRecord};
 use crate::manifest::{ChunkEdit, Edit, Replaced};
+use crate::redo::Removal;
 use parking_lot::MutexGuard;
 use proto::metrics::METRICS;
 use proto::{ChunkLayout, ReplicaId};
+use segment::address::Part;
 use segment::{Segment, SegmentRecord, SegmentRows, Shape};
 use std::path::PathBuf;
 use std::sync::Arc;

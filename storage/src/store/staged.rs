@@ -6,10 +6,11 @@
 use super::private_segment::{Garbage, PrivateSegment};
 use super::relocation::Relocation;
 use super::state::{CTID_READERS_MAX, StagedRemoval, StagedWrite};
-use crate::deletes::{Part, Removal, RowSet, unite};
 use crate::delta::{Delta, DeltaBlock, DeltaRows, DeltaWrite};
+use crate::redo::{Removal, RowSet, unite};
 use arrow::array::BooleanArray;
 use proto::{ChunkLayout, CommitSeq, QueryId, SubTxn};
+use segment::address::Part;
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;

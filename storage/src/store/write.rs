@@ -14,12 +14,12 @@ use super::keys::key_search::{Probe, probes};
 use super::replica::names_identities;
 use super::state::{Chunk, Phase, RowLock, StagedRemoval, StagedWrite, State, Txn};
 use super::{Core, Store, committed_otherwise, refused};
-use crate::deletes::{Part, Removal};
 use crate::delta::{DeltaRows, Intakes};
 use crate::error::{Result, StorageError};
-use crate::redo::{Kind, Record, encode, stage_parts};
+use crate::redo::{Kind, Record, Removal, encode, stage_parts};
 use parking_lot::MutexGuard;
 use proto::{ChunkWrite, ClusterId, CommitSeq, SubTxn, TxnId, TxnOutcome, WriteKind, failpoint, in_place};
+use segment::address::Part;
 use std::sync::Arc;
 use wal::Lsn;
 

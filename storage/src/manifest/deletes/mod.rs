@@ -1,4 +1,13 @@
-//! The removed rows of a chunk's segments, in memory and in their `file`.
+//! The removed rows of a chunk's segments, in memory and in their `file`. The rows stay where they are, and sets of their
+//! positions hide them.
+//!
+//! An address is a part and a row. A part is a segment or a batch (one write of one transaction); a row is its position
+//! in the part, from 0. Sealing and merging move rows into other parts, so an address is good only as long as its part
+//! exists; whoever removes rows by address finds out when it does not (`StorageError::Conflict`).
+//!
+//! Invariants
+//! - No row is removed by two transactions: the second is refused while the first is open or committed.
+//! - A removal hides the row from snapshots at or above its commit, and from its own transaction at once.
 
 mod file;
 

@@ -3,10 +3,9 @@
 //! (`delta::watermarks`), and others only with the blocks and segments of their time.
 
 use super::sealed_keys::SplitKeys;
-use crate::deletes::{ChunkDeletes, Part, PartView, emptied_by};
 use crate::delta::{Arrival, DeltaRows};
 use crate::error::{Result, StorageError};
-use crate::keys::KeyRows;
+use crate::manifest::deletes::{ChunkDeletes, emptied_by};
 use crate::store::Core;
 use crate::store::conflicts::Staging;
 use crate::store::key_index::{Entry, KeyIndexes};
@@ -16,6 +15,8 @@ use arrow::datatypes::{DataType, Field, Int64Type};
 use parking_lot::Mutex;
 use proto::data_node::KEY_LABEL;
 use proto::{ColumnId, CommitSeq, ScanTally, TxnId, UniqueKey, in_place};
+use segment::address::{Part, PartView};
+use segment::keys::KeyRows;
 use segment::projection::{Projection, ScanColumn};
 use segment::{READ_ROWS, Segment, SegmentScan, Selection, selected};
 use std::cell::{LazyCell, OnceCell};

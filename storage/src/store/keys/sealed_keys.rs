@@ -8,7 +8,6 @@
 //! backlog that exceeds the memory is searched without one rather than indexed over and over.
 
 use super::key_search::Matches;
-use crate::deletes::{Part, PartView};
 use crate::delta::{integers, is_integer};
 use crate::error::Result;
 use crate::store::Core;
@@ -17,6 +16,7 @@ use arrow::array::{Array, ArrayRef, AsArray, Int64Array, StringArray, UInt32Arra
 use arrow::datatypes::{DataType, Field, UInt32Type};
 use hashbrown::HashTable;
 use proto::{ColumnId, ColumnPredicate, CommitSeq, PredicateKind, ReplicaId, Scalar};
+use segment::address::{Part, PartView};
 use segment::projection::{Projection, ScanColumn};
 use segment::{OpenSegment, PAGE_ROWS, READ_ROWS, SegmentScan, Selection, selected};
 use std::collections::HashMap;

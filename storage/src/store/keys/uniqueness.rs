@@ -9,13 +9,14 @@
 //! - rows of another open transaction: wait for its end, even if it has removed them, since it may roll that back.
 
 use super::key_search::Probe;
-use crate::deletes::{Part, Removal};
 use crate::error::{Result, StorageError};
+use crate::redo::Removal;
 use crate::store::Core;
 use crate::store::conflicts::{Busy, Staging};
 use crate::store::staged::StagedChunk;
 use crate::store::state::{StagedWrite, State, Txn};
 use proto::TxnId;
+use segment::address::Part;
 
 impl Core {
     /// `None`: no key stands in the way. The probes are current.

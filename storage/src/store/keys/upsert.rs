@@ -5,9 +5,9 @@
 //! Addresses never leave the store, so no seal has to wait for them.
 
 use super::key_search::{Matches, Probe, probes};
-use crate::deletes::{Part, PartView, Removal};
 use crate::delta::{DeltaBlock, DeltaRows};
 use crate::error::{Result, StorageError};
+use crate::redo::Removal;
 use crate::store::conflicts::Staging;
 use crate::store::state::StagedWrite;
 use crate::store::write::decode;
@@ -18,6 +18,7 @@ use bytes::Bytes;
 use proto::failpoint::Bug;
 use proto::upsert::{ColumnRule, Overwrite};
 use proto::{ChunkWrite, CommitSeq, ReplicaId, SubTxn, TxnId, WriteKind};
+use segment::address::{Part, PartView};
 use segment::projection::{Projection, ScanColumn};
 use segment::{READ_ROWS, Segment, SegmentScan, Selection};
 use std::sync::Arc;

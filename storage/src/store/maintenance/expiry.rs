@@ -6,12 +6,13 @@
 
 use super::merge::{Merging, watch_claimed};
 use crate::agenda::{Point, Sizes, Watch};
-use crate::deletes::{Part, emptied_by};
 use crate::error::Result;
+use crate::manifest::deletes::emptied_by;
 use crate::store::Core;
 use crate::store::state::{Chunk, Job};
 use proto::{CommitSeq, ReplicaId, ScanTally};
 use segment::Segment;
+use segment::address::Part;
 use std::sync::Arc;
 
 /// Their removals take at most this part of the write memory, in addition to it.

@@ -10,8 +10,8 @@
 //! the removal is sealed.
 
 use crate::agenda::{Point, Watch};
-use crate::deletes::{self, ChunkDeletes, DeletesRecord, Part, PartDeletes, PartView};
 use crate::error::{Result, SYNC, StorageError};
+use crate::manifest::deletes::{self, ChunkDeletes, DeletesRecord};
 use crate::manifest::{ChunkEdit, Edit, Replaced};
 use crate::store::state::{Chunk, Job, State};
 use crate::store::{Core, Store};
@@ -20,6 +20,7 @@ use arrow::compute::{cast, partition, take};
 use arrow::datatypes::{DataType, Field, Int64Type, Schema, UInt32Type};
 use proto::metrics::METRICS;
 use proto::{ChunkLayout, ColumnId, CommitSeq, ReplicaId, ScanTally};
+use segment::address::{Part, PartDeletes, PartView};
 use segment::projection::{Projection, ScanColumn};
 use segment::{OpenSegment, READ_ROWS, SEQ, Segment, SegmentRecord, SegmentRows, SegmentScan, Seqs};
 use std::collections::{BTreeSet, HashSet};

@@ -5,11 +5,11 @@
 //! address is refused, and finds the row again. A crash leaves each segment in the old order or in the new one.
 
 use super::merge::{Merging, claimed};
-use crate::deletes::Part;
 use crate::error::{Result, StorageError};
 use crate::store::seal::Cause;
 use crate::store::{Core, Store};
 use proto::{ChunkLayout, ReplicaId, ScanTally};
+use segment::address::Part;
 use std::sync::Arc;
 
 impl Store {

@@ -6,11 +6,12 @@
 //! the rows: these were gone, and recovery passes over it.
 
 use crate::agenda::{Point, Watch};
-use crate::deletes::{Part, Removal};
 use crate::error::StorageError;
+use crate::redo::Removal;
 use crate::store::Store;
 use crate::store::state::{Chunk, Job, State};
 use proto::{CommitSeq, TxnId};
+use segment::address::Part;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use wal::Lsn;

@@ -1,7 +1,7 @@
 //! What a scan needs from the bucket before it can be opened. A reader that must not block awaits `fetch_tails` and then
 //! `fetch_filters`. Once the scan is open, it asks `ChunkScan::awaited` before each batch.
 
-use crate::deletes::emptied_by;
+use crate::manifest::deletes::emptied_by;
 use crate::store::{ScanRequest, Store};
 use proto::bucket::Fetch;
 use proto::{ReplicaId, ScanTally};

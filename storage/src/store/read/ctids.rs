@@ -2,13 +2,13 @@
 
 use super::scan::SegmentPart;
 use super::visible::Visible;
-use crate::deletes::{Ctids, Part, RowSet};
 use crate::delta::{DeltaBlock, DeltaView, ScanRequest};
 use crate::error::{Result, StorageError};
+use crate::redo::RowSet;
 use crate::store::Core;
 use crate::store::state::State;
 use proto::{ColumnId, CommitSeq, ReplicaId, Scalar, Tid};
-use segment::address::Named;
+use segment::address::{Ctids, Named, Part};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 

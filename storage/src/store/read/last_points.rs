@@ -6,7 +6,6 @@
 //! is kept only in memory, so the first such query after a start reads the directory or those columns of each segment.
 
 use super::scan::SegmentPart;
-use crate::deletes::PartView;
 use crate::delta::{integers, is_integer};
 use crate::error::Result;
 use crate::store::{Core, ScanRequest};
@@ -16,6 +15,7 @@ use foldhash::HashMap;
 use parking_lot::Mutex;
 use proto::{ColumnId, ColumnPredicate, CommitSeq, LastPoint, PredicateKind, ReplicaId, Scalar};
 use roaring::RoaringBitmap;
+use segment::address::PartView;
 use segment::projection::{Projection, ScanColumn};
 use segment::{PAGE_ROWS, SegmentScan, Selection, selected, tells_last};
 use std::cmp::Reverse;

@@ -1,15 +1,15 @@
 //! Reading a chunk at a snapshot: its segments and its delta, each followed by the reader's own staged rows.
 
 use super::visible::Visible;
-use crate::deletes::{Part, PartView};
+use crate::delta::series_index::{IndexScan, Listed, Selector};
 use crate::delta::{DeltaScan, DeltaView, ScanRequest};
 use crate::error::{Result, StorageError};
-use crate::series_index::{IndexScan, Listed, Selector};
 use crate::store::Store;
 use crate::store::spill::rows_under;
 use arrow::array::RecordBatch;
 use proto::bucket::Fetch;
 use proto::{ColumnPredicate, CommitSeq, MovingBound, ReplicaId, ScanTally, SharedScan, SubTxn};
+use segment::address::{Part, PartView};
 use segment::projection::Projection;
 use segment::{OpenSegment, PAGE_ROWS, ReadAhead, SegmentScan, Selection, last_rows, selected};
 use std::collections::VecDeque;

@@ -1,14 +1,16 @@
 //! What a reader sees of a chunk, taken in one look under the state lock.
 
-use crate::deletes::{ChunkDeletes, Part, PartView, RowSet, emptied_by};
 use crate::delta::{DeltaBlock, DeltaRows, KeyLookup};
 use crate::error::{Result, StorageError};
+use crate::manifest::deletes::{ChunkDeletes, emptied_by};
+use crate::redo::RowSet;
 use crate::store::private_segment::PrivateSegment;
 use crate::store::state::State;
 use crate::store::{Core, ScanRequest, Store};
 use parking_lot::MutexGuard;
 use proto::{ColumnId, CommitSeq, ReplicaId, TxnId, in_place};
 use segment::Segment;
+use segment::address::{Part, PartView};
 use segment::projection::Projection;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

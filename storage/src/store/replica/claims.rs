@@ -3,8 +3,8 @@
 
 use super::history::{Batches, History, Run, taken};
 use super::identity::group_of;
-use crate::deletes::{Part, Removal};
 use crate::error::{Result, StorageError};
+use crate::redo::Removal;
 use crate::store::private_segment::PrivateSegment;
 use crate::store::state::State;
 use crate::store::{Core, Store, refused};
@@ -12,6 +12,7 @@ use arrow::array::RecordBatch;
 use bytes::Bytes;
 use proto::{ChunkLayout, ChunkWrite, MESSAGE_BYTES_MAX, ReplicaId, ScanTally, TxnId, WriteKind};
 use roaring::RoaringBitmap;
+use segment::address::Part;
 use std::collections::HashMap;
 use std::iter::once;
 use std::sync::Arc;

@@ -7,7 +7,6 @@
 use super::Head;
 use super::history::{ObjectAccess, Run, Versions, overlaps};
 use super::identity::group_of;
-use crate::deletes::PartDeletes;
 use crate::error::{Result, StorageError};
 use crate::store::Store;
 use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch};
@@ -16,6 +15,7 @@ use arrow::datatypes::{DataType, Field, Schema};
 use bytes::{BufMut, Bytes};
 use proto::failpoint::Bug;
 use proto::{CommitSeq, MESSAGE_BYTES_MAX, ReplicaId};
+use segment::address::PartDeletes;
 use segment::{OpenSegment, Place, SegmentRecord};
 use std::collections::HashMap;
 use std::iter::once;

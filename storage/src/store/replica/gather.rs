@@ -1,12 +1,13 @@
 //! Versions of rows in memory, on their way into one segment.
 
-use crate::deletes::{self, PartDeletes};
 use crate::delta::bounds;
 use crate::error::Result;
+use crate::manifest::deletes;
 use crate::vfs::Vfs;
 use arrow::array::{Int64Array, RecordBatch};
 use proto::{ChunkLayout, ColumnId, CommitSeq, ReplicaId};
 use roaring::RoaringBitmap;
+use segment::address::PartDeletes;
 use segment::{SegmentRecord, SegmentRows, Seqs, Shape, comparable};
 use std::path::Path;
 

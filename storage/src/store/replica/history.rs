@@ -1,14 +1,15 @@
 //! All versions of a replica's rows at one moment, removed ones too, with all the columns that they were written with.
 
-use crate::deletes::{Part, PartDeletes, PartView, Removal};
 use crate::delta::{DeltaBlock, KeyLookup, compact};
 use crate::error::{Result, StorageError};
+use crate::redo::Removal;
 use crate::store::Core;
 use arrow::array::{AsArray, RecordBatch, RecordBatchOptions, UInt32Array};
 use arrow::compute::take;
 use arrow::datatypes::{DataType, Field, Int64Type};
 use proto::{ChunkLayout, ColumnId, ColumnPredicate, CommitSeq, ReplicaId, ScanTally, TxnId, UniqueKey};
 use roaring::RoaringBitmap;
+use segment::address::{Part, PartDeletes, PartView};
 use segment::projection::{Projection, ScanColumn};
 use segment::{OpenSegment, PAGE_ROWS, SEQ, SegmentRecord, SegmentScan, Selection, selected};
 use std::ops::RangeInclusive;

@@ -11,13 +11,13 @@
 
 use super::history::{Versions, overlaps};
 use crate::error::Result;
-use crate::keys::predicate;
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Float32Type, Float64Type};
 use bytes::BufMut;
 use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar, UniqueKey};
 use segment::SegmentRecord;
+use segment::keys::predicate;
 use wal::replication::identity::{Bounds, Group, Identity};
 use xxhash_rust::xxh3::xxh3_128;
 

@@ -3,8 +3,8 @@
 use super::Head;
 use super::gather::Gathered;
 use super::removals::{Removals, SpilledRemovals};
-use crate::deletes::{ChunkDeletes, Part};
 use crate::error::{Result, SYNC, StorageError};
+use crate::manifest::deletes::ChunkDeletes;
 use crate::store::{Core, Store};
 use crate::vfs::VfsFile;
 use arrow::array::{AsArray, Int64Array, RecordBatch};
@@ -12,6 +12,7 @@ use arrow::datatypes::Int64Type;
 use bytes::{Buf, Bytes};
 use proto::{ColumnId, CommitSeq, MESSAGE_BYTES_MAX, ReplicaId};
 use roaring::RoaringBitmap;
+use segment::address::Part;
 use segment::{OpenSegment, Place, SegmentRecord, Shape};
 use std::io::Read;
 use std::path::{Path, PathBuf};

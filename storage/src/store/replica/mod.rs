@@ -7,7 +7,7 @@
 //! whose rows `gather` makes into segments, and whose `removals` wait until `install` lists it all · `scrub` checks files and sums
 //! rows up · `window` shows a range of commits to a query · `tier` moves the history to a slower place.
 //!
-//! The crate `replication` has the formats. Who is to exchange what with whom, the coordinator knows.
+//! `wal::replication` has the formats. The coordinator decides which replicas exchange what.
 
 mod claims;
 mod export;

@@ -2,8 +2,8 @@
 
 use super::history::{ObjectAccess, Run};
 use super::identity::identities;
-use crate::deletes;
 use crate::error::{Result, StorageError};
+use crate::manifest::deletes;
 use crate::store::{Core, Store};
 use proto::{CommitSeq, Digest, ReplicaId, SqlState};
 

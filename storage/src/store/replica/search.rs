@@ -5,13 +5,13 @@
 
 use super::history::{Batches, History, Run};
 use super::identity::{identities, may_be_in};
-use crate::deletes::Part;
 use crate::delta::KeyLookup;
 use crate::error::Result;
 use crate::store::Core;
 use crate::store::key_index::{Entry, KeyIndex};
 use proto::{ChunkWrite, CommitSeq, TxnId};
 use roaring::RoaringBitmap;
+use segment::address::Part;
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;

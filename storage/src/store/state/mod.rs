@@ -15,15 +15,16 @@ use super::relocation::Relocations;
 use super::relog::Logging;
 use super::staged::StagedChunk;
 use crate::agenda::Ranking;
-use crate::deletes::{ChunkDeletes, DeletesRecord, DeltaRemoval, Part, Removal};
 use crate::delta::{Delta, DeltaRows, Retired};
 use crate::error::{Result, StorageError};
 use crate::manifest::ChunkSet;
-use crate::redo::{Kind, Record, encode};
+use crate::manifest::deletes::{ChunkDeletes, DeletesRecord};
+use crate::redo::{Kind, Record, Removal, encode};
 use parking_lot::Mutex;
 use proto::{ChunkLayout, CommitSeq, NodeIdentity, QueryId, ReplicaId, SubTxn, TxnId};
 use roaring::RoaringBitmap;
 use segment::Segment;
+use segment::address::Part;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
@@ -187,6 +188,16 @@ pub(super) struct StagedWrite {
 pub(super) struct StagedRemoval {
     pub(super) sub: SubTxn,
     pub(super) removal: Arc<Removal>,
+}
+
+/// A committed removal that no deletes file holds yet.
+#[derive(Clone)]
+pub(super) struct DeltaRemoval {
+    pub(super) removal: Arc<Removal>,
+    pub(super) seq: CommitSeq,
+    /// The log is needed from here on as long as the removal is not sealed.
+    pub(super) first_lsn: Lsn,
+    pub(super) commit_lsn: Lsn,
 }
 
 /// Rows that nobody else may change.

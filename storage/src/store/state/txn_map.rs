@@ -5,11 +5,11 @@
 //! the marked ones until `update_index` has read them again.
 
 use super::Txn;
-use crate::deletes::Part;
 use crate::error::Result;
-use crate::keys::KeyRows;
 use arrow::datatypes::DataType;
 use proto::{ColumnId, ReplicaId, TxnId};
+use segment::address::Part;
+use segment::keys::KeyRows;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Deref;

@@ -6,14 +6,15 @@ mod sample;
 
 use super::Core;
 use super::state::Chunk;
-use crate::deletes::{Part, PartDeletes, PartView, emptied_by};
 use crate::delta::DeltaBlock;
 use crate::error::Result;
+use crate::manifest::deletes::emptied_by;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use arrow::datatypes::{DataType, Field, Float64Type, Int64Type};
 use proto::statistics::ScalarKind;
 use proto::{ColumnId, CommitSeq, ReplicaId, Scalar, ScanTally};
 use roaring::RoaringBitmap;
+use segment::address::{Part, PartDeletes, PartView};
 use segment::projection::{Projection, ScanColumn};
 use segment::{READ_ROWS, Segment, SegmentScan, Selection};
 use std::sync::Arc;

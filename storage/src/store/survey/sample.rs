@@ -6,9 +6,9 @@
 //! Planning never waits for the bucket: the rows of a segment that is not cached are counted, but not drawn.
 
 use super::{Stored, hull, projection_of, scalar_at};
-use crate::deletes;
 use crate::delta::{self, Bounds, is_integer};
 use crate::error::{Result, StorageError};
+use crate::manifest::deletes;
 use crate::store::Store;
 use proto::statistics::{ChunkExtent, ColumnSample, Sample, SampleRequest, sample_key};
 use proto::{ColumnId, CommitSeq, ReplicaId, Scalar, ScanTally};

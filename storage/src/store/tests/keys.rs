@@ -210,7 +210,7 @@ fn rows_in_time_order_read_no_segment() {
 
 #[test]
 fn keys_of_many_types_collide_as_sql_has_it() {
-    use crate::keys::KeyRows;
+    use segment::keys::KeyRows;
     let rows = |values: Vec<Option<f64>>| KeyRows::new(vec![Arc::new(Float64Array::from(values))]).unwrap();
     let new = rows(vec![Some(0.0), Some(f64::NAN), Some(1.5), None]);
     let old = rows(vec![Some(-0.0), Some(-f64::NAN), Some(2.5), None]);

@@ -1,6 +1,6 @@
 //! Leases: how a gateway finds the leader, and how its calls get there and back.
 //!
-//! It does not know what a request means. That is up to `gateway` and `sequencer`. This crate joins the two, so its
+//! It does not know what a request means. That is up to `gateway` and `sequencer`. This module joins the two, so its
 //! `tests/` run whole transactions. In the leader's own process a lease is a direct call ([`HeldLease::own`]).
 //!
 //! The life of a lease between processes:

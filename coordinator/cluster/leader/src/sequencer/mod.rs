@@ -12,11 +12,11 @@
 //!    decides which earlier snapshots stay readable, and `tier/` moves old chunks to a slower place.
 //! 6. Replication `slots` keep a part of that past for their clients, which name commits by their `positions`.
 //!
-//! `commit::core` and `handshake::core` decide what comes next without I/O. `golden/` has their scripts, and the crate `lease`
+//! `commit::core` and `handshake::core` decide what comes next without I/O. `golden/` has their scripts, and `lease`
 //! tests whole transactions.
 //!
 //! Invariants
-//! - Only this crate changes the catalog, and only it tells a node to commit.
+//! - Only the sequencer changes the catalog, and only it tells a node to commit.
 //! - A commit is answered only after its record is committed, or its only participant has committed it.
 //! - A record is logged only after its changes passed `CatalogState::apply` on the newest state, so that replay never fails.
 //! - Only the leader opens and closes sequences, and it waits for no gateway in between.

@@ -5,9 +5,9 @@
 //! and finds its row again.
 
 use super::{busy, check_goal, unusable};
-use crate::deletes;
 use crate::error::{Result, SYNC, StorageError};
 use crate::manifest::Edit;
+use crate::manifest::deletes;
 use crate::store::Core;
 use crate::store::replica::Import;
 use crate::store::replica::export::{frames_of, is_touched};

@@ -7,7 +7,6 @@
 //! `frames` comes last, so a set that has it is complete.
 
 use super::{Pace, unusable};
-use crate::deletes::Part;
 use crate::error::{Result, StorageError};
 use crate::store::Core;
 use crate::store::replica::export::{PIECE_BYTES, reference};
@@ -15,6 +14,7 @@ use crate::store::replica::{Head, Import};
 use bytes::{Buf, BufMut, Bytes};
 use proto::bucket::{missing, wrong_size};
 use proto::{CommitSeq, ReplicaId, SqlState};
+use segment::address::Part;
 use segment::{OpenSegment, Place, SegmentRecord};
 use std::sync::Arc;
 use wal::replication::frame::{self, ExportHead};

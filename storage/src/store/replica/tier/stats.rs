@@ -1,9 +1,9 @@
 //! Where a replica's rows are, and how many have changed since they were tiered.
 
-use crate::deletes::Part;
 use crate::store::Store;
 use proto::ReplicaId;
 use proto::tier::{TierStats, TieredFile};
+use segment::address::Part;
 
 impl Store {
     /// Waits neither for a disk nor for the bucket.

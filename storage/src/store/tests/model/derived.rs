@@ -1,9 +1,10 @@
 //! What the store's jobs have learned from their agendas, against a walk of all chunks.
 
 use super::*;
-use crate::deletes::{Part, emptied_by};
+use crate::manifest::deletes::emptied_by;
 use crate::manifest::directory::index_files;
 use proto::{IndexKey, IndexList, IndexTerms};
+use segment::address::Part;
 use std::collections::BTreeSet;
 
 impl Life {
