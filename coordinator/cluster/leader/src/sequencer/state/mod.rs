@@ -26,4 +26,4 @@ pub(crate) use new_chunks::NewChunks;
 pub(crate) use owed::Owed;
 pub(crate) use replicas::{Progress, Replication};
 pub(crate) use slot_owners::{SlotOwner, SlotOwners};
-pub(crate) use tiering::{Moves, Pursuit, Tiering};
+pub(crate) use tiering::{Moves, PendingMove, Tiering};

@@ -36,13 +36,13 @@ pub(crate) struct Moves {
     generations: Vec<Option<u64>>,
     pub(crate) tiered_count: usize,
     /// One for each chunk that is moving.
-    pub(crate) pursuits: BTreeMap<ChunkId, Pursuit>,
+    pub(crate) pending: BTreeMap<ChunkId, PendingMove>,
     /// Each failed upload leaves a retired set behind. So all chunks whose uploads have failed share one pause.
     uploads_retry_at: Duration,
 }
 
 #[derive(Clone)]
-pub(crate) struct Pursuit {
+pub(crate) struct PendingMove {
     pub(crate) chunk: ChunkKey,
     wants_tier: bool,
     tries_count: u32,
@@ -55,10 +55,10 @@ pub(crate) struct Pursuit {
     pub(crate) unreachable: Option<CommitSeq>,
 }
 
-impl Pursuit {
-    fn new(chunk: ChunkKey, wants_tier: bool) -> Pursuit {
+impl PendingMove {
+    fn new(chunk: ChunkKey, wants_tier: bool) -> PendingMove {
         let (tries_count, tried_at, retry_at, error, unused, unreachable) = Default::default();
-        Pursuit { chunk, wants_tier, tries_count, tried_at, retry_at, error, unused, unreachable }
+        PendingMove { chunk, wants_tier, tries_count, tried_at, retry_at, error, unused, unreachable }
     }
 
     pub(crate) fn lasting_error(&self) -> Option<&Error> {
@@ -70,44 +70,45 @@ impl Moves {
     /// `generations` are those of the links. A pause ends when a node comes or goes, or the chunk's replicas change.
     pub(crate) fn follow(&mut self, catalog: &Arc<CatalogState>, generations: Vec<Option<u64>>) {
         if std::mem::replace(&mut self.generations, generations) != self.generations {
-            self.pursuits.values_mut().for_each(|pursuit| pursuit.retry_at = Duration::ZERO);
+            self.pending.values_mut().for_each(|pending| pending.retry_at = Duration::ZERO);
         }
         let older = self.seen.replace(Arc::clone(catalog));
         let older = older.unwrap_or_else(|| Arc::new(CatalogState::new(catalog.cluster())));
         for (old, new) in catalog.changed_chunks(&older) {
             self.tiered_count += usize::from(new.as_ref().is_some_and(|new| new.is_tiered()));
             self.tiered_count -= usize::from(old.as_ref().is_some_and(|old| old.is_tiered()));
-            let known = old.as_ref().and_then(|old| self.pursuits.remove(&old.id));
+            let known = old.as_ref().and_then(|old| self.pending.remove(&old.id));
             let Some(new) = new.filter(|new| new.is_moving()) else { continue };
             let known = known.filter(|known| known.wants_tier == new.wants_tier());
-            let mut pursuit = known.unwrap_or_else(|| Pursuit::new(ChunkKey::of(&new), new.wants_tier()));
+            let mut pending = known.unwrap_or_else(|| PendingMove::new(ChunkKey::of(&new), new.wants_tier()));
             if old.is_some_and(|old| old.replicas != new.replicas) {
-                pursuit.retry_at = Duration::ZERO;
+                pending.retry_at = Duration::ZERO;
             }
-            self.pursuits.insert(new.id, pursuit);
+            self.pending.insert(new.id, pending);
         }
     }
 
-    /// The next pursuit, and how long it is until that is due. Chunks on their way back come first, because a statement waits.
-    pub(crate) fn next(&self, now: Duration) -> Option<(Duration, Pursuit)> {
-        let timed = self.pursuits.values().map(|pursuit| {
-            let shared = pursuit.unused.map_or(Duration::ZERO, |_| self.uploads_retry_at);
-            (pursuit.retry_at.max(shared).saturating_sub(now), pursuit)
+    /// The next move, and how long it is until that is due. Chunks on their way back come first, because a statement waits.
+    pub(crate) fn next(&self, now: Duration) -> Option<(Duration, PendingMove)> {
+        let timed = self.pending.values().map(|pending| {
+            let shared = pending.unused.map_or(Duration::ZERO, |_| self.uploads_retry_at);
+            (pending.retry_at.max(shared).saturating_sub(now), pending)
         });
         let (pause, next) = timed.min_by_key(|(pause, it)| (*pause, it.retry_at, it.wants_tier, it.tried_at))?;
         Some((pause, next.clone()))
     }
 
     /// Notes a try that has not settled the goal. The pauses double, from a quarter of the `interval` to 64 times as much.
-    pub(crate) fn postpone(&mut self, tried: Pursuit, error: Option<Error>, now: Duration, interval: Duration) {
-        let known = self.pursuits.get_mut(&tried.chunk.id).filter(|known| known.wants_tier == tried.wants_tier);
+    pub(crate) fn postpone(&mut self, tried: PendingMove, error: Option<Error>, now: Duration, interval: Duration) {
+        let known = self.pending.get_mut(&tried.chunk.id).filter(|known| known.wants_tier == tried.wants_tier);
         let Some(known) = known else { return };
         let retry_at = now + interval / 4 * (1_u32 << tried.tries_count.min(8));
         if tried.unused.is_some() && tried.unused != known.unused {
             self.uploads_retry_at = retry_at;
         }
         let was_reported = known.lasting_error().is_some();
-        *known = Pursuit { tries_count: tried.tries_count.saturating_add(1), tried_at: now, retry_at, error, ..tried };
+        *known =
+            PendingMove { tries_count: tried.tries_count.saturating_add(1), tried_at: now, retry_at, error, ..tried };
         if let Some(error) = known.lasting_error().filter(|_| !was_reported) {
             tracing::warn!(chunk = %known.chunk.id, %error, "a chunk cannot move to or from the tier; it is tried again");
         }

@@ -90,23 +90,23 @@ impl Sequencer {
             return Err(refused(format!("data node \"{}\" is not available", absent.node)).hint(HINT));
         }
         let mut moves = self.moves();
-        let Some(pursuit) = moves.pursuits.get_mut(&key.id) else { return Ok(false) };
+        let Some(pending) = moves.pending.get_mut(&key.id) else { return Ok(false) };
         // The caller neither sits out a long pause, nor gets the error from before it.
-        if pursuit.tried_at + 2 * self.options.check_interval < self.clock.elapsed() {
-            pursuit.retry_at = Duration::ZERO;
+        if pending.tried_at + 2 * self.options.check_interval < self.clock.elapsed() {
+            pending.retry_at = Duration::ZERO;
             return Ok(false);
         }
-        let Some(mut error) = pursuit.lasting_error().cloned() else { return Ok(false) };
+        let Some(mut error) = pending.lasting_error().cloned() else { return Ok(false) };
         error.hint.get_or_insert_with(|| HINT.to_owned());
         Err(error)
     }
 
     pub fn tier_status(&self) -> TierStatus {
         let (moves, watch) = (self.moves(), self.tiering.watch.lock());
-        let mut failing = moves.pursuits.iter().filter_map(|(id, pursuit)| Some((*id, pursuit.lasting_error()?)));
+        let mut failing = moves.pending.iter().filter_map(|(id, pending)| Some((*id, pending.lasting_error()?)));
         TierStatus {
             tiered_count: moves.tiered_count,
-            moving_count: moves.pursuits.len(),
+            moving_count: moves.pending.len(),
             retired_count: self.catalog().bucket().retired.len(),
             unknown_claims_count: watch.unknown_claims_count,
             bucket_error: watch.error.clone(),

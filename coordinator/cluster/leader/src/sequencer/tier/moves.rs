@@ -2,7 +2,7 @@
 //! say, so whoever dies in the middle leaves nothing to clean up but a set that the catalog lists.
 
 use crate::sequencer::Sequencer;
-use crate::sequencer::state::Pursuit;
+use crate::sequencer::state::PendingMove;
 use catalog::{ChunkKey, ChunkMove, errors};
 use cluster::Link;
 use cluster::errors::{refused, wrong_answer};
@@ -28,17 +28,17 @@ impl Sequencer {
     pub(super) async fn move_chunks(self: Arc<Self>, rng: Arc<dyn Rng>) -> Duration {
         let interval = self.options.check_interval;
         while self.check().is_ok() {
-            let Some((pause, mut pursuit)) = self.moves().next(self.clock.elapsed()) else { break };
+            let Some((pause, mut pending)) = self.moves().next(self.clock.elapsed()) else { break };
             if !pause.is_zero() {
                 return pause.min(interval);
             }
-            let outcome = self.pursue(&mut pursuit, rng.as_ref()).await;
+            let outcome = self.try_move(&mut pending, rng.as_ref()).await;
             if !matches!(outcome, Ok(true)) {
                 proto::mark!("retry: a chunk has not reached its goal in the tier");
-                tracing::debug!(chunk = %pursuit.chunk.id, ?outcome, "a chunk has not reached its goal");
+                tracing::debug!(chunk = %pending.chunk.id, ?outcome, "a chunk has not reached its goal");
                 let error =
                     outcome.err().filter(|error| ![BUSY, SqlState::SERIALIZATION_FAILURE].contains(&error.code));
-                self.moves().postpone(pursuit, error, self.clock.elapsed(), interval);
+                self.moves().postpone(pending, error, self.clock.elapsed(), interval);
                 // A try may fail without ever waiting, and thousands of chunks may be due.
                 return Duration::from_millis(1);
             }
@@ -47,22 +47,22 @@ impl Sequencer {
     }
 
     /// Whether the goal is settled. `false`: a replica is not available.
-    async fn pursue(self: &Arc<Self>, pursuit: &mut Pursuit, rng: &dyn Rng) -> Result<bool> {
+    async fn try_move(self: &Arc<Self>, pending: &mut PendingMove, rng: &dyn Rng) -> Result<bool> {
         // A replica can adopt a set only while it can name the rows that were removed since the goal's version.
         let _held = self.sequence.read();
-        let (chunk, tier) = self.moving(pursuit.chunk)?;
+        let (chunk, tier) = self.moving_chunk(pending.chunk)?;
         if self.available(&chunk).is_empty() {
             return Ok(false);
         }
-        let goal = match self.new_place(&chunk, &tier, pursuit, rng).await? {
-            Some(place) => self.set_goal(&chunk, tier.goal.version, place, pursuit).await?,
+        let goal = match self.new_place(&chunk, &tier, pending, rng).await? {
+            Some(place) => self.set_goal(&chunk, tier.goal.version, place, pending).await?,
             None => tier.goal,
         };
-        pursuit.unused = None;
+        pending.unused = None;
 
         // Replicas that are in sync in a later catalog have every commit of this snapshot.
         let snapshot = self.snapshot();
-        let (chunk, tier) = self.moving(pursuit.chunk)?;
+        let (chunk, tier) = self.moving_chunk(pending.chunk)?;
         if tier.goal != goal {
             return Err(errors::changed_meanwhile("the chunk"));
         }
@@ -73,7 +73,7 @@ impl Sequencer {
         };
         let (available, mut outcome) = (self.available(&chunk), Ok(()));
         for replica in &available {
-            let reached = self.bring(replica, goal.version, step, pursuit).await;
+            let reached = self.move_replica_to_goal(replica, goal.version, step, pending).await;
             outcome = outcome.and(reached);
         }
         outcome?;
@@ -94,10 +94,10 @@ impl Sequencer {
         &self,
         chunk: &ChunkDef,
         tier: &ChunkTier,
-        pursuit: &Pursuit,
+        pending: &PendingMove,
         rng: &dyn Rng,
     ) -> Result<Option<Place>> {
-        let is_unreachable = pursuit.unreachable == Some(tier.goal.version);
+        let is_unreachable = pending.unreachable == Some(tier.goal.version);
         if !chunk.wants_tier() || tier.former_sets.len() >= FORMER_SETS_MAX {
             return Ok((is_unreachable || tier.goal.place != Place::Local).then_some(Place::Local));
         }
@@ -125,16 +125,16 @@ impl Sequencer {
         chunk: &ChunkDef,
         former: CommitSeq,
         place: Place,
-        pursuit: &mut Pursuit,
+        pending: &mut PendingMove,
     ) -> Result<Goal> {
-        let is_former_unused = pursuit.unused == Some(former);
+        let is_former_unused = pending.unused == Some(former);
         self.change(vec![ChunkMove::SetGoal { former, place, is_former_unused }.of(chunk)]).await?;
-        let (chunk, tier) = self.moving(pursuit.chunk)?;
+        let (chunk, tier) = self.moving_chunk(pending.chunk)?;
         if tier.goal.place != place {
             return Err(errors::changed_meanwhile("the chunk"));
         }
         let Place::Set(set) = place else { return Ok(tier.goal) };
-        pursuit.unused = Some(tier.goal.version);
+        pending.unused = Some(tier.goal.version);
         // The choice is random, because the bucket may be out of one node's reach.
         let available = self.available(&chunk);
         let uploader = (set.id as usize).checked_rem(available.len()).map_or(chunk.preferred(), |at| available[at]);
@@ -147,7 +147,13 @@ impl Sequencer {
         Ok(tier.goal)
     }
 
-    async fn bring(&self, replica: &Replica, version: CommitSeq, step: MoveStep, pursuit: &mut Pursuit) -> Result<()> {
+    async fn move_replica_to_goal(
+        &self,
+        replica: &Replica,
+        version: CommitSeq,
+        step: MoveStep,
+        pending: &mut PendingMove,
+    ) -> Result<()> {
         let link = self.nodes.link(&replica.node)?;
         let own = version_of(&link, replica.id).await?;
         if own == version {
@@ -158,7 +164,7 @@ impl Sequencer {
             matches!((step, &outcome), (MoveStep::Adopt(_), Err(error)) if error.code == SqlState::SNAPSHOT_TOO_OLD);
         // A replica is ahead of the catalog only if the log has lost its end.
         if is_set_unusable || own > version {
-            pursuit.unreachable = Some(version);
+            pending.unreachable = Some(version);
         }
         outcome
     }
@@ -197,7 +203,7 @@ impl Sequencer {
         Ok(self.keys_in(&set.prefix()).await?.iter().any(|key| key.ends_with("/frames")))
     }
 
-    fn moving(&self, key: ChunkKey) -> Result<(Arc<ChunkDef>, Arc<ChunkTier>)> {
+    fn moving_chunk(&self, key: ChunkKey) -> Result<(Arc<ChunkDef>, Arc<ChunkTier>)> {
         let chunk = self.catalog().chunk(key).filter(|chunk| chunk.is_moving()).cloned();
         let tier = chunk.as_ref().and_then(|chunk| chunk.tier.clone());
         chunk.zip(tier).ok_or_else(|| errors::changed_meanwhile("the chunk"))
