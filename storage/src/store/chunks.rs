@@ -90,6 +90,7 @@ impl Store {
         let core = &self.core;
         core.check()?;
         let mut durable = core.durable.lock();
+        let _guard = core.stop_on_panic();
         let fresh = chunks.iter().copied().filter(|id| !durable.dropped.contains(*id)).collect::<BTreeSet<_>>();
         if fresh.is_empty() {
             return Ok(());

@@ -40,6 +40,7 @@ impl Store {
     /// `prepare` or `commit` of each, and what came of it.
     pub fn step_all(&self, steps: &[(TxnId, TxnStep)]) -> Vec<Result<(), StorageError>> {
         let core = &self.core;
+        let _guard = core.stop_on_panic();
         let mut named = BTreeSet::new();
         let logged = steps.iter().map(|(txn, step)| match (named.insert(*txn), step) {
             // It would wait for itself.
@@ -59,6 +60,8 @@ impl Store {
             failpoint::pass("d3");
         }
         let mut state = core.state.lock();
+        // This one is dropped before the lock, so that no edit of the manifest rests on half a commit.
+        let _locked_guard = core.stop_on_panic();
         let outcomes = logged.into_iter().zip(synced).map(|(logged, synced)| {
             let Some(Logged { txn, step, before, lsn }) = logged? else { return Ok(()) };
             let entry = state.txns.get_mut(&txn).expect("only this call ends the phase it began");

@@ -34,6 +34,7 @@ impl Store {
             entry.staging += 1;
             let logged = if Bug::RollbackNotLogged.is_on() { subs.end..subs.end } else { subs.clone() };
             let head = entry.record(txn, Kind::Discard(logged));
+            let _guard = core.stop_on_panic();
             state.discard(txn, &subs, &spilled);
             head
         };

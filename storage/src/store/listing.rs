@@ -16,7 +16,11 @@ const CHECKED_CHUNKS_MAX: usize = 32;
 impl Core {
     /// Makes the edit durable.
     pub(super) fn edit_manifest(&self, durable: &mut ManifestFile, mut edit: Edit) -> Result<()> {
+        let _guard = self.stop_on_panic();
         edit.progress = self.progress(durable, &edit);
+        if let Some(reason) = self.poison.get() {
+            return Err(StorageError::Poisoned(reason.clone()));
+        }
         // The manifest names positions of the log. Were the log's unsynced tail lost in a power cut, later records would
         // come to lie before them, and be taken for sealed.
         self.sync_log(edit.progress.log_end)?;

@@ -19,7 +19,7 @@
 //! - Rows that were removed, and that no snapshot shows any more, are nowhere but in the log (`vacuum`).
 //! - A chunk of which a listed file is missing, or whose deletes file is damaged, is closed and its files are left alone.
 //! - A start, a commit, a seal and a compaction never read a tiered segment, and no failure of a tier poisons the store.
-//! - After a failed fsync, or a panic of the sealing thread, the store is poisoned: every call fails.
+//! - After a failed fsync, or a panic in a background thread or under a `PanicGuard`, the store is poisoned: every call fails.
 //!
 //! Locks, in the order they are taken: `tiering`, `seal_queue` or `merging` (one merge at a time), `sealing` (one seal at a time, and none while a
 //! merge ends), `durable` (the manifest), `state`. No disk access under `state`. With `spilling` or `resetting`, only `state`
@@ -344,6 +344,12 @@ impl Core {
         self.changed.notify_all();
     }
 
+    /// Guards a change that must not stop halfway. The node survives a panic in a call, and the locks are not poisoned by it.
+    fn stop_on_panic(&self) -> PanicGuard<'_> {
+        // A store may be closed while its owner unwinds.
+        PanicGuard((!std::thread::panicking()).then_some(self))
+    }
+
     /// Syncs the log; any failure but a full disk is the end of the store.
     fn sync_log(&self, lsn: Lsn) -> Result<()> {
         in_place::blocking(|| self.log.sync(lsn)).inspect_err(|error| {
@@ -435,6 +441,17 @@ struct Moving<'a>(&'a AtomicUsize);
 impl Drop for Moving<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::SeqCst);
+    }
+}
+
+/// Poisons the store if a panic drops it.
+struct PanicGuard<'a>(Option<&'a Core>);
+
+impl Drop for PanicGuard<'_> {
+    fn drop(&mut self) {
+        if let Some(core) = self.0.filter(|_| std::thread::panicking()) {
+            core.poison("a change of the store ended in a panic");
+        }
     }
 }
 

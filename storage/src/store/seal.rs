@@ -83,6 +83,7 @@ struct Written {
 impl Core {
     pub(super) fn seal(&self, id: ReplicaId, cause: Cause) -> Result<bool> {
         let _one_at_a_time = self.sealing.lock();
+        let _guard = self.stop_on_panic();
         let _moving = self.moving();
         self.state.lock().chunks.get(&id).map_or(Ok(()), |chunk| chunk.check())?;
         let Some(sealing) = self.sealable(id, cause) else { return Ok(false) };

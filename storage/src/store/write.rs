@@ -214,6 +214,7 @@ impl Store {
             if state.txns.get(&txn).is_some_and(|entry| entry.phase == Phase::Preparing) {
                 return Err(refused(txn, "is being prepared"));
             }
+            let _guard = core.stop_on_panic();
             state.forget(txn);
             head
         };

@@ -125,6 +125,7 @@ impl Core {
 
     /// Whether nothing stood in the way.
     pub(in crate::store) fn merge(&self, id: ReplicaId, merging: &Merging) -> Result<bool> {
+        let _guard = self.stop_on_panic();
         let started = self.clock.elapsed();
         let gathered = merging.gather(id)?;
         let number = self.next_number();

@@ -21,6 +21,7 @@ impl Store {
     pub fn advance_horizon(&self, horizon: CommitSeq, oldest_read: CommitSeq) -> Result<(), StorageError> {
         self.core.check()?;
         let mut state = self.core.state.lock();
+        let _guard = self.core.stop_on_panic();
         state.oldest_snapshot = state.oldest_snapshot.max(horizon);
         state.oldest_read = state.oldest_snapshot.max(oldest_read);
         let watch = self.core.watch(&state);

@@ -200,8 +200,10 @@ impl Drop for Import {
             self.core.state.lock().importing.remove(&self.id);
             self.core.changed.notify_all();
         }
-        // What stays behind is removed at the next start.
-        self.unlisted.iter().for_each(|path| drop(self.core.vfs.remove(path)));
+        // What stays behind is removed at the next start. After a panic, the manifest may list these files.
+        if !std::thread::panicking() {
+            self.unlisted.iter().for_each(|path| drop(self.core.vfs.remove(path)));
+        }
     }
 }
 

@@ -59,6 +59,7 @@ impl Core {
         let listings = imports.into_iter().map(|(import, outcome)| (import.merge_with_replica(), import, outcome));
         let (listings, dir) = (listings.collect::<Vec<_>>(), self.segments_dir());
         let _sealing = self.sealing.lock();
+        let _guard = self.stop_on_panic();
         let synced = self.vfs.sync_dir(&dir).map_err(StorageError::io(SYNC, &dir));
         let synced = synced.inspect_err(|error| self.poison(error.to_string()));
 

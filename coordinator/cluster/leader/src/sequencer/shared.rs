@@ -17,7 +17,7 @@ use cluster::tasks::repeat_for;
 use cluster::{ClusterOptions, Link, Mirror, NodeConnector, Snapshot};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use proto::failpoint::Bug;
-use proto::{CommitSeq, NodeName, Positions, Result};
+use proto::{CommitSeq, Error, NodeName, Positions, Result};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 use std::sync::atomic::AtomicU64;
@@ -149,9 +149,20 @@ impl Sequencer {
     pub(crate) fn repeat<F: Future<Output = ()> + Send>(
         self: &Arc<Self>,
         pause: Duration,
-        work: impl FnMut(Arc<Sequencer>) -> F + Send + 'static,
+        mut work: impl FnMut(Arc<Sequencer>) -> F + Send + 'static,
     ) {
-        repeat_for(self, pause, work);
+        repeat_for(self, pause, move |sequencer: Arc<Sequencer>| {
+            let (guard, round) = (sequencer.resign_on_panic(), work(sequencer));
+            async move {
+                let _guard = guard;
+                round.await;
+            }
+        });
+    }
+
+    /// A panic ends only its task, and the leader must not go on without that task. The next leader begins from the log.
+    pub(crate) fn resign_on_panic(&self) -> PanicGuard {
+        PanicGuard(Arc::clone(&self.log))
     }
 
     /// Waits until snapshots show the commit; not behind one that failed, which hides all that follow.
@@ -173,5 +184,16 @@ impl Sequencer {
             return Ok(());
         }
         self.log.confirm_leadership().await
+    }
+}
+
+/// Ends the leadership if a panic drops it.
+pub(crate) struct PanicGuard(Arc<dyn DecisionLog>);
+
+impl Drop for PanicGuard {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.0.resign(&Error::internal("a task of the leader ended in a panic"));
+        }
     }
 }

@@ -103,6 +103,7 @@ impl Core {
 
     fn list_adopted(&self, import: &mut Import, listing: Listing, version: CommitSeq) -> Result<()> {
         let (mut durable, id) = (self.durable.lock(), import.id);
+        let _guard = self.stop_on_panic();
         check_goal(&self.state.lock(), id, version)?;
         let change =
             import.record(&listing, &durable).map(|record| (self.files_replaced(&durable, id, &record), record));

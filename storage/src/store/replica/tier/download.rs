@@ -34,6 +34,7 @@ impl Core {
 
     fn list_downloaded(&self, copies: &mut Import, segments: &[Arc<Segment>], version: CommitSeq) -> Result<()> {
         let (mut durable, id) = (self.durable.lock(), copies.id);
+        let _guard = self.stop_on_panic();
         {
             let state = self.state.lock();
             check_goal(&state, id, version)?;
