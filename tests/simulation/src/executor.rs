@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
@@ -69,11 +69,13 @@ thread_local! {
     static EXECUTOR: RefCell<Executor> = RefCell::new(Executor::new(0));
     /// Tokio only passes on the outputs of tasks. It has no timers here, so code that asks it for one panics.
     static TOKIO: RefCell<Option<Runtime>> = const { RefCell::new(None) };
+    static FIRST_PANIC: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
 /// # Errors
-/// The text of the first panic in any task.
+/// The text of the first panic in any task, even if the product has caught it.
 pub fn run<T: Send + 'static>(seed: u64, main: impl Future<Output = T> + Send + 'static) -> Result<T, String> {
+    record_panics();
     EXECUTOR.set(Executor::new(seed));
     SCHEDULER.set(Some(Scheduler {
         sleep: |duration| sleep(duration).boxed(),
@@ -87,12 +89,23 @@ pub fn run<T: Send + 'static>(seed: u64, main: impl Future<Output = T> + Send + 
     let (main, output) = main.remote_handle();
     spawn(Host::Outside, main);
     let ended = catch_unwind(AssertUnwindSafe(|| cluster::runtime::block_on(output)));
+    let ended = FIRST_PANIC.take().map_or(ended.map_err(|_| "a panic without a message".to_owned()), Err);
     drop_tasks(|_| true);
     drop((entered, TOKIO.take()));
-    ended.map_err(|panic| {
-        let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
-        format!("at {:.3?}: {}", now(), text.unwrap_or("a panic without a message"))
-    })
+    ended.map_err(|text| format!("at {:.3?}: {text}", now()))
+}
+
+/// Keeps the text of this thread's next panic in `FIRST_PANIC`.
+fn record_panics() {
+    static HOOK: Once = Once::new();
+    HOOK.call_once(|| {
+        let print = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |panic| {
+            FIRST_PANIC.set(FIRST_PANIC.take().or_else(|| panic.payload_as_str().map(str::to_owned)));
+            print(panic);
+        }));
+    });
+    FIRST_PANIC.set(None);
 }
 
 fn block_on(mut work: Pin<&mut dyn Future<Output = ()>>) {
