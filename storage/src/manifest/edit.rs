@@ -5,6 +5,7 @@ use crate::manifest::deletes::DeletesRecord;
 use proto::{ChunkLayout, CommitSeq, NodeIdentity, ReplicaId, TxnId};
 use segment::SegmentRecord;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use wal::Lsn;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -66,6 +67,22 @@ impl ChunkEdit {
 }
 
 impl Manifest {
+    /// Panics if a new edit would lose rows, show them twice or bring them back. Edits that are read from the disk are not judged.
+    pub(crate) fn assert_allows(&self, edit: &Edit) {
+        for id in edit.chunks.iter().map(|chunk| chunk.id).chain(edit.imported.iter().map(|(id, _)| *id)) {
+            assert!(!self.dropped.contains(id), "dropped chunk {id} is never listed again");
+        }
+        for ChunkEdit { id, sealed_before, removed, added, .. } in &edit.chunks {
+            let listed = self.chunks.get(id);
+            let segments = listed.into_iter().flat_map(|chunk| &chunk.segments);
+            let mut numbers = segments.map(|segment| segment.number).collect::<BTreeSet<_>>();
+            assert!(removed.iter().all(|number| numbers.remove(number)), "chunk {id} loses only listed segments");
+            assert!(added.iter().all(|segment| numbers.insert(segment.number)), "chunk {id} lists a segment once");
+            let goes_back = listed.zip(*sealed_before).is_some_and(|(chunk, before)| before < chunk.sealed_before);
+            assert!(!goes_back, "recovery never replays the sealed rows of chunk {id}");
+        }
+    }
+
     pub(super) fn apply(&mut self, edit: Edit) {
         self.version += 1;
         self.identity = edit.identity.or(self.identity.take());

@@ -1,4 +1,9 @@
 //! Whole chunks: their sizes, and their end.
+//!
+//! Doubtful cases of a drop
+//! - The process dies before the files are removed. The manifest no longer lists them, so the next start removes them.
+//! - A late write, or the log, still has rows for the chunk. The manifest remembers its id for ever, and the rows are ignored.
+//! - A segment is in the bucket. Other replicas share it, so only the leader deletes it.
 
 use super::Store;
 use super::state::Chunk;

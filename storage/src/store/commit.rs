@@ -1,7 +1,7 @@
 //! The steps of a commit, votes and the commit itself: of one transaction, or of several that have nothing to do with each
 //! other. One fsync serves them all.
 
-use super::state::Phase;
+use super::state::{Phase, State, Txn};
 use super::{Core, Store, committed_otherwise, refused};
 use crate::error::{Result, StorageError};
 use crate::redo::Kind;
@@ -67,7 +67,10 @@ impl Store {
             let entry = state.txns.get_mut(&txn).expect("only this call ends the phase it began");
             match (&synced, step) {
                 (Ok(()), TxnStep::Prepare) => entry.phase = Phase::Prepared,
-                (Ok(()), TxnStep::Commit(seq, _)) => state.apply(txn, seq, lsn, core.clock.elapsed()),
+                (Ok(()), TxnStep::Commit(seq, _)) => {
+                    assert_unsealed(&state, txn, lsn);
+                    state.apply(txn, seq, lsn, core.clock.elapsed());
+                }
                 (Err(_), _) => entry.phase = before,
             }
             synced
@@ -100,6 +103,7 @@ impl Core {
                 return Ok(None);
             }
             let entry = self.logged(&mut state, txn)?;
+            assert_logged(entry);
             let before = std::mem::replace(&mut entry.phase, Phase::Preparing);
             (before, entry.record(txn, Kind::Prepare))
         };
@@ -140,6 +144,7 @@ impl Core {
                 entry.ok_or_else(|| refused(txn, "was not prepared here"))?
             }
         };
+        assert_logged(entry);
         let before = entry.phase;
         entry.phase = Phase::Committing { floor: self.log.end() };
         let head = entry.record(txn, Kind::Commit(seq));
@@ -171,4 +176,17 @@ impl Core {
             }
         }
     }
+}
+
+/// Recovery must find all of a transaction before its vote or commit. `State::apply` asserts the same after the record.
+fn assert_logged(entry: &Txn) {
+    let has_arrived = entry.staged.values().all(|staged| staged.arriving().next().is_none());
+    assert!(has_arrived && !entry.is_unlogged(), "a transaction is in the log before it votes or commits");
+}
+
+/// `State::apply` skips the chunks that are sealed beyond the commit, which is right only in recovery.
+fn assert_unsealed(state: &State, txn: TxnId, commit_lsn: Lsn) {
+    let mut chunks =
+        state.txns.get(&txn).into_iter().flat_map(|entry| entry.chunks()).filter_map(|id| state.chunks.get(&id));
+    assert!(chunks.all(|chunk| chunk.sealed_before <= commit_lsn), "no seal or import passes a commit in flight");
 }

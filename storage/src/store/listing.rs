@@ -1,4 +1,10 @@
 //! Edits of the manifest. Each also records where the store stands, so that the log can be cut.
+//!
+//! Doubtful cases
+//! - The process dies between the edit and the cut. The log is only longer than needed, and replay skips what is sealed.
+//! - A transaction begins during the edit. Its records lie after `log_end`, and the cut is never later than that.
+//! - A recovered vote begins before the cut. Its abort did not fit on the disk, so it is aborted again and needs no rows.
+//! - The store is poisoned meanwhile. Its memory may lack rows that the log has, so the edit is refused.
 
 use super::Core;
 use super::state::{Chunk, Job, State};
@@ -21,6 +27,7 @@ impl Core {
         if let Some(reason) = self.poison.get() {
             return Err(StorageError::Poisoned(reason.clone()));
         }
+        durable.assert_allows(&edit);
         // The manifest names positions of the log. Were the log's unsynced tail lost in a power cut, later records would
         // come to lie before them, and be taken for sealed.
         self.sync_log(edit.progress.log_end)?;
@@ -42,6 +49,8 @@ impl Core {
         let log_end = self.log.end();
         // Recovery brings back vacuumed rows of transactions whose first records have been cut off.
         let log_needed = state.log_needed(edit).unwrap_or(log_end).min(log_end).max(manifest.log_needed);
+        let keeps_open = state.txns.values().all(|txn| txn.recovered || txn.first_lsn >= log_needed);
+        assert!(keeps_open, "the log is never cut within an open transaction");
         // The edit may fail, so a chunk stays until the manifest is seen to have its horizon.
         state.unlisted_horizons.retain(|id| {
             manifest.chunks.get(id).zip(state.chunks.get(id)).is_some_and(|(listed, now)| listed.horizon < now.horizon)

@@ -1,5 +1,10 @@
 //! Opening: lock, format, manifest, log, unlisted files. In this order, so that each rests on what came before. Damage to
 //! one of these is an error; damage to a file of one chunk closes that chunk (`Damage`), and the others serve.
+//!
+//! Doubtful cases of a file that the manifest does not list
+//! - The log names it, as a spilled segment of a prepared or committed transaction. It stays.
+//! - A chunk is closed, so the manifest may be an old one. No file is removed.
+//! - The manifest's last edit is damaged, or the manifest is missing. The store does not open (`manifest::file`).
 
 use super::headroom::{Allowance, LimitedVfs, Writer};
 use super::maintenance::background;

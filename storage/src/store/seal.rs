@@ -8,6 +8,11 @@
 //!
 //! The same position tells which adopted segments the seal lists (`spill`). Retired writes get segments of their own, which
 //! readers of the present never open.
+//!
+//! Doubtful cases
+//! - The process dies before the edit of the manifest. The log still has the rows, and the next start removes the files.
+//! - The edit fails. The files are removed only if the disk was full, because after any other failure it may be durable.
+//! - The chunk is dropped meanwhile. That is checked under the lock of the manifest, and the files are removed.
 
 use super::relocation::Relocation;
 use super::state::{Chunk, Phase, State, Txn};
@@ -228,6 +233,11 @@ impl Core {
     /// Makes the files part of the chunk, and the rows leave the delta.
     fn list_sealed(&self, id: ReplicaId, sealing: &Sealing, written: Written) -> Result<bool> {
         let before = sealing.before;
+        let blocks = || sealing.blocks.iter().chain(&sealing.retired);
+        let rows_count = blocks().map(|block| u64::from(block.len())).sum::<u64>();
+        assert_eq!(written.segments.iter().map(|it| it.rows).sum::<u64>(), rows_count, "a seal writes every row");
+        let removed_count = blocks().map(|block| block.deletes().all().len()).sum::<u64>();
+        assert_eq!(deletes::count(&written.carried), removed_count, "a seal keeps every removal");
         let mut durable = self.durable.lock();
         if durable.dropped.contains(id) {
             self.remove_written(&written);

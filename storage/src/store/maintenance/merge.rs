@@ -8,6 +8,11 @@
 //! Optimistic: if by then somebody removed a row of the old segments, or may be about to, the new one is thrown away and
 //! made again later. A removal whose log record names an old segment is never outlived by it: such segments wait until
 //! the removal is sealed.
+//!
+//! Doubtful cases
+//! - A scan still reads an old segment. An open file outlives its name, and a scan that finds it gone takes the new list.
+//! - A snapshot is older than the rows that were left out. The same edit raises the chunk's horizon, so the read is refused.
+//! - An import or a move has replaced the old segments. `claim` no longer finds them, and the new one is thrown away.
 
 use crate::agenda::{Point, Watch};
 use crate::error::{Result, SYNC, StorageError};
@@ -195,6 +200,7 @@ impl Core {
 
     /// Puts the new segment in the place of the old ones; whether nothing stood in the way.
     fn list_merged(&self, id: ReplicaId, merging: &Merging, merged: Merged) -> Result<bool> {
+        merging.assert_preserved(&merged);
         let _no_seal = self.sealing.lock();
         let _moving = self.moving();
         let Some(deletes) = self.claim(id, merging, &merged) else {
@@ -310,6 +316,15 @@ impl Merging {
         self.inputs.iter().map(|input| Part::segment(input.record.number))
     }
 
+    fn assert_preserved(&self, merged: &Merged) {
+        let rows_in = self.inputs.iter().map(|input| input.record.rows).sum::<u64>();
+        let removed_in = self.deletes.iter().flatten().map(|deletes| deletes.all().len()).sum::<u64>();
+        let rows_out = merged.segment.as_ref().map_or(0, |segment| segment.rows);
+        let removed_out = deletes::count(&merged.carried);
+        assert_eq!(rows_in - removed_in, rows_out - removed_out, "a compaction keeps the number of visible rows");
+        assert!(merged.left_out <= self.horizon, "a compaction keeps the history after its horizon");
+    }
+
     fn gather(&self, id: ReplicaId) -> Result<Gathered> {
         let ids = self.inputs[0].shape().into_iter().map(|(id, _)| id).collect::<Vec<_>>();
         let rows = SegmentRows { batches: Vec::new(), ids, time: None };
@@ -328,7 +343,9 @@ impl Merging {
             });
             gathered.deletes.push((count as usize, left));
             let view = PartView { chunk: id, part: Part::segment(input.record.number), hidden: gone };
-            read(input, view, &mut gathered.rows)?;
+            if read(input, view, &mut gathered.rows)? != count {
+                return Err(StorageError::damaged(input.path(), 0, "its number of rows differs from the manifest's"));
+            }
             gathered.rows.include_times(input.record.time);
         }
         Ok(gathered)
@@ -360,21 +377,22 @@ impl Gathered {
     }
 }
 
-/// Adds what the view shows of a segment to the rows.
-fn read(input: &Arc<OpenSegment>, view: PartView, rows: &mut SegmentRows) -> Result<()> {
+/// Adds what the view shows of a segment to the rows, and returns how many it has added.
+fn read(input: &Arc<OpenSegment>, view: PartView, rows: &mut SegmentRows) -> Result<u64> {
     let column = |id: &ColumnId| {
         let field = input.field(*id).expect("segments of one shape have the same columns");
         ScanColumn { id: *id, field, missing: None }.encoded()
     };
     let mut columns = rows.ids.iter().map(column).collect::<Vec<_>>();
     columns.push(ScanColumn { id: SEQ, field: Field::new("seq", DataType::Int64, false), missing: None });
-    let projection = Projection::new(columns);
+    let (projection, mut count) = (Projection::new(columns), 0);
     for batch in SegmentScan::new(Arc::clone(input), view, projection, &[], CommitSeq::MAX, READ_ROWS)? {
         let mut batch = batch?;
+        count += batch.num_rows() as u64;
         let seqs = batch.remove_column(rows.ids.len());
         rows.batches.push((Seqs::Each(seqs.as_primitive::<Int64Type>().clone()), without_repeats(&batch)?));
     }
-    Ok(())
+    Ok(count)
 }
 
 /// Texts of plain pages come as a dictionary with an entry for each row. Runs of them, such as the labels of a series, get one

@@ -4,6 +4,10 @@
 //!
 //! The log still has them, and their removals behind them. When its beginning is cut off, it may have a removal without
 //! the rows: these were gone, and recovery passes over it.
+//!
+//! Doubtful cases
+//! - A horizon arrives late or twice. The store keeps the highest one, so nothing more is forgotten.
+//! - A reader comes with an older snapshot. The chunk's horizon rises under the same lock, so the read is refused.
 
 use crate::agenda::{Point, Watch};
 use crate::error::StorageError;
@@ -90,6 +94,7 @@ impl Chunk {
                 retiring.insert(part);
             }
         }
+        assert!(forgotten <= horizon, "vacuum keeps what a snapshot at the horizon shows");
         // Whoever comes with an older snapshot all the same must not get a wrong answer.
         self.horizon = self.horizon.max(forgotten);
         if gone.is_empty() {

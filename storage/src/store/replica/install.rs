@@ -21,6 +21,7 @@ use proto::{CommitSeq, ReplicaId};
 use roaring::RoaringBitmap;
 use segment::address::Part;
 use segment::{Segment, SegmentRecord};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use wal::Lsn;
@@ -289,6 +290,9 @@ impl Import {
             (chunk.last_locked, chunk.last_removed) = (former.last_locked, former.last_removed);
             (chunk.ctid_readers, chunk.address_scans) = (former.ctid_readers, former.address_scans);
         }
+        let unlisted = self.unlisted.iter().map(PathBuf::as_path).collect::<BTreeSet<_>>();
+        let is_kept = |segment: &Arc<Segment>| segment.is_in_bucket() || !unlisted.contains(segment.path());
+        assert!(chunk.segments.iter().all(is_kept), "an import removes no file that the manifest lists");
         state.chunks.insert(id, chunk);
     }
 }

@@ -1,7 +1,9 @@
 //! Votes, outcomes, epochs, restarts.
 
 use super::*;
+use crate::manifest::ChunkEdit;
 use proto::{Reaction, SqlState, TxnOutcome};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 #[test]
 fn a_store_is_bound_once() {
@@ -219,4 +221,30 @@ fn threads_commit_while_chunks_are_sealed() {
     vfs.restart();
     let store = try_open(&vfs).unwrap();
     assert_eq!(read(&store, 1, u64::MAX).unwrap().len() + read(&store, 2, u64::MAX).unwrap().len(), 160);
+}
+
+#[test]
+fn a_broken_invariant_stops_the_store_and_loses_nothing() {
+    let breaches: [fn(&Store); 2] = [
+        |store| {
+            store.core.state.lock().chunks.get_mut(&ReplicaId(1)).unwrap().sealed_before = Lsn(u64::MAX);
+            store.commit(txn(2), CommitSeq(6), CommitMode::Prepared).ok();
+        },
+        |store| {
+            let unlisted = ChunkEdit { removed: vec![77], ..ChunkEdit::new(ReplicaId(1), layout()) };
+            let edit = Edit { chunks: vec![unlisted], ..Edit::default() };
+            store.core.edit_manifest(&mut store.core.durable.lock(), edit).ok();
+        },
+    ];
+    for breach in breaches {
+        let (vfs, store) = new_store();
+        insert(&store, 1, 5, 1, &[row(1, "a", 1.0, 1)]).unwrap();
+        store.stage(txn(2), SubTxn::FIRST, vec![write(1, &[row(2, "a", 2.0, 2)])]).unwrap();
+        store.prepare(txn(2)).unwrap();
+        assert!(catch_unwind(AssertUnwindSafe(|| breach(&store))).is_err());
+        assert!(matches!(read(&store, 1, 100), Err(StorageError::Poisoned(_))));
+        let store = after_crash(&vfs, store);
+        store.commit(txn(2), CommitSeq(6), CommitMode::Prepared).unwrap();
+        assert_eq!(read(&store, 1, 100).unwrap().len(), 2);
+    }
 }
