@@ -123,6 +123,7 @@ impl Sequence {
 
     fn publish(&self, state: &mut State) {
         let snapshot = state.snapshot();
+        assert!(snapshot >= self.snapshot(), "the snapshot never goes back");
         self.snapshot.store(snapshot.0, Ordering::SeqCst);
         while let Some(passed) = state.awaited.first_entry().filter(|first| *first.key() <= snapshot) {
             passed.remove();

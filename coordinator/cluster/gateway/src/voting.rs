@@ -124,6 +124,7 @@ impl Voting {
             self.state = State::Voting(votes);
             return Vec::new();
         }
+        assert!(self.participants.iter().all(|node| votes.contains_key(node)), "every participant has voted");
         match votes.into_values().find_map(Result::err) {
             None => self.send(Protocol::TwoPhase),
             Some(no) => self.abort(no),

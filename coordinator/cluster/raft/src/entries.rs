@@ -140,7 +140,7 @@ impl Entries {
 
     /// A snapshot of our own, of an index that was applied.
     pub(super) fn compact(&mut self, index: u64, state: Bytes) {
-        assert!(index >= self.meta().index && index <= self.state.commit, "a snapshot is of what is committed");
+        self.assert_compactable(index);
         let term = self.term_of(index).expect("an index between the snapshot and the last entry");
         // Only founders may replay the log from its beginning. A newcomer's first state may be that of another release.
         let until = index.saturating_sub(ENTRIES_KEPT).max(if self.needs_snapshot() { 2 } else { 0 });
@@ -149,6 +149,10 @@ impl Entries {
             let entry = self.entries.pop_front().expect("entries reach up to the last");
             self.truncated = (entry.index, entry.term);
         }
+    }
+
+    pub(super) fn assert_compactable(&self, index: u64) {
+        assert!(index >= self.meta().index && index <= self.state.commit, "a snapshot is of what is committed");
     }
 
     fn meta(&self) -> &SnapshotMetadata {

@@ -8,6 +8,11 @@
 //! 2. It lists the layers. Those of a backup that begins later are not in the list.
 //! 3. It removes all markers. A backup that began earlier now fails, or has written its manifest.
 //! 4. It reads the manifests that are there, and removes the listed layers that none of them names.
+//!
+//! Doubtful cases
+//! - A manifest is damaged. It does not count as a kept backup, and no layer is removed while it is there.
+//! - The newest backups have left chunks out. The newest complete one stays too.
+//! - A backup is not known to be of this cluster. It stays.
 
 use super::layer::Damaged;
 use super::manifest::Entry;
@@ -52,6 +57,7 @@ pub async fn run(
             removed.push(entry);
         }
     }
+    assert!(!removed.contains(made), "the backup that was just made stays");
     // The oldest goes first, so that an interruption leaves no hole in the period that can be restored.
     for entry in removed.iter().rev() {
         repository.remove(&entry.path()).await?;

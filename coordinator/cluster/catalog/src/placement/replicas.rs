@@ -8,6 +8,10 @@
 //!                      └──────▶  garbage  ◀────────┘   Remove; Renew, which adds a new number
 //! ```
 //! This is also the list of what is to be done: there is no other record of copies and moves under way.
+//!
+//! Doubtful cases of a removal
+//! - The other replicas fell behind after the removal was planned. A change that leaves none in sync is refused in its commit.
+//! - A move ends while a third replica is behind. The source stays, because it is the second copy of what that one has missed.
 
 use crate::{CatalogChange, CatalogState, ChunkKey, ReplicaChange, errors};
 use definitions::{ChunkDef, Replica, ReplicaState, TableDef};

@@ -11,6 +11,11 @@
 //! - The log is durable up to CATALOG's position before CATALOG is: positions never come again, and a log that ends
 //!   before it, or starts behind it, is refused.
 //! - The newest term, vote and commit index are in the last record, or in CATALOG when none counts.
+//!
+//! Doubtful cases of a compaction
+//! - A record has entries on both sides of the snapshot. It stays, with all records after it.
+//! - The process dies between the snapshot and the cut. A start ignores the records before CATALOG's position.
+//! - A follower lacks entries that were cut. It is sent the snapshot.
 
 mod record;
 mod snapshot;
@@ -176,6 +181,7 @@ impl Disk {
     /// # Errors
     /// A full disk changes nothing. Any other error: the member must stop.
     pub fn compact(&mut self, entries: &Entries, index: u64, state: Bytes) -> Result<(), StorageError> {
+        entries.assert_compactable(index);
         let term = entries.term_of(index).expect("what was applied is in the log");
         let mut snapshot = Entries::new(entries.configuration.clone(), index, term, state);
         snapshot.state = entries.state.clone();

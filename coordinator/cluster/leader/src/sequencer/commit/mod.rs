@@ -191,6 +191,7 @@ impl Ending {
         }
         match output {
             Output::Abort(node) => {
+                assert!(self.appended.is_none(), "a transaction whose decision may be in the log is never aborted");
                 let link = self.links[&node].clone();
                 self.call(async move { Input::Aborted(node, link.abort(id).await) });
             }
@@ -219,6 +220,8 @@ impl Ending {
                 }
             }
             Output::Commit(node, seq, mode) => {
+                let decided = self.appended.as_ref().map(|appended| appended.seq);
+                assert_eq!(decided, (mode == CommitMode::Prepared).then_some(seq), "a node is told what the log says");
                 let link = self.links[&node].clone();
                 let unsent = self.request.rows.take();
                 self.call(async move {

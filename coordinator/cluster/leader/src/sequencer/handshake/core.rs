@@ -10,6 +10,10 @@
 //! Invariants
 //! - `Up` is said in the same look at `Owed` that found nothing left to tell.
 //! - Only what cannot be decided any more is aborted: of an earlier epoch, or over here, and without a decision.
+//!
+//! Doubtful cases
+//! - A transaction was decided after the node gave its status. `Owed` is consulted again just before each abort.
+//! - A commit in one round may have happened. The node then refuses the abort, and is asked for the outcome.
 
 use crate::sequencer::census::Census;
 use crate::sequencer::state::Owed;

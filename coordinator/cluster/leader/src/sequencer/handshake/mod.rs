@@ -5,6 +5,12 @@
 //! the catalog counts on (`acknowledged`), and every transaction it holds in doubt that is not running here was told
 //! its outcome. A decision that becomes durable while a node comes up is either seen by the handshake's last look,
 //! under the lock of `owed`, or its own commit sees the node up and tells it.
+//!
+//! Doubtful cases of `drop_garbage`
+//! - A reader, or the history, has a snapshot from before the drop. The chunk stays until that is released.
+//! - The node is down, or has not heard of a decision. Its garbage waits, so that no commit arrives after the drop.
+//! - A catalog of an earlier release lists a replica that is also garbage. `unlisted` spares it.
+//! - The leader dies before `ForgetGarbage`. The next one drops the replicas again, which changes nothing.
 
 pub(crate) mod core;
 

@@ -2,13 +2,21 @@
 //!
 //! A claim is an empty object with a random name, which is committed before it is written. So after the directories of a cluster
 //! were copied, each of the two soon sees a claim that it does not know.
+//!
+//! Doubtful cases
+//! - An object belongs to no known set. It stays, because a copy of the cluster may have written it.
+//! - An upload ends after its set was swept. The second sweep removes its objects.
+//! - This leader has been deposed. `claims` confirms the leadership before each round, and a retired set is never used again.
+//! - The clock is not trusted. No wait begins or ends.
+//! - A deletion fails halfway. The set stays retired, and is swept again.
 
 use crate::sequencer::Sequencer;
 use bytes::Bytes;
 use catalog::{CatalogChange, RetiredSet, TierChange};
 use cluster::clocks::Verdict;
 use proto::failpoint::Bug;
-use proto::{Result, Rng};
+use proto::tier::ObjectSet;
+use proto::{Error, Result, Rng};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -124,7 +132,7 @@ impl Sequencer {
         });
         let (mut swept, mut outcome) = (Vec::new(), Ok(due.len()));
         for retired in due {
-            if let Err(error) = self.delete_folder(&retired.set.prefix()).await {
+            if let Err(error) = self.delete_set(retired.set).await {
                 // It waits again, so that a set that cannot be deleted does not hold up the others.
                 self.begin_waits(&[retired]).await?;
                 outcome = Err(error);
@@ -138,8 +146,12 @@ impl Sequencer {
         outcome
     }
 
-    async fn delete_folder(&self, folder: &str) -> Result<()> {
-        let keys = self.keys_in(folder).await?;
+    async fn delete_set(&self, set: ObjectSet) -> Result<()> {
+        // This is an error and no assertion, because the catalog may come from a backup.
+        if self.catalog().chunk_by_id(set.chunk).is_some_and(|chunk| chunk.sets().any(|(_, used)| used == set)) {
+            return Err(Error::internal(format!("chunk {} still uses the retired set {}", set.chunk, set.prefix())));
+        }
+        let keys = self.keys_in(&set.prefix()).await?;
         self.bucket()?.delete(&keys).await
     }
 

@@ -1,5 +1,11 @@
 //! Brings the replicas of one chunk after the other to their goal. Each try begins with what the catalog, the bucket and the nodes
 //! say, so whoever dies in the middle leaves nothing to clean up but a set that the catalog lists.
+//!
+//! Doubtful cases
+//! - A replica is down or behind. It may still read a former set, so the goal is not settled and the set is not retired.
+//! - The goal or the replicas change during a move. The commit of `Settle` compares both, and is refused.
+//! - A node restarts with an older directory. It lacks the marker that `confirm` has written, so it counts as stale.
+//! - A step that timed out arrives after a later one. The store refuses the lower version.
 
 use crate::sequencer::Sequencer;
 use crate::sequencer::state::PendingMove;
