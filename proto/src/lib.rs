@@ -44,6 +44,7 @@ pub mod serving;
 pub mod shortcut;
 pub mod shuffle;
 pub mod slots;
+mod sql_state;
 pub mod statistics;
 pub mod thrift;
 pub mod tier;
@@ -61,7 +62,7 @@ pub use data_node::{
     TxnStep, UniqueKey, WriteKind, WriteStream,
 };
 pub use env::{Clock, Rng, SystemClock, SystemRng};
-pub use error::{Error, Obstacle, Reaction, Result, SqlState};
+pub use error::{Error, Obstacle, Reaction, Result};
 pub use ids::{
     ChunkId, ClusterId, ColumnId, CommitSeq, NodeName, OwnChanges, QueryId, ReplicaId, SubTxn, TableId, Tid, TxnId,
 };
@@ -80,6 +81,7 @@ pub use scan::window::ScanWindow;
 pub use shortcut::{Shortcut, Shortcuts};
 pub use shuffle::{FetchRequest, NodeAddress, Publisher, Publishers, PublishingNode, Shuffle, ShuffledInput};
 pub use slots::{SLOTS_COUNT, Slot, SlotSet};
+pub use sql_state::SqlState;
 pub use time::{TimeRange, TimeSlicing};
 pub use time_ranges::TimeRanges;
 

@@ -91,7 +91,7 @@ const UNDONE: &[(&str, &str)] =
     &[("todo", "!("), ("unimplemented", "!("), ("#[ign", "ore]"), ("println", "!(\"skipped"), ("dbg", "!(")];
 const WAITING: (&str, &str) = ("sle", "ep(");
 /// There time passes as a fault of the simulated network.
-const DELAYS: &str = "tests/it/simulation/dice.rs";
+const DELAYS: &str = "tests/it/simulation/network.rs";
 /// A test of a server that hangs must not take all others with it.
 const UNWATCHED: &str = "#[tokio::test";
 

@@ -104,7 +104,7 @@ impl CopyFiles for CopyDir {
 /// With PostgreSQL's codes.
 fn failure(what: &str, error: &io::Error) -> Error {
     let code = match error.kind() {
-        ErrorKind::NotFound => SqlState::new("58P01"),
+        ErrorKind::NotFound => SqlState::UNDEFINED_FILE,
         ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem => SqlState::INSUFFICIENT_PRIVILEGE,
         ErrorKind::IsADirectory | ErrorKind::NotADirectory => SqlState::WRONG_OBJECT_TYPE,
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => SqlState::DISK_FULL,

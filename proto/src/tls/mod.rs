@@ -150,7 +150,7 @@ fn no_members() -> io::Error {
 }
 
 fn unusable(what: impl std::fmt::Display) -> Error {
-    Error::new(SqlState::new("F0000"), what.to_string())
+    Error::new(SqlState::CONFIG_FILE_ERROR, what.to_string())
 }
 
 impl Current {

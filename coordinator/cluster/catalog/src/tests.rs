@@ -268,7 +268,7 @@ fn refusals_speak_postgres_and_leave_no_trace() {
     ];
     for (change, code, text) in cases {
         let error = state.apply(&change).unwrap_err();
-        assert_eq!((error.code, error.message.as_str()), (SqlState::new(code), text));
+        assert_eq!((error.code, error.message.as_str()), (SqlState::parse(code), text));
         assert_eq!(state, before, "{change:?} left a trace");
     }
     // One bad change takes the whole commit with it.
@@ -305,7 +305,7 @@ fn rights_come_from_ownership_grants_and_membership() {
     assert!(state.may("postgres", table, Privilege::Delete));
     assert!(state.may_use_node("alice", state.node(&"dn1".into()).unwrap()));
     let circle = CatalogChange::GrantRole { role: "alice".to_owned(), member: "readers".to_owned() };
-    assert_eq!(state.apply(&circle).unwrap_err().code, SqlState::new("0LP01"));
+    assert_eq!(state.apply(&circle).unwrap_err().code, SqlState::INVALID_GRANT_OPERATION);
 }
 
 #[test]

@@ -3,15 +3,13 @@
 use crate::errors::refused;
 use catalog::{CatalogChange, CatalogState};
 use definitions::ChunkDef;
-use proto::{ChunkId, CommitSeq, CommitTimes, Error, Lsn, SqlState};
+use proto::{ChunkId, CommitSeq, CommitTimes, Error, Lsn};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Each record of the holds has all of them.
 pub const SLOTS_MAX: usize = 64;
-/// For a slot that somebody else is using.
-pub const OBJECT_IN_USE: SqlState = SqlState::new("55006");
 
 /// A gateway's number for one use of a slot. The slot is its own until it releases the token, or its lease ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -81,7 +81,7 @@ impl Scheduler {
         let catalog = self.cluster.catalog();
         let (Some(job), mut history) = (catalog.job(id), History::of(&catalog, id).unwrap_or_default()) else { return };
         let outcome = if history.running() {
-            Err(Error::new(SqlState::new("XX000"), "job crash detected, see server logs"))
+            Err(Error::new(SqlState::INTERNAL_ERROR, "job crash detected, see server logs"))
         } else if job.scheduled {
             history.start(self.clock.now_us());
             self.run_once(job, &history).await

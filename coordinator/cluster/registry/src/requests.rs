@@ -48,7 +48,7 @@ impl<T> Collected<T> {
     /// For the client, one for each silent server.
     pub fn warnings(&self) -> Vec<Notice> {
         let text = |server: &u64| format!("server {server} does not answer, so its sessions are left out");
-        self.silent.iter().map(|server| Notice::warning(SqlState::new("01000"), text(server))).collect()
+        self.silent.iter().map(|server| Notice::warning(SqlState::WARNING, text(server))).collect()
     }
 
     fn map<U>(self, combine: impl FnOnce(T) -> U) -> Collected<U> {

@@ -16,7 +16,7 @@ pub(crate) fn samples(columns: &[String], rows: &[TextRow]) -> Result<Vec<Sample
         let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
         if !is_plain || name.starts_with(|first: char| first.is_ascii_digit()) {
             let text = format!("column \"{name}\" needs a name of letters, digits and _ to become a label");
-            return Err(Error::new(SqlState::new("42602"), text));
+            return Err(Error::new(SqlState::INVALID_NAME, text));
         }
         if columns[..at].contains(name) {
             return Err(Error::new(SqlState::DUPLICATE_COLUMN, format!("two columns have the name \"{name}\"")));

@@ -63,7 +63,8 @@ struct Tick<'a> {
 
 /// Whether the same work may succeed in a moment, as after a failover.
 pub(crate) fn may_pass(error: &Error) -> bool {
-    ["08", "40", "57P", "72", "53200", "53300"].iter().any(|start| error.code.as_str().starts_with(start))
+    matches!(error.code, SqlState::OUT_OF_MEMORY | SqlState::TOO_MANY_CONNECTIONS)
+        || ["08", "40", "57P", "72"].iter().any(|start| error.code.as_str().starts_with(start))
 }
 
 impl Attempt<'_> {

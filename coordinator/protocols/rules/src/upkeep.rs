@@ -69,6 +69,7 @@ pub(crate) async fn run(context: &Context) {
 /// In one transaction, as the oldest superuser that can log in.
 async fn as_superuser(context: &Context, catalog: &CatalogState, database: &str, sql: &str) -> Result<()> {
     let oldest = catalog.roles().filter(|role| role.superuser && role.login).min_by_key(|role| role.oid);
-    let role = oldest.ok_or_else(|| Error::new(SqlState::INVALID_AUTHORIZATION, "no superuser can log in"))?;
+    let role =
+        oldest.ok_or_else(|| Error::new(SqlState::INVALID_AUTHORIZATION_SPECIFICATION, "no superuser can log in"))?;
     context.open(&role.name, database, &SETTINGS)?.run(sql).await
 }

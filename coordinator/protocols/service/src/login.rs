@@ -44,7 +44,10 @@ impl Logins {
             Some(role_oid) => Ok(Login { user: user.to_owned(), role_oid, verifier }),
             None => {
                 check_text(user)?;
-                Err(Error::new(SqlState::INVALID_AUTHORIZATION, format!("role \"{user}\" does not exist")))
+                Err(Error::new(
+                    SqlState::INVALID_AUTHORIZATION_SPECIFICATION,
+                    format!("role \"{user}\" does not exist"),
+                ))
             }
         };
         let (verifier, known) = match front.authentication(user, database, origin) {
@@ -55,8 +58,9 @@ impl Logins {
             }
             Authentication::Scram { verifier, known } => (verifier, known),
         };
-        let password =
-            password.ok_or_else(|| Error::new(SqlState::INVALID_AUTHORIZATION, "no user name and password given"))?;
+        let password = password.ok_or_else(|| {
+            Error::new(SqlState::INVALID_AUTHORIZATION_SPECIFICATION, "no user name and password given")
+        })?;
         let text = verifier.to_string();
         let digest =
             hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, text.as_bytes()), password.as_bytes()).as_ref().to_vec();
@@ -87,7 +91,7 @@ pub fn check_same_role(front: &dyn Connector, user: &str, role_oid: Option<u32>)
     if front.role_oid(user) == role_oid {
         return Ok(());
     }
-    Err(Error::new(SqlState::INVALID_AUTHORIZATION, "the role has been dropped: log in again"))
+    Err(Error::new(SqlState::INVALID_AUTHORIZATION_SPECIFICATION, "the role has been dropped: log in again"))
 }
 
 /// A role that has logged in, and what it has proved.
@@ -126,7 +130,7 @@ impl Login {
     /// `28000` if the role has been dropped, if the rules refuse the call, or if they ask for a password that was not given or
     /// has changed; `57P03` where nobody is let in.
     pub fn check(&self, front: &dyn Connector, database: &str, origin: &Origin) -> Result<()> {
-        let refusal = |text: &str| Err(Error::new(SqlState::INVALID_AUTHORIZATION, text));
+        let refusal = |text: &str| Err(Error::new(SqlState::INVALID_AUTHORIZATION_SPECIFICATION, text));
         match (front.authentication(&self.user, database, origin), &self.verifier) {
             (Authentication::Refuse(error), _) => Err(error),
             (Authentication::Trust, _) => self.check_role(front),

@@ -24,7 +24,7 @@ impl Notice {
     /// `NOTICE` with SQLSTATE `00000`.
     #[expect(clippy::self_named_constructors, reason = "a notice is also one of the severities of a Notice")]
     pub fn notice(message: impl Into<String>) -> Notice {
-        let code = SqlState::new("00000");
+        let code = SqlState::SUCCESSFUL_COMPLETION;
         Notice { severity: Severity::Notice, code, message: message.into(), detail: None, hint: None }
     }
 

@@ -121,13 +121,13 @@ pub async fn drop(session: &mut dyn Context, name: &str, if_exists: bool) -> Res
     };
     session.check_owner_of("database", name, &database.owner).await?;
     if name == session.database() {
-        return Err(Error::new(SqlState::new("55006"), "cannot drop the currently open database"));
+        return Err(Error::new(SqlState::OBJECT_IN_USE, "cannot drop the currently open database"));
     }
     let others = session.sessions_count(name).await?;
     if others > 0 {
         let message = format!("database \"{name}\" is being accessed by other users");
         let detail = format!("There {} using the database.", plural(others));
-        return Err(Error::new(SqlState::new("55006"), message).detail(detail));
+        return Err(Error::new(SqlState::OBJECT_IN_USE, message).detail(detail));
     }
     session.change(CatalogChange::DropDatabase(name.to_owned())).await
 }
@@ -142,7 +142,7 @@ fn plural(sessions: usize) -> String {
 fn checked_schema_name(name: String) -> Result<String> {
     let name = checked_name(name)?;
     if name.starts_with("pg_") {
-        return Err(Error::new(SqlState::new("42939"), format!("unacceptable schema name \"{name}\""))
+        return Err(Error::new(SqlState::RESERVED_NAME, format!("unacceptable schema name \"{name}\""))
             .detail("The prefix \"pg_\" is reserved for system schemas."));
     }
     Ok(name)

@@ -53,7 +53,7 @@ pub fn checked_name(name: String) -> Result<String> {
     }
     if name.len() > NAME_BYTES_MAX {
         let message = format!("identifier \"{name}\" is longer than {NAME_BYTES_MAX} bytes");
-        return Err(Error::new(SqlState::new("42622"), message));
+        return Err(Error::new(SqlState::NAME_TOO_LONG, message));
     }
     Ok(name)
 }

@@ -33,7 +33,10 @@ pub fn id_at(position: usize) -> ColumnId {
 
 pub fn check_columns_count(count: usize) -> Result<()> {
     if count > COLUMNS_COUNT_MAX {
-        return Err(Error::new(SqlState::new("54011"), format!("tables can have at most {COLUMNS_COUNT_MAX} columns")));
+        return Err(Error::new(
+            SqlState::TOO_MANY_COLUMNS,
+            format!("tables can have at most {COLUMNS_COUNT_MAX} columns"),
+        ));
     }
     Ok(())
 }

@@ -254,7 +254,7 @@ impl Catalogs {
         };
         let (found, oid) = (first(&takes), column_of("pg_proc", "oid"));
         if types.is_none() && first(&|row| row[oid].as_int() != found).is_some() {
-            return Err(Error::new(SqlState::new("42725"), format!("more than one function named \"{text}\"")));
+            return Err(Error::new(SqlState::AMBIGUOUS_FUNCTION, format!("more than one function named \"{text}\"")));
         }
         Ok(found)
     }

@@ -64,8 +64,12 @@ impl RowChecks {
         if target.checks.is_empty() {
             return Ok(RowChecks::default());
         }
-        let violated =
-            |view| Error::new(SqlState::new("44000"), format!("new row violates check option for view \"{view}\""));
+        let violated = |view| {
+            Error::new(
+                SqlState::WITH_CHECK_OPTION_VIOLATION,
+                format!("new row violates check option for view \"{view}\""),
+            )
+        };
         let (exprs, errors): (Vec<_>, Vec<_>) =
             target.checks.iter().map(|(view, condition)| (condition.clone(), violated(view))).unzip();
         Ok(RowChecks(vec![(RowExpressions::new(session, &exprs, &target.columns).await?, errors)]))

@@ -108,7 +108,7 @@ impl Accumulator for Counts {
             }
             if [value, min, max].iter().any(|part| part.value(row).is_nan()) {
                 let message = "operand, lower bound, and upper bound cannot be NaN";
-                return Err(raise(Error::new(SqlState::new("2201G"), message)));
+                return Err(raise(Error::new(SqlState::INVALID_ARGUMENT_FOR_WIDTH_BUCKET_FUNCTION, message)));
             }
             let count = buckets.value(row);
             if !(1..=BUCKETS_MAX).contains(&count) {

@@ -119,7 +119,10 @@ impl Summary {
     pub fn decode(bytes: &[u8]) -> Outcome<Summary> {
         let summary = bytes.strip_prefix(HEAD).and_then(|body| postcard::from_bytes(body).ok());
         summary.ok_or_else(|| {
-            Stop::Failed(Error::new(SqlState::new("22P03"), "the value is not a summary of a hyperfunction"))
+            Stop::Failed(Error::new(
+                SqlState::INVALID_BINARY_REPRESENTATION,
+                "the value is not a summary of a hyperfunction",
+            ))
         })
     }
 

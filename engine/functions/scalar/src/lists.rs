@@ -7,12 +7,9 @@ use arrow::datatypes::{DataType, Field, FieldRef};
 use arrow::row::{RowConverter, Rows, SortField};
 use datafusion::common::Result;
 use datafusion::logical_expr::ReturnFieldArgs;
-use proto::SqlState;
 use std::ops::Range;
 use std::sync::Arc;
 use types::PG_TYPE;
-
-pub const ARRAY_SUBSCRIPT: SqlState = SqlState::new("2202E");
 
 pub(crate) fn element(list: &DataType) -> Option<&FieldRef> {
     match list {

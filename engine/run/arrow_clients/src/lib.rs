@@ -87,7 +87,8 @@ pub fn outgoing(array: &ArrayRef, ty: &PgType, context: &TimeContext, forms: For
         return convert(array, &wanted, Zone::UTC, 0).map_err(from_datafusion);
     }
     if let DataType::Timestamp(TimeUnit::Nanosecond, _) = wanted {
-        let outside = |_| Error::new(SqlState::new("22008"), "a time before 1677 or after 2262 has no nanoseconds");
+        let outside =
+            |_| Error::new(SqlState::DATETIME_FIELD_OVERFLOW, "a time before 1677 or after 2262 has no nanoseconds");
         return exact(array, &wanted).map_err(outside);
     }
     if let (DataType::Decimal128(..), false) = (&wanted, matches!(array.data_type(), DataType::Decimal128(..))) {

@@ -53,7 +53,7 @@ impl Binder<'_> {
         }
         if !value.ty.same_as(ty) && cast_context(&value.ty, ty).is_none() {
             let message = format!("cannot cast type {} to {}", type_name(&value.ty), type_name(ty));
-            return Err(Error::new(SqlState::new("42846"), message));
+            return Err(Error::new(SqlState::CANNOT_COERCE, message));
         }
         if value.ty.has_fields() && matches!(ty, PgType::Row(_)) {
             return self.packed(value, ty, Coercion::Explicit);
@@ -177,7 +177,7 @@ impl Binder<'_> {
     /// A row as a value of the named composite type `ty`.
     fn packed(&mut self, row: Expr, ty: &PgType, context: Coercion) -> Result<Expr> {
         let refused = |detail: String| {
-            Error::new(SqlState::new("42846"), format!("cannot cast type record to {ty}")).detail(detail)
+            Error::new(SqlState::CANNOT_COERCE, format!("cannot cast type record to {ty}")).detail(detail)
         };
         let (given, wanted) = (row.ty.row_fields().unwrap_or_default(), ty.row_fields().unwrap_or_default());
         if given.len() != wanted.len() {
@@ -223,7 +223,7 @@ impl Binder<'_> {
                 let own = self.parameters[at].get_or_insert_with(|| parameter_type(ty)).clone();
                 if !own.same_as(ty) && cast_context(&own, ty).is_none() {
                     let message = format!("inconsistent types deduced for parameter ${}", at + 1);
-                    let error = Error::new(SqlState::new("42P08"), message);
+                    let error = Error::new(SqlState::AMBIGUOUS_PARAMETER, message);
                     return Err(error.detail(format!("{} versus {}", type_name(&own), type_name(ty))));
                 }
                 self.convert(Expr::new(own, ExprKind::Parameter(at)).checked(None), ty)

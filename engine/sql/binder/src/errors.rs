@@ -7,27 +7,27 @@ use tree::signatures::Unresolved;
 use types::PgType;
 
 macro_rules! errors {
-    ($($name:ident $code:literal),* $(,)?) => {
+    ($($name:ident $code:path),* $(,)?) => {
         $(pub(crate) fn $name(message: impl Into<String>) -> Error {
-            Error::new(SqlState::new($code), message)
+            Error::new($code, message)
         })*
     };
 }
 
 errors!(
-    syntax "42601",
-    ambiguous_column "42702",
-    undefined_column "42703",
-    undefined_table "42P01",
-    duplicate_alias "42712",
-    grouping "42803",
-    mismatch "42804",
-    wrong_object "42809",
-    bad_reference "42P10",
-    indeterminate "42P18",
-    recursion "42P19",
-    windowing "42P20",
-    not_allowed "0A000",
+    syntax SqlState::SYNTAX_ERROR,
+    ambiguous_column SqlState::AMBIGUOUS_COLUMN,
+    undefined_column SqlState::UNDEFINED_COLUMN,
+    undefined_table SqlState::UNDEFINED_TABLE,
+    duplicate_alias SqlState::DUPLICATE_ALIAS,
+    grouping SqlState::GROUPING_ERROR,
+    mismatch SqlState::DATATYPE_MISMATCH,
+    wrong_object SqlState::WRONG_OBJECT_TYPE,
+    bad_reference SqlState::INVALID_COLUMN_REFERENCE,
+    indeterminate SqlState::INDETERMINATE_DATATYPE,
+    recursion SqlState::INVALID_RECURSION,
+    windowing SqlState::WINDOWING_ERROR,
+    not_allowed SqlState::FEATURE_NOT_SUPPORTED,
 );
 
 /// A type as messages name it.
@@ -52,7 +52,7 @@ fn unresolved(kind: &str, missing: String, ambiguous: String, why: Unresolved) -
     match why {
         Unresolved::NoMatch => Error::new(SqlState::UNDEFINED_FUNCTION, missing)
             .hint(format!("No {kind} matches the given name and argument types. {ADVICE}")),
-        Unresolved::Ambiguous => Error::new(SqlState::new("42725"), ambiguous)
+        Unresolved::Ambiguous => Error::new(SqlState::AMBIGUOUS_FUNCTION, ambiguous)
             .hint(format!("Could not choose a best candidate {kind}. {ADVICE}")),
         Unresolved::Polymorphic => mismatch("could not determine polymorphic type because input has type unknown"),
     }

@@ -310,7 +310,7 @@ impl Binder<'_> {
                 (found, None) => return Ok(found),
                 (Some(_), Some(_)) => {
                     let message = format!("table reference \"{name}\" is ambiguous");
-                    return Err(proto::Error::new(proto::SqlState::new("42P09"), message));
+                    return Err(proto::Error::new(proto::SqlState::AMBIGUOUS_ALIAS, message));
                 }
             }
         }

@@ -150,5 +150,5 @@ pub fn type_name(text: &str) -> Result<TypeName> {
 /// `42602` for any other text.
 pub fn qualified_name(text: &str) -> Result<(Option<String>, String)> {
     let name = read(text, |parser| parser.qualified_name());
-    name.map(|name| name.schema_and_name()).map_err(|_| Error::new(SqlState::new("42602"), "invalid name syntax"))
+    name.map(|name| name.schema_and_name()).map_err(|_| Error::new(SqlState::INVALID_NAME, "invalid name syntax"))
 }

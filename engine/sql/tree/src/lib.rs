@@ -13,7 +13,6 @@
 //! - A constant means the same in every session.
 
 mod change;
-mod conditions;
 mod dependencies;
 pub mod derived;
 mod expr;
@@ -34,7 +33,6 @@ mod walk;
 mod write;
 
 pub use change::*;
-pub use conditions::condition_code;
 pub use dependencies::Dependencies;
 pub use expr::*;
 pub use locks::{LockStrength, LockWait, RowLock, SKIPPED_GUESSES, SKIPPED_ROWS_MAX};

@@ -62,7 +62,7 @@ pub(super) fn split_nested(text: &str) -> Result<(Vec<usize>, Vec<Element>)> {
     if body.starts_with('[') {
         let (bounds, rest) = split_bounds(body).ok_or_else(|| malformed("Array dimensions are not [m:n]=."))?;
         if bounds.iter().any(|(lower, upper)| upper < lower) {
-            return Err(Error::new(SqlState::new("2202E"), "upper bound cannot be less than lower bound"));
+            return Err(Error::new(SqlState::ARRAY_SUBSCRIPT_ERROR, "upper bound cannot be less than lower bound"));
         }
         let (lengths, elements) = split_nested(rest)?;
         let declared = bounds.iter().map(|(lower, upper)| upper.abs_diff(*lower) as usize + 1);

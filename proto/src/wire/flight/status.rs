@@ -11,14 +11,20 @@ const TEXT_BYTES_MAX: usize = 2 << 10;
 
 /// Never `UNAVAILABLE`: clients send such a call again by themselves, and it may have changed something.
 fn code(state: SqlState) -> Code {
-    match state.as_str() {
-        "42501" => Code::PermissionDenied,
-        "57014" => Code::Cancelled,
-        "0A000" => Code::Unimplemented,
-        "23505" | "42P07" | "42P06" | "42710" => Code::AlreadyExists,
-        "42P01" | "3D000" | "3F000" | "02000" => Code::NotFound,
-        "40001" | "40P01" => Code::Aborted,
-        state => match &state[..2] {
+    match state {
+        SqlState::INSUFFICIENT_PRIVILEGE => Code::PermissionDenied,
+        SqlState::QUERY_CANCELED => Code::Cancelled,
+        SqlState::FEATURE_NOT_SUPPORTED => Code::Unimplemented,
+        SqlState::UNIQUE_VIOLATION
+        | SqlState::DUPLICATE_TABLE
+        | SqlState::DUPLICATE_SCHEMA
+        | SqlState::DUPLICATE_OBJECT => Code::AlreadyExists,
+        SqlState::UNDEFINED_TABLE
+        | SqlState::INVALID_CATALOG_NAME
+        | SqlState::INVALID_SCHEMA_NAME
+        | SqlState::NO_DATA => Code::NotFound,
+        SqlState::SERIALIZATION_FAILURE | SqlState::DEADLOCK_DETECTED => Code::Aborted,
+        state => match state.class() {
             "28" => Code::Unauthenticated,
             "53" | "54" => Code::ResourceExhausted,
             "08" | "57" | "58" | "XX" => Code::Internal,
@@ -72,12 +78,12 @@ mod tests {
 
     #[test]
     fn a_status_tells_the_client_what_to_do() {
-        let of = |state: &'static str| to_status(Error::new(SqlState::new(state), "text").hint("do it")).code();
+        let of = |state: &'static str| to_status(Error::new(SqlState::parse(state), "text").hint("do it")).code();
         assert_eq!(of("28P01"), Code::Unauthenticated);
         assert_eq!(of("40001"), Code::Aborted);
         assert_eq!(of("42601"), Code::InvalidArgument);
         assert_eq!(of("08006"), Code::Internal, "an UNAVAILABLE would be sent again");
-        let status = to_status(Error::new(SqlState::new("42601"), "ü".repeat(5000)));
+        let status = to_status(Error::new(SqlState::SYNTAX_ERROR, "ü".repeat(5000)));
         assert!(status.message().len() < 3000 && status.message().ends_with("… [42601]"));
     }
 }

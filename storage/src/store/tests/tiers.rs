@@ -254,7 +254,7 @@ fn commits_during_moves_neither_fail_nor_get_lost() {
                 assert_eq!(read(&store, 1, seq(1_000_000)).unwrap().len(), rows.len());
             }
             let moved = mover.join().unwrap();
-            assert!(moved.is_ok() || code(moved) == SqlState::new("55006"));
+            assert!(moved.is_ok() || code(moved) == SqlState::OBJECT_IN_USE);
         });
     }
     vfs.restart();

@@ -66,7 +66,8 @@ impl CatalogState {
     pub fn check_rules_can_run(&self, owner: &str, database: &str) -> Result<()> {
         if !self.role(owner)?.login || !self.may_in_database(owner, database, Right::Connect) {
             let text = format!("rules run as role \"{owner}\", which cannot log in to database \"{database}\"");
-            return Err(Error::new(SqlState::INVALID_AUTHORIZATION, text).hint("Give the role LOGIN and CONNECT."));
+            return Err(Error::new(SqlState::INVALID_AUTHORIZATION_SPECIFICATION, text)
+                .hint("Give the role LOGIN and CONNECT."));
         }
         self.check_usage(owner, database, "public")?;
         let name = RuleGroup::STATE_TABLE;

@@ -412,7 +412,7 @@ impl CatalogState {
         self.role(member)?;
         if self.memberships(role).contains(member) {
             let text = format!("role \"{member}\" is a member of role \"{role}\"");
-            return Err(Error::new(SqlState::new("0LP01"), text));
+            return Err(Error::new(SqlState::INVALID_GRANT_OPERATION, text));
         }
         self.edit_role(member)?.member_of.insert(role.to_owned());
         Ok(())

@@ -477,7 +477,7 @@ impl CatalogState {
 }
 
 fn too_many_columns() -> Error {
-    Error::new(SqlState::new("54011"), format!("tables can have at most {COLUMNS_MAX} columns"))
+    Error::new(SqlState::TOO_MANY_COLUMNS, format!("tables can have at most {COLUMNS_MAX} columns"))
 }
 
 fn check_columns(columns: &[ColumnDef]) -> Result<()> {

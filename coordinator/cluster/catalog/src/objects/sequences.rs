@@ -62,7 +62,7 @@ impl SequenceDef {
     pub fn exhausted(&self) -> Error {
         let (which, bound) = if self.increment > 0 { ("maximum", self.max) } else { ("minimum", self.min) };
         let text = format!("nextval: reached {which} value of sequence \"{}\" ({bound})", self.name);
-        Error::new(SqlState::new("2200H"), text)
+        Error::new(SqlState::SEQUENCE_GENERATOR_LIMIT_EXCEEDED, text)
     }
 
     /// The default of a column of type `ty` that takes its values from here.

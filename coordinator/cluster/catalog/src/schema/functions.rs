@@ -95,11 +95,11 @@ impl CatalogState {
         let alike = namesakes.filter(|other| is_alike(other)).collect::<Vec<_>>();
         if alike.iter().any(|other| other.has_domains_of(&def.arguments)) {
             if !def.is_callable() {
-                let code = if def.is_cast() { SqlState::DUPLICATE_OBJECT } else { SqlState::new("42723") };
+                let code = if def.is_cast() { SqlState::DUPLICATE_OBJECT } else { SqlState::DUPLICATE_FUNCTION };
                 return Err(proto::Error::new(code, format!("{} already exists", def.described())));
             }
             let text = format!("function \"{}\" already exists with same argument types", def.name);
-            return Err(proto::Error::new(SqlState::new("42723"), text));
+            return Err(proto::Error::new(SqlState::DUPLICATE_FUNCTION, text));
         }
         self.functions.insert(def.oid, Arc::new(def.clone()));
         self.oid_taken(def.oid);

@@ -55,7 +55,7 @@ impl Router<'_> {
         let now = &self.defined(self.table.id)?.partition;
         if now.has_rules_below() && now.scheme != self.table.partition.scheme {
             let text = format!("the partitions of \"{}\" were changed while it was being written to", self.table.name);
-            return Err(Error::new(SqlState::new("55006"), text));
+            return Err(Error::new(SqlState::OBJECT_IN_USE, text));
         }
         let mut parts = Vec::new();
         for (leaf, numbers) in grouped(self.leaves(rows)?) {

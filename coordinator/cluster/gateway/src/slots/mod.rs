@@ -17,7 +17,7 @@ use crate::Cluster;
 use cluster::admin::AdminRequest;
 use cluster::leader::Notice;
 use cluster::runtime::sleep;
-use cluster::slots::{ListedSlot, NewSlot, OBJECT_IN_USE, SlotNotice, SlotRequest};
+use cluster::slots::{ListedSlot, NewSlot, SlotNotice, SlotRequest};
 use owned::Claim;
 use proto::{Error, Lsn, Positions, Result, SqlState};
 use std::sync::Arc;
@@ -55,7 +55,8 @@ impl Cluster {
     /// 42602, 42622 or 42710 for its name, 58P01 for its plugin, and 53400 for too many.
     pub async fn create_slot(self: &Arc<Self>, new: NewSlot, pid: i32) -> Result<OwnedSlot> {
         if !PLUGINS.contains(&new.plugin.as_str()) {
-            let error = Error::new(SqlState::new("58P01"), format!("output plugin \"{}\" does not exist", new.plugin));
+            let error =
+                Error::new(SqlState::UNDEFINED_FILE, format!("output plugin \"{}\" does not exist", new.plugin));
             return Err(error.hint("Use pgoutput or test_decoding."));
         }
         let claim = Claim::new(self, &new.name, self.positions().await?);
@@ -87,7 +88,7 @@ impl Cluster {
         loop {
             let request = AdminRequest::Slot(SlotRequest::Drop { name: name.to_owned(), pid });
             match self.admin_with_effect::<()>(request).await {
-                Err(error) if waits && error.code == OBJECT_IN_USE => sleep(DROP_INTERVAL).await,
+                Err(error) if waits && error.code == SqlState::OBJECT_IN_USE => sleep(DROP_INTERVAL).await,
                 outcome => return outcome,
             }
         }

@@ -168,7 +168,7 @@ impl Sequencer {
             Ok(position) => *reservations = [latest, Reservation { until, position: Some(position) }],
             // A gateway takes a missing id for the end of its lease, and a full log must not end that. The price is that
             // the ids of this time may be repeated if the leader is lost before the log has room again.
-            Err(error) if error.code == SqlState::DISK_FULL || error.code == SqlState::new("53000") => {}
+            Err(error) if error.code == SqlState::DISK_FULL || error.code == SqlState::INSUFFICIENT_RESOURCES => {}
             Err(error) => return Err(error),
         }
         Ok(*reservations)

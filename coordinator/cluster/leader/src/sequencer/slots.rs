@@ -215,15 +215,13 @@ impl Sequencer {
 }
 
 fn check_name(name: &str) -> Result<()> {
-    let error = |code, what: &str| Error::new(SqlState::new(code), format!("replication slot name \"{name}\" {what}"));
+    let error = |code, what: &str| Error::new(code, format!("replication slot name \"{name}\" {what}"));
     match name.len() {
-        0 => Err(error("42602", "is too short")),
-        length if length > NAME_BYTES_MAX => Err(error("42622", "is too long")),
+        0 => Err(error(SqlState::INVALID_NAME, "is too short")),
+        length if length > NAME_BYTES_MAX => Err(error(SqlState::NAME_TOO_LONG, "is too long")),
         _ if name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_')) => Ok(()),
-        _ => {
-            Err(error("42602", "contains invalid character")
-                .hint("Use only lower case letters, digits and underscores."))
-        }
+        _ => Err(error(SqlState::INVALID_NAME, "contains invalid character")
+            .hint("Use only lower case letters, digits and underscores.")),
     }
 }
 

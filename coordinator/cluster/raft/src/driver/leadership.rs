@@ -83,7 +83,7 @@ impl Leadership {
             return refuse(SqlState::DISK_FULL, "the disk of the coordinator's log is full");
         }
         if waiting.undecided_bytes > 0 && waiting.undecided_bytes + entry.len() > UNDECIDED_BYTES_MAX {
-            return refuse(SqlState::new("53000"), "too many commits wait for the coordinator's log");
+            return refuse(SqlState::INSUFFICIENT_RESOURCES, "too many commits wait for the coordinator's log");
         }
         if entry.len() > PROPOSAL_BYTES_MAX {
             let text = format!("a log record of {} bytes is longer than allowed", entry.len());

@@ -36,7 +36,7 @@ impl PgOutput {
         options.flag("messages", false)?;
         options.flag("streaming", false)?;
         let publications = names(&options.required("publication_names")?)
-            .ok_or_else(|| Error::new(SqlState::new("42602"), "invalid publication_names syntax"))?;
+            .ok_or_else(|| Error::new(SqlState::INVALID_NAME, "invalid publication_names syntax"))?;
         Ok(PgOutput { publications, is_binary: options.flag("binary", false)? })
     }
 }

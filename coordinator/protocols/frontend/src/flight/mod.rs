@@ -171,7 +171,7 @@ impl Flight {
             (Some(session), SessionKey::Token(_)) if now.saturating_sub(session.used()) < SESSION_AGE_MAX => session,
             (_, SessionKey::Token(_)) => {
                 let text = "this token is not known (any more): log in again";
-                return Err(Error::new(SqlState::INVALID_AUTHORIZATION, text));
+                return Err(Error::new(SqlState::INVALID_AUTHORIZATION_SPECIFICATION, text));
             }
         };
         if let Err(error) = session.admit(&caller.origin) {
@@ -346,7 +346,7 @@ impl FlightServer for Flight {
 
     async fn end_savepoint(&self, caller: &Caller, savepoint: &Bytes, end: FlightEnd) -> Result<()> {
         let session = self.session(caller).await?;
-        let unknown = || Error::new(SqlState::new("3B001"), "there is no such savepoint");
+        let unknown = || Error::new(SqlState::INVALID_SAVEPOINT_SPECIFICATION, "there is no such savepoint");
         let (length, rest) = savepoint.split_first().ok_or_else(unknown)?;
         let (transaction, name) = rest.split_at_checked(usize::from(*length)).ok_or_else(unknown)?;
         let name = quoted(std::str::from_utf8(name).map_err(|_| unknown())?);

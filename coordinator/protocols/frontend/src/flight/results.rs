@@ -244,7 +244,7 @@ fn read_on(rest: Rest, reader: Reader) -> impl Stream<Item = Result<RecordBatch>
                 biased;
                 () = transaction.over().cancelled() => {
                     let text = "the transaction ended before its rows were read";
-                    Err(Error::new(SqlState::new("25000"), text))
+                    Err(Error::new(SqlState::INVALID_TRANSACTION_STATE, text))
                 }
                 next = next => next,
             },

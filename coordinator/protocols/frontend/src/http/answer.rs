@@ -11,14 +11,11 @@ use service::NO_USAGE_ON_NODES;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// Of a body in a form that is not known. It never reaches a client of SQL.
-pub const UNKNOWN_MEDIA: SqlState = SqlState::new("0AH15");
-
 /// How long a client may leave a line of an answer unread.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub fn invalid(text: impl Into<String>) -> Error {
-    Error::new(SqlState::new("22P02"), text)
+    Error::new(SqlState::INVALID_TEXT_REPRESENTATION, text)
 }
 
 pub fn too_large(limit: usize, of: &str) -> Error {
@@ -69,14 +66,18 @@ pub async fn after_lines(
 
 /// Clients of InfluxDB 1 look at `error`, those of InfluxDB 2 at `code` and `message`.
 pub fn failure(error: &Error) -> Response {
-    let (status, code) = match (error.code.as_str(), &error.code.as_str()[..2]) {
-        _ if error.code == UNKNOWN_MEDIA => (StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported media type"),
+    let (status, code) = match (error.code, error.code.class()) {
+        _ if error.code == SqlState::UNSUPPORTED_MEDIA_TYPE => {
+            (StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported media type")
+        }
         (_, "28") => (StatusCode::UNAUTHORIZED, "unauthorized"),
-        ("42501", _) => (StatusCode::FORBIDDEN, "forbidden"),
-        ("TS170", _) if error.detail.as_deref() == Some(NO_USAGE_ON_NODES) => (StatusCode::FORBIDDEN, "forbidden"),
-        ("TS170", _) => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
-        ("3D000", _) => (StatusCode::NOT_FOUND, "not found"),
-        ("54000", _) => (StatusCode::PAYLOAD_TOO_LARGE, "request too large"),
+        (SqlState::INSUFFICIENT_PRIVILEGE, _) => (StatusCode::FORBIDDEN, "forbidden"),
+        (SqlState::INSUFFICIENT_DATA_NODES, _) if error.detail.as_deref() == Some(NO_USAGE_ON_NODES) => {
+            (StatusCode::FORBIDDEN, "forbidden")
+        }
+        (SqlState::INSUFFICIENT_DATA_NODES, _) => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
+        (SqlState::INVALID_CATALOG_NAME, _) => (StatusCode::NOT_FOUND, "not found"),
+        (SqlState::PROGRAM_LIMIT_EXCEEDED, _) => (StatusCode::PAYLOAD_TOO_LARGE, "request too large"),
         (_, "08" | "25" | "40" | "53" | "55" | "57" | "58") => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
         (_, "0A" | "21" | "22" | "23" | "2B" | "3F" | "42" | "54" | "P0") => (StatusCode::BAD_REQUEST, "invalid"),
         _ => (StatusCode::INTERNAL_SERVER_ERROR, "internal error"),

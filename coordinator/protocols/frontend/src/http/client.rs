@@ -117,7 +117,7 @@ impl Client {
             let prepared = sql_session.prepare(statement, types).await?;
             if prepared.params.len() != parameters.len() {
                 return Err(Error::new(
-                    SqlState::new("42P02"),
+                    SqlState::UNDEFINED_PARAMETER,
                     "the statement has parameters: write values in their places",
                 ));
             }

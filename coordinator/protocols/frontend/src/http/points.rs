@@ -62,7 +62,13 @@ pub fn literal(text: &str) -> String {
 }
 
 pub fn is_race(error: &Error) -> bool {
-    matches!(error.code.as_str(), "40001" | "40P01" | "42P07" | "42701")
+    matches!(
+        error.code,
+        SqlState::SERIALIZATION_FAILURE
+            | SqlState::DEADLOCK_DETECTED
+            | SqlState::DUPLICATE_TABLE
+            | SqlState::DUPLICATE_COLUMN
+    )
 }
 
 /// Who has won a race is not seen before his commit is on disk.
@@ -173,7 +179,10 @@ pub async fn defined(
             Ok(columns) => {
                 let lacking = lacking(wanted, &columns);
                 if let Some((name, _)) = lacking.iter().find(|(name, _)| existing.iter().any(|own| own == *name)) {
-                    return Err(Error::new(SqlState::new("428C9"), format!("column \"{name}\" is a generated column")));
+                    return Err(Error::new(
+                        SqlState::GENERATED_ALWAYS,
+                        format!("column \"{name}\" is a generated column"),
+                    ));
                 }
                 let Some(statement) = addition(&client.schema, table, &lacking) else { return Ok(columns) };
                 client.worker.sql_session().points()?.begin_adding_columns().await?;

@@ -1,6 +1,6 @@
 //! What a request says: who sends it, for which database, and its body unpacked.
 
-use super::answer::{UNKNOWN_MEDIA, invalid, too_large};
+use super::answer::{invalid, too_large};
 use super::memory::Memory;
 use axum::body::Body;
 use axum::http::request::Parts;
@@ -96,9 +96,9 @@ impl Request {
             true => STANDARD.decode(text).ok().and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_default(),
             false => text.to_owned(),
         };
-        let (user, password) = pair
-            .split_once(':')
-            .ok_or_else(|| Error::new(SqlState::INVALID_AUTHORIZATION, "a token is written ROLE:PASSWORD"))?;
+        let (user, password) = pair.split_once(':').ok_or_else(|| {
+            Error::new(SqlState::INVALID_AUTHORIZATION_SPECIFICATION, "a token is written ROLE:PASSWORD")
+        })?;
         Ok((user.to_owned(), Some(password.to_owned())))
     }
 
@@ -195,7 +195,7 @@ fn unpacked(packed: &[u8], encoding: &str, memory: &mut Memory) -> Result<Vec<u8
             snap::raw::Decoder::new().decompress_vec(packed).map_err(|error| damaged(&error))
         }
         _ => Err(Error::new(
-            UNKNOWN_MEDIA,
+            SqlState::UNSUPPORTED_MEDIA_TYPE,
             format!("content encoding \"{encoding}\" is not supported: use gzip or snappy"),
         )),
     }

@@ -22,8 +22,6 @@ use std::sync::Arc;
 /// Portals a connection may keep open.
 const PORTALS_COUNT_MAX: usize = 1_000;
 
-const DUPLICATE_CURSOR: SqlState = SqlState::new("42P03");
-
 /// A statement with its parameters and result formats.
 pub(super) struct Portal {
     generation: u64,
@@ -48,7 +46,7 @@ impl Portals {
     /// Binding the unnamed portal replaces it.
     fn insert(&mut self, name: String, portal: Portal) -> Result<()> {
         if !name.is_empty() && self.0.contains_key(&name) {
-            return Err(Error::new(DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists")));
+            return Err(Error::new(SqlState::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists")));
         }
         if self.0.len() >= PORTALS_COUNT_MAX {
             let message = format!("a connection cannot keep more than {PORTALS_COUNT_MAX} portals open");

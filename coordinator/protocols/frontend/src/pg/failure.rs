@@ -23,11 +23,14 @@ impl End {
     }
 
     pub(super) fn idle() -> End {
-        End::Fatal(Error::new(SqlState::new("57P05"), "terminating connection due to idle-session timeout"))
+        End::Fatal(Error::new(SqlState::IDLE_SESSION_TIMEOUT, "terminating connection due to idle-session timeout"))
     }
 
     pub(super) fn idle_in_transaction() -> End {
-        End::Fatal(Error::new(SqlState::new("25P03"), "terminating connection due to idle-in-transaction timeout"))
+        End::Fatal(Error::new(
+            SqlState::IDLE_IN_TRANSACTION_SESSION_TIMEOUT,
+            "terminating connection due to idle-in-transaction timeout",
+        ))
     }
 
     pub(super) fn shutdown() -> End {

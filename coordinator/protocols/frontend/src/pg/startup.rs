@@ -96,7 +96,7 @@ fn greet((major, minor): (u16, u16), mut packet: Body, outlet: &mut Outlet) -> R
     let user = options.remove("user").unwrap_or_default();
     if user.is_empty() {
         let message = "no PostgreSQL user name specified in startup packet";
-        return Err(Error::new(SqlState::INVALID_AUTHORIZATION, message).into());
+        return Err(Error::new(SqlState::INVALID_AUTHORIZATION_SPECIFICATION, message).into());
     }
     let user = cut_name(user);
     let database = options.remove("database").filter(|name| !name.is_empty()).map_or(user.clone(), cut_name);

@@ -92,12 +92,14 @@ impl Access {
         let Claim { user, database, origin, is_member, verifier } = claim;
         if self.delays.is_full(user, origin) {
             let message = format!("too many wrong passwords for user \"{user}\"");
-            return Authentication::Refuse(Error::new(SqlState::INVALID_AUTHORIZATION, message));
+            return Authentication::Refuse(Error::new(SqlState::INVALID_AUTHORIZATION_SPECIFICATION, message));
         }
         let host = origin.peer.map_or_else(|| "[local]".to_owned(), |peer| peer.ip().to_canonical().to_string());
         let encryption = if origin.tls.is_some() { "SSL encryption" } else { "no encryption" };
         let who = format!("host \"{host}\", user \"{user}\", database \"{database}\", {encryption}");
-        let refused = |message: String| Authentication::Refuse(Error::new(SqlState::INVALID_AUTHORIZATION, message));
+        let refused = |message: String| {
+            Authentication::Refuse(Error::new(SqlState::INVALID_AUTHORIZATION_SPECIFICATION, message))
+        };
         let Some(rule) = rules.find(user, database, origin, is_member, surroundings) else {
             return refused(format!("no pg_hba.conf entry for {who}"));
         };

@@ -120,7 +120,10 @@ impl<'a> Exchange<'a> {
         let (binding, rest) = attribute('c', client_final)?;
         if binding != BASE64.encode(&self.header) {
             if self.bound {
-                return Err(Error::new(SqlState::INVALID_AUTHORIZATION, "SCRAM channel binding check failed"));
+                return Err(Error::new(
+                    SqlState::INVALID_AUTHORIZATION_SPECIFICATION,
+                    "SCRAM channel binding check failed",
+                ));
             }
             let message = "unexpected SCRAM channel-binding attribute in client-final-message";
             return Err(Error::new(SqlState::PROTOCOL_VIOLATION, message));
@@ -174,7 +177,7 @@ fn gs2_header<'a>(client_first: &'a str, binding: Binding<'_>) -> Result<(Vec<u8
             let detail = "The client supports SCRAM channel binding but thinks the server does not.  However, this server \
                           does support channel binding.";
             let message = "SCRAM channel binding negotiation error";
-            return Err(Error::new(SqlState::INVALID_AUTHORIZATION, message).detail(detail));
+            return Err(Error::new(SqlState::INVALID_AUTHORIZATION_SPECIFICATION, message).detail(detail));
         }
         (Some(b'p'), Binding::Chosen(bound)) => {
             let kind = client_first[1..].strip_prefix('=').and_then(|rest| rest.split_once(','));

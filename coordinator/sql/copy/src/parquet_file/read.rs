@@ -158,7 +158,7 @@ impl ParquetTarget {
                     && !lists.iter().flatten().all(|row| is_rectangular(&row))
                 {
                     let text = "multidimensional arrays must have sub-arrays with matching dimensions";
-                    return Err(Error::new(SqlState::new("2202E"), text));
+                    return Err(Error::new(SqlState::ARRAY_SUBSCRIPT_ERROR, text));
                 }
                 Ok(Arc::new(lists))
             }

@@ -81,7 +81,7 @@ pub async fn run(session: &mut dyn Context, granting: &GrantStmt) -> Result<Outc
 }
 
 pub(super) fn invalid(text: String) -> Error {
-    Error::new(SqlState::new("0LP01"), text)
+    Error::new(SqlState::INVALID_GRANT_OPERATION, text)
 }
 
 pub(crate) async fn checked_grantee(session: &mut dyn Context, name: &Ident) -> Result<Grantee> {
@@ -136,14 +136,18 @@ pub(crate) fn chosen_of(
 
 /// Whoever revokes a right must not believe that something is protected now.
 pub(crate) fn warn_without_effect(session: &mut dyn Context, what: &str, hint: &str) {
-    session.notice(Notice::warning(SqlState::new("01000"), format!("{what} have no effect")).hint(hint));
+    session.notice(Notice::warning(SqlState::WARNING, format!("{what} have no effect")).hint(hint));
 }
 
 /// Who has a privilege himself is told that he cannot pass it on.
 pub(crate) fn warn_not_passed_on(session: &mut dyn Context, name: &str, grant: bool, is_partly: bool) {
-    let (code, done) = if grant { ("01007", "were granted") } else { ("01006", "could be revoked") };
+    let (code, done) = if grant {
+        (SqlState::WARNING_PRIVILEGE_NOT_GRANTED, "were granted")
+    } else {
+        (SqlState::WARNING_PRIVILEGE_NOT_REVOKED, "could be revoked")
+    };
     let text = format!("{} privileges {done} for \"{name}\"", if is_partly { "not all" } else { "no" });
-    session.notice(Notice::warning(SqlState::new(code), text));
+    session.notice(Notice::warning(code, text));
 }
 
 async fn on_server(

@@ -20,7 +20,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateRoleStmt) -> Resul
     for name in &create.names {
         let name = checked_name(name.folded())?;
         if name.starts_with("pg_") || name == "public" || name == "none" {
-            return Err(Error::new(SqlState::new("42939"), format!("role name \"{name}\" is reserved")));
+            return Err(Error::new(SqlState::RESERVED_NAME, format!("role name \"{name}\" is reserved")));
         }
         check_create(session, options).await?;
         let alteration = alteration(session, options)?;
@@ -243,7 +243,7 @@ pub async fn drop(session: &mut dyn Context, name: &str, if_exists: bool) -> Res
     };
     check_manager(session, role.superuser.then_some("drop superusers"), "permission denied to drop role").await?;
     if name == session.current_user() || name == session.session_user() || name == session.caller().login_user {
-        return Err(Error::new(SqlState::new("55006"), "current user cannot be dropped"));
+        return Err(Error::new(SqlState::OBJECT_IN_USE, "current user cannot be dropped"));
     }
     session.change(CatalogChange::DropRole(name.to_owned())).await
 }

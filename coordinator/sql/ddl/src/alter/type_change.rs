@@ -300,7 +300,7 @@ fn check_column(table: &TableDef, column: &ColumnDef, ty: &PgType) -> Result<()>
     let Some(hypertable) = &table.hypertable else { return Ok(()) };
     let partitioning = hypertable.dimension_kind_of(column.id);
     if matches!(partitioning, Some(definitions::DimensionKind::Hash(_))) {
-        return Err(Error::new(SqlState::new("TS101"), "cannot change the type of a hash-partitioned column"));
+        return Err(Error::new(SqlState::NOT_NULL_TIME_COLUMN, "cannot change the type of a hash-partitioned column"));
     }
     let same_axis = (ty.is_integer() && column.ty.is_integer()) || (is_time(ty) && is_time(&column.ty));
     if partitioning.is_some() && !same_axis {

@@ -74,7 +74,7 @@ pub async fn resolved(
         // Its writers do not know of this foreign key, and would remove keys unchecked.
         session.lock(&[(referenced.id, Mode::ShareRowExclusive)]).await?;
     }
-    let invalid = |text: String| Error::new(SqlState::new("42830"), text);
+    let invalid = |text: String| Error::new(SqlState::INVALID_FOREIGN_KEY, text);
     let missing =
         |name: &str| undefined_column(format!("column \"{name}\" referenced in foreign key constraint does not exist"));
     let ids = |of: &TableDef, names: &[String]| {

@@ -279,7 +279,7 @@ fn columns(table: &TableDef, wanted: &Wanted) -> Result<Vec<ColumnId>> {
 }
 
 pub fn too_many_columns() -> Error {
-    Error::new(SqlState::new("54011"), format!("cannot use more than {COLUMNS_MAX} columns in an index"))
+    Error::new(SqlState::TOO_MANY_COLUMNS, format!("cannot use more than {COLUMNS_MAX} columns in an index"))
 }
 
 /// # Errors

@@ -310,7 +310,7 @@ pub(super) async fn detach(session: &mut dyn Context, parent: &TableDef, name: &
     let has_default = scheme_of(parent)?.default_partition().is_some();
     if mode == DetachMode::Concurrently && session.caller().is_in_block {
         let text = "ALTER TABLE ... DETACH CONCURRENTLY cannot run inside a transaction block";
-        return Err(Error::new(SqlState::new("25001"), text));
+        return Err(Error::new(SqlState::ACTIVE_SQL_TRANSACTION, text));
     }
     if mode == DetachMode::Concurrently && has_default {
         return Err(wrong_state("cannot detach partitions concurrently when a default partition exists"));

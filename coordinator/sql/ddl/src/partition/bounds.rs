@@ -24,7 +24,7 @@ pub async fn divide(session: &mut dyn Context, table: &mut TableDef, written: &P
     match written.keys.len() {
         count if count > COLUMNS_MAX => {
             let text = format!("cannot partition using more than {COLUMNS_MAX} columns");
-            return Err(Error::new(SqlState::new("54011"), text));
+            return Err(Error::new(SqlState::TOO_MANY_COLUMNS, text));
         }
         2.. if strategy == Strategy::List => {
             return Err(invalid_definition("cannot use \"list\" partition strategy with more than one column"));

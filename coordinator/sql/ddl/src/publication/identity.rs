@@ -24,6 +24,6 @@ pub async fn set_identity(session: &mut dyn Context, table: &TableDef, wanted: &
     }
     let hint = "Name a unique index over NOT NULL columns that is neither partial nor deferrable.";
     let text = format!("the replica identity of table \"{}\" is not changed", table.name);
-    session.notice(Notice::warning(SqlState::new("01000"), text).hint(hint));
+    session.notice(Notice::warning(SqlState::WARNING, text).hint(hint));
     Ok(())
 }

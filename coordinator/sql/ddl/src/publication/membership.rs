@@ -72,7 +72,7 @@ fn column_list(table: &TableDef, names: &[Ident]) -> Result<Vec<ColumnId>> {
         let column = column_of(table, &name)?;
         if matches!(column.source, ColumnSource::Computed(_)) {
             let text = format!("cannot use generated column \"{name}\" in publication column list");
-            return Err(Error::new(SqlState::new("42P10"), text));
+            return Err(Error::new(SqlState::INVALID_COLUMN_REFERENCE, text));
         }
         if ids.contains(&column.id) {
             return Err(duplicate_object(format!("duplicate column \"{name}\" in publication column list")));

@@ -424,7 +424,8 @@ pub fn found_as(
                 }
                 None => Ok(Some(Arc::clone(found))),
                 Some(_) => {
-                    let error = Error::new(SqlState::new("42725"), format!("function name \"{name}\" is not unique"));
+                    let error =
+                        Error::new(SqlState::AMBIGUOUS_FUNCTION, format!("function name \"{name}\" is not unique"));
                     Err(error.hint("Specify the argument list to select the function unambiguously."))
                 }
             };

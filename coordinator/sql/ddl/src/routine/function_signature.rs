@@ -27,7 +27,7 @@ pub(crate) fn parameters(
 ) -> Result<Parameters> {
     if written.len() > ARGUMENTS_MAX {
         let text = format!("functions cannot have more than {ARGUMENTS_MAX} arguments");
-        return Err(Error::new(SqlState::new("54023"), text));
+        return Err(Error::new(SqlState::TOO_MANY_ARGUMENTS, text));
     }
     let mut all = Parameters::default();
     for arg in written {
@@ -154,5 +154,5 @@ pub(crate) fn table_of<'a>(
 }
 
 pub fn invalid(text: String) -> Error {
-    Error::new(SqlState::new("42P13"), text)
+    Error::new(SqlState::INVALID_FUNCTION_DEFINITION, text)
 }

@@ -159,7 +159,7 @@ pub async fn switch(session: &mut dyn Context, table: &TableDef, written: &Ident
     let has_keys = !table.foreign_keys.is_empty() || !table.referenced_by.is_empty();
     if is_all && name == "all" && firing == Firing::Disabled && has_keys {
         let text = format!("the foreign keys of table \"{}\" stay in force", table.name);
-        session.notice(Notice::warning(SqlState::new("01000"), text));
+        session.notice(Notice::warning(SqlState::WARNING, text));
     }
     for trigger in triggers {
         session

@@ -40,7 +40,7 @@ pub(super) async fn new_type(session: &mut dyn Context, name: &QualifiedName) ->
 
 fn insert(own: &mut UserType, place: usize, label: &str) -> Result<()> {
     if label.len() > LABEL_BYTES_MAX {
-        let error = Error::new(SqlState::new("42602"), format!("invalid enum label \"{label}\""));
+        let error = Error::new(SqlState::INVALID_NAME, format!("invalid enum label \"{label}\""));
         return Err(error.detail(format!("Labels must be {LABEL_BYTES_MAX} bytes or less.")));
     }
     if own.labels.iter().any(|other| other == label) {

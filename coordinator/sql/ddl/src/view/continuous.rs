@@ -128,7 +128,7 @@ pub async fn adopt(
     {
         let text = format!("continuous aggregate \"{}\" was defined in another time zone or date style", view.name);
         let hint = "Times without an offset in its query were read as this session reads them. Check its definition.";
-        session.notice(Notice::warning(SqlState::new("01000"), &text).hint(hint));
+        session.notice(Notice::warning(SqlState::WARNING, &text).hint(hint));
     }
     make(session, found.id(), &Options { materialized_only: Some(materialized_only), ..Options::default() }, None).await
 }

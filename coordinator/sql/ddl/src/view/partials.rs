@@ -140,7 +140,9 @@ impl Partials {
     pub(crate) fn set_imported(&mut self, buckets: TimeRanges) -> Result<()> {
         if buckets.iter().len() > RANGES_MAX {
             let text = format!("imported buckets cannot form more than {RANGES_MAX} ranges of time");
-            return Err(Error::new(SqlState::new("54000"), text).hint("Choose a range that covers several of them."));
+            return Err(
+                Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text).hint("Choose a range that covers several of them.")
+            );
         }
         self.coverage.imported.buckets = buckets;
         Ok(())

@@ -221,7 +221,7 @@ fn check_not_circular(catalog: &CatalogState, view: &ViewDef, mut reads: Vec<Tab
     while let Some(id) = reads.pop() {
         if id == view.id {
             let message = format!("infinite recursion detected in rules for relation \"{}\"", view.name);
-            return Err(Error::new(SqlState::new("42P17"), message));
+            return Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, message));
         }
         if let (true, Some(Relation::View(read))) = (seen.insert(id), catalog.relation_by_id(id)) {
             reads.extend(read.query.reads());

@@ -55,10 +55,8 @@ pub fn set_factor(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let factor = fitting(factor(args)?, &table, hypertable.data_nodes.len())?;
     host.change(CatalogChange::SetReplicationFactor { table: Some(table.id), factor })?;
     if host.catalog().chunks(table.id).iter().any(|chunk| chunk.nodes().count() < factor.into()) {
-        let warning = Notice::warning(
-            SqlState::new("01000"),
-            format!("hypertable \"{}\" is under-replicated", host.name_of(&table)),
-        );
+        let warning =
+            Notice::warning(SqlState::WARNING, format!("hypertable \"{}\" is under-replicated", host.name_of(&table)));
         let hint = "They are being copied: see seriatim_information.replicas.";
         host.notice(warning.detail(format!("Some chunks have less than {factor} replicas.")).hint(hint));
     }
@@ -167,9 +165,7 @@ pub fn restore_stale(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> 
         let hint = "If that is lost for good, use accept_data_loss => true.";
         return Err(wrong_state(format!("chunk \"{name}\" would lose committed changes")).detail(detail).hint(hint));
     }
-    host.notice(
-        Notice::warning(SqlState::new("01000"), format!("chunk \"{name}\" loses committed changes")).detail(detail),
-    );
+    host.notice(Notice::warning(SqlState::WARNING, format!("chunk \"{name}\" loses committed changes")).detail(detail));
     host.change(ReplicaChange::Rewind.of(&chunk, stale.id))?;
     Ok(vec![vec![Value::text(stale.node.as_str())]])
 }
@@ -184,7 +180,7 @@ pub fn restore_stale_node(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<R
     let chunks_count = wait(cluster.restore_stale_node(&node, args.bool("accept_data_loss", false)))?;
     if chunks_count > 0 {
         let text = format!("chunks on data node \"{}\" may have lost committed changes", node.name);
-        host.notice(Notice::warning(SqlState::new("01000"), text));
+        host.notice(Notice::warning(SqlState::WARNING, text));
     }
     Ok(vec![vec![Value::Int(chunks_count as i64)]])
 }

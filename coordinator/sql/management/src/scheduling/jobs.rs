@@ -279,7 +279,7 @@ fn object(config: &str) -> Result<serde_json::Map<String, serde_json::Value>> {
 /// Migrations call this before they change what a job uses. One scheduler serves all databases, so it reports that nothing was stopped.
 pub fn stop_workers(host: &mut Host<'_>, _: &Arguments) -> Result<Vec<Row>> {
     host.check_superuser("stop background workers")?;
-    let warning = Notice::warning(SqlState::new("01000"), "the scheduler cannot be stopped, so jobs keep running");
+    let warning = Notice::warning(SqlState::WARNING, "the scheduler cannot be stopped, so jobs keep running");
     host.notice(warning.hint("Pause a job with alter_job(job_id, scheduled => false)."));
     Ok(vec![vec![Value::Bool(false)]])
 }

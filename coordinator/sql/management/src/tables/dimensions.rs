@@ -70,7 +70,7 @@ pub(crate) fn check_time_type(host: &mut Host<'_>, time: &ColumnDef) -> Result<(
                 time.ty.unlimited(),
                 time.name
             );
-            host.notice(Notice::warning(SqlState::new("01000"), message).hint("Use datatype TIMESTAMPTZ instead."));
+            host.notice(Notice::warning(SqlState::WARNING, message).hint("Use datatype TIMESTAMPTZ instead."));
             Ok(())
         }
         _ => Err(wrong_object(format!("invalid type for dimension \"{}\"", time.name))
@@ -114,7 +114,7 @@ fn checked_hash_slices(hash_slices: i64) -> Result<u16> {
 fn warn_few_hash_slices(host: &mut Host<'_>, column: &str) {
     let message = format!("insufficient number of partitions for dimension \"{column}\"");
     host.notice(
-        Notice::warning(SqlState::new("01000"), message)
+        Notice::warning(SqlState::WARNING, message)
             .detail("There are not enough partitions to make use of all data nodes.")
             .hint(format!(
                 "Increase the number of partitions in dimension \"{column}\" to match or exceed the number of attached data nodes."

@@ -171,7 +171,7 @@ fn assigned_nodes(
     }
     if chosen.len() == 1 {
         host.notice(
-            Notice::warning(SqlState::new("01000"), "only one data node was assigned to the hypertable")
+            Notice::warning(SqlState::WARNING, "only one data node was assigned to the hypertable")
                 .detail("A distributed hypertable should have at least two data nodes for best performance."),
         );
     }

@@ -82,7 +82,7 @@ async fn reload(server: &ServerState, txn: &mut TransactionState, client: &mut C
         return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, "permission denied for function pg_reload_conf"));
     }
     for error in server.options.configuration.reload().err().into_iter().flatten() {
-        client.notice(txn, Notice::warning(SqlState::new("F0000"), error));
+        client.notice(txn, Notice::warning(SqlState::CONFIG_FILE_ERROR, error));
     }
     Ok(vec![Value::Bool(true)])
 }
@@ -149,7 +149,7 @@ async fn advisory_lock(txn: &mut TransactionState, client: &mut Client, args: &A
         let was_held = client.release_advisory_lock(txn, &wanted);
         if !was_held {
             let text = format!("you don't own a lock of type {}", mode.name());
-            client.notice(txn, Notice::warning(SqlState::new("01000"), text));
+            client.notice(txn, Notice::warning(SqlState::WARNING, text));
         }
         return Ok(vec![Value::Bool(was_held)]);
     }

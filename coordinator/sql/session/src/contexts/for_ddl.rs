@@ -34,7 +34,7 @@ impl Context for Session {
             let counted = self.server.registry.sessions_count(&self.txn.cluster, database).await?;
             let Some(server) = counted.silent.first() else { return Ok(counted.value) };
             let text = format!("database \"{database}\" may be in use on server {server}, which does not answer");
-            Err(Error::new(SqlState::new("55006"), text).hint("Try again in a few seconds."))
+            Err(Error::new(SqlState::OBJECT_IN_USE, text).hint("Try again in a few seconds."))
         })
     }
 

@@ -130,7 +130,7 @@ impl Session {
         let ranges_count = late.iter().len();
         if ranges_count > archived.iter().len().max(RANGES_MAX) {
             let text = format!("a forced refresh cannot split the history into more than {RANGES_MAX} ranges of time");
-            return Err(Error::new(SqlState::new("54000"), text)
+            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text)
                 .hint("Refresh one window with a start, which replaces all history in it."));
         }
         partials.coverage.split = partials.coverage.split.union(&with_rows.intersection(&late));

@@ -113,9 +113,10 @@ impl Compiler {
         self.set(self.body.row_count, Operand::Constant(Expr::integer(PgType::Int8, 0)));
         self.block(block);
         match self.returns {
-            Returns::Value => {
-                self.fail(Error::new(SqlState::new("2F005"), format!("control reached end of {kind} without RETURN")))
-            }
+            Returns::Value => self.fail(Error::new(
+                SqlState::FUNCTION_EXECUTED_NO_RETURN_STATEMENT,
+                format!("control reached end of {kind} without RETURN"),
+            )),
             _ => self.body.steps.push(Step::End),
         }
         self.body
@@ -349,7 +350,7 @@ impl Compiler {
 
     fn handled(&self, statement: &str) -> Result<usize> {
         let message = || format!("{statement} cannot be used outside an exception handler");
-        self.handled.ok_or_else(|| Error::new(SqlState::new("0Z002"), message()))
+        self.handled.ok_or_else(|| Error::new(SqlState::STACKED_DIAGNOSTICS_ACCESSED_WITHOUT_ACTIVE_HANDLER, message()))
     }
 
     fn raise(

@@ -48,7 +48,7 @@ impl SqlSession for Session {
         }
         let parsed = parse_counted(&self.server.engine, sql)?;
         for message in parsed.iter().flat_map(|parsed| &parsed.truncations) {
-            self.client.notice(&self.txn, Notice { code: SqlState::new("42622"), ..Notice::notice(message) });
+            self.client.notice(&self.txn, Notice { code: SqlState::NAME_TOO_LONG, ..Notice::notice(message) });
         }
         cache_key = cache_key.filter(|_| parsed.len() == 1);
         let statements = parsed.into_iter().map(|parsed| Statement {

@@ -159,7 +159,7 @@ async fn check_transaction(txn: &mut TransactionState, snapshot: SlotSnapshot) -
         SlotSnapshot::Use if block.has_savepoints() => "'use') must not be called in a subtransaction",
         _ => return Ok(()),
     };
-    Err(Error::new(SqlState::new("25000"), format!("CREATE_REPLICATION_SLOT ... (SNAPSHOT {rule}")))
+    Err(Error::new(SqlState::INVALID_TRANSACTION_STATE, format!("CREATE_REPLICATION_SLOT ... (SNAPSHOT {rule}")))
 }
 
 async fn system(database: &str, cluster: &Cluster) -> Result<Outcome> {

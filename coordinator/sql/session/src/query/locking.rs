@@ -154,7 +154,7 @@ async fn prepare_for(
 }
 
 /// `None` where there is no count, or it is NULL. `clause` is LIMIT or OFFSET, and `code` that of its error.
-fn count_of(count: RowsCount, params: &[ScalarValue], clause: &str, code: &'static str) -> Result<Option<u64>> {
+fn count_of(count: RowsCount, params: &[ScalarValue], clause: &str, code: SqlState) -> Result<Option<u64>> {
     let count = match count {
         RowsCount::Absent => None,
         RowsCount::Known(count) => Some(count),
@@ -163,7 +163,7 @@ fn count_of(count: RowsCount, params: &[ScalarValue], clause: &str, code: &'stat
             _ => return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("{clause} must be a number"))),
         },
     };
-    let negative = |_| Error::new(SqlState::new(code), format!("{clause} must not be negative"));
+    let negative = |_| Error::new(code, format!("{clause} must not be negative"));
     count.map(|count| u64::try_from(count).map_err(negative)).transpose()
 }
 
@@ -366,8 +366,10 @@ async fn attempt(
     let rows = session.txn.spool().filled(stream).await?;
     match plan.waiting {
         Waiting::Skip { limit, offset } => {
-            let limit = count_of(limit, params, "LIMIT", "2201W")?.unwrap_or(u64::MAX);
-            let offset = count_of(offset, params, "OFFSET", "2201X")?.unwrap_or(0);
+            let limit =
+                count_of(limit, params, "LIMIT", SqlState::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE)?.unwrap_or(u64::MAX);
+            let offset =
+                count_of(offset, params, "OFFSET", SqlState::INVALID_ROW_COUNT_IN_RESULT_OFFSET_CLAUSE)?.unwrap_or(0);
             let locked = free(&mut session.txn, plan, (limit, offset), &rows, &held).await?;
             let spare = (rows.rows_count() as u64).saturating_sub(limit.saturating_add(offset));
             Ok(match guess.filter(|guess| (locked.rows_count() as u64) < limit && spare >= guess.skipped as u64) {

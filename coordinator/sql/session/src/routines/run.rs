@@ -155,7 +155,7 @@ fn converted(def: &FunctionDef, answer: &Answer, surroundings: &Surroundings) ->
 
 fn mismatch(def: &FunctionDef, detail: &str) -> Error {
     let message = format!("return type mismatch in function declared to return {}", def.result());
-    Error::new(SqlState::new("42P13"), message).detail(detail.to_owned())
+    Error::new(SqlState::INVALID_FUNCTION_DEFINITION, message).detail(detail.to_owned())
 }
 
 /// A stored call may want fewer columns than a table's row has now.

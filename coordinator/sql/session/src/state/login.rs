@@ -26,11 +26,12 @@ pub fn log_in(
     startup: Startup,
 ) -> Result<(Client, TransactionState)> {
     let catalog = cluster.catalog();
-    let role =
-        catalog.role(&startup.user).map_err(|error| Error::new(SqlState::INVALID_AUTHORIZATION, error.message))?;
+    let role = catalog
+        .role(&startup.user)
+        .map_err(|error| Error::new(SqlState::INVALID_AUTHORIZATION_SPECIFICATION, error.message))?;
     if !role.login {
         let message = format!("role \"{}\" is not permitted to log in", startup.user);
-        return Err(Error::new(SqlState::INVALID_AUTHORIZATION, message));
+        return Err(Error::new(SqlState::INVALID_AUTHORIZATION_SPECIFICATION, message));
     }
     let is_replication = startup.options.contains_key(REPLICATION);
     if is_replication {

@@ -33,7 +33,13 @@ const VARIANTS_MAX: usize = 4;
 const TEXT_BYTES_MAX: usize = 16 << 10;
 
 /// The errors of a statement that means something else with parameters, as `day + 1` does, or that has no plan to share.
-const REFUSALS: [&str; 5] = ["42725", "42804", "42P08", "42P18", "0A000"];
+const REFUSALS: [SqlState; 5] = [
+    SqlState::AMBIGUOUS_FUNCTION,
+    SqlState::DATATYPE_MISMATCH,
+    SqlState::AMBIGUOUS_PARAMETER,
+    SqlState::INDETERMINATE_DATATYPE,
+    SqlState::FEATURE_NOT_SUPPORTED,
+];
 
 /// What all sessions know of shapes.
 pub struct StatementCache(Cache<String, Known>);
@@ -228,7 +234,7 @@ impl CacheKey {
         }
         let learned = match learned {
             Ok(learned) => learned,
-            Err(error) if REFUSALS.into_iter().any(|code| error.code == SqlState::new(code)) => None,
+            Err(error) if REFUSALS.contains(&error.code) => None,
             Err(_) => return None,
         };
         // Of two sessions that learn at the same time, one may lose its shape, and learns it again.

@@ -56,7 +56,7 @@ fn ordered<'a>(schema: &str, elements: &'a [DdlStmt]) -> Result<Vec<&'a DdlStmt>
         if let Some(other) = named.and_then(|name| name.schema_and_name().0).filter(|other| other != schema) {
             let message =
                 format!("CREATE specifies a schema ({other}) different from the one being created ({schema})");
-            return Err(Error::new(SqlState::new("42P15"), message));
+            return Err(Error::new(SqlState::INVALID_SCHEMA_DEFINITION, message));
         }
         ranked.push((rank, element));
     }

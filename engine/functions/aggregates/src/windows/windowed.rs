@@ -162,7 +162,7 @@ impl WindowUDFImpl for WindowedFunction {
             }
             (Kind::NthValue, Some(ScalarValue::Int32(Some(0)) | ScalarValue::Int64(Some(0)))) => {
                 return Err(raise(Error::new(
-                    SqlState::new("22016"),
+                    SqlState::INVALID_ARGUMENT_FOR_NTH_VALUE_FUNCTION,
                     "argument of nth_value must be greater than zero",
                 )));
             }

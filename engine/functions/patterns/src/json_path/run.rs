@@ -12,14 +12,6 @@ use types::numeric::Numeric;
 /// Values that a path may find, with those it finds on its way.
 const FOUND_MAX: usize = 1_000_000;
 
-const MEMBER_NOT_FOUND: SqlState = SqlState::new("2203A");
-const ARRAY_NOT_FOUND: SqlState = SqlState::new("22039");
-const OBJECT_NOT_FOUND: SqlState = SqlState::new("2203C");
-const INVALID_SUBSCRIPT: SqlState = SqlState::new("22033");
-const NOT_NUMERIC: SqlState = SqlState::new("22036");
-const NO_NUMBER: SqlState = SqlState::new("2203B");
-const NO_SINGLE_NUMBER: SqlState = SqlState::new("22038");
-
 /// Why a path ended.
 #[derive(Debug)]
 pub enum Stop {
@@ -105,7 +97,7 @@ impl<'a> Run<'a> {
                     let JsonValue::Number(number) = value else {
                         let sign = if *minus { '-' } else { '+' };
                         return soft(
-                            NO_NUMBER,
+                            SqlState::SQL_JSON_NUMBER_NOT_FOUND,
                             format!("operand of unary jsonpath operator {sign} is not a numeric value"),
                         );
                     };
@@ -149,7 +141,7 @@ impl<'a> Run<'a> {
         let mut operand = |node, side| match self.unwrapped(node, scope)?.as_slice() {
             [JsonValue::Number(number)] => Ok(number.clone()),
             _ => soft(
-                NO_SINGLE_NUMBER,
+                SqlState::SINGLETON_SQL_JSON_ITEM_REQUIRED,
                 format!("{side} operand of jsonpath operator {sign} is not a single numeric value"),
             ),
         };
@@ -188,24 +180,36 @@ impl<'a> Run<'a> {
                 JsonValue::Object(members) => match members.iter().find(|(other, _)| **other == **name) {
                     Some((_, member)) => self.access(member, rest, scope, true, out),
                     None if is_lax => Ok(()),
-                    None => soft(MEMBER_NOT_FOUND, format!("JSON object does not contain key \"{name}\"")),
+                    None => soft(
+                        SqlState::SQL_JSON_MEMBER_NOT_FOUND,
+                        format!("JSON object does not contain key \"{name}\""),
+                    ),
                 },
                 _ if is_lax => Ok(()),
-                _ => soft(MEMBER_NOT_FOUND, "jsonpath member accessor can only be applied to an object"),
+                _ => soft(
+                    SqlState::SQL_JSON_MEMBER_NOT_FOUND,
+                    "jsonpath member accessor can only be applied to an object",
+                ),
             },
             Accessor::AllMembers => match value {
                 JsonValue::Object(members) => {
                     members.iter().try_for_each(|(_, member)| self.access(member, rest, scope, true, out))
                 }
                 _ if is_lax => Ok(()),
-                _ => soft(OBJECT_NOT_FOUND, "jsonpath wildcard member accessor can only be applied to an object"),
+                _ => soft(
+                    SqlState::SQL_JSON_OBJECT_NOT_FOUND,
+                    "jsonpath wildcard member accessor can only be applied to an object",
+                ),
             },
             Accessor::AllElements => match value {
                 JsonValue::Array(elements) => {
                     elements.iter().try_for_each(|element| self.access(element, rest, scope, true, out))
                 }
                 _ if is_lax => self.access(value, rest, scope, true, out),
-                _ => soft(ARRAY_NOT_FOUND, "jsonpath wildcard array accessor can only be applied to an array"),
+                _ => soft(
+                    SqlState::SQL_JSON_ARRAY_NOT_FOUND,
+                    "jsonpath wildcard array accessor can only be applied to an array",
+                ),
             },
             Accessor::Subscripts(subscripts) => self.subscripts(value, subscripts, rest, scope, out),
             Accessor::Descendants(first, last) => self.descendants(value, (*first, *last), 0, rest, scope, out),
@@ -234,7 +238,12 @@ impl<'a> Run<'a> {
         let elements = match value {
             JsonValue::Array(elements) => elements.clone(),
             other if is_lax => [other.clone()].into(),
-            _ => return soft(ARRAY_NOT_FOUND, "jsonpath array accessor can only be applied to an array"),
+            _ => {
+                return soft(
+                    SqlState::SQL_JSON_ARRAY_NOT_FOUND,
+                    "jsonpath array accessor can only be applied to an array",
+                );
+            }
         };
         let inside = Scope { last: Some(elements.len().saturating_sub(1)), ..scope };
         for (first, last) in subscripts {
@@ -243,19 +252,26 @@ impl<'a> Run<'a> {
                 self.values(node, inside, &mut found)?;
                 let number = match found.as_slice() {
                     [JsonValue::Number(number)] => number.trunc(0).ok(),
-                    _ => return soft(INVALID_SUBSCRIPT, "jsonpath array subscript is not a single numeric value"),
+                    _ => {
+                        return soft(
+                            SqlState::INVALID_SQL_JSON_SUBSCRIPT,
+                            "jsonpath array subscript is not a single numeric value",
+                        );
+                    }
                 };
                 let number = number.and_then(|number| number.to_i128()).and_then(|number| i32::try_from(number).ok());
                 match number {
                     Some(number) => Ok(number.into()),
-                    None => soft(INVALID_SUBSCRIPT, "jsonpath array subscript is out of integer range"),
+                    None => {
+                        soft(SqlState::INVALID_SQL_JSON_SUBSCRIPT, "jsonpath array subscript is out of integer range")
+                    }
                 }
             };
             let first = index(first)?;
             let last = last.as_ref().map_or(Ok(first), index)?;
             let end = elements.len() as i64 - 1;
             if !is_lax && (first < 0 || first > last || last > end) {
-                return soft(INVALID_SUBSCRIPT, "jsonpath array subscript is out of bounds");
+                return soft(SqlState::INVALID_SQL_JSON_SUBSCRIPT, "jsonpath array subscript is out of bounds");
             }
             for at in first.max(0)..=last.min(end) {
                 self.access(&elements[at as usize], rest, scope, true, out)?;
@@ -303,7 +319,12 @@ impl<'a> Run<'a> {
                 let size = match value {
                     JsonValue::Array(elements) => elements.len(),
                     _ if !self.path.is_strict => 1,
-                    _ => return soft(ARRAY_NOT_FOUND, "jsonpath item method .size() can only be applied to an array"),
+                    _ => {
+                        return soft(
+                            SqlState::SQL_JSON_ARRAY_NOT_FOUND,
+                            "jsonpath item method .size() can only be applied to an array",
+                        );
+                    }
                 };
                 return Ok(vec![JsonValue::Number(Numeric::from_integer(size as i64))]);
             }
@@ -314,7 +335,10 @@ impl<'a> Run<'a> {
             Method::Abs => "abs",
         };
         let JsonValue::Number(number) = value else {
-            return soft(NOT_NUMERIC, format!("jsonpath item method .{name}() can only be applied to a numeric value"));
+            return soft(
+                SqlState::NON_NUMERIC_SQL_JSON_ITEM,
+                format!("jsonpath item method .{name}() can only be applied to a numeric value"),
+            );
         };
         let result = match method {
             Method::Ceiling => number.ceil(),
@@ -326,7 +350,10 @@ impl<'a> Run<'a> {
 
     fn key_values(&mut self, value: &JsonValue) -> Outcome<Vec<JsonValue>> {
         let JsonValue::Object(members) = value else {
-            return soft(OBJECT_NOT_FOUND, "jsonpath item method .keyvalue() can only be applied to an object");
+            return soft(
+                SqlState::SQL_JSON_OBJECT_NOT_FOUND,
+                "jsonpath item method .keyvalue() can only be applied to an object",
+            );
         };
         // PostgreSQL's ids of inner objects are their places in its storage.
         let is_root = matches!(self.root, JsonValue::Object(root) if Rc::ptr_eq(root, members));
@@ -431,7 +458,10 @@ impl<'a> Run<'a> {
 fn double(value: &JsonValue) -> Outcome<JsonValue> {
     let invalid = |what: &str| {
         let method = "jsonpath item method .double()";
-        soft(NOT_NUMERIC, format!("{what} of {method} is not a valid representation of a double precision number"))
+        soft(
+            SqlState::NON_NUMERIC_SQL_JSON_ITEM,
+            format!("{what} of {method} is not a valid representation of a double precision number"),
+        )
     };
     match value {
         JsonValue::Number(number) => match number.to_f64() {
@@ -442,7 +472,10 @@ fn double(value: &JsonValue) -> Outcome<JsonValue> {
             Ok(double) if double.is_finite() => Ok(JsonValue::Number(Numeric::from_f64(double))),
             _ => invalid("string argument"),
         },
-        _ => soft(NOT_NUMERIC, "jsonpath item method .double() can only be applied to a string or numeric value"),
+        _ => soft(
+            SqlState::NON_NUMERIC_SQL_JSON_ITEM,
+            "jsonpath item method .double() can only be applied to a string or numeric value",
+        ),
     }
 }
 

@@ -152,7 +152,9 @@ fn escaped(rest: &mut &str) -> Result<char> {
     let found = match first {
         0 => {
             let text = "unsupported Unicode escape sequence";
-            return Err(Error::new(SqlState::new("22P05"), text).detail("\\u0000 cannot be converted to text."));
+            return Err(
+                Error::new(SqlState::UNTRANSLATABLE_CHARACTER, text).detail("\\u0000 cannot be converted to text.")
+            );
         }
         0xd800..=0xdbff => {
             if (next()?, next()?) != ('\\', 'u') {

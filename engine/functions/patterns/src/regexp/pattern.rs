@@ -93,7 +93,7 @@ impl Node {
 }
 
 pub fn invalid(reason: &str) -> Error {
-    Error::new(SqlState::new("2201B"), format!("invalid regular expression: {reason}"))
+    Error::new(SqlState::INVALID_REGULAR_EXPRESSION, format!("invalid regular expression: {reason}"))
 }
 
 pub const TOO_COMPLEX: &str = "regular expression is too complex";

@@ -3,9 +3,7 @@
 
 use crate::casts::text_form::to_text;
 use crate::columns::text_at;
-use crate::lists::{
-    ARRAY_SUBSCRIPT, bounds, chosen, element, extents, flattened, innermost, rows_of, same_list, with_nulls,
-};
+use crate::lists::{bounds, chosen, element, extents, flattened, innermost, rows_of, same_list, with_nulls};
 use crate::raise;
 use crate::scalar::output::Output;
 use crate::scalar::{Call, Function, Overload, type_name};
@@ -127,7 +125,7 @@ fn even(call: &Call) -> Result<ArrayRef> {
     for array in arrays.as_list::<i32>().iter().flatten() {
         if lengths(&array).is_none() {
             let message = "multidimensional arrays must have array expressions with matching dimensions";
-            return Err(raise(Error::new(ARRAY_SUBSCRIPT, message)));
+            return Err(raise(Error::new(SqlState::ARRAY_SUBSCRIPT_ERROR, message)));
         }
     }
     Ok(arrays)
@@ -140,9 +138,13 @@ fn accumulated(call: &Call) -> Result<ArrayRef> {
         return Ok(arrays);
     };
     Err(raise(match ragged.as_list::<i32>() {
-        parts if parts.null_count() > 0 => Error::new(SqlState::new("22004"), "cannot accumulate null arrays"),
-        parts if parts.value_length(0) == 0 => Error::new(ARRAY_SUBSCRIPT, "cannot accumulate empty arrays"),
-        _ => Error::new(ARRAY_SUBSCRIPT, "cannot accumulate arrays of different dimensionality"),
+        parts if parts.null_count() > 0 => {
+            Error::new(SqlState::NULL_VALUE_NOT_ALLOWED, "cannot accumulate null arrays")
+        }
+        parts if parts.value_length(0) == 0 => {
+            Error::new(SqlState::ARRAY_SUBSCRIPT_ERROR, "cannot accumulate empty arrays")
+        }
+        _ => Error::new(SqlState::ARRAY_SUBSCRIPT_ERROR, "cannot accumulate arrays of different dimensionality"),
     }))
 }
 

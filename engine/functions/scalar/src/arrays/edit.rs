@@ -2,7 +2,7 @@
 //! `SET a[1:2] = x` do.
 
 use crate::keys::nested_keys::keys;
-use crate::lists::{ARRAY_SUBSCRIPT, bounds, chosen, element, innermost, rows_of, same_list, with_nulls};
+use crate::lists::{bounds, chosen, element, innermost, rows_of, same_list, with_nulls};
 use crate::raise;
 use crate::scalar::output::too_long;
 use crate::scalar::{Call, Function, Overload};
@@ -108,7 +108,7 @@ fn trim(call: &Call) -> Result<ArrayRef> {
         let length = lists.value_length(row);
         if !(0..=i64::from(length)).contains(&counts.value(row)) {
             let text = format!("number of elements to trim must be between 0 and {length}");
-            return Err(raise(Error::new(ARRAY_SUBSCRIPT, text)));
+            return Err(raise(Error::new(SqlState::ARRAY_SUBSCRIPT_ERROR, text)));
         }
     }
     chosen(&lists, |row, places| (places.start..places.end - counts.value(row) as usize).collect())
@@ -127,7 +127,7 @@ fn fill_types(types: &[DataType]) -> Option<Overload> {
 
 /// The lengths or the lower bounds in a row.
 fn sizes(lists: &ArrayRef, row: usize) -> Result<Vec<i32>, Error> {
-    let null = |text: &str| Error::new(SqlState::new("22004"), text);
+    let null = |text: &str| Error::new(SqlState::NULL_VALUE_NOT_ALLOWED, text);
     if lists.is_null(row) {
         return Err(null("dimension array or low bound array cannot be null"));
     }
@@ -137,11 +137,11 @@ fn sizes(lists: &ArrayRef, row: usize) -> Result<Vec<i32>, Error> {
 }
 
 fn wrong_subscripts() -> Error {
-    Error::new(ARRAY_SUBSCRIPT, "wrong number of array subscripts")
+    Error::new(SqlState::ARRAY_SUBSCRIPT_ERROR, "wrong number of array subscripts")
 }
 
 fn null_subscript() -> Error {
-    Error::new(SqlState::new("22004"), "array subscript in assignment must not be null")
+    Error::new(SqlState::NULL_VALUE_NOT_ALLOWED, "array subscript in assignment must not be null")
 }
 
 fn other_lower_bound() -> Error {
@@ -230,18 +230,18 @@ fn put_slice_types(types: &[DataType]) -> Option<Overload> {
 /// The places, from 0, that a slice names in an array of `length` elements. The least and the greatest bound mean its ends.
 fn slice_places(lower: i64, upper: i64, length: usize, values_count: usize) -> Result<Range<usize>, Error> {
     if length == 0 && (lower == i64::MIN || upper == i64::MAX) {
-        return Err(Error::new(ARRAY_SUBSCRIPT, "array slice subscript must provide both boundaries"));
+        return Err(Error::new(SqlState::ARRAY_SUBSCRIPT_ERROR, "array slice subscript must provide both boundaries"));
     }
     let lower = if lower == i64::MIN { 1 } else { lower };
     let upper = if upper == i64::MAX { length as i64 } else { upper };
     if upper < lower {
-        return Err(Error::new(ARRAY_SUBSCRIPT, "upper bound cannot be less than lower bound"));
+        return Err(Error::new(SqlState::ARRAY_SUBSCRIPT_ERROR, "upper bound cannot be less than lower bound"));
     }
     if upper > ELEMENTS_MAX.max(length as i64) {
         return Err(too_many());
     }
     if upper.abs_diff(lower) >= values_count as u64 {
-        return Err(Error::new(ARRAY_SUBSCRIPT, "source array too small"));
+        return Err(Error::new(SqlState::ARRAY_SUBSCRIPT_ERROR, "source array too small"));
     }
     if lower < 1 || (length == 0 && lower > 1) {
         return Err(other_lower_bound());

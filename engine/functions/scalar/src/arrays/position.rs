@@ -34,7 +34,7 @@ fn position(call: &Call) -> Result<ArrayRef> {
     let first = |row: usize| -> Result<Option<i32>> {
         let Some(mut found) = search.matches(row) else { return Ok(None) };
         if starts.is_some_and(|starts| starts.is_null(row)) && search.lists.value_length(search.list_of(row)) > 0 {
-            return Err(raise(Error::new(SqlState::new("22004"), "initial position must not be null")));
+            return Err(raise(Error::new(SqlState::NULL_VALUE_NOT_ALLOWED, "initial position must not be null")));
         }
         Ok(found.find(|position| starts.is_none_or(|starts| *position >= starts.value(row))))
     };

@@ -11,7 +11,7 @@ use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type};
 use datafusion::common::Result;
 use proto::{Error, SqlState};
-use types::pg_type::bits::{LENGTH_MISMATCH, digits_of};
+use types::pg_type::bits::digits_of;
 
 /// Its name in messages, and what it makes of two bits.
 type Operation = (&'static str, fn(u8, u8) -> u8);
@@ -90,7 +90,10 @@ fn to_integer(call: &Call, width: usize) -> Result<ArrayRef> {
 
 fn combined(mut left: Vec<u8>, right: &str, (name, combine): Operation) -> proto::Result<Vec<u8>> {
     if left.len() != right.len() {
-        return Err(Error::new(LENGTH_MISMATCH, format!("cannot {name} bit strings of different sizes")));
+        return Err(Error::new(
+            SqlState::STRING_DATA_LENGTH_MISMATCH,
+            format!("cannot {name} bit strings of different sizes"),
+        ));
     }
     left.iter_mut().zip(right.bytes()).for_each(|(left, right)| *left = b'0' | combine(*left, right));
     Ok(left)
@@ -121,7 +124,10 @@ fn shifted(bits: &[u8], by: i64) -> Vec<u8> {
 
 fn index(bits: &[u8], at: i64) -> proto::Result<usize> {
     usize::try_from(at).ok().filter(|at| *at < bits.len()).ok_or_else(|| {
-        Error::new(SqlState::new("2202E"), format!("bit index {at} out of valid range (0..{})", bits.len() as i64 - 1))
+        Error::new(
+            SqlState::ARRAY_SUBSCRIPT_ERROR,
+            format!("bit index {at} out of valid range (0..{})", bits.len() as i64 - 1),
+        )
     })
 }
 

@@ -72,7 +72,7 @@ fn bit_place(value: &[u8], index: i64) -> Result<(usize, u32)> {
 }
 
 fn outside(index: i64, count: i64) -> Error {
-    Error::new(SqlState::new("2202E"), format!("index {index} out of valid range, 0..{}", count - 1))
+    Error::new(SqlState::ARRAY_SUBSCRIPT_ERROR, format!("index {index} out of valid range, 0..{}", count - 1))
 }
 
 fn get_bit(call: &Call) -> Result<ArrayRef> {

@@ -108,7 +108,7 @@ fn random(count: usize) -> Vec<u8> {
 fn random_bytes(call: &Call) -> Result<ArrayRef> {
     let bytes = |count: i32| match count {
         1..=RANDOM_BYTES_MAX => Ok(random(count as usize)),
-        _ => Err(raise(Error::new(SqlState::new("39000"), "Length not in range"))),
+        _ => Err(raise(Error::new(SqlState::EXTERNAL_ROUTINE_INVOCATION_EXCEPTION, "Length not in range"))),
     };
     let counts = call.array(0)?;
     let all = counts.as_primitive::<Int32Type>().iter().map(|count| count.map(bytes).transpose());

@@ -219,7 +219,10 @@ fn is_like(value: &[u8], pattern: &[u8]) -> Result<bool, Error> {
             Some(b'_') => value.get(at).map(|_| 1),
             Some(b'\\') => match pattern.get(in_pattern + 1) {
                 None => {
-                    return Err(Error::new(SqlState::new("22025"), "LIKE pattern must not end with escape character"));
+                    return Err(Error::new(
+                        SqlState::INVALID_ESCAPE_SEQUENCE,
+                        "LIKE pattern must not end with escape character",
+                    ));
                 }
                 Some(byte) => (value.get(at) == Some(byte)).then_some(2),
             },

@@ -115,15 +115,19 @@ fn first_line(text: &str) -> String {
 }
 
 /// A part of what DataFusion says, and PostgreSQL's code and words for it.
-const SAID: [(&str, &str, &str); 6] = [
-    ("got invalid index", "22003", "integer out of range"),
-    ("field position must not be zero", "22023", "field position must not be zero"),
-    ("NTILE requires a positive integer", "22014", "argument of ntile must be greater than zero"),
-    ("LIMIT must be >=", "2201W", "LIMIT must not be negative"),
-    ("OFFSET must be >=", "2201X", "OFFSET must not be negative"),
+const SAID: [(&str, SqlState, &str); 6] = [
+    ("got invalid index", SqlState::NUMERIC_VALUE_OUT_OF_RANGE, "integer out of range"),
+    ("field position must not be zero", SqlState::INVALID_PARAMETER_VALUE, "field position must not be zero"),
+    (
+        "NTILE requires a positive integer",
+        SqlState::INVALID_ARGUMENT_FOR_NTILE_FUNCTION,
+        "argument of ntile must be greater than zero",
+    ),
+    ("LIMIT must be >=", SqlState::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE, "LIMIT must not be negative"),
+    ("OFFSET must be >=", SqlState::INVALID_ROW_COUNT_IN_RESULT_OFFSET_CLAUSE, "OFFSET must not be negative"),
     (
         "Scalar subquery returned more than one row",
-        "21000",
+        SqlState::CARDINALITY_VIOLATION,
         "more than one row returned by a subquery used as an expression",
     ),
 ];
@@ -152,7 +156,7 @@ fn of_text(text: &str) -> Error {
             .hint("Compute it in a MATERIALIZED query of WITH, and join on that column.");
     }
     if let Some((_, code, message)) = SAID.iter().find(|(said, ..)| text.contains(said)) {
-        return new(SqlState::parse(code), (*message).to_owned());
+        return new(*code, (*message).to_owned());
     }
     if text.contains("Divide by zero") || text.contains("DivideByZero") {
         return new(SqlState::DIVISION_BY_ZERO, "division by zero".to_owned());

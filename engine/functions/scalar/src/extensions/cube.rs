@@ -1,7 +1,6 @@
 //! `cube`. Of two cubes, the one with fewer dimensions has 0 in the others.
 
 use crate::extensions::rows::by_row;
-use crate::lists::ARRAY_SUBSCRIPT;
 use crate::scalar::Function;
 use proto::{Error, Result, SqlState};
 use types::pg_type::cube::{Cube, DIMENSIONS_MAX};
@@ -112,5 +111,5 @@ fn limited(cube: Cube) -> Result<Cube> {
 }
 
 fn bad_index(message: &str) -> Error {
-    Error::new(ARRAY_SUBSCRIPT, message)
+    Error::new(SqlState::ARRAY_SUBSCRIPT_ERROR, message)
 }

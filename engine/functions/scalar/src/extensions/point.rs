@@ -1,7 +1,6 @@
 //! `point`. Products and quotients are those of complex numbers, and comparisons allow for a small error.
 
 use crate::extensions::rows::by_row;
-use crate::lists::ARRAY_SUBSCRIPT;
 use crate::scalar::Function;
 use proto::{Error, Result, SqlState};
 use types::pg_type::point::Point;
@@ -19,7 +18,7 @@ pub(crate) fn functions() -> Vec<Function> {
             match at {
                 0 => Point { x: *value, ..*point },
                 1 => Point { y: *value, ..*point },
-                _ => return Err(Error::new(ARRAY_SUBSCRIPT, "array subscript out of range")),
+                _ => return Err(Error::new(SqlState::ARRAY_SUBSCRIPT_ERROR, "array subscript out of range")),
             }
         }),
         by_row!("point_add", |a: Point, b: Point| -> Point { Point { x: sum(a.x, b.x)?, y: sum(a.y, b.y)? } }),

@@ -1,12 +1,11 @@
 //! Strict functions that are computed row by row. The Rust types of the arguments and of the result give their Arrow types.
 
-use crate::lists::ARRAY_SUBSCRIPT;
 use crate::raise;
 use crate::scalar::Call;
 use crate::scalar::output::Output;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Float32Array, Float64Array, Int32Array};
 use arrow::datatypes::{DataType, Float64Type, Int32Type};
-use proto::{Error, Result};
+use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 use types::pg_type::cube::Cube;
 use types::pg_type::point::Point;
@@ -137,7 +136,7 @@ impl<T: Argument> Argument for Vec<T> {
     fn read(values: &ArrayRef, row: usize) -> Result<Self> {
         let elements = values.as_list::<i32>().value(row);
         if elements.null_count() > 0 {
-            return Err(Error::new(ARRAY_SUBSCRIPT, "cannot work with arrays containing NULLs"));
+            return Err(Error::new(SqlState::ARRAY_SUBSCRIPT_ERROR, "cannot work with arrays containing NULLs"));
         }
         (0..elements.len()).map(|at| T::read(&elements, at)).collect()
     }

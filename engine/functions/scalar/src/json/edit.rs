@@ -3,7 +3,7 @@
 
 use crate::columns::text_at;
 use crate::error::invalid;
-use crate::lists::{ARRAY_SUBSCRIPT, extents, flattened, innermost};
+use crate::lists::{extents, flattened, innermost};
 use crate::raise;
 use crate::scalar::output::Output;
 use crate::scalar::{Call, Function, Overload};
@@ -75,7 +75,8 @@ fn put(call: &Call) -> Result<ArrayRef> {
     let mut output = Output::new(call);
     for row in 0..call.rows {
         let path = args[2..].iter().map(|steps| text_at(steps, row)).collect::<Option<Vec<_>>>();
-        let null = || raise(Error::new(SqlState::new("22004"), "jsonb subscript in assignment must not be null"));
+        let null =
+            || raise(Error::new(SqlState::NULL_VALUE_NOT_ALLOWED, "jsonb subscript in assignment must not be null"));
         let (document, new) = (text_at(&args[0], row).unwrap_or(empty), text_at(&args[1], row).unwrap_or("null"));
         output.append_option(Some(jsonb_assigned(document, &path.ok_or_else(null)?, new).map_err(raise)?))?;
     }
@@ -143,11 +144,14 @@ fn set_lax(call: &Call) -> Result<ArrayRef> {
             (None, Some("use_json_null")) => jsonb_edited(document, &path, "null", set),
             (None, Some("delete_key")) => jsonb_edited(document, &path, "null", Edit::Delete),
             (None, Some("return_target")) => Ok(document.to_owned()),
-            (None, Some("raise_exception")) => Err(Error::new(SqlState::new("22004"), "JSON value must not be null")
-                .detail("Exception was raised because null_value_treatment is \"raise_exception\".")
-                .hint(
-                    "To avoid, either change the null_value_treatment argument or ensure that an SQL NULL is not passed.",
-                )),
+            (None, Some("raise_exception")) => Err(Error::new(
+                SqlState::NULL_VALUE_NOT_ALLOWED,
+                "JSON value must not be null",
+            )
+            .detail("Exception was raised because null_value_treatment is \"raise_exception\".")
+            .hint(
+                "To avoid, either change the null_value_treatment argument or ensure that an SQL NULL is not passed.",
+            )),
             _ => Err(invalid(
                 "null_value_treatment must be \"delete_key\", \"return_target\", \"use_json_null\", or \"raise_exception\"",
             )),
@@ -184,7 +188,7 @@ fn pretty(call: &Call) -> Result<ArrayRef> {
 }
 
 fn object(call: &Call, is_jsonb: bool) -> Result<ArrayRef> {
-    let subscripts = |message: &str| raise(Error::new(ARRAY_SUBSCRIPT, message));
+    let subscripts = |message: &str| raise(Error::new(SqlState::ARRAY_SUBSCRIPT_ERROR, message));
     let given = call.arrays()?;
     let lists = given.iter().map(|list| Ok(Arc::new(flattened(list.as_list())?) as ArrayRef));
     let lists = lists.collect::<Result<Vec<_>>>()?;
@@ -213,7 +217,10 @@ fn object(call: &Call, is_jsonb: bool) -> Result<ArrayRef> {
         let mut text = "{".to_owned();
         for (index, (name, value)) in names.iter().zip(&values).enumerate() {
             let Some(name) = name else {
-                return Err(raise(Error::new(SqlState::new("22004"), "null value not allowed for object key")));
+                return Err(raise(Error::new(
+                    SqlState::NULL_VALUE_NOT_ALLOWED,
+                    "null value not allowed for object key",
+                )));
             };
             text.push_str(if index > 0 { ", " } else { "" });
             json_quoted(name, &mut text);

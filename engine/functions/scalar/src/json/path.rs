@@ -115,7 +115,7 @@ fn matches(found: Found) -> Result<Option<bool>, Error> {
         [JsonValue::Bool(truth)] => Ok(Some(*truth)),
         [JsonValue::Null] => Ok(None),
         _ if silent => Ok(None),
-        _ => Err(Error::new(SqlState::new("22038"), "single boolean result is expected")),
+        _ => Err(Error::new(SqlState::SINGLETON_SQL_JSON_ITEM_REQUIRED, "single boolean result is expected")),
     }
 }
 

@@ -281,7 +281,7 @@ fn product(first: i128, last: i128) -> Result<Numeric, Error> {
 }
 
 fn invalid_power(message: &str) -> Error {
-    Error::new(SqlState::new("2201F"), message)
+    Error::new(SqlState::INVALID_ARGUMENT_FOR_POWER_FUNCTION, message)
 }
 
 fn one_number(types: &[DataType]) -> Option<Overload> {
@@ -306,7 +306,7 @@ fn check_log(value: f64) -> Result<(), Error> {
         value if value < 0.0 => "cannot take logarithm of a negative number",
         _ => return Ok(()),
     };
-    Err(Error::new(SqlState::new("2201E"), message))
+    Err(Error::new(SqlState::INVALID_ARGUMENT_FOR_LOGARITHM, message))
 }
 
 /// By the type of the argument.

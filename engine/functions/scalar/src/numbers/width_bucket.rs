@@ -37,7 +37,7 @@ pub fn types(types: &[DataType]) -> Option<Overload> {
 }
 
 fn invalid(message: &str) -> Error {
-    Error::new(SqlState::new("2201G"), message)
+    Error::new(SqlState::INVALID_ARGUMENT_FOR_WIDTH_BUCKET_FUNCTION, message)
 }
 
 pub fn evaluate(call: &Call) -> Result<ArrayRef> {
@@ -143,7 +143,7 @@ fn between_thresholds(call: &Call) -> Result<ArrayRef> {
         let start = lists.value_offsets()[row] as usize;
         let (mut low, mut high) = (start, lists.value_offsets()[row + 1] as usize);
         if thresholds.null_count() > 0 && (low..high).any(|at| thresholds.is_null(at)) {
-            return Err(Error::new(SqlState::new("22004"), "thresholds array must not contain NULLs"));
+            return Err(Error::new(SqlState::NULL_VALUE_NOT_ALLOWED, "thresholds array must not contain NULLs"));
         }
         while low < high {
             let middle = low.midpoint(high);

@@ -40,7 +40,9 @@ pub(super) fn of_range(call: &Call) -> Result<ArrayRef> {
 pub(super) fn constructed(call: &Call) -> Result<ArrayRef> {
     let union = |members: Values| match members.iter().all(Option::is_some) {
         true => Ok(Some(union_of(&members))),
-        false => Err(raise(Error::new(SqlState::new("22004"), "multirange values cannot contain null members"))),
+        false => {
+            Err(raise(Error::new(SqlState::NULL_VALUE_NOT_ALLOWED, "multirange values cannot contain null members")))
+        }
     };
     if call.args[0].data_type().is_nested() {
         return column(call, of_each_array(call, union)?);

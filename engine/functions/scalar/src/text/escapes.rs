@@ -23,7 +23,8 @@ pub fn functions() -> Vec<Function> {
 }
 
 fn long_escape() -> Error {
-    Error::new(SqlState::new("22025"), "invalid escape string").hint("Escape string must be empty or one character.")
+    Error::new(SqlState::INVALID_ESCAPE_SEQUENCE, "invalid escape string")
+        .hint("Escape string must be empty or one character.")
 }
 
 fn like_types(types: &[DataType]) -> Option<Overload> {
@@ -92,7 +93,7 @@ fn similar_regex(pattern: &str, escape: &str) -> Result<String, Error> {
             c if escape.starts_with(c) => match characters.next() {
                 Some('"') if !in_class => regex.push_str(markers.next().ok_or_else(|| {
                     let text = "SQL regular expression may not contain more than two escape-double-quote separators";
-                    Error::new(SqlState::new("2200C"), text)
+                    Error::new(SqlState::INVALID_USE_OF_ESCAPE_CHARACTER, text)
                 })?),
                 Some(escaped) => regex.extend(['\\', escaped]),
                 None => {}

@@ -209,7 +209,7 @@ fn fill(template: &str, values: &[Option<&str>], push: &mut dyn FnMut(&str, usiz
             ('I', Some(value)) => Cow::Owned(quote_ident(value)),
             ('I', None) => {
                 let message = "null values cannot be formatted as an SQL identifier";
-                return Err(raise(Error::new(SqlState::new("22004"), message)));
+                return Err(raise(Error::new(SqlState::NULL_VALUE_NOT_ALLOWED, message)));
             }
             ('L', Some(value)) => Cow::Owned(quoted(value)),
             ('L', None) => Cow::Borrowed("NULL"),

@@ -73,7 +73,7 @@ fn substr(call: &Call) -> Result<ArrayRef> {
 /// From a position that counts from one and a length: what of it lies behind the beginning, counted from zero.
 fn range(start: i64, count: i64) -> Result<Range<usize>, Error> {
     if count < 0 {
-        return Err(Error::new(SqlState::new("22011"), "negative substring length not allowed"));
+        return Err(Error::new(SqlState::SUBSTRING_ERROR, "negative substring length not allowed"));
     }
     let end = start.saturating_add(count).max(1) - 1;
     let start = start.max(1) - 1;
@@ -138,7 +138,10 @@ fn get_byte(call: &Call) -> Result<ArrayRef> {
         let byte = usize::try_from(position).ok().and_then(|position| value.get(position));
         let out_of_range = || {
             let last = value.len() as i64 - 1;
-            raise(Error::new(SqlState::new("2202E"), format!("index {position} out of valid range, 0..{last}")))
+            raise(Error::new(
+                SqlState::ARRAY_SUBSCRIPT_ERROR,
+                format!("index {position} out of valid range, 0..{last}"),
+            ))
         };
         byte.map(|byte| Some(i32::from(*byte))).ok_or_else(out_of_range)
     };

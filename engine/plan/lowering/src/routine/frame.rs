@@ -113,9 +113,9 @@ impl Frame {
                 message.push_str(text(Some(*slot))?.as_deref().unwrap_or("<NULL>"));
             }
         }
-        let name = text(raise.code)?.unwrap_or_else(|| "P0001".to_owned());
+        let name = text(raise.code)?.unwrap_or_else(|| SqlState::RAISE_EXCEPTION.to_string());
         let unknown = || Error::new(SqlState::UNDEFINED_OBJECT, format!("unrecognized exception condition \"{name}\""));
-        let mut error = Error::new(SqlState::parse(tree::condition_code(&name).ok_or_else(unknown)?), message);
+        let mut error = Error::new(SqlState::from_condition(&name).ok_or_else(unknown)?, message);
         let (schema, table, column) = (text(raise.schema)?, text(raise.table)?, text(raise.column)?);
         if schema.is_some() || table.is_some() || column.is_some() {
             error = error.of_table(&schema.unwrap_or_default(), &table.unwrap_or_default(), column.as_deref());
@@ -132,7 +132,7 @@ impl Frame {
             ColumnarValue::Array(values) => values.null_count() > 0,
         };
         if let Some(message) = target.if_null.as_ref().filter(|_| has_null()) {
-            return Err(Error::new(SqlState::new("22004"), message));
+            return Err(Error::new(SqlState::NULL_VALUE_NOT_ALLOWED, message));
         }
         self.values[target.slot] = match &target.field {
             // For a field of a named composite type, the value is the whole new row.

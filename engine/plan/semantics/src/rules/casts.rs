@@ -11,8 +11,6 @@ use functions::types::{Class, NUMERIC, class};
 use proto::{Error, SqlState};
 use types::{PgType, TimeContext, Zone};
 
-pub const CANNOT_COERCE: SqlState = SqlState::new("42846");
-
 /// What a plan's columns are, after those below it have changed.
 pub fn with_schema_anew(plan: LogicalPlan) -> Result<LogicalPlan> {
     match plan {
@@ -32,7 +30,7 @@ pub fn assigned(value: &ScalarValue, to: &PgType, context: &TimeContext) -> std:
     }
     if never_cast(class(&from), class(&wanted)) {
         return Err(Error::new(
-            CANNOT_COERCE,
+            SqlState::CANNOT_COERCE,
             format!("cannot cast type {} to {}", type_name(&from), type_name(&wanted)),
         ));
     }

@@ -93,7 +93,7 @@ fn interval(length: IntervalMonthDayNano, key: &DataType, config: &ConfigOptions
 }
 
 fn invalid_size() -> Error {
-    Error::new(SqlState::new("22013"), "invalid preceding or following size in window function")
+    Error::new(SqlState::INVALID_PRECEDING_OR_FOLLOWING_SIZE, "invalid preceding or following size in window function")
 }
 
 fn no_distance(types: &str) -> Error {

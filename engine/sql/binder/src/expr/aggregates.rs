@@ -163,7 +163,7 @@ impl Binder<'_> {
     /// `GROUPING(a, b)`. Its arguments are matched with the keys once those are known.
     pub(super) fn grouping_mask(&mut self, arguments: Vec<Expr>) -> Result<Expr> {
         if arguments.len() > GROUPING_ARGUMENTS_MAX {
-            return Err(Error::new(SqlState::new("54023"), "GROUPING must have fewer than 32 arguments"));
+            return Err(Error::new(SqlState::TOO_MANY_ARGUMENTS, "GROUPING must have fewer than 32 arguments"));
         }
         let arguments = arguments.into_iter().map(|value| self.typed(value)).collect::<Result<Vec<_>>>()?;
         let level = self.level_of(&arguments, "grouping operations")?;

@@ -127,7 +127,7 @@ impl Binder<'_> {
         };
         if pairs.len() > ORDERED_FIELDS_MAX {
             let message = format!("ROW expressions can have at most {ORDERED_FIELDS_MAX} entries");
-            return Err(proto::Error::new(proto::SqlState::new("54011"), message));
+            return Err(proto::Error::new(proto::SqlState::TOO_MANY_COLUMNS, message));
         }
         let mut rest = None;
         for (a, b) in pairs.rev() {

@@ -388,7 +388,10 @@ impl Binder<'_> {
                 .hint("Filter with WHERE random() < fraction.")
         })?;
         if !(0.0..=100.0).contains(&percentage) {
-            return Err(Error::new(SqlState::new("2202H"), "sample percentage must be between 0 and 100"));
+            return Err(Error::new(
+                SqlState::INVALID_TABLESAMPLE_ARGUMENT,
+                "sample percentage must be between 0 and 100",
+            ));
         }
         item.names.columns.retain(|column| !column.hidden);
         item.names.relations[0].columns.retain(|column| !column.hidden);

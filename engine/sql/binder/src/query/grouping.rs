@@ -80,7 +80,7 @@ impl Binder<'_> {
         match item {
             GroupingSet::Rollup(_) => Ok((0..=elements.len()).rev().map(|count| elements[..count].concat()).collect()),
             _ if elements.len() > CUBE_ELEMENTS_MAX => {
-                Err(Error::new(SqlState::new("54011"), format!("CUBE is limited to {CUBE_ELEMENTS_MAX} elements")))
+                Err(Error::new(SqlState::TOO_MANY_COLUMNS, format!("CUBE is limited to {CUBE_ELEMENTS_MAX} elements")))
             }
             _ => {
                 let chosen = |mask: usize| {

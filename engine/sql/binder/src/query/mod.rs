@@ -135,7 +135,7 @@ impl Binder<'_> {
         }
         if query.with_ties && query.limit.as_ref().and_then(Expr::as_constant) == Some(&Constant::Null) {
             let message = "row count cannot be null in FETCH FIRST ... WITH TIES clause";
-            return Err(Error::new(SqlState::new("2201W"), message));
+            return Err(Error::new(SqlState::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE, message));
         }
         self.unrepeatable_count += usize::from(query.limit.is_some() || query.offset.is_some());
         Ok(query)

@@ -43,7 +43,7 @@ impl Binder<'_> {
         }
         let mismatch = |detail: String| {
             let message = format!("return type mismatch in function declared to return {}", type_name(&routine.result));
-            Error::new(SqlState::new("42P13"), message).detail(detail)
+            Error::new(SqlState::INVALID_FUNCTION_DEFINITION, message).detail(detail)
         };
         if query.columns.len() != types.len() {
             let amount = if query.columns.len() < types.len() { "few" } else { "many" };

@@ -119,7 +119,7 @@ impl Binder<'_> {
             }
             if outputs.all.len() > COLUMNS_MAX {
                 let message = format!("target lists can have at most {COLUMNS_MAX} entries");
-                return Err(Error::new(SqlState::new("54011"), message));
+                return Err(Error::new(SqlState::TOO_MANY_COLUMNS, message));
             }
         }
         Ok(outputs)

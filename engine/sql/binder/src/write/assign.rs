@@ -85,7 +85,7 @@ pub fn is_default(written: &ast::Expr) -> bool {
 pub(crate) fn check_given(column: &TableColumn) -> Result<()> {
     let name = &column.name;
     let error =
-        || Error::new(SqlState::new("428C9"), format!("cannot insert a non-DEFAULT value into column \"{name}\""));
+        || Error::new(SqlState::GENERATED_ALWAYS, format!("cannot insert a non-DEFAULT value into column \"{name}\""));
     match column.generation {
         Generation::No | Generation::Identity { always: false } => Ok(()),
         Generation::Identity { always: true } => Err(error()

@@ -389,6 +389,6 @@ fn check_settable(column: &TableColumn) -> Result<()> {
         Generation::Computed => "a generated column",
     };
     let name = &column.name;
-    let error = Error::new(SqlState::new("428C9"), format!("column \"{name}\" can only be updated to DEFAULT"));
+    let error = Error::new(SqlState::GENERATED_ALWAYS, format!("column \"{name}\" can only be updated to DEFAULT"));
     Err(error.detail(format!("Column \"{name}\" is {kind}.")))
 }

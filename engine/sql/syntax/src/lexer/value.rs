@@ -63,7 +63,10 @@ fn unquoted(text: &str) -> Result<String> {
         Ok(value) => return Ok(value),
         Err(error) => error.as_bytes()[error.utf8_error().valid_up_to()],
     };
-    Err(Error::new(SqlState::new("22021"), format!("invalid byte sequence for encoding \"UTF8\": {wrong:#04x}")))
+    Err(Error::new(
+        SqlState::CHARACTER_NOT_IN_REPERTOIRE,
+        format!("invalid byte sequence for encoding \"UTF8\": {wrong:#04x}"),
+    ))
 }
 
 /// The length of `U&'…'` without its UESCAPE, and the character that begins its escapes.

@@ -197,7 +197,7 @@ impl<'a> Parser<'a> {
 
     /// Warns of a clause of another database that is accepted, but does not do what it says.
     pub fn ignored(&mut self, clause: &str) {
-        let warning = Error::new(SqlState::new("01000"), format!("{clause} is ignored"));
+        let warning = Error::new(SqlState::WARNING, format!("{clause} is ignored"));
         if !self.warnings.contains(&warning) {
             self.warnings.push(warning);
         }

@@ -5,11 +5,11 @@ use super::sql::constant;
 use super::tree::{Expression, Stmt, StmtKind};
 use crate::ast::{Const, Location};
 use crate::lexer::Kind;
-use proto::{Error, Result};
+use proto::{Error, Result, SqlState};
 
 /// An error with this code. `text` is its message unless an expression gives one.
-pub(super) fn failure(code: &str, message: Option<Expression>, text: &str, location: Location) -> Stmt {
-    let (level, format, code) = ("EXCEPTION".to_owned(), "%".to_owned(), Some(code.to_owned()));
+pub(super) fn failure(code: SqlState, message: Option<Expression>, text: &str, location: Location) -> Stmt {
+    let (level, format, code) = ("EXCEPTION".to_owned(), "%".to_owned(), Some(code.to_string()));
     let message = message.unwrap_or_else(|| constant(Const::String(text.to_owned())));
     Stmt { kind: StmtKind::Raise { level, format, args: vec![message], code, options: Vec::new() }, location }
 }
@@ -18,7 +18,7 @@ impl BlockParser<'_> {
     pub(super) fn assertion(&mut self) -> Result<StmtKind> {
         let (location, condition) = (self.cursor.location(), self.item(&[])?);
         let message = if self.cursor.eat(",") { Some(self.item(&[])?) } else { None };
-        let failed = failure("P0004", message, "assertion failed", location);
+        let failed = failure(SqlState::ASSERT_FAILURE, message, "assertion failed", location);
         Ok(StmtKind::If(vec![(Some(condition), Vec::new()), (None, vec![failed])]))
     }
 
@@ -57,7 +57,7 @@ impl BlockParser<'_> {
             }
             has_option = self.cursor.eat(",");
         }
-        let format = format.or_else(|| code.clone()).unwrap_or_else(|| "P0001".to_owned());
+        let format = format.or_else(|| code.clone()).unwrap_or_else(|| SqlState::RAISE_EXCEPTION.to_string());
         Ok(StmtKind::Raise { level, format, args, code, options })
     }
 

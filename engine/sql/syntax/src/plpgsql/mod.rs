@@ -291,7 +291,7 @@ impl BlockParser<'_> {
             self.expect("THEN")?;
             branches.push((Some(condition), self.stmts(&["WHEN", "ELSE", "END"])?));
         }
-        let none = || vec![failure("20000", None, "case not found", location)];
+        let none = || vec![failure(SqlState::CASE_NOT_FOUND, None, "case not found", location)];
         branches.push((None, if self.cursor.eat("ELSE") { self.stmts(&["END"])? } else { none() }));
         self.expect("END CASE ;")?;
         self.depth -= 1;

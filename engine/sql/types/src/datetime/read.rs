@@ -186,7 +186,7 @@ fn read_fields(text: &str, ty: &str, is_time_of_day: bool, context: &TimeContext
         Fault::Field => field_out_of_range(text),
         Fault::MonthOrDay => field_out_of_range(text).hint("Perhaps you need a different \"datestyle\" setting."),
         Fault::Displacement => Error::new(
-            SqlState::INVALID_TIME_ZONE_DISPLACEMENT,
+            SqlState::INVALID_TIME_ZONE_DISPLACEMENT_VALUE,
             format!("time zone displacement out of range: \"{text}\""),
         ),
         Fault::UnknownZone(name) => {

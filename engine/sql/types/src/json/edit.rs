@@ -52,7 +52,7 @@ pub fn jsonb_edited(document: &str, path: &[Option<String>], new: &str, edit: Ed
 fn change<'a>(value: &mut Json<'a>, path: &[Option<String>], level: usize, new: Json<'a>, edit: Edit) -> Result<()> {
     let Some(step) = &path[level] else {
         let message = format!("path element at position {} is null", level + 1);
-        return Err(Error::new(SqlState::new("22004"), message));
+        return Err(Error::new(SqlState::NULL_VALUE_NOT_ALLOWED, message));
     };
     let is_last = level + 1 == path.len();
     match value {

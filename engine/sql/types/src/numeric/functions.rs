@@ -17,11 +17,11 @@ const BITS_PER_DIGIT: f64 = std::f64::consts::LOG2_10;
 const GUARD_BITS: u64 = 64;
 
 fn invalid_power(message: &str) -> Error {
-    Error::new(SqlState::new("2201F"), message)
+    Error::new(SqlState::INVALID_ARGUMENT_FOR_POWER_FUNCTION, message)
 }
 
 fn invalid_logarithm(message: &str) -> Error {
-    Error::new(SqlState::new("2201E"), message)
+    Error::new(SqlState::INVALID_ARGUMENT_FOR_LOGARITHM, message)
 }
 
 /// `value * 2^-bits`.

@@ -12,7 +12,6 @@ use proto::{Error, Result, SqlState};
 pub const ANY_LENGTH: &str = "\"bit\"";
 /// The greatest length that a type can declare. Each bit takes a byte.
 pub const LENGTH_MAX: u32 = 1 << 16;
-pub const LENGTH_MISMATCH: SqlState = SqlState::new("22026");
 
 pub(super) const TEXT: CanonicalText = CanonicalText {
     from_text: |text, _, _| parse(text),
@@ -71,9 +70,10 @@ pub fn resized(text: &str, ty: &PgType) -> Result<String> {
 /// Returns a canonical text, unless it is a bit string of another length than `ty` allows.
 pub(crate) fn checked(text: String, ty: &PgType) -> Result<String> {
     match ty {
-        PgType::Bit(Some(length)) if text.len() != *length as usize => {
-            Err(Error::new(LENGTH_MISMATCH, format!("bit string length {} does not match type {ty}", text.len())))
-        }
+        PgType::Bit(Some(length)) if text.len() != *length as usize => Err(Error::new(
+            SqlState::STRING_DATA_LENGTH_MISMATCH,
+            format!("bit string length {} does not match type {ty}", text.len()),
+        )),
         PgType::Varbit(Some(length)) if text.len() > *length as usize => {
             Err(Error::new(SqlState::STRING_DATA_RIGHT_TRUNCATION, format!("bit string too long for type {ty}")))
         }

@@ -44,7 +44,7 @@ impl TimeWithZone {
         match ((0..=US_PER_DAY).contains(&us), west_s.unsigned_abs() < OFFSET_END.unsigned_abs()) {
             (false, _) => Err(Error::new(SqlState::DATETIME_FIELD_OVERFLOW, "time out of range")),
             (_, false) => {
-                Err(Error::new(SqlState::INVALID_TIME_ZONE_DISPLACEMENT, "time zone displacement out of range"))
+                Err(Error::new(SqlState::INVALID_TIME_ZONE_DISPLACEMENT_VALUE, "time zone displacement out of range"))
             }
             _ => Ok(TimeWithZone { us, east_s: -west_s }),
         }

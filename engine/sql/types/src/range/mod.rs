@@ -19,8 +19,6 @@ use proto::{Error, Result, SqlState};
 pub use crate::pg_type::RangeType;
 pub use multirange::Multirange;
 
-const DATA_EXCEPTION: SqlState = SqlState::new("22000");
-
 /// A value of a range's subtype.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Point {
@@ -61,7 +59,7 @@ impl RangeType {
     pub fn between(self, lower: Option<Point>, upper: Option<Point>, inclusive: (bool, bool)) -> Result<Range> {
         if lower.is_some() && upper.is_some() && lower > upper {
             let message = "range lower bound must be less than or equal to range upper bound";
-            return Err(Error::new(DATA_EXCEPTION, message));
+            return Err(Error::new(SqlState::DATA_EXCEPTION, message));
         }
         let side = |is_after: bool| if is_after { Side::After } else { Side::Before };
         let lower = lower.map_or(Cut::BelowAll, |point| Cut::At(point, side(!inclusive.0)));
@@ -271,5 +269,5 @@ fn float_of_rank(rank: i64) -> f64 {
 }
 
 fn not_contiguous(operation: &str) -> Error {
-    Error::new(DATA_EXCEPTION, format!("result of range {operation} would not be contiguous"))
+    Error::new(SqlState::DATA_EXCEPTION, format!("result of range {operation} would not be contiguous"))
 }

@@ -95,7 +95,7 @@ fn refused(reason: &str) -> StorageError {
 }
 
 fn busy() -> StorageError {
-    let error = Error::new(SqlState::new("55006"), "the chunk cannot move while it is being written");
+    let error = Error::new(SqlState::OBJECT_IN_USE, "the chunk cannot move while it is being written");
     StorageError::Move(Box::new(error.reaction(Reaction::Retry)))
 }
 

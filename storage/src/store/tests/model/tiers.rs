@@ -52,7 +52,7 @@ impl Life {
             Err(StorageError::SnapshotTooOld { .. }) if version < self.twin.floor => {
                 self.counts.add("move with a snapshot too old")
             }
-            Err(StorageError::Move(error)) if error.code == SqlState::new("55006") => {
+            Err(StorageError::Move(error)) if error.code == SqlState::OBJECT_IN_USE => {
                 self.counts.add("move that gives way")
             }
             Err(error) => panic!("{what}: {error}"),

@@ -9,12 +9,19 @@ use super::steps::{OPEN_END, Step};
 use crate::client::Login;
 use crate::import::table::quoted;
 use anyhow::{Context, ensure};
+use proto::SqlState;
 use std::collections::{BTreeMap, HashMap};
 use syntax::literal;
 use tokio_postgres::Client;
 
 /// Of a schema, a role or another object, a relation, a function, a hypertable.
-const EXISTS: [&str; 5] = ["42P06", "42710", "42P07", "42723", "TS110"];
+const EXISTS: [SqlState; 5] = [
+    SqlState::DUPLICATE_SCHEMA,
+    SqlState::DUPLICATE_OBJECT,
+    SqlState::DUPLICATE_TABLE,
+    SqlState::DUPLICATE_FUNCTION,
+    SqlState::HYPERTABLE_EXISTS,
+];
 const LOST: &str = "the connection to the server is lost; the same command goes on";
 
 /// Values are printed as at the source, whatever the role's own settings are.
@@ -183,7 +190,7 @@ impl Target {
         let exists = match step.what.split_once(' ') {
             // Somebody may have made by hand what cannot be made as it is at the source.
             Some(("table" | "view", name)) => self.has_relation(name).await.unwrap_or(false),
-            _ => EXISTS.contains(&code.as_str()) && !has_policies,
+            _ => EXISTS.contains(&SqlState::parse(&code)) && !has_policies,
         };
         Ok(if exists { Ok(Applied::Before) } else { Err(error.to_string()) })
     }

@@ -119,8 +119,11 @@ impl Coordinator {
         }
         let runs = |number: u64| number == self.driver.member() || self.contact_with(number).is_some();
         if let Some(other) = catalog.servers().all().find(|other| other.address == address && runs(other.number)) {
-            return Err(Error::new(SqlState::new("55006"), format!("server {} is running at {address}", other.number))
-                .hint("Give the new server an address of its own with --advertise."));
+            return Err(Error::new(
+                SqlState::OBJECT_IN_USE,
+                format!("server {} is running at {address}", other.number),
+            )
+            .hint("Give the new server an address of its own with --advertise."));
         }
         let number = catalog.free_server_number()?;
         tracing::info!(server = number, address, "a server joins");

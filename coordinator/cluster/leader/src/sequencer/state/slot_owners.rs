@@ -1,7 +1,7 @@
 //! Who is using each replication slot. Like a lock, that ends with the owner's lease, and no later leader knows of it.
 
-use cluster::slots::{OBJECT_IN_USE, SlotToken};
-use proto::{Error, Result};
+use cluster::slots::SlotToken;
+use proto::{Error, Result, SqlState};
 use std::collections::BTreeMap;
 use tokio_util::sync::CancellationToken;
 
@@ -33,9 +33,10 @@ impl SlotOwners {
     /// 55006 if the slot is in use, or is another session's temporary one.
     pub(crate) fn check_free(&self, name: &str, lease: u32, pid: i32) -> Result<()> {
         match self.0.get(name).filter(|owner| (owner.lease, owner.pid, owner.token) != (lease, pid, None)) {
-            Some(owner) => {
-                Err(Error::new(OBJECT_IN_USE, format!("replication slot \"{name}\" is active for PID {}", owner.pid)))
-            }
+            Some(owner) => Err(Error::new(
+                SqlState::OBJECT_IN_USE,
+                format!("replication slot \"{name}\" is active for PID {}", owner.pid),
+            )),
             None => Ok(()),
         }
     }

@@ -26,8 +26,6 @@ const SLOW_BYTES_PER_SECOND: u64 = 1 << 20;
 const STEP_TIMEOUT_MAX: Duration = Duration::from_hours(23);
 /// A chunk with so many sets comes back before it gets another. That goal cannot become unreachable, and retires them all.
 const FORMER_SETS_MAX: usize = 8;
-/// A transaction writes to the replica.
-const BUSY: SqlState = SqlState::new("55006");
 
 impl Sequencer {
     /// Returns how long it is until there may be more to do.
@@ -42,8 +40,9 @@ impl Sequencer {
             if !matches!(outcome, Ok(true)) {
                 proto::mark!("retry: a chunk has not reached its goal in the tier");
                 tracing::debug!(chunk = %pending.chunk.id, ?outcome, "a chunk has not reached its goal");
-                let error =
-                    outcome.err().filter(|error| ![BUSY, SqlState::SERIALIZATION_FAILURE].contains(&error.code));
+                let error = outcome
+                    .err()
+                    .filter(|error| ![SqlState::OBJECT_IN_USE, SqlState::SERIALIZATION_FAILURE].contains(&error.code));
                 self.moves().postpone(pending, error, self.clock.elapsed(), interval);
                 // A try may fail without ever waiting, and thousands of chunks may be due.
                 return Duration::from_millis(1);

@@ -39,7 +39,9 @@ impl Tokens {
     /// `28000` for a token that is unknown or has expired.
     pub fn find(&self, token: &str, now: Duration) -> Result<Login> {
         let login = self.0.lock().get(token).filter(|(_, end)| *end > now).map(|(login, _)| login.clone());
-        login.ok_or_else(|| Error::new(SqlState::INVALID_AUTHORIZATION, "the login has expired: log in again"))
+        login.ok_or_else(|| {
+            Error::new(SqlState::INVALID_AUTHORIZATION_SPECIFICATION, "the login has expired: log in again")
+        })
     }
 
     pub fn revoke(&self, token: &str) {

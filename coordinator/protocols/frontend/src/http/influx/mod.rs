@@ -13,7 +13,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use lineprotocol::{Line, Lines};
 use measurement::Measurement;
-use proto::{Error, Result};
+use proto::{Error, Result, SqlState};
 use serde_json::json;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -117,12 +117,18 @@ pub async fn write(client: &mut Client, api: Api, context: &WriteContext<'_>, bo
                 accepted.push((name, measurement, columns, refusal));
             }
             Err(error) => {
-                let spares_others = match error.code.as_str() {
+                let spares_others = match error.code {
                     // The name is not that of a table, a column is generated, or the table can take no further column.
-                    "42809" | "428C9" | "42P07" | "42710" | "54011" => true,
+                    SqlState::WRONG_OBJECT_TYPE
+                    | SqlState::GENERATED_ALWAYS
+                    | SqlState::DUPLICATE_TABLE
+                    | SqlState::DUPLICATE_OBJECT
+                    | SqlState::TOO_MANY_COLUMNS => true,
                     // The table can be written, so a user of its row type has refused the new column.
-                    "54000" | "0A000" => points::columns(client, name).await.is_ok(),
-                    "42501" => points::is_distrusted(client, name).await?,
+                    SqlState::PROGRAM_LIMIT_EXCEEDED | SqlState::FEATURE_NOT_SUPPORTED => {
+                        points::columns(client, name).await.is_ok()
+                    }
+                    SqlState::INSUFFICIENT_PRIVILEGE => points::is_distrusted(client, name).await?,
                     _ => false,
                 };
                 if !spares_others {

@@ -4,7 +4,7 @@ use crate::http::answer::{self, Lines, headers};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use promql::{Answer, Histogram, Labels, Samples, Value, decimal, write_value};
-use proto::{Error, Result};
+use proto::{Error, Result, SqlState};
 use serde_json::json;
 
 const PIECE_BYTES: usize = 256 << 10;
@@ -40,10 +40,14 @@ pub(super) async fn success(found: Found, limit: usize, ahead: Lines) -> Result<
 /// Errors that Prometheus does not have, such as a wrong password, keep the status that they have at other endpoints.
 pub fn failure(error: &Error) -> Response {
     let mut response = answer::failure(error);
-    let (status, kind) = match (error.code.as_str(), response.status()) {
-        ("22P02", status) => (status, "bad_data"),
-        ("57014", status) => (status, if error.message.contains("time") { "timeout" } else { "canceled" }),
-        ("53200" | "54000", _) | (_, StatusCode::BAD_REQUEST) => (StatusCode::UNPROCESSABLE_ENTITY, "execution"),
+    let (status, kind) = match (error.code, response.status()) {
+        (SqlState::INVALID_TEXT_REPRESENTATION, status) => (status, "bad_data"),
+        (SqlState::QUERY_CANCELED, status) => {
+            (status, if error.message.contains("time") { "timeout" } else { "canceled" })
+        }
+        (SqlState::OUT_OF_MEMORY | SqlState::PROGRAM_LIMIT_EXCEEDED, _) | (_, StatusCode::BAD_REQUEST) => {
+            (StatusCode::UNPROCESSABLE_ENTITY, "execution")
+        }
         (_, status @ StatusCode::UNAUTHORIZED) => (status, "unauthorized"),
         (_, status @ StatusCode::FORBIDDEN) => (status, "forbidden"),
         (_, status @ StatusCode::NOT_FOUND) => (status, "not_found"),

@@ -1,8 +1,7 @@
 //! The two versions of remote write, and how much a request of either brings.
 
-use crate::http::answer::UNKNOWN_MEDIA;
 use crate::http::request::Request;
-use proto::{Error, Result};
+use proto::{Error, Result, SqlState};
 use std::ops::AddAssign;
 
 /// Of a request of version 2.
@@ -30,7 +29,9 @@ impl Version {
         match media.split(';').find_map(|part| part.trim().strip_prefix("proto=")) {
             None | Some("prometheus.WriteRequest") => Ok(Version::One),
             Some("io.prometheus.write.v2.Request") => Ok(Version::Two),
-            Some(other) => Err(Error::new(UNKNOWN_MEDIA, format!("message \"{other}\" is not supported"))),
+            Some(other) => {
+                Err(Error::new(SqlState::UNSUPPORTED_MEDIA_TYPE, format!("message \"{other}\" is not supported")))
+            }
         }
     }
 

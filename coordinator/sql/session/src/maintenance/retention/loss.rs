@@ -102,7 +102,7 @@ impl Session {
             let (name, start, end) = (view.name(), shown(first.start()), shown(last.end()));
             let text = format!("continuous aggregate \"{name}\" may have lost rows between {start} and {end}");
             tracing::warn!(warning = ?text, "chunks are dropped without being read");
-            let warning = Notice::warning(SqlState::new("01000"), text)
+            let warning = Notice::warning(SqlState::WARNING, text)
                 .detail(format!("Chunks were dropped without being read. {effect}"))
                 .hint("If a backup has them, put them back with `seriatim restore --table NAME --chunks`.");
             self.client.notice(&self.txn, warning);

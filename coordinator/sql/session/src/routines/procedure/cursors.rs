@@ -18,9 +18,10 @@ impl Run<'_> {
     pub async fn open(&mut self, session: &mut Session, opening: &Opening, opener: Opener) -> Result<String> {
         let name = self.name(opening.cursor)?.unwrap_or_else(|| session.cursors.unused_name());
         if session.cursors.columns(&name).is_some() {
-            return Err(Error::new(SqlState::new("42P03"), format!("cursor \"{name}\" already in use")));
+            return Err(Error::new(SqlState::DUPLICATE_CURSOR, format!("cursor \"{name}\" already in use")));
         }
-        let refused = |what: &str| Error::new(SqlState::new("42P11"), format!("cannot open {what} as cursor"));
+        let refused =
+            |what: &str| Error::new(SqlState::INVALID_CURSOR_DEFINITION, format!("cannot open {what} as cursor"));
         let Ready { statements, variables, values } = self.ready(&session.txn, &opening.sql)?;
         let [statement] = &statements[..] else { return Err(refused("multi-query plan")) };
         // PostgreSQL would write only at the first FETCH.
@@ -80,8 +81,9 @@ impl Run<'_> {
     /// The name of a cursor that should be open.
     pub fn open_name(&self, slot: usize) -> Result<String> {
         let variable = &self.body.slots[slot].name;
-        self.name(slot)?
-            .ok_or_else(|| Error::new(SqlState::new("22004"), format!("cursor variable \"{variable}\" is null")))
+        self.name(slot)?.ok_or_else(|| {
+            Error::new(SqlState::NULL_VALUE_NOT_ALLOWED, format!("cursor variable \"{variable}\" is null"))
+        })
     }
 
     fn name(&self, slot: usize) -> Result<Option<String>> {

@@ -66,12 +66,14 @@ fn handler(guard: &Guard, error: &Error) -> Result<Option<usize>> {
 fn catches(name: &str, error: &Error) -> Result<bool> {
     let code = error.code.as_str();
     if name == "others" {
-        return Ok(!["57014", "P0004"].contains(&code) && !error.is_own_limitation());
+        return Ok(
+            ![SqlState::QUERY_CANCELED, SqlState::ASSERT_FAILURE].contains(&error.code) && !error.is_own_limitation()
+        );
     }
     let unknown = || Error::new(SqlState::UNDEFINED_OBJECT, format!("unrecognized exception condition \"{name}\""));
-    let caught = tree::condition_code(name).ok_or_else(unknown)?;
+    let caught = SqlState::from_condition(name).ok_or_else(unknown)?;
     // A code that ends in 000 stands for its whole class.
-    Ok(code.starts_with(caught.strip_suffix("000").unwrap_or(caught)))
+    Ok(code.starts_with(caught.as_str().strip_suffix("000").unwrap_or(caught.as_str())))
 }
 
 /// What GET STACKED DIAGNOSTICS says of an error.

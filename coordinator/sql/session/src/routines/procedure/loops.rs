@@ -104,7 +104,7 @@ fn parts_of(array: &ScalarValue, ty: &PgType, slice: usize) -> Result<(PgType, A
     let slice_max = if is_empty { 0 } else { dimensions };
     if slice > slice_max {
         let message = format!("slice dimension ({slice}) is out of the valid range 0..{slice_max}");
-        return Err(Error::new(SqlState::new("2202E"), message));
+        return Err(Error::new(SqlState::ARRAY_SUBSCRIPT_ERROR, message));
     }
     for _ in slice..dimensions {
         let lists = parts.as_list_opt::<i32>().ok_or_else(|| Error::internal("an array is not a list"))?;

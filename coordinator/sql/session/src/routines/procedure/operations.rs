@@ -77,10 +77,10 @@ impl Run<'_> {
         // Unlike in PostgreSQL, a write after WITH may return several rows.
         let writes = command.is_some_and(|it| it.is_write() && it.with().is_none());
         if strict && answer.rows_count == 0 {
-            return Err(Error::new(SqlState::new("P0002"), "query returned no rows"));
+            return Err(Error::new(SqlState::NO_DATA_FOUND, "query returned no rows"));
         }
         if (strict || (writes && row.is_some())) && answer.rows_count > 1 {
-            return Err(Error::new(SqlState::new("P0003"), "query returned more than one row"));
+            return Err(Error::new(SqlState::TOO_MANY_ROWS, "query returned more than one row"));
         }
         // SELECT INTO stops at its first row; EXECUTE reads all rows of its query.
         let rows_count = if row.is_some() && command.is_some() { answer.touched.min(1) } else { answer.touched };
@@ -115,7 +115,7 @@ impl Run<'_> {
                     "null value cannot be assigned to variable \"{}\" declared NOT NULL",
                     self.body.slots[slot].name
                 );
-                return Err(Error::new(SqlState::new("22004"), text));
+                return Err(Error::new(SqlState::NULL_VALUE_NOT_ALLOWED, text));
             }
             self.frame.set(slot, ScalarValue::try_from_array(&value, 0).map_err(to_error)?);
         }
@@ -125,7 +125,7 @@ impl Run<'_> {
 
 fn notice(level: &str, Error { code, message, detail, hint, .. }: Error, has_code: bool) -> Notice {
     let notice = match level {
-        "WARNING" => Notice::warning(if has_code { code } else { SqlState::new("01000") }, message),
+        "WARNING" => Notice::warning(if has_code { code } else { SqlState::WARNING }, message),
         "NOTICE" => Notice::notice(message),
         "INFO" => Notice { severity: Severity::Info, ..Notice::notice(message) },
         "LOG" => Notice { severity: Severity::Log, ..Notice::notice(message) },

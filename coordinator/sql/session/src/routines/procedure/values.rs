@@ -145,7 +145,7 @@ async fn only_value(
     while let Some(batch) = stream.next().await {
         let values = held_as(batch?.column(0), ty)?;
         if values.len() + usize::from(value.is_some()) > 1 {
-            return Err(Error::new(SqlState::new("21000"), "query returned more than one row"));
+            return Err(Error::new(SqlState::CARDINALITY_VIOLATION, "query returned more than one row"));
         }
         if !values.is_empty() {
             value = Some(ScalarValue::try_from_array(&values, 0).map_err(to_error)?);

@@ -100,7 +100,7 @@ impl Cursors {
         engine: &Engine,
     ) -> Result<()> {
         if self.open.contains_key(&declared.name) {
-            return Err(Error::new(SqlState::new("42P03"), format!("cursor \"{}\" already exists", declared.name)));
+            return Err(Error::new(SqlState::DUPLICATE_CURSOR, format!("cursor \"{}\" already exists", declared.name)));
         }
         if self.open.len() >= CURSORS_COUNT_MAX {
             let message = format!("a session cannot keep more than {CURSORS_COUNT_MAX} cursors");
@@ -265,7 +265,7 @@ impl Cursors {
     /// `34000` for an unknown cursor.
     pub fn close(&mut self, name: &str) -> Result<()> {
         if self.open.get(name).is_some_and(|cursor| cursor.declared.opener == Opener::Loop) {
-            return Err(Error::new(SqlState::new("24000"), format!("cannot drop pinned portal \"{name}\"")));
+            return Err(Error::new(SqlState::INVALID_CURSOR_STATE, format!("cannot drop pinned portal \"{name}\"")));
         }
         self.open.remove(name).map(|_| ()).ok_or_else(|| no_cursor(name))
     }

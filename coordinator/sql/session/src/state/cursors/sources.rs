@@ -71,7 +71,7 @@ pub fn values_at(rows: &RecordBatch, positions: impl IntoIterator<Item = usize>)
 }
 
 pub fn invalid_state(cursor: &str, state: &str) -> Error {
-    Error::new(SqlState::new("24000"), format!("cursor \"{cursor}\" {state}"))
+    Error::new(SqlState::INVALID_CURSOR_STATE, format!("cursor \"{cursor}\" {state}"))
 }
 
 impl Scan {
@@ -177,7 +177,7 @@ impl Sources {
         self.volatile_reads.take_if(|watch| watch.has_changes())?;
         let message = format!("the VOLATILE functions of cursor \"{name}\" do not see writes made since it was opened");
         let hint = "Call the function after FETCH if it must see them. Otherwise declare it STABLE.";
-        Some(Notice::warning(SqlState::new("01000"), message).hint(hint))
+        Some(Notice::warning(SqlState::WARNING, message).hint(hint))
     }
 
     /// Of the table's row within a row of the cursor, if it is locked.

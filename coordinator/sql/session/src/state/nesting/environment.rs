@@ -118,7 +118,7 @@ impl Nesting {
     /// # Errors
     /// `2D000` where the transaction is not the procedure's own, and `55000` within a loop over the rows of a write.
     pub fn check_may_end(&self, block: &Block, ending: Ending) -> Result<()> {
-        let refused = |text: &str| Err(Error::new(SqlState::new("2D000"), text));
+        let refused = |text: &str| Err(Error::new(SqlState::INVALID_TRANSACTION_TERMINATION, text));
         // Another role's code would go on with the rights of the invoker, whose settings a rollback restores.
         if !self.may_commit || self.is_definer {
             return refused("invalid transaction termination");

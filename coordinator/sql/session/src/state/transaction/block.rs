@@ -246,7 +246,9 @@ impl Block {
     /// 3B001 when there is none.
     pub fn find_savepoint(&self, name: &str) -> Result<usize> {
         let found = self.savepoints.iter().rposition(|savepoint| savepoint.name == name);
-        found.ok_or_else(|| Error::new(SqlState::new("3B001"), format!("savepoint \"{name}\" does not exist")))
+        found.ok_or_else(|| {
+            Error::new(SqlState::INVALID_SAVEPOINT_SPECIFICATION, format!("savepoint \"{name}\" does not exist"))
+        })
     }
 
     pub fn place_of(&self, savepoint: usize) -> gateway::Savepoint {

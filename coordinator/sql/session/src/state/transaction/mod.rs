@@ -273,5 +273,5 @@ impl TransactionState {
 }
 
 pub(crate) fn read_only(what: &str) -> Error {
-    Error::new(SqlState::new("25006"), format!("cannot execute {what} in a read-only transaction"))
+    Error::new(SqlState::READ_ONLY_SQL_TRANSACTION, format!("cannot execute {what} in a read-only transaction"))
 }

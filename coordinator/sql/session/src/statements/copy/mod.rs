@@ -429,5 +429,5 @@ fn is_computed(column: &ColumnDef) -> bool {
 
 fn generated_column(column: &ColumnDef) -> Error {
     let text = format!("column \"{}\" is a generated column", column.name);
-    Error::new(SqlState::new("42P10"), text).detail("Generated columns cannot be used in COPY.")
+    Error::new(SqlState::INVALID_COLUMN_REFERENCE, text).detail("Generated columns cannot be used in COPY.")
 }

@@ -51,7 +51,7 @@ pub async fn undo_drops(session: &mut Session, undo: UndoDrops) -> Result<()> {
     }
     let Report { notes, summary } = Box::pin(run.finish(session)).await?;
     for note in notes {
-        session.client.notice(&session.txn, Notice::warning(SqlState::new("01000"), note));
+        session.client.notice(&session.txn, Notice::warning(SqlState::WARNING, note));
     }
     session.client.notice(&session.txn, Notice::notice(format!("restored {summary}")));
     Ok(())

@@ -11,11 +11,11 @@ use arrow::buffer::OffsetBuffer;
 use datafusion::common::{Result, ScalarValue};
 use functions::keys::comparison::{Key, has_equality_key};
 use functions::keys::nested_keys::ELEMENT_KEYS;
-use functions::lists::{ARRAY_SUBSCRIPT, innermost};
+use functions::lists::innermost;
 use functions::raise;
 use functions::scalar::no_function;
 use functions::types::described;
-use proto::Error;
+use proto::{Error, SqlState};
 use std::sync::Arc;
 use types::PgType;
 
@@ -75,7 +75,7 @@ pub(super) fn concatenated(args: Vec<Value>, ty: &PgType, context: &Context) -> 
         }
         _ if dimensions.windows(2).all(|pair| pair[0] == pair[1]) => "array_concat",
         _ => {
-            let error = Error::new(ARRAY_SUBSCRIPT, "cannot concatenate incompatible arrays");
+            let error = Error::new(SqlState::ARRAY_SUBSCRIPT_ERROR, "cannot concatenate incompatible arrays");
             return Err(raise(error.detail("Arrays with differing dimensions are not compatible for concatenation.")));
         }
     };

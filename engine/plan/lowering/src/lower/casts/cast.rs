@@ -16,8 +16,8 @@ use functions::numbers::money;
 use functions::scalar::{session_zone, type_name};
 use functions::types::{Class, NUMERIC, as_decimal, as_records, class, is_plain_text};
 use functions::{RECORD_INPUT, json, raise, unreadable_record};
-use proto::Error;
-use semantics::rules::casts::{CANNOT_COERCE, differs_from_arrow};
+use proto::{Error, SqlState};
+use semantics::rules::casts::differs_from_arrow;
 use std::sync::Arc;
 use tree::Coercion;
 use types::range::RangeType;
@@ -270,7 +270,7 @@ fn is_cast_by_element(from: &DataType, to: &DataType, zone: Zone) -> bool {
 
 fn element_type(item: &Field, from: &DataType) -> Result<PgType> {
     let message = || format!("cannot cast type {} to an array of {}", type_name(from), type_name(item.data_type()));
-    PgType::from_field(item).ok_or_else(|| raise(Error::new(CANNOT_COERCE, message())))
+    PgType::from_field(item).ok_or_else(|| raise(Error::new(SqlState::CANNOT_COERCE, message())))
 }
 
 fn is_time(ty: &DataType) -> bool {

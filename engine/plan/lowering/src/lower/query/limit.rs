@@ -15,11 +15,12 @@ use std::sync::Arc;
 use tree::{ExprKind, Volatility};
 
 /// The SQLSTATE and the message of an error.
-type Refusal = (&'static str, &'static str);
+type Refusal = (SqlState, &'static str);
 
-const NEGATIVE_LIMIT: Refusal = ("2201W", "LIMIT must not be negative");
-const NEGATIVE_OFFSET: Refusal = ("2201X", "OFFSET must not be negative");
-const NULL_WITH_TIES: Refusal = ("2201W", "row count cannot be null in FETCH FIRST ... WITH TIES clause");
+const NEGATIVE_LIMIT: Refusal = (SqlState::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE, "LIMIT must not be negative");
+const NEGATIVE_OFFSET: Refusal = (SqlState::INVALID_ROW_COUNT_IN_RESULT_OFFSET_CLAUSE, "OFFSET must not be negative");
+const NULL_WITH_TIES: Refusal =
+    (SqlState::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE, "row count cannot be null in FETCH FIRST ... WITH TIES clause");
 
 pub(super) fn needs_row_numbers(query: &tree::Query) -> bool {
     let mut reads_rows = false;
@@ -88,7 +89,7 @@ fn count(count: Option<&tree::Expr>, negative: Refusal, context: &Context) -> Re
         ));
     }
     match folding::constant_value(count, context)? {
-        Some(ScalarValue::Int64(Some(..0))) => Err(raise(Error::new(SqlState::new(negative.0), negative.1))),
+        Some(ScalarValue::Int64(Some(..0))) => Err(raise(Error::new(negative.0, negative.1))),
         Some(value) => Ok(Some(lit(value))),
         None => context.expr(count).map(Some),
     }
@@ -100,5 +101,5 @@ fn or_zero(offset: &Expr) -> Result<Expr> {
 
 /// A condition that fails for any row that asks it.
 fn failure((code, message): Refusal) -> Expr {
-    call(RAISE_ERROR, vec![lit(code), lit(message)]).is_null()
+    call(RAISE_ERROR, vec![lit(code.as_str()), lit(message)]).is_null()
 }

@@ -213,15 +213,16 @@ fn offset(expr: &tree::Expr, units: FrameUnits, side: &str, context: &Context) -
     };
     match (units, value) {
         (_, value) if value.is_null() => {
-            Err(raise(Error::new(SqlState::new("22004"), format!("frame {side} offset must not be null"))))
+            Err(raise(Error::new(SqlState::NULL_VALUE_NOT_ALLOWED, format!("frame {side} offset must not be null"))))
         }
         (FrameUnits::Range, interval @ ScalarValue::IntervalMonthDayNano(_)) => Ok(interval),
         (FrameUnits::Range, number) => ScalarValue::try_from_array(&to_text(&number.to_array()?, Zone::UTC)?, 0),
         (_, ScalarValue::Int64(Some(count))) => match u64::try_from(count) {
             Ok(count) => Ok(ScalarValue::UInt64(Some(count))),
-            Err(_) => {
-                Err(raise(Error::new(SqlState::new("22013"), format!("frame {side} offset must not be negative"))))
-            }
+            Err(_) => Err(raise(Error::new(
+                SqlState::INVALID_PRECEDING_OR_FOLLOWING_SIZE,
+                format!("frame {side} offset must not be negative"),
+            ))),
         },
         (_, other) => Err(raise(Error::internal(format!("the offset of a frame is a {}", other.data_type())))),
     }

@@ -27,7 +27,7 @@ impl Parser<'_> {
                 let start = self.next;
                 self.expr()?;
                 if body.replace(format!("SELECT {}", self.text_since(start))).is_some() {
-                    return Err(Error::new(SqlState::new("42P13"), "duplicate function body specified"));
+                    return Err(Error::new(SqlState::INVALID_FUNCTION_DEFINITION, "duplicate function body specified"));
                 }
                 implied_language = Some(Ident::new("sql"));
             } else {

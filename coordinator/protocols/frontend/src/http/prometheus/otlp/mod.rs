@@ -8,7 +8,7 @@ mod names;
 mod translate;
 
 use super::protobuf::{Value, push_bytes, push_varint};
-use crate::http::answer::{UNKNOWN_MEDIA, failure, in_json};
+use crate::http::answer::{failure, in_json};
 use crate::http::client::Client;
 use crate::http::memory::Memory;
 use crate::http::points::WriteContext;
@@ -27,7 +27,7 @@ pub async fn export(client: &mut Client, context: &WriteContext<'_>, body: &[u8]
     let is_json = media.eq_ignore_ascii_case(JSON);
     if !is_json && !media.eq_ignore_ascii_case(PROTOBUF) {
         let text = format!("content type \"{media}\" is not supported: use {PROTOBUF} or {JSON}");
-        return Err(Error::new(UNKNOWN_MEDIA, text));
+        return Err(Error::new(SqlState::UNSUPPORTED_MEDIA_TYPE, text));
     }
     let memory = client.memory.take();
     let Translation { samples, point_rows, mut rejected_count, mut reasons, .. } =
