@@ -13,6 +13,7 @@
 
 pub mod bind;
 pub mod change;
+mod columns;
 mod cursor;
 mod decoded;
 pub mod executor;

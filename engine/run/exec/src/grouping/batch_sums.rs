@@ -1,8 +1,8 @@
 //! `sum` and `avg` of exact numbers for few groups. A batch is added up in a small array, straight from the digits of a `formula`,
 //! and the accumulator only merges one state for each group. Calls with the same term share that work.
 
-use crate::grouping::case::Operands;
-use crate::grouping::formula::Term;
+use crate::columns::case::Operands;
+use crate::columns::formula::Term;
 use aggregates::Kind;
 use aggregates::windows::frames::constant_count;
 use arrow::array::{ArrayRef, Decimal128Array, Decimal256Array, Int64Array, RecordBatch, UInt64Array};

@@ -1,7 +1,7 @@
 //! For a GROUP BY of which only the groups with the first few values of one key are wanted. Once a stream has met so many values, it
 //! needs no row with a later one. The first values of all streams together are never dropped, so their groups are complete.
 
-use crate::grouping::dictionary::texts;
+use crate::columns::dictionary::texts;
 use crate::grouping::groups::Groups;
 use arrow::array::{Array, ArrayRef, BooleanArray, Scalar};
 use arrow::compute::kernels::cmp::{gt_eq, lt_eq};

@@ -1,21 +1,15 @@
-//! The loops of our aggregation and sorts. They work on columns, and know no stream or memory pool: the operators are in `exec`.
+//! The loops of our aggregation. They work on columns, and know no stream or memory pool: the operators are in `operators/aggregate`.
 //!
-//! `groups` numbers the groups of rows, whose texts may have a `dictionary`. `case` chooses among columns.
-//! `formula` computes numerics as integers, which `batch_sums` adds up.
-//! `lists` is an accumulator that keeps the values of all groups, and `sort` orders rows.
-//! `first_keys` drops the rows of groups that a limit cuts off.
+//! `groups` numbers the groups of rows, and `first_keys` drops the rows of groups that a limit cuts off. Two accumulators serve several
+//! functions: `lists` keeps the values of all groups, and `batch_sums` adds up the results of a formula.
 //!
 //! Invariants
 //! - An accumulator has the states of the function's own, so either can merge what the other has made.
 
 pub mod batch_sums;
-pub mod case;
-pub mod dictionary;
 pub mod first_keys;
-pub mod formula;
 pub mod groups;
 pub mod lists;
-pub mod sort;
 
 use datafusion::common::Result;
 use datafusion::logical_expr::GroupsAccumulator;

@@ -3,7 +3,7 @@
 //! Unlike DataFusion's, it finds dates, sparse integers and several integers without hashing, keeps texts dictionary-encoded, and
 //! does not copy a batch in which each row has one match.
 
-use crate::grouping::dictionary::{is_coded, is_same, texts};
+use crate::columns::dictionary::{is_coded, is_same, texts};
 use crate::joins::NONE;
 use crate::joins::definition::{JoinDef, LEFT, values};
 use crate::joins::held::{Held, batch_of, in_type, passing};

@@ -2,9 +2,9 @@
 //!
 //! Where a text column is wanted dictionary-encoded, the input column is its dictionary. So no text is copied.
 
-use crate::grouping::case::Operands;
-use crate::grouping::dictionary::{is_coded, texts};
-use crate::grouping::formula::Formula;
+use crate::columns::case::Operands;
+use crate::columns::dictionary::{is_coded, texts};
+use crate::columns::formula::Formula;
 use crate::joins::NONE;
 use crate::joins::definition::{Expr, JoinDef, LEFT, RIGHT};
 use arrow::array::{

@@ -2,7 +2,7 @@
 //!
 //! Integers, dates and times become one code, as the digits of a number whose bases are their ranges. Any other key is hashed and compared.
 
-use crate::grouping::dictionary::{is_same, texts};
+use crate::columns::dictionary::{is_same, texts};
 use crate::joins::NONE;
 use crate::joins::table::Table;
 use arrow::array::{Array, ArrayRef, AsArray, Int64Array, make_comparator};

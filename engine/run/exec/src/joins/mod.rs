@@ -1,4 +1,4 @@
-//! Joins of which one side is in memory. The operator that chooses among them, and that spills, is in `exec`, and so are the tests.
+//! Joins of which one side is in memory. The operator that chooses among them, and that spills, is in `operators/join`, and so are the tests.
 //!
 //! A `definition` says what a join computes. One side is `held`, and `keys` finds its rows through a `table`. The rows of the other
 //! side come in streams, and are looked up by the `hash` join or the `range` join.

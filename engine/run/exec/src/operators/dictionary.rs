@@ -6,7 +6,7 @@ use super::filter::sieve::SieveExec;
 use super::join::SpillingJoinExec;
 use super::substitute::SubstituteExec;
 use crate::bind::BoundScan;
-pub(super) use crate::grouping::dictionary::{is_coded, is_each_once, is_same, texts};
+pub(super) use crate::columns::dictionary::{is_coded, is_each_once, is_same, texts};
 use aggregates::Kind;
 use arrow::array::{
     Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array,

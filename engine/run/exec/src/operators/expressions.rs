@@ -3,8 +3,8 @@
 use super::comparisons::vectorized;
 use super::dictionary::{OfEntries, over_any_codes, texts};
 use super::steps::{self, with_steps};
-use crate::grouping::case::{Case, Expr, Operands};
-use crate::grouping::formula::Formula;
+use crate::columns::case::{Case, Expr, Operands};
+use crate::columns::formula::Formula;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::{FieldRef, Schema};
 use datafusion::common::Result;

@@ -7,7 +7,7 @@
 //! `substitute` puts an operator into another's place: an `aggregate`, a `filter`, a `projection`, a `sort` or a `window`. A `join`
 //! spills or searches ranges, and `recursion` compares rows by their keys. A scan for the first rows of an order reads `best_first`.
 //!
-//! They share the hash tables of the crate `grouping`, the spill files in `buckets`, and `feed`, which hands rows to DataFusion's operators.
+//! They share the hash tables of `grouping`, the spill files in `buckets`, and `feed`, which hands rows to DataFusion's operators.
 //! In their `expressions`, `comparisons` use vector instructions, `steps` computes a function of time once for each hour, day or bucket,
 //! and `dictionary` a function of a text once for each entry. `coded_answer` sends texts with their dictionaries.
 

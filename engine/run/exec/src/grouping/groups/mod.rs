@@ -11,7 +11,7 @@ mod pairs;
 mod tests;
 mod texts;
 
-use crate::grouping::dictionary;
+use crate::columns::dictionary;
 use arrow::array::{ArrayRef, AsArray, UInt32Array};
 use arrow::compute::take;
 use arrow::datatypes::{DataType, Field, Schema, UInt32Type};
@@ -94,10 +94,6 @@ impl Groups {
             Table::Paired { columns, pairs } => pairs.last().map_or_else(|| columns[0].len(), Pairs::len),
             Table::Wide(table) => table.len(),
         }
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
     }
 
     pub fn size_bytes(&self) -> usize {

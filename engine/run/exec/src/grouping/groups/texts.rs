@@ -1,7 +1,7 @@
 //! Numbers for texts, by open addressing with linear probing. An entry of a dictionary is looked up when a row first has it.
 
 use super::{CACHED_KEYS, PREFETCH_ROWS, slots_count, slots_min};
-use crate::grouping::dictionary::{is_each_once, is_same};
+use crate::columns::dictionary::{is_each_once, is_same};
 use arrow::array::{Array, ArrayRef, AsArray, StringArray, StringBuilder, UInt32Array};
 use arrow::datatypes::UInt32Type;
 use datafusion::common::Result;

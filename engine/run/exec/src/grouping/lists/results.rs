@@ -2,7 +2,7 @@
 
 use super::Lists;
 use super::rows::Block;
-use crate::grouping::sort::{Entry, in_order};
+use crate::columns::sort::{Entry, in_order};
 use aggregates::windows::columns::{Frame, Frames, over_frames};
 use aggregates::{Choice, Kind, Pick, discrete};
 use arrow::array::{

@@ -4,7 +4,7 @@
 //! The tree has the least second value of each subtree, which for intervals stands for the greatest upper end.
 
 use super::condition::{Inequality, is_whole};
-use crate::grouping::sort::in_order;
+use crate::columns::sort::in_order;
 use crate::joins::NONE;
 use crate::joins::definition::{JoinDef, values};
 use crate::joins::keys::{Keys, rows_by_key};

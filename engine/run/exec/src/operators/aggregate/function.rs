@@ -1,8 +1,8 @@
 //! One call in a hash aggregation: its arguments, and the ways in which a batch reaches its accumulator.
 
+use crate::columns::formula::Formula;
 use crate::grouping::accumulator;
 use crate::grouping::batch_sums::{BatchSums, GroupedRows};
-use crate::grouping::formula::Formula;
 use crate::grouping::lists::Lists;
 use crate::operators::comparisons::vectorized;
 use crate::operators::dictionary::{over_any_codes, takes_codes};

@@ -3,8 +3,8 @@
 use super::distinct::{state_of, with_short_lists};
 use super::hashed::twins;
 use super::overflow::{merged, states_schema};
+use crate::columns::formula::Formula;
 use crate::grouping::batch_sums::{BatchSums, GroupedRows};
-use crate::grouping::formula::Formula;
 use crate::grouping::lists::Lists;
 use crate::operators::buckets::{HELD_BYTES_MIN, deferred, listed, with_columns};
 use crate::operators::comparisons::vectorized;

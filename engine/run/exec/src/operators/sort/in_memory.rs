@@ -5,7 +5,7 @@
 
 use super::top_rows::publish;
 use crate::bind::BoundScan;
-use crate::grouping::sort::{Entry, first_rows, in_order};
+use crate::columns::sort::{Entry, first_rows, in_order};
 use crate::operators::buckets::taken;
 use crate::operators::feed::Feed;
 use crate::operators::substitute::{Operator, Run};

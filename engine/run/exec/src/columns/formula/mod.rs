@@ -11,7 +11,7 @@ mod wide;
 
 pub(crate) use term::Term;
 
-use crate::grouping::case::{Expr, Operands};
+use crate::columns::case::{Expr, Operands};
 use aggregates::Kind;
 use arrow::array::{ArrayRef, BooleanArray, Float64Array, Int32Array, Int64Array, RecordBatch};
 use arrow::buffer::NullBuffer;

@@ -75,7 +75,7 @@ fn ranges(largest: i64, dividend_scale: u16, divisor: Word) -> Option<Vec<Range>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::grouping::formula::wide::Wide;
+    use crate::columns::formula::wide::Wide;
     use proptest::prelude::*;
 
     fn digits() -> impl Strategy<Value = i64> {

@@ -3,7 +3,7 @@
 use super::narrow::Narrow;
 use super::quotients::{by_constant, rounded_quotients};
 use super::wide::Wide;
-use crate::grouping::case::{Branches, Expr, Operand, Operands};
+use crate::columns::case::{Branches, Expr, Operand, Operands};
 use arrow::array::{Array, ArrayRef, RecordBatch};
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::datatypes::{DataType, Schema};
