@@ -15,6 +15,7 @@
 //! draws it → `peers` → `report`.
 
 mod aggregates;
+mod answers;
 mod args;
 mod changes;
 mod cluster;

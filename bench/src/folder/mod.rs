@@ -2,15 +2,14 @@
 //!
 //! One engine runs at a time. It loads the files, times each query, and then runs it once more for the answer.
 
-mod answers;
 mod files;
 mod results;
 
+use crate::answers::Row;
 use crate::args::PlaceArgs;
 use crate::cluster::{Cluster, Mode};
 use crate::load::{connect, copy_file};
 use crate::{peers, timing};
-use answers::Row;
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
 use files::{Folder, Query};

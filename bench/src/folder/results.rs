@@ -1,6 +1,6 @@
 //! The times and answers of each engine, and the tables that compare them.
 
-use super::answers::{Row, difference};
+use crate::answers::{Row, difference};
 use crate::report::{geometric_mean, percentile};
 use serde::Deserialize;
 
