@@ -1,9 +1,20 @@
 //! Compares the answers of two engines as text. It ignores the order of rows, and how an engine prints numbers, times and booleans.
 
+use anyhow::Result;
+use tokio_postgres::{Client, SimpleQueryMessage};
+
 pub type Row = Vec<Option<String>>;
 
 /// Engines add floats in different orders, and divide decimals to different scales. Two integers must be equal.
 const RELATIVE_ERROR_MAX: f64 = 1e-6;
+
+pub async fn answer(client: &Client, statement: &str) -> Result<Vec<Row>> {
+    let rows = client.simple_query(statement).await?.into_iter().filter_map(|message| match message {
+        SimpleQueryMessage::Row(row) => Some((0..row.len()).map(|index| row.get(index).map(String::from)).collect()),
+        _ => None,
+    });
+    Ok(rows.collect())
+}
 
 /// Describes the first difference, if there is one.
 pub fn difference(ours: &[Row], theirs: &[Row]) -> Option<String> {

@@ -283,6 +283,12 @@ pub struct ComparisonArgs {
     /// Threads each peer may use.
     #[arg(long, default_value_t = 2)]
     pub peer_threads: u32,
+    /// Another seriatim. The two take turns, and only their comparison is reported.
+    #[arg(long, conflicts_with_all = ["against", "peers", "flight", "tls", "profile", "crash", "json"])]
+    pub baseline: Option<PathBuf>,
+    /// Seconds for which the two take turns at each query.
+    #[arg(long, default_value_t = 3.0, requires = "baseline")]
+    pub seconds: f64,
 }
 
 impl ComparisonArgs {

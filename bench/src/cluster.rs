@@ -148,6 +148,10 @@ impl Cluster {
         self.processes.iter().map(|(name, process)| (name.as_str(), process.id()))
     }
 
+    pub fn ids(&self) -> Vec<u32> {
+        self.processes().map(|(_, id)| id).collect()
+    }
+
     /// What all processes have computed so far, in steps of 10 ms.
     ///
     /// # Errors

@@ -5,10 +5,11 @@ use crate::args::{
     PlaceArgs, ReplicasArgs, ScaleArgs, ScaleOutArgs, ScansArgs, TsbsArgs,
 };
 use crate::changes::ChangesArgs;
-use crate::folder::FolderArgs;
+use crate::folder::{FolderArgs, TpchArgs};
 use crate::growth::GrowthArgs;
 use crate::lookups::LookupsArgs;
 use crate::rules::RulesArgs;
+use crate::shortcuts::ShortcutsArgs;
 use crate::tiers::TiersArgs;
 use clap::{Parser, Subcommand};
 
@@ -29,6 +30,10 @@ pub enum Command {
     Live(LiveArgs),
     /// A folder of schema, data and queries from elsewhere, beside DuckDB and ClickHouse, with the answers compared.
     Folder(FolderArgs),
+    /// Generates TPC-H with the Python package duckdb-extension-tpch, and runs it as a folder.
+    Tpch(TpchArgs),
+    /// What each shortcut gains on the workloads that it exists for.
+    Shortcuts(ShortcutsArgs),
     /// Prometheus' remote write, and a dashboard in PromQL.
     Metrics(MetricsArgs),
     /// Processor time for rule files, and the delay of an alert with and without a failover.

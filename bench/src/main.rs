@@ -6,7 +6,7 @@
 //! `scale-out` shows how the work divides among servers. `live` queries rows as they arrive, and `metrics` measures remote write and PromQL.
 //! `growth` shows what more tables, chunks, roles and clients cost, and `lookups` what small queries cost. `changes` measures replication.
 //! `folder` runs a benchmark from elsewhere, such as TPC-H. `rules` shows what rule files cost, and how soon alerts arrive.
-//! `tiers` measures chunks in a bucket.
+//! `tiers` measures chunks in a bucket, and `shortcuts` what each shortcut gains. `--baseline` compares two binaries.
 //!
 //! It is not a test, and it speaks what clients speak. Only `kernels` and `scans` call our vector loops directly.
 //!
@@ -17,6 +17,7 @@
 mod aggregates;
 mod answers;
 mod args;
+mod baseline;
 mod changes;
 mod cluster;
 mod command;
@@ -34,8 +35,10 @@ mod lines;
 mod load;
 mod lookups;
 mod metrics;
+mod paired;
 mod peers;
 mod pgbench;
+mod processor_clock;
 mod profile;
 mod replicas;
 mod report;
@@ -43,6 +46,7 @@ mod rules;
 mod scale_out;
 mod scans;
 mod servers;
+mod shortcuts;
 mod tiers;
 mod timing;
 mod workload;
@@ -68,6 +72,8 @@ fn main() -> Result<()> {
             runtime.block_on(of_rows(EventsArgs { rows, comparison }, workload::live::generate))
         }
         Command::Folder(args) => runtime.block_on(folder::run(&args)),
+        Command::Tpch(args) => runtime.block_on(folder::tpch(args)),
+        Command::Shortcuts(args) => runtime.block_on(shortcuts::run(&args)),
         Command::Metrics(args) => runtime.block_on(metrics::run(&args)),
         Command::Rules(args) => runtime.block_on(rules::run(&args)),
         Command::Lines(args) => runtime.block_on(lines::run(&args)),
@@ -117,6 +123,9 @@ async fn compare(args: &ComparisonArgs, workload: &Workload, scratch: &Path) -> 
         profile::ensure_perf()?;
     }
     announce(workload);
+    if let Some(baseline) = &args.baseline {
+        return baseline::run(args, baseline, workload).await;
+    }
     let profile = Some(&args.profile);
     let mut engines = match &args.against {
         Some(url) => measure(Server::against(url, args.plain_postgres), &args.run, workload, None, false).await?,

@@ -5,20 +5,22 @@
 mod files;
 mod results;
 
-use crate::answers::Row;
+use crate::answers::answer;
 use crate::args::PlaceArgs;
+use crate::baseline::{Pair, SIDES};
 use crate::cluster::{Cluster, Mode};
 use crate::load::{connect, copy_file};
-use crate::{peers, timing};
+use crate::processor_clock::ProcessorClock;
+use crate::{paired, peers, timing};
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
 use files::{Folder, Query};
 use results::{Engine, Measured, Results};
 use serde_json::json;
-use std::collections::HashMap;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::{Duration, Instant};
-use tokio_postgres::{Client, SimpleQueryMessage};
+use tokio_postgres::Client;
 
 #[derive(Parser)]
 pub struct FolderArgs {
@@ -42,8 +44,37 @@ pub struct FolderArgs {
     /// The pause after the load. Data nodes seal a plain table after 90 seconds without a write.
     #[arg(long, default_value_t = 100)]
     pause_seconds: u64,
+    /// Another seriatim. The two take turns, and only their comparison is reported.
+    #[arg(long, conflicts_with_all = ["peers", "repeats"])]
+    baseline: Option<PathBuf>,
+    /// Seconds for which the two take turns at each query.
+    #[arg(long, default_value_t = 3.0, requires = "baseline")]
+    seconds: f64,
     #[command(flatten)]
     place: PlaceArgs,
+}
+
+#[derive(Parser)]
+#[command(mut_arg("peers", |peers| peers.default_value("duckdb")))]
+#[command(mut_arg("dir", |dir| dir.help("Where the generated files are kept for later runs")))]
+pub struct TpchArgs {
+    /// The scale factor, from 0.01. At 1, the files take 1.1 GB.
+    #[arg(long, default_value_t = 1.0)]
+    scale: f64,
+    #[command(flatten)]
+    folder: FolderArgs,
+}
+
+/// # Errors
+/// As [`run`], and when the generator fails.
+pub async fn tpch(TpchArgs { scale, mut folder }: TpchArgs) -> Result<()> {
+    folder.dir.push(format!("scale-{scale}"));
+    if !folder.dir.join("schema.sql").exists() {
+        let mut python = Command::new("python3");
+        python.args(["-c", include_str!("tpch.py")]).arg(&folder.dir).arg(scale.to_string());
+        ensure!(python.status().context("python3")?.success(), "the generator failed; it needs duckdb-extension-tpch");
+    }
+    run(&folder).await
 }
 
 /// # Errors
@@ -51,6 +82,9 @@ pub struct FolderArgs {
 pub async fn run(args: &FolderArgs) -> Result<()> {
     let folder = Folder::read(&args.dir, "seriatim", &args.only)?;
     let binary = args.place.binary()?;
+    if let Some(baseline) = &args.baseline {
+        return compare_binaries(args, [baseline, &binary], &folder).await;
+    }
     let scratch = || tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&args.place.scratch);
     let mut peers = Vec::new();
     for peer in &args.peers {
@@ -71,6 +105,19 @@ pub async fn run(args: &FolderArgs) -> Result<()> {
     println!("\n{}", results.markdown());
     let wrong = results.wrong();
     ensure!(wrong.is_empty(), "these queries failed, or no peer gave the same answer: {}", wrong.join(", "));
+    Ok(())
+}
+
+async fn compare_binaries(args: &FolderArgs, binaries: [&Path; 2], folder: &Folder) -> Result<()> {
+    let pair = Pair::start(binaries, &args.place.scratch, Mode::Processes(args.nodes), &[]).await?;
+    futures::try_join!(load(&pair.clients[0], folder), load(&pair.clients[1], folder))?;
+    tokio::time::sleep(Duration::from_secs(args.pause_seconds)).await;
+    paired::print_header(SIDES);
+    let mut all = Vec::new();
+    for Query { name, timed, checked } in &folder.queries {
+        all.push(pair.compare(name, std::slice::from_ref(timed), checked, args.seconds).await?);
+    }
+    paired::print_mean(&all);
     Ok(())
 }
 
@@ -100,34 +147,12 @@ async fn load(client: &Client, folder: &Folder) -> Result<()> {
 
 async fn measure(cluster: &Cluster, client: &Client, query: &Query, repeats: u32) -> Result<Measured> {
     let (mut elapsed_ms, mut processor_ms) = (Vec::new(), Vec::new());
+    let mut clock = ProcessorClock::start()?;
     for _ in 0..=repeats {
-        let (before, started) = (thread_times_ms(cluster)?, Instant::now());
+        let (before, started) = (clock.used_ms(&cluster.ids())?, Instant::now());
         timing::fetch(client, &query.timed).await?;
         elapsed_ms.push(started.elapsed().as_secs_f64() * 1e3);
-        let after = thread_times_ms(cluster)?;
-        processor_ms.push(after.iter().map(|(thread, ms)| ms - before.get(thread).unwrap_or(&0.0)).sum::<f64>());
+        processor_ms.push(clock.used_ms(&cluster.ids())? - before);
     }
     Ok(Measured { elapsed_ms, processor_ms, answer: answer(client, &query.checked).await? })
-}
-
-/// The processor time of each thread. That of a whole process is counted in steps of 10 ms, which is too coarse for one run.
-fn thread_times_ms(cluster: &Cluster) -> Result<HashMap<PathBuf, f64>> {
-    let mut times = HashMap::new();
-    for (_, id) in cluster.processes() {
-        for thread in std::fs::read_dir(format!("/proc/{id}/task"))? {
-            let path = thread?.path().join("schedstat");
-            // An idle thread may have just ended.
-            let Ok(text) = std::fs::read_to_string(&path) else { continue };
-            times.insert(path, text.split(' ').next().unwrap_or_default().parse::<f64>()? / 1e6);
-        }
-    }
-    Ok(times)
-}
-
-async fn answer(client: &Client, statement: &str) -> Result<Vec<Row>> {
-    let rows = client.simple_query(statement).await?.into_iter().filter_map(|message| match message {
-        SimpleQueryMessage::Row(row) => Some((0..row.len()).map(|index| row.get(index).map(String::from)).collect()),
-        _ => None,
-    });
-    Ok(rows.collect())
 }

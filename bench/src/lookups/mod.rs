@@ -5,16 +5,19 @@
 mod cases;
 
 use crate::args::{PgbenchArgs, PlaceArgs};
+use crate::baseline::{Pair, SIDES};
 use crate::cluster::{Cluster, Mode};
 use crate::growth::used_ms;
 use crate::load::{connect, value};
+use crate::paired::{self, Run};
 use crate::servers::{Servers, VOTERS};
 use anyhow::{Context, Result, ensure};
 use cases::{Query, Tables};
 use clap::{Parser, ValueEnum, value_parser};
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
-use tokio_postgres::{Client, SimpleQueryMessage};
+use tokio_postgres::{Client, SimpleQueryMessage, Statement};
 
 /// These fill caches, and are not counted.
 const WARM_RUNS: u32 = 3;
@@ -34,6 +37,9 @@ pub struct LookupsArgs {
     /// dropped, and so are the tables of the command `pgbench`.
     #[arg(long)]
     against: Option<String>,
+    /// Another seriatim. The two take turns, and only their comparison is reported.
+    #[arg(long, conflicts_with_all = ["against"])]
+    baseline: Option<PathBuf>,
     /// Seconds for which a statement is repeated at most.
     #[arg(long, default_value_t = 2, value_parser = value_parser!(u64).range(1..))]
     seconds: u64,
@@ -52,21 +58,35 @@ enum Case {
     Pgbench,
 }
 
+impl Case {
+    fn tables(self) -> Option<&'static Tables> {
+        match self {
+            Case::Pages => Some(&cases::PAGES),
+            Case::Keys => Some(&cases::KEYS),
+            Case::Queue => Some(&cases::QUEUE),
+            Case::Chunks => Some(&cases::CHUNKS),
+            Case::Joins => Some(&cases::JOINS),
+            Case::Short => Some(&cases::SHORT),
+            Case::Pgbench => None,
+        }
+    }
+}
+
 /// # Errors
 /// A statement has failed, or its answer differs from PostgreSQL's. The other cases still run.
 pub async fn run(args: &LookupsArgs) -> Result<()> {
+    let cases = if args.only.is_empty() { Case::value_variants() } else { &args.only[..] };
+    if let Some(baseline) = &args.baseline {
+        return compare_binaries(args, [baseline, &args.place.binary()?], cases).await;
+    }
     println!("| processor time, ms | seriatim | postgres | ratio | seriatim, a tenth of the size | growth |");
     println!("|---|---:|---:|---:|---:|---:|");
     let mut failed = Vec::new();
-    for case in if args.only.is_empty() { Case::value_variants() } else { &args.only[..] } {
-        let outcome = match case {
-            Case::Pages => compare(args, &cases::PAGES).await,
-            Case::Keys => compare(args, &cases::KEYS).await,
-            Case::Queue => compare(args, &cases::QUEUE).await,
-            Case::Chunks => compare(args, &cases::CHUNKS).await,
-            Case::Joins => compare(args, &cases::JOINS).await,
-            Case::Short => short(args).await,
-            Case::Pgbench => pgbench(args).await,
+    for case in cases {
+        let outcome = match (case, case.tables()) {
+            (Case::Short, _) => short(args).await,
+            (_, Some(tables)) => compare(args, tables).await,
+            (_, None) => pgbench(args).await,
         };
         failed.extend(outcome.err().map(|error| format!("{case:?}: {error:#}")));
     }
@@ -81,6 +101,34 @@ async fn compare(args: &LookupsArgs, tables: &Tables) -> Result<()> {
     let tenth = if tables.shows_growth { on_embedded(args, tables, tables.size / 10).await? } else { Vec::new() };
     let ours = on_embedded(args, tables, tables.size).await?;
     report(tables, "", &ours, &on_postgres(args, tables).await?, &tenth)
+}
+
+/// Runs on embedded servers, and leaves `pgbench` out.
+async fn compare_binaries(args: &LookupsArgs, binaries: [&Path; 2], cases: &[Case]) -> Result<()> {
+    paired::print_header(SIDES);
+    let mut all = Vec::new();
+    for tables in cases.iter().filter_map(|case| case.tables()) {
+        let flags = [&["--memory", "2GiB"], tables.flags].concat();
+        let pair = Pair::start(binaries, &args.place.scratch, Mode::Embedded, &flags).await?;
+        let sessions = [Session::open(&pair.clusters[0]).await?, Session::open(&pair.clusters[1]).await?];
+        futures::try_join!(sessions[0].load(tables, tables.size), sessions[1].load(tables, tables.size))?;
+        for (name, query) in tables.queries {
+            let mut prepared = [None, None];
+            let work = async |Run { side, number, .. }| {
+                Ok(vec![sessions[side].run(query, &mut prepared[side], number, tables.size).await?])
+            };
+            let comparison =
+                paired::compare(&pair.ids, args.seconds as f64, runs_max(query), work).await.context(*name)?;
+            println!("| {name} | {comparison} |");
+            all.push(comparison);
+        }
+    }
+    paired::print_mean(&all);
+    Ok(())
+}
+
+fn runs_max(query: &Query) -> u32 {
+    if let Query::Resizing { runs_max, .. } = query { *runs_max } else { RUNS_MAX }
 }
 
 async fn short(args: &LookupsArgs) -> Result<()> {
@@ -110,9 +158,7 @@ async fn on_embedded(args: &LookupsArgs, tables: &Tables, size: u32) -> Result<V
     let flags =
         ["--log", "error", "--memory", "2GiB"].iter().chain(tables.flags).map(|flag| flag.to_string()).collect();
     let cluster = Cluster::start_with(&args.place.binary()?, dir.path(), Mode::Embedded, false, flags).await?;
-    let ids = cluster.processes().map(|(_, id)| id).collect();
-    let session = Session { client: connect(&cluster.url()).await?, ids, makes_hypertables: true };
-    session.measure(args, tables, size).await
+    Session::open(&cluster).await?.measure(args, tables, size).await
 }
 
 /// Empty without `--against`.
@@ -167,19 +213,17 @@ struct Session {
 }
 
 impl Session {
+    async fn open(cluster: &Cluster) -> Result<Session> {
+        Ok(Session { client: connect(&cluster.url()).await?, ids: cluster.ids(), makes_hypertables: true })
+    }
+
     async fn measure(&self, args: &LookupsArgs, tables: &Tables, size: u32) -> Result<Vec<Runs>> {
         self.load(tables, size).await?;
         let mut measured = Vec::new();
         for (name, query) in tables.queries {
-            let runs = match query {
-                Query::Fixed(text) => self.repeat(args, RUNS_MAX, async |_| self.answer(text).await).await,
-                Query::Varying(text) => self.repeat(args, RUNS_MAX, async |run| self.answer(&text(run)).await).await,
-                Query::Resizing { runs_max, text } => {
-                    self.repeat(args, *runs_max, async |run| self.answer(&text(run)).await).await
-                }
-                Query::Prepared(text) => self.repeat_prepared(args, text, size).await,
-            };
-            measured.push(runs.context(*name)?);
+            let mut prepared = None;
+            let work = async |number| self.run(query, &mut prepared, number, size).await;
+            measured.push(self.repeat(args, runs_max(query), work).await.context(*name)?);
         }
         Ok(measured)
     }
@@ -209,7 +253,7 @@ impl Session {
         &self,
         args: &LookupsArgs,
         runs_max: u32,
-        work: impl AsyncFn(u32) -> Result<Answer>,
+        mut work: impl AsyncFnMut(u32) -> Result<Answer>,
     ) -> Result<Runs> {
         let mut answers = Vec::new();
         let mut mean_ms = async |count_max: u32| -> Result<f64> {
@@ -225,17 +269,20 @@ impl Session {
         Ok(Runs { mean_ms, answers })
     }
 
-    async fn repeat_prepared(&self, args: &LookupsArgs, text: &str, size: u32) -> Result<Runs> {
-        let statement = self.client.prepare(text).await?;
-        let work = async |run: u32| -> Result<Answer> {
-            let key = (1 + run % size) as i32;
-            let rows = match statement.params() {
-                [] => self.client.query(&statement, &[]).await?,
-                _ => self.client.query(&statement, &[&key]).await?,
-            };
-            rows.iter().map(|row| Ok(Some(row.try_get::<_, i32>(0)?.to_string()))).collect()
+    /// `prepared` keeps the statement between the runs of one query.
+    async fn run(&self, query: &Query, prepared: &mut Option<Statement>, number: u32, size: u32) -> Result<Answer> {
+        let statement = match (query, prepared) {
+            (Query::Fixed(text), _) => return self.answer(text).await,
+            (Query::Varying(text) | Query::Resizing { text, .. }, _) => return self.answer(&text(number)).await,
+            (Query::Prepared(_), Some(statement)) => &*statement,
+            (Query::Prepared(text), empty) => &*empty.insert(self.client.prepare(text).await?),
         };
-        self.repeat(args, RUNS_MAX, work).await
+        let key = (1 + number % size) as i32;
+        let rows = match statement.params() {
+            [] => self.client.query(statement, &[]).await?,
+            _ => self.client.query(statement, &[&key]).await?,
+        };
+        rows.iter().map(|row| Ok(Some(row.try_get::<_, i32>(0)?.to_string()))).collect()
     }
 
     async fn answer(&self, text: &str) -> Result<Answer> {
