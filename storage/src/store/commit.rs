@@ -1,7 +1,7 @@
 //! The steps of a commit, votes and the commit itself: of one transaction, or of several that have nothing to do with each
 //! other. One fsync serves them all.
 
-use super::state::{Phase, State, Txn};
+use super::state::{Phase, State};
 use super::{Core, Store, committed_otherwise, refused};
 use crate::error::{Result, StorageError};
 use crate::redo::Kind;
@@ -103,7 +103,6 @@ impl Core {
                 return Ok(None);
             }
             let entry = self.logged(&mut state, txn)?;
-            assert_logged(entry);
             let before = std::mem::replace(&mut entry.phase, Phase::Preparing);
             (before, entry.record(txn, Kind::Prepare))
         };
@@ -144,7 +143,6 @@ impl Core {
                 entry.ok_or_else(|| refused(txn, "was not prepared here"))?
             }
         };
-        assert_logged(entry);
         let before = entry.phase;
         entry.phase = Phase::Committing { floor: self.log.end() };
         let head = entry.record(txn, Kind::Commit(seq));
@@ -176,12 +174,6 @@ impl Core {
             }
         }
     }
-}
-
-/// Recovery must find all of a transaction before its vote or commit. `State::apply` asserts the same after the record.
-fn assert_logged(entry: &Txn) {
-    let has_arrived = entry.staged.values().all(|staged| staged.arriving().next().is_none());
-    assert!(has_arrived && !entry.is_unlogged(), "a transaction is in the log before it votes or commits");
 }
 
 /// `State::apply` skips the chunks that are sealed beyond the commit, which is right only in recovery.

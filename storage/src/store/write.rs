@@ -395,6 +395,10 @@ impl Core {
         if let Some(broken) = entry.broken {
             return Err(refused(txn, broken.reason));
         }
+        // A `stage` whose append has failed releases the lock before it marks the transaction as broken.
+        if entry.staged.values().any(|staged| staged.arriving().next().is_some()) {
+            return Err(refused(txn, "has rows that are not in the log"));
+        }
         let gone = entry.chunks().find(|chunk| dropped.contains(*chunk));
         gone.map_or(Ok(entry), |chunk| Err(StorageError::ChunkDropped(chunk)))
     }

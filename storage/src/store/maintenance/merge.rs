@@ -130,7 +130,6 @@ impl Core {
 
     /// Whether nothing stood in the way.
     pub(in crate::store) fn merge(&self, id: ReplicaId, merging: &Merging) -> Result<bool> {
-        let _guard = self.stop_on_panic();
         let started = self.clock.elapsed();
         let gathered = merging.gather(id)?;
         let number = self.next_number();
@@ -201,6 +200,7 @@ impl Core {
     /// Puts the new segment in the place of the old ones; whether nothing stood in the way.
     fn list_merged(&self, id: ReplicaId, merging: &Merging, merged: Merged) -> Result<bool> {
         merging.assert_preserved(&merged);
+        let _guard = self.stop_on_panic();
         let _no_seal = self.sealing.lock();
         let _moving = self.moving();
         let Some(deletes) = self.claim(id, merging, &merged) else {

@@ -217,6 +217,18 @@ fn what_is_not_known_cannot_be_taken_back() {
 }
 
 #[test]
+fn a_vote_that_overtakes_a_failing_stage_is_refused() {
+    let vfs = SimVfs::new(1);
+    let store = three_parts(&vfs);
+    vfs.set_fault(Fault::Full(0));
+    assert!(store.stage(txn(2), END, vec![write(1, &[row(5, "b", 1.0, 5)])]).is_err());
+    vfs.heal();
+    store.core.state.lock().txns.get_mut(&txn(2)).unwrap().broken = None;
+    assert!(store.prepare(txn(2)).is_err());
+    store.abort(txn(2)).unwrap();
+}
+
+#[test]
 fn a_part_that_the_log_has_no_room_to_take_back_keeps_the_transaction_from_voting() {
     let vfs = SimVfs::new(1);
     let store = three_parts(&vfs);
