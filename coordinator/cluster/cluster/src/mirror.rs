@@ -12,6 +12,7 @@ use crate::errors::{refused, wrong_answer};
 use crate::leader::{CatalogUpdate, Update, Welcome};
 use crate::removals::Removals;
 use crate::running::{OWN_LEASE, Running};
+use crate::tasks::PanicHook;
 use crate::{ClusterOptions, NodeConnector, Nodes, Sequence};
 use catalog::{Catalog, CatalogState, Hints};
 use definitions::{ChunkDef, Replica};
@@ -44,7 +45,9 @@ pub struct Mirror {
     pub stop: CancellationToken,
     /// The lease or the leadership is over, for the reason in `end`.
     pub ended: CancellationToken,
-    end: OnceLock<Error>,
+    end: Arc<OnceLock<Error>>,
+    /// It is called when a task panics, and ends the lease. The leader resigns instead.
+    pub on_panic: Arc<PanicHook>,
 }
 
 impl Mirror {
@@ -58,6 +61,7 @@ impl Mirror {
     ) -> Mirror {
         let nodes = Nodes::new(connector, options.timeouts.clone());
         nodes.follow(&catalog);
+        let (end, ended) = (Arc::new(OnceLock::new()), CancellationToken::new());
         Mirror {
             clock,
             clocks: OnceLock::new(),
@@ -73,8 +77,12 @@ impl Mirror {
             is_handing_over: AtomicBool::new(false),
             tasks: Mutex::default(),
             stop: CancellationToken::new(),
-            ended: CancellationToken::new(),
-            end: OnceLock::new(),
+            ended: ended.clone(),
+            end: Arc::clone(&end),
+            on_panic: Arc::new(move |reason: Error| {
+                end.get_or_init(|| reason);
+                ended.cancel();
+            }),
         }
     }
 

@@ -1,18 +1,23 @@
 //! The tasks of a gateway or a leader: work that outlives its caller, and that closing waits for.
+//!
+//! A task that panics may leave a sequence open or a duty undone, so it ends the lease or the leadership.
 
 use crate::Mirror;
 use crate::runtime::{sleep, task};
 use futures::future::{BoxFuture, OptionFuture};
-use proto::failpoint;
+use proto::{Error, failpoint};
 use std::future::{Future, poll_fn};
 use std::ops::Deref;
-use std::pin::Pin;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+pub type PanicHook = dyn Fn(Error) + Send + Sync;
 
 /// Work that comes to its end although this is dropped.
 pub struct SeenThrough<T: Send + 'static> {
@@ -25,10 +30,10 @@ impl<T: Send + 'static> Future for SeenThrough<T> {
     type Output = T;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
-        let work = self.work.as_mut().expect("it is not polled behind its end");
-        let polled = work.as_mut().poll(context);
-        if polled.is_ready() {
-            self.work = None;
+        let mut work = self.work.take().expect("it is not polled after its end");
+        let polled = report_panic(&*self.mirror.on_panic, || work.as_mut().poll(context));
+        if polled.is_pending() {
+            self.work = Some(work);
         }
         polled
     }
@@ -54,11 +59,15 @@ impl Mirror {
     }
 
     /// Runs `work` to its end even when the caller goes away; `close` waits for it.
-    pub fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
-        let (give, given) = oneshot::channel();
+    pub fn spawn<F: Future<Output = ()> + Send + 'static>(&self, work: F) {
+        let (give, given) = oneshot::channel::<F>();
+        let on_panic = Arc::clone(&self.on_panic);
         let mut tasks = self.tasks.lock();
         while tasks.try_join_next().is_some() {}
-        tasks.spawn(task(async move { OptionFuture::from(given.await.ok()).await.unwrap_or(()) }));
+        tasks.spawn(task(async move {
+            let mut work = pin!(OptionFuture::from(given.await.ok()));
+            poll_fn(|context| report_panic(&*on_panic, || work.as_mut().poll(context))).await;
+        }));
         drop(tasks);
         // Not under the lock: a runtime that shuts down drops the work at once, and a dropped transaction spawns its abort.
         drop(give.send(work));
@@ -95,6 +104,13 @@ pub fn repeat_for<T: Deref<Target = Mirror> + Send + Sync + 'static, F: Future<O
         }
     };
     owner.spawn(async move { stop.run_until_cancelled(repeating).await.unwrap_or(()) });
+}
+
+fn report_panic<T>(hook: &PanicHook, work: impl FnOnce() -> T) -> T {
+    catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|cause| {
+        hook(Error::internal("a task of the coordinator ended in a panic"));
+        resume_unwind(cause)
+    })
 }
 
 /// A coordinator that dies at a failpoint sends nothing more.

@@ -181,7 +181,6 @@ impl Sequencer {
         if self.ended.is_cancelled() {
             return;
         }
-        let _guard = self.resign_on_panic();
         self.note_members();
         self.record_acknowledged();
         self.keep_ids_reserved();

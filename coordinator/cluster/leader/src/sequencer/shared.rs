@@ -93,7 +93,11 @@ impl Sequencer {
             owed.owe_commit(*txn, decision.seq, decision.participants.iter().cloned());
         }
         let clock = Arc::clone(&clocks.clock);
-        let mirror = Arc::new(Mirror::new(epoch, OWN_LEASE, Arc::clone(&catalog), clock, connector, options));
+        let mut mirror = Mirror::new(epoch, OWN_LEASE, Arc::clone(&catalog), clock, connector, options);
+        // Sessions keep the mirror, and must not keep the log's directory locked.
+        let weak_log = Arc::downgrade(&log);
+        mirror.on_panic = Arc::new(move |reason: Error| weak_log.upgrade().iter().for_each(|log| log.resign(&reason)));
+        let mirror = Arc::new(mirror);
         let agreed_us = mirror.clocks.get_or_init(|| clocks).agreed_now_us();
         let new_chunks = NewChunks::new(&catalog);
         Sequencer {
@@ -149,20 +153,9 @@ impl Sequencer {
     pub(crate) fn repeat<F: Future<Output = ()> + Send>(
         self: &Arc<Self>,
         pause: Duration,
-        mut work: impl FnMut(Arc<Sequencer>) -> F + Send + 'static,
+        work: impl FnMut(Arc<Sequencer>) -> F + Send + 'static,
     ) {
-        repeat_for(self, pause, move |sequencer: Arc<Sequencer>| {
-            let (guard, round) = (sequencer.resign_on_panic(), work(sequencer));
-            async move {
-                let _guard = guard;
-                round.await;
-            }
-        });
-    }
-
-    /// A panic ends only its task, and the leader must not go on without that task. The next leader begins from the log.
-    pub(crate) fn resign_on_panic(&self) -> PanicGuard {
-        PanicGuard(Arc::clone(&self.log))
+        repeat_for(self, pause, work);
     }
 
     /// Waits until snapshots show the commit; not behind one that failed, which hides all that follow.
@@ -184,16 +177,5 @@ impl Sequencer {
             return Ok(());
         }
         self.log.confirm_leadership().await
-    }
-}
-
-/// Ends the leadership if a panic drops it.
-pub(crate) struct PanicGuard(Arc<dyn DecisionLog>);
-
-impl Drop for PanicGuard {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            self.0.resign(&Error::internal("a task of the leader ended in a panic"));
-        }
     }
 }

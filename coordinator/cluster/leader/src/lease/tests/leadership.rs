@@ -142,9 +142,9 @@ async fn a_panic_behind_the_decision_aborts_nothing_that_is_in_the_log() {
 }
 
 #[tokio::test]
-async fn a_panic_in_repeated_work_ends_the_leadership() {
+async fn a_panic_in_a_task_ends_the_leadership() {
     let (world, cluster, _) = World::with_table(1).await;
-    world.sequencer().repeat(Duration::ZERO, |_| async { panic!("an invariant is broken") });
+    world.sequencer().spawn(async { panic!("an invariant is broken") });
     tokio::time::timeout(Duration::from_secs(60), cluster.ended()).await.expect("the leader resigns");
 }
 
