@@ -24,6 +24,8 @@ impl Sequencer {
             let (_owners, history) = self.age_slots();
             (history.horizon(), history.holds.oldest())
         };
+        assert!(held.is_none_or(|held| horizon <= held), "the nodes keep what a hold needs");
+        assert!(horizon <= self.snapshot(), "the nodes keep what the next reader needs");
         self.changes.lock().held = held;
         horizon
     }

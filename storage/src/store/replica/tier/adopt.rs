@@ -105,6 +105,7 @@ impl Core {
         let (mut durable, id) = (self.durable.lock(), import.id);
         let _guard = self.stop_on_panic();
         check_goal(&self.state.lock(), id, version)?;
+        assert!(writers(&self.state.lock(), id).is_empty(), "no transaction has addresses of the rows that move");
         let change =
             import.record(&listing, &durable).map(|record| (self.files_replaced(&durable, id, &record), record));
         let imported = change.iter().map(|(_, record)| (id, record.clone())).collect();

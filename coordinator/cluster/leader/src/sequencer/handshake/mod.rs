@@ -221,6 +221,10 @@ impl Sequencer {
                 };
                 // Under the lock: a decision from now on finds the node up, and tells it.
                 if action == Action::Up {
+                    assert!(
+                        owed.commits_of(name).is_empty(),
+                        "a node hears of every decision before it serves readers"
+                    );
                     link.set_up(Arc::clone(&node), def.flight_addr(&status.flight_addr));
                 }
                 action

@@ -9,6 +9,11 @@
 //! - What the durable log says can be read is still on the nodes: a snapshot is released only after a record has given it up.
 //!   A full disk takes no record, so that does not hold while a disk is short. A node refuses a read of what it no longer has.
 //! - Times are those that a majority of the voters agrees on. Without one, they follow the monotonic clock.
+//!
+//! Doubtful cases
+//! - A read of the past begins while the horizon moves. It becomes a reader under this lock, and readers are asked for last.
+//! - The clock jumps ahead. The jump is added to the length of the history, so nothing expires early.
+//! - A hold is taken while a horizon is on its way. It begins at the last moment, which no horizon passes.
 
 use crate::sequencer::log::{Holds, Machine, Record, thinned};
 use catalog::{CatalogState, PastCatalog, Period, Versions};

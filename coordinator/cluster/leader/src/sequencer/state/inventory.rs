@@ -166,7 +166,11 @@ impl Inventory {
         until: impl Fn(Option<u32>) -> CommitSeq,
     ) -> impl Iterator<Item = ReplicaId> {
         self.garbage.iter().filter(move |((own, _), _)| own == node).flat_map(move |((_, database), all)| {
-            all.range(..=(until(*database), ReplicaId(u32::MAX))).map(|(_, id)| *id)
+            all.range(..=(until(*database), ReplicaId(u32::MAX))).map(move |(dropped, id)| {
+                let listed = self.catalog.garbage().get(node).and_then(|garbage| garbage.get(id));
+                assert_eq!(listed, Some(dropped), "only the catalog's garbage is removed");
+                *id
+            })
         })
     }
 

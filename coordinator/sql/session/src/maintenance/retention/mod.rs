@@ -2,6 +2,11 @@
 //! the rows that go become history. Where these are clean and nothing else is in their spans, only the catalog changes.
 //!
 //! `loss` says what happens when those rows cannot be read.
+//!
+//! Doubtful cases
+//! - A late row arrives after the partials were computed. They are computed again under a lock, or the commit is refused.
+//! - The process dies halfway. The history and the drop are one commit, and the commits before it only refresh.
+//! - This server's clock is far ahead of the others. Callers that drop by age refuse to run (`Mirror::check_clock`).
 
 mod loss;
 
@@ -192,6 +197,8 @@ impl Session {
                     Unread::Lost(lost) => self.archive(&mut partials, &rows, &spans, lost).await?,
                     Unread::All => archive_as_stored(&mut partials, &spans),
                 };
+                let covered = partials.coverage.archived.union(&partials.coverage.stale);
+                assert!(spans.all.without(&covered).is_empty(), "a span that loses rows becomes history or stale");
                 self.warn_of_loss(&catalog, &partials.aggregate, &unknown, &spans.split);
                 incomplete = incomplete.union(&unknown);
             } else if view == source {

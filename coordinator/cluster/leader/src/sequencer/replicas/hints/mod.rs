@@ -15,6 +15,11 @@
 //!   listed are complete, and replaying them needs nobody's consent.
 //! - A commit whose only replica cannot be read back is aborted. Only a failure of the hints' own node makes a commit end them.
 //! - A companion's decision is owed before its sequence is closed, and delivered before the hints are read.
+//!
+//! Doubtful cases
+//! - The leader dies after a companion has voted. The companion commits only if the record that names it is in the log.
+//! - The hints' node was down after its vote. It may have another disk, so the hints are written again.
+//! - Hints exceed their limit while the replica in sync cannot be read. They may be the last copy, so they stay.
 
 mod limit;
 mod plan;

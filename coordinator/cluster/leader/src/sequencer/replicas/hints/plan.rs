@@ -82,6 +82,8 @@ impl CommitHints {
         if !self.missing.is_empty() {
             return None;
         }
+        let written_count = self.companions.iter().map(|companion| companion.places.len()).sum::<usize>();
+        assert_eq!(written_count, places.len(), "a commit has the hints of each chunk exactly once");
         for chunk in begun {
             sequencer.replication.hints.proposed.lock().remove(&chunk);
         }

@@ -12,6 +12,9 @@ use wal::replication::HintReplay;
 impl Sequencer {
     /// As `NodeReplicas::export` of the replica that is in sync. All commits on the chunk up to `until` have ended.
     pub(crate) async fn export_hints(&self, hints: &Hints, after: CommitSeq, until: CommitSeq) -> Result<FrameStream> {
+        if after < hints.after {
+            return Err(Error::internal(format!("the hints of chunk {} lack commits after {after}", hints.chunk.id)));
+        }
         let (link, chunks) = (self.nodes.link(&hints.place.node)?, hints.place.chunks);
         let owed = self.owed.lock().commits_of(link.name());
         for (txn, seq) in if Bug::HintsReplayedUntold.is_on() { Vec::new() } else { owed } {

@@ -6,7 +6,7 @@ use crate::sequencer::census::Taken;
 use crate::sequencer::decisions::push;
 use catalog::HintPlace;
 use cluster::Link;
-use cluster::errors::{is_node_failure, replicas_changed};
+use cluster::errors::{is_node_failure, replicas_changed, wrong_answer};
 use cluster::runtime::sleep;
 use futures::TryStreamExt;
 use futures::future::join_all;
@@ -128,7 +128,7 @@ async fn prepare(sequencer: &Arc<Sequencer>, txn: TxnId, link: &Link, needed: &[
         let holder = sequencer.nodes.link(node).map_err(Failure::OfSource)?;
         let mut writes = holder.staged(txn, replicas).await.map_err(Failure::OfSource)?;
         while let Some(write) = writes.try_next().await.map_err(Failure::OfSource)? {
-            let place = places.get(&write.chunk).expect("a node answers for the replicas that it was asked for");
+            let place = places.get(&write.chunk).ok_or_else(|| Failure::OfSource(wrong_answer()))?;
             let Some(hint) = place.chunks.hint_for(write).map_err(|error| Failure::OfSource(error.into()))? else {
                 continue;
             };
