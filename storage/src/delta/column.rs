@@ -5,8 +5,7 @@ use super::id_filter::IdFilter;
 use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, Int64Array, UInt32Array};
 use arrow::compute::{cast, concat, max, min, take};
 use arrow::datatypes::{DataType, Float64Type, Int16Type, Int32Type, Int64Type, TimestampMicrosecondType, UInt32Type};
-use segment::comparable;
-use segment::uuids;
+use segment::{comparable, uuids};
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 

@@ -12,8 +12,7 @@ use crate::delta::threshold;
 use arrow::array::{AsArray, BooleanBufferBuilder};
 use arrow::buffer::{BooleanBuffer, ScalarBuffer};
 use proto::{ColumnId, ColumnPredicate, PredicateKind};
-use segment::uuids;
-use segment::{by_code, matches_rows};
+use segment::{by_code, matches_rows, uuids};
 use std::sync::Arc;
 
 /// A lookup in the index costs as much as a look at so many rows.

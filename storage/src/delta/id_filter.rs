@@ -6,8 +6,7 @@ use crate::delta::threshold;
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::{DataType, Decimal128Type, Int64Type};
 use proto::{KeyList, PredicateKind, Scalar};
-use segment::ValueFilter;
-use segment::uuids;
+use segment::{ValueFilter, uuids};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 

@@ -8,8 +8,7 @@
 use super::Store;
 use super::state::Chunk;
 use crate::error::{Result, StorageError};
-use crate::manifest::Edit;
-use crate::manifest::deletes;
+use crate::manifest::{Edit, deletes};
 use proto::failpoint::Bug;
 use proto::{ChunkStats, CommitSeq, ReplicaId};
 use segment::Segment;

@@ -3,10 +3,10 @@
 use super::{Core, Store};
 use crate::error::{Result, SYNC, StorageError};
 use crate::manifest::FORMAT_VERSION_MIN;
-use crate::vfs::{Vfs, read_all};
 use proto::version::Window;
 use std::path::Path;
 use std::sync::atomic::Ordering;
+use vfs::{Vfs, read_all};
 
 /// Covers the manifest, the log and the segments. Up to 5 the versions are those of the manifest.
 /// 6: segments may be in a tier, chunks have the version of their last move, and deletes files have packs.

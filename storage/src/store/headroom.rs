@@ -3,11 +3,11 @@
 //! Rows leave all of `DiskSpace::headroom_bytes` free. Segments and indexes leave half of it, because a seal frees log. The rows of a
 //! transaction that drops chunks leave only enough to end it. The manifest and the other records of the log are never refused here.
 
-use crate::vfs::{DirLock, Vfs, VfsFile};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use vfs::{DirLock, Vfs, VfsFile};
 use wal::{DiskSpace, RESERVE_STEP_BYTES};
 
 /// A writer asks the file system again when it has written this part of the headroom.

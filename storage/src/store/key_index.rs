@@ -12,7 +12,6 @@
 use super::Core;
 use super::private_segment::Garbage;
 use crate::error::{Result, StorageError};
-use crate::vfs::VfsFile;
 use arrow::datatypes::DataType;
 use bytes::{Buf, BufMut};
 use crc32c::crc32c;
@@ -22,6 +21,7 @@ use segment::SegmentRecord;
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 use std::sync::Arc;
+use vfs::VfsFile;
 
 const ENTRY_BYTES: usize = 20;
 const PAGE_ENTRIES: usize = if cfg!(test) { 4 } else { 256 };

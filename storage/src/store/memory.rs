@@ -11,8 +11,7 @@ use super::state::{State, Txn};
 use super::{Core, StoreOptions};
 use crate::error::{Result, StorageError};
 use parking_lot::MutexGuard;
-use proto::TxnId;
-use proto::in_place;
+use proto::{TxnId, in_place};
 use std::time::Duration;
 
 /// The parts of the write memory: a transaction's share, the room of small transactions, and the size of a small one.

@@ -63,9 +63,9 @@ pub use replica::{Frames, Import};
 
 use crate::agenda::Sizes;
 use crate::delta::Intakes;
+use crate::delta::series_index::SeriesCache;
 use crate::error::{Result, StorageError};
 use crate::manifest::{Edit, ManifestFile};
-use crate::vfs::{DirLock, Vfs};
 use headroom::{Allowance, Writer};
 use parking_lot::{Condvar, Mutex};
 use proto::{Clock, CommitSeq, NodeIdentity, NodeStatus, ReplicaId, Rng, ScanTally, TxnId, in_place};
@@ -77,6 +77,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering}
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
+use vfs::{DirLock, Vfs};
 use wal::{Log, Lsn, RESERVE_BYTES, RESERVE_STEP_BYTES, Reserve};
 
 /// So many of the latest calls of `grant_reserve` hold.
@@ -186,7 +187,7 @@ struct Core {
     files: OpenFiles,
     sealed_keys: Mutex<keys::sealed_keys::SealedKeys>,
     intakes: Intakes,
-    series: Arc<crate::delta::series_index::SeriesCache>,
+    series: Arc<SeriesCache>,
     last_points: Mutex<read::last_points::LastPointCache>,
     /// It is locked before `state`.
     ctids: Mutex<segment::address::CtidMap>,

@@ -12,12 +12,11 @@ use super::places::{Places, lock};
 use super::private_segment::PrivateSegment;
 use super::state::{Chunk, ChunkMap, Damage, Ended, Phase, StagedRemoval, StagedWrite, State, Tiers, Txn, TxnMap};
 use super::{Core, LOG_DIR, SEGMENTS_DIR, Store, StoreOptions, format};
+use crate::delta::series_index::SeriesCache;
 use crate::delta::{DeltaRows, Intakes};
 use crate::error::{Result, StorageError};
-use crate::manifest::deletes;
-use crate::manifest::{Manifest, ManifestFile, Stored};
+use crate::manifest::{Manifest, ManifestFile, Stored, deletes};
 use crate::redo::{Kind, Removal, RowSet, decode};
-use crate::vfs::Vfs;
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
 use proto::{Clock, CommitSeq, Rng, SubTxn, WriteKind, failpoint};
@@ -27,6 +26,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock};
+use vfs::Vfs;
 use wal::{DiskSpace, Log, LogOptions, Lsn, Reserve};
 
 /// Between checkpoints of the manifest. Tests make few edits, and should meet checkpoints.
@@ -79,7 +79,7 @@ pub(super) fn open(
     let (stopping, stopped) = crossbeam::channel::bounded(1);
     reserve.restore();
     let core = Arc::new(Core {
-        series: crate::delta::series_index::SeriesCache::new(options.open_bytes_max as usize / 2),
+        series: SeriesCache::new(options.open_bytes_max as usize / 2),
         files: OpenFiles::new(options.open_files_max, options.open_bytes_max, options.page_bytes_max),
         ctids: Mutex::new(segment::address::CtidMap::new(state.incarnation ^ clock.now_us() as u64)),
         rows_allowance: Allowance::new(&vfs, dir, Writer::Rows),

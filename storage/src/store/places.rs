@@ -10,7 +10,6 @@ use super::StoreOptions;
 use crate::error::{Result, StorageError};
 use crate::manifest::directory::{SEGMENTS_DIR, TIER_PATH_FILE, last_tier_dir};
 use crate::manifest::{ChunkRecord, Manifest};
-use crate::vfs::{DirLock, Vfs, read_all};
 use proto::ReplicaId;
 use proto::bucket::Objects;
 use segment::{Place, Segment, SegmentRecord};
@@ -18,6 +17,7 @@ use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf, absolute};
 use std::sync::Arc;
+use vfs::{DirLock, Vfs, read_all};
 
 const LOCK_FILE: &str = "LOCK";
 const IDENTITY_PREFIX: &str = "NODE-";

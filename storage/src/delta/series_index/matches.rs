@@ -2,8 +2,7 @@
 
 use super::cache::Subject;
 use super::{Listed, Selector};
-use crate::delta::threshold;
-use crate::delta::{DeltaRows, Dictionary};
+use crate::delta::{DeltaRows, Dictionary, threshold};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanBufferBuilder, UInt32Array};
 use arrow::buffer::{BooleanBuffer, ScalarBuffer};
 use proto::{PredicateKind, in_place};

@@ -19,7 +19,7 @@ use crate::error::{Result, SYNC, StorageError};
 use crate::manifest::deletes::{self, ChunkDeletes, DeletesRecord};
 use crate::manifest::{ChunkEdit, Edit, Replaced};
 use crate::store::state::{Chunk, Job, State};
-use crate::store::{Core, Store};
+use crate::store::{Core, Store, StoreOptions};
 use arrow::array::{Array, AsArray, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array};
 use arrow::compute::{cast, partition, take};
 use arrow::datatypes::{DataType, Field, Int64Type, Schema, UInt32Type};
@@ -442,7 +442,7 @@ fn due(
     deletes: &ChunkDeletes,
     watch: &Watch,
     small_bytes: u64,
-    options: &crate::store::StoreOptions,
+    options: &StoreOptions,
 ) -> Vec<Arc<Segment>> {
     let is_emptied = |segment: &Segment| deletes::emptied_by(deletes, &segment.record).is_some();
     let worn = segments.iter().filter(|segment| !is_emptied(segment)).find(|segment| {
@@ -472,7 +472,7 @@ fn due(
 
 /// Whether compaction waits for those who hold addresses. A long statement is waited for however many segments there are, as
 /// it would have to start again.
-fn is_held(state: &State, id: ReplicaId, now: Duration, options: &crate::store::StoreOptions) -> bool {
+fn is_held(state: &State, id: ReplicaId, now: Duration, options: &StoreOptions) -> bool {
     let Some(chunk) = state.chunks.get(&id) else { return false };
     let small_bytes = (options.segment_bytes_max / options.merge_segments_min) as u64;
     let small = chunk.segments.iter().filter(|it| it.record.raw_bytes < small_bytes && it.record.place.is_local());

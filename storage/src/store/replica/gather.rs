@@ -3,13 +3,13 @@
 use crate::delta::bounds;
 use crate::error::Result;
 use crate::manifest::deletes;
-use crate::vfs::Vfs;
 use arrow::array::{Int64Array, RecordBatch};
 use proto::{ChunkLayout, ColumnId, CommitSeq, ReplicaId};
 use roaring::RoaringBitmap;
 use segment::address::PartDeletes;
 use segment::{SegmentRecord, SegmentRows, Seqs, Shape, comparable};
 use std::path::Path;
+use vfs::Vfs;
 
 pub(super) struct Gathered {
     pub(super) shape: Shape,

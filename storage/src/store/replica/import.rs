@@ -6,7 +6,6 @@ use super::removals::{Removals, SpilledRemovals};
 use crate::error::{Result, SYNC, StorageError};
 use crate::manifest::deletes::ChunkDeletes;
 use crate::store::{Core, Store};
-use crate::vfs::VfsFile;
 use arrow::array::{AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::Int64Type;
 use bytes::{Buf, Bytes};
@@ -17,6 +16,7 @@ use segment::{OpenSegment, Place, SegmentRecord, Shape};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use vfs::VfsFile;
 use wal::replication::frame::{self, ExportHead, bad};
 
 /// Dropped before `finish`, it removes what it wrote.

@@ -3,12 +3,12 @@
 use super::Head;
 use super::export::removals_max;
 use crate::error::{Result, StorageError};
-use crate::vfs::VfsFile;
 use bytes::Bytes;
 use proto::CommitSeq;
 use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::Arc;
+use vfs::VfsFile;
 use wal::replication::frame::{self, bad};
 use wal::replication::identity::{self, Group};
 

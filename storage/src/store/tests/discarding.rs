@@ -2,8 +2,8 @@
 
 use super::keys::keyed;
 use super::*;
-use crate::vfs::Fault;
 use proto::{SqlState, TxnOutcome};
+use vfs::Fault;
 
 const FIRST: SubTxn = SubTxn::FIRST;
 const LATER: SubTxn = SubTxn(1);

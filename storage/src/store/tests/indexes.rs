@@ -3,11 +3,11 @@
 use super::*;
 use crate::manifest::directory::index_files;
 use crate::verify::verify;
-use crate::vfs::Fault;
 use arrow::array::ArrayRef;
 use arrow::buffer::BooleanBuffer;
 use proto::{IndexKey, IndexList, IndexTerms, PredicateKind, Scalar, ScanTotals, UniqueKey, ValueTest};
 use segment::PAGE_ROWS;
+use vfs::Fault;
 
 fn list(version: u64, columns: &[ColumnId]) -> IndexList {
     let keys = columns.iter().map(|column| IndexKey { column: *column, terms: IndexTerms::Value });

@@ -1,8 +1,8 @@
 //! Merging: fewer segments, the same rows; removed rows go for good when no snapshot in use can see them.
 
 use super::*;
-use crate::vfs::Fault;
 use proto::SqlState;
+use vfs::Fault;
 
 const AGE: u64 = 24 * 3600;
 

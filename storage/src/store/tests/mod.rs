@@ -26,7 +26,6 @@ mod upserts;
 
 use super::*;
 use crate::manifest::Manifest;
-use crate::vfs::SimVfs;
 use arrow::array::{Array, AsArray, Float64Array, Int64Array, RecordBatch, StringArray, TimestampMicrosecondArray};
 use arrow::datatypes::{DataType, Field, Float64Type, Int64Type, Schema, TimeUnit, TimestampMicrosecondType};
 use dice::{Dice, rounds};
@@ -35,6 +34,7 @@ use proto::{ChunkLayout, ChunkWrite, ClusterId, ColumnId, ColumnPredicate, Commi
 use segment::projection::ScanColumn;
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
+use vfs::SimVfs;
 
 pub(super) const DIR: &str = "/node";
 pub(super) const CLUSTER: ClusterId = ClusterId([9; 16]);

@@ -1,9 +1,9 @@
 //! Removing rows by address: who sees what, who waits, what sealing and restarts keep.
 
 use super::*;
-use crate::vfs::read_all;
 use proto::SqlState;
 use std::collections::BTreeSet;
+use vfs::read_all;
 
 fn rows(count: i64) -> Vec<Row> {
     (0..count).map(|i| row(i * 7919 % count, &format!("host_{:02}", i % 50), i as f64, i)).collect()

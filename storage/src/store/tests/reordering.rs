@@ -2,7 +2,7 @@
 
 use super::merging::{batch, open_with_clock, remove, seal_many, stage_removal};
 use super::*;
-use crate::vfs::Fault;
+use vfs::Fault;
 
 const CHUNK: ReplicaId = ReplicaId(1);
 

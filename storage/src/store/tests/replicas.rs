@@ -1,7 +1,7 @@
 //! Two stores with one history, each sealing, compacting and restarting by itself, against a list of versions.
 
 use super::*;
-use crate::vfs::Fault;
+use vfs::Fault;
 
 /// A store, and the number of its replica.
 struct Replica {

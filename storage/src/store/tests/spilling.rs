@@ -1,9 +1,9 @@
 //! Transactions that are larger than their share of memory, or older than the log.
 
 use super::*;
-use crate::vfs::Fault;
 use proto::{OwnChanges, TxnOutcome, UniqueKey};
 use std::ops::Range;
+use vfs::Fault;
 
 const MEMORY_BYTES: usize = 64 << 10;
 

@@ -3,6 +3,7 @@
 use crate::sequencer::ids::Ids;
 use crate::sequencer::locks::LockTable;
 use crate::sequencer::log::{DecisionLog, Machine};
+use crate::sequencer::positions;
 use crate::sequencer::sequence_cache::SequenceCache;
 use crate::sequencer::state::{
     CatalogLog, ChangeMaps, Changes, History, Inventory, Leases, Mailboxes, NewChunks, Owed, Replication, SlotOwners,
@@ -121,7 +122,7 @@ impl Sequencer {
             )),
             recording: tokio::sync::Mutex::default(),
             slot_owners: Mutex::default(),
-            positions: crate::sequencer::positions::of_leader(epoch, &machine),
+            positions: positions::of_leader(epoch, &machine),
             reserved_positions: AtomicU64::new(0),
             replication: Replication { began: mirror.clock.elapsed(), ..Replication::default() },
             tiering: Tiering::default(),

@@ -6,8 +6,7 @@
 
 use super::{busy, check_goal, unusable};
 use crate::error::{Result, SYNC, StorageError};
-use crate::manifest::Edit;
-use crate::manifest::deletes;
+use crate::manifest::{Edit, deletes};
 use crate::store::Core;
 use crate::store::replica::Import;
 use crate::store::replica::export::{frames_of, is_touched};

@@ -187,7 +187,7 @@ fn older_versions_of_blocks_and_files_are_found_or_harmless() {
 fn versions_named(vfs: &SimVfs, path: &Path) -> Vec<PathBuf> {
     let mut named = files(vfs);
     if kind(path) == "manifest"
-        && let Ok(Some(manifest)) = crate::manifest::Manifest::load(vfs, Path::new(DIR))
+        && let Ok(Some(manifest)) = Manifest::load(vfs, Path::new(DIR))
     {
         for (id, chunk) in &manifest.chunks {
             named.extend(chunk.segments.iter().map(|segment| segment.file_name(*id).into()));

@@ -10,8 +10,8 @@ mod power;
 mod rot;
 
 use super::*;
-use crate::vfs::{Fault, Vfs};
 use std::path::PathBuf;
+use vfs::{Fault, Vfs};
 
 fn rows(number: u64) -> Vec<Row> {
     (0..40).map(|i| row(i, &format!("host_{}", i % 3), (number * 100) as f64 + i as f64 / 2.0, number as i64)).collect()

@@ -1,7 +1,7 @@
 //! Power goes, at every step and in every way: in work, in recovery, and again in recovery.
 
 use super::*;
-use crate::vfs::Loss;
+use vfs::Loss;
 
 /// Steps of `work`, and more.
 const STEPS_MAX: u64 = 400;

@@ -1,8 +1,8 @@
 //! How a life is interrupted, and what must be true when it goes on.
 
 use super::*;
-use crate::vfs::Fault;
 use std::collections::BTreeSet;
+use vfs::Fault;
 
 impl Life {
     /// Between two steps.

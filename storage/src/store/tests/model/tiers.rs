@@ -2,9 +2,9 @@
 
 use super::super::tiers::{set, step};
 use super::*;
-use crate::vfs::Fault;
 use proto::tier::MoveStep;
 use proto::{Scalar, SqlState};
+use vfs::Fault;
 
 impl Life {
     pub(super) fn change_tier(&mut self) {
