@@ -8,9 +8,7 @@ fn roomy() -> StoreOptions {
 }
 
 fn open(vfs: &SimVfs) -> Store {
-    let store = try_open_with(vfs, roomy()).unwrap();
-    store.attach(identity()).unwrap();
-    store
+    open_with(vfs, roomy())
 }
 
 /// One row in each of two chunks.
@@ -93,8 +91,7 @@ fn what_is_synced_later_makes_asynchronous_commits_durable() {
 #[test]
 fn the_background_syncs_without_being_asked() {
     let vfs = SimVfs::new(3);
-    let store = try_open_with(&vfs, StoreOptions { background: true, ..roomy() }).unwrap();
-    store.attach(identity()).unwrap();
+    let store = open_with(&vfs, StoreOptions { background: true, ..roomy() });
     (1..=10).for_each(|number| commit(&store, number, CommitMode::Asynchronous));
     while store.core.unsynced.load(Ordering::SeqCst) != 0 {
         std::thread::yield_now();

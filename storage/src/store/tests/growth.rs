@@ -6,10 +6,7 @@ use proto::{IndexKey, IndexList, IndexTerms};
 use std::ops::Range;
 
 fn store_with(vfs: &SimVfs, options: StoreOptions) -> (Store, Arc<TestClock>) {
-    let clock = Arc::new(TestClock(AtomicU64::new(0)));
-    let store = open_at(vfs, StoreOptions { address_pin: Duration::ZERO, ..options }, &clock).unwrap();
-    store.attach(identity()).unwrap();
-    (store, clock)
+    store_and_clock(vfs, StoreOptions { address_pin: Duration::ZERO, ..options })
 }
 
 fn commit(store: &Store, number: u64, writes: impl IntoIterator<Item = ChunkWrite>) {

@@ -159,8 +159,7 @@ fn of_many_that_race_for_a_key_one_wins() {
     let vfs = SimVfs::new(1);
     let wait_max = Duration::from_secs(60);
     let options = StoreOptions { lock_wait_max: wait_max, holder_wait_max: wait_max, ..options() };
-    let store = try_open_with(&vfs, options).unwrap();
-    store.attach(identity()).unwrap();
+    let store = open_with(&vfs, options);
     for key in 0..20 {
         let won = std::thread::scope(|scope| {
             let store = &store;
@@ -226,9 +225,7 @@ fn keys_of_many_types_collide_as_sql_has_it() {
 #[test]
 fn an_update_goes_on_when_its_row_is_sealed() {
     let vfs = SimVfs::new(1);
-    let clock = Arc::new(TestClock(AtomicU64::new(0)));
-    let store = open_at(&vfs, StoreOptions { delta_bytes_max: 64 << 10, ..options() }, &clock).unwrap();
-    store.attach(identity()).unwrap();
+    let store = open_with(&vfs, StoreOptions { delta_bytes_max: 64 << 10, ..options() });
     add(&store, 1, &[row(1, "a", 1.0, 1)]).unwrap();
     store.stage(txn(2), SubTxn::FIRST, vec![removal(1, &[address(&store, 1)])]).unwrap();
     let mut number = 10;

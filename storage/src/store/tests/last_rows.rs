@@ -59,8 +59,7 @@ fn last_rows_are_those_of_all_rows_whatever_happened_to_them() {
     let mut count = |by: [usize; 2]| left_out.iter_mut().zip(by).for_each(|(sum, by)| *sum += by);
     for seed in 0..12 {
         let (vfs, dice) = (SimVfs::new(seed), Dice::new(seed));
-        let store = try_open_with(&vfs, StoreOptions { address_pin: Duration::ZERO, ..options() }).unwrap();
-        store.attach(identity()).unwrap();
+        let store = open_with(&vfs, StoreOptions { address_pin: Duration::ZERO, ..options() });
         let (mut made, mut seq) = (0, 0);
         for step in 0..14 {
             let context = format!("seed {seed}, step {step}");

@@ -11,10 +11,7 @@ pub(super) fn batch(number: u64) -> Vec<Row> {
 }
 
 pub(super) fn open_with_clock(vfs: &SimVfs) -> (Store, Arc<TestClock>) {
-    let clock = Arc::new(TestClock(AtomicU64::new(0)));
-    let store = open_at(vfs, StoreOptions { address_pin: Duration::ZERO, ..options() }, &clock).unwrap();
-    store.attach(identity()).unwrap();
-    (store, clock)
+    store_and_clock(vfs, StoreOptions { address_pin: Duration::ZERO, ..options() })
 }
 
 pub(super) fn seal_many(store: &Store, numbers: std::ops::RangeInclusive<u64>) {
@@ -159,9 +156,7 @@ fn a_rollback_frees_segments_for_compaction() {
 #[test]
 fn held_addresses_keep_segments_apart() {
     let vfs = SimVfs::new(1);
-    let clock = Arc::new(TestClock(AtomicU64::new(0)));
-    let store = open_at(&vfs, options(), &clock).unwrap();
-    store.attach(identity()).unwrap();
+    let (store, clock) = store_and_clock(&vfs, options());
     seal_many(&store, 1..=4);
     addressed(&store, request(1, 4)).unwrap();
     assert_eq!(store.merge_due().unwrap(), 0);
@@ -187,8 +182,7 @@ fn a_damaged_segment_stays_and_the_others_of_the_store_are_merged() {
 fn writers_readers_and_merges_go_on_side_by_side() {
     let vfs = SimVfs::new(1);
     let options = StoreOptions { merge_segments_min: 2, lock_wait_max: Duration::from_secs(60), ..options() };
-    let store = try_open_with(&vfs, StoreOptions { address_pin: Duration::ZERO, ..options }).unwrap();
-    store.attach(identity()).unwrap();
+    let store = open_with(&vfs, StoreOptions { address_pin: Duration::ZERO, ..options });
     std::thread::scope(|scope| {
         let merging = scope.spawn(|| (0..60).map(|_| store.merge_due().unwrap()).sum::<usize>());
         let reading = scope.spawn(|| {

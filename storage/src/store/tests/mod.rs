@@ -104,9 +104,18 @@ pub(super) fn open_at(vfs: &SimVfs, options: StoreOptions, clock: &Arc<TestClock
 
 /// An attached store.
 pub(super) fn open(vfs: &SimVfs) -> Store {
-    let store = try_open(vfs).unwrap();
+    open_with(vfs, options())
+}
+
+fn open_with(vfs: &SimVfs, options: StoreOptions) -> Store {
+    store_and_clock(vfs, options).0
+}
+
+fn store_and_clock(vfs: &SimVfs, options: StoreOptions) -> (Store, Arc<TestClock>) {
+    let clock = Arc::new(TestClock(AtomicU64::new(0)));
+    let store = open_at(vfs, options, &clock).unwrap();
     store.attach(identity()).unwrap();
-    store
+    (store, clock)
 }
 
 /// An attached store on a disk of its own.

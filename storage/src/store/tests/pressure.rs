@@ -3,9 +3,7 @@
 use super::*;
 
 fn store(vfs: &SimVfs) -> Store {
-    let store = try_open_with(vfs, StoreOptions { delta_bytes_max: 256 << 10, ..options() }).unwrap();
-    store.attach(identity()).unwrap();
-    store
+    open_with(vfs, StoreOptions { delta_bytes_max: 256 << 10, ..options() })
 }
 
 fn rows(count: i64) -> Vec<Row> {
@@ -80,10 +78,8 @@ fn an_idle_transaction_gives_up_its_memory() {
 
 /// Fills the memory with one transaction, and lets a write wait for so many times `stage_wait_max` before rows are sealed.
 fn write_that_waits(is_holder_committed: bool, times: u64) -> Result<(), StorageError> {
-    let clock = Arc::new(TestClock(AtomicU64::new(0)));
     let options = StoreOptions { delta_bytes_max: 256 << 10, stage_wait_max: Duration::from_secs(3600), ..options() };
-    let store = open_at(&SimVfs::new(1), options, &clock).unwrap();
-    store.attach(identity()).unwrap();
+    let (store, clock) = store_and_clock(&SimVfs::new(1), options);
     store.stage(txn(1), SubTxn::FIRST, vec![write(1, &rows(10_000))]).unwrap();
     store.prepare(txn(1)).unwrap();
     if is_holder_committed {

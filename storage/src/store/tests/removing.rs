@@ -148,9 +148,7 @@ fn who_comes_second_is_told_so() {
 fn a_waiting_removal_goes_on_when_the_other_transaction_ends() {
     for committed in [false, true] {
         let vfs = SimVfs::new(1);
-        let store =
-            try_open_with(&vfs, StoreOptions { holder_wait_max: Duration::from_secs(60), ..options() }).unwrap();
-        store.attach(identity()).unwrap();
+        let store = open_with(&vfs, StoreOptions { holder_wait_max: Duration::from_secs(60), ..options() });
         insert(&store, 1, 1, 1, &rows(10)).unwrap();
         let (_, at) = addressed(&store, request(1, 1)).unwrap()[0].clone();
         store.stage(txn(2), SubTxn::FIRST, vec![removal(1, &[at])]).unwrap();
@@ -192,10 +190,8 @@ fn rows_that_an_open_transaction_removes_are_not_moved() {
 #[test]
 fn addresses_pin_a_chunk_until_memory_runs_short() {
     let vfs = SimVfs::new(1);
-    let clock = Arc::new(TestClock(AtomicU64::new(0)));
     let options = StoreOptions { delta_bytes_max: 64 << 10, seal_age: Duration::from_secs(10), ..options() };
-    let store = open_at(&vfs, options, &clock).unwrap();
-    store.attach(identity()).unwrap();
+    let (store, clock) = store_and_clock(&vfs, options);
     insert(&store, 1, 1, 1, &rows(10)).unwrap();
     let (_, at) = addressed(&store, request(1, 1)).unwrap()[0].clone();
     clock.0.store(59, Ordering::SeqCst);
@@ -253,10 +249,8 @@ fn other_formats_are_refused_by_name_and_the_last_one_is_left_behind() {
 #[test]
 fn a_chunk_that_is_changed_all_the_time_is_sealed_all_the_same() {
     let vfs = SimVfs::new(1);
-    let clock = Arc::new(TestClock(AtomicU64::new(0)));
     let options = StoreOptions { seal_age: Duration::from_secs(10), ..options() };
-    let store = open_at(&vfs, options, &clock).unwrap();
-    store.attach(identity()).unwrap();
+    let (store, clock) = store_and_clock(&vfs, options);
     insert(&store, 1, 1, 1, &rows(10)).unwrap();
     let sealed_at = (0..300).step_by(30).find(|seconds| {
         clock.0.store(*seconds, Ordering::SeqCst);

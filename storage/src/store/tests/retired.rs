@@ -6,8 +6,7 @@ use std::ops::RangeInclusive;
 
 /// Chunk 1 has a row that never changes, and one with the number of its last commit.
 fn store_with(vfs: &SimVfs, options: StoreOptions) -> Store {
-    let store = try_open_with(vfs, options).unwrap();
-    store.attach(identity()).unwrap();
+    let store = open_with(vfs, options);
     insert(&store, 1, 1, 1, &[row(0, "cold", 0.0, 0), row(1, "hot", 0.0, 1)]).unwrap();
     store
 }

@@ -8,9 +8,7 @@ use vfs::Fault;
 const MEMORY_BYTES: usize = 64 << 10;
 
 fn small(vfs: &SimVfs) -> Store {
-    let store = try_open_with(vfs, StoreOptions { delta_bytes_max: MEMORY_BYTES, ..options() }).unwrap();
-    store.attach(identity()).unwrap();
-    store
+    open_with(vfs, StoreOptions { delta_bytes_max: MEMORY_BYTES, ..options() })
 }
 
 /// A segment has them in another order.
@@ -177,12 +175,8 @@ fn removals_of_consecutive_rows_take_next_to_no_memory() {
 
 #[test]
 fn compaction_waits_for_a_scan_of_addresses_and_for_the_snapshot_of_a_large_one() {
-    let store = try_open_with(
-        &SimVfs::new(1),
-        StoreOptions { address_pin: Duration::ZERO, merge_segments_min: 2, ..options() },
-    )
-    .unwrap();
-    store.attach(identity()).unwrap();
+    let store =
+        open_with(&SimVfs::new(1), StoreOptions { address_pin: Duration::ZERO, merge_segments_min: 2, ..options() });
     for number in 1..=2 {
         insert(&store, number, number, 1, &rows(0..9000)).unwrap();
         store.seal(ReplicaId(1)).unwrap();

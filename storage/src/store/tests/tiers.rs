@@ -34,9 +34,7 @@ fn seq(number: u64) -> u64 {
 fn node(vfs: &SimVfs, bucket: &MemoryBucket) -> Store {
     let options =
         StoreOptions { tier_segment_bytes: 16 << 10, lock_wait_max: Duration::from_secs(600), ..options_with(bucket) };
-    let store = try_open_with(vfs, options).unwrap();
-    store.attach(identity()).unwrap();
-    store
+    open_with(vfs, options)
 }
 
 /// The commits 1 to 4, each a segment with some rows of 100 series.

@@ -158,8 +158,7 @@ fn own_staged_rows_are_visible_to_their_transaction_only() {
 #[test]
 fn memory_is_bounded_and_sealing_frees_it() {
     let vfs = SimVfs::new(1);
-    let store = try_open_with(&vfs, StoreOptions { delta_bytes_max: 10_000, ..options() }).unwrap();
-    store.attach(identity()).unwrap();
+    let store = open_with(&vfs, StoreOptions { delta_bytes_max: 10_000, ..options() });
     let mut number = 0;
     let error = loop {
         number += 1;
@@ -200,8 +199,7 @@ fn the_log_is_cut_when_its_rows_are_sealed_but_not_below_an_open_transaction() {
 fn threads_commit_while_chunks_are_sealed() {
     let vfs = SimVfs::new(1);
     let settings = StoreOptions { background: true, seal_bytes: 1, seal_age: Duration::ZERO, ..options() };
-    let store = try_open_with(&vfs, settings).unwrap();
-    store.attach(identity()).unwrap();
+    let store = open_with(&vfs, settings);
     std::thread::scope(|scope| {
         for thread in 0..4u64 {
             let store = &store;

@@ -52,8 +52,7 @@ fn a_full_disk_at_every_write_is_53100_and_work_goes_on_when_space_returns() {
 #[test]
 fn the_end_of_a_transaction_finds_room_on_a_full_disk_and_rows_do_not() {
     let (vfs, reserve) = (SimVfs::new(1), Path::new(DIR).join("RESERVE"));
-    let store = try_open_with(&vfs, StoreOptions { reserve_bytes: 4096, ..options() }).unwrap();
-    store.attach(identity()).unwrap();
+    let store = open_with(&vfs, StoreOptions { reserve_bytes: 4096, ..options() });
     store.stage(txn(1), SubTxn::FIRST, vec![write(1, &rows(1))]).unwrap();
     store.prepare(txn(1)).unwrap();
     vfs.set_fault(Fault::FullOnce(0));
