@@ -41,6 +41,7 @@
 use crate::backups::backup;
 use crate::cluster::{
     BUCKET, Cluster, Member, Process, Session, Shape, binary, connect, error_of, free_addrs, required, scratch_dir,
+    until_true,
 };
 use crate::replicas::until_whole;
 use flate2::Compression;
@@ -267,13 +268,8 @@ async fn the_formats_between_releases_are_opened_and_restored() {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn tables_that_list_a_dropped_chunk_can_be_used_again() {
     let cluster = Cluster::adopt(Shape::Embedded, unpack("d63bcdb", "dropped_chunks"), &[], &[], PASSWORD).await;
-    let (session, mut ticks) = (cluster.connect_after_recovery().await, tokio::time::interval(ASK_INTERVAL));
-    for _ in 0..ASKS_MAX {
-        ticks.tick().await;
-        if session.try_rows("SELECT n FROM plain").await.is_ok() {
-            break;
-        }
-    }
+    let session = cluster.connect_after_recovery().await;
+    until_true("the rows", async || session.try_rows("SELECT n FROM plain").await.is_ok()).await;
     for (table, expected) in [("plain", &["3"][..]), ("hyper", &["3", "7"]), ("kept", &["1", "2", "3"])] {
         session.run(&format!("INSERT INTO {table} VALUES ('2025-01-01', 3)")).await;
         assert_eq!(session.lines(&format!("SELECT n FROM {table} ORDER BY n")).await, expected, "{table}");

@@ -8,6 +8,7 @@
 mod failpoints;
 mod host;
 mod machines;
+mod polling;
 mod process;
 mod raw;
 mod server;
@@ -15,6 +16,7 @@ mod session;
 
 pub use host::{Host, Network};
 pub use machines::Machines;
+pub use polling::until_true;
 pub use process::Process;
 pub use raw::{Message, RawClient};
 pub use server::{Server, postgres, postgres_server, scratch_database};

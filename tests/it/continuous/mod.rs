@@ -4,7 +4,7 @@
 mod imported;
 mod laws;
 
-use crate::cluster::{Cluster, Member, Session, Shape, connect, scratch_dir};
+use crate::cluster::{Cluster, Member, Session, Shape, connect, scratch_dir, until_true};
 use crate::writing::locks::{begun, until_one_waits};
 use std::cell::Cell;
 
@@ -84,13 +84,7 @@ async fn raw_rows_are_read_only_where_they_changed() {
     cluster.kill_and_restart(Member::Coordinator(0));
     let session = cluster.connect_after_recovery().await;
     assert_eq!(session.value("SELECT sum(n) FROM hourly").await, "14401");
-    let mut pace = tokio::time::interval(std::time::Duration::from_millis(100));
-    for _ in 0..300 {
-        if explained(&session, daily).await.contains("(partials") {
-            break;
-        }
-        pace.tick().await;
-    }
+    until_true("a plan with partials", async || explained(&session, daily).await.contains("(partials")).await;
     assert_eq!(explained(&session, daily).await, "hourly (partials; buckets from raw rows: 168)");
 }
 

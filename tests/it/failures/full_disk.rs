@@ -1,10 +1,10 @@
 //! A disk that runs full under a node, the coordinator or what queries spill: statements that need room fail with `53100`,
 //! all others go on, and when there is room again everything does, without a restart and with every acknowledged row.
 
-use crate::cluster::{Cluster, Machines, Member, Session, Shape, member_dir, scratch_dir};
+use crate::cluster::{Cluster, Machines, Member, Session, Shape, member_dir, scratch_dir, until_true};
 use crate::limits::overload;
 use crate::replicas::until;
-use crate::tiers::{self, start_embedded, start_three, until_true};
+use crate::tiers::{self, start_embedded, start_three};
 use std::fs::{File, OpenOptions, create_dir_all, remove_file};
 use std::io::Write;
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
 //! The remedies for a chunk that cannot be read, under a continuous aggregate that has not stored all its rows.
 
-use crate::cluster::{Cluster, Machines, Member, Session, Shape};
-use crate::tiers::{machines, start_embedded, status, tier_all, until_status, until_true};
+use crate::cluster::{Cluster, Machines, Member, Session, Shape, until_true};
+use crate::tiers::{machines, start_embedded, status, tier_all, until_status};
 use std::fs::{create_dir, read_dir, rename};
 use std::path::{Path, PathBuf};
 

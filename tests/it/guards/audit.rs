@@ -1,5 +1,6 @@
 //! The audit log has every statement about roles and rights, wherever it stands.
 
+use crate::cluster::until_true;
 use crate::security::Secured;
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
@@ -12,7 +13,7 @@ async fn statements_in_a_block_are_audited_without_their_passwords() {
         "DO $$ BEGIN CREATE ROLE unseen PASSWORD 'hush'; EXECUTE 'ALTER ROLE unseen ' || 'SUPERUSER'; END $$",
     );
     let lines = || std::fs::read_to_string(&audit).unwrap();
-    secured.until(|| lines().contains("ALTER ROLE unseen SUPERUSER")).await;
+    until_true("the audit record", async || lines().contains("ALTER ROLE unseen SUPERUSER")).await;
     assert!(lines().contains("CREATE ROLE unseen") && !lines().contains("hush"), "{}", lines());
 
     secured.sql(sql, "CREATE TABLE t (n int); CREATE VIEW v AS SELECT 1 AS n");
@@ -27,6 +28,6 @@ async fn statements_in_a_block_are_audited_without_their_passwords() {
         "ALTER DATABASE postgres OWNER TO unseen",
     ] {
         secured.sql(sql, statement);
-        secured.until(|| lines().contains(statement)).await;
+        until_true("the audit record", async || lines().contains(statement)).await;
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{Port, started};
 use crate::backups::backup;
-use crate::cluster::{Machines, scratch_dir};
+use crate::cluster::{Machines, scratch_dir, until_true};
 use serde_json::json;
 use std::collections::BTreeSet;
 
@@ -114,10 +114,7 @@ async fn each_server_has_the_samples_of_all_and_the_saved_queries_after_a_failov
         let samples = one.deliver(&format!("/console/metrics?{login}&latest=1"), &[], "").json();
         samples.as_array().unwrap().iter().map(|sample| sample["server"].as_u64().unwrap()).collect::<BTreeSet<_>>()
     };
-    let mut polls = tokio::time::interval(std::time::Duration::from_millis(200));
-    while sampled() != [1, 2, 3].into() {
-        polls.tick().await;
-    }
+    until_true("samples of all servers", async || sampled() == [1, 2, 3].into()).await;
     machines.take(leader).kill();
     machines.until(second, "SELECT count(*) = 2 FROM seriatim_information.servers WHERE up").await;
     assert_eq!(names(other, login), ["a"]);

@@ -1,8 +1,7 @@
 //! Indexes, and conditions that the store evaluates. Each column is computed from a row's number, so the test knows every answer.
 
 use crate::backups::backup::run;
-use crate::cluster::{Cluster, Member, Session, Shape, scratch_dir};
-use std::time::Duration;
+use crate::cluster::{Cluster, Member, Session, Shape, scratch_dir, until_true};
 
 const ROWS: i64 = 18_000;
 const SEALED_ROWS: i64 = 17_000;
@@ -61,20 +60,8 @@ pub(super) async fn plan_has(session: &Session, query: &str, words: &str) -> boo
     session.lines(&format!("EXPLAIN ANALYZE {query}")).await.concat().contains(words)
 }
 
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let mut ticks = tokio::time::interval(Duration::from_millis(200));
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    for _ in 0..300 {
-        ticks.tick().await;
-        if holds().await {
-            return;
-        }
-    }
-    panic!("waited in vain for {what}");
-}
-
 pub(super) async fn until_built(session: &Session, index: &str) {
-    until(index, async || session.number(&format!("SELECT pg_relation_size('{index}')")).await > 0).await;
+    until_true(index, async || session.number(&format!("SELECT pg_relation_size('{index}')")).await > 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
@@ -145,22 +132,22 @@ async fn an_index_follows_its_rows_until_it_is_dropped() {
     let other = (0..2).map(crate::cluster::node_name).find(|other| *other != node).unwrap();
     session.run(&format!("CALL timescaledb_experimental.copy_chunk('{chunk}', '{node}', '{other}')")).await;
     let both = "SELECT hypertable_index_size('by_id')";
-    until("the copy's index", async || session.number(both).await > bytes).await;
+    until_true("the copy's index", async || session.number(both).await > bytes).await;
     assert_eq!(
         session.number("SELECT sum(index_bytes)::bigint FROM chunks_detailed_size('events')").await,
         session.number(both).await
     );
     cluster.kill_and_restart(Member::Node(0));
     let session = cluster.connect_after_recovery().await;
-    until("the index after a restart", async || session.number(both).await > bytes).await;
+    until_true("the index after a restart", async || session.number(both).await > bytes).await;
 
     run(&cluster, &[], &["backup", place]).unwrap();
     run(&cluster, &[], &["restore", place, "--table", "events", "--as", "restored"]).unwrap();
     session.run(&SEAL.replace("events", "restored")).await;
     let query = "SELECT * FROM restored WHERE id = md5('none')::uuid";
-    until("the restored index", async || plan_has(&session, query, "by indexes 500").await).await;
+    until_true("the restored index", async || plan_has(&session, query, "by indexes 500").await).await;
 
     let files_count = |node| std::fs::read_dir(cluster.data_dir(Member::Node(node)).join("indexes")).unwrap().count();
     session.run("DROP INDEX by_id; DROP TABLE restored").await;
-    until("the removal of the files", async || files_count(0) + files_count(1) == 0).await;
+    until_true("the removal of the files", async || files_count(0) + files_count(1) == 0).await;
 }

@@ -1,8 +1,8 @@
 //! A gateway that gets SIGSTOP in the middle of a commit. It has no data node, so only its lease can hold up the others.
 
 use super::servers::THREE_UP;
-use super::{ASK_INTERVAL, verify_all};
-use crate::cluster::Machines;
+use super::verify_all;
+use crate::cluster::{Machines, until_true};
 use crate::writing::locks::begun;
 
 const GATEWAY: usize = 3;
@@ -32,10 +32,8 @@ async fn a_paused_gateway_holds_up_only_its_own_rows_and_only_until_its_lease_en
         let _holder = machines.until(GATEWAY, "SELECT pg_advisory_lock(1); SELECT true").await;
         let writer = machines.until(GATEWAY, "BEGIN; UPDATE t SET n = n + 1 WHERE id = 1; SELECT true").await;
         assert_eq!(other.value(has_lease).await, "t");
-        let (committing, mut ticks) = (begun(writer, "COMMIT"), tokio::time::interval(ASK_INTERVAL));
-        while !machines.process(GATEWAY).is_paused() {
-            ticks.tick().await;
-        }
+        let committing = begun(writer, "COMMIT");
+        until_true("the pause", async || machines.process(GATEWAY).is_paused()).await;
 
         other.run("UPDATE t SET n = n + 10 WHERE id = 2").await;
         assert_eq!(other.value(has_lease).await, "t", "{point}: a commit on another row has waited for the lease");

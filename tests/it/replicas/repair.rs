@@ -1,7 +1,7 @@
 //! Damaged files are made anew from another replica, whoever finds them.
 
 use super::*;
-use crate::cluster::Member;
+use crate::cluster::{Member, until_true};
 use crate::tiers::{machines, start_embedded, status, until_status};
 use std::fs::{remove_dir_all, rename};
 use std::path::PathBuf;
@@ -22,10 +22,7 @@ fn damage(cluster: &Cluster, extension: &str) -> Vec<PathBuf> {
 }
 
 async fn until_replaced(session: &Session, files: &[PathBuf]) {
-    let mut ticks = tokio::time::interval(ASK_INTERVAL);
-    while files.iter().any(|file| file.exists()) {
-        ticks.tick().await;
-    }
+    until_true("the removal of the files", async || !files.iter().any(|file| file.exists())).await;
     until_whole(session).await;
     verify_all(session).await;
 }
@@ -49,10 +46,7 @@ async fn a_query_that_meets_damage_reads_another_replica() {
     // The node has the good pages in its cache.
     assert_eq!(session.number(RIGHT).await, 5000);
     cluster.kill_and_restart(Member::Node(0));
-    let mut ticks = tokio::time::interval(ASK_INTERVAL);
-    while session.code(RIGHT).await.starts_with("08") {
-        ticks.tick().await;
-    }
+    until_true("the node", async || !session.code(RIGHT).await.starts_with("08")).await;
     assert_eq!(session.code(RIGHT).await, "XX001", "there is no other");
 }
 

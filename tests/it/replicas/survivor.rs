@@ -3,7 +3,7 @@
 use super::servers::{THREE_UP, whole};
 use super::*;
 use crate::backups::backup;
-use crate::cluster::{Machines, Member, binary, scratch_dir};
+use crate::cluster::{Machines, Member, binary, scratch_dir, until_true};
 
 const COUNT: &str = "SELECT count(*) FROM t";
 
@@ -132,13 +132,8 @@ async fn a_backup_brings_back_lost_chunks_and_the_lost_history_of_their_aggregat
     cluster.kill(Member::Node(1));
     std::fs::remove_dir_all(cluster.data_dir(Member::Node(1))).unwrap();
     cluster.restart(Member::Node(1));
-    let mut ticks = tokio::time::interval(ASK_INTERVAL);
-    for _ in 0..ASKS_MAX {
-        if session.code("SELECT seriatim.restore_stale_node('dn2', accept_data_loss => true)").await.is_empty() {
-            break;
-        }
-        ticks.tick().await;
-    }
+    let restore = "SELECT seriatim.restore_stale_node('dn2', accept_data_loss => true)";
+    until_true("the restored node", async || session.code(restore).await.is_empty()).await;
     until(&session, "SELECT seriatim_status()::jsonb #>> '{nodes,1,up}'", &["true"]).await;
     assert!(session.lines("TABLE monthly").await.is_empty());
     for _ in 0..2 {

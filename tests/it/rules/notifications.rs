@@ -2,11 +2,10 @@
 
 use super::receivers::{Alertmanager, Receiver};
 use super::{group, load};
-use crate::cluster::{Cluster, Machines, Member, Shape, binary, scratch_dir};
+use crate::cluster::{Cluster, Machines, Member, Shape, binary, scratch_dir, until_true};
 use crate::replicas::{until, until_whole};
 use axum::http::StatusCode;
 use serde_json::{Value, json};
-use std::time::Duration;
 
 /// Each row of the table is an alert.
 const HOT: &str = "{ alert: Hot, expr: 'SELECT room FROM hot', labels: { sensor-id: a, sensor_id: b },
@@ -112,10 +111,7 @@ async fn the_webhook_is_called_once_for_firing_and_once_for_resolved_across_a_fa
     // The next leader sends the alert again, and the Alertmanager knows it.
     let is_silent =
         |machine| machines.http_get(machine, "/metrics").contains("\nprometheus_notifications_sent_total 0\n");
-    let mut pauses = tokio::time::interval(Duration::from_millis(100));
-    while followers.into_iter().all(is_silent) {
-        pauses.tick().await;
-    }
+    until_true("a notification", async || !followers.into_iter().all(is_silent)).await;
     machines.until(followers[0], "DELETE FROM hot; SELECT true").await;
     assert_eq!(alertmanager.called("Hot", "resolved").await["startsAt"], fired["startsAt"]);
 

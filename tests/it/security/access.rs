@@ -1,6 +1,7 @@
 //! Who comes in: passwords, `pg_hba.conf` and the other files of a data directory.
 
 use super::{PASSWORD, Secured, ran, run};
+use crate::cluster::until_true;
 
 fn login(secured: &Secured, port: u16, flags: &[&str]) -> Result<String, String> {
     let (address, ca) = (format!("localhost:{port}"), secured.path("certs/ca.crt"));
@@ -82,7 +83,10 @@ async fn a_node_listens_to_the_coordinators_of_its_file() {
     std::fs::write(format!("{dir}/pg_hba.conf"), "host all postgres localhost scram-sha-256\n").unwrap();
     secured.processes[0].hang_up();
     secured.wait_for("n1", "as the files have them now").await;
-    secured.until(|| run(&["sql", "--sql-addr", &address, "--ca-file", &ca, "-c", &add]).status.success()).await;
+    until_true("the new node", async || {
+        run(&["sql", "--sql-addr", &address, "--ca-file", &ca, "-c", &add]).status.success()
+    })
+    .await;
 }
 
 #[test]

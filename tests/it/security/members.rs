@@ -1,7 +1,7 @@
 //! Coordinators and nodes among themselves: roles, new certificates, a running cluster that changes over, and passwords.
 
 use super::{PASSWORD, Secured, files_with, ran, run};
-use crate::cluster::free_addrs;
+use crate::cluster::{free_addrs, until_true};
 use proto::tls::{Encryption, Identity, Tls};
 use proto::wire::{GrpcNode, GrpcPublisher};
 use proto::{CommitSeq, FetchRequest, NodeControl, Publisher, SqlState};
@@ -77,7 +77,7 @@ async fn a_running_cluster_changes_over_to_tls() {
             secured.start(what, name, &[&["--tls", &own], &address(at)[..], more].concat()).unwrap();
             // A node that was seen down is used again after the coordinator's next check.
             let up = "SELECT 'both up' WHERE ping_data_node('n1') AND ping_data_node('n2')";
-            secured.until(|| sql(up).contains("both up")).await;
+            until_true("both nodes", async || sql(up).contains("both up")).await;
             sql("INSERT INTO t SELECT timestamptz '2024-02-01 00:00+00', n, -5 FROM generate_series(1, 10) n");
             rows += 10;
             assert!(sql("SELECT count(*) FROM t").contains(&rows.to_string()), "{name} {more:?}");

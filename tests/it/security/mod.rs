@@ -8,11 +8,10 @@ mod members;
 mod passwords;
 mod strangers;
 
-use crate::cluster::{Process, binary, scratch_dir};
+use crate::cluster::{Process, binary, scratch_dir, until_true};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Output;
-use std::time::Duration;
 use tempfile::TempDir;
 
 pub const PASSWORD: &str = "pa55word-marked-7f3a";
@@ -104,18 +103,7 @@ impl Secured {
 
     pub async fn wait_for_count(&self, name: &str, text: &str, count: usize) {
         let log = self.log(name);
-        self.until(|| std::fs::read_to_string(&log).unwrap().matches(text).count() >= count).await;
-    }
-
-    pub async fn until(&self, holds: impl Fn() -> bool) {
-        let mut ticks = tokio::time::interval(Duration::from_millis(50));
-        for _ in 0..600 {
-            ticks.tick().await;
-            if holds() {
-                return;
-            }
-        }
-        panic!("it did not come to it in half a minute");
+        until_true(text, async || std::fs::read_to_string(&log).unwrap().matches(text).count() >= count).await;
     }
 
     /// What `seriatim sql` prints, over TLS.

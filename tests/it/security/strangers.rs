@@ -1,7 +1,7 @@
 //! A machine without a certificate, and one with a stolen one.
 
 use super::{PASSWORD, Secured};
-use crate::cluster::{Host, binary};
+use crate::cluster::{Host, binary, until_true};
 use proto::NodeControl;
 use proto::tls::{Encryption, Identity, Tls};
 use proto::wire::GrpcNode;
@@ -61,7 +61,10 @@ async fn a_stranger_on_the_network_cannot_read_write_or_disturb() {
         node.port()
     );
     let mut flooding = stranger.command("timeout").args(["8", "bash", "-c", &flood]).spawn().unwrap();
-    secured.until(|| std::fs::read_to_string(secured.log("n1")).unwrap().contains("one is turned away")).await;
+    until_true("the refusal of a connection", async || {
+        std::fs::read_to_string(secured.log("n1")).unwrap().contains("one is turned away")
+    })
+    .await;
     let started = Instant::now();
     assert!(secured.sql(sql, "INSERT INTO t VALUES (8); SELECT sum(a) FROM t").contains("15"));
     let text = std::fs::read(secured.path("certs/c.pem")).unwrap();

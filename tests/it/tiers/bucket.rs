@@ -1,8 +1,7 @@
 //! A prefix of its own in the bucket `tiers` of an S3 server, which the servers under test reach through a proxy.
 
 use super::proxy::{KEY_ID, Proxy, SECRET};
-use super::until_true;
-use crate::cluster::{Machines, Process, required, scratch_dir};
+use crate::cluster::{Machines, Process, required, scratch_dir, until_true};
 use futures::TryStreamExt;
 use object_store::ObjectStore;
 use object_store::aws::{AmazonS3, AmazonS3Builder};

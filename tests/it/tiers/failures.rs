@@ -5,6 +5,7 @@ use super::proxy::{Fault, KEY_ID, SECRET};
 use super::*;
 use crate::cluster::connect;
 use std::process::Command;
+use std::time::Duration;
 
 const TOKEN: &str = "seriatim-test-token";
 const RECENT: &str = "INSERT INTO t VALUES (10000); SELECT count(*) FROM t WHERE time >= 10000 AND pad IS NULL";

@@ -11,12 +11,8 @@ mod reading;
 mod replicas;
 pub mod scripts;
 
-use crate::cluster::{Machines, Session, binary};
+use crate::cluster::{Machines, Session, binary, until_true};
 use crate::replicas::until;
-use std::time::Duration;
-
-const ASK_INTERVAL: Duration = Duration::from_millis(50);
-const ASKS_MAX: usize = 1800;
 
 /// Statistics cannot answer it.
 pub const SUM: &str = "SELECT count(*), sum(time) FROM t WHERE pad = md5(time::text)";
@@ -73,17 +69,6 @@ pub async fn tier_all(session: &Session) {
 
 async fn until_tiered(session: &Session, chunks_count: u64) {
     until(session, &format!("{QUEUED}; {TIERED}"), &["0", &chunks_count.to_string()]).await;
-}
-
-pub async fn until_true(what: &str, mut is_true: impl AsyncFnMut() -> bool) {
-    let mut ticks = tokio::time::interval(ASK_INTERVAL);
-    for _ in 0..ASKS_MAX {
-        ticks.tick().await;
-        if is_true().await {
-            return;
-        }
-    }
-    panic!("waited in vain for {what}");
 }
 
 /// All that a client command prints for the first machine. It is an error unless the command has succeeded.
