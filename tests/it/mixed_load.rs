@@ -5,9 +5,6 @@
 //! else as many as it can. It prints what it measured.
 
 use crate::cluster::{Cluster, Session, Shape};
-use bytes::Bytes;
-use futures::SinkExt;
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -70,9 +67,7 @@ impl Pace {
 async fn copy_minute(session: &Session, minute: u64) {
     let time = session.value(&format!("SELECT {}", at(minute))).await;
     let rows: String = (1..=ROWS_PER_MINUTE).map(|n| format!("{time},{},{n}\n", n % DEVICES)).collect();
-    let mut sink = pin!(session.client.copy_in::<_, Bytes>("COPY t FROM STDIN (FORMAT csv)").await.unwrap());
-    sink.send(rows.into()).await.unwrap();
-    assert_eq!(sink.finish().await.unwrap(), ROWS_PER_MINUTE);
+    assert_eq!(session.copy_in("COPY t FROM STDIN (FORMAT csv)", rows).await.unwrap(), ROWS_PER_MINUTE);
 }
 
 /// Repeats a statement until it is enough; how often it ran.

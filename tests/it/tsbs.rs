@@ -8,10 +8,7 @@
 mod workload;
 
 use crate::cluster::{Cluster, Session, Shape, connect, postgres, scratch_database};
-use bytes::Bytes;
-use futures::SinkExt;
 use std::collections::BTreeMap;
-use std::pin::pin;
 use workload::devops::{self, INTERVAL_S, METRICS, START_S};
 use workload::{Dialect, Kind, Workload, time_text};
 
@@ -104,9 +101,7 @@ impl Set {
         }
         for path in &self.workload.main().parts {
             let copy = "COPY cpu FROM STDIN WITH (FORMAT csv)";
-            let mut sink = pin!(session.client.copy_in::<_, Bytes>(copy).await.unwrap());
-            sink.send(std::fs::read(path).unwrap().into()).await.unwrap();
-            sink.finish().await.unwrap();
+            session.copy_in(copy, std::fs::read(path).unwrap()).await.unwrap();
         }
     }
 

@@ -6,10 +6,8 @@ use arrow::array::{ArrayRef, Int32Array, RecordBatch};
 use bytes::Bytes;
 use dice::Dice;
 use flate2::read::GzDecoder;
-use futures::SinkExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::pin::pin;
 use std::process::Command;
 use std::sync::Arc;
 
@@ -276,9 +274,7 @@ async fn files_are_private_and_leftovers_are_removed() {
 
 /// A statement of `seriatim restore`, with the bytes that follow it.
 async fn send(session: &Session, statement: &str, bytes: Bytes) {
-    let mut sink = pin!(session.client.copy_in(statement).await.unwrap());
-    sink.send(bytes).await.unwrap();
-    sink.finish().await.unwrap();
+    session.copy_in(statement, bytes).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

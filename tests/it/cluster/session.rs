@@ -1,5 +1,8 @@
 //! A client connection: tokio-postgres with its notices and notifications kept, and results as the text a user would see.
 
+use bytes::Bytes;
+use futures::{SinkExt, TryStreamExt};
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::Mutex as AsyncMutex;
@@ -95,6 +98,19 @@ impl Session {
             Ok(_) => panic!("{sql}\nsucceeded"),
             Err(e) => error_of(&e),
         }
+    }
+
+    /// Runs a `COPY … FROM STDIN` with this input, and returns its row count.
+    pub async fn copy_in(&self, sql: &str, input: impl AsRef<[u8]>) -> Result<u64, Error> {
+        let mut sink = pin!(self.client.copy_in::<_, Bytes>(sql).await?);
+        sink.send(Bytes::copy_from_slice(input.as_ref())).await?;
+        sink.finish().await
+    }
+
+    /// The whole output of a `COPY … TO STDOUT`.
+    pub async fn copy_out(&self, sql: &str) -> Vec<u8> {
+        let stream = self.client.copy_out(sql).await.unwrap_or_else(|e| panic!("{sql}\n{}", describe(&e)));
+        stream.try_collect::<Vec<Bytes>>().await.unwrap().concat()
     }
 
     /// The notices since the last call.

@@ -6,9 +6,6 @@ use super::output;
 use super::page::{Block, Page};
 use super::script::{Statement, statements};
 use crate::cluster::{Cluster, Session, Shape, error_of};
-use bytes::Bytes;
-use futures::SinkExt;
-use std::pin::pin;
 
 const GUIDES: [&str; 6] =
     ["docs/start/", "docs/tables/", "docs/ingest/", "docs/query/", "docs/prometheus/", "docs/clients/"];
@@ -88,9 +85,6 @@ async fn run(session: &Session, statement: Statement) -> Result<String, tokio_po
         let messages = session.client.simple_query(&statement.sql).await?;
         return Ok(output::printed(&messages));
     };
-    let sink = session.client.copy_in::<_, Bytes>(statement.sql.as_str()).await?;
-    let mut sink = pin!(sink);
-    sink.send(Bytes::from(input)).await?;
-    sink.finish().await?;
+    session.copy_in(statement.sql.as_str(), input).await?;
     Ok(String::new())
 }

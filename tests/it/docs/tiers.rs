@@ -5,9 +5,6 @@ use crate::cluster::{Cluster, Session, Shape, required, scratch_dir};
 use crate::replicas::until;
 use crate::tiers::bucket::Bucket;
 use crate::tiers::proxy::{KEY_ID, SECRET};
-use bytes::Bytes;
-use futures::SinkExt;
-use std::pin::pin;
 use std::process::Command;
 
 /// The chunks are tiered after each of these. So their files differ in the names, the number and the types of their columns.
@@ -65,10 +62,8 @@ async fn compare(session: &Session, python: &str, setup: &str) {
     assert!(output.status.success(), "{query}\n{}", String::from_utf8_lossy(&output.stderr));
 
     session.run("CREATE TABLE found (LIKE archive)").await;
-    let sink = session.client.copy_in::<_, Bytes>("COPY found FROM STDIN (FORMAT csv, HEADER)").await.unwrap();
-    let mut sink = pin!(sink);
-    sink.send(Bytes::from(std::fs::read(dir.path().join("rows.csv")).unwrap())).await.unwrap();
-    assert_eq!(sink.finish().await.unwrap(), 3001);
+    let rows = std::fs::read(dir.path().join("rows.csv")).unwrap();
+    assert_eq!(session.copy_in("COPY found FROM STDIN (FORMAT csv, HEADER)", rows).await.unwrap(), 3001);
     let wrong = session.lines("TABLE found EXCEPT ALL TABLE archive LIMIT 5").await;
     assert!(wrong.is_empty(), "{query}\n{wrong:#?}");
 }

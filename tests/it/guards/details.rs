@@ -2,8 +2,6 @@
 
 use super::login;
 use crate::cluster::{Cluster, Shape, error_of};
-use futures::SinkExt;
-use std::io::Cursor;
 
 const TABLES: &str = "CREATE ROLE app LOGIN;
     CREATE TABLE people (id integer UNIQUE, grp integer, ssn text DEFAULT 'hidden', UNIQUE (grp, ssn));
@@ -44,9 +42,7 @@ async fn violations_show_only_values_that_the_role_may_read() {
     }
     assert_eq!(app.error(CAUGHT).await.message(), "caught []");
 
-    let mut sink = std::pin::pin!(app.client.copy_in("COPY people (id, grp) FROM STDIN").await.unwrap());
-    sink.send(Cursor::new(b"3\t1\n".to_vec())).await.unwrap();
-    let error = error_of(&sink.finish().await.unwrap_err());
+    let error = error_of(&app.copy_in("COPY people (id, grp) FROM STDIN", "3\t1\n").await.unwrap_err());
     assert_eq!((error.code().code(), error.detail()), ("23505", None));
 
     let error = root.error("UPDATE people SET grp = 2 WHERE id = 1").await;

@@ -1,8 +1,6 @@
 //! Each kind of write, on a replicated table that is larger than query memory and than its share of write memory, against a map as the model.
 
 use crate::cluster::{Cluster, Session, Shape};
-use bytes::Bytes;
-use futures::SinkExt;
 use std::collections::BTreeMap;
 
 const ROWS: i64 = 5000;
@@ -31,10 +29,8 @@ async fn memory_does_not_limit_the_size_of_a_write() {
     session.run("SELECT set_default_replication_factor(2)").await;
     session.run("CREATE TABLE t (id bigint PRIMARY KEY, v integer, pad text)").await;
     let mut model = (0..ROWS).map(|id| (id, id % 7)).collect::<Model>();
-    let mut sink = std::pin::pin!(session.client.copy_in("COPY t FROM STDIN").await.unwrap());
     let lines = model.iter().map(|(id, v)| format!("{id}\t{v}\t{}\n", "x".repeat(1000)));
-    sink.send(Bytes::from(lines.collect::<String>())).await.unwrap();
-    sink.finish().await.unwrap();
+    session.copy_in("COPY t FROM STDIN", lines.collect::<String>()).await.unwrap();
 
     updates(&session, &mut model).await;
     upserts(&session, &mut model).await;

@@ -24,9 +24,7 @@ async fn copy_in(session: &Session, sql: &str, pieces: &[&str]) -> Result<u64, t
 }
 
 async fn copy_out(session: &Session, sql: &str) -> String {
-    let stream = session.client.copy_out(sql).await.unwrap_or_else(|e| panic!("{sql}: {e:?}"));
-    let pieces = stream.map(|piece| piece.unwrap()).collect::<Vec<_>>().await;
-    String::from_utf8(pieces.concat()).unwrap()
+    String::from_utf8(session.copy_out(sql).await).unwrap()
 }
 
 const ROWS: &str = "SELECT * FROM t ORDER BY time";
@@ -233,8 +231,7 @@ async fn binary_goes_out_and_comes_in_again() {
                 2024-01-25 00:00:00+00\t-4\t\\N\tNaN\n";
     copy_in(&session, "COPY t FROM STDIN", &[text]).await.unwrap();
     let sql = format!("COPY ({ROWS}) TO STDOUT (FORMAT binary)");
-    let stream = session.client.copy_out(&sql).await.unwrap();
-    let bytes = stream.map(|piece| piece.unwrap()).collect::<Vec<_>>().await.concat();
+    let bytes = session.copy_out(&sql).await;
     assert!(bytes.starts_with(b"PGCOPY\n\xff\r\n\0"));
     session.run("TRUNCATE t").await;
     let mut sink = pin!(session.client.copy_in::<_, Bytes>("COPY t FROM STDIN BINARY").await.unwrap());

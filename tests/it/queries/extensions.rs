@@ -3,7 +3,6 @@
 use super::indexes::{plan_has, until_built};
 use crate::cluster::{Cluster, Shape};
 use dice::Dice;
-use futures::{SinkExt, TryStreamExt};
 use generators::budget::Budget;
 
 const SEAL: &str = "SELECT count(compress_chunk(c)) FROM show_chunks('logs') c";
@@ -115,12 +114,9 @@ async fn binary_forms_are_those_of_postgres() {
         file.extend((field.len() as u32).to_be_bytes().into_iter().chain(field));
     }
     file.extend([0xff; 2]);
-    let mut sink = std::pin::pin!(session.client.copy_in("COPY t FROM STDIN (FORMAT binary)").await.unwrap());
-    sink.send(bytes::Bytes::from(file.clone())).await.unwrap();
-    sink.finish().await.unwrap();
+    session.copy_in("COPY t FROM STDIN (FORMAT binary)", &file).await.unwrap();
     assert_eq!(session.lines("SELECT * FROM t").await, ["Ann|(2.5,-1)|(2.5),(-1)|(2.5, -1)"]);
-    let written = session.client.copy_out("COPY t TO STDOUT (FORMAT binary)").await.unwrap();
-    assert_eq!(written.try_collect::<Vec<_>>().await.unwrap().concat(), file);
+    assert_eq!(session.copy_out("COPY t TO STDOUT (FORMAT binary)").await, file);
     let row = session.client.query_one("SELECT a FROM t WHERE a = ANY ($1)", &[&vec!["ANN"]]).await.unwrap();
     assert_eq!(row.get::<_, &str>(0), "Ann");
 }

@@ -3,9 +3,6 @@
 use super::readings;
 use super::servers::THREE_UP;
 use crate::cluster::Machines;
-use bytes::Bytes;
-use futures::SinkExt;
-use std::pin::pin;
 
 const RUNS: i64 = 40;
 
@@ -65,9 +62,7 @@ async fn a_query_costs_the_leader_one_frame_a_write_two_and_a_copied_row_nothing
 
     let rows = (0..2000).map(|device| format!("2024-01-07\t{device}\t0\t{device:0100}\n")).collect::<String>();
     let copy = async {
-        let mut sink = pin!(session.client.copy_in::<_, Bytes>("COPY t FROM STDIN").await.unwrap());
-        sink.send(rows.into()).await.unwrap();
-        assert_eq!(sink.finish().await.unwrap(), 2000);
+        assert_eq!(session.copy_in("COPY t FROM STDIN", rows).await.unwrap(), 2000);
     };
     let (_, bytes) = traffic(&machines, leader, copy).await;
     assert!(bytes < 2000, "{bytes} bytes for 2000 rows");

@@ -1,8 +1,6 @@
 //! Values of composite types in binary, which parameters, results and COPY share.
 
 use crate::cluster::Server;
-use bytes::Bytes;
-use futures::{SinkExt, TryStreamExt};
 use tokio_postgres::types::Kind;
 
 fn words(all: &[i32]) -> Vec<u8> {
@@ -39,12 +37,9 @@ async fn a_row_has_the_type_and_the_length_of_each_field() {
         (&[3, 23, -1, 25, -1, 1082, -1, 0], Some("22P03")),
     ];
     for (value, code) in cases {
-        let mut sink = Box::pin(session.client.copy_in("COPY t FROM STDIN (FORMAT binary)").await.unwrap());
-        sink.send(Bytes::from(copy_of(value))).await.unwrap();
-        let error = sink.as_mut().finish().await.err();
+        let error = session.copy_in("COPY t FROM STDIN (FORMAT binary)", copy_of(value)).await.err();
         assert_eq!(error.as_ref().map(|error| error.code().unwrap().code()), code, "{value:?}");
     }
     assert_eq!(session.lines("TABLE t").await, ["(7,,2000-01-02)"]);
-    let written = session.client.copy_out("COPY t TO STDOUT (FORMAT binary)").await.unwrap();
-    assert_eq!(written.try_collect::<Vec<Bytes>>().await.unwrap().concat(), copy_of(&good));
+    assert_eq!(session.copy_out("COPY t TO STDOUT (FORMAT binary)").await, copy_of(&good));
 }

@@ -2,9 +2,6 @@
 
 use crate::backups::backup;
 use crate::cluster::{Cluster, Session, Shape, scratch_dir};
-use bytes::Bytes;
-use futures::SinkExt;
-use std::pin::pin;
 
 const TABLE: &str =
     "CREATE TABLE alarms (time timestamptz NOT NULL, device integer, code text, active boolean, n integer)";
@@ -19,9 +16,7 @@ async fn alarms(cluster: &Cluster) -> Session {
 
 /// Code and detail, when the row is refused.
 async fn copy(session: &Session, row: &'static str) -> Option<(String, String)> {
-    let mut sink = pin!(session.client.copy_in::<_, Bytes>("COPY alarms FROM STDIN (FORMAT csv)").await.unwrap());
-    sink.send(Bytes::from(row)).await.unwrap();
-    let error = sink.finish().await.err()?;
+    let error = session.copy_in("COPY alarms FROM STDIN (FORMAT csv)", row).await.err()?;
     let error = error.as_db_error().unwrap();
     Some((error.code().code().to_owned(), error.detail().unwrap().to_owned()))
 }

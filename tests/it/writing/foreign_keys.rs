@@ -2,9 +2,6 @@
 
 use crate::cluster::{Cluster, RawClient, Server, Shape, error_of};
 use crate::writing::locks::{begun, until_one_waits};
-use bytes::Bytes;
-use futures::SinkExt;
-use std::pin::pin;
 
 const TABLES: &str = "CREATE TABLE devices (id integer PRIMARY KEY); INSERT INTO devices SELECT generate_series(1, 4);
     CREATE TABLE readings (device integer REFERENCES devices ON DELETE CASCADE, v integer)";
@@ -17,9 +14,8 @@ async fn a_copy_that_refers_to_nothing_leaves_nothing() {
     let session = server.connect().await;
     session.run(TABLES).await;
     for (rows, code, stored) in [("1\t1\n2\t2\n\\N\t3\n", "", "3"), ("1\t1\n9\t2\n", "23503", "3")] {
-        let mut sink = pin!(session.client.copy_in::<_, Bytes>("COPY readings FROM STDIN").await.unwrap());
-        sink.send(Bytes::from(rows)).await.unwrap();
-        let found = sink.finish().await.err().map(|error| error_of(&error).code().code().to_owned());
+        let error = session.copy_in("COPY readings FROM STDIN", rows).await.err();
+        let found = error.map(|error| error_of(&error).code().code().to_owned());
         assert_eq!(found.unwrap_or_default(), code);
         assert_eq!(session.value("SELECT count(*) FROM readings").await, stored);
     }

@@ -1,19 +1,10 @@
 //! Ranges in binary, and exclusion constraints under COPY and concurrent writers. All but the refusals holds on PostgreSQL too.
 
-use crate::cluster::{Server, Session, error_of};
+use crate::cluster::{Server, error_of};
 use crate::writing::locks::{begun, until_one_waits};
-use bytes::Bytes;
-use futures::{SinkExt, TryStreamExt};
-use std::pin::pin;
 
 const BOOKINGS: &str = "CREATE EXTENSION IF NOT EXISTS btree_gist; \
     CREATE TABLE bookings (room integer, hours int4range, EXCLUDE USING gist (room WITH =, hours WITH &&))";
-
-async fn copy_in(session: &Session, sql: &str, bytes: Bytes) -> Result<u64, tokio_postgres::Error> {
-    let mut sink = pin!(session.client.copy_in::<_, Bytes>(sql).await?);
-    sink.send(bytes).await?;
-    sink.finish().await
-}
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn ranges_have_the_binary_form_of_postgres() {
@@ -22,11 +13,10 @@ async fn ranges_have_the_binary_form_of_postgres() {
     let query = "SELECT daterange('2000-01-02', NULL) AS a, int8range(1, 1) AS b, numrange(-1.50, 2, '(]') AS c, \
                  ARRAY[tstzrange('2024-01-01', 'infinity')] AS d";
     session.run(&format!("CREATE TABLE copied AS {query} LIMIT 0")).await;
-    let stream = session.client.copy_out(&format!("COPY ({query}) TO STDOUT (FORMAT binary)")).await.unwrap();
-    let bytes = stream.try_collect::<Vec<_>>().await.unwrap().concat();
+    let bytes = session.copy_out(&format!("COPY ({query}) TO STDOUT (FORMAT binary)")).await;
     // The first two fields, after the header and the number of fields.
     assert_eq!(bytes[21..39], [0, 0, 0, 9, 0x12, 0, 0, 0, 4, 0, 0, 0, 1, 0, 0, 0, 1, 0x01]);
-    copy_in(&session, "COPY copied FROM STDIN (FORMAT binary)", bytes.into()).await.unwrap();
+    session.copy_in("COPY copied FROM STDIN (FORMAT binary)", bytes).await.unwrap();
     assert_eq!(session.lines("SELECT * FROM copied").await, session.lines(query).await);
 }
 
@@ -36,12 +26,11 @@ async fn multiranges_bit_strings_and_log_positions_have_the_binary_form_of_postg
     let session = server.connect().await;
     let query = "SELECT int4multirange('[1,2)', '[3,)') AS a, B'101000001' AS b, '1/2'::pg_lsn AS c";
     session.run(&format!("CREATE TABLE copied AS {query} LIMIT 0")).await;
-    let stream = session.client.copy_out(&format!("COPY ({query}) TO STDOUT (FORMAT binary)")).await.unwrap();
-    let bytes = stream.try_collect::<Vec<_>>().await.unwrap().concat();
+    let bytes = session.copy_out(&format!("COPY ({query}) TO STDOUT (FORMAT binary)")).await;
     let expected = "000000260000000200000011020000000400000001000000040000000200000009120000000400000003\
                     0000000600000009a080000000080000000100000002ffff";
     assert_eq!(bytes[21..], types::parse_bytea(&format!("\\x{expected}")).unwrap());
-    copy_in(&session, "COPY copied FROM STDIN (FORMAT binary)", bytes.into()).await.unwrap();
+    session.copy_in("COPY copied FROM STDIN (FORMAT binary)", bytes).await.unwrap();
     assert_eq!(session.lines("SELECT * FROM copied").await, session.lines(query).await);
 }
 
@@ -52,12 +41,11 @@ async fn user_defined_multiranges_have_the_binary_form_of_postgres() {
     let query = "SELECT floatmultirange('[1,2]', '(3,)') AS a, ARRAY[floatmultirange()] AS b";
     session.run("CREATE TYPE floatrange AS RANGE (SUBTYPE = float8)").await;
     session.run(&format!("CREATE TABLE copied AS {query} LIMIT 0")).await;
-    let stream = session.client.copy_out(&format!("COPY ({query}) TO STDOUT (FORMAT binary)")).await.unwrap();
-    let bytes = stream.try_collect::<Vec<_>>().await.unwrap().concat();
+    let bytes = session.copy_out(&format!("COPY ({query}) TO STDOUT (FORMAT binary)")).await;
     let first = "00000032000000020000001906000000083ff00000000000000000000840\
                  000000000000000000000d10000000084008000000000000";
     assert_eq!(bytes[21..75], types::parse_bytea(&format!("\\x{first}")).unwrap());
-    copy_in(&session, "COPY copied FROM STDIN (FORMAT binary)", bytes.into()).await.unwrap();
+    session.copy_in("COPY copied FROM STDIN (FORMAT binary)", bytes).await.unwrap();
     assert_eq!(session.lines("SELECT * FROM copied").await, session.lines(query).await);
 }
 
@@ -66,8 +54,8 @@ async fn a_copy_cannot_load_rows_that_conflict() {
     let server = Server::start().await;
     let session = server.connect().await;
     session.run(BOOKINGS).await;
-    let rows = Bytes::from_static(b"1\t[5,9)\n2\t[5,9)\n1\t[1,6)\n");
-    let error = error_of(&copy_in(&session, "COPY bookings FROM STDIN", rows).await.unwrap_err());
+    let rows = "1\t[5,9)\n2\t[5,9)\n1\t[1,6)\n";
+    let error = error_of(&session.copy_in("COPY bookings FROM STDIN", rows).await.unwrap_err());
     let detail = "Key (room, hours)=(1, [1,6)) conflicts with existing key (room, hours)=(1, [5,9)).";
     assert_eq!((error.code().code(), error.detail()), ("23P01", Some(detail)));
     assert_eq!(session.number("SELECT count(*) FROM bookings").await, 0);

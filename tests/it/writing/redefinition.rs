@@ -2,7 +2,6 @@
 
 use crate::cluster::{Server, Session};
 use crate::writing::locks::{begun, until_one_waits};
-use futures::SinkExt;
 
 const FRESH: &str = "DROP TABLE IF EXISTS t; CREATE TABLE t (id integer PRIMARY KEY, n integer)";
 
@@ -44,11 +43,7 @@ async fn who_has_waited_for_a_table_writes_by_its_new_rules() {
                     match way {
                         "INSERT" => b.client.batch_execute("INSERT INTO t VALUES (2, NULL)").await,
                         "pipeline" => b.client.execute(&insert, &[&2]).await.map(drop),
-                        _ => {
-                            let mut sink = std::pin::pin!(b.client.copy_in("COPY t FROM STDIN").await?);
-                            sink.send(bytes::Bytes::from("2\t\\N\n")).await?;
-                            sink.finish().await.map(drop)
-                        }
+                        _ => b.copy_in("COPY t FROM STDIN", "2\t\\N\n").await.map(drop),
                     }
                 };
                 let code = done.await.err().map(|error| error.code().unwrap().code().to_owned());
