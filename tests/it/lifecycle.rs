@@ -1,6 +1,8 @@
 //! Starting, stopping, starting again; passwords; what `--help` says.
 
-use crate::cluster::{Cluster, Member, Process, Shape, binary, connect, error_of};
+use crate::cluster::{
+    Cluster, Member, Process, Shape, binary, connect, error_of, files_with, files_with_extension, flip_a_bit,
+};
 use std::path::Path;
 use std::time::Duration;
 use tokio_postgres::Config;
@@ -180,7 +182,7 @@ async fn passwords_are_not_stored() {
     let session = cluster.connect().await;
     session.run("CREATE ROLE ann LOGIN PASSWORD 'qwertzuiop'").await;
     session.run("SELECT * FROM distributed_exec($$ CREATE ROLE bob WITH LOGIN PASSWORD 'qwertzuiop' $$)").await;
-    let found = files_with(&cluster.data_dir(Member::Coordinator(0)), b"qwertzuiop");
+    let found = files_with(&cluster.data_dir(Member::Coordinator(0)), "qwertzuiop");
     assert!(found.is_empty(), "{found:?}");
 }
 
@@ -244,18 +246,6 @@ fn config(process: &Process) -> Config {
     config
 }
 
-fn files_with(dir: &Path, needle: &[u8]) -> Vec<std::path::PathBuf> {
-    let mut found = Vec::new();
-    for path in std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()) {
-        if path.is_dir() {
-            found.extend(files_with(&path, needle));
-        } else if std::fs::read(&path).unwrap().windows(needle.len()).any(|window| window == needle) {
-            found.push(path);
-        }
-    }
-    found
-}
-
 /// What an operator runs after an accident: it must find a single flipped bit, and nothing in sound files.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn verify_finds_a_flipped_bit_and_dump_segment_shows_the_file() {
@@ -278,10 +268,7 @@ async fn verify_finds_a_flipped_bit_and_dump_segment_shows_the_file() {
     let shown = String::from_utf8(shown.stdout).unwrap();
     assert!(shown.contains("sorted by: device, time"), "{shown}");
 
-    let mut bytes = std::fs::read(&segment).unwrap();
-    let middle = bytes.len() / 2;
-    bytes[middle] ^= 1;
-    std::fs::write(&segment, bytes).unwrap();
+    flip_a_bit(&segment);
     let damaged = inspect(&["verify", "--data-dir"], &dir);
     let found = String::from_utf8(damaged.stdout).unwrap();
     assert!(!damaged.status.success());
@@ -309,10 +296,7 @@ async fn compress_chunk_sorts_again_after_the_settings_changed() {
     let dir = cluster.data_dir(Member::Coordinator(0));
     let sound = inspect(&["verify", "--data-dir"], &dir);
     assert!(sound.status.success(), "{}", String::from_utf8_lossy(&sound.stdout));
-    let files = ["dn1", "dn2"].map(|node| std::fs::read_dir(dir.join(node).join("segments")).unwrap());
-    let files = files.into_iter().flatten().map(|entry| entry.unwrap().path());
-    let files = files.filter(|path| path.extension().is_some_and(|extension| extension == "parquet"));
-    let files = files.collect::<Vec<_>>();
+    let files = ["dn1", "dn2"].map(|node| files_with_extension(&dir.join(node).join("segments"), "parquet")).concat();
     assert!(files.len() > 1, "{files:?}");
     for file in files {
         let shown = String::from_utf8(inspect(&["dump-segment"], &file).stdout).unwrap();

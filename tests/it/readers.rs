@@ -1,6 +1,6 @@
 //! Segments are Parquet files that others read: they see in them what SQL says.
 
-use crate::cluster::{Cluster, Member, Shape, required};
+use crate::cluster::{Cluster, Member, Shape, files_with_extension, required};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -45,17 +45,6 @@ fn row(id: i64) -> String {
     )
 }
 
-fn segments(dir: &Path, found: &mut Vec<PathBuf>) {
-    for entry in std::fs::read_dir(dir).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            segments(&path, found);
-        } else if path.extension().is_some_and(|extension| extension == "parquet") {
-            found.push(path);
-        }
-    }
-}
-
 fn read_with(reader: &str, files: &[PathBuf]) -> Vec<String> {
     let python = std::env::var("SERIATIM_PYTHON").unwrap_or_else(|_| "python3".to_owned());
     let names = COLUMNS.map(|(name, _)| name).join(",");
@@ -95,8 +84,7 @@ async fn duckdb_and_pyarrow_read_what_sql_returns() {
     let expected = expected.collect::<Vec<_>>();
     assert_eq!(expected.len(), 100);
 
-    let mut files = Vec::new();
-    segments(&cluster.data_dir(Member::Coordinator(0)), &mut files);
+    let files = files_with_extension(&cluster.data_dir(Member::Coordinator(0)), "parquet");
     assert!(files.len() > 1, "{files:?}");
     for reader in ["duckdb", "pyarrow"] {
         let found = read_with(reader, &files);
@@ -137,8 +125,7 @@ async fn readers_old_and_new_find_the_same_in_many_rows() {
     let expected = session.rows(facts).await.concat().into_iter().flatten().collect::<Vec<_>>();
     assert_eq!(expected[..2], ["200000", "20000100000"]);
 
-    let mut files = Vec::new();
-    segments(&cluster.data_dir(Member::Coordinator(0)), &mut files);
+    let files = files_with_extension(&cluster.data_dir(Member::Coordinator(0)), "parquet");
     let python = std::env::var("SERIATIM_PYTHON").unwrap_or_else(|_| "python3".to_owned());
     let mut readers = ["duckdb", "pyarrow", "polars"].map(|reader| (python.clone(), reader)).to_vec();
     let old = required("SERIATIM_OLD_PYTHON");

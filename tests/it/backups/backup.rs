@@ -1,7 +1,7 @@
 //! `seriatim backup` and `seriatim restore`, and transactions in the past.
 
 use crate::bank::{Bank, Clients};
-use crate::cluster::{Cluster, Member, Process, Session, Shape, binary, connect, required, scratch_dir};
+use crate::cluster::{Cluster, Member, Process, Session, Shape, binary, connect, flip_a_bit, required, scratch_dir};
 use arrow::array::{ArrayRef, Int32Array, RecordBatch};
 use bytes::Bytes;
 use dice::Dice;
@@ -27,13 +27,6 @@ pub fn layers(repository: &str) -> Vec<PathBuf> {
 
 pub fn manifests(repository: &str) -> Vec<PathBuf> {
     std::fs::read_dir(Path::new(repository).join("backups")).unwrap().map(|entry| entry.unwrap().path()).collect()
-}
-
-pub fn flip_a_bit(file: &Path) {
-    let mut bytes = std::fs::read(file).unwrap();
-    let middle = bytes.len() / 2;
-    bytes[middle] ^= 1;
-    std::fs::write(file, bytes).unwrap();
 }
 
 /// What `--verify` printed, if it found damage. It is given no cluster.

@@ -1,7 +1,7 @@
 //! Backups on a schedule, with a key, and while nodes fail.
 
-use crate::backups::backup::{flip_a_bit, layers, manifests, run};
-use crate::cluster::{Cluster, Member, Shape, connect, scratch_dir};
+use crate::backups::backup::{layers, manifests, run};
+use crate::cluster::{Cluster, Member, Shape, connect, flip_a_bit, scratch_dir};
 use crate::replicas::until;
 
 const KEY: &str = "8f3a1c5e7b9d0f2468ace13579bdf02468ace13579bdf0246b1d3f5a7c9e0a2c";

@@ -1,7 +1,7 @@
 //! One table or one database out of a backup, into a running cluster.
 
-use crate::backups::backup::{flip_a_bit, layers, run};
-use crate::cluster::{Cluster, Member, Shape, connect, scratch_dir};
+use crate::backups::backup::{layers, run};
+use crate::cluster::{Cluster, Member, Shape, connect, flip_a_bit, scratch_dir};
 
 const DEFINITIONS: &str = "
     CREATE ROLE keeper; CREATE ROLE reader; CREATE ROLE guests;

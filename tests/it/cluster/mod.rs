@@ -6,6 +6,7 @@
 //! - Nothing waits for time to pass: a process is ready when it has printed its address.
 
 mod failpoints;
+mod files;
 mod host;
 mod machines;
 mod polling;
@@ -14,6 +15,7 @@ mod raw;
 mod server;
 mod session;
 
+pub use files::{files_below, files_with, files_with_extension, flip_a_bit};
 pub use host::{Host, Network};
 pub use machines::Machines;
 pub use polling::until_true;

@@ -17,7 +17,7 @@ mod sensors;
 mod strangers;
 
 use crate::backups::backup;
-use crate::cluster::{Cluster, Machines, Session, Shape, free_addrs, scratch_dir};
+use crate::cluster::{Cluster, Machines, Session, Shape, flip_a_bit, free_addrs, scratch_dir};
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 
@@ -207,12 +207,8 @@ async fn agents_are_asked_to_send_again_during_a_restore() {
     port.post("/write", &[], "m v=1 1").is(204, "");
     backup::run(&source, &[], &["backup", place]).unwrap();
     // A flipped bit stops the restore in its middle.
-    let entries = |dir: std::path::PathBuf| std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
-    for layer in entries(dir.path().join("chunks")).flat_map(entries) {
-        let mut bytes = std::fs::read(&layer).unwrap();
-        let middle = bytes.len() / 2;
-        bytes[middle] ^= 1;
-        std::fs::write(layer, bytes).unwrap();
+    for layer in backup::layers(place) {
+        flip_a_bit(&layer);
     }
     let (target, _, port) = started().await;
     backup::run(&target, &[], &["restore", place]).unwrap_err();

@@ -1,8 +1,7 @@
 //! More than the cluster has: queries larger than their memory, larger than the disk they may use, many at once, and
 //! heavy ones that nobody wants any more. They end with the right rows or a clear error, and everybody else goes on.
 
-use crate::cluster::{Cluster, Member, Session, Shape};
-use std::path::Path;
+use crate::cluster::{Cluster, Member, Session, Shape, files_below};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -132,12 +131,7 @@ async fn a_start_removes_what_was_spilled_before_a_crash() {
     assert!(places.iter().all(|place| !place.join("left").exists()));
     let session = cluster.connect_after_recovery().await;
     assert_eq!(session.value("SELECT 1").await, "1");
-    assert_eq!(files_count(&places[0]), 0);
-}
-
-fn files_count(dir: &Path) -> usize {
-    let entries = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
-    entries.map(|path| if path.is_dir() { files_count(&path) } else { 1 }).sum()
+    assert_eq!(files_below(&places[0]).len(), 0);
 }
 
 /// Half of the small queries must be quick, however many large ones there are. The bound is for a debug build on a

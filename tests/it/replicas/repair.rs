@@ -1,22 +1,17 @@
 //! Damaged files are made anew from another replica, whoever finds them.
 
 use super::*;
-use crate::cluster::{Member, until_true};
+use crate::cluster::{Member, files_with_extension, flip_a_bit, until_true};
 use crate::tiers::{machines, start_embedded, status, until_status};
 use std::fs::{remove_dir_all, rename};
 use std::path::PathBuf;
 
 /// Flips a bit in the middle of each such file of `dn1`.
 fn damage(cluster: &Cluster, extension: &str) -> Vec<PathBuf> {
-    let files = std::fs::read_dir(cluster.data_dir(Member::Node(0)).join("segments")).unwrap();
-    let files = files.map(|file| file.unwrap().path()).filter(|path| path.extension().unwrap() == extension);
-    let files = files.collect::<Vec<_>>();
+    let files = files_with_extension(&cluster.data_dir(Member::Node(0)).join("segments"), extension);
     assert!(!files.is_empty());
     for path in &files {
-        let mut bytes = std::fs::read(path).unwrap();
-        let middle = bytes.len() / 2;
-        bytes[middle] ^= 1;
-        std::fs::write(path, bytes).unwrap();
+        flip_a_bit(path);
     }
     files
 }

@@ -1,7 +1,7 @@
 //! Coordinators and nodes among themselves: roles, new certificates, a running cluster that changes over, and passwords.
 
-use super::{PASSWORD, Secured, files_with, ran, run};
-use crate::cluster::{free_addrs, until_true};
+use super::{PASSWORD, Secured, ran, run};
+use crate::cluster::{files_with, free_addrs, until_true};
 use proto::tls::{Encryption, Identity, Tls};
 use proto::wire::{GrpcNode, GrpcPublisher};
 use proto::{CommitSeq, FetchRequest, NodeControl, Publisher, SqlState};

@@ -10,7 +10,7 @@ mod strangers;
 
 use crate::cluster::{Process, binary, scratch_dir, until_true};
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Output;
 use tempfile::TempDir;
 
@@ -111,18 +111,4 @@ impl Secured {
         let (address, ca) = (format!("localhost:{}", address.port()), self.path("certs/ca.crt"));
         ran(&["sql", "--sql-addr", &address, "--ca-file", &ca, "-c", statement])
     }
-}
-
-/// All files below a directory that have this text in them.
-pub fn files_with(dir: &Path, text: &str) -> Vec<PathBuf> {
-    let mut found = Vec::new();
-    for entry in std::fs::read_dir(dir).unwrap().flatten() {
-        let path = entry.path();
-        if path.is_dir() {
-            found.extend(files_with(&path, text));
-        } else if std::fs::read(&path).unwrap_or_default().windows(text.len()).any(|window| window == text.as_bytes()) {
-            found.push(path);
-        }
-    }
-    found
 }

@@ -3,9 +3,9 @@
 use super::bucket::Bucket;
 use super::proxy::Fault;
 use super::*;
-use crate::cluster::{connect, scratch_dir};
+use crate::cluster::{connect, files_below, scratch_dir};
 use object_store::ObjectStoreExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// Each takes another way through the store.
 const QUERIES: [&str; 13] = [
@@ -27,11 +27,6 @@ const QUERIES: [&str; 13] = [
 fn metric(machines: &Machines, name: &str) -> u64 {
     let (text, name) = (machines.http_get(0, "/metrics"), format!("seriatim_tier_{name} "));
     text.lines().find_map(|line| line.strip_prefix(&name)).unwrap().parse().unwrap()
-}
-
-fn files_below(dir: &Path) -> Vec<PathBuf> {
-    let paths = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
-    paths.flat_map(|path| if path.is_dir() { files_below(&path) } else { vec![path] }).collect()
 }
 
 fn damage(path: &Path) {
