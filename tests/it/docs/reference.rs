@@ -4,12 +4,11 @@ use super::flags;
 use super::page::Page;
 use super::parts::{Part, Parts, check, code};
 use crate::cluster::{Cluster, Session, Shape, free_addrs};
+use crate::http::Port;
 use management::functions;
 use pgcatalog::ListedFunction;
 use proto::Shortcut;
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{Read, Write};
-use std::net::TcpStream;
 
 /// Longer signatures are wrapped.
 const SIGNATURE_WIDTH_MAX: usize = 110;
@@ -115,10 +114,7 @@ async fn the_settings_are_those_of_the_server() {
 async fn the_metrics_are_those_of_the_server() {
     let address = free_addrs(1)[0];
     let _cluster = Cluster::start_with(Shape::Embedded, &["--http-addr", &address.to_string()]).await;
-    let (mut stream, mut answer) = (TcpStream::connect(address).unwrap(), String::new());
-    let request = format!("GET /metrics HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).unwrap();
-    stream.read_to_string(&mut answer).unwrap();
+    let answer = Port(address).get("/metrics").text();
 
     let mut rows = Vec::new();
     for (name, help) in answer.lines().filter_map(|line| line.strip_prefix("# HELP ")?.split_once(' ')) {

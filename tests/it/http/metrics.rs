@@ -1,19 +1,11 @@
 //! OTLP, the metadata of metrics, and the limit of new series.
 
 use super::prometheus::{field, integer, sample, send, series};
-use super::{Answer, Port, gzip, started};
+use super::{gzip, started};
 use crate::cluster::Member;
 use serde_json::{Value, json};
-use std::io::Write;
-use std::net::TcpStream;
 
 const JSON: &str = "Content-Type: application/json";
-
-fn get(port: Port, path: &str) -> Answer {
-    let mut socket = TcpStream::connect(port.0).unwrap();
-    socket.write_all(format!("GET {path} HTTP/1.0\r\nHost: {}\r\n\r\n", port.0).as_bytes()).unwrap();
-    Answer::of(socket)
-}
 
 fn attribute(key: &str, text: &str) -> Value {
     json!({"key": key, "value": {"stringValue": text}})
@@ -79,7 +71,7 @@ async fn metadata_follows_the_privileges_of_the_samples_and_fails_no_write() {
     send(port, "/api/v1/write", ";proto=io.prometheus.write.v2.Request", &second).is(204, "");
 
     let listed =
-        |more: &str| get(port, &format!("/api/v1/metadata?db=postgres&{more}")).is(200, "").json()["data"].take();
+        |more: &str| port.get(&format!("/api/v1/metadata?db=postgres&{more}")).is(200, "").json()["data"].take();
     let up = json!([{"type": "gauge", "help": "New.", "unit": ""}]);
     let wait = json!([{"type": "histogram", "help": "Waits.", "unit": "seconds"}]);
     assert_eq!(listed("u=viewer"), json!({"up": up, "wait": wait}));
@@ -118,7 +110,7 @@ async fn a_role_at_its_limit_still_writes_to_known_series() {
     let body = export(&[], &json!([{"name": "up", "gauge": {"dataPoints": points}}]));
     port.post("/v1/metrics?db=postgres&u=agent", &[JSON], body).is(200, r#""rejectedDataPoints":"1""#);
     write("agent", &["g"], 3).is(400, "0 samples were stored");
-    get(port, "/metrics").is(200, "seriatim_series_limit_dropped_points_total 4");
+    port.get("/metrics").is(200, "seriatim_series_limit_dropped_points_total 4");
 
     session.run("RESET ROLE; ALTER ROLE agent SET seriatim.new_series_per_hour = 0").await;
     cluster.kill_and_restart(Member::Coordinator(0));

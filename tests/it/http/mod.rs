@@ -43,6 +43,10 @@ impl Answer {
         self
     }
 
+    pub fn text(self) -> String {
+        String::from_utf8(self.body).unwrap()
+    }
+
     pub fn json(&self) -> serde_json::Value {
         serde_json::from_slice(&self.body).unwrap()
     }
@@ -66,6 +70,27 @@ impl Port {
 
     pub fn post(self, path: &str, headers: &[&str], body: impl AsRef<[u8]>) -> Answer {
         Answer::of(self.begin(path, headers, body.as_ref().len(), body.as_ref()))
+    }
+
+    pub fn get(self, path: &str) -> Answer {
+        self.get_from(&self.0.to_string(), path)
+    }
+
+    /// HTTP/1.0 spares the test from decoding chunks.
+    fn get_from(self, host: &str, path: &str) -> Answer {
+        let mut socket = TcpStream::connect(self.0).unwrap();
+        socket.write_all(format!("GET {path} HTTP/1.0\r\nHost: {host}\r\n\r\n").as_bytes()).unwrap();
+        Answer::of(socket)
+    }
+
+    pub fn metric(self, name: &str) -> u64 {
+        let text = self.get("/metrics").text();
+        let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok());
+        value.unwrap_or_else(|| panic!("there is no metric {name}"))
+    }
+
+    pub fn allocations(self) -> u64 {
+        self.get("/allocations").text().trim().parse().expect("a debug build counts its allocations")
     }
 
     /// As an agent does, until the answer is final.

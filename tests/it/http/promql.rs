@@ -2,28 +2,19 @@
 //! with Prometheus by `tests/clients/promql_comparison.py` and `promqltest.py`.
 
 use super::prometheus::{send, series};
-use super::{Answer, Port, started};
+use super::started;
 use crate::cluster::Session;
 use serde_json::json;
-use std::io::Write;
-use std::net::TcpStream;
 
 /// It takes hours, and little memory.
 const SLOW: &str = "query=max_over_time(stddev_over_time(vector(1)[5d:1s])[5d:1s])";
 
 const JOBS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 
-/// HTTP/1.0 spares the test from decoding chunks.
-fn get_from(port: Port, host: &str, path: &str) -> Answer {
-    let mut socket = TcpStream::connect(port.0).unwrap();
-    socket.write_all(format!("GET {path} HTTP/1.0\r\nHost: {host}\r\n\r\n").as_bytes()).unwrap();
-    Answer::of(socket)
-}
-
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn answers_and_errors_are_those_of_prometheus() {
     let (_cluster, session, port) = started().await;
-    let get = |path: &str| get_from(port, "localhost", &format!("/db/my%20metrics/api/v1/{path}"));
+    let get = |path: &str| port.get_from("localhost", &format!("/db/my%20metrics/api/v1/{path}"));
     get("labels").is(404, "not_found");
     session.run("CREATE DATABASE \"my metrics\"").await;
     get("query?query=1%2B1&time=4").is(200, r#"{"status":"success","data":{"resultType":"scalar","result":[4,"2"]}}"#);
@@ -72,13 +63,13 @@ async fn answers_and_errors_are_those_of_prometheus() {
     }
     session.run("CREATE ROLE stranger LOGIN").await;
     get("query?query=up&u=stranger").is(403, "permission denied");
-    get_from(port, "other.example.com", "/api/v1/labels").is(403, "needs a password");
+    port.get_from("other.example.com", "/api/v1/labels").is(403, "needs a password");
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn native_histograms_are_shown_beside_floats() {
     let (_cluster, session, port) = started().await;
-    let get = |path: &str| get_from(port, "localhost", &format!("/api/v1/{path}")).is(200, "").json();
+    let get = |path: &str| port.get_from("localhost", &format!("/api/v1/{path}")).is(200, "").json();
     send(port, "/api/v1/write", "", &series("a", &[1.0])).is(204, "");
     session.run("ALTER TABLE prometheus ADD COLUMN histogram bytea").await;
     // The observations -1.5, 0, 3 and 3.5 in schema 0, whose zero bucket ends at 0.5.
@@ -106,7 +97,7 @@ async fn native_histograms_are_shown_beside_floats() {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn sql_and_remote_write_give_a_series_the_same_key() {
     let (_cluster, session, port) = started().await;
-    let get = || get_from(port, "localhost", "/api/v1/query?query=sum(up)&time=1");
+    let get = || port.get_from("localhost", "/api/v1/query?query=sum(up)&time=1");
     send(port, "/api/v1/write", "", &series("a", &[1.0])).is(204, "");
     session.run(r#"UPDATE prometheus SET labels = '{"job": "b"}'"#).await;
     send(port, "/api/v1/write", "", &series("b", &[2.0])).is(204, "");
@@ -122,7 +113,7 @@ async fn sql_and_remote_write_give_a_series_the_same_key() {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_policy_that_hides_some_series_of_a_metric_does_not_hide_its_name() {
     let (_cluster, session, port) = started().await;
-    let get = |path: &str| get_from(port, "localhost", &format!("/db/postgres/api/v1/label/{path}"));
+    let get = |path: &str| port.get_from("localhost", &format!("/db/postgres/api/v1/label/{path}"));
     send(port, "/api/v1/write", "", &[series("a", &[1.0]), series("b", &[2.0]), series("c", &[3.0])].concat())
         .is(204, "");
     session.run("CREATE ROLE viewer LOGIN; GRANT SELECT ON prometheus TO viewer").await;
@@ -160,15 +151,13 @@ async fn only_a_request_that_may_take_long_wakes_the_query_threads() {
 async fn a_small_request_keeps_its_budget_of_allocations() {
     let (_cluster, _session, port) = started().await;
     send(port, "/api/v1/write", "", &JOBS.map(|job| series(job, &[1.0, 2.0])).concat()).is(204, "");
-    let allocations =
-        || String::from_utf8_lossy(&get_from(port, "localhost", "/allocations").body).trim().parse::<u64>().unwrap();
     for path in ["query?time=1&query=up%7Bjob='c'%7D", "label/job/values"] {
         let mut least = u64::MAX;
         // The first runs make the plans, and background tasks allocate too.
         let is_met = (0..300).any(|_| {
-            let before = allocations();
-            get_from(port, "localhost", &format!("/api/v1/{path}")).is(200, r#""c""#);
-            least = least.min(allocations() - before);
+            let before = port.allocations();
+            port.get_from("localhost", &format!("/api/v1/{path}")).is(200, r#""c""#);
+            least = least.min(port.allocations() - before);
             least <= 1650
         });
         assert!(is_met, "{path}: {least} allocations");
@@ -184,7 +173,7 @@ async fn a_repeated_request_follows_writes_policies_and_privileges_as_a_plain_on
     session.run(roles).await;
     let get = |path: &str, role: &str, status| {
         let path = path.replace('{', "%7B").replace('}', "%7D").replace('|', "%7C");
-        let answer = get_from(port, "localhost", &format!("/db/postgres/api/v1/{path}&u={role}"));
+        let answer = port.get_from("localhost", &format!("/db/postgres/api/v1/{path}&u={role}"));
         String::from_utf8_lossy(&answer.is(status, "").body).into_owned()
     };
     let paths = [

@@ -5,8 +5,6 @@ use super::prometheus::{field, remote_read, sample, send, series};
 use super::{Answer, Port, started};
 use crate::cluster::Session;
 use crate::replicas::until;
-use std::io::Write;
-use std::net::TcpStream;
 
 /// Times are in seconds.
 fn write(port: Port, lines: &str) {
@@ -184,16 +182,11 @@ async fn the_nodes_read_only_the_tables_series_and_times_of_a_selector() {
 async fn a_selector_with_the_start_of_a_name_costs_no_more_beside_many_tables() {
     let (_cluster, session, port) = started().await;
     write(port, "climate temp=1 1");
-    let allocations = || {
-        let mut socket = TcpStream::connect(port.0).unwrap();
-        socket.write_all(b"GET /allocations HTTP/1.0\r\nHost: localhost\r\n\r\n").unwrap();
-        Answer::of(socket).json().as_u64().unwrap()
-    };
     // The first runs make the plans, and background tasks allocate too.
     let cost = || {
-        let before = allocations();
+        let before = port.allocations();
         ask(port, "postgres", "query", "query=climate_temp or {__name__=~'cli.*'} or node_load1").is(200, "climate");
-        allocations() - before
+        port.allocations() - before
     };
     let alone = (0..20).map(|_| cost()).min().unwrap();
     let tables = (0..100).map(|n| format!("CREATE TABLE m{n} (time timestamptz, a int, b int, _series text);"));

@@ -1,7 +1,6 @@
 //! A statement about one object walks no more of a large catalog than of a small one.
 
 use crate::http::started;
-use std::io::Write;
 
 /// A short walk takes a step more or less, depending on where it starts. One over the added objects of a kind takes twice as many.
 const STEPS_TOLERANCE: u64 = 8;
@@ -10,16 +9,7 @@ const STEPS_TOLERANCE: u64 = 8;
 #[ignore = "slow"]
 async fn no_statement_walks_all_tables_chunks_roles_or_jobs() {
     let (_cluster, session, port) = started().await;
-    let steps = || {
-        let mut socket = std::net::TcpStream::connect(port.0).unwrap();
-        socket.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
-        let text = std::io::read_to_string(socket).unwrap();
-        text.lines()
-            .find_map(|line| line.strip_prefix("seriatim_catalog_steps_total "))
-            .unwrap()
-            .parse::<u64>()
-            .unwrap()
-    };
+    let steps = || port.metric("seriatim_catalog_steps_total");
     session.run("CREATE ROLE app; CREATE PROCEDURE work(id int, config jsonb) LANGUAGE sql AS 'SELECT 1'").await;
     session.run("CREATE TABLE parts (k int PRIMARY KEY, v int) PARTITION BY RANGE (k)").await;
     session.run("CREATE TABLE lists (k int) PARTITION BY LIST (k)").await;

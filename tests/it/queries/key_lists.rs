@@ -1,7 +1,6 @@
 //! A key list costs the pages of its keys, however long it is and however large the table.
 
 use super::indexes::until_built;
-use super::short_statements::allocations;
 use crate::cluster::{Cluster, Session, Shape, free_addrs};
 use crate::http::Port;
 
@@ -72,9 +71,9 @@ async fn a_foreign_key_costs_little_more_if_its_keys_lie_in_ten_times_the_pages(
             let side = round % 2;
             let keys = (first + round..).step_by([600, 6000][side]).take(100).map(|key| key.to_string());
             let sql = format!("{start}{}{end}", keys.collect::<Vec<_>>().join(","));
-            let before = allocations(port);
+            let before = port.allocations();
             assert_eq!(session.run(&sql).await, 100);
-            least[side] = least[side].min(allocations(port) - before);
+            least[side] = least[side].min(port.allocations() - before);
         }
         let further_pages = (600_000 - 60_000) / PAGE_ROWS;
         assert!(least[1] <= least[0] + further_pages * budget, "{start}: {least:?} allocations");

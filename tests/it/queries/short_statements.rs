@@ -1,10 +1,8 @@
 //! What a short statement costs when it comes again, in allocations and in wake-ups of threads.
 
 use crate::cluster::{Cluster, Session, Shape};
-use crate::http::{Port, started};
+use crate::http::started;
 use std::collections::BTreeSet;
-use std::io::Write;
-use std::net::TcpStream;
 
 const TABLE: &str = "CREATE TABLE counters (id integer PRIMARY KEY, n integer, name text, seen timestamptz);
     INSERT INTO counters SELECT id, id, 'a' FROM generate_series(1, 100) id";
@@ -51,13 +49,6 @@ async fn check(session: &Session, sql: &str, count: impl Fn() -> u64, most: u64)
     panic!("{sql}: {RUNS} runs counted {seen:?}");
 }
 
-pub(super) fn allocations(port: Port) -> u64 {
-    let mut socket = TcpStream::connect(port.0).unwrap();
-    socket.write_all(b"GET /allocations HTTP/1.0\r\n\r\n").unwrap();
-    let answer = std::io::read_to_string(socket).unwrap();
-    answer.lines().last().unwrap().parse().expect("a debug build counts its allocations")
-}
-
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_short_statement_keeps_its_budget_of_allocations() {
     let (_cluster, session, port) = started().await;
@@ -77,7 +68,7 @@ async fn a_short_statement_keeps_its_budget_of_allocations() {
         (GATHERED_RESULT, 1400),
         ("UPDATE counters SET n = n + 1 WHERE id = $1", 470),
     ] {
-        check(&session, sql, || allocations(port), budget * RUNS).await;
+        check(&session, sql, || port.allocations(), budget * RUNS).await;
     }
 }
 
@@ -202,10 +193,10 @@ async fn a_moving_range_is_not_planned_for_each_run() {
     session.run("UPDATE counters SET seen = timestamptz '2024-01-01' + id * interval '1 min'").await;
     let mut costs = Vec::new();
     for minute in 10..30 {
-        let (end, before) = (format!("'2024-01-01 00:{minute}'"), allocations(port));
+        let (end, before) = (format!("'2024-01-01 00:{minute}'"), port.allocations());
         let range = format!("seen > timestamptz {end} - interval '3 min' AND seen <= {end}::timestamptz");
         assert_eq!(session.number(&format!("SELECT sum(n) FROM counters WHERE {range}")).await, 3 * minute - 3);
-        costs.push(allocations(port) - before);
+        costs.push(port.allocations() - before);
 
         // The key must stay equal to its copy, which is NULL in the other set.
         let sets = format!("SELECT n > {minute} late FROM counters GROUP BY GROUPING SETS (n, (n > {minute}))");
@@ -378,10 +369,10 @@ async fn a_plan_for_one_outer_row_is_not_kept_for_many() {
     let fewest_allocations = async |first_id: i32| {
         let mut fewest = u64::MAX;
         for _ in 0..FIRST_RUNS {
-            let before = allocations(port);
+            let before = port.allocations();
             let sum: i64 = session.client.query_one(&statement, &[&first_id]).await.unwrap().get(0);
             assert_eq!(sum, -(i64::from(first_id)..=100).sum::<i64>());
-            fewest = fewest.min(allocations(port) - before);
+            fewest = fewest.min(port.allocations() - before);
         }
         fewest
     };

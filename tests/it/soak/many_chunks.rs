@@ -1,6 +1,6 @@
 //! Backing up and restoring chunks of one row, so that only their number counts.
 
-use super::{size, usage};
+use super::size;
 use crate::backups::backup::run;
 use crate::cluster::{Cluster, Member, Session, Shape, scratch_dir};
 use std::time::Instant;
@@ -38,7 +38,7 @@ async fn back_up_and_restore(tables: &[i64]) {
 
     let (mut target, session, port) = crate::http::started().await;
     session.run("SELECT seriatim.set_default_replication_factor(2)").await;
-    let calls = || usage::metric(port, "seriatim_node_calls_total") as i64;
+    let calls = || port.metric("seriatim_node_calls_total") as i64;
     command(&target, &["restore", place], &format!(" {count} chunks, {count} rows"));
     assert!(calls() <= 4 * tables.len() as i64 + count / 50, "{} calls to nodes", calls());
     target.kill_and_restart(Member::Coordinator(0));

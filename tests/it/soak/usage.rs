@@ -2,8 +2,6 @@
 
 use crate::cluster::{Cluster, Member};
 use crate::http::Port;
-use std::io::Write;
-use std::net::TcpStream;
 use std::path::Path;
 
 /// The server's `--memory`. It gives a node's log files of 16 MiB.
@@ -33,12 +31,12 @@ pub fn measure(cluster: &Cluster, port: Port, backups: &Path) -> Vec<Figure> {
     let level = |name, bound, value| Figure { name, kind: Kind::Level { bound }, value };
     vec![
         work("processor time, ms", cluster.processor_time().as_millis() as u64),
-        work("calls to nodes", metric(port, "seriatim_node_calls_total")),
-        work("syncs of logs", metric(port, "seriatim_log_syncs_total")),
-        work("written to logs, KiB", metric(port, "seriatim_log_bytes_total") >> 10),
-        work("written to segments, KiB", metric(port, "seriatim_segment_bytes_total") >> 10),
-        work("seals", metric(port, "seriatim_seal_seconds_count")),
-        work("compactions", metric(port, "seriatim_compaction_seconds_count")),
+        work("calls to nodes", port.metric("seriatim_node_calls_total")),
+        work("syncs of logs", port.metric("seriatim_log_syncs_total")),
+        work("written to logs, KiB", port.metric("seriatim_log_bytes_total") >> 10),
+        work("written to segments, KiB", port.metric("seriatim_segment_bytes_total") >> 10),
+        work("seals", port.metric("seriatim_seal_seconds_count")),
+        work("compactions", port.metric("seriatim_compaction_seconds_count")),
         level("memory, MiB", 0, cluster.memory_mib()),
         level("open files", 2100, cluster.open_files()),
         level("logs of the nodes, KiB", 64 << 10, kib(of_nodes("log"))),
@@ -69,14 +67,6 @@ pub fn assert_level(weeks: &[Vec<Figure>]) {
         }
     }
     assert!(growing.is_empty(), "these do not level off:\n{}", growing.join("\n"));
-}
-
-pub fn metric(port: Port, name: &str) -> u64 {
-    let mut socket = TcpStream::connect(port.0).unwrap();
-    socket.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
-    let text = std::io::read_to_string(socket).unwrap();
-    let value = text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
-    value.unwrap_or_else(|| panic!("there is no metric {name}"))
 }
 
 /// Of a file, or of all files below a folder. One that is removed meanwhile does not count.

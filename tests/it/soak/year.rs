@@ -42,7 +42,7 @@ async fn a_year_of_an_agent_levels_off() {
     for week in 1..=weeks_count {
         for _ in 0..WEEK / STEP {
             (now..now + STEP).step_by(FLUSH_INTERVAL as usize).for_each(|time| agent.flush(time));
-            let seals = || usage::metric(port, "seriatim_seal_seconds_count");
+            let seals = || port.metric("seriatim_seal_seconds_count");
             let goal = seals() + tables_count as u64;
             now += STEP;
             set_clock(&session, &clock, now).await;

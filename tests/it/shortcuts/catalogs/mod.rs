@@ -6,7 +6,6 @@ mod random;
 use crate::cluster::{Cluster, Session};
 use crate::http::{Port, started};
 use crate::psql::{psql, text};
-use std::io::{Read, Write};
 
 const PLAIN: &str = "SET seriatim.disable_shortcuts = catalog_lookups";
 const FAST: &str = "RESET seriatim.disable_shortcuts";
@@ -35,10 +34,7 @@ async fn grow(session: &Session) {
 }
 
 fn reads_count(port: Port) -> u64 {
-    let (mut stream, mut text) = (std::net::TcpStream::connect(port.0).unwrap(), String::new());
-    stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").unwrap();
-    stream.read_to_string(&mut text).unwrap();
-    text.lines().find_map(|line| line.strip_prefix("seriatim_catalog_reads_total ")).unwrap().parse().unwrap()
+    port.metric("seriatim_catalog_reads_total")
 }
 
 async fn sorted(session: &Session, sql: &str) -> Vec<Vec<Option<String>>> {
