@@ -4,7 +4,7 @@
 //! `identity` a machine's key and certificates, as files hold them · `verify` who may speak as a member · `socket` a connection
 //! with or without TLS · `encryption` what members demand of each other · `client` the other side of the SQL port ·
 //! `policy` what is demanded of clients, `revocation` which of their certificates no longer count · `arrivals` how many may
-//! be on their way in.
+//! be on their way in · `signatures` what all verifiers share.
 //!
 //! It gets bytes: whoever owns the files reads them, and gives them again when they change. All listeners and callers of a
 //! process share one [`Tls`], so that none keeps an old certificate.
@@ -15,6 +15,7 @@ mod encryption;
 mod identity;
 mod policy;
 mod revocation;
+mod signatures;
 mod socket;
 mod verify;
 

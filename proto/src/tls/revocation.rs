@@ -4,15 +4,15 @@
 //! The TLS library's own check is not used, because it rejects the version 1 lists that `openssl ca -gencrl` writes without
 //! a `crlnumber`. The lists' signatures are not checked: their file is the administrator's, as that of the CAs is.
 
+use super::signatures::signature_methods;
 use super::unusable;
 use crate::Result;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use tokio_rustls::rustls::client::danger::HandshakeSignatureValid;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
 use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use tokio_rustls::rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
+use tokio_rustls::rustls::{CertificateError, DistinguishedName, Error};
 use x509_parser::prelude::{FromDer, X509Certificate};
 use x509_parser::revocation_list::CertificateRevocationList;
 
@@ -70,7 +70,7 @@ impl Revocations {
         list.is_some_and(|list| list.serials.contains(&certificate.serial.to_bytes_be()))
     }
 
-    fn check(&self, encoded: &CertificateDer<'_>, now: UnixTime) -> std::result::Result<(), CertificateError> {
+    fn check(&self, encoded: &CertificateDer<'_>, now: UnixTime) -> Result<(), CertificateError> {
         let (_, certificate) = X509Certificate::from_der(encoded).map_err(|_| CertificateError::BadEncoding)?;
         match self.0.get(certificate.issuer().as_raw()) {
             None => Err(CertificateError::UnknownRevocationStatus),
@@ -101,7 +101,7 @@ impl ClientCertVerifier for Unrevoked {
         own: &CertificateDer<'_>,
         between: &[CertificateDer<'_>],
         now: UnixTime,
-    ) -> std::result::Result<ClientCertVerified, Error> {
+    ) -> Result<ClientCertVerified, Error> {
         let verified = self.verifier.verify_client_cert(own, between, now)?;
         self.revocations.check(own, now)?;
         for certificate in between {
@@ -110,25 +110,5 @@ impl ClientCertVerifier for Unrevoked {
         Ok(verified)
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> std::result::Result<HandshakeSignatureValid, Error> {
-        self.verifier.verify_tls12_signature(message, certificate, signed)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> std::result::Result<HandshakeSignatureValid, Error> {
-        self.verifier.verify_tls13_signature(message, certificate, signed)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.verifier.supported_verify_schemes()
-    }
+    signature_methods!();
 }

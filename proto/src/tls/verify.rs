@@ -1,18 +1,17 @@
 //! Who may speak as a member: whoever has a certificate of the cluster's CA with the name of its kind in it. Hosts and addresses
 //! do not matter, so machines may move and be renamed.
 
+use super::signatures::signature_methods;
 use super::{provider, unusable};
 use crate::Result;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use tokio_rustls::rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
 use tokio_rustls::rustls::client::{WebPkiServerVerifier, verify_server_name};
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
-use tokio_rustls::rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
-};
+use tokio_rustls::rustls::{CertificateError, DistinguishedName, Error, RootCertStore};
 
 /// A cluster does not stop because nobody renewed a certificate in time.
 const GRACE: Duration = Duration::from_secs(30 * 24 * 3600);
@@ -57,10 +56,7 @@ pub(super) fn called(roots: Arc<RootCertStore>) -> Result<Arc<dyn ServerCertVeri
 }
 
 /// Looks once more, at an earlier time, when a certificate has ended.
-fn patiently<T>(
-    now: UnixTime,
-    verify: impl Fn(UnixTime) -> std::result::Result<T, Error>,
-) -> std::result::Result<T, Error> {
+fn patiently<T>(now: UnixTime, verify: impl Fn(UnixTime) -> Result<T, Error>) -> Result<T, Error> {
     let ended = |error: &Error| {
         matches!(error, Error::InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. }))
     };
@@ -88,31 +84,11 @@ impl ClientCertVerifier for Callers {
         own: &CertificateDer<'_>,
         between: &[CertificateDer<'_>],
         now: UnixTime,
-    ) -> std::result::Result<ClientCertVerified, Error> {
+    ) -> Result<ClientCertVerified, Error> {
         patiently(now, |now| self.0.verify_client_cert(own, between, now))
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> std::result::Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls12_signature(message, certificate, signed)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> std::result::Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls13_signature(message, certificate, signed)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.supported_verify_schemes()
-    }
+    signature_methods!();
 }
 
 #[derive(Debug)]
@@ -126,29 +102,9 @@ impl ServerCertVerifier for Called {
         name: &ServerName<'_>,
         ocsp: &[u8],
         now: UnixTime,
-    ) -> std::result::Result<ServerCertVerified, Error> {
+    ) -> Result<ServerCertVerified, Error> {
         patiently(now, |now| self.0.verify_server_cert(own, between, name, ocsp, now))
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> std::result::Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls12_signature(message, certificate, signed)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> std::result::Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls13_signature(message, certificate, signed)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.supported_verify_schemes()
-    }
+    signature_methods!();
 }
