@@ -53,7 +53,7 @@ pub fn of_subquery(term: &Arc<dyn PhysicalExpr>, schema: &Schema) -> Option<(usi
     if let Some(call) = term.downcast_ref::<ScalarFunctionExpr>().filter(|call| call.name() == ANY) {
         let [value, array, operator] = call.args() else { return None };
         let is_equality = operator.downcast_ref::<Literal>()?.value().try_as_str()?? == "=";
-        let (at, ScalarValue::List(array)) = (column(value).filter(|_| is_equality)?, constant(array)?) else {
+        let (at, ScalarValue::List(array)) = (column(value).filter(|_| is_equality)?, subquery_value(array)?) else {
             return None;
         };
         let keys = Some(array.value(0)).filter(|keys| is_same_kind(schema.field(at).data_type(), keys.data_type()))?;
@@ -65,7 +65,7 @@ pub fn of_subquery(term: &Arc<dyn PhysicalExpr>, schema: &Schema) -> Option<(usi
         (None, Some(at)) => (at, comparison.op().swap()?, comparison.left()),
         _ => return None,
     };
-    Some((at, compared(op, scalar(&constant(value)?, schema.field(at).data_type())?)?))
+    Some((at, compared(op, scalar(&subquery_value(value)?, schema.field(at).data_type())?)?))
 }
 
 pub(crate) fn has_subquery(expr: &Arc<dyn PhysicalExpr>) -> bool {
@@ -73,8 +73,13 @@ pub(crate) fn has_subquery(expr: &Arc<dyn PhysicalExpr>) -> bool {
 }
 
 /// The value of an expression that uses results and no column.
-fn constant(expr: &Arc<dyn PhysicalExpr>) -> Option<ScalarValue> {
-    if !has_subquery(expr) || is_volatile(expr) || !collect_columns(expr).is_empty() {
+fn subquery_value(expr: &Arc<dyn PhysicalExpr>) -> Option<ScalarValue> {
+    if has_subquery(expr) { constant(expr) } else { None }
+}
+
+/// The value of an expression that is the same for all rows.
+pub(crate) fn constant(expr: &Arc<dyn PhysicalExpr>) -> Option<ScalarValue> {
+    if is_volatile(expr) || !collect_columns(expr).is_empty() {
         return None;
     }
     let options = RecordBatchOptions::new().with_row_count(Some(1));

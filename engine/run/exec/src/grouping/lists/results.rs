@@ -3,20 +3,16 @@
 use super::Lists;
 use super::rows::Block;
 use crate::columns::sort::{Entry, in_order};
+use crate::fragment::comparisons::constant;
 use aggregates::windows::columns::{Frame, Frames, over_frames};
 use aggregates::{Choice, Kind, Pick, discrete};
-use arrow::array::{
-    Array, ArrayRef, AsArray, Float64Array, LargeStringBuilder, ListArray, RecordBatch, RecordBatchOptions, UInt32Array,
-};
+use arrow::array::{Array, ArrayRef, AsArray, Float64Array, LargeStringBuilder, ListArray, UInt32Array};
 use arrow::buffer::OffsetBuffer;
 use arrow::compute::{SortOptions, filter, is_not_null, take};
-use arrow::datatypes::{DataType, Float64Type, Schema};
+use arrow::datatypes::{DataType, Float64Type};
 use arrow::row::{RowConverter, Rows, SortField};
 use datafusion::common::{Result, ScalarValue};
-use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
-use datafusion::physical_expr::utils::collect_columns;
-use datafusion::physical_expr_common::physical_expr::is_volatile;
 use functions::keys::canonical::canonical;
 use functions::keys::nested_keys::keys;
 use functions::scalar::copies::Copies;
@@ -212,13 +208,4 @@ fn joined(block: &Block, order: &[Entry], delimiter: &str) -> ArrayRef {
         results.append_option(before.map(|_| ""));
     }
     Arc::new(results.finish())
-}
-
-fn constant(expr: &Arc<dyn PhysicalExpr>) -> Option<ScalarValue> {
-    if is_volatile(expr) || !collect_columns(expr).is_empty() {
-        return None;
-    }
-    let options = RecordBatchOptions::new().with_row_count(Some(1));
-    let row = RecordBatch::try_new_with_options(Arc::new(Schema::empty()), Vec::new(), &options).ok()?;
-    ScalarValue::try_from_array(&expr.evaluate(&row).ok()?.into_array(1).ok()?, 0).ok()
 }

@@ -1,5 +1,6 @@
 //! Finds the inequalities between the two sides in the condition of a join.
 
+use crate::fragment::shards::column;
 use crate::joins::definition::{Expr, JoinDef, LEFT, RIGHT};
 use arrow::datatypes::DataType;
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -96,10 +97,6 @@ impl Inequality {
         let operands = if lesser == LEFT { [own, other] } else { [other, own] };
         (lesser != greater).then_some(Inequality { operands, lesser, is_strict: false, conjunct: None })
     }
-}
-
-fn column(expr: &Expr) -> Option<usize> {
-    expr.downcast_ref::<Column>().map(Column::index)
 }
 
 /// The one or two to search by, beginning with `first`. The ends of one interval leave the fewest rows.
