@@ -2,6 +2,7 @@
 
 use super::digits::push_fixed_point;
 use super::plain::trim;
+use crate::plain::syntax;
 use proto::{Error, Result, SqlState};
 use std::fmt::LowerExp;
 use std::str::FromStr;
@@ -132,7 +133,7 @@ pub fn parse_float8(text: &str) -> Result<f64> {
     match plain::<f64>(trimmed) {
         Some(value) if (value.is_finite() && value != 0.0) || !lost(trimmed, value) => Ok(value),
         Some(_) => Err(out_of_range(trimmed, "double precision")),
-        None => Err(syntax(text, "double precision")),
+        None => Err(syntax("double precision", text)),
     }
 }
 
@@ -173,7 +174,7 @@ pub fn parse_float4(text: &str) -> Result<f32> {
     match plain::<f32>(trimmed) {
         Some(value) if (value.is_finite() && value != 0.0) || !lost(trimmed, f64::from(value)) => Ok(value),
         Some(_) => Err(out_of_range(text, "real")),
-        None => Err(syntax(text, "real")),
+        None => Err(syntax("real", text)),
     }
 }
 
@@ -193,10 +194,6 @@ fn lost(text: &str, value: f64) -> bool {
 
 fn out_of_range(text: &str, ty: &str) -> Error {
     Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, format!("\"{text}\" is out of range for type {ty}"))
-}
-
-fn syntax(text: &str, ty: &str) -> Error {
-    Error::new(SqlState::INVALID_TEXT_REPRESENTATION, format!("invalid input syntax for type {ty}: \"{text}\""))
 }
 
 #[cfg(test)]
