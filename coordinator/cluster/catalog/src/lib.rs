@@ -4,7 +4,7 @@
 //! the same changes in the same order give the same state on every coordinator and at every restart. A change therefore
 //! carries all it needs (ids, times, verifiers): no clock, no chance, no look at a node.
 //!
-//! It is not a store: `sequencer` makes changes durable and orders them, and the session checks who may make them.
+//! It is not a store: `leader::sequencer` makes changes durable and orders them, and the session checks who may make them.
 //!
 //! From the bottom up:
 //! - `objects/` has the definitions, `state` one version of all of them, and `change/` what can happen to that.

@@ -1,5 +1,5 @@
-//! What the two sides of a transaction share. The crate `gateway` runs on every server, stages rows and collects votes. The
-//! crate `sequencer` runs on the leader and decides commits. Neither depends on the other.
+//! What the two sides of a transaction share. The crate `gateway` runs on every server, stages rows and collects votes.
+//! `leader::sequencer` runs on the leader and decides commits. Neither uses the other.
 //!
 //! It knows no SQL and stores no rows: nodes do, behind `proto::DataNode`.
 //!

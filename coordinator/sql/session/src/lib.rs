@@ -1,7 +1,7 @@
 //! Runs the statements of one client's session. It runs queries and routines, and hands writes to `write` and definitions to `ddl`.
 //!
 //! It stores no rows (nodes do, behind `proto::DataNode`) and speaks no protocol: `frontend` does, and reaches it through the
-//! traits of `service`. `binder` gives SQL its meaning, and `state` has what a session knows.
+//! traits of `service`. `binder` gives SQL its meaning.
 //!
 //! The life of a statement: `server/` lets the client in. `protocol/` has the text parsed, or finds its plan in the statement cache.
 //! `statements/dispatch` routes it, and `session/ending` commits its transaction.
@@ -14,6 +14,7 @@
 //! 4. `commands/` changes the state of a session, and `scope/` is what one statement sees.
 //! 5. `kinds` and `audited` classify statements, `parse_memory` limits them, `outcomes` makes simple results, and `renewal` keeps
 //!    a plan that was made again.
+//! 6. `state/` has what a session knows, and `plpgsql/` compiles the bodies of routines.
 //!
 //! Invariants
 //! - Only what binds, plans or runs statements takes a whole `Session`. Everything else takes the parts that it uses.

@@ -5,7 +5,7 @@
 //!   `columns`, `lists` and `scalar_value` say how Arrow holds values. `scalar` makes a function of DataFusion's from a kernel.
 //! - The functions are grouped by type: `numbers`, `time`, `text`, `bytea`, `json`, `arrays`, `rows`, `ranges` and `network`.
 //!   `casts` converts between types, and `keys` says how each is compared. `sequences` has `nextval`, `internal` has the functions
-//!   that only plans call, and `upstream` lists those of DataFusion.
+//!   that only plans call, and `upstream` lists those of DataFusion. `extensions` has those of PostgreSQL's extensions.
 //! - `registry` finds them all by name, and `effects` tells a rule which of them can fail.
 //!
 //! Aggregates and hyperfunctions have crates of their own. What a statement may call is in `tree::signatures`.

@@ -5,6 +5,7 @@
 //! rows for other nodes and fetches theirs. Batches stream back, and `metrics` at the end.
 //! `change` finds and changes one row by its key, without a fragment. `light` tells which plans need no thread of their own, and a `pipeline` needs
 //! no operators either. `widening` runs on the coordinator, and repeats a plan.
+//! The operators' loops are in `joins`, `grouping` and `columns`. `parameter` lets a plan run again with other values.
 //!
 //! It knows no catalog and opens no socket. Chunks are read through [`ChunkStore`].
 //!

@@ -2,7 +2,7 @@
 //! a [`site`] for each expression, and an operation for each thing that only a session can do.
 //!
 //! It runs nothing and reads no catalog. A site is bound when its caller asks, so a body may use a table that it creates.
-//! `session` runs bodies, and its scripts test them.
+//! `routines/procedure` runs bodies, and SQL scripts test them.
 //!
 //! Invariants
 //! - A body holds nothing of a session, and does not change once it is compiled.

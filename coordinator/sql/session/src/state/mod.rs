@@ -1,4 +1,4 @@
-//! The state of a session, in parts by role. The crate `session` puts them together and runs statements on them.
+//! The state of a session, in parts by role. A `Session` puts them together.
 //!
 //! - `server` is what all sessions share. `login` makes the first state of each, and `roles` says which roles it may take.
 //! - `transaction/` has the block, the open transaction, the settings and the role. `autocommit` knows whether a statement is alone in it.

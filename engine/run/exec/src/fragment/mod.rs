@@ -2,7 +2,7 @@
 //! what both have to know is here.
 //!
 //! `codec` turns it into bytes, and `function_codec` the functions that it calls. Its leaves are `scan` (rows of a table) and
-//! `shuffled_rows` (rows of other fragments); the crate `parameter` says which values
+//! `shuffled_rows` (rows of other fragments); `crate::parameter` says which values
 //! travel beside the plan, `shards` where its rows are. Back come batches (`answer`) and, at the end, `metrics`.
 
 pub mod answer;

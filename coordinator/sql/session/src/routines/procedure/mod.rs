@@ -2,7 +2,7 @@
 //!
 //! The life of a body:
 //! 1. `syntax::plpgsql` reads its statements. An SQL statement among them is parsed when it is first reached.
-//! 2. The crate `plpgsql` compiles them to steps over slots.
+//! 2. The module `plpgsql` compiles them to steps over slots.
 //! 3. If it needs no session, `scope::programs` binds all its expressions, and the engine runs it over whole batches, on any node.
 //! 4. Otherwise `steps` executes a `run` for one row, in the transaction of its caller. `values` binds each expression when it is
 //!    first reached, so a body may use a table that it creates. `operations` runs its `sql`, `exceptions` catches

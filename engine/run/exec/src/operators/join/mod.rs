@@ -1,5 +1,5 @@
 //! The join that spills. It reads the build side, which is the left one. If that fits into memory, a hash join or a range join of the
-//! crate `joins` runs, or DataFusion's where they do not apply. Otherwise `grace` divides both sides among files, and `order` restores the
+//! module `joins` runs, or DataFusion's where they do not apply. Otherwise `grace` divides both sides among files, and `order` restores the
 //! order of the probe side. `kept` joins many inputs with one build side. `probe_keys` and `bounds` narrow the scan of the probe side.
 //! If that side turns out to be far smaller, `swap` builds it instead. `texts` stay dictionary-encoded.
 //!
