@@ -18,9 +18,9 @@ pub enum IndexTerms {
     Member(Vec<String>),
     /// All scalars of a `jsonb` value, each with the names that lead to it.
     Scalars,
-    /// The text in its [caseless form](crate::letter_case::caseless). Since wire version 24.
+    /// The text in its [caseless form](crate::letter_case::caseless).
     Caseless,
-    /// Short runs of that form's bytes. Since wire version 24.
+    /// Short runs of that form's bytes.
     Trigrams,
 }
 
@@ -31,7 +31,7 @@ pub struct IndexList {
     pub version: (u64, u64),
     /// The keys of each table, and its replicas on the node.
     pub tables: Vec<(Vec<IndexKey>, Vec<ReplicaId>)>,
-    /// Replicas that it does not name keep their indexes. Since wire version 24, and only after a complete list.
+    /// Replicas that it does not name keep their indexes. It is sent only after a complete list.
     #[serde(default)]
     pub is_partial: bool,
 }

@@ -159,7 +159,7 @@ pub struct ScanChunks {
     pub predicates: Vec<ColumnPredicate>,
     /// It reads at this snapshot instead of the fragment's, and sees no rows of an open transaction.
     pub as_of: Option<CommitSeq>,
-    /// It reads the changes that have led to its snapshot. A node before wire version 24 would ignore this.
+    /// It reads the changes that have led to its snapshot.
     pub window: Option<crate::ScanWindow>,
 }
 

@@ -103,8 +103,7 @@ pub trait NodeTransactions: Send + Sync + 'static {
     /// As `stage` of their removal, except that locks are ignored. An open remover is reported before a row that has changed.
     async fn check_unremoved(&self, txn: TxnId, rows: Vec<ChunkWrite>) -> Result<()>;
 
-    /// What an open transaction has done to these replicas so far, as writes that do the same to others, in their order. A node of
-    /// wire version 23 answers only for the first replica.
+    /// What an open transaction has done to these replicas so far, as writes that do the same to others, in their order.
     async fn staged(&self, txn: TxnId, replicas: Vec<ReplicaId>) -> Result<WriteStream>;
 
     /// Takes back what the transaction staged under these numbers, as if it had never been: its rows, its removals, its
@@ -204,7 +203,7 @@ pub trait NodeChunks: Send + Sync + 'static {
     /// The node builds and removes index files in the background until it has these. It forgets the list when it restarts.
     async fn set_indexes(&self, list: IndexList) -> Result<()>;
 
-    /// An empty list asks for all chunks. A node of wire version 23 always answers for all.
+    /// An empty list asks for all chunks.
     async fn index_sizes(&self, chunks: Vec<ReplicaId>) -> Result<Vec<IndexSize>>;
 
     /// The answer covers every row that a later commit than `after` has added or removed.
