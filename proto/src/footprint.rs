@@ -2,9 +2,7 @@
 //! Arrow's own figures count the same bytes many times. Whoever keeps rows takes them [`detached`] and counts [`bytes_of`].
 
 use crate::{Error, Result};
-use arrow::array::{
-    Array, ArrayRef, AsArray, ListArray, RecordBatch, RecordBatchOptions, StructArray, UInt32Array, make_array,
-};
+use arrow::array::{Array, ArrayRef, AsArray, ListArray, RecordBatch, StructArray, UInt32Array, make_array};
 use arrow::compute::take;
 use arrow::datatypes::DataType;
 use arrow::error::ArrowError;
@@ -125,8 +123,7 @@ fn has_views(ty: &DataType) -> bool {
 
 fn map_columns(batch: &RecordBatch, own: fn(&ArrayRef) -> Result<ArrayRef, ArrowError>) -> Result<RecordBatch> {
     let columns = batch.columns().iter().map(own).collect::<Result<Vec<_>, ArrowError>>();
-    let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-    let own = columns.and_then(|columns| RecordBatch::try_new_with_options(batch.schema(), columns, &options));
+    let own = columns.and_then(|columns| crate::batch_of(batch.schema(), columns, batch.num_rows()));
     own.map_err(|error| Error::internal(error.to_string()))
 }
 

@@ -17,6 +17,7 @@
 //! A read is one `NodeQueries::execute` per node, whose stream the caller may drop at any time; of a join whose rows go from
 //! node to node, some of these publish rows, and other nodes take them by `Publisher::fetch`.
 
+mod batch;
 pub mod bucket;
 pub mod budget;
 pub mod data_node;
@@ -55,6 +56,7 @@ pub mod upsert;
 pub mod version;
 pub mod wire;
 
+pub use batch::batch_of;
 pub use data_node::{
     Changed, ChunkLayout, ChunkStats, ChunkWrite, CommitMode, DataNode, Digest, FragmentMessage, FragmentRequest,
     FragmentStream, FrameStream, MemoryQuota, MemoryShare, NodeChunks, NodeControl, NodeIdentity, NodeQueries,

@@ -232,7 +232,7 @@ impl BatchDecoder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use arrow::array::{Int64Array, RecordBatchOptions, StringArray};
+    use arrow::array::{Int64Array, StringArray};
     use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
     use std::sync::Arc;
 
@@ -265,10 +265,7 @@ mod tests {
     /// `count(*)` scans ship such batches; the last one of a stream was once lost.
     #[test]
     fn rows_without_columns_are_counted_to_the_last() {
-        let rows = |count| {
-            let options = RecordBatchOptions::new().with_row_count(Some(count));
-            RecordBatch::try_new_with_options(Arc::new(Schema::empty()), vec![], &options).unwrap()
-        };
+        let rows = |count| crate::batch_of(Arc::new(Schema::empty()), vec![], count).unwrap();
         let mut encoder = BatchEncoder::new(&rows(0).schema()).unwrap();
         let mut decoder = BatchDecoder::default();
         let pieces = [

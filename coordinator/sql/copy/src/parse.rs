@@ -3,7 +3,7 @@
 
 use super::fields::{Field, Fields};
 use super::{Block, CopyOptions, HeaderLine};
-use arrow::array::{ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
+use arrow::array::{ArrayRef, AsArray, RecordBatch};
 use arrow::datatypes::{Schema, SchemaRef};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
@@ -114,8 +114,7 @@ impl BlockParser {
             column.text_share =
                 values.as_string_opt::<i32>().map(|texts| texts.value_data().len() as f64 / bytes_count as f64);
         }
-        let shape = RecordBatchOptions::new().with_row_count(Some(rows_count));
-        let batch = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &shape);
+        let batch = proto::batch_of(Arc::clone(&self.schema), columns, rows_count);
         batch.map(Some).map_err(|error| Error::internal(error.to_string()))
     }
 

@@ -4,7 +4,7 @@ use super::catalogs::{Catalogs, Part};
 use super::schema::{self, PG_CATALOG, RelationDef, SYSTEM_COLUMNS};
 use super::value::Value;
 use super::{lookups, relations};
-use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use planner::{CatalogTable, Effort, Key, Relation};
 use proto::{Error, Result, SqlState};
@@ -68,8 +68,7 @@ impl CatalogTable for Table {
         let schema = Arc::new(self.schema().project(columns).map_err(misfit)?);
         let batch = |part: Arc<Part>| {
             let arrays = columns.iter().map(|column| self.array(&part, *column)).collect::<Result<_>>()?;
-            let options = RecordBatchOptions::new().with_row_count(Some(part.rows.len()));
-            RecordBatch::try_new_with_options(Arc::clone(&schema), arrays, &options).map_err(misfit)
+            proto::batch_of(Arc::clone(&schema), arrays, part.rows.len()).map_err(misfit)
         };
         let parts = self.catalogs.parts(self.def, key);
         self.catalogs.system().check_complete()?;

@@ -141,8 +141,7 @@ async fn queried(
     inputs: &[Column],
     rows: &RecordBatch,
 ) -> Result<Vec<ArrayRef>> {
-    let options = arrow::array::RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
-    let rows = RecordBatch::try_new_with_options(schema_of(inputs), rows.columns().to_vec(), &options);
+    let rows = proto::batch_of(schema_of(inputs), rows.columns().to_vec(), rows.num_rows());
     let own = incoming(numbered(&rows.map_err(internal)?, 0)?);
     let batches: Vec<RecordBatch> = session.query(plan, &[], &own, View::Statement).await?.try_collect().await?;
     let first = batches.first().ok_or_else(|| Error::internal("rows came back without their values"))?;

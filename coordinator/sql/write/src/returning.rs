@@ -6,7 +6,7 @@ use crate::context::{LocalRelations, QueryPlan, Session, View};
 use crate::event::{Changes, Writing};
 use crate::expressions::schema_of;
 use crate::target::may_read;
-use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, UInt32Array};
+use arrow::array::{ArrayRef, UInt32Array};
 use arrow::datatypes::SchemaRef;
 use binder::{BoundQuery, BoundWrite};
 use catalog::CatalogState;
@@ -122,8 +122,7 @@ impl Returned {
             false => fitted_array(&column.name, &column.ty, array, *context),
         };
         let columns = columns.iter().zip(&layout.changed).map(column).collect::<Result<_>>()?;
-        let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-        rows.push(&RecordBatch::try_new_with_options(Arc::clone(&layout.schema), columns, &options).map_err(internal)?)
+        rows.push(&proto::batch_of(Arc::clone(&layout.schema), columns, batch.num_rows()).map_err(internal)?)
     }
 }
 

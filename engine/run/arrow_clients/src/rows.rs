@@ -1,7 +1,7 @@
 //! The rows of a result as a client gets them, by whoever sends them: the coordinator, or the data node that has them.
 
 use super::{Forms, client_field, outgoing};
-use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};
 use bytes::Bytes;
 use futures::stream::BoxStream;
@@ -36,8 +36,7 @@ impl ClientRows {
     pub fn converted(&self, batch: &RecordBatch, schema: &SchemaRef, context: &TimeContext) -> Result<RecordBatch> {
         let arrays = self.columns.iter().zip(batch.columns());
         let arrays = arrays.map(|((_, ty), array)| outgoing(array, ty, context, self.forms));
-        let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-        let converted = RecordBatch::try_new_with_options(Arc::clone(schema), arrays.collect::<Result<_>>()?, &options);
+        let converted = proto::batch_of(Arc::clone(schema), arrays.collect::<Result<_>>()?, batch.num_rows());
         converted.map_err(|error| Error::internal(error.to_string()))
     }
 

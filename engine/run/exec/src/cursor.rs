@@ -2,7 +2,7 @@
 
 use crate::operators::best_first::BestFirstQueue;
 use crate::store::{ADDRESSES, ChunkRequest, ChunkRows, ChunkStore, ScanColumn};
-use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::common::Result;
 use datafusion::physical_plan::metrics::Time;
@@ -221,8 +221,7 @@ fn step(cursor: &mut Cursor) -> Result<Option<RecordBatch>> {
                 let batch = if batch.num_rows() > cursor.rows_left { batch.slice(0, cursor.rows_left) } else { batch };
                 let (_, columns, rows_count) = batch.into_parts();
                 cursor.rows_left -= rows_count;
-                let options = RecordBatchOptions::new().with_row_count(Some(rows_count));
-                return Ok(Some(RecordBatch::try_new_with_options(cursor.schema.clone(), columns, &options)?));
+                return Ok(Some(proto::batch_of(cursor.schema.clone(), columns, rows_count)?));
             }
         }
     }

@@ -5,7 +5,6 @@ use crate::query;
 use crate::renewal::Renewal;
 use crate::session::Session;
 use crate::state::{Reading, Start, WithParts};
-use arrow::array::{RecordBatch, RecordBatchOptions};
 use binder::{Environment, Part, Variables, bind_parts};
 use cluster::locks::Mode;
 use datafusion::scalar::ScalarValue;
@@ -232,9 +231,7 @@ async fn run_parts(session: &mut Session, plan: &WithPlan, params: &[ScalarValue
             while let Some(batch) = stream.next().await.transpose()? {
                 let arrays = columns.iter().zip(batch.columns());
                 let arrays = arrays.map(|(column, array)| fitted_array(&column.name, &column.ty, array, context));
-                let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-                let batch =
-                    RecordBatch::try_new_with_options(Arc::clone(&schema), arrays.collect::<Result<_>>()?, &options);
+                let batch = proto::batch_of(Arc::clone(&schema), arrays.collect::<Result<_>>()?, batch.num_rows());
                 rows.push(&batch.map_err(|error| Error::internal(error.to_string()))?)?;
             }
         }

@@ -8,7 +8,6 @@ use crate::outcomes::done;
 use crate::routines::statement::nameless;
 use crate::session::Session;
 use crate::state::TransactionState;
-use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::Schema;
 use binder::{Domains, Environment, Variables, bind_expression};
 use catalog::Tag;
@@ -155,8 +154,7 @@ async fn constants(session: &mut Session, name: &str, exprs: &[Expr], prepared: 
     let bind =
         |environment: &Environment| exprs.iter().zip(types).enumerate().map(|it| argument(it, environment)).collect();
     let (arguments, _): (Vec<tree::Expr>, _) = write::bound(session, bind).await?;
-    let options = RecordBatchOptions::new().with_row_count(Some(1));
-    let row = RecordBatch::try_new_with_options(Arc::new(Schema::empty()), Vec::new(), &options);
+    let row = proto::batch_of(Arc::new(Schema::empty()), Vec::new(), 1);
     let row = row.map_err(|error| to_error(error.into()))?;
     let values = RowExpressions::new(session, &arguments, &[]).await?.values(Some(session), &row).await?;
     values.iter().map(|value| ScalarValue::try_from_array(value, 0).map_err(to_error)).collect()

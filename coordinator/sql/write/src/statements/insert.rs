@@ -9,7 +9,7 @@ use crate::statements::conflict::{Conflict, Upsert};
 use crate::statements::constants::Constants;
 use crate::target::Target;
 use crate::writer::Writer;
-use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use binder::BoundWrite;
 use datafusion::scalar::ScalarValue;
@@ -168,8 +168,7 @@ pub async fn source_rows(session: &mut Session, plan: &InsertPlan, params: &[Sca
     };
     let inputs = params.iter().zip(schema.fields()).map(|(value, field)| value.cast_to(field.data_type())?.to_array());
     let inputs = inputs.collect::<datafusion::common::Result<_>>().map_err(to_error)?;
-    let one = RecordBatchOptions::new().with_row_count(Some(1));
-    let inputs = RecordBatch::try_new_with_options(Arc::clone(schema), inputs, &one).map_err(internal)?;
+    let inputs = proto::batch_of(Arc::clone(schema), inputs, 1).map_err(internal)?;
     let values = evaluator.evaluate(&inputs, &session.scope().await?.around)?;
     Ok(stream::iter([RowCoercion::new(&table, context).fit_columns(&values)]).boxed())
 }

@@ -151,8 +151,7 @@ fn unchanged([new, old]: &Records, rows: &Changes) -> Result<ArrayRef> {
 
 /// Records that are not NULL, as rows like `rows`.
 pub(super) fn as_rows(records: &ArrayRef, rows: &RecordBatch) -> Result<RecordBatch> {
-    let options = arrow::array::RecordBatchOptions::new().with_row_count(Some(records.len()));
-    RecordBatch::try_new_with_options(rows.schema(), records.as_struct().columns().to_vec(), &options).map_err(internal)
+    proto::batch_of(rows.schema(), records.as_struct().columns().to_vec(), records.len()).map_err(internal)
 }
 
 /// Adds the keywords and names of a text and of the strings in it. Of a qualified name, only the last part stays.

@@ -1,6 +1,6 @@
 //! What every reader of a fragment's answer checks.
 
-use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use proto::Error;
 use std::sync::Arc;
@@ -18,7 +18,6 @@ pub fn conformed_with_codes(batch: RecordBatch, schema: &SchemaRef) -> proto::Re
 
 /// The batch under the fragment's own schema; names and metadata may have changed on the way, types must not.
 pub fn conformed(batch: RecordBatch, schema: &SchemaRef) -> proto::Result<RecordBatch> {
-    let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-    RecordBatch::try_new_with_options(schema.clone(), batch.columns().to_vec(), &options)
+    proto::batch_of(schema.clone(), batch.columns().to_vec(), batch.num_rows())
         .map_err(|error| Error::internal(format!("a fragment answered with other columns than planned: {error}")))
 }

@@ -187,8 +187,7 @@ pub(super) fn damaged(what: impl std::fmt::Display) -> datafusion::error::DataFu
 
 fn write_leaf(leaf: &Leaf, fields: Vec<Field>, values: Vec<ArrayRef>, buffer: &mut Vec<u8>) -> Result<()> {
     let json = serde_json::to_vec(leaf).map_err(damaged)?;
-    let options = arrow::array::RecordBatchOptions::new().with_row_count(Some(1));
-    let row = RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), values, &options)?;
+    let row = proto::batch_of(Arc::new(Schema::new(fields)), values, 1)?;
     buffer.extend_from_slice(&u32::try_from(json.len()).map_err(damaged)?.to_le_bytes());
     buffer.extend_from_slice(&json);
     buffer.extend_from_slice(&ipc::encode_body(&row).map_err(raise)?);

@@ -1,7 +1,7 @@
 //! What a comparison tells a scan about a column. The other operand is a constant, or the result of a subquery once that is known.
 
 use super::shards::column;
-use arrow::array::{Array, RecordBatch, RecordBatchOptions};
+use arrow::array::Array;
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::ScalarValue;
 use datafusion::common::tree_node::TreeNode;
@@ -82,7 +82,6 @@ pub(crate) fn constant(expr: &Arc<dyn PhysicalExpr>) -> Option<ScalarValue> {
     if is_volatile(expr) || !collect_columns(expr).is_empty() {
         return None;
     }
-    let options = RecordBatchOptions::new().with_row_count(Some(1));
-    let row = RecordBatch::try_new_with_options(Arc::new(Schema::empty()), vec![], &options).ok()?;
+    let row = proto::batch_of(Arc::new(Schema::empty()), vec![], 1).ok()?;
     ScalarValue::try_from_array(&expr.evaluate(&row).ok()?.into_array(1).ok()?, 0).ok()
 }

@@ -7,10 +7,7 @@ use crate::columns::dictionary::{is_coded, texts};
 use crate::columns::formula::Formula;
 use crate::joins::NONE;
 use crate::joins::definition::{Expr, JoinDef, LEFT, RIGHT};
-use arrow::array::{
-    Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array,
-    new_null_array,
-};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, RecordBatch, UInt32Array, new_null_array};
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::compute::concat_batches;
 use arrow::datatypes::{DataType, FieldRef, SchemaRef};
@@ -178,8 +175,7 @@ pub(crate) fn batch_of(
     columns: impl Iterator<Item = Result<ArrayRef>>,
     rows_count: usize,
 ) -> Result<RecordBatch> {
-    let options = RecordBatchOptions::new().with_row_count(Some(rows_count));
-    Ok(RecordBatch::try_new_with_options(Arc::clone(schema), columns.collect::<Result<_>>()?, &options)?)
+    Ok(proto::batch_of(Arc::clone(schema), columns.collect::<Result<_>>()?, rows_count)?)
 }
 
 /// For a moment there are two copies of the rows, of which one is not counted.

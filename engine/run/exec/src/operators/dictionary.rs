@@ -8,10 +8,7 @@ use super::substitute::SubstituteExec;
 use crate::bind::BoundScan;
 pub(super) use crate::columns::dictionary::{is_coded, is_each_once, is_same, texts};
 use aggregates::Kind;
-use arrow::array::{
-    Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array,
-    new_null_array,
-};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, RecordBatch, UInt32Array, new_null_array};
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::compute::{concat, take};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef, UInt32Type};
@@ -197,8 +194,7 @@ impl OfEntries {
 
     fn of(&self, texts: ArrayRef) -> Result<ArrayRef> {
         let rows = texts.len();
-        let options = RecordBatchOptions::new().with_row_count(Some(rows));
-        let batch = RecordBatch::try_new_with_options(Arc::clone(&self.alone), vec![texts], &options)?;
+        let batch = proto::batch_of(Arc::clone(&self.alone), vec![texts], rows)?;
         self.expr.evaluate(&batch)?.into_array(rows)
     }
 

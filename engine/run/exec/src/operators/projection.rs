@@ -6,7 +6,6 @@ use super::expressions::{has_kernels, prepared};
 use super::filter::sieve::Sieve;
 use super::steps::has_steps;
 use super::substitute::{Operator, Run, SubstituteExec};
-use arrow::array::{RecordBatch, RecordBatchOptions};
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::execution::SendableRecordBatchStream;
@@ -76,9 +75,8 @@ impl Operator for Projection {
         let batches = input.map(move |batch| {
             let (batch, _busy) = (batch?, run.metrics.elapsed_compute().timer());
             let columns = Copies::default().columns(&exprs, &batch)?;
-            let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
             run.metrics.record_output(batch.num_rows());
-            Ok(RecordBatch::try_new_with_options(Arc::clone(&run.schema), columns, &options)?)
+            Ok(proto::batch_of(Arc::clone(&run.schema), columns, batch.num_rows())?)
         });
         Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))
     }

@@ -10,7 +10,7 @@ pub mod placeholder;
 pub mod results;
 pub mod rows;
 
-use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, new_null_array};
+use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, TimeUnit};
 use bytes::Bytes;
 use datafusion::common::metadata::FieldMetadata;
@@ -193,8 +193,7 @@ pub fn decode(bytes: &Bytes) -> Result<Vec<Scalar>> {
 }
 
 fn row(field: Field, value: ArrayRef) -> Result<Bytes> {
-    let options = RecordBatchOptions::new().with_row_count(Some(1));
-    let row = RecordBatch::try_new_with_options(Arc::new(Schema::new(vec![field])), vec![value], &options)?;
+    let row = proto::batch_of(Arc::new(Schema::new(vec![field])), vec![value], 1)?;
     ipc::encode_body(&row).map_err(raise)
 }
 

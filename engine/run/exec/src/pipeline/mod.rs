@@ -20,7 +20,7 @@ use crate::parameter::Values;
 use crate::parameter::results::OwnResults;
 use crate::parameter::rows::RowsSlot;
 use crate::store::ChunkStore;
-use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
 use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::common::{Result, ScalarValue};
@@ -130,8 +130,7 @@ impl Chain {
         } else if plan.is::<RowsSlot>() {
             Source::Broadcast
         } else if plan.is::<PlaceholderRowExec>() {
-            let options = RecordBatchOptions::new().with_row_count(Some(1));
-            Source::Constant(RecordBatch::try_new_with_options(plan.schema(), Vec::new(), &options).ok()?)
+            Source::Constant(proto::batch_of(plan.schema(), Vec::new(), 1).ok()?)
         } else if plan.is::<HashJoinExec>() {
             Source::Join(Box::new(Join::of(plan, inputs.try_into().ok()?)?))
         } else if plan.is::<ScalarSubqueryExec>() {

@@ -5,7 +5,7 @@ use crate::fragment::scan::ChunkScan;
 use crate::joins::definition::Expr;
 use crate::operators::{in_turn, passed};
 use crate::parameter::{Values, with_values};
-use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use datafusion::common::Result;
 use datafusion::physical_expr::LexOrdering;
@@ -125,8 +125,7 @@ impl Progress<'_> {
             Kind::Sort(order) => parts(sort_batch(&batch, order, self.step.fetch)?),
             Kind::Unchanged => parts(batch),
         };
-        let options = RecordBatchOptions::new().with_row_count(Some(count));
-        let batch = RecordBatch::try_new_with_options(Arc::clone(&self.step.schema), columns, &options)?;
+        let batch = proto::batch_of(Arc::clone(&self.step.schema), columns, count)?;
         let skipped = self.skip.min(count);
         let kept = (count - skipped).min(self.step.fetch.map_or(usize::MAX, |fetch| fetch - self.rows_count));
         self.skip -= skipped;

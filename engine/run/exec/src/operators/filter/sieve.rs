@@ -7,7 +7,7 @@ use crate::operators::comparisons::vectorized;
 use crate::operators::dictionary::{is_coded, over_codes, texts};
 use crate::operators::expressions::prepared;
 use crate::operators::substitute::{Operator, Run, SubstituteExec};
-use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
+use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use arrow::compute::{concat_batches, filter_record_batch, prep_null_mask_filter};
 use arrow::datatypes::{DataType, FieldRef, SchemaRef};
 use datafusion::common::Result;
@@ -197,8 +197,7 @@ fn as_told(batch: RecordBatch, schema: &SchemaRef) -> Result<RecordBatch> {
             true => Ok(Arc::clone(column)),
             false => texts(column),
         });
-    let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-    Ok(RecordBatch::try_new_with_options(Arc::clone(schema), columns.collect::<Result<_>>()?, &options)?)
+    Ok(proto::batch_of(Arc::clone(schema), columns.collect::<Result<_>>()?, batch.num_rows())?)
 }
 
 impl fmt::Debug for SieveExec {

@@ -11,7 +11,7 @@ use crate::operators::buckets::{
 };
 use crate::operators::feed::Feed;
 use crate::operators::repeats::{guarded_probe, partners_max, row_bytes_max};
-use arrow::array::{Array, RecordBatch, RecordBatchOptions};
+use arrow::array::{Array, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use arrow::row::{RowConverter, SortField};
 use datafusion::common::{JoinType, NullEquality, Result};
@@ -105,8 +105,7 @@ impl Grace {
         let schema = Arc::clone(&self.schema);
         let conformed = move |batch: Result<RecordBatch>| -> Result<RecordBatch> {
             let (_, columns, rows_count) = batch?.into_parts();
-            let options = RecordBatchOptions::new().with_row_count(Some(rows_count));
-            Ok(RecordBatch::try_new_with_options(Arc::clone(&schema), columns, &options)?)
+            Ok(proto::batch_of(Arc::clone(&schema), columns, rows_count)?)
         };
         self.by_buckets(left, right, 0).map(conformed).boxed()
     }
