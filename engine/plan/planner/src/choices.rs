@@ -8,7 +8,7 @@ use crate::state::unsealed;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::{LogicalPlan, TableScan};
-use optimizer::subqueries::{needs_statistics, seal_subqueries};
+use optimizer::rewrites::subqueries::{needs_statistics, seal_subqueries};
 use parking_lot::Mutex;
 use std::sync::Arc;
 

@@ -13,7 +13,7 @@ use datafusion::execution::SessionState;
 use datafusion::logical_expr::LogicalPlan;
 use exec::operators::{conditions_in_turn, on_coordinator, runnable};
 use futures::future::BoxFuture;
-use optimizer::subqueries::{InnerPlans, TableOf};
+use optimizer::rewrites::subqueries::{InnerPlans, TableOf};
 use proto::Shortcut;
 use semantics::plans::Plan;
 use semantics::plans::class::{Classified, Property};

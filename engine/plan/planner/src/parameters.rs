@@ -7,7 +7,7 @@ use datafusion::logical_expr::expr::Placeholder;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use exec::parameter::placeholder::{opaque, renumbered, valued};
-use optimizer::subqueries::Apply;
+use optimizer::rewrites::subqueries::Apply;
 use std::collections::HashMap;
 use std::sync::Arc;
 

@@ -22,13 +22,14 @@ use exec::widening::{FirstRows, Widening, WideningExec};
 use functions::options::{QueryMemory, shortcuts};
 use futures::future::{BoxFuture, ready};
 use optimizer::cost::Estimator;
-use optimizer::sharing::Sharing;
-use optimizer::subqueries::with_buffers;
+use optimizer::rewrites::share_subplans::Sharing;
+use optimizer::rewrites::subqueries::with_buffers;
+use exec::parameter::placeholder::{opaque, parameter};
 use proto::Shortcut;
 use semantics::as_of::{self, with_own_nodes};
 use semantics::gapfill;
 use semantics::plans::Plan;
-use semantics::rules::order;
+use semantics::plans::in_order;
 use semantics::security::{self, without_barriers};
 use std::sync::Arc;
 
@@ -84,7 +85,7 @@ fn planned<'a>(plan: &'a LogicalPlan, session: &'a dyn Session, rewrites: Rewrit
     Box::pin(async move {
         let has_repeats = rewrites == Rewrites::WideningAndSharing
             && shortcuts(session.config_options()).allows(Shortcut::SharedSubplans)
-            && optimizer::sharing::has_repeats(plan, is_plain_scan);
+            && optimizer::rewrites::share_subplans::has_repeats(plan, is_plain_scan);
         let needs = Needs::of(plan, has_repeats, session)?;
         if let Some(needs) = &needs {
             needs.gather().await;
@@ -134,7 +135,7 @@ fn shared(plan: &LogicalPlan, session: &dyn Session) -> Result<Option<Sharing>> 
     let scans = |scan: &TableScan| estimate(scan, session, &scope);
     let estimator = Estimator::new(&scans);
     scope.shortcuts().try_attempt(Shortcut::SharedSubplans, || {
-        optimizer::sharing::shared(plan, is_plain_scan, &estimator, bytes_max)
+        optimizer::rewrites::share_subplans::shared(plan, is_plain_scan, &estimator, bytes_max)
     })
 }
 
@@ -192,7 +193,7 @@ impl ExtensionPlanner for OwnNodes {
             .or_else(|| prometheus::physical(node, inputs, context));
         match operator {
             Some(operator) => Box::pin(ready(operator.map(Some))),
-            None => optimizer::subqueries::physical(planner, node, inputs, session, &CutInnerPlans),
+            None => optimizer::rewrites::subqueries::physical(planner, node, inputs, session, &CutInnerPlans),
         }
     }
 }

@@ -3,9 +3,9 @@
 //! It has no file formats, no table factories and no object stores: no statement can reach a file or an address.
 
 use crate::physical_planner::OperatorPlanner;
-use crate::rules::guarded_joins::guarded_joins;
-use crate::rules::missed_order::{missed_order, with_missing_sorts};
-use crate::rules::union_in_turn::unions_in_turn;
+use optimizer::rewrites::effects::push_down_projections::guarded_joins;
+use optimizer::rewrites::order::replan_missed_order::{missed_order, with_missing_sorts};
+use optimizer::rewrites::effects::run_unions_in_turn::unions_in_turn;
 use crate::scans::provider::scanned_table;
 use aggregates::Kind;
 use chrono::DateTime;
@@ -21,16 +21,16 @@ use definitions::Settings;
 use functions::options::{QueryMemory, base_config, config};
 use functions::sequences::{SequenceAccess, Sequences};
 use optimizer::cost::choose_build_sides;
-use optimizer::subqueries::{JoinIsCheaper, Tables, lift_subqueries, seal_subqueries};
+use optimizer::rewrites::subqueries::{JoinIsCheaper, Tables, lift_subqueries, seal_subqueries};
 use proto::Shortcut;
 use semantics::gapfill::fill_gaps;
 use semantics::host::{Host, attach, keep_effects, place_calls};
-use semantics::plans::rule;
-use semantics::rules::bucket_ranges::bucket_ranges;
-use semantics::rules::equality::equal_values;
-use semantics::rules::optimizer::optimizer_rules;
-use semantics::rules::order::visible_order;
-use semantics::rules::windows::window_calls;
+use optimizer::rewrites::rule;
+use optimizer::rewrites::filters::add_bucket_ranges::bucket_ranges;
+use optimizer::rewrites::meaning::compare_by_keys::equal_values;
+use optimizer::rewrites::groups::group_distinct_values::optimizer_rules;
+use semantics::plans::in_order::visible_order;
+use optimizer::rewrites::meaning::wrap_window_calls::window_calls;
 use std::sync::{Arc, LazyLock};
 
 const LIFT_RULE: &str = "lift_subqueries";

@@ -18,7 +18,7 @@ use definitions::{ColumnDef, ColumnSource, TableDef};
 use functions::error::to_error;
 use functions::scalar_value::{append_scalar, parse_scalar};
 use proto::{Error, Result};
-use semantics::rules::assigned;
+use semantics::casts::assigned;
 use std::sync::Arc;
 use syntax::ast::{self, CastForm, Const, Expr, InsertStmt, OverridingKind, QualifiedName, TypeName};
 use tree::{Coercion, Constant, ExprKind};

@@ -1,7 +1,7 @@
 //! A function over a RANGE frame with a distance: `avg(v) OVER (ORDER BY time RANGE '7 days' PRECEDING)`.
 //!
 //! DataFusion counts days in UTC, rounds a distance to the type of the key, and loses its place at an infinite key. So it is
-//! given a wider frame (`semantics::rules::frames`), by which it only decides which rows to hold in memory. The frame that the function
+//! given a wider frame (`optimizer::rewrites::meaning::frames`), by which it only decides which rows to hold in memory. The frame that the function
 //! sees is found by `range_frame`.
 
 use super::frame_aggregate::FrameAggregate;

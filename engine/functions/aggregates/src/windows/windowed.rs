@@ -1,4 +1,4 @@
-//! Functions as they are called over a window. `semantics::rules::windows` wraps every such call in one of these.
+//! Functions as they are called over a window. `optimizer::rewrites::meaning::wrap_window_calls` wraps every such call in one of these.
 //!
 //! To save a sort, DataFusion would run a window backwards over rows that are sorted the other way. Then `array_agg` collects
 //! backwards, and a data node never learns that `lag` has to look ahead. A wrapped function cannot be reversed. It also holds

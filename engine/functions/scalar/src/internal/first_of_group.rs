@@ -1,8 +1,8 @@
 //! `first_of_group(relation, limit, directions, keys, …)` is true. In a filter of a data node it stands for one that leaves out rows
-//! which cannot be among the first of their group: see `planner::rules::ranked_rows`, which writes it, and `exec::operators`.
+//! which cannot be among the first of their group: see `optimizer::rewrites::first_rows::limit_ranks`, which writes it, and `exec::operators`.
 //!
 //! `nearest_matches(column, is_descending, limit)` is true as well. In the condition of a join it says that each row of the other side
-//! needs only its first matches in the order of `column`, with their ties: see `planner::rules::nearest`.
+//! needs only its first matches in the order of `column`, with their ties: see `optimizer::rewrites::first_rows::limit_matches`.
 
 use crate::scalar::{Function, Overload};
 use arrow::array::BooleanArray;

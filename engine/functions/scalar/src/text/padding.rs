@@ -16,7 +16,7 @@ use std::sync::Arc;
 const CHARACTER_BYTES_MAX: i64 = 4;
 const PADDED_BYTES_MAX: i64 = (1 << 30) - 5;
 
-/// A constant that is spread over rows as they are made, and not before; see `semantics::rules::constants`.
+/// A constant that is spread over rows as they are made, and not before; see `optimizer::rewrites::expressions::defer_long_constants`.
 pub const LONG_CONSTANT: &str = "long_constant";
 
 /// `without_blanks(text or array of texts)`.

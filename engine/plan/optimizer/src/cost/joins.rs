@@ -2,7 +2,7 @@
 //! the other. The cost follows what the cut and the scans will do: rows travel unless they are on the same nodes, and a few keys
 //! spare the other side most of its work.
 
-use crate::cost::build_sides::build_weight;
+use crate::rewrites::joins::choose_build_sides::build_weight;
 use crate::cost::formulas::{RANGE, ROWS_MAX, combinations, narrow_along};
 use datafusion::common::JoinType;
 use datafusion::logical_expr::Operator;

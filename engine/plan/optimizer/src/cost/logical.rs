@@ -2,7 +2,7 @@
 
 use crate::cost::formulas::{self, EQUALITY, PATTERN, RANGE, UNKNOWN_ROWS};
 use crate::cost::joins::{JoinInputs, Key, passing_share};
-use crate::subqueries::Apply;
+use crate::rewrites::subqueries::Apply;
 use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::utils::{grouping_set_to_exprlist, split_conjunction};

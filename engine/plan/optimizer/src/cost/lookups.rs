@@ -8,7 +8,7 @@ use datafusion::common::config::ConfigOptions;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::{Optimizer, OptimizerContext};
 use exec::fragment::estimate::Estimate;
-use semantics::rules::optimizer::optimizer_rules;
+use crate::rewrites::groups::group_distinct_values::optimizer_rules;
 use std::sync::Arc;
 
 const SCANNED_ROW_US: f64 = 0.015;

@@ -9,7 +9,7 @@ mod restricted;
 mod scope;
 
 pub use dependencies::Dependencies;
-pub use optimizer::catalog_lookups::{Allowed, CatalogTable, Effort, Key};
+pub use optimizer::rewrites::narrow_catalog_scans::{Allowed, CatalogTable, Effort, Key};
 pub(crate) use relations::session_catalog;
 pub use relations::{Aggregates, Nodes, QueryContext, Relation, Relations};
 pub use restricted::Restricted;

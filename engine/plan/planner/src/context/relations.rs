@@ -10,7 +10,7 @@ use definitions::continuous::ContinuousDef;
 use definitions::measurement::Measurements;
 use definitions::{Settings, SharedMap, TableChunks, TableDef};
 use functions::sequences::Sequences;
-use optimizer::catalog_lookups::CatalogTable;
+use optimizer::rewrites::narrow_catalog_scans::CatalogTable;
 use proto::{
     CommitSeq, NodeAddress, NodeName, NodeQueries, OwnChanges, QueryId, Result, ScanWindow, TableId, TimeRanges,
 };

@@ -12,7 +12,7 @@ use super::collected::unnested;
 use super::grouping::{Grouping, SOURCE, Step, paired, replaced};
 use super::layout::Layout;
 use super::matching::Match;
-use super::rewriter::{Freshness, Rewriter};
+use super::answer_from_aggregates::{Freshness, Rewriter};
 use crate::context::Relation;
 use crate::scans::provider::HypertableProvider;
 use crate::scans::references::{name_of, reference};

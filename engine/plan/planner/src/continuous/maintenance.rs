@@ -3,7 +3,7 @@
 use super::answer::{grouped, numbered};
 use super::derivation::derive_in;
 use super::layout::Layout;
-use super::rewriter::Rewriter;
+use super::answer_from_aggregates::Rewriter;
 use super::series::Series;
 use crate::context::Scope;
 use crate::scans::provider::HypertableProvider;
@@ -13,7 +13,7 @@ use datafusion::execution::SessionState;
 use datafusion::logical_expr::{LogicalPlan, ident};
 use definitions::continuous::ContinuousDef;
 use functions::scalar::cast_to;
-use optimizer::subqueries::seal_subqueries;
+use optimizer::rewrites::subqueries::seal_subqueries;
 use proto::{ChunkId, TimeRanges};
 use semantics::continuous::{in_ranges, span_start};
 use semantics::plans::{filtered, projected};

@@ -10,7 +10,7 @@ use exec::parameter::placeholder::with_values;
 use functions::scalar::cast_to;
 use proto::TimeRanges;
 use semantics::continuous::{bucket_of, bucket_of_truncation, compared_times, time_in_bucket};
-use semantics::rules::signed_zeros::may_show_sign;
+use optimizer::rewrites::meaning::equate_signed_zeros::may_show_sign;
 
 pub(super) struct Match {
     /// The grouping's `source_keys`, each with the same over the partials.

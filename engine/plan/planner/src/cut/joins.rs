@@ -14,7 +14,7 @@ use crate::exchange::broadcast::SentRows;
 use crate::exchange::build_side::{BYTES_MAX, CollectedExec, Seen};
 use crate::exchange::runtime_filter::{traced, traced_into_sides};
 use crate::exchange::runtime_inputs::{KeyFilter, Matching, Outcome, whole};
-use crate::join::{Join, SENT_ROWS_MAX, Side};
+use optimizer::join::{Join, SENT_ROWS_MAX, Side};
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::physical_expr_common::physical_expr::is_volatile;

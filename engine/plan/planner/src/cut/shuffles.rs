@@ -6,7 +6,7 @@ use super::placement::{Piece, cannot_travel};
 use crate::exchange::build_side::CollectedExec;
 use crate::exchange::remote::{Fragment, RemoteExec};
 use crate::exchange::shuffle::ExchangeInput;
-use crate::join::{Join, Side};
+use optimizer::join::{Join, Side};
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::physical_expr::PhysicalExpr;

@@ -12,7 +12,7 @@ use datafusion::execution::TaskContext;
 use datafusion::logical_expr::LogicalPlan;
 use exec::widening::{Attempt, AttemptPlanner, SLICES_RATIO_MIN, WideningExec};
 use futures::future::BoxFuture;
-use optimizer::subqueries::ApplyExec;
+use optimizer::rewrites::subqueries::ApplyExec;
 use semantics::plans::{Plan, any_node};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

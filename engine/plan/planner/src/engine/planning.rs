@@ -403,7 +403,7 @@ fn configured(mut config: SessionConfig, scope: &Arc<Scope>) -> SessionConfig {
     // Streams share the hash table of a side that may be broadcast, so that the other side need not be spread by hash.
     // The fewer streams wait for one to build it, the larger it may be.
     let factor = (8 / options.execution.target_partitions).max(1);
-    options.optimizer.hash_join_single_partition_threshold_rows = crate::join::SENT_ROWS_MAX * factor;
+    options.optimizer.hash_join_single_partition_threshold_rows = optimizer::join::SENT_ROWS_MAX * factor;
     // They are filled in while the plan runs, in one process.
     options.optimizer.enable_dynamic_filter_pushdown = false;
     options.optimizer.enable_topk_dynamic_filter_pushdown = false;

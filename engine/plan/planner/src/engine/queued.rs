@@ -8,7 +8,7 @@ use datafusion::common::ScalarValue;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::Expr;
 use futures::{StreamExt, stream};
-use optimizer::subqueries::ApplyExec;
+use optimizer::rewrites::subqueries::ApplyExec;
 use proto::{Error, Result};
 use resources::queue::{Profile, Query};
 use resources::workers::Rows;

@@ -3,7 +3,7 @@
 use crate::cut::makes_call;
 use crate::prometheus::PromqlExec;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
-use optimizer::subqueries::ApplyExec;
+use optimizer::rewrites::subqueries::ApplyExec;
 use resources::cooperative::is_row_by_row;
 use semantics::host::HostFunction;
 use semantics::plans::Plan;

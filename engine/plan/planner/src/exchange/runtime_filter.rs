@@ -5,7 +5,7 @@ use super::broadcast::SentRows;
 use super::build_side::CollectedExec;
 use super::remote::RemoteExec;
 use super::shuffle::ExchangeInput;
-use crate::join::{Join, Side};
+use optimizer::join::{Join, Side};
 use arrow::array::ArrayRef;
 use datafusion::common::JoinType;
 use datafusion::physical_expr::PhysicalExpr;

@@ -27,7 +27,7 @@ use exec::fragment::shuffled_rows::ShuffledRows;
 use exec::operators::JoinDef;
 use exec::shuffle::SpoolScan;
 use exec::widening::WideningExec;
-use optimizer::subqueries::{ApplyExec, OuterRowExec};
+use optimizer::rewrites::subqueries::{ApplyExec, OuterRowExec};
 use proto::{PredicateKind, ScanTotals, Shortcut, Shortcuts};
 use semantics::continuous::ranges_of;
 use semantics::plans::class::{Classified, Property};

@@ -1,7 +1,7 @@
 //! A generic plan: an optimized logical plan with parameters, and all that must be the same for another run to use it.
 
 use super::constants::{Constant, Evaluator, Keys, is_stable_call, lift, released};
-use super::join_conditions::across_joins;
+use optimizer::rewrites::filters::infer_join_conditions::across_joins;
 use super::template::{Template, locks_row};
 use crate::choices::{self, Choice};
 use crate::context::{Dependencies, Scope};
@@ -15,11 +15,11 @@ use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::Optimizer;
 use definitions::{Settings, SettingsKey, Stage};
 use functions::error::raise;
-use optimizer::subqueries::Apply;
+use optimizer::rewrites::subqueries::Apply;
 use parking_lot::Mutex;
 use proto::{Error, Shortcut};
 use semantics::host::{self, HostFunction};
-use semantics::plans::rule::around;
+use optimizer::rewrites::rule::around;
 use semantics::plans::{any_expr, any_node};
 use std::sync::Arc;
 

@@ -12,7 +12,7 @@ use crate::exchange::build_side::CollectedExec;
 use crate::exchange::remote::RemoteExec;
 use crate::exchange::rerun::Rerun;
 use crate::exchange::small_query::{Forecast, Load};
-use crate::join::Join;
+use optimizer::join::Join;
 use crate::parameters::first_equals;
 use crate::scans::provider::Located;
 use crate::scans::rows_scan::{CatalogRows, RowsScan};

@@ -7,7 +7,7 @@ use datafusion::logical_expr::execution_props::ExecutionProps;
 use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext;
 use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalNode, UserDefinedLogicalNodeCore};
 use datafusion::physical_expr::create_physical_expr;
-use optimizer::subqueries::PROMQL_NODE;
+use optimizer::rewrites::subqueries::PROMQL_NODE;
 use samples::{Mode, SeriesExec, parts_schema, points_schema};
 use semantics::plans::Plan;
 use semantics::{incomparable, node_methods};

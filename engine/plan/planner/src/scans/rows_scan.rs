@@ -18,7 +18,7 @@ use datafusion::physical_plan::{ExecutionPlan, PlanProperties, SendableRecordBat
 use exec::fragment::scan::{RelationName, scan_properties};
 use functions::error::raise;
 use futures::StreamExt;
-use optimizer::catalog_lookups::Graph;
+use optimizer::rewrites::narrow_catalog_scans::Graph;
 use proto::Error;
 use resources::Spool;
 use semantics::plans::Plan;
@@ -40,7 +40,7 @@ impl CatalogRows {
         scope: &Scope,
         options: &ConfigOptions,
     ) -> Result<CatalogRows> {
-        let rows = optimizer::catalog_lookups::read(&graph, values, options, |name| match scope.relation(name) {
+        let rows = optimizer::rewrites::narrow_catalog_scans::read(&graph, values, options, |name| match scope.relation(name) {
             Some(Relation::Catalog(table)) => Ok(table),
             _ => Err(changed()),
         })?;

@@ -13,7 +13,7 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, TableScan};
 use exec::fragment::estimate::Estimate;
 use optimizer::cost::{Demand, Freshness, partition_keys};
-use optimizer::subqueries::unique_keys;
+use optimizer::rewrites::subqueries::unique_keys;
 use proto::NodeName;
 use semantics::plans::any_node;
 use std::collections::{BTreeMap, HashSet};
@@ -83,7 +83,7 @@ impl Needs {
 
 /// By the statistics that were gathered.
 pub(crate) fn estimate(scan: &TableScan, session: &dyn Session, scope: &Scope) -> Option<Estimate> {
-    if let Some(shared) = optimizer::sharing::estimate(scan) {
+    if let Some(shared) = optimizer::rewrites::share_subplans::estimate(scan) {
         return Some(shared);
     }
     let template = TemplateValues::of(session);

@@ -6,7 +6,7 @@
 //! It stands in the logical and in the physical plan while they are optimized, and never runs.
 
 use crate::plans::Plan;
-use crate::rules::effects::{may_with_sources, plan_may};
+use crate::plans::effects::{may_with_sources, plan_may};
 use crate::{classify, display_by_name, node_methods, operator_methods};
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchemaRef, Result};

@@ -17,7 +17,7 @@ use functions::scalar::{session_zone, type_name};
 use functions::types::{Class, NUMERIC, as_decimal, as_records, class, is_plain_text};
 use functions::{RECORD_INPUT, json, raise, unreadable_record};
 use proto::{Error, SqlState};
-use semantics::rules::casts::differs_from_arrow;
+use semantics::casts::differs_from_arrow;
 use std::sync::Arc;
 use tree::Coercion;
 use types::range::RangeType;

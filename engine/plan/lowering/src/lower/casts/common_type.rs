@@ -10,7 +10,7 @@ use datafusion::common::{Result, ScalarValue};
 use functions::casts::cast::convert_scalar;
 use functions::keys::comparison::{Key, NUMERIC_KEY};
 use functions::types::{Class, NUMERIC, as_decimal, as_records, class, is_exact};
-use semantics::rules::numerics::common_decimal;
+use semantics::numerics::common_decimal;
 use types::numeric::Numbers;
 use types::{PgType, Zone};
 

@@ -17,7 +17,7 @@ use functions::effects::Rewrite;
 use functions::internal::subquery::ARRAY_OF_ROWS;
 use functions::{call, raise};
 use proto::Error;
-use semantics::rules::effects::plan_may;
+use semantics::plans::effects::plan_may;
 use std::sync::Arc;
 use tree::signatures::{Argument, CallForm, resolve_function};
 use tree::{Comparison, SubqueryKind};
@@ -43,7 +43,7 @@ pub(crate) fn value(subquery: &tree::Subquery, context: &Context) -> Result<Valu
     Value::new(expr, context.schema())
 }
 
-/// `array_agg` of the one column. The analyzer keeps the order that it sees (`semantics::rules::order`).
+/// `array_agg` of the one column. The analyzer keeps the order that it sees (`semantics::plans::in_order`).
 fn collected(plan: LogicalPlan, column: &tree::Column, context: &Context) -> Result<LogicalPlan> {
     let resolved =
         resolve_function(Kind::ArrayAgg.name(), &[Argument { name: None, ty: &column.ty }], CallForm::default());

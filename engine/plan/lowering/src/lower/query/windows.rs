@@ -1,5 +1,5 @@
-//! Calls over windows, and their frames. The analyzer wraps each call later (`semantics::rules::windows`), and finds the rows of a
-//! RANGE frame with a distance (`semantics::rules::frames`).
+//! Calls over windows, and their frames. The analyzer wraps each call later (`optimizer::rewrites::meaning::wrap_window_calls`), and finds the rows of a
+//! RANGE frame with a distance (`optimizer::rewrites::meaning::frames`).
 
 use super::aggregates::{
     Accumulation, Finish, Lowered, accumulation, null_treatment, require_constants, result_of, sort_key,
@@ -199,7 +199,7 @@ fn frame(frame: &tree::Frame, context: &Context) -> Result<WindowFrame> {
     Ok(WindowFrame::new_bounds(units, start, end))
 }
 
-/// A count of rows or groups. For RANGE it is an interval or the text of a number, which `semantics::rules::frames` checks.
+/// A count of rows or groups. For RANGE it is an interval or the text of a number, which `optimizer::rewrites::meaning::frames` checks.
 fn offset(expr: &tree::Expr, units: FrameUnits, side: &str, context: &Context) -> Result<ScalarValue> {
     let value = match value_in_this_run(expr, context)? {
         RunValue::Known(value) => value,

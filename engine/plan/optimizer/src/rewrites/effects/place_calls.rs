@@ -1,0 +1,184 @@
+//! Two analyzer rules for plans that call the session or use sequences. They leave all other plans as they are.
+
+use semantics::host::function::{HostFunction, calls, calls_session, is_called};
+use semantics::plans::{any_expr, any_node};
+use semantics::plans::in_order::in_order;
+use arrow::array::BooleanArray;
+use arrow::datatypes::{DataType, Field};
+use datafusion::common::config::ConfigOptions;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::{Column, DFSchema, Result, ScalarValue};
+use datafusion::logical_expr::{
+    Case, Expr, Filter, LogicalPlan, LogicalPlanBuilder, Operator, Projection, ScalarUDF, Values, Volatility, ident,
+    lit, scalar_subquery,
+};
+use functions::internal::column_type::typed_like;
+use functions::scalar::{Function, Overload};
+use functions::sequences::is_of_sequences;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+/// Moves calls to where they are made as often as they should be. It comes before sub-queries are lifted.
+pub fn place_calls(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+    if !has_call(&plan, needs_turn) {
+        return Ok(plan);
+    }
+    let placed = plan.transform_up_with_subqueries(|node| match node {
+        LogicalPlan::Filter(_) => node.map_expressions(hoisted),
+        LogicalPlan::Values(values) if values.values.iter().flatten().any(needs_turn) => {
+            computed_by_row(values).map(Transformed::yes)
+        }
+        node => Ok(Transformed::no(node)),
+    });
+    placed.data()
+}
+
+/// Keeps calls with effects, and their order. It comes after sorts have been moved below such calls.
+pub fn keep_effects(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+    if !has_call(&plan, must_be_computed) {
+        return Ok(plan);
+    }
+    let needs_order = has_call(&plan, |expr| calls(expr, changes_session));
+    let ordered = plan.transform_up_with_subqueries(|node| match node {
+        LogicalPlan::Projection(projection) if needs_order => in_turn(projection).map(Transformed::yes),
+        node => Ok(Transformed::no(node)),
+    });
+    // Only the columns of a query in FROM can go unread.
+    let unread = ordered.data()?.transform_down_with_subqueries(|node| match node {
+        LogicalPlan::SubqueryAlias(_) => {
+            Ok(Transformed::new(node.transform_up(kept).data()?, true, TreeNodeRecursion::Jump))
+        }
+        node => Ok(Transformed::no(node)),
+    });
+    // The rows that OFFSET skips are computed too.
+    let skipped = unread.data()?.transform_up_with_subqueries(|node| match &node {
+        LogicalPlan::Limit(limit) if limit.skip.is_some() && limit.fetch.is_some() => node.map_children(kept),
+        _ => Ok(Transformed::no(node)),
+    });
+    skipped.data()
+}
+
+fn changes_session(function: &HostFunction) -> bool {
+    function.needs_session() && function.has_effects()
+}
+
+fn uses_sequence(expr: &Expr) -> bool {
+    let found = expr.exists(|part| Ok(matches!(part, Expr::ScalarFunction(call) if is_of_sequences(call.name()))));
+    found.unwrap_or(false)
+}
+
+/// Whether it must not be computed while the statement is planned.
+fn needs_turn(expr: &Expr) -> bool {
+    uses_sequence(expr) || calls_session(expr)
+}
+
+fn must_be_computed(expr: &Expr) -> bool {
+    uses_sequence(expr) || calls(expr, changes_session)
+}
+
+fn has_call(plan: &LogicalPlan, is_one: fn(&Expr) -> bool) -> bool {
+    any_node(plan, |node| any_expr(node, is_one))
+}
+
+/// The condition with a sub-query for each stable call that reads no row, unless the call may not be needed.
+fn hoisted(condition: Expr) -> Result<Transformed<Expr>> {
+    condition.transform_down(|part| {
+        let is_conditional = match &part {
+            Expr::Case(_) => true,
+            Expr::BinaryExpr(binary) => binary.op == Operator::Or,
+            Expr::ScalarFunction(call) => call.func.short_circuits(),
+            _ => false,
+        };
+        if is_conditional {
+            return Ok(Transformed::new(part, false, TreeNodeRecursion::Jump));
+        }
+        if !HostFunction::called_by(&part).is_some_and(HostFunction::needs_session) || part.exists(varies)? {
+            return Ok(Transformed::no(part));
+        }
+        let once = LogicalPlanBuilder::empty(true).project([part])?.build()?;
+        Ok(Transformed::new(scalar_subquery(Arc::new(once)), true, TreeNodeRecursion::Jump))
+    })
+}
+
+/// Whether this part of an expression may differ from row to row.
+fn varies(part: &Expr) -> Result<bool> {
+    Ok(match part {
+        Expr::ScalarFunction(call) => match HostFunction::of(&call.func) {
+            Some(function) => function.has_effects(),
+            None => call.func.signature().volatility == Volatility::Volatile,
+        },
+        Expr::Literal(..) | Expr::Placeholder(_) | Expr::Cast(_) | Expr::BinaryExpr(_) | Expr::Negative(_) => false,
+        _ => true,
+    })
+}
+
+/// DataFusion computes VALUES while it plans, column by column. So a projection computes the cells that call the host or use
+/// sequences. Each row tells by a number which one it wants. Equal cells share a call, so the DEFAULTs of a serial column take only one.
+fn computed_by_row(values: Values) -> Result<LogicalPlan> {
+    let Values { schema, values: mut rows } = values;
+    let mut fields: Vec<_> = schema.fields().iter().map(|field| field.as_ref().clone().with_nullable(true)).collect();
+    let mut exprs = Vec::with_capacity(fields.len());
+    let is_moved = |cell: &Expr| uses_sequence(cell) || is_called(cell);
+    for (position, field) in schema.fields().iter().enumerate() {
+        let mut cells = vec![ident(field.name())];
+        if !rows.iter().any(|row| is_moved(&row[position])) {
+            exprs.append(&mut cells);
+            continue;
+        }
+        let null = Expr::Literal(ScalarValue::try_from(field.data_type())?, None);
+        for row in &mut rows {
+            let cell = is_moved(&row[position]).then(|| std::mem::replace(&mut row[position], null.clone()));
+            let is_computed = cell.is_some();
+            cells.extend(cell.filter(|cell| cells.last() != Some(cell)));
+            row.push(lit(if is_computed { cells.len() as u64 - 1 } else { 0 }));
+        }
+        let number = format!("\u{2063}cell{position}");
+        exprs.push(typed_like(chosen(&ident(&number), &cells), field).alias(field.name()));
+        fields.push(Field::new(number, DataType::UInt64, false));
+    }
+    let schema = Arc::new(DFSchema::from_unqualified_fields(fields.into(), HashMap::new())?);
+    let numbered = LogicalPlan::Values(Values { schema, values: rows });
+    Projection::try_new(exprs, Arc::new(numbered)).map(LogicalPlan::Projection)
+}
+
+/// The cell at the position `number`. CASE tries its branches one by one, so there are two levels of them.
+fn chosen(number: &Expr, cells: &[Expr]) -> Expr {
+    let case = |operand: Expr, results: Vec<Expr>| {
+        let branches = (0_u64..).zip(results).map(|(at, result)| (Box::new(lit(at)), Box::new(result)));
+        Expr::Case(Case::new(Some(Box::new(operand)), branches.collect(), None))
+    };
+    let width = cells.len().isqrt() + 1;
+    let groups = cells.chunks(width).map(|group| case(number.clone() % lit(width as u64), group.to_vec()));
+    case(number.clone() / lit(width as u64), groups.collect())
+}
+
+/// A select list sees the settings that the calls before it have changed. If it has effects itself, it reads one stream.
+fn in_turn(projection: Projection) -> Result<LogicalPlan> {
+    let Projection { expr, mut input, schema, .. } = projection;
+    let unfolded = |part: Expr| match (HostFunction::called_by(&part).map(HostFunction::unfolded), part) {
+        (Some(function), Expr::ScalarFunction(call)) => Ok(Transformed::yes(ScalarUDF::from(function).call(call.args))),
+        (_, part) => Ok(Transformed::no(part)),
+    };
+    let exprs = expr.into_iter().map(|expr| expr.transform_up(unfolded).data()).collect::<Result<Vec<_>>>()?;
+    if exprs.iter().any(|expr| calls(expr, changes_session)) && !matches!(*input, LogicalPlan::EmptyRelation(_)) {
+        input = Arc::new(in_order(Arc::unwrap_or_clone(input)));
+    }
+    Projection::try_new_with_schema(exprs, input, schema).map(LogicalPlan::Projection)
+}
+
+/// The optimizer drops the columns that nobody reads. So a filter that passes all rows reads those with effects.
+fn kept(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let LogicalPlan::Projection(projection) = &node else { return Ok(Transformed::no(node)) };
+    let columns = projection.expr.iter().zip(projection.schema.columns());
+    let columns: Vec<Column> = columns.filter(|(expr, _)| must_be_computed(expr)).map(|(_, it)| it).collect();
+    if columns.is_empty() {
+        return Ok(Transformed::no(node));
+    }
+    let computed = Function::new(
+        "computed",
+        |types| Some(Overload::new(types, DataType::Boolean)),
+        |call| Ok(Arc::new(BooleanArray::from(vec![true; call.rows]))),
+    );
+    let condition = computed.volatile().udf().call(columns.into_iter().map(Expr::Column).collect());
+    Ok(Transformed::yes(LogicalPlan::Filter(Filter::try_new(condition, Arc::new(node))?)))
+}

@@ -1,0 +1,78 @@
+//! `WHERE time > (SELECT …)`. A runtime filter excludes chunks only after the plan has listed them all. So with many chunks, the
+//! bounds are computed first, and become parameters of the rest.
+
+use crate::rewrites::first_rows::guess_first_rows::{NewParameter, Sources, is_apply};
+use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::{DFSchema, Result};
+use datafusion::logical_expr::utils::split_conjunction;
+use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Operator, TableScan};
+use exec::widening::{Enough, Widening};
+use semantics::plans::{any_node, projected};
+use std::sync::Arc;
+
+/// Fewer are listed sooner than a second plan is made. Tests cross the limit with few.
+const SLICES_MIN: usize = if cfg!(debug_assertions) { 16 } else { 128 };
+
+pub(super) fn computed_first(
+    plan: &LogicalPlan,
+    sources: &dyn Sources,
+    parameter: &NewParameter<'_>,
+) -> Result<Option<LogicalPlan>> {
+    let mut bounds = Vec::new();
+    plan.apply(|node| {
+        if let LogicalPlan::Filter(filter) = node
+            && let LogicalPlan::TableScan(scan) = filter.input.as_ref()
+        {
+            bounds.extend(split_conjunction(&filter.predicate).into_iter().filter_map(|it| bound(it, scan, sources)));
+        }
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    if bounds.is_empty() {
+        return Ok(None);
+    }
+    let replaced = |part: Expr| -> Result<Transformed<Expr>> {
+        let Some(at) = bounds.iter().position(|bound| **bound == part) else { return Ok(Transformed::no(part)) };
+        let field = Arc::unwrap_or_clone(part.to_field(&DFSchema::empty())?.1);
+        parameter(at, Arc::new(field.with_nullable(false))).map(Transformed::yes)
+    };
+    let rest = plan.clone().transform_up(|node| match node {
+        LogicalPlan::Filter(_) => node.map_expressions(|expr| expr.transform_down(replaced)).map(with_scan_told),
+        _ => Ok(Transformed::no(node)),
+    })?;
+    // The optimizer may have copied a subquery, and a second run of it might give another result.
+    let may_have_copy = |node: &LogicalPlan| match node {
+        LogicalPlan::Extension(own) => own.node.as_any().is::<Widening>() || is_apply(node),
+        _ => matches!(node, LogicalPlan::Subquery(_)),
+    };
+    if any_node(&rest.data, may_have_copy) || !sources.may_repeat(&rest.data) {
+        return Ok(None);
+    }
+    let columns = bounds.into_iter().enumerate().map(|(at, bound)| bound.clone().alias(format!("bound{at}")));
+    let first = projected(LogicalPlanBuilder::empty(true).build()?, columns.collect())?;
+    Ok(Some(Widening { guesses: vec![first, rest.data], plain: plan.clone(), enough: Enough::Parameters }.node()))
+}
+
+/// The optimizer tells a scan no condition with a subquery.
+fn with_scan_told(mut filter: Transformed<LogicalPlan>) -> Transformed<LogicalPlan> {
+    if let (true, LogicalPlan::Filter(filter)) = (filter.transformed, &mut filter.data)
+        && let LogicalPlan::TableScan(scan) = Arc::make_mut(&mut filter.input)
+    {
+        scan.filters = split_conjunction(&filter.predicate).into_iter().cloned().collect();
+    }
+    filter
+}
+
+/// What the condition compares the table's time with, if that has a subquery and may be computed twice.
+fn bound<'a>(condition: &'a Expr, scan: &TableScan, sources: &dyn Sources) -> Option<&'a Expr> {
+    use Operator::{Eq, Gt, GtEq, Lt, LtEq};
+    let Expr::BinaryExpr(BinaryExpr { left, op: Eq | Gt | GtEq | Lt | LtEq, right }) = condition else { return None };
+    let ((Expr::Column(time), bound) | (bound, Expr::Column(time))) = (left.as_ref(), right.as_ref()) else {
+        return None;
+    };
+    let is_obstacle = |part: &Expr| match part {
+        Expr::ScalarSubquery(inner) => !sources.may_repeat(&inner.subquery),
+        _ => matches!(part, Expr::Column(_)) || part.is_volatile_node(),
+    };
+    let is_fit = bound.contains_scalar_subquery() && matches!(bound.exists(|part| Ok(is_obstacle(part))), Ok(false));
+    (is_fit && sources.slices_count(scan, &time.name)? >= SLICES_MIN).then_some(bound)
+}

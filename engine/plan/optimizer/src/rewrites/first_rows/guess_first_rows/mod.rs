@@ -1,0 +1,135 @@
+//! Finds the parts of an optimized plan that need only the beginning of their input, and gives them guesses (`exec::widening`).
+//!
+//! | Query | First guess | Module |
+//! |---|---|---|
+//! | The first n rows or buckets by time; `min`, `max`, `first` and `last` by time | One time slice | `slices` |
+//! | The first n rows of a join, in the order of one side | 2 n rows of that side, or more if few are expected to match | `rows` |
+//! | n rows with `SKIP LOCKED` | n + 8 rows | `rows` |
+//! | n rows `WITH TIES` | 2 n + 8 rows | `rows` |
+//! | A time that is compared with a subquery | None: the subquery runs before the rest is planned | `time_bounds` |
+
+mod rows;
+mod slices;
+mod time_bounds;
+
+use crate::cost::logical::{Estimator, Scans};
+use crate::rewrites::subqueries::Apply;
+use arrow::datatypes::FieldRef;
+use datafusion::common::Result;
+use datafusion::common::tree_node::Transformed;
+use datafusion::logical_expr::{Expr, LogicalPlan, Sort, TableScan};
+use definitions::Slices;
+use exec::widening::{GROWTH, Widening};
+use semantics::plans::any_node;
+use semantics::security::is_barrier;
+use std::sync::Arc;
+
+/// No larger limit gets guesses, and no guess has more rows. The coordinator holds them in memory.
+const ROWS_MAX: usize = 20_000;
+
+/// What only the planner knows.
+pub trait Sources {
+    /// Whether the plan may run several times, and by itself.
+    fn may_repeat(&self, plan: &LogicalPlan) -> bool;
+
+    /// Whether the table is a plain one, and its sealed rows are in the order of this column.
+    fn is_sorted_by(&self, scan: &TableScan, column: &str) -> bool;
+
+    /// How many time slices the table has, if this column is its time. Range partitions count as slices of their key.
+    fn slices_count(&self, scan: &TableScan, column: &str) -> Option<usize>;
+
+    fn sliced(&self, scan: TableScan, slices: Slices) -> TableScan;
+
+    fn is_in_utc(&self) -> bool;
+}
+
+/// Makes a parameter, given its position after those that the plan has.
+pub type NewParameter<'a> = dyn Fn(usize, FieldRef) -> Result<Expr> + 'a;
+
+/// The plan with guesses, if any part of it gets some.
+///
+/// # Errors
+/// None that a valid plan would cause.
+pub fn widened(
+    plan: &LogicalPlan,
+    sources: &dyn Sources,
+    scans: &Scans<'_>,
+    parameter: &NewParameter<'_>,
+) -> Result<Option<LogicalPlan>> {
+    let may_apply = |node: &LogicalPlan| match node {
+        LogicalPlan::Sort(sort) => sort.fetch.is_some(),
+        LogicalPlan::Aggregate(aggregate) => aggregate.group_expr.is_empty(),
+        _ => matches!(node, LogicalPlan::Window(_) | LogicalPlan::Subquery(_)),
+    };
+    if !any_node(plan, may_apply) {
+        return Ok(None);
+    }
+    let new = Guesser { sources, estimator: Estimator::new(scans) }.everywhere(plan.clone())?;
+    Ok(time_bounds::computed_first(&new.data, sources, parameter)?.or(new.transformed.then_some(new.data)))
+}
+
+struct Guesser<'a> {
+    sources: &'a dyn Sources,
+    estimator: Estimator<'a>,
+}
+
+impl Guesser<'_> {
+    fn everywhere(&self, plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+        plan.transform_down_with_subqueries(|node| {
+            let new = match &node {
+                LogicalPlan::Sort(sort) => self.of_sort(sort)?,
+                LogicalPlan::Aggregate(aggregate) => self.ends_of_time(aggregate)?,
+                LogicalPlan::Filter(filter) if matches!(*filter.input, LogicalPlan::Window(_)) => {
+                    self.first_ranks(filter)?
+                }
+                LogicalPlan::Filter(filter) if rows::skips_locked_rows(&filter.predicate) => {
+                    self.unlocked_rows(filter)?
+                }
+                _ => None,
+            };
+            Ok(new.filter(|_| self.may_repeat_input(&node)).map_or(Transformed::no(node), Transformed::yes))
+        })
+    }
+
+    /// The condition that takes the locks stays above the guesses.
+    fn may_repeat_input(&self, node: &LogicalPlan) -> bool {
+        self.sources.may_repeat(if let LogicalPlan::Filter(filter) = node { &filter.input } else { node })
+    }
+
+    /// The sort also stays above its guesses, for whoever relies on its order.
+    fn of_sort(&self, sort: &Sort) -> Result<Option<LogicalPlan>> {
+        let Some(count) = sort.fetch.filter(|count| (1..=ROWS_MAX).contains(count)) else { return Ok(None) };
+        let widening = match self.first_in_time(sort, count)? {
+            None => self.first_of_join(sort, count)?,
+            found => found,
+        };
+        let input = widening.filter(|widening| !widening.guesses.is_empty()).map(Widening::node);
+        Ok(input.map(|input| LogicalPlan::Sort(Sort { input: Arc::new(input), ..sort.clone() })))
+    }
+}
+
+fn growing(first: usize) -> impl Iterator<Item = usize> {
+    std::iter::successors(Some(first), |guess| guess.checked_mul(GROWTH))
+}
+
+/// Whether the node adds the results of a subquery to each row of its only input.
+fn is_apply(node: &LogicalPlan) -> bool {
+    Apply::of(node).is_some_and(|apply| apply.is_sealed)
+}
+
+/// The input of a node that treats each row by itself, and adds none.
+fn row_wise_input(node: &LogicalPlan) -> Option<&LogicalPlan> {
+    match node {
+        LogicalPlan::Filter(_) | LogicalPlan::Projection(_) | LogicalPlan::SubqueryAlias(_) => node.inputs().pop(),
+        LogicalPlan::Extension(own) if is_barrier(own.node.as_ref()) => node.inputs().pop(),
+        _ => None,
+    }
+}
+
+/// The position of the column of `input` that `expr` is.
+fn position(expr: &Expr, input: &LogicalPlan) -> Option<usize> {
+    match expr {
+        Expr::Alias(alias) => position(&alias.expr, input),
+        _ => input.schema().maybe_index_of_column(expr.try_as_col()?),
+    }
+}

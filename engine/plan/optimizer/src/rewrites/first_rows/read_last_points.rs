@@ -1,0 +1,242 @@
+//! Last points: an aggregation that takes one row of each group, the one with the largest time, needs no other rows. Such
+//! are `DISTINCT ON (k) … ORDER BY k, time DESC`, `last(v, time) … GROUP BY k` and `max(time) … GROUP BY k`. Their
+//! scans are told, and the plan stays as it is: a store that keeps the last row of each series hands out these alone,
+//! any other hands out all. The same goes for rows that are joined to such an aggregation by its groups and the time it
+//! found: `(k, time) IN (SELECT k, max(time) … GROUP BY k)`. Aggregations that take the row with the smallest time are told likewise.
+
+use planner::exchange::runtime_filter::{Traced, traced};
+use crate::join::{Join, Side};
+use aggregates::Kind;
+use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::logical_expr::Operator;
+use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
+use datafusion::physical_expr::expressions::{BinaryExpr, Column};
+use datafusion::physical_expr::utils::{collect_columns, split_conjunction};
+use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr};
+use datafusion::physical_expr_common::physical_expr::is_volatile;
+use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
+use datafusion::physical_plan::filter::FilterExec;
+use datafusion::physical_plan::projection::ProjectionExec;
+use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
+use exec::fragment::scan::{ChunkScan, RelationName};
+use exec::fragment::shards::{column as index, outputs};
+use exec::parameter::is_constant;
+use proto::{ColumnId, LastPoint};
+use semantics::plans::Plan;
+use semantics::plans::class::{Classified, Property};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Tells the scans of such aggregations and joins. Before the plan is cut.
+pub(crate) fn mark(plan: Plan) -> Result<Plan> {
+    let plan = plan.transform_up(|node| {
+        let marked = node.downcast_ref::<AggregateExec>().and_then(|aggregate| {
+            let input = [false, true]
+                .into_iter()
+                .find_map(|earliest| with_last_point(aggregate.input(), aggregate, earliest))?;
+            Some(replace_children_if_necessary(Arc::clone(&node), vec![input]))
+        });
+        marked.map_or(Ok(Transformed::no(node)), |plan| Ok(Transformed::yes(plan?)))
+    });
+    let plan = plan.data()?;
+    let mut joined = BTreeMap::new();
+    plan.apply(|node| {
+        if let Some(join) = Join::of(node) {
+            joined
+                .extend([Side::Left, Side::Right].into_iter().filter_map(|side| joined_to_last(&join, side)).flatten());
+        }
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    if joined.is_empty() {
+        return Ok(plan);
+    }
+    plan.transform_up(|node| {
+        let scan = node.downcast_ref::<ChunkScan>().filter(|scan| scan.last_point.is_none() && scan.limit.is_none());
+        let told = scan.and_then(|scan| {
+            let (_, last_point) = joined
+                .get(&scan.scan)
+                .filter(|(table, _)| scan.source.as_ref().is_some_and(|source| source.relation == *table))?;
+            Some(scan.clone().with_last_point(Some(last_point.clone())))
+        });
+        Ok(told.map_or_else(|| Transformed::no(Arc::clone(&node)), |scan| Transformed::yes(Arc::new(scan) as Plan)))
+    })
+    .data()
+}
+
+/// What is joined to a group of a table's rows, and the last time in it.
+struct LastTimes {
+    /// Not the table's id, which its chunks and its earlier states share.
+    table: RelationName,
+    last_point: LastPoint,
+    /// The table's columns, of which the other side's key has the value.
+    keys: Vec<Option<ColumnId>>,
+}
+
+/// The scans on this side of a join of which only rows with the last time of their group match the other side.
+fn joined_to_last(join: &Join, side: Side) -> Option<Vec<(u32, (RelationName, LastPoint))>> {
+    if !join.wants_matches_only(side) {
+        return None;
+    }
+    let pairs = join.on.iter().map(|(left, right)| match side {
+        Side::Left => (index(left), index(right)),
+        Side::Right => (index(right), index(left)),
+    });
+    let (own, other): (Vec<_>, Vec<_>) = pairs.unzip();
+    let LastTimes { table, last_point, keys } = last_times(join.input(side.other()), other)?;
+    let traces = own.into_iter().map(|own| own.map_or_else(Vec::new, |own| traced(join.input(side), own)));
+    let traces = keys.iter().zip(traces).filter_map(|(key, traces)| Some(((*key)?, traces))).collect::<Vec<_>>();
+    let meets = |scan: u32, column: ColumnId| {
+        traces.iter().any(|(key, traces)| *key == column && traces.contains(&Traced { scan, column }))
+    };
+    let scans = traces.iter().flat_map(|(_, traces)| traces).map(|traced| traced.scan).collect::<BTreeSet<_>>();
+    let scans = scans
+        .into_iter()
+        .filter(|scan| meets(*scan, last_point.time) && last_point.of.iter().all(|of| meets(*scan, *of)));
+    Some(scans.map(|scan| (scan, (table.clone(), last_point.clone()))).collect())
+}
+
+/// `None` when rows of `plan` are not groups with their last time.
+fn last_times(plan: &Plan, keys: Vec<Option<usize>>) -> Option<LastTimes> {
+    if let Some(aggregate) = plan.downcast_ref::<AggregateExec>() {
+        let raw = match is_raw(aggregate) {
+            true => aggregate,
+            false => below(aggregate.input(), |node| node.is::<AggregateExec>())?.downcast_ref::<AggregateExec>()?,
+        };
+        let scan = below(raw.input(), |node| node.is::<ChunkScan>())?.downcast_ref::<ChunkScan>()?;
+        let last_point =
+            scan.last_point.clone().filter(|last_point| is_raw(raw) && !last_point.ties && !last_point.earliest)?;
+        let groups = raw.group_expr().input_exprs();
+        let groups = groups.iter().map(|group| column_of(scan, group.downcast_ref::<Column>()?));
+        let groups = groups.collect::<Option<Vec<_>>>()?;
+        // Where other columns decide too which rows count, the last of these is not the last of the group.
+        if last_point.of.iter().any(|column| !groups.contains(column)) {
+            return None;
+        }
+        let column = |at: usize| match at.checked_sub(groups.len()) {
+            None => Some(groups[at]),
+            Some(function) => {
+                (Kind::of(aggregate.aggr_expr().get(function)?.fun()) == Kind::Max).then_some(last_point.time)
+            }
+        };
+        let keys = keys.into_iter().map(|at| column(at?)).collect();
+        return Some(LastTimes {
+            table: scan.source.as_ref()?.relation.clone(),
+            last_point: LastPoint { ties: true, ..last_point },
+            keys,
+        });
+    }
+    let keys = if plan.is::<ProjectionExec>() || plan.is::<FilterExec>() {
+        let outputs = outputs(plan.as_ref());
+        keys.into_iter().map(|at| outputs.get(at?).copied().flatten()).collect()
+    } else {
+        plan.has(Property::Forwards).then_some(keys)?
+    };
+    last_times(plan.children().first()?, keys)
+}
+
+/// Whether it gets rows, not states.
+fn is_raw(aggregate: &AggregateExec) -> bool {
+    matches!(aggregate.mode(), AggregateMode::Partial | AggregateMode::Single | AggregateMode::SinglePartitioned)
+}
+
+/// The first operator that `is` it, where only such are above it as pass rows on, or leave some out.
+fn below(plan: &Plan, is: fn(&Plan) -> bool) -> Option<&Plan> {
+    let mut node = plan;
+    while !is(node) {
+        let [input] = node.children()[..] else { return None };
+        if !node.is::<FilterExec>() && !node.has(Property::Forwards) {
+            return None;
+        }
+        node = input;
+    }
+    Some(node)
+}
+
+/// `input` with its scan told what `aggregate` needs; `None` when that is more than last rows.
+fn with_last_point(input: &Plan, aggregate: &AggregateExec, earliest: bool) -> Option<Plan> {
+    if !is_raw(aggregate)
+        || !aggregate.group_expr().is_single()
+        || aggregate.filter_expr().iter().any(|filter| filter.is_some())
+    {
+        return None;
+    }
+    let scan = below(input, |node| node.is::<ChunkScan>())?.downcast_ref::<ChunkScan>()?;
+    let path = std::iter::successors(Some(input), |node| node.children().first().copied());
+    let path = path.take_while(|node| !node.is::<ChunkScan>()).collect::<Vec<_>>();
+    let time = scan.source.as_ref()?.table.stored_time()?;
+    // Operators on the path pass columns on under their names.
+    let column = |expr: &Arc<dyn PhysicalExpr>| column_of(scan, expr.downcast_ref::<Column>()?);
+    let mut of = aggregate.group_expr().input_exprs().iter().map(column).collect::<Option<BTreeSet<_>>>()?;
+    if !aggregate.aggr_expr().iter().all(|function| takes_last(function, time, earliest, &of, &column)) {
+        return None;
+    }
+    for filter in path.iter().filter_map(|operator| operator.downcast_ref::<FilterExec>()) {
+        for part in split_conjunction(filter.predicate()) {
+            if is_volatile(part) {
+                return None;
+            }
+            if !is_near_bound(part, time, earliest, &column) {
+                let columns = collect_columns(part);
+                of.extend(columns.iter().map(|column| column_of(scan, column)).collect::<Option<Vec<_>>>()?);
+            }
+        }
+    }
+    if of.contains(&time) || scan.limit.is_some() {
+        return None;
+    }
+    let last_point = LastPoint { of: of.into_iter().collect(), time, ties: false, earliest };
+    let told: Plan = Arc::new(scan.clone().with_last_point(Some(last_point)));
+    path.into_iter()
+        .rev()
+        .try_fold(told, |below, operator| replace_children_if_necessary(Arc::clone(operator), vec![below]).ok())
+}
+
+fn column_of(scan: &ChunkScan, column: &Column) -> Option<ColumnId> {
+    let at = scan.schema().index_of(column.name()).ok()?;
+    Some(scan.columns[at].id)
+}
+
+/// Whether the function's result comes from a row with the largest time alone, or with the smallest if `earliest`.
+fn takes_last(
+    function: &AggregateFunctionExpr,
+    time: ColumnId,
+    earliest: bool,
+    groups: &BTreeSet<ColumnId>,
+    column: &impl Fn(&Arc<dyn PhysicalExpr>) -> Option<ColumnId>,
+) -> bool {
+    let arguments = function.expressions();
+    let is_time = |expr: &Arc<dyn PhysicalExpr>| column(expr) == Some(time);
+    let ordered_by_time = |descending: bool| {
+        // Within a group, its own columns order nothing. Behind the time, ties would matter.
+        let in_group = |sort: &&PhysicalSortExpr| column(&sort.expr).is_some_and(|id| groups.contains(&id));
+        let order = function.order_bys().iter().skip_while(in_group).collect::<Vec<_>>();
+        matches!(order[..], [sort] if is_time(&sort.expr) && sort.options.descending == descending)
+    };
+    // A NULL in the last row would make way for an earlier value.
+    if function.ignore_nulls() {
+        return false;
+    }
+    match (Kind::of(function.fun()), earliest) {
+        (Kind::FirstValue, _) => ordered_by_time(!earliest),
+        (Kind::LastValue, _) => ordered_by_time(earliest),
+        (Kind::Last, false) | (Kind::First, true) => arguments.get(1).is_some_and(is_time),
+        (Kind::Max, false) | (Kind::Min, true) => arguments.first().is_some_and(is_time),
+        _ => false,
+    }
+}
+
+/// `time > constant`: when the last row of a series fails it, all do. For first rows it is `time < constant`.
+fn is_near_bound(
+    expr: &Arc<dyn PhysicalExpr>,
+    time: ColumnId,
+    earliest: bool,
+    column: &impl Fn(&Arc<dyn PhysicalExpr>) -> Option<ColumnId>,
+) -> bool {
+    let Some(comparison) = expr.downcast_ref::<BinaryExpr>() else { return false };
+    matches!(
+        (comparison.op(), earliest),
+        (Operator::Gt | Operator::GtEq, false) | (Operator::Lt | Operator::LtEq, true)
+    ) && column(comparison.left()) == Some(time)
+        && is_constant(comparison.right())
+}

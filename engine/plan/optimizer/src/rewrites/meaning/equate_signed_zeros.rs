@@ -1,0 +1,88 @@
+//! DataFusion takes equal values for interchangeable: it copies conditions across a join, and drops keys of sorts and groups that follow from
+//! other keys. But `0 = -0`, and `f::text` or `atan2(f, -1)` tells them apart. In a plan with such a call, this rule equates the
+//! canonical forms of floats, from which nothing follows for the floats themselves. Other types are always compared by their keys.
+
+use semantics::plans::any_expr;
+use datafusion::common::float_semantics::has_float_leaf;
+use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::{Column, Result, ScalarValue};
+use datafusion::logical_expr::expr_rewriter::NamePreserver;
+use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator};
+use datafusion::optimizer::OptimizerConfig;
+use functions::call;
+use functions::keys::canonical::CANONICAL;
+
+/// Common functions that give equal results for equal floats.
+#[rustfmt::skip]
+const KEEP_EQUALITY: &[&str] = &[
+    CANONICAL, "abs", "cast_float4", "cast_int2", "cast_int4", "cast_int8", "cast_numeric", "ceil", "coalesce", "float_add", "float_div",
+    "float_mul", "float_sub", "floor", "greatest", "least", "nullif", "power", "round", "sqrt", "trunc", "width_bucket",
+];
+
+/// Whether the expression may have unequal results for `0` and `-0` in one of its columns.
+pub fn may_show_sign(expr: &Expr, is_float: impl Fn(&Column) -> bool) -> bool {
+    let visit = expr.apply(|part| {
+        Ok(match part {
+            Expr::ScalarFunction(call) if KEEP_EQUALITY.contains(&call.name()) => TreeNodeRecursion::Continue,
+            Expr::ScalarFunction(_) if part.column_refs().into_iter().any(&is_float) => TreeNodeRecursion::Stop,
+            Expr::ScalarFunction(_) => TreeNodeRecursion::Jump,
+            _ => TreeNodeRecursion::Continue,
+        })
+    });
+    matches!(visit, Ok(TreeNodeRecursion::Stop))
+}
+
+/// It must come after expressions are simplified, and before conditions are moved or keys are dropped.
+pub(super) fn signed_zeros(plan: LogicalPlan, _: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+    let shows_sign =
+        plan.exists(|node| Ok(any_expr(node, |expr| may_show_sign(expr, |column| is_float(node, column)))))?;
+    if shows_sign { plan.transform_up(with_canonical_forms) } else { Ok(Transformed::no(plan)) }
+}
+
+fn is_float(node: &LogicalPlan, column: &Column) -> bool {
+    node.inputs().iter().any(|input| {
+        input
+            .schema()
+            .index_of_column_by_name(column.relation.as_ref(), &column.name)
+            .is_some_and(|at| has_float_leaf(input.schema().field(at).data_type()))
+    })
+}
+
+fn with_canonical_forms(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let canonical = |expr: Expr| -> Result<Transformed<Expr>> {
+        Ok(match &expr {
+            Expr::Column(column) if is_float(&node, column) => Transformed::yes(call(CANONICAL, vec![expr])),
+            _ => Transformed::no(expr),
+        })
+    };
+    match &node {
+        // A float that is a whole expression here is a key of the join.
+        LogicalPlan::Filter(_) | LogicalPlan::Join(_) => node.clone().map_expressions(|expr| {
+            let equated = expr.transform_up(|part| {
+                if may_equate_zeros(&part) { part.map_children(canonical) } else { Ok(Transformed::no(part)) }
+            });
+            equated?.transform_data(canonical)
+        }),
+        LogicalPlan::Aggregate(groups)
+            if groups.group_expr.iter().any(|key| may_show_sign(key, |column| is_float(&node, column))) =>
+        {
+            let names = NamePreserver::new(&node);
+            node.clone().map_expressions(|expr| {
+                let name = names.save(&expr);
+                Ok(canonical(expr)?.update_data(|expr| name.restore(expr)))
+            })
+        }
+        _ => Ok(Transformed::no(node)),
+    }
+}
+
+fn may_equate_zeros(expr: &Expr) -> bool {
+    let Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq | Operator::IsNotDistinctFrom, right }) = expr else {
+        return false;
+    };
+    [left, right].into_iter().all(|side| match side.as_literal() {
+        Some(ScalarValue::Float32(value)) => *value == Some(0.0),
+        Some(ScalarValue::Float64(value)) => *value == Some(0.0),
+        _ => true,
+    })
+}

@@ -1,0 +1,41 @@
+//! `SELECT nextval('s'), x … ORDER BY x LIMIT 10`: PostgreSQL sorts first, so that numbers are drawn in the order of the rows,
+//! and only for those that are shown. The same holds for other functions with effects.
+
+use semantics::plans::in_order::in_order;
+use super::sort_before_sets::through;
+use semantics::host::HostFunction;
+use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::logical_expr::{Expr, LogicalPlan, Projection, ScalarUDF, Sort};
+use functions::sequences::is_of_sequences;
+use std::sync::Arc;
+
+/// The plan with such sorts below what draws numbers.
+pub(super) fn moved(plan: LogicalPlan) -> Result<LogicalPlan> {
+    plan.transform_up_with_subqueries(|node| Ok(below(&node)?.map_or_else(|| Transformed::no(node), Transformed::yes)))
+        .data()
+}
+
+fn has_effects(function: &ScalarUDF) -> bool {
+    HostFunction::of(function).map_or_else(|| is_of_sequences(function.name()), HostFunction::has_effects)
+}
+
+/// `None` when a key looks at the numbers, or there are none.
+fn below(node: &LogicalPlan) -> Result<Option<LogicalPlan>> {
+    let LogicalPlan::Sort(sort @ Sort { fetch: None, .. }) = node else { return Ok(None) };
+    let LogicalPlan::Projection(projection) = sort.input.as_ref() else { return Ok(None) };
+    let draws = |expr: &Expr| {
+        let found = expr.exists(|part| Ok(matches!(part, Expr::ScalarFunction(call) if has_effects(&call.func))));
+        found.unwrap_or(false)
+    };
+    if !projection.expr.iter().any(draws) {
+        return Ok(None);
+    }
+    let keys = sort.expr.iter().map(|key| through(key.clone(), &sort.input)).collect::<Result<Vec<_>>>()?;
+    if keys.iter().any(|key| key.expr.is_volatile()) {
+        return Ok(None);
+    }
+    let sorted = in_order(LogicalPlan::Sort(Sort { expr: keys, input: Arc::clone(&projection.input), fetch: None }));
+    let (exprs, schema) = (projection.expr.clone(), Arc::clone(&projection.schema));
+    Ok(Some(LogicalPlan::Projection(Projection::try_new_with_schema(exprs, Arc::new(sorted), schema)?)))
+}

@@ -1,0 +1,89 @@
+//! `SELECT x, generate_series(1, 3) … ORDER BY x`: where no key looks at the rows that a function returns, PostgreSQL sorts
+//! first, and each row's set follows in its own order. LIMIT then takes the first of them.
+
+use semantics::plans::in_order::in_order;
+use semantics::plans::any_node;
+use semantics::plans::size::expr_bytes;
+use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::logical_expr::{Expr, LogicalPlan, Projection, Sort, SortExpr, SubqueryAlias, Unnest};
+use proto::budget::allowance;
+use std::sync::Arc;
+
+/// The plan with such sorts below the sets.
+pub(super) fn moved(plan: LogicalPlan) -> Result<LogicalPlan> {
+    if !any_node(&plan, |node| matches!(node, LogicalPlan::Unnest(_))) {
+        return Ok(plan);
+    }
+    plan.transform_up_with_subqueries(|node| match &node {
+        LogicalPlan::Sort(sort) if sort.fetch.is_none() => Ok(match below(sort)? {
+            Some(moved) => Transformed::yes(moved),
+            None => Transformed::no(node),
+        }),
+        _ => Ok(Transformed::no(node)),
+    })
+    .data()
+}
+
+/// `None` when a key looks at the sets, or there are none.
+fn below(sort: &Sort) -> Result<Option<LogicalPlan>> {
+    let (mut keys, mut above, mut input) = (sort.expr.clone(), Vec::new(), &sort.input);
+    let unnest = loop {
+        match input.as_ref() {
+            LogicalPlan::Projection(Projection { input: below, .. })
+            | LogicalPlan::SubqueryAlias(SubqueryAlias { input: below, .. }) => {
+                keys = keys.into_iter().map(|key| through(key, input)).collect::<Result<_>>()?;
+                above.push(input);
+                input = below;
+            }
+            LogicalPlan::Unnest(unnest) => break unnest,
+            _ => return Ok(None),
+        }
+    };
+    if keys.iter().any(|key| key.expr.is_volatile() || !is_plain(&key.expr, unnest)) {
+        return Ok(None);
+    }
+    let sorted = LogicalPlan::Sort(Sort { expr: keys, input: Arc::clone(&unnest.input), fetch: None });
+    let input = Arc::new(in_order(sorted));
+    let sets = Unnest::try_new(input, unnest.exec_columns.clone(), unnest.options.clone())?;
+    let rebuilt = above.into_iter().rev().try_fold(LogicalPlan::Unnest(sets), |input, node| match node.as_ref() {
+        LogicalPlan::SubqueryAlias(named) => {
+            SubqueryAlias::try_new(Arc::new(input), named.alias.clone()).map(LogicalPlan::SubqueryAlias)
+        }
+        node => {
+            let schema = Arc::clone(node.schema());
+            Projection::try_new_with_schema(node.expressions(), Arc::new(input), schema).map(LogicalPlan::Projection)
+        }
+    })?;
+    Ok(Some(rebuilt))
+}
+
+/// The key as it reads below the operator.
+pub(super) fn through(key: SortExpr, node: &LogicalPlan) -> Result<SortExpr> {
+    let computed = key.expr.transform(|expr| match &expr {
+        Expr::Column(column) => {
+            let place = node.schema().index_of_column(column)?;
+            Ok(Transformed::yes(match node {
+                LogicalPlan::Projection(projection) => {
+                    allowance::count(expr_bytes(&projection.expr[place])?);
+                    projection.expr[place].clone().unalias()
+                }
+                node => Expr::Column(node.inputs()[0].schema().columns().swap_remove(place)),
+            }))
+        }
+        _ => Ok(Transformed::no(expr)),
+    });
+    Ok(SortExpr { expr: computed.data()?, ..key })
+}
+
+/// Whether all its columns are there before the sets are made.
+fn is_plain(expr: &Expr, unnest: &Unnest) -> bool {
+    let schema = unnest.input.schema();
+    expr.column_refs().into_iter().all(|column| match schema.maybe_index_of_column(column) {
+        Some(place) => {
+            !unnest.struct_type_columns.contains(&place)
+                && !unnest.list_type_columns.iter().any(|(list, _)| *list == place)
+        }
+        None => false,
+    })
+}

@@ -1,0 +1,113 @@
+//! DataFusion's three kinds of rules, made of functions.
+//!
+//! The logical ones first ask whether their statement is still wanted. With debug assertions, they also fail if they have changed the
+//! SQL type of a column.
+
+use semantics::plans::Plan;
+use datafusion::common::Result;
+use datafusion::common::tree_node::Transformed;
+use datafusion::config::ConfigOptions;
+use datafusion::logical_expr::LogicalPlan;
+use datafusion::optimizer::optimizer::ApplyOrder;
+use datafusion::optimizer::{AnalyzerRule, OptimizerConfig, OptimizerRule};
+use datafusion::physical_optimizer::PhysicalOptimizerRule;
+use functions::error::raise;
+use functions::internal::column_type::check_kept;
+use proto::budget::allowance::checkpoint;
+use resources::interrupt;
+use std::fmt;
+use std::sync::Arc;
+
+pub type LogicalRule = Arc<dyn OptimizerRule + Send + Sync>;
+type Rewritten = Result<Transformed<LogicalPlan>>;
+/// A rule that walks the whole plan itself.
+type Pass = fn(Plan, &ConfigOptions) -> Result<Plan>;
+
+pub fn analyzer(
+    name: &str,
+    apply: impl Fn(LogicalPlan, &ConfigOptions) -> Result<LogicalPlan> + Send + Sync + 'static,
+) -> Arc<dyn AnalyzerRule + Send + Sync> {
+    Arc::new(Rule { name: name.to_owned(), order: None, apply })
+}
+
+/// `apply` gets each node in this order. Without one, it gets only the root.
+pub fn logical(
+    name: &str,
+    order: Option<ApplyOrder>,
+    apply: impl Fn(LogicalPlan, &dyn OptimizerConfig) -> Rewritten + Send + Sync + 'static,
+) -> LogicalRule {
+    Arc::new(Rule { name: name.to_owned(), order, apply })
+}
+
+/// A rule with the name and the order of `inner`. `apply` decides whether and how that is used.
+pub fn around(
+    inner: &LogicalRule,
+    apply: fn(&LogicalRule, LogicalPlan, &dyn OptimizerConfig) -> Rewritten,
+) -> LogicalRule {
+    let kept = Arc::clone(inner);
+    logical(inner.name(), inner.apply_order(), move |plan, config| apply(&kept, plan, config))
+}
+
+pub fn physical(name: &str, apply: Pass) -> Arc<dyn PhysicalOptimizerRule + Send + Sync> {
+    Arc::new(Rule { name: name.to_owned(), order: None, apply })
+}
+
+struct Rule<F> {
+    name: String,
+    order: Option<ApplyOrder>,
+    apply: F,
+}
+
+impl<F> fmt::Debug for Rule<F> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)
+    }
+}
+
+impl<F: Fn(LogicalPlan, &ConfigOptions) -> Result<LogicalPlan>> AnalyzerRule for Rule<F> {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn analyze(&self, plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
+        interrupt::check().map_err(raise)?;
+        let before = Arc::clone(plan.schema());
+        let analyzed = (self.apply)(plan, config)?;
+        check_kept(&self.name, &before, analyzed.schema())?;
+        Ok(analyzed)
+    }
+}
+
+impl<F: Fn(LogicalPlan, &dyn OptimizerConfig) -> Rewritten> OptimizerRule for Rule<F> {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn apply_order(&self) -> Option<ApplyOrder> {
+        self.order
+    }
+
+    fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Rewritten {
+        interrupt::check().map_err(raise)?;
+        let before = Arc::clone(plan.schema());
+        checkpoint();
+        let rewritten = (self.apply)(plan, config)?;
+        check_kept(&self.name, &before, rewritten.data.schema())?;
+        Ok(rewritten)
+    }
+}
+
+impl PhysicalOptimizerRule for Rule<Pass> {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn optimize(&self, plan: Plan, config: &ConfigOptions) -> Result<Plan> {
+        checkpoint();
+        (self.apply)(plan, config)
+    }
+
+    fn schema_check(&self) -> bool {
+        true
+    }
+}

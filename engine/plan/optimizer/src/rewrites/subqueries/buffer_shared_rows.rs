@@ -1,0 +1,135 @@
+//! Shared rows, such as those of a WITH query, that sub-queries read. DataFusion fails in two cases, so there the rows and their scans
+//! get their buffer here, for each physical plan anew.
+//! - It connects a scan with its rows only within one plan, and the inner plan of an [`Apply`] is planned by itself.
+//! - It runs a scalar sub-query that reads the rows at the same time as one that the rows need. So such rows are planned apart.
+
+use crate::rewrites::subqueries::node::Apply;
+use datafusion::common::tree_node::{Transformed, TransformedResult};
+use datafusion::common::{DFSchemaRef, Result, Statistics};
+use datafusion::logical_expr::logical_plan::{MaterializedCteId, MaterializedCtePlan};
+use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalNodeCore};
+use datafusion::physical_plan::materialized_cte::{
+    MaterializedCteBuffer, MaterializedCteExec, MaterializedCteScanExec,
+};
+use semantics::plans::{Plan, any_node};
+use semantics::plans::effects::all_nodes;
+use semantics::plans::shared_rows::is_scan_of;
+use semantics::{incomparable, node_methods};
+use std::borrow::Cow;
+use std::fmt;
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
+
+/// With the rows and their readers, it owns the buffer. Without them, it reads it.
+#[derive(Debug, Clone)]
+pub(super) struct Buffered {
+    buffer: Arc<MaterializedCteBuffer>,
+    /// It is bound once, because the buffer reserves memory for each scan that was bound to it.
+    scan: Arc<MaterializedCteScanExec>,
+    /// The rows, if they are not the first input.
+    pub apart: Option<Arc<LogicalPlan>>,
+    inputs: Vec<LogicalPlan>,
+    schema: DFSchemaRef,
+}
+
+/// `plan` is optimized, and the result serves for one physical plan.
+pub fn with_buffers(plan: &LogicalPlan) -> Result<Cow<'_, LogicalPlan>> {
+    if !needs_buffers(plan) {
+        return Ok(Cow::Borrowed(plan));
+    }
+    let buffered = plan.clone().transform_down_with_subqueries(|node| {
+        let LogicalPlan::MaterializedCte(MaterializedCtePlan::Cte(cte)) = &node else {
+            return Ok(Transformed::no(node));
+        };
+        let (id, schema) = (MaterializedCteId::next().as_u64(), Arc::clone(cte.cte.schema()));
+        let buffer = Arc::new(MaterializedCteBuffer::new(id, &cte.name));
+        let scan = MaterializedCteScanExec::new(id, &cte.name, Arc::clone(schema.inner()), 1).bind(Arc::clone(&buffer));
+        let reader = Buffered { buffer, scan: Arc::new(scan), apart: None, inputs: Vec::new(), schema };
+        let readers = with_reader(LogicalPlan::clone(&cte.continuation), cte.id, &reader)?;
+        let (apart, inputs) = match has_subquery(&cte.cte) {
+            true => (Some(Arc::clone(&cte.cte)), vec![readers]),
+            false => (None, vec![LogicalPlan::clone(&cte.cte), readers]),
+        };
+        Ok(Transformed::yes(Buffered { apart, inputs, schema: Arc::clone(node.schema()), ..reader }.node()))
+    });
+    buffered.data().map(Cow::Owned)
+}
+
+fn needs_buffers(plan: &LogicalPlan) -> bool {
+    !all_nodes(plan, |node| match node {
+        LogicalPlan::MaterializedCte(MaterializedCtePlan::Cte(cte)) if has_subquery(&cte.cte) => {
+            all_nodes(&cte.continuation, |below| !matches!(below, LogicalPlan::Subquery(_)) || !has_scan(below))
+        }
+        node => Apply::of(node).is_none_or(|apply| !has_scan(&apply.inner)),
+    })
+}
+
+fn has_subquery(plan: &LogicalPlan) -> bool {
+    any_node(plan, |node| matches!(node, LogicalPlan::Subquery(_)))
+}
+
+fn has_scan(plan: &LogicalPlan) -> bool {
+    !all_nodes(plan, |node| match Apply::of(node) {
+        Some(apply) => !has_scan(&apply.inner),
+        None => !matches!(node, LogicalPlan::MaterializedCte(MaterializedCtePlan::Scan(_))),
+    })
+}
+
+fn with_reader(plan: LogicalPlan, id: MaterializedCteId, reader: &Buffered) -> Result<LogicalPlan> {
+    let replaced = plan.transform_up_with_subqueries(|node| {
+        if is_scan_of(&node, id) {
+            return Ok(Transformed::yes(Buffered { schema: Arc::clone(node.schema()), ..reader.clone() }.node()));
+        }
+        let Some(mut apply) = Apply::of(&node).cloned() else { return Ok(Transformed::no(node)) };
+        apply.inner = Arc::new(with_reader(LogicalPlan::clone(&apply.inner), id, reader)?);
+        Ok(Transformed::yes(apply.node()))
+    });
+    replaced.data()
+}
+
+impl Buffered {
+    fn node(self) -> LogicalPlan {
+        LogicalPlan::Extension(Extension { node: Arc::new(self) })
+    }
+
+    pub fn planned(&self, inputs: &[Plan]) -> Plan {
+        match inputs {
+            [rows, readers] => {
+                Arc::new(MaterializedCteExec::new(Arc::clone(rows), Arc::clone(readers), Arc::clone(&self.buffer)))
+            }
+            _ => Arc::new(self.scan.with_body_statistics(Arc::new(Statistics::new_unknown(self.schema.inner())))),
+        }
+    }
+}
+
+impl PartialEq for Buffered {
+    fn eq(&self, other: &Buffered) -> bool {
+        self.buffer.id() == other.buffer.id() && self.inputs == other.inputs
+    }
+}
+
+impl Eq for Buffered {}
+
+impl Hash for Buffered {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.buffer.id().hash(state);
+    }
+}
+
+incomparable!(Buffered);
+
+impl UserDefinedLogicalNodeCore for Buffered {
+    node_methods!(name("Buffered"), schema, no_expressions);
+
+    fn inputs(&self) -> Vec<&LogicalPlan> {
+        self.inputs.iter().collect()
+    }
+
+    fn fmt_for_explain(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Buffered")
+    }
+
+    fn with_exprs_and_inputs(&self, _: Vec<Expr>, inputs: Vec<LogicalPlan>) -> Result<Buffered> {
+        Ok(Buffered { inputs, ..self.clone() })
+    }
+}

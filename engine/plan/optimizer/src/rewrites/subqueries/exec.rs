@@ -1,0 +1,155 @@
+//! The operator of an `Apply`. `work` does what it stands for.
+
+use crate::rewrites::subqueries::node::{Apply, Kind};
+use crate::rewrites::subqueries::runs::Inner;
+use crate::rewrites::subqueries::work::Work;
+use arrow::datatypes::{Schema, SchemaRef};
+use datafusion::common::{DataFusionError, Result};
+use datafusion::execution::TaskContext;
+use datafusion::logical_expr::UserDefinedLogicalNodeCore;
+use datafusion::physical_expr::{Distribution, EquivalenceProperties};
+use datafusion::physical_plan::execution_plan::{EmissionType, ReplaceChildrenOptions};
+use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet, MetricBuilder};
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use datafusion::physical_plan::{
+    DisplayAs, DisplayFormatType, ExecutionPlan, InputDistributionRequirements, Partitioning, PlanProperties,
+    SendableRecordBatchStream,
+};
+use functions::effects::Rewrite;
+use functions::raise;
+use futures::stream;
+use proto::Error;
+use resources::memo::Part;
+use semantics::plans::Plan;
+use semantics::plans::effects::{all_nodes, node_may};
+use semantics::{classify, operator_methods};
+use std::fmt;
+use std::sync::{Arc, OnceLock};
+
+const COUNTS: [&str; 3] = ["runs", "known", "given up"];
+
+/// What is the same for all runs.
+#[derive(Debug)]
+pub struct Shape {
+    pub kind: Kind,
+    /// Columns of the outer plan.
+    pub keys: Vec<usize>,
+    /// The relation of one row that the inner plan reads.
+    pub row: SchemaRef,
+    pub guard: Option<usize>,
+    pub repeatable: bool,
+    /// Nobody can tell if further outer rows are read to fill a batch.
+    pub reads_ahead: bool,
+    why: &'static str,
+    pub schema: SchemaRef,
+    /// The result of an inner plan that has no keys. Unlike the memo, it is never forgotten.
+    pub only: OnceLock<Part>,
+}
+
+#[derive(Debug)]
+pub struct ApplyExec {
+    outer: Plan,
+    shape: Arc<Shape>,
+    inner: Arc<Inner>,
+    properties: Arc<PlanProperties>,
+    metrics: ExecutionPlanMetricsSet,
+}
+
+impl ApplyExec {
+    /// # Errors
+    /// When the outer plan has not the columns that the inner one was made for.
+    pub fn new(outer: Plan, apply: &Apply, inner: Arc<Inner>) -> Result<ApplyExec> {
+        let index = |column| apply.outer.schema().index_of_column(column);
+        let keys = apply.keys.iter().map(index).collect::<Result<Vec<_>>>()?;
+        let (below, wanted) = (outer.schema(), apply.row.fields());
+        if keys.iter().zip(wanted).any(|(key, field)| below.field(*key).data_type() != field.data_type()) {
+            return Err(raise(
+                Error::unsupported("a sub-query beside columns whose type is found by that of others")
+                    .hint("Cast the columns beside the subquery to their types."),
+            ));
+        }
+        let more = apply.schema().fields().iter().skip(below.fields().len()).cloned();
+        let schema = Arc::new(Schema::new(below.fields().iter().cloned().chain(more).collect::<Vec<_>>()));
+        let properties = PlanProperties::new(
+            EquivalenceProperties::new(Arc::clone(&schema)),
+            Partitioning::UnknownPartitioning(1),
+            EmissionType::Incremental,
+            outer.properties().boundedness,
+        );
+        let is_outer_repeatable = all_nodes(&apply.outer, |node| {
+            node_may(Rewrite::Repeat, node) && Apply::of(node).is_none_or(|below| below.repeatable)
+        });
+        let shape = Shape {
+            kind: apply.kind,
+            keys,
+            row: Arc::clone(&apply.row),
+            guard: apply.guard.as_ref().map(index).transpose()?,
+            repeatable: apply.repeatable,
+            reads_ahead: apply.repeatable && is_outer_repeatable,
+            why: apply.why,
+            schema,
+            only: OnceLock::new(),
+        };
+        let metrics = ExecutionPlanMetricsSet::new();
+        Ok(ApplyExec { outer, shape: Arc::new(shape), inner, properties: Arc::new(properties), metrics })
+    }
+
+    /// The inner plan as it was run first.
+    pub fn inner(&self) -> Plan {
+        Arc::clone(&self.inner.first)
+    }
+
+    /// Why it is no join.
+    pub fn why(&self) -> &'static str {
+        self.shape.why
+    }
+
+    /// How often the inner plan was run, how many outer rows needed no run, and how many batches were given up.
+    pub fn counts(&self) -> [usize; 3] {
+        let metrics = self.metrics.clone_inner();
+        COUNTS.map(|name| metrics.sum_by_name(name).map_or(0, |count| count.as_usize()))
+    }
+}
+
+impl DisplayAs for ApplyExec {
+    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "ApplyExec: {:?}", self.shape.kind)
+    }
+}
+
+classify!(ApplyExec: [CustomScan]);
+
+impl ExecutionPlan for ApplyExec {
+    operator_methods!(name("ApplyExec"), properties, input(outer), no_expressions, metrics);
+
+    fn input_distribution_requirements(&self) -> InputDistributionRequirements {
+        InputDistributionRequirements::new(vec![Distribution::SinglePartition])
+    }
+
+    fn benefits_from_input_partitioning(&self) -> Vec<bool> {
+        vec![false]
+    }
+
+    fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
+        assert_eq!(children.len(), 1, "an Apply has one outer plan");
+        Ok(Arc::new(ApplyExec {
+            outer: children.swap_remove(0),
+            shape: Arc::clone(&self.shape),
+            inner: Arc::clone(&self.inner),
+            properties: Arc::clone(&self.properties),
+            metrics: ExecutionPlanMetricsSet::new(),
+        }))
+    }
+
+    fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+        let outer = self.outer.execute(partition, Arc::clone(&context))?;
+        let counts = COUNTS.map(|name| MetricBuilder::new(&self.metrics).counter(name, partition));
+        let work = Work::new(Arc::clone(&self.shape), Arc::clone(&self.inner), outer, context, counts)?;
+        let state = (work, BaselineMetrics::new(&self.metrics, partition));
+        let batches = stream::try_unfold(state, |(mut work, metrics)| async move {
+            let rows = work.next().await?.inspect(|rows| metrics.record_output(rows.num_rows()));
+            Ok::<_, DataFusionError>(rows.map(|rows| (rows, (work, metrics))))
+        });
+        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), batches)))
+    }
+}

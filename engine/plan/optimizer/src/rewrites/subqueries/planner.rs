@@ -1,0 +1,49 @@
+//! From the logical node to the operator. The inner plan is optimised and planned by itself, at the same snapshot as the
+//! statement.
+
+use crate::rewrites::subqueries::exec::ApplyExec;
+use crate::rewrites::subqueries::node::Apply;
+use crate::rewrites::subqueries::runs::{Inner, InnerPlans};
+use crate::rewrites::subqueries::buffer_shared_rows::{Buffered, with_buffers};
+use datafusion::catalog::Session;
+use datafusion::common::Result;
+use datafusion::execution::SessionState;
+use datafusion::logical_expr::UserDefinedLogicalNode;
+use datafusion::physical_planner::PhysicalPlanner;
+use functions::raise;
+use futures::future::BoxFuture;
+use proto::Error;
+use semantics::as_of::with_own_nodes;
+use semantics::plans::Plan;
+use std::sync::Arc;
+
+/// The operator of `node`, if it is one of this crate's.
+pub fn physical<'a>(
+    planner: &'a dyn PhysicalPlanner,
+    node: &'a dyn UserDefinedLogicalNode,
+    inputs: &'a [Plan],
+    session: &'a dyn Session,
+    plans: &'static dyn InnerPlans,
+) -> BoxFuture<'a, Result<Option<Plan>>> {
+    Box::pin(async move {
+        if let Some(buffered) = node.as_any().downcast_ref::<Buffered>() {
+            let mut inputs = inputs.to_vec();
+            if let Some(rows) = &buffered.apart {
+                let rows = with_own_nodes(with_buffers(rows)?.as_ref())?.into_owned();
+                inputs.insert(0, planner.create_physical_plan(&rows, session).await?);
+            }
+            return Ok(Some(buffered.planned(&inputs)));
+        }
+        let Some(apply) = node.as_any().downcast_ref::<Apply>() else { return Ok(None) };
+        let state = session.as_any().downcast_ref::<SessionState>();
+        let state = state.ok_or_else(|| raise(Error::internal("an inner plan is planned without a state")))?;
+        let mut optimized = apply.inner.as_ref().clone();
+        if !apply.is_optimized {
+            optimized = state.optimizer().optimize(optimized, state, |_, _| {})?;
+        }
+        let first = plans.planned(&optimized, state, false).await?;
+        let inner = Inner::new(apply, optimized, first, state.clone(), plans);
+        let apply = ApplyExec::new(Arc::clone(&inputs[0]), apply, Arc::new(inner))?;
+        Ok(Some(Arc::new(apply) as Plan))
+    })
+}

@@ -1,0 +1,249 @@
+//! Finds each GROUP BY that an aggregate must or may answer, and chooses the aggregate.
+
+use super::answer::Answer;
+use super::basis::{Window, candidates};
+use super::grouping::{Grouping, invalid};
+use super::layout::Layout;
+use super::matching::{self, Match};
+use crate::context::{Aggregates, Relation, Scope};
+use crate::scans::references::{name_of, reference};
+use crate::state::unsealed;
+use datafusion::common::tree_node::{Transformed, TransformedResult};
+use datafusion::common::{Result, ScalarValue};
+use datafusion::execution::SessionState;
+use datafusion::logical_expr::{Aggregate, LogicalPlan};
+use definitions::AggregateUse;
+use definitions::continuous::ContinuousDef;
+use functions::error::raise;
+use hyperfunctions::Accuracy;
+use optimizer::rewrites::subqueries::seal_subqueries;
+use proto::{Error, Shortcut, TableId, TimeRanges};
+use semantics::plans::any_node;
+use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+use tree::{Reader, RelationName};
+
+/// A query of the hypertable is not answered from partials that stand for fewer rows.
+const ROWS_PER_PARTIAL_MIN: f64 = 4.0;
+
+/// An analyzed plan with answers from aggregates.
+pub(crate) struct Rewritten {
+    pub plan: LogicalPlan,
+    /// One for each aggregate that can answer a GROUP BY over its hypertable, whether it does or not.
+    pub windows: Vec<Window>,
+}
+
+/// `None`: no aggregate can answer. `values` are those of the parameters of a generic plan.
+///
+/// # Errors
+/// Of analysis.
+pub(crate) fn rewritten(
+    plan: &LogicalPlan,
+    values: &[ScalarValue],
+    state: &SessionState,
+    scope: &Scope,
+) -> Result<Option<Rewritten>> {
+    if candidates(scope).next().is_none() || !any_node(plan, |node| matches!(node, LogicalPlan::Aggregate(_))) {
+        return Ok(None);
+    }
+    let rewriter = Rewriter { values, ..Rewriter::new(state, scope)? };
+    let source =
+        |it: &Arc<ContinuousDef>| reference(&RelationName::Id { id: it.source, reader: Reader::OwnerOf(it.view) });
+    let sources = candidates(scope).map(source).collect();
+    let plan = rewriter.rewritten(unsealed(plan.clone(), state, sources, None)?, Freshness::AsDeclared)?;
+    let windows = rewriter.windows.take();
+    let sealed =
+        (!windows.is_empty() || rewriter.reads_view.get()).then(|| seal_subqueries(plan, state.config_options()));
+    Ok(sealed.transpose()?.map(|plan| Rewritten { plan, windows }))
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Freshness {
+    AsDeclared,
+    /// Also of views that are `materialized_only`: as an aggregate reads the one below it.
+    RealTime,
+}
+
+pub(super) struct Rewriter<'a> {
+    state: &'a SessionState,
+    pub scope: &'a Scope,
+    pub aggregates: &'a dyn Aggregates,
+    reads_view: Cell<bool>,
+    values: &'a [ScalarValue],
+    windows: RefCell<Vec<Window>>,
+}
+
+impl<'a> Rewriter<'a> {
+    pub fn new(state: &'a SessionState, scope: &'a Scope) -> Result<Rewriter<'a>> {
+        let aggregates = scope.context.relations.aggregates().ok_or_else(|| {
+            raise(Error::unsupported("continuous aggregates here").hint("Run the aggregate's query on its hypertable."))
+        })?;
+        Ok(Rewriter {
+            state,
+            scope,
+            aggregates,
+            reads_view: Cell::new(false),
+            values: &[],
+            windows: RefCell::default(),
+        })
+    }
+
+    pub fn rewritten(&self, plan: LogicalPlan, freshness: Freshness) -> Result<LogicalPlan> {
+        plan.transform_down_with_subqueries(|node| {
+            // Without partials its history would be missing.
+            if let Some(aggregate) = self.reader_of(&node) {
+                return Err(self.unanswerable(aggregate, "it reads its source outside of its GROUP BY"));
+            }
+            let LogicalPlan::Aggregate(groups) = &node else { return Ok(Transformed::no(node)) };
+            let answer = match Grouping::of(groups, self.state, &|node| self.reader_of(node).is_some()) {
+                Some(grouping) => Some(self.of_view(&grouping, freshness)?),
+                None => {
+                    self.scope.shortcuts().try_attempt(Shortcut::ContinuousAggregates, || self.of_hypertable(groups))?
+                }
+            };
+            Ok(answer.map_or_else(|| Transformed::no(node), Transformed::yes))
+        })
+        .data()
+    }
+
+    /// The view in which this node stands for a table or for the view of an aggregate, and which.
+    pub fn reference(&self, node: &LogicalPlan) -> Option<(TableId, TableId)> {
+        let (reference, is_view) = match node {
+            LogicalPlan::TableScan(scan) => (&scan.table_name, false),
+            LogicalPlan::SubqueryAlias(view) => (&view.alias, true),
+            _ => return None,
+        };
+        let RelationName::Id { id, reader: Reader::OwnerOf(view) } = name_of(reference) else { return None };
+        (!is_view || self.aggregates.all().contains_key(&id)).then_some((view, id))
+    }
+
+    /// The aggregate whose view reads its source in this node.
+    fn reader_of(&self, node: &LogicalPlan) -> Option<&'a ContinuousDef> {
+        let (view, read) = self.reference(node)?;
+        self.aggregates.all().get(&view).map(Arc::as_ref).filter(|aggregate| aggregate.source == read)
+    }
+
+    pub fn unanswerable(&self, aggregate: &ContinuousDef, why: &str) -> datafusion::error::DataFusionError {
+        let name = self.aggregates.name(aggregate.view);
+        invalid(format!("\"{name}\" cannot be answered from what it stores: {why}."))
+    }
+
+    fn of_view(&self, grouping: &Grouping, freshness: Freshness) -> Result<LogicalPlan> {
+        let aggregate = self.reader_of(&grouping.source).expect("the grouping was found by it");
+        let matched = |layout: Arc<Layout>| {
+            let found = Match::of(grouping, &layout, &TimeRanges::all(), &self.scope.context.settings.time_zone);
+            found.map(|found| (found, layout)).map_err(|why| self.unanswerable(aggregate, why))
+        };
+        // The known layout may call a routine by a name that it no longer has.
+        let (found, layout) =
+            matched(self.layout(aggregate, &grouping.source)?).or_else(|_| matched(self.layout_anew(aggregate)?))?;
+        if !found.time_filters.is_empty() {
+            return Err(self.unanswerable(aggregate, "it reads its source with different conditions"));
+        }
+        self.reads_view.set(true);
+        let computed = aggregate.coverage.computed();
+        let dirty = match aggregate.materialized_only && freshness == Freshness::AsDeclared {
+            true => TimeRanges::default(),
+            false => self.aggregates.dirty(aggregate),
+        };
+        let raw = dirty.union(&self.outdated(aggregate, &layout)).intersection(&computed);
+        let (live, history) = (computed.without(&raw), computed.intersection(&aggregate.coverage.archived));
+        self.answered(Answer { aggregate, layout, grouping, found, live, history, raw })
+    }
+
+    /// Automatic use.
+    fn of_hypertable(&self, groups: &Aggregate) -> Result<Option<LogicalPlan>> {
+        let settings = &self.scope.context.settings;
+        let accuracy = match settings.aggregates {
+            AggregateUse::On => Accuracy::Rounded,
+            AggregateUse::Exact => Accuracy::Exact,
+            AggregateUse::Off => return Ok(None),
+        };
+        let Some(grouping) = Grouping::of(groups, self.state, &|node| self.aggregates_of(node).is_some()) else {
+            return Ok(None);
+        };
+        let (aggregates, times) = self.aggregates_of(&grouping.source).expect("the grouping was found by it");
+        let (mut answers, mut reasons) = (Vec::new(), Vec::new());
+        for aggregate in aggregates {
+            match self.automatic(aggregate, &grouping, &times, accuracy) {
+                Ok(answer) => answers.push(answer),
+                Err(why) => reasons.push(format!("{} is not used: {why}", self.aggregates.name(aggregate.view))),
+            }
+        }
+        let cost = |answer: &Answer<'_>| {
+            answer.raw.length() as f64 + answer.live.length() as f64 / rows_per_partial(answer.aggregate)
+        };
+        let best = answers.into_iter().min_by(|a, b| cost(a).total_cmp(&cost(b)));
+        if best.is_none() {
+            reasons.into_iter().for_each(|why| self.scope.note(why));
+        }
+        best.map(|answer| self.answered(answer)).transpose()
+    }
+
+    /// Those over the table that this node scans, if it has any, and the times of its chunks.
+    fn aggregates_of(&self, node: &LogicalPlan) -> Option<(Vec<&'a ContinuousDef>, TimeRanges)> {
+        let LogicalPlan::TableScan(scan) = node else { return None };
+        let name = Some(name_of(&scan.table_name))
+            .filter(|name| !matches!(name, RelationName::Chunks(_) | RelationName::ListedChunks(..)))?;
+        let Relation::Table { def, chunks } = self.scope.relation(&name)? else { return None };
+        let aggregates = self
+            .aggregates
+            .using(def.id)
+            .into_iter()
+            .map(Arc::as_ref)
+            .filter(|aggregate| aggregate.source == def.id)
+            .collect::<Vec<_>>();
+        (!aggregates.is_empty()).then(|| (aggregates, chunks.times()))
+    }
+
+    fn automatic<'b>(
+        &self,
+        aggregate: &'b ContinuousDef,
+        grouping: &'b Grouping,
+        times: &TimeRanges,
+        accuracy: Accuracy,
+    ) -> Result<Answer<'b>, &'static str> {
+        let layout = self.layout(aggregate, &grouping.source).map_err(|_| "its definition cannot be planned")?;
+        let found = Match::of(grouping, &layout, times, &self.scope.context.settings.time_zone)?;
+        let exact = matching::window(&found.time_filters, &layout.time, self.values)
+            .ok_or("a condition is not about its keys")?;
+        if found.calls.iter().any(|call| call.accuracy() > accuracy) {
+            return Err("merged states would give another result, or save nothing");
+        }
+
+        // The raw rows are filtered by the query's own conditions too, so whole spans do for all values that fall into them.
+        let wanted = if self.values.is_empty() { exact.clone() } else { aggregate.bucket.spans_around(&exact) };
+        self.windows.borrow_mut().push(Window::new(
+            found.time_filters.clone(),
+            &layout.time,
+            &aggregate.bucket,
+            &exact,
+        ));
+        let clean = aggregate
+            .spans_of(times)
+            .intersection(&aggregate.coverage.computed())
+            .without(&self.aggregates.dirty(aggregate).union(&self.outdated(aggregate, &layout)));
+        let live = aggregate.bucket.spans_within(&exact).intersection(&clean);
+        if live.is_empty() {
+            return Err("no whole bucket in the range of time is refreshed");
+        }
+        if rows_per_partial(aggregate) < ROWS_PER_PARTIAL_MIN {
+            return Err("its groups have too few rows");
+        }
+        let raw = wanted.intersection(times).without(&live);
+        Ok(Answer { aggregate, layout, grouping, found, live, history: TimeRanges::default(), raw })
+    }
+
+    fn answered(&self, answer: Answer<'_>) -> Result<LogicalPlan> {
+        let name = self.aggregates.name(answer.aggregate.view);
+        self.scope.note(match answer.raw.length().div_ceil(answer.aggregate.bucket.length().unsigned_abs()) {
+            0 => format!("{name} (partials only)"),
+            buckets => format!("{name} (partials; buckets from raw rows: {buckets})"),
+        });
+        answer.plan(self)
+    }
+}
+
+fn rows_per_partial(aggregate: &ContinuousDef) -> f64 {
+    aggregate.coverage.rows_count as f64 / aggregate.coverage.partials_count.max(1) as f64
+}
