@@ -1,5 +1,6 @@
 //! What a join allows: may it run where its inputs are, and what is known of its output then. Decides, changes nothing.
 
+use crate::cost::joins::wants_matches_only;
 use datafusion::common::{JoinType, NullEquality};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::joins::utils::JoinFilter;
@@ -9,11 +10,8 @@ use semantics::plans::Plan;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The largest side of a join by keys or ranges that is broadcast. Unit tests cross the limit, with fewer rows.
-pub(crate) const SENT_ROWS_MAX: usize = if cfg!(test) { 100_000 } else { 500_000 };
-
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) enum Side {
+pub enum Side {
     Left,
     Right,
 }
@@ -28,7 +26,7 @@ impl Side {
 }
 
 /// A join of which one side or both may be on data nodes.
-pub(crate) struct Join {
+pub struct Join {
     pub kind: JoinType,
     /// Pairs that must be equal.
     pub on: Vec<(Arc<dyn PhysicalExpr>, Arc<dyn PhysicalExpr>)>,
@@ -133,24 +131,9 @@ impl Join {
         }
     }
 
-    /// How many rows of one side are worth sending. Without keys or ranges, every one meets every row of the other side.
-    pub fn rows_max(&self) -> usize {
-        match (&self.on[..], self.filter.is_some()) {
-            ([], false) => 1,
-            ([], true) if self.inequalities.is_empty() => 1_000,
-            _ => SENT_ROWS_MAX,
-        }
-    }
-
     /// Whether rows of `side` that match nothing may be left out before the join.
     pub fn wants_matches_only(&self, side: Side) -> bool {
-        use JoinType::{Inner, Left, LeftAnti, LeftMark, LeftSemi, Right, RightAnti, RightMark, RightSemi};
-        !self.null_aware
-            && !self.nulls_match
-            && match side {
-                Side::Left => matches!(self.kind, Inner | Right | LeftSemi | RightSemi | RightAnti | RightMark),
-                Side::Right => matches!(self.kind, Inner | Left | LeftSemi | RightSemi | LeftAnti | LeftMark),
-            }
+        !self.null_aware && !self.nulls_match && wants_matches_only(self.kind, side as usize)
     }
 
     /// Whether leaving out rows of `side` only leaves out those rows' own output.

@@ -3,8 +3,8 @@
 //! Invariants
 //! - No answer depends on an estimate, but for the order of rows and the rounding of sums of floats.
 
-pub mod catalog_lookups;
 pub mod cost;
 pub mod exclusion;
-pub mod sharing;
-pub mod subqueries;
+pub mod join;
+pub mod lineage;
+pub mod rewrites;

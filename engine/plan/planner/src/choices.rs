@@ -8,7 +8,8 @@ use crate::state::unsealed;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::{LogicalPlan, TableScan};
-use optimizer::rewrites::subqueries::{needs_statistics, seal_subqueries};
+use optimizer::rewrites::stages;
+use optimizer::rewrites::subqueries::needs_statistics;
 use parking_lot::Mutex;
 use std::sync::Arc;
 
@@ -40,13 +41,14 @@ pub(crate) fn analyzed(
     let made = Arc::clone(&choices);
     let choose = move |[outer, inner]: [LogicalPlan; 2]| {
         let scope = scope.as_ref().filter(|_| made.lock().len() < CHOICES_MAX)?;
-        let placed = |side| optimizer::cost::for_estimates(seal_subqueries(side, &config).ok()?, &config).ok();
+        let placed = |side| stages::for_estimates(stages::after_analysis(side, &config).ok()?, &config).ok();
         let sides = [placed(outer)?, placed(inner)?];
         let is_join = join_is_cheaper(&sides, &values, scope);
         made.lock().push(Choice(sides, is_join));
         is_join
     };
-    let plan = seal_subqueries(unsealed(plan, state, Vec::new(), Some(Box::new(choose)))?, state.config_options())?;
+    let plan =
+        stages::after_analysis(unsealed(plan, state, Vec::new(), Some(Box::new(choose)))?, state.config_options())?;
     Ok((plan, std::mem::take(&mut choices.lock())))
 }
 

@@ -5,7 +5,6 @@ use crate::context::Scope;
 use crate::cut::fragment;
 use crate::exchange::remote::RemoteExec;
 use crate::physical_planner::without_sharing;
-use crate::rules::{first_buckets, last_point, ranked_rows};
 use crate::scans::provider::scanned_table;
 use crate::scans::statistics::{Needs, estimate};
 use datafusion::common::Result;
@@ -13,8 +12,8 @@ use datafusion::execution::SessionState;
 use datafusion::logical_expr::LogicalPlan;
 use exec::operators::{conditions_in_turn, on_coordinator, runnable};
 use futures::future::BoxFuture;
+use optimizer::rewrites::stages::{self, Purpose};
 use optimizer::rewrites::subqueries::{InnerPlans, TableOf};
-use proto::Shortcut;
 use semantics::plans::Plan;
 use semantics::plans::class::{Classified, Property};
 use tree::stack::with_large_stack_async;
@@ -33,14 +32,10 @@ impl InnerPlans for CutInnerPlans {
             // Tests of the semantics have no nodes, and plans without a scope.
             let Some(scope) = state.config().get_extension::<Scope>() else { return Ok(physical) };
             let (config, shortcuts) = (state.config_options(), scope.shortcuts());
-            // Ranked rows and our operators on the coordinator would keep a plan from being reset.
-            let marked = match is_for_batch {
-                true => scope.rewritten(Shortcut::RankedRows, physical, |plan| ranked_rows::mark(plan, config))?,
-                false => physical,
-            };
-            let marked = scope.rewritten(Shortcut::LastPoints, marked, last_point::mark)?;
-            let marked = scope.rewritten(Shortcut::TimeLimits, marked, first_buckets::mark)?;
-            let cut = conditions_in_turn(fragment(marked, &scope, config)?)?;
+            let purpose = if is_for_batch { Purpose::Batch } else { Purpose::OuterRow };
+            let limited = stages::before_cut(physical, purpose, config, shortcuts)?;
+            let cut = conditions_in_turn(fragment(limited, &scope, config)?)?;
+            // Our operators on the coordinator would keep a plan from being reset.
             runnable(if is_for_batch { on_coordinator(cut, shortcuts)? } else { cut }, shortcuts)
         })
     }

@@ -5,7 +5,7 @@ use crate::context::Scope;
 use crate::inner_plan::CutInnerPlans;
 use crate::parameters::{TemplateValues, with_equals_united};
 use crate::prometheus;
-use crate::scans::catalog_table::narrowed;
+use crate::scans::catalog_table::narrow_catalog_scans;
 use crate::scans::provider::is_plain_scan;
 use crate::scans::statistics::{Needs, estimate};
 use datafusion::catalog::Session;
@@ -14,17 +14,15 @@ use datafusion::common::{DFSchema, Result};
 use datafusion::execution::context::QueryPlanner;
 use datafusion::execution::memory_pool::MemoryLimit;
 use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext;
-use datafusion::logical_expr::{Expr, LogicalPlan, TableScan, UserDefinedLogicalNode};
+use datafusion::logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNode};
 use datafusion::physical_planner::{DefaultPhysicalPlanner, ExtensionPlanner, PhysicalPlanner};
 use exec::parameter::placeholder::{opaque, parameter};
 use exec::shuffle::SpoolScan;
 use exec::widening::{FirstRows, Widening, WideningExec};
 use functions::options::{QueryMemory, shortcuts};
 use futures::future::{BoxFuture, ready};
-use optimizer::cost::Estimator;
 use optimizer::rewrites::share_subplans::Sharing;
-use optimizer::rewrites::subqueries::with_buffers;
-use exec::parameter::placeholder::{opaque, parameter};
+use optimizer::rewrites::stages;
 use proto::Shortcut;
 use semantics::as_of::{self, with_own_nodes};
 use semantics::gapfill;
@@ -73,12 +71,11 @@ pub(crate) fn without_sharing<'a>(plan: &'a LogicalPlan, session: &'a dyn Sessio
     planned(plan, session, Rewrites::Widening)
 }
 
-fn widened(plan: &LogicalPlan, session: &dyn Session) -> Result<Option<LogicalPlan>> {
+fn add_guesses(plan: &LogicalPlan, session: &dyn Session) -> Result<Option<LogicalPlan>> {
     let Some(scope) = session.config().get_extension::<Scope>() else { return Ok(None) };
     let known_count = TemplateValues::of(session).map_or(scope.values().len(), |values| values.0.len());
     let further = |at: usize, field| opaque(parameter(known_count + at, field)).map(|call| call.data);
-    let guess = || optimizer::cost::widened(plan, &*scope, &|scan| estimate(scan, session, &scope), &further);
-    scope.shortcuts().try_attempt(Shortcut::Widening, guess)
+    stages::widening(plan, &*scope, &|scan| estimate(scan, session, &scope), &further, scope.shortcuts())
 }
 
 fn planned<'a>(plan: &'a LogicalPlan, session: &'a dyn Session, rewrites: Rewrites) -> BoxFuture<'a, Result<Plan>> {
@@ -90,7 +87,7 @@ fn planned<'a>(plan: &'a LogicalPlan, session: &'a dyn Session, rewrites: Rewrit
         if let Some(needs) = &needs {
             needs.gather().await;
         }
-        let guessing = if rewrites != Rewrites::None { widened(plan, session)? } else { None };
+        let guessing = if rewrites != Rewrites::None { add_guesses(plan, session)? } else { None };
         let plan = guessing.as_ref().unwrap_or(plan);
         let shared = if has_repeats { with_subplans(plan, needs.as_ref(), session).await } else { Ok(None) };
         let operators = match shared.inspect_err(|error| tracing::debug!(%error, "no subplan is shared")) {
@@ -113,7 +110,7 @@ fn with_subplans<'a>(
     session: &'a dyn Session,
 ) -> BoxFuture<'a, Result<Option<Plan>>> {
     Box::pin(async move {
-        let Some(Sharing { main, mut subplans }) = shared(plan, session)? else { return Ok(None) };
+        let Some(Sharing { main, mut subplans }) = find_subplans(plan, session)? else { return Ok(None) };
         while let Some((subplan, plan)) = subplans.pop() {
             subplan.set_planned(operators(&plan, needs, session).await?, session.config().target_partitions());
         }
@@ -121,7 +118,7 @@ fn with_subplans<'a>(
     })
 }
 
-fn shared(plan: &LogicalPlan, session: &dyn Session) -> Result<Option<Sharing>> {
+fn find_subplans(plan: &LogicalPlan, session: &dyn Session) -> Result<Option<Sharing>> {
     let Some(scope) = session.config().get_extension::<Scope>() else { return Ok(None) };
     let plan = match TemplateValues::of(session) {
         Some(values) => with_equals_united(plan.clone(), &values.0)?,
@@ -132,11 +129,7 @@ fn shared(plan: &LogicalPlan, session: &dyn Session) -> Result<Option<Sharing>> 
         Some(MemoryLimit::Finite(bytes)) => bytes / SHARED_PART,
         _ => usize::MAX,
     };
-    let scans = |scan: &TableScan| estimate(scan, session, &scope);
-    let estimator = Estimator::new(&scans);
-    scope.shortcuts().try_attempt(Shortcut::SharedSubplans, || {
-        optimizer::rewrites::share_subplans::shared(plan, is_plain_scan, &estimator, bytes_max)
-    })
+    stages::sharing(plan, is_plain_scan, &|scan| estimate(scan, session, &scope), bytes_max, scope.shortcuts())
 }
 
 fn operators<'a>(
@@ -147,8 +140,7 @@ fn operators<'a>(
     Box::pin(async move {
         let cheaper = needs.and_then(|needs| needs.optimized(plan, session));
         let plan = cheaper.as_ref().unwrap_or(plan);
-        let narrowed = narrowed(plan, session)?;
-        let buffered = with_buffers(narrowed.as_ref().unwrap_or(plan))?;
+        let buffered = stages::before_operators(plan, |plan| narrow_catalog_scans(plan, session))?;
         let planner = DefaultPhysicalPlanner::with_extension_planners(vec![Arc::new(OwnNodes)]);
         without_barriers(planner.create_physical_plan(with_own_nodes(&buffered)?.as_ref(), session).await?)
     })
@@ -188,7 +180,7 @@ impl ExtensionPlanner for OwnNodes {
             .or_else(|| node.as_any().downcast_ref().map(widening))
             .or_else(|| node.as_any().downcast_ref().map(first_rows))
             .or_else(|| as_of::physical(node, inputs))
-            .or_else(|| order::physical(node, inputs).map(Ok))
+            .or_else(|| in_order::physical(node, inputs).map(Ok))
             .or_else(|| security::physical(node, inputs).map(Ok))
             .or_else(|| prometheus::physical(node, inputs, context));
         match operator {

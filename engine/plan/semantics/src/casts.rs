@@ -2,22 +2,13 @@
 //! into plans.
 
 use arrow::datatypes::DataType;
-use datafusion::common::{Result, ScalarValue};
-use datafusion::logical_expr::{LogicalPlan, Union};
+use datafusion::common::ScalarValue;
 use functions::casts::cast::convert_scalar;
 use functions::error::to_error;
 use functions::scalar::type_name;
 use functions::types::{Class, NUMERIC, class};
 use proto::{Error, SqlState};
 use types::{PgType, TimeContext, Zone};
-
-/// What a plan's columns are, after those below it have changed.
-pub fn with_schema_anew(plan: LogicalPlan) -> Result<LogicalPlan> {
-    match plan {
-        LogicalPlan::Union(union) => Ok(LogicalPlan::Union(Union::try_new(union.inputs)?)),
-        other => other.recompute_schema(),
-    }
-}
 
 /// A value as a cast in a query would bring it to `to`, without a query.
 ///

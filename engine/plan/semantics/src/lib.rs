@@ -13,10 +13,11 @@
 //! - No rule or operator holds state of a session. The zone and `now()` are in the configuration.
 
 pub mod as_of;
+pub mod casts;
 pub mod continuous;
 pub mod gapfill;
 pub mod host;
+pub mod numerics;
 pub mod plans;
 pub mod registry;
-pub mod rules;
 pub mod security;

@@ -2,7 +2,6 @@
 //! the other. The cost follows what the cut and the scans will do: rows travel unless they are on the same nodes, and a few keys
 //! spare the other side most of its work.
 
-use crate::rewrites::joins::choose_build_sides::build_weight;
 use crate::cost::formulas::{RANGE, ROWS_MAX, combinations, narrow_along};
 use datafusion::common::JoinType;
 use datafusion::logical_expr::Operator;
@@ -25,6 +24,18 @@ const COPY_COST_PER_BYTE: f64 = 1.0 / 32.0;
 const SEND_COST_PER_BYTE: f64 = 1.0;
 /// About the most that is broadcast. Beyond that, both sides travel.
 const BROADCAST_BYTES: f64 = 8e6;
+
+/// Inputs of fewer rows are all alike, so that the plans of small tables do not change with every row.
+const FEW_ROWS: f64 = 1_000.0;
+
+/// The input with the lower weight is built. Rows on several nodes count twice: where they stay, all these nodes share the work.
+pub fn build_weight(input: &Estimate) -> f64 {
+    match input.rows {
+        // A join without keys sends only a single row.
+        rows if rows <= 1.0 && !input.is_spread => rows,
+        rows => rows.max(FEW_ROWS) * if input.is_spread { 2.0 } else { 1.0 },
+    }
+}
 
 /// One side of an equation.
 #[derive(Clone, Copy)]

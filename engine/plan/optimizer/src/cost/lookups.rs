@@ -3,13 +3,8 @@
 //! The costs are in microseconds of processor time, as measured on three processes. Only their ratios matter.
 
 use crate::cost::logical::{Estimator, Scans};
-use datafusion::common::Result;
-use datafusion::common::config::ConfigOptions;
 use datafusion::logical_expr::LogicalPlan;
-use datafusion::optimizer::{Optimizer, OptimizerContext};
 use exec::fragment::estimate::Estimate;
-use crate::rewrites::groups::group_distinct_values::optimizer_rules;
-use std::sync::Arc;
 
 const SCANNED_ROW_US: f64 = 0.015;
 const SORTED_ROW_US: f64 = 0.2;
@@ -20,22 +15,6 @@ const RUNS_MAX: f64 = 12.0;
 const BATCHED_VALUE_US: f64 = 5.0;
 /// All outer rows of batches pass through the coordinator.
 const OUTER_ROW_US: f64 = 0.3;
-
-/// The rules that put conditions and keys where the estimator looks for them.
-const PLACING_RULES: [&str; 4] =
-    ["simplify_expressions", "extract_equijoin_predicate", "eliminate_cross_join", "push_down_filter"];
-
-/// A form of a plan that is not optimized yet. It is fit for estimates, but not for running.
-///
-/// # Errors
-/// Of the optimizer.
-pub fn for_estimates(plan: LogicalPlan, config: &Arc<ConfigOptions>) -> Result<LogicalPlan> {
-    let mut rules = optimizer_rules();
-    rules.retain(|rule| PLACING_RULES.contains(&rule.name()));
-    debug_assert_eq!(rules.len(), PLACING_RULES.len(), "a rule has been renamed");
-    let context = OptimizerContext::new_with_config_options(Arc::clone(config));
-    Optimizer::with_rules(rules).optimize(plan, &context, |_, _| {})
-}
 
 /// The columns of `outer` are the values that are looked up. Those of `inner` are the keys by which the join would drop rows before it
 /// sorts them. `None` without statistics.

@@ -5,9 +5,6 @@
 //! - Whatever is not understood says nothing, so no matching row is ever excluded.
 
 mod calendar_bounds;
-mod named_times;
-
-pub use named_times::with_named_times;
 
 use arrow::array::ArrayRef;
 use arrow::datatypes::DataType;

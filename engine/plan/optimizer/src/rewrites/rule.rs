@@ -3,7 +3,6 @@
 //! The logical ones first ask whether their statement is still wanted. With debug assertions, they also fail if they have changed the
 //! SQL type of a column.
 
-use semantics::plans::Plan;
 use datafusion::common::Result;
 use datafusion::common::tree_node::Transformed;
 use datafusion::config::ConfigOptions;
@@ -15,45 +14,57 @@ use functions::error::raise;
 use functions::internal::column_type::check_kept;
 use proto::budget::allowance::checkpoint;
 use resources::interrupt;
+use semantics::plans::Plan;
+use std::any::type_name_of_val;
+use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
 
+pub type AnalysisRule = Arc<dyn AnalyzerRule + Send + Sync>;
 pub type LogicalRule = Arc<dyn OptimizerRule + Send + Sync>;
+pub type PhysicalRule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
 type Rewritten = Result<Transformed<LogicalPlan>>;
+type Wrapper = fn(&LogicalRule, LogicalPlan, &dyn OptimizerConfig) -> Rewritten;
 /// A rule that walks the whole plan itself.
 type Pass = fn(Plan, &ConfigOptions) -> Result<Plan>;
 
 pub fn analyzer(
-    name: &str,
     apply: impl Fn(LogicalPlan, &ConfigOptions) -> Result<LogicalPlan> + Send + Sync + 'static,
-) -> Arc<dyn AnalyzerRule + Send + Sync> {
-    Arc::new(Rule { name: name.to_owned(), order: None, apply })
+) -> AnalysisRule {
+    Arc::new(Rule { name: type_name_of_val(&apply).into(), order: None, apply })
 }
 
 /// `apply` gets each node in this order. Without one, it gets only the root.
 pub fn logical(
-    name: &str,
     order: Option<ApplyOrder>,
     apply: impl Fn(LogicalPlan, &dyn OptimizerConfig) -> Rewritten + Send + Sync + 'static,
 ) -> LogicalRule {
-    Arc::new(Rule { name: name.to_owned(), order, apply })
+    Arc::new(Rule { name: type_name_of_val(&apply).into(), order, apply })
 }
 
-/// A rule with the name and the order of `inner`. `apply` decides whether and how that is used.
-pub fn around(
-    inner: &LogicalRule,
-    apply: fn(&LogicalRule, LogicalPlan, &dyn OptimizerConfig) -> Rewritten,
-) -> LogicalRule {
-    let kept = Arc::clone(inner);
-    logical(inner.name(), inner.apply_order(), move |plan, config| apply(&kept, plan, config))
+/// A rule with the name and the order of `inner`. `wrapper` decides whether and how that is used.
+pub fn around(inner: LogicalRule, wrapper: Wrapper) -> LogicalRule {
+    let (name, order) = (inner.name().to_owned(), inner.apply_order());
+    let apply = move |plan: LogicalPlan, config: &dyn OptimizerConfig| wrapper(&inner, plan, config);
+    Arc::new(Rule { name: name.into(), order, apply })
 }
 
-pub fn physical(name: &str, apply: Pass) -> Arc<dyn PhysicalOptimizerRule + Send + Sync> {
-    Arc::new(Rule { name: name.to_owned(), order: None, apply })
+/// A rule of DataFusion, with the checks that ours have.
+pub fn checked(inner: impl OptimizerRule + Send + Sync + 'static) -> LogicalRule {
+    around(Arc::new(inner), |inner, plan, config| inner.rewrite(plan, config))
+}
+
+pub fn physical(apply: impl Fn(Plan, &ConfigOptions) -> Result<Plan> + Send + Sync + 'static) -> PhysicalRule {
+    Arc::new(Rule { name: type_name_of_val(&apply).into(), order: None, apply })
+}
+
+/// A rule that takes the name and the place of one of DataFusion's.
+pub fn instead_of(replaced: impl PhysicalOptimizerRule, apply: Pass) -> PhysicalRule {
+    Arc::new(Rule { name: replaced.name().to_owned().into(), order: None, apply })
 }
 
 struct Rule<F> {
-    name: String,
+    name: Cow<'static, str>,
     order: Option<ApplyOrder>,
     apply: F,
 }
@@ -97,7 +108,7 @@ impl<F: Fn(LogicalPlan, &dyn OptimizerConfig) -> Rewritten> OptimizerRule for Ru
     }
 }
 
-impl PhysicalOptimizerRule for Rule<Pass> {
+impl<F: Fn(Plan, &ConfigOptions) -> Result<Plan> + 'static> PhysicalOptimizerRule for Rule<F> {
     fn name(&self) -> &str {
         &self.name
     }

@@ -6,7 +6,7 @@ use datafusion::common::ScalarValue;
 use definitions::continuous::Imported;
 use optimizer::cost::{StatisticsCache, TableStatistics};
 use parking_lot::Mutex;
-use proto::{Result, Shortcut, Shortcuts, TableId};
+use proto::{Shortcuts, TableId};
 use resources::queue::Meter;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -57,17 +57,6 @@ impl Scope {
 
     pub fn shortcuts(&self) -> Shortcuts {
         self.context.settings.shortcuts
-    }
-
-    /// Applies a rewrite if its shortcut is allowed. The rewrite declines by returning the plan that it was given.
-    pub fn rewritten<P: ?Sized, E>(
-        &self,
-        shortcut: Shortcut,
-        plan: Arc<P>,
-        rewrite: impl FnOnce(Arc<P>) -> Result<Arc<P>, E>,
-    ) -> Result<Arc<P>, E> {
-        let changed = || rewrite(Arc::clone(&plan)).map(|new| (!Arc::ptr_eq(&new, &plan)).then_some(new));
-        Ok(self.shortcuts().try_attempt(shortcut, changed)?.unwrap_or(plan))
     }
 
     /// What was looked up already stays so; everything else is the new context's.

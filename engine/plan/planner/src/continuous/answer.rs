@@ -7,12 +7,12 @@
 //! Where each group is one partial, nothing is merged: its states become results one by one. Collected rows are unnested
 //! after the joins.
 
+use super::answer_from_aggregates::{Freshness, Rewriter};
 use super::calls::StoredCall;
 use super::collected::unnested;
 use super::grouping::{Grouping, SOURCE, Step, paired, replaced};
 use super::layout::Layout;
 use super::matching::Match;
-use super::answer_from_aggregates::{Freshness, Rewriter};
 use crate::context::Relation;
 use crate::scans::provider::HypertableProvider;
 use crate::scans::references::{name_of, reference};

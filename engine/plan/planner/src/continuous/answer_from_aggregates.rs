@@ -16,7 +16,7 @@ use definitions::AggregateUse;
 use definitions::continuous::ContinuousDef;
 use functions::error::raise;
 use hyperfunctions::Accuracy;
-use optimizer::rewrites::subqueries::seal_subqueries;
+use optimizer::rewrites::stages;
 use proto::{Error, Shortcut, TableId, TimeRanges};
 use semantics::plans::any_node;
 use std::cell::{Cell, RefCell};
@@ -37,7 +37,7 @@ pub(crate) struct Rewritten {
 ///
 /// # Errors
 /// Of analysis.
-pub(crate) fn rewritten(
+pub(crate) fn answer_from_aggregates(
     plan: &LogicalPlan,
     values: &[ScalarValue],
     state: &SessionState,
@@ -52,8 +52,8 @@ pub(crate) fn rewritten(
     let sources = candidates(scope).map(source).collect();
     let plan = rewriter.rewritten(unsealed(plan.clone(), state, sources, None)?, Freshness::AsDeclared)?;
     let windows = rewriter.windows.take();
-    let sealed =
-        (!windows.is_empty() || rewriter.reads_view.get()).then(|| seal_subqueries(plan, state.config_options()));
+    let sealed = (!windows.is_empty() || rewriter.reads_view.get())
+        .then(|| stages::after_analysis(plan, state.config_options()));
     Ok(sealed.transpose()?.map(|plan| Rewritten { plan, windows }))
 }
 

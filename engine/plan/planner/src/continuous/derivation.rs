@@ -1,9 +1,9 @@
 //! Derives the layout of an aggregate by planning its view.
 
+use super::answer_from_aggregates::Rewriter;
 use super::grouping::{Grouping, Rows, invalid, is_of_source, source_column};
 use super::immutable::is_immutable;
 use super::layout::{Layout, mutable};
-use super::answer_from_aggregates::Rewriter;
 use crate::context::{Aggregates, QueryContext, Relation, Relations, Scope};
 use crate::prepare::Planner;
 use crate::scans::references::name_of;

@@ -1,9 +1,9 @@
 //! The queries of a refresh. What becomes of their rows is the coordinator's business.
 
 use super::answer::{grouped, numbered};
+use super::answer_from_aggregates::Rewriter;
 use super::derivation::derive_in;
 use super::layout::Layout;
-use super::answer_from_aggregates::Rewriter;
 use super::series::Series;
 use crate::context::Scope;
 use crate::scans::provider::HypertableProvider;
@@ -13,7 +13,7 @@ use datafusion::execution::SessionState;
 use datafusion::logical_expr::{LogicalPlan, ident};
 use definitions::continuous::ContinuousDef;
 use functions::scalar::cast_to;
-use optimizer::rewrites::subqueries::seal_subqueries;
+use optimizer::rewrites::stages;
 use proto::{ChunkId, TimeRanges};
 use semantics::continuous::{in_ranges, span_start};
 use semantics::plans::{filtered, projected};
@@ -60,7 +60,7 @@ impl Maintenance {
                     false => source,
                 };
                 let rows = filtered(rewriter.source(&source, chunks.as_ref())?, conditions)?;
-                seal_subqueries(computed(rows, &layout, late)?, state.config_options())
+                stages::after_analysis(computed(rows, &layout, late)?, state.config_options())
             }
             Maintenance::Locate { live, history } => {
                 let mut partials =

@@ -8,9 +8,9 @@ use datafusion::common::{Column, ScalarValue};
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, ident};
 use exec::parameter::placeholder::with_values;
 use functions::scalar::cast_to;
+use optimizer::rewrites::meaning::equate_signed_zeros::may_show_sign;
 use proto::TimeRanges;
 use semantics::continuous::{bucket_of, bucket_of_truncation, compared_times, time_in_bucket};
-use optimizer::rewrites::meaning::equate_signed_zeros::may_show_sign;
 
 pub(super) struct Match {
     /// The grouping's `source_keys`, each with the same over the partials.

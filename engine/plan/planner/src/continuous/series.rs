@@ -1,7 +1,7 @@
 //! The key of an aggregate by which a refresh can be limited to some series.
 
-use super::layout::Layout;
 use super::answer_from_aggregates::Rewriter;
+use super::layout::Layout;
 use crate::context::{QueryContext, Scope};
 use crate::state::session_state;
 use datafusion::common::{Result, ScalarValue, internal_err};

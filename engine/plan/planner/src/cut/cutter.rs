@@ -17,8 +17,6 @@ use crate::exchange::remote::{Fragment, NodePart, RemoteExec};
 use crate::exchange::runtime_inputs::{KeyFilter, RuntimeInputs};
 use crate::exchange::shuffle::{ExchangeInput, Publication};
 use crate::exchange::subquery_results;
-use optimizer::join::Join;
-use optimizer::rewrites::order::replan_missed_order::with_missing_sorts;
 use bytes::Bytes;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
@@ -37,6 +35,8 @@ use exec::fragment::shards::{Shards, home};
 use exec::fragment::shuffled_rows::ShuffledRows;
 use exec::parameter::rows::RowsSlot;
 use functions::error::from_datafusion;
+use optimizer::join::Join;
+use optimizer::rewrites::order::add_missing_sorts::add_missing_sorts;
 use proto::{NodeName, ReplicaId, ScanChunks, Shortcut};
 use samples::{KEY, Mode, SeriesExec};
 use semantics::plans::Plan;
@@ -78,7 +78,7 @@ fn cut(plan: Plan, bare: Option<String>, scope: &Scope, options: &ConfigOptions)
 
 /// Completes a plan that has been cut.
 pub(super) fn checked(plan: Plan, options: &OptimizerOptions) -> Result<Plan> {
-    let plan = with_missing_sorts(plan)?;
+    let plan = add_missing_sorts(plan)?;
     scans_declare_no_hash(plan.as_ref())?;
     check_plan_tree_sanity(&plan, options)?;
     // Sorts that are seen were gathered as one stream.

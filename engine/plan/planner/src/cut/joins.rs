@@ -14,7 +14,6 @@ use crate::exchange::broadcast::SentRows;
 use crate::exchange::build_side::{BYTES_MAX, CollectedExec, Seen};
 use crate::exchange::runtime_filter::{traced, traced_into_sides};
 use crate::exchange::runtime_inputs::{KeyFilter, Matching, Outcome, whole};
-use optimizer::join::{Join, SENT_ROWS_MAX, Side};
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::physical_expr_common::physical_expr::is_volatile;
@@ -30,6 +29,7 @@ use exec::fragment::shards::copied;
 use exec::fragment::shuffled_rows::ShuffledRows;
 use exec::operators::ColumnBounds;
 use optimizer::cost::build_weight;
+use optimizer::join::{Join, Side};
 use proto::Shortcut;
 use semantics::plans::Plan;
 use std::sync::Arc;
@@ -40,6 +40,8 @@ const OVERESTIMATE_MAX: f64 = 4.0;
 const UNEXPECTED_PART: usize = 8;
 /// After a side was too large to be sent, the other is tried if its estimate is at most this share of the limit.
 const SECOND_CHOICE_SHARE: f64 = 0.5;
+/// The largest side of a join by keys or ranges that is broadcast. Unit tests cross the limit, with fewer rows.
+pub(crate) const SENT_ROWS_MAX: usize = if cfg!(test) { 100_000 } else { 500_000 };
 
 /// One input of a join.
 #[derive(Clone)]
@@ -61,16 +63,16 @@ impl Input {
     /// Its estimated size, as a multiple of the most that is sent along.
     pub fn excess(&self, join: &Join) -> f64 {
         let bytes = if self.estimate.is_guessed() { 0.0 } else { self.estimate.rows * self.estimate.row_bytes() };
-        (self.estimate.rows / join.rows_max() as f64).max(bytes / BYTES_MAX as f64)
+        (self.estimate.rows / sent_rows_max(join) as f64).max(bytes / BYTES_MAX as f64)
     }
 
     /// Whether it is of no use to try to send it. A failed try costs less than a needless shuffle, so a doubt means no.
     fn is_too_large(&self, join: &Join) -> bool {
         match self.estimate.confidence {
-            Confidence::Counted if self.estimate.rows > join.rows_max() as f64 => true,
+            Confidence::Counted if self.estimate.rows > sent_rows_max(join) as f64 => true,
             Confidence::Guessed => false,
             // The limits of a join without keys or ranges are too low for an estimate to decide, and a try is cheap.
-            _ => join.rows_max() == SENT_ROWS_MAX && self.excess(join) > OVERESTIMATE_MAX,
+            _ => sent_rows_max(join) == SENT_ROWS_MAX && self.excess(join) > OVERESTIMATE_MAX,
         }
     }
 
@@ -232,7 +234,7 @@ impl Cutter<'_> {
             again.plan = one_stream(again.plan, false);
         }
         let mut rows =
-            CollectedExec::new(self.gather(Arc::clone(&sent.piece.plan), shards, false, "")?, join.rows_max());
+            CollectedExec::new(self.gather(Arc::clone(&sent.piece.plan), shards, false, "")?, sent_rows_max(join));
         rows.is_second_choice = true;
         (inputs[first as usize].piece, inputs[side as usize].piece) = (again, Piece::local(Arc::new(rows)));
         Ok(Some((side, inputs)))
@@ -251,7 +253,7 @@ impl Cutter<'_> {
         };
         let collected = match rows.is::<CollectedExec>() {
             true => rows,
-            false => Arc::new(CollectedExec::new(rows, join.rows_max())) as Plan,
+            false => Arc::new(CollectedExec::new(rows, sent_rows_max(join))) as Plan,
         };
         self.learn(join, side, &collected, &kept.piece.plan);
         let number = u32::try_from(self.sides.len()).expect("a statement of four billion joins is refused before");
@@ -281,7 +283,7 @@ impl Cutter<'_> {
         if self.bare.is_none() && single && cannot_travel(plan).is_none() && !too_many(&gathered[0]) {
             let collected = match gathered[0].is::<CollectedExec>() {
                 true => gathered[0].clone(),
-                false => Arc::new(CollectedExec::new(gathered[0].clone(), join.rows_max())),
+                false => Arc::new(CollectedExec::new(gathered[0].clone(), sent_rows_max(join))),
             };
             if self.learn(join, Side::Left, &collected, &gathered[1]) {
                 gathered[0] = collected;
@@ -306,14 +308,14 @@ impl Cutter<'_> {
         let holds_rows =
             |node: &Plan| Ok(node.is::<AggregateExec>() || node.is::<SortExec>() || node.is::<ShuffledRows>());
         let rows_max = if side == Side::Left && !input.is_too_large(join) {
-            join.rows_max()
+            sent_rows_max(join)
         } else if self.scope.shortcuts().allows(Shortcut::AdaptiveJoins)
             && input.estimate.confidence != Confidence::Counted
             && other.piece.shards.is_some()
             && may_go(join, side, input)
             && !input.piece.plan.exists(holds_rows)?
         {
-            join.rows_max() / UNEXPECTED_PART
+            sent_rows_max(join) / UNEXPECTED_PART
         } else {
             return Ok(None);
         };
@@ -382,4 +384,13 @@ fn too_many(plan: &Plan) -> bool {
 fn meets(plan: &Plan) -> bool {
     let hashed = plan.downcast_ref::<RepartitionExec>().map(|exchange| exchange.partitioning());
     matches!(hashed, Some(Partitioning::Hash(..))) || (plan.is::<CoalescePartitionsExec>() && plan.fetch().is_none())
+}
+
+/// How many rows of one side are worth sending. Without keys or ranges, every one meets every row of the other side.
+fn sent_rows_max(join: &Join) -> usize {
+    match (&join.on[..], join.filter.is_some()) {
+        ([], false) => 1,
+        ([], true) if join.inequalities.is_empty() => 1_000,
+        _ => SENT_ROWS_MAX,
+    }
 }

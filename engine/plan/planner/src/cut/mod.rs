@@ -14,4 +14,5 @@ mod shared;
 mod shuffles;
 
 pub(crate) use cutter::{Cutter, fragment, ids_on, recut};
+pub(crate) use joins::SENT_ROWS_MAX;
 pub(crate) use row_by_row::makes_call;

@@ -5,11 +5,11 @@
 //! large for a broadcast, or reading all of it fails, the steps go on as before.
 
 use super::cutter::fragment;
+use super::joins::SENT_ROWS_MAX;
 use crate::context::Scope;
 use crate::exchange::build_side::{CollectedExec, Seen};
 use crate::exchange::estimate::estimate;
 use crate::exchange::remote::RemoteExec;
-use optimizer::join::SENT_ROWS_MAX;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{DataFusionError, Result};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
@@ -27,8 +27,8 @@ use exec::operators::{Feed, JoinDef, conditions_in_turn, on_coordinator, runnabl
 use futures::{TryStreamExt, stream};
 use parking_lot::Mutex;
 use semantics::plans::class::{Classified, Property};
-use semantics::plans::{Plan, any_physical_expr};
 use semantics::plans::in_order::without_in_order;
+use semantics::plans::{Plan, any_physical_expr};
 use semantics::{classify, display_by_name, operator_methods};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

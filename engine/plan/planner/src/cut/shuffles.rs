@@ -6,7 +6,6 @@ use super::placement::{Piece, cannot_travel};
 use crate::exchange::build_side::CollectedExec;
 use crate::exchange::remote::{Fragment, RemoteExec};
 use crate::exchange::shuffle::ExchangeInput;
-use optimizer::join::{Join, Side};
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::physical_expr::PhysicalExpr;
@@ -18,6 +17,7 @@ use datafusion::physical_plan::{
 use definitions::Shuffling;
 use exec::fragment::shards::{Shards, column, plain};
 use exec::fragment::shuffled_rows::{ShuffledFrom, ShuffledRows};
+use optimizer::join::{Join, Side};
 use proto::{NodeName, Shortcut};
 use semantics::plans::Plan;
 use std::collections::BTreeSet;

@@ -1,6 +1,6 @@
 //! Plans the attempts of a `WideningExec` while its statement runs. In a cached statement, each has a template of its own.
 
-use super::planning::{finished, marked, state};
+use super::planning::{finished, limit_scans, state};
 use crate::context::Scope;
 use crate::cut::fragment;
 use crate::parameters::{TemplateValues, filled_in};
@@ -74,7 +74,7 @@ async fn newly_planned(
         let mut state = state.clone();
         state.config_mut().set_extension(Arc::new(TemplateValues(values.to_vec())));
         let plan = without_guesses(&attempt.plan, &state).await?;
-        let template = Template::new(plan, values, |plan| marked(plan, &state, scope))?;
+        let template = Template::new(plan, values, |plan| limit_scans(plan, &state, scope))?;
         attempt.is_cached.store(template.is_some(), Ordering::Relaxed);
         *attempt.template.lock() = template.map(|template| Arc::new(template) as _);
         if let Some(instance) = from_template(attempt, values, scope, context)? {
@@ -82,7 +82,7 @@ async fn newly_planned(
         }
     }
     let plan = without_guesses(&filled_in(attempt.plan.clone(), values)?, &state).await?;
-    Ok(Instance { plan: fragment(marked(plan, &state, scope)?, scope, state.config_options())?, small: false })
+    Ok(Instance { plan: fragment(limit_scans(plan, &state, scope)?, scope, state.config_options())?, small: false })
 }
 
 /// For an EXPLAIN that runs nothing.

@@ -10,7 +10,6 @@ use crate::physical_planner::without_guesses;
 use crate::plan_cache::{Evaluator, GenericPlan, Instance, Template};
 use crate::prepare::{OutputColumn, Planner};
 use crate::prometheus::{BareRequest, Scan, ScanRunner, computes_series};
-use crate::rules::{first_buckets, last_point, newest_samples, ranked_rows};
 use crate::state::{session_state, with_session};
 use crate::{choices, continuous};
 use arrow::array::RecordBatch;
@@ -29,6 +28,7 @@ use functions::error::from_datafusion;
 use functions::options::{QueryMemory, config};
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, TryStreamExt};
+use optimizer::rewrites::stages::{self, Purpose};
 use proto::{Error, Result, Shortcut, Shortcuts};
 use resources::workers::{Rows, move_to_workers};
 use semantics::host;
@@ -190,7 +190,9 @@ impl Engine {
         if !params.is_empty() {
             plan = crate::parameters::with_literals(plan, &ParamValues::List(params)).map_err(from_datafusion)?;
         }
-        if let Some(rewritten) = continuous::rewritten(&plan, &[], &state, &scope).map_err(from_datafusion)? {
+        if let Some(rewritten) =
+            continuous::answer_from_aggregates(&plan, &[], &state, &scope).map_err(from_datafusion)?
+        {
             return self.over_partials(rewritten.plan, &state, &scope).await;
         }
         choices::gather_statistics(&plan, &state).await;
@@ -245,7 +247,7 @@ impl Engine {
             let mut state = state.clone();
             state.config_mut().set_extension(Arc::new(TemplateValues(values.clone())));
             let plan = physical(&plan, generic.reads_partials(), &state).await?;
-            let template = Template::new(plan, &values, |plan| marked(plan, &state, scope))
+            let template = Template::new(plan, &values, |plan| limit_scans(plan, &state, scope))
                 .map_err(from_datafusion)?
                 .map(Arc::new);
             generic.set_template(template.clone());
@@ -266,7 +268,7 @@ impl Engine {
     }
 
     fn cut(&self, plan: Plan, state: &SessionState, scope: &Arc<Scope>) -> Result<Planned> {
-        let plan = marked(plan, state, scope).and_then(|plan| fragment(plan, scope, state.config_options()));
+        let plan = limit_scans(plan, state, scope).and_then(|plan| fragment(plan, scope, state.config_options()));
         Ok(self
             .ready(Instance { plan: plan.map_err(from_datafusion)?, small: false }, scope, || state.config().clone()))
     }
@@ -328,10 +330,7 @@ impl ScanRunner for Engine {
 
 /// Binds the statement again if its relations have changed, or if its plan holds settings, values or a time that are not those of the run.
 fn lowered(prepared: &Prepared, params: &[ScalarAndMetadata], state: &SessionState, scope: &Scope) -> Result<Lowered> {
-    let inlined = |plan| match scope.shortcuts().allows(Shortcut::OptimizerRules) {
-        true => optimizer::exclusion::with_named_times(plan).map_err(from_datafusion),
-        false => Ok(plan),
-    };
+    let inlined = |plan| stages::before_analysis(plan, scope.shortcuts()).map_err(from_datafusion);
     if prepared.dependencies.hold_in(scope) && prepared.holds_for(&scope.context.settings) {
         let (plan, dependencies) = (inlined(LogicalPlan::clone(&prepared.plan))?, prepared.dependencies().clone());
         return Ok(Lowered { plan, dependencies, reads_clock: prepared.now_us.is_some(), params: None });
@@ -357,17 +356,15 @@ fn lowered(prepared: &Prepared, params: &[ScalarAndMetadata], state: &SessionSta
 
 async fn physical(optimized: &LogicalPlan, reads_partials: bool, state: &SessionState) -> Result<Plan> {
     let plan = match reads_partials {
-        true => without_guesses(optimized, state).await.and_then(continuous::aggregated_apart),
+        true => without_guesses(optimized, state).await.and_then(stages::over_partials),
         false => state.query_planner().create_physical_plan(optimized, state).await,
     };
     plan.map_err(from_datafusion)
 }
 
 /// Tells scans and nodes which rows they may leave out.
-pub(super) fn marked(plan: Plan, state: &SessionState, scope: &Scope) -> datafusion::common::Result<Plan> {
-    let plan = scope.rewritten(Shortcut::RankedRows, plan, |plan| ranked_rows::mark(plan, state.config_options()))?;
-    let plan = scope.rewritten(Shortcut::LastPoints, plan, |plan| newest_samples::mark(last_point::mark(plan)?))?;
-    scope.rewritten(Shortcut::TimeLimits, plan, first_buckets::mark)
+pub(super) fn limit_scans(plan: Plan, state: &SessionState, scope: &Scope) -> datafusion::common::Result<Plan> {
+    stages::before_cut(plan, Purpose::Statement, state.config_options(), scope.shortcuts())
 }
 
 fn fit_to_relations(state: &mut SessionState, dependencies: &Dependencies, scope: &Scope) {
@@ -403,7 +400,7 @@ fn configured(mut config: SessionConfig, scope: &Arc<Scope>) -> SessionConfig {
     // Streams share the hash table of a side that may be broadcast, so that the other side need not be spread by hash.
     // The fewer streams wait for one to build it, the larger it may be.
     let factor = (8 / options.execution.target_partitions).max(1);
-    options.optimizer.hash_join_single_partition_threshold_rows = optimizer::join::SENT_ROWS_MAX * factor;
+    options.optimizer.hash_join_single_partition_threshold_rows = crate::cut::SENT_ROWS_MAX * factor;
     // They are filled in while the plan runs, in one process.
     options.optimizer.enable_dynamic_filter_pushdown = false;
     options.optimizer.enable_topk_dynamic_filter_pushdown = false;

@@ -3,7 +3,7 @@
 //! Otherwise an operator above the plan yields it as DataFusion's own subqueries do, from a row that is already there.
 
 use super::bindings::Bindings;
-use super::runtime_filter::{Traced, traced};
+use super::runtime_filter::traced;
 use super::runtime_inputs::RuntimeInputs;
 use crate::cut::Cutter;
 use arrow::array::RecordBatch;
@@ -21,6 +21,7 @@ use datafusion::scalar::ScalarValue;
 use exec::fragment::comparisons::of_subquery;
 use exec::parameter::Slot;
 use functions::error::raise;
+use optimizer::lineage::Traced;
 use proto::{ColumnPredicate, Error};
 use semantics::plans::Plan;
 use std::sync::{Arc, OnceLock};

@@ -1,7 +1,6 @@
 //! A generic plan: an optimized logical plan with parameters, and all that must be the same for another run to use it.
 
 use super::constants::{Constant, Evaluator, Keys, is_stable_call, lift, released};
-use optimizer::rewrites::filters::infer_join_conditions::across_joins;
 use super::template::{Template, locks_row};
 use crate::choices::{self, Choice};
 use crate::context::{Dependencies, Scope};
@@ -15,11 +14,11 @@ use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::Optimizer;
 use definitions::{Settings, SettingsKey, Stage};
 use functions::error::raise;
+use optimizer::rewrites::stages::{self, Values};
 use optimizer::rewrites::subqueries::Apply;
 use parking_lot::Mutex;
 use proto::{Error, Shortcut};
 use semantics::host::{self, HostFunction};
-use optimizer::rewrites::rule::around;
 use semantics::plans::{any_expr, any_node};
 use std::sync::Arc;
 
@@ -63,11 +62,8 @@ impl GenericPlan {
         }
         let (Analyzed { plan, constants, windows, choices }, aggregates) =
             Basis::of(scope, || analyzed(lowered, evaluator, state, scope))?;
-        let rules = state.optimizers().iter().cloned().map(|rule| match rule.name() {
-            "push_down_filter" => around(&rule, across_joins),
-            _ => rule,
-        });
-        let plan = optimized(plan, &Optimizer::with_rules(rules.collect()), state)?;
+        let rules = stages::logical(scope.shortcuts(), Values::Parameters);
+        let plan = optimized(plan, &Optimizer::with_rules(rules), state)?;
         let has_template = scope.shortcuts().takes(Shortcut::PlanTemplates, !needs_its_run(&plan));
         let physical = Mutex::new(if has_template { Physical::Untried } else { Physical::EachRun });
         let settings = scope.context.settings.key(Stage::Planning);
@@ -135,11 +131,12 @@ fn analyzed(
     let (plan, constants) = lift(lowered.clone(), Keys::Deciding, evaluator)?;
     let (literal, keys) = lift(lowered.clone(), Keys::All, evaluator)?;
     let values = evaluator.values(&constants).filter(|values| !values.is_empty());
-    let Some(by_literals) = continuous::rewritten(&literal, &[], state, scope)? else {
+    let Some(by_literals) = continuous::answer_from_aggregates(&literal, &[], state, scope)? else {
         let (plan, choices) = choices::analyzed(plan, values.unwrap_or_default(), state)?;
         return Ok((Analyzed { plan, constants, windows: Vec::new(), choices }, false));
     };
-    let by_parameters = values.map(|values| continuous::rewritten(&plan, &values, state, scope)).transpose()?.flatten();
+    let by_parameters =
+        values.map(|values| continuous::answer_from_aggregates(&plan, &values, state, scope)).transpose()?.flatten();
     // A condition in the definition of an aggregate matches only the same literal in the query.
     let (Rewritten { plan, windows }, constants) = match by_parameters {
         Some(rewritten) if rewritten.windows.len() == by_literals.windows.len() => (rewritten, constants),

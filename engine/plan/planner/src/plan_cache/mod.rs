@@ -2,7 +2,7 @@
 //!
 //! 1. `constants` finds the expressions that read no row and may differ from run to run: parameters, `now()`, `current_setting(…)`.
 //!    Most become parameters that no optimizer can look into. The value of one that decides the plan is part of the plan's key.
-//! 2. `generic` analyzes and optimizes the result once. `join_conditions` adds what DataFusion infers only from literals.
+//! 2. `generic` analyzes and optimizes the result once. `infer_join_conditions` adds what DataFusion infers only from literals.
 //! 3. `template` keeps the physical plan too, if a run can get its own copy of each operator, and the cut while the chunks stay.
 //!    Otherwise each run puts its values into the generic plan and has only the physical plan made.
 //!
@@ -10,7 +10,6 @@
 
 mod constants;
 mod generic;
-mod join_conditions;
 mod template;
 
 pub(super) use constants::Evaluator;

@@ -7,7 +7,6 @@ use datafusion::logical_expr::execution_props::ExecutionProps;
 use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext;
 use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalNode, UserDefinedLogicalNodeCore};
 use datafusion::physical_expr::create_physical_expr;
-use optimizer::rewrites::subqueries::PROMQL_NODE;
 use samples::{Mode, SeriesExec, parts_schema, points_schema};
 use semantics::plans::Plan;
 use semantics::{incomparable, node_methods};
@@ -62,7 +61,7 @@ impl Node {
 incomparable!(Node);
 
 impl UserDefinedLogicalNodeCore for Node {
-    node_methods!(name(PROMQL_NODE), input(input), schema);
+    node_methods!(name("PromQL"), input(input), schema);
 
     fn expressions(&self) -> Vec<Expr> {
         self.exprs.clone()

@@ -1,6 +1,6 @@
 //! Tables whose rows the coordinator makes from its catalog: those of `pg_catalog`, `information_schema` and TimescaleDB.
 //!
-//! Binding a statement needs only their columns. Rows are made for each run of a plan, and only those that [`narrowed`] leaves.
+//! Binding a statement needs only their columns. Rows are made for each run of a plan, and only those that [`narrow_catalog_scans`] leaves.
 
 use super::provider::scope;
 use super::rows_scan::{CatalogRows, RowsScan};
@@ -37,7 +37,7 @@ pub(crate) fn catalog_plan(
 }
 
 /// The optimized `plan` for one physical plan, with the rows that its scans of catalogs need. `None` if they need all.
-pub(crate) fn narrowed(plan: &LogicalPlan, session: &dyn Session) -> Result<Option<LogicalPlan>> {
+pub(crate) fn narrow_catalog_scans(plan: &LogicalPlan, session: &dyn Session) -> Result<Option<LogicalPlan>> {
     let state = session.as_any().downcast_ref::<SessionState>();
     let Some(state) = state.filter(|_| reads_whole_catalog(plan)) else { return Ok(None) };
     let scope = scope(session);

@@ -40,9 +40,11 @@ impl CatalogRows {
         scope: &Scope,
         options: &ConfigOptions,
     ) -> Result<CatalogRows> {
-        let rows = optimizer::rewrites::narrow_catalog_scans::read(&graph, values, options, |name| match scope.relation(name) {
-            Some(Relation::Catalog(table)) => Ok(table),
-            _ => Err(changed()),
+        let rows = optimizer::rewrites::narrow_catalog_scans::read(&graph, values, options, |name| {
+            match scope.relation(name) {
+                Some(Relation::Catalog(table)) => Ok(table),
+                _ => Err(changed()),
+            }
         })?;
         Ok(CatalogRows { graph, rows })
     }

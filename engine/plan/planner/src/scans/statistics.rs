@@ -12,7 +12,9 @@ use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, TableScan};
 use exec::fragment::estimate::Estimate;
-use optimizer::cost::{Demand, Freshness, partition_keys};
+use optimizer::cost::{Demand, Freshness};
+use optimizer::rewrites::joins::join_windows::partition_keys;
+use optimizer::rewrites::stages;
 use optimizer::rewrites::subqueries::unique_keys;
 use proto::NodeName;
 use semantics::plans::any_node;
@@ -75,9 +77,9 @@ impl Needs {
         }
     }
 
-    /// `cost::optimized`, by what was gathered.
+    /// A cheaper plan, if the gathered statistics show one.
     pub fn optimized(&self, plan: &LogicalPlan, session: &dyn Session) -> Option<LogicalPlan> {
-        optimizer::cost::optimized(plan, &|scan| estimate(scan, session, &self.scope), self.scope.shortcuts())
+        stages::by_cost(plan, &|scan| estimate(scan, session, &self.scope), self.scope.shortcuts())
     }
 }
 

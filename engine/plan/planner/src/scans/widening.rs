@@ -1,17 +1,18 @@
-//! What `cost::widened` must know about a statement's tables and subqueries.
+//! What `guess_first_rows` must know about a statement's tables and subqueries.
 
 use crate::context::{Relation, Scope};
 use crate::scans::provider::{scanned_relation, scanned_table, with_slices};
 use datafusion::logical_expr::{Expr, LogicalPlan, TableScan};
 use definitions::Slices;
 use exec::widening::Widening;
+use optimizer::rewrites::first_rows::guess_first_rows::Sources;
 use optimizer::rewrites::subqueries::{Apply, outer_row_number};
-use semantics::plans::{any_expr, any_node};
 use semantics::plans::effects::all_nodes;
 use semantics::plans::in_order::is_in_order;
+use semantics::plans::{any_expr, any_node};
 use semantics::security::is_barrier;
 
-impl optimizer::cost::Sources for Scope {
+impl Sources for Scope {
     fn may_repeat(&self, plan: &LogicalPlan) -> bool {
         may_repeat(plan, None)
     }

@@ -2,8 +2,8 @@
 //! groups, in inner joins of its FROM, and in sub-queries that pass the column on.
 
 use super::node::Bound;
+use crate::plans::has_part;
 use datafusion::common::Column;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Between, BinaryExpr, Expr, JoinType, LogicalPlan, Operator};
 use functions::types::{Class, class};
@@ -41,25 +41,16 @@ pub fn column_of(expr: &Expr) -> Option<&Column> {
 
 /// Known before the first row is read: constants, parameters, `now()`.
 pub fn is_simple(expr: &Expr) -> bool {
-    is_bound(expr) && !expr.exists(|part| Ok(matches!(part, Expr::ScalarSubquery(_)))).unwrap_or(true)
+    is_bound(expr) && !expr.contains_scalar_subquery()
 }
 
 /// Start and finish may also depend on subqueries that run once.
 pub fn is_bound(expr: &Expr) -> bool {
-    let mut simple = !expr.is_volatile() && !expr.any_column_refs();
-    expr.apply(|part| {
-        simple &= !matches!(
-            part,
-            Expr::Exists(_)
-                | Expr::InSubquery(_)
-                | Expr::OuterReferenceColumn(..)
-                | Expr::AggregateFunction(_)
-                | Expr::WindowFunction(_)
-        );
-        Ok(TreeNodeRecursion::Continue)
-    })
-    .is_ok()
-        && simple
+    use Expr::{AggregateFunction, Exists, InSubquery, OuterReferenceColumn, WindowFunction};
+    let needs_rows = |part: &Expr| {
+        matches!(part, Exists(_) | InSubquery(_) | OuterReferenceColumn(..) | AggregateFunction(_) | WindowFunction(_))
+    };
+    !expr.is_volatile() && !expr.any_column_refs() && !has_part(expr, needs_rows)
 }
 
 pub fn is_null(expr: &Expr) -> bool {

@@ -84,7 +84,7 @@ impl HostFunction {
         function.inner().downcast_ref()
     }
 
-    pub(super) fn called_by(expr: &Expr) -> Option<&HostFunction> {
+    pub fn called_by(expr: &Expr) -> Option<&HostFunction> {
         if let Expr::ScalarFunction(call) = expr { HostFunction::of(&call.func) } else { None }
     }
 
@@ -111,7 +111,7 @@ impl HostFunction {
     }
 
     /// The same function, which is computed when its turn comes and never in advance.
-    pub(super) fn unfolded(&self) -> HostFunction {
+    pub fn unfolded(&self) -> HostFunction {
         HostFunction { signature: Signature::user_defined(logical_expr::Volatility::Volatile), ..self.clone() }
     }
 
@@ -216,7 +216,7 @@ impl ScalarUDFImpl for HostFunction {
 }
 
 /// Whether some part of the expression is a call that `is_one` accepts.
-pub(super) fn calls(expr: &Expr, is_one: fn(&HostFunction) -> bool) -> bool {
+pub fn calls(expr: &Expr, is_one: fn(&HostFunction) -> bool) -> bool {
     expr.exists(|part| Ok(HostFunction::called_by(part).is_some_and(is_one))).expect("looking does not fail")
 }
 

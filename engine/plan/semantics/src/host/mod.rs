@@ -9,7 +9,7 @@
 //! `now()`, so a cached plan is valid for every session and role, and a condition with such a call still excludes chunks.
 //!
 //! **A `session` function or a routine** has effects or waits, and may run whole statements. Its life:
-//! 1. `rules` keeps the optimizer from dropping the call, and from computing it while it plans. A stable call that reads no
+//! 1. Two rewrites keep the optimizer from dropping the call, and from computing it while it plans. A stable call that reads no
 //!    column and stands in a condition becomes a sub-query, which runs once and whose result reaches the scans.
 //! 2. The planner's `row_by_row` feeds the calling operator one row at a time. So the calls of one row come before those of the next, CASE, AND
 //!    and OR make only the calls that they need, and LIMIT stops them. `effects` says when calls of sequences need that too.
@@ -26,12 +26,10 @@
 
 mod effects;
 mod function;
-mod rules;
 mod waiting;
 
 pub use effects::Effects;
-pub use function::{HostFunction, Target, attach, calls_session, is_called};
-pub use rules::{keep_effects, place_calls};
+pub use function::{HostFunction, Target, attach, calls, calls_session, is_called};
 pub use waiting::{WAITING_MAX, blocking, wait, workers};
 
 use arrow::array::ArrayRef;

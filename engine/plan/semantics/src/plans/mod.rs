@@ -2,13 +2,15 @@
 //! `methods` that are the same in most operators. Each operator has a [`class`]. [`size`] estimates the memory for planning.
 
 pub mod class;
+pub mod effects;
+pub mod in_order;
 mod methods;
-pub mod rule;
+pub mod shared_rows;
 pub mod size;
 
 use arrow::datatypes::SchemaRef;
 use datafusion::common::Result;
-use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan, Projection};
 use datafusion::physical_expr::{EquivalenceProperties, PhysicalExpr};
@@ -35,6 +37,11 @@ pub fn any_expr(node: &LogicalPlan, mut is: impl FnMut(&Expr) -> bool) -> bool {
     has_stopped(node.apply_expressions(|expr| stop_if(is(expr))))
 }
 
+/// Whether `is` holds for the expression or for one of its parts.
+pub fn has_part(expr: &Expr, mut is: impl FnMut(&Expr) -> bool) -> bool {
+    has_stopped(expr.apply(|part| stop_if(is(part))))
+}
+
 /// As [`any_expr`].
 pub fn any_physical_expr(node: &Plan, mut is: impl FnMut(&Arc<dyn PhysicalExpr>) -> bool) -> bool {
     has_stopped(node.apply_expressions(&mut |expr| stop_if(is(expr))))
@@ -48,6 +55,11 @@ fn stop_if(is_found: bool) -> Result<TreeNodeRecursion> {
 #[inline]
 fn has_stopped(walk: Result<TreeNodeRecursion>) -> bool {
     !matches!(walk, Ok(TreeNodeRecursion::Continue))
+}
+
+/// An expression for each column of the plan.
+pub fn all_columns(plan: &LogicalPlan) -> Vec<Expr> {
+    plan.schema().columns().into_iter().map(Expr::Column).collect()
 }
 
 pub fn projected(plan: LogicalPlan, exprs: Vec<Expr>) -> Result<LogicalPlan> {

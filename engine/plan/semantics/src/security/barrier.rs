@@ -6,21 +6,16 @@
 //! It stands in the logical and in the physical plan while they are optimized, and never runs.
 
 use crate::plans::Plan;
-use crate::plans::effects::{may_with_sources, plan_may};
+use crate::plans::effects::plan_may;
 use crate::{classify, display_by_name, node_methods, operator_methods};
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchemaRef, Result};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::logical_expr::utils::{conjunction, split_conjunction};
-use datafusion::logical_expr::{
-    Expr, Extension, Filter, LogicalPlan, Operator, UserDefinedLogicalNode, UserDefinedLogicalNodeCore,
-};
-use datafusion::optimizer::OptimizerConfig;
+use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalNode, UserDefinedLogicalNodeCore};
 use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
 use datafusion::physical_plan::{ExecutionPlan, PlanProperties};
 use functions::effects::Rewrite;
 use functions::raise;
-use functions::scalar::Function;
 use proto::Error;
 use std::fmt;
 use std::sync::Arc;
@@ -30,11 +25,11 @@ const NAME: &str = "SecurityBarrier";
 pub const SERIES_CONDITIONS: [&str; 4] = ["series_matches", "metric_matches", "labels_match", "tags_match"];
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Hash)]
-struct Barrier(LogicalPlan, Passing);
+pub struct Barrier(pub LogicalPlan, pub Passing);
 
 /// Which conditions may be moved below a barrier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Hash)]
-enum Passing {
+pub enum Passing {
     Leakproof,
     Movable,
     None,
@@ -51,7 +46,7 @@ pub fn fenced(input: LogicalPlan) -> LogicalPlan {
 }
 
 impl Barrier {
-    fn node(self) -> LogicalPlan {
+    pub fn node(self) -> LogicalPlan {
         LogicalPlan::Extension(Extension { node: Arc::new(self) })
     }
 }
@@ -83,43 +78,6 @@ impl UserDefinedLogicalNodeCore for Barrier {
     fn supports_limit_pushdown(&self) -> bool {
         true
     }
-}
-
-/// Moves the conditions that may pass below a barrier.
-pub(crate) fn past_barrier(plan: LogicalPlan, _: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
-    let LogicalPlan::Filter(filter) = &plan else { return Ok(Transformed::no(plan)) };
-    let LogicalPlan::Extension(own) = filter.input.as_ref() else { return Ok(Transformed::no(plan)) };
-    let Some(Barrier(hidden, kind)) = own.node.as_any().downcast_ref() else { return Ok(Transformed::no(plan)) };
-    let parts = split_conjunction(&filter.predicate).into_iter().cloned();
-    let (passing, staying) = parts.partition::<Vec<_>, _>(|part| match kind {
-        Passing::Leakproof => is_leakproof(part),
-        Passing::Movable => may_with_sources(Rewrite::Move, part, hidden),
-        Passing::None => false,
-    });
-    let Some(passing) = conjunction(passing) else { return Ok(Transformed::no(plan)) };
-    let filtered = |condition, input| Filter::try_new(condition, Arc::new(input)).map(LogicalPlan::Filter);
-    let barrier = Barrier(filtered(passing, hidden.clone())?, *kind).node();
-    Ok(Transformed::yes(match conjunction(staying) {
-        Some(staying) => filtered(staying, barrier)?,
-        None => barrier,
-    }))
-}
-
-/// Whether no value of a column makes it fail or has another effect.
-fn is_leakproof(condition: &Expr) -> bool {
-    use Operator::*;
-    let leaks = condition.exists(|part| {
-        Ok(!match part {
-            Expr::BinaryExpr(both) => matches!(both.op, Eq | NotEq | Lt | LtEq | Gt | GtEq | And | Or),
-            Expr::Column(_) | Expr::Literal(..) | Expr::Placeholder(_) | Expr::InList(_) | Expr::Between(_) => true,
-            Expr::Not(_) | Expr::IsNull(_) | Expr::IsNotNull(_) => true,
-            Expr::ScalarFunction(call) => {
-                call.func.inner().is::<Function>() && SERIES_CONDITIONS.contains(&call.name())
-            }
-            _ => false,
-        })
-    });
-    matches!(leaks, Ok(false))
 }
 
 /// The operator of `node`, if it is a barrier.

@@ -8,6 +8,5 @@
 mod barrier;
 mod columns;
 
-pub(crate) use barrier::past_barrier;
-pub use barrier::{SERIES_CONDITIONS, fenced, is_barrier, physical, with_barrier, without_barriers};
+pub use barrier::{Barrier, Passing, SERIES_CONDITIONS, fenced, is_barrier, physical, with_barrier, without_barriers};
 pub use columns::{HiddenColumns, check_columns, with_nulls};

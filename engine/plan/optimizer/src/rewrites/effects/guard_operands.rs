@@ -12,7 +12,7 @@ use functions::effects::{Rewrite, may};
 use functions::internal::column_type::typed_like;
 use std::sync::Arc;
 
-pub(super) fn guarded_operands(plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+pub fn guard_operands(plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
     let LogicalPlan::Aggregate(aggregate) = &plan else { return Ok(Transformed::no(plan)) };
     let (schema, names) = (Arc::clone(aggregate.input.schema()), NamePreserver::new(&plan));
     if !aggregate.group_expr.iter().chain(&aggregate.aggr_expr).any(|expr| has_guard(expr, &schema)) {

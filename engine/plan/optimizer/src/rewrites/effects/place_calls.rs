@@ -1,24 +1,20 @@
 //! Two analyzer rules for plans that call the session or use sequences. They leave all other plans as they are.
 
-use semantics::host::function::{HostFunction, calls, calls_session, is_called};
-use semantics::plans::{any_expr, any_node};
-use semantics::plans::in_order::in_order;
-use arrow::array::BooleanArray;
 use arrow::datatypes::{DataType, Field};
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
-use datafusion::common::{Column, DFSchema, Result, ScalarValue};
+use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::{
-    Case, Expr, Filter, LogicalPlan, LogicalPlanBuilder, Operator, Projection, ScalarUDF, Values, Volatility, ident,
-    lit, scalar_subquery,
+    Case, Expr, LogicalPlan, LogicalPlanBuilder, Operator, Projection, Values, Volatility, ident, lit, scalar_subquery,
 };
 use functions::internal::column_type::typed_like;
-use functions::scalar::{Function, Overload};
 use functions::sequences::is_of_sequences;
+use semantics::host::{HostFunction, calls_session, is_called};
+use semantics::plans::{any_expr, any_node, has_part};
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// Moves calls to where they are made as often as they should be. It comes before sub-queries are lifted.
+/// It comes before sub-queries are lifted.
 pub fn place_calls(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
     if !has_call(&plan, needs_turn) {
         return Ok(plan);
@@ -33,38 +29,8 @@ pub fn place_calls(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> 
     placed.data()
 }
 
-/// Keeps calls with effects, and their order. It comes after sorts have been moved below such calls.
-pub fn keep_effects(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-    if !has_call(&plan, must_be_computed) {
-        return Ok(plan);
-    }
-    let needs_order = has_call(&plan, |expr| calls(expr, changes_session));
-    let ordered = plan.transform_up_with_subqueries(|node| match node {
-        LogicalPlan::Projection(projection) if needs_order => in_turn(projection).map(Transformed::yes),
-        node => Ok(Transformed::no(node)),
-    });
-    // Only the columns of a query in FROM can go unread.
-    let unread = ordered.data()?.transform_down_with_subqueries(|node| match node {
-        LogicalPlan::SubqueryAlias(_) => {
-            Ok(Transformed::new(node.transform_up(kept).data()?, true, TreeNodeRecursion::Jump))
-        }
-        node => Ok(Transformed::no(node)),
-    });
-    // The rows that OFFSET skips are computed too.
-    let skipped = unread.data()?.transform_up_with_subqueries(|node| match &node {
-        LogicalPlan::Limit(limit) if limit.skip.is_some() && limit.fetch.is_some() => node.map_children(kept),
-        _ => Ok(Transformed::no(node)),
-    });
-    skipped.data()
-}
-
-fn changes_session(function: &HostFunction) -> bool {
-    function.needs_session() && function.has_effects()
-}
-
-fn uses_sequence(expr: &Expr) -> bool {
-    let found = expr.exists(|part| Ok(matches!(part, Expr::ScalarFunction(call) if is_of_sequences(call.name()))));
-    found.unwrap_or(false)
+pub(super) fn uses_sequence(expr: &Expr) -> bool {
+    has_part(expr, |part| matches!(part, Expr::ScalarFunction(call) if is_of_sequences(call.name())))
 }
 
 /// Whether it must not be computed while the statement is planned.
@@ -72,11 +38,7 @@ fn needs_turn(expr: &Expr) -> bool {
     uses_sequence(expr) || calls_session(expr)
 }
 
-fn must_be_computed(expr: &Expr) -> bool {
-    uses_sequence(expr) || calls(expr, changes_session)
-}
-
-fn has_call(plan: &LogicalPlan, is_one: fn(&Expr) -> bool) -> bool {
+pub(super) fn has_call(plan: &LogicalPlan, is_one: fn(&Expr) -> bool) -> bool {
     any_node(plan, |node| any_expr(node, is_one))
 }
 
@@ -150,35 +112,4 @@ fn chosen(number: &Expr, cells: &[Expr]) -> Expr {
     let width = cells.len().isqrt() + 1;
     let groups = cells.chunks(width).map(|group| case(number.clone() % lit(width as u64), group.to_vec()));
     case(number.clone() / lit(width as u64), groups.collect())
-}
-
-/// A select list sees the settings that the calls before it have changed. If it has effects itself, it reads one stream.
-fn in_turn(projection: Projection) -> Result<LogicalPlan> {
-    let Projection { expr, mut input, schema, .. } = projection;
-    let unfolded = |part: Expr| match (HostFunction::called_by(&part).map(HostFunction::unfolded), part) {
-        (Some(function), Expr::ScalarFunction(call)) => Ok(Transformed::yes(ScalarUDF::from(function).call(call.args))),
-        (_, part) => Ok(Transformed::no(part)),
-    };
-    let exprs = expr.into_iter().map(|expr| expr.transform_up(unfolded).data()).collect::<Result<Vec<_>>>()?;
-    if exprs.iter().any(|expr| calls(expr, changes_session)) && !matches!(*input, LogicalPlan::EmptyRelation(_)) {
-        input = Arc::new(in_order(Arc::unwrap_or_clone(input)));
-    }
-    Projection::try_new_with_schema(exprs, input, schema).map(LogicalPlan::Projection)
-}
-
-/// The optimizer drops the columns that nobody reads. So a filter that passes all rows reads those with effects.
-fn kept(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
-    let LogicalPlan::Projection(projection) = &node else { return Ok(Transformed::no(node)) };
-    let columns = projection.expr.iter().zip(projection.schema.columns());
-    let columns: Vec<Column> = columns.filter(|(expr, _)| must_be_computed(expr)).map(|(_, it)| it).collect();
-    if columns.is_empty() {
-        return Ok(Transformed::no(node));
-    }
-    let computed = Function::new(
-        "computed",
-        |types| Some(Overload::new(types, DataType::Boolean)),
-        |call| Ok(Arc::new(BooleanArray::from(vec![true; call.rows]))),
-    );
-    let condition = computed.volatile().udf().call(columns.into_iter().map(Expr::Column).collect());
-    Ok(Transformed::yes(LogicalPlan::Filter(Filter::try_new(condition, Arc::new(node))?)))
 }

@@ -16,7 +16,7 @@ use functions::effects::{Rewrite, may_physical};
 use semantics::plans::Plan;
 use std::sync::Arc;
 
-pub(crate) fn guarded_joins(plan: Plan, config: &ConfigOptions) -> Result<Plan> {
+pub fn push_down_projections(plan: Plan, config: &ConfigOptions) -> Result<Plan> {
     let has_guard = plan.exists(|node| {
         let filter = node.downcast_ref::<NestedLoopJoinExec>().and_then(NestedLoopJoinExec::filter);
         filter.map_or(Ok(false), |filter| filter.expression().exists(|part| Ok(guards(part, filter.schema()))))

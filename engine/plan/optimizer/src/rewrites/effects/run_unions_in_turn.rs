@@ -19,7 +19,7 @@ use semantics::{classify, display_by_name, operator_methods};
 use std::sync::Arc;
 
 /// It must come before the rules that rely on the streams of a union and on their order.
-pub(crate) fn unions_in_turn(plan: Plan, _: &ConfigOptions) -> Result<Plan> {
+pub fn run_unions_in_turn(plan: Plan, _: &ConfigOptions) -> Result<Plan> {
     let rewritten = plan.transform_up(|node| match node.is::<UnionExec>() && needs_order(&node)? {
         true => Ok(Transformed::yes(in_turn(node))),
         false => Ok(Transformed::no(node)),

@@ -10,7 +10,7 @@ use datafusion::optimizer::OptimizerConfig;
 use functions::text::padding::LONG_CONSTANT;
 use functions::{LARGE_BYTES, call};
 
-pub fn long_constants(plan: LogicalPlan, _config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+pub fn defer_long_constants(plan: LogicalPlan, _config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
     match &plan {
         LogicalPlan::Projection(projection) if projection.expr.iter().any(is_long) => {}
         LogicalPlan::Aggregate(aggregate) if aggregate.aggr_expr.iter().any(takes_long) => {}

@@ -1,6 +1,6 @@
 //! Long lists of constants become sets (`functions::internal::in_set`), before any other rule of the optimizer copies or compares them.
 
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::InList;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
@@ -10,15 +10,11 @@ use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::OptimizerConfig;
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
 use functions::internal::in_set::{LIST_ITEMS_MAX, in_set};
+use semantics::plans::{any_expr, has_part};
 use std::sync::Arc;
 
-pub fn long_lists(plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
-    let mut found = false;
-    plan.apply_expressions(|expr| {
-        found |= expr.exists(|part| Ok(is_long(part)))?;
-        Ok(TreeNodeRecursion::Continue)
-    })?;
-    if !found {
+pub fn hash_long_lists(plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+    if !any_expr(&plan, |expr| has_part(expr, is_long)) {
         return Ok(Transformed::no(plan));
     }
     let mut schema = merge_schema(&plan.inputs());

@@ -3,15 +3,15 @@
 //! DataFusion takes a constant for the bounds of its expression, but cannot compare two such values. It then fails to estimate a filter
 //! above it, and does not see that rows are sorted by a key that contains it.
 
-use semantics::plans::any_expr;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::OptimizerConfig;
 use functions::internal::nested_constant::nested_constant;
+use semantics::plans::any_expr;
 
-pub fn nested_constants(plan: LogicalPlan, _: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+pub fn hide_nested_constants(plan: LogicalPlan, _: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
     use LogicalPlan::{Aggregate, Projection, Sort, Window};
     if !matches!(plan, Aggregate(_) | Projection(_) | Sort(_) | Window(_)) || !any_expr(&plan, has_incomparable) {
         return Ok(Transformed::no(plan));

@@ -8,7 +8,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::OptimizerConfig;
 use std::collections::HashMap;
 
-pub(super) fn common_parts(
+pub fn share_common_parts(
     inner: &LogicalRule,
     plan: LogicalPlan,
     config: &dyn OptimizerConfig,

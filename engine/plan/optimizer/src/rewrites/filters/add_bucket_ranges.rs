@@ -11,7 +11,7 @@ use functions::scalar::{session_now, session_zone};
 use functions::time::bucket_ranges::{implied_range, plain_call};
 use types::Zone;
 
-pub fn bucket_ranges(plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
+pub fn add_bucket_ranges(plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
     let (zone, now_us) = (session_zone(config)?, session_now(config));
     let with_ranges = |plan| {
         let LogicalPlan::Filter(mut filter) = plan else { return Ok(Transformed::no(plan)) };

@@ -1,7 +1,8 @@
 //! `WHERE time > (SELECT …)`. A runtime filter excludes chunks only after the plan has listed them all. So with many chunks, the
 //! bounds are computed first, and become parameters of the rest.
 
-use crate::rewrites::first_rows::guess_first_rows::{NewParameter, Sources, is_apply};
+use crate::rewrites::first_rows::guess_first_rows::{Sources, is_apply};
+use arrow::datatypes::FieldRef;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::utils::split_conjunction;
@@ -13,7 +14,10 @@ use std::sync::Arc;
 /// Fewer are listed sooner than a second plan is made. Tests cross the limit with few.
 const SLICES_MIN: usize = if cfg!(debug_assertions) { 16 } else { 128 };
 
-pub(super) fn computed_first(
+/// Makes a parameter, given its position after those that the plan has.
+pub type NewParameter<'a> = dyn Fn(usize, FieldRef) -> Result<Expr> + 'a;
+
+pub fn compute_bounds_first(
     plan: &LogicalPlan,
     sources: &dyn Sources,
     parameter: &NewParameter<'_>,

@@ -1,16 +1,16 @@
 //! In `a LEFT JOIN b ON a.id = b.id WHERE a.id = $1`, only rows of `b` with that id can match. DataFusion infers this for outer and
 //! semi joins by evaluating the condition, which it cannot do with a parameter. This rule does it for comparisons of a join key.
 
+use crate::rewrites::rule::LogicalRule;
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{JoinType, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, Filter, Join, LogicalPlan, Operator, binary_expr};
 use datafusion::optimizer::OptimizerConfig;
-use crate::rewrites::rule::LogicalRule;
 use std::sync::Arc;
 
 /// Wraps the rule that pushes filters down, because a filter stands right above a join only on its way there.
-pub(super) fn across_joins(
+pub fn infer_join_conditions(
     inner: &LogicalRule,
     plan: LogicalPlan,
     config: &dyn OptimizerConfig,

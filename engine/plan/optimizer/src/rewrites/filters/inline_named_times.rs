@@ -10,10 +10,10 @@ use datafusion::common::{Column, JoinType, Result};
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, Operator};
 use functions::time::gapfill::BUCKET;
-use semantics::plans::{any_expr, any_node};
+use semantics::plans::{any_expr, any_node, has_part};
 
 /// `plan` has not been analyzed, and its constants have not become parameters.
-pub fn with_named_times(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub fn inline_named_times(plan: LogicalPlan) -> Result<LogicalPlan> {
     // Gap filling would take the constants for its bounds.
     let fills_gaps =
         |expr: &Expr| has_part(expr, |part| matches!(part, Expr::ScalarFunction(call) if call.name() == BUCKET));
@@ -81,8 +81,4 @@ fn is_constant(expr: &Expr) -> bool {
         part.is_volatile_node()
             || !matches!(part, Alias(_) | BinaryExpr(_) | Cast(_) | Literal(..) | Placeholder(_) | ScalarFunction(_))
     })
-}
-
-fn has_part(expr: &Expr, is: fn(&Expr) -> bool) -> bool {
-    !matches!(expr.exists(|part| Ok(is(part))), Ok(false))
 }

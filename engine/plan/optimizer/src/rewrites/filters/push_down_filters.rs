@@ -3,22 +3,22 @@
 //! - `100 / a.id > 1` is not copied to the other side of a join on `id`, which may have a zero.
 //! - `OFFSET 0` holds back what can fail.
 
-use semantics::plans::effects::{all_nodes, node_may};
+use super::pass_barriers::pass_barriers;
 use crate::rewrites::rule::LogicalRule;
-use semantics::plans::size::expr_bytes;
-use semantics::security::{fenced, past_barrier};
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
-use datafusion::logical_expr::{Expr, FetchType, Filter, Join, LogicalPlan, SkipType};
+use datafusion::logical_expr::{Expr, Filter, Join, LogicalPlan};
 use datafusion::optimizer::OptimizerConfig;
 use functions::effects::{Rewrite, may};
 use functions::options::shortcuts;
 use proto::Shortcut;
 use proto::budget::allowance;
+use semantics::plans::effects::{all_nodes, node_may};
+use semantics::plans::size::expr_bytes;
 use std::sync::Arc;
 
-pub(super) fn push_down_filters(
+pub fn push_down_filters(
     inner: &LogicalRule,
     plan: LogicalPlan,
     config: &dyn OptimizerConfig,
@@ -43,7 +43,7 @@ pub(super) fn push_down_filters(
     let Some(staying) = conjunction(staying.into_iter().cloned()) else {
         let LogicalPlan::Join(join) = input else {
             // So a condition passes any number of barriers in one round of the optimizer.
-            return inner.rewrite(plan, config)?.transform_data(|plan| past_barrier(plan, config));
+            return inner.rewrite(plan, config)?.transform_data(|plan| pass_barriers(plan, config));
         };
         let written = others.into_iter().chain(join.filter.iter().flat_map(split_conjunction));
         let fixed = written.filter(|it| !may(Rewrite::Move, it, &join.schema)).cloned().collect::<Vec<_>>();
@@ -118,18 +118,4 @@ fn stays_above(input: &LogicalPlan, condition: &Expr) -> bool {
         LogicalPlan::Join(_) | LogicalPlan::Extension(_) => is_volatile() && !condition.any_column_refs(),
         _ => false,
     }
-}
-
-/// DataFusion's rule removes a limit that leaves all rows. This one puts a fence in its place.
-pub(super) fn offset_fences(
-    inner: &LogicalRule,
-    plan: LogicalPlan,
-    config: &dyn OptimizerConfig,
-) -> Result<Transformed<LogicalPlan>> {
-    if let LogicalPlan::Limit(limit) = &plan
-        && let (SkipType::Literal(0), FetchType::Literal(None)) = (limit.get_skip_type()?, limit.get_fetch_type()?)
-    {
-        return Ok(Transformed::yes(fenced(LogicalPlan::clone(&limit.input))));
-    }
-    inner.rewrite(plan, config)
 }

@@ -34,8 +34,7 @@ const BUCKETS_MAX: usize = 100_000;
 /// The same for other keys, which may be long.
 const KEYS_MAX: usize = 4096;
 
-/// Tells the scans of such statements. Before the plan is cut.
-pub(crate) fn mark(plan: Plan) -> Result<Plan> {
+pub fn limit_buckets(plan: Plan) -> Result<Plan> {
     plan.transform_up(|node| {
         let marked = node.downcast_ref::<SortExec>().and_then(|sort| sorted(sort, sort.expr(), sort.input()));
         Ok(marked.or_else(|| limited(&node)).map_or(Transformed::no(node), Transformed::yes))

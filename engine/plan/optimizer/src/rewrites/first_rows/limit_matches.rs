@@ -24,7 +24,7 @@ use std::sync::Arc;
 type Expr = Arc<dyn PhysicalExpr>;
 
 /// Of the rows of `plan`, only the first `limit` of each `group` are wanted, in an order that begins with `key`. `limit` is a constant.
-pub(crate) fn marked(
+pub(crate) fn limit_matches(
     plan: &Plan,
     group: &[Expr],
     key: &PhysicalSortExpr,
@@ -52,9 +52,9 @@ pub(crate) fn marked(
             let below = |at: usize| Arc::clone(&projection.expr()[at].expr);
             let (group, key) =
                 (grouped.map(below).collect::<Vec<_>>(), PhysicalSortExpr::new(below(sorted), key.options));
-            marked(projection.input(), &group, &key, limit, config)?
+            limit_matches(projection.input(), &group, &key, limit, config)?
         }
-        None if only_moves_rows(plan) => marked(plan.children()[0], group, key, limit, config)?,
+        None if only_moves_rows(plan) => limit_matches(plan.children()[0], group, key, limit, config)?,
         None => return Ok(Arc::clone(plan)),
     };
     replace_children_if_necessary(Arc::clone(plan), vec![input])

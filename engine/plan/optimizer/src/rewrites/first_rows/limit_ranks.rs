@@ -1,7 +1,7 @@
 //! The first rows of each group: `… WHERE place <= 3` over `row_number()` or `rank()`. Each node leaves out most rows that come later
 //! in their group before it sends them; the window and its filter stay, and decide.
 
-use super::limit_matches::{self, only_moves_rows};
+use super::limit_matches::{limit_matches, only_moves_rows};
 use aggregates::Kind;
 use arrow::datatypes::DataType;
 use datafusion::common::config::ConfigOptions;
@@ -24,8 +24,7 @@ use semantics::plans::Plan;
 use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 
-/// Puts such a filter below each window that it serves. Before the plan is cut.
-pub(crate) fn mark(plan: Plan, config: &Arc<ConfigOptions>) -> Result<Plan> {
+pub fn limit_ranks(plan: Plan, config: &Arc<ConfigOptions>) -> Result<Plan> {
     // What runs again and again would take rows of earlier rounds for its own.
     if plan.exists(|node| Ok(node.is::<RecursiveQueryExec>()))? {
         return Ok(plan);
@@ -114,7 +113,7 @@ fn below(plan: &Plan, limit: &Limit, config: &Arc<ConfigOptions>) -> Result<Opti
     ];
     args.extend(rank.partition_by().iter().cloned());
     args.extend(rank.order_by().iter().map(|key| Arc::clone(&key.expr)));
-    let input = nearest::marked(window.input(), rank.partition_by(), &rank.order_by()[0], &limit.value, config)?;
+    let input = limit_matches(window.input(), rank.partition_by(), &rank.order_by()[0], &limit.value, config)?;
     let input = filtered(&input, &args, config)?;
     replace_children_if_necessary(Arc::clone(plan), vec![input]).map(Some)
 }

@@ -4,8 +4,8 @@
 //! any other hands out all. The same goes for rows that are joined to such an aggregation by its groups and the time it
 //! found: `(k, time) IN (SELECT k, max(time) … GROUP BY k)`. Aggregations that take the row with the smallest time are told likewise.
 
-use planner::exchange::runtime_filter::{Traced, traced};
 use crate::join::{Join, Side};
+use crate::lineage::{Traced, scans_behind};
 use aggregates::Kind;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
@@ -28,8 +28,7 @@ use semantics::plans::class::{Classified, Property};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Tells the scans of such aggregations and joins. Before the plan is cut.
-pub(crate) fn mark(plan: Plan) -> Result<Plan> {
+pub fn read_last_points(plan: Plan) -> Result<Plan> {
     let plan = plan.transform_up(|node| {
         let marked = node.downcast_ref::<AggregateExec>().and_then(|aggregate| {
             let input = [false, true]
@@ -84,7 +83,8 @@ fn joined_to_last(join: &Join, side: Side) -> Option<Vec<(u32, (RelationName, La
     });
     let (own, other): (Vec<_>, Vec<_>) = pairs.unzip();
     let LastTimes { table, last_point, keys } = last_times(join.input(side.other()), other)?;
-    let traces = own.into_iter().map(|own| own.map_or_else(Vec::new, |own| traced(join.input(side), own)));
+    let traces =
+        own.into_iter().map(|own| own.map_or_else(Vec::new, |own| scans_behind(join.input(side), own, |_| None)));
     let traces = keys.iter().zip(traces).filter_map(|(key, traces)| Some(((*key)?, traces))).collect::<Vec<_>>();
     let meets = |scan: u32, column: ColumnId| {
         traces.iter().any(|(key, traces)| *key == column && traces.contains(&Traced { scan, column }))

@@ -14,8 +14,7 @@ use samples::{Identity, KEY, SeriesExec, TIME};
 use semantics::plans::Plan;
 use std::sync::Arc;
 
-/// Tells the scan of a listing or an instant query that the last row of each series is enough, which directories of series have.
-pub(crate) fn mark(plan: Plan) -> Result<Plan> {
+pub fn read_newest_samples(plan: Plan) -> Result<Plan> {
     let Some(scan) = newest_scan(&plan) else { return Ok(plan) };
     let filter = replace_children_if_necessary(Arc::clone(plan.children()[0]), vec![Arc::new(scan) as Plan])?;
     replace_children_if_necessary(plan, vec![filter])

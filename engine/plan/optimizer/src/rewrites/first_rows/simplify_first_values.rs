@@ -18,7 +18,7 @@ use std::sync::Arc;
 /// Begins the names of columns that order by chance.
 const DRAWN: &str = "drawn once ";
 
-pub fn first_rows(plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+pub fn simplify_first_values(plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
     let LogicalPlan::Aggregate(aggregate) = &plan else { return Ok(Transformed::no(plan)) };
     let drawn = drawn_once(aggregate)?;
     let (mut changed, aggregate) = (drawn.is_some(), drawn.as_ref().unwrap_or(aggregate));

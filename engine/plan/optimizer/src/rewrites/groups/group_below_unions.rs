@@ -10,7 +10,7 @@ use datafusion::physical_plan::{ExecutionPlanProperties, replace_children_if_nec
 use semantics::plans::Plan;
 use std::sync::Arc;
 
-pub(crate) fn aggregated_apart(plan: Plan) -> Result<Plan> {
+pub fn group_below_unions(plan: Plan) -> Result<Plan> {
     plan.transform_up(|node| {
         let is_first_step =
             node.downcast_ref::<AggregateExec>().is_some_and(|groups| *groups.mode() == AggregateMode::Partial);

@@ -1,6 +1,7 @@
 //! DataFusion's choice of the build side of each join, by our estimates. The build side is also the one that is read first, sent to
 //! the nodes of the other, and whose keys tell the other's scans what to skip.
 
+use crate::cost::build_weight;
 use crate::cost::physical::estimate;
 use datafusion::common::stats::Precision;
 use datafusion::common::tree_node::TreeNode;
@@ -9,23 +10,10 @@ use datafusion::config::ConfigOptions;
 use datafusion::physical_optimizer::join_selection::JoinSelection;
 use datafusion::physical_optimizer::{PhysicalOptimizerContext, PhysicalOptimizerRule};
 use datafusion::physical_plan::statistics::StatisticsArgs;
-use exec::fragment::estimate::Estimate;
 use exec::fragment::scan::ChunkScan;
 use exec::shuffle::SpoolScan;
 use semantics::plans::Plan;
 use std::sync::Arc;
-
-/// Inputs of fewer rows are all alike, so that the plans of small tables do not change with every row.
-const FEW_ROWS: f64 = 1_000.0;
-
-/// The input with the lower weight is built. Rows on several nodes count twice: where they stay, all these nodes share the work.
-pub fn build_weight(input: &Estimate) -> f64 {
-    match input.rows {
-        // A join without keys sends only a single row.
-        rows if rows <= 1.0 && !input.is_spread => rows,
-        rows => rows.max(FEW_ROWS) * if input.is_spread { 2.0 } else { 1.0 },
-    }
-}
 
 /// Takes the place of DataFusion's rule `join_selection`.
 pub fn choose_build_sides(plan: Plan, config: &ConfigOptions) -> Result<Plan> {

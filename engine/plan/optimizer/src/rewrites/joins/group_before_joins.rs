@@ -12,12 +12,12 @@
 //!
 //! A semi, anti or mark join asks only whether its right input has a match, so that input may lose its duplicates.
 
-use crate::rewrites::joins::choose_build_sides::build_weight;
+use crate::cost::build_weight;
 use crate::cost::formulas::grouped;
-use crate::rewrites::joins::order_joins::with_inputs;
 use crate::cost::logical::{Estimator, columns_of};
+use crate::rewrites::joins::order_joins::with_inputs;
 use crate::rewrites::joins::restrict_joins::can_be_copied;
-use crate::cost::{ROWS_MIN, built_in, has_effects, is_exact, unprojected};
+use crate::rewrites::joins::{ROWS_MIN, has_effects, is_exact, unprojected};
 use aggregates::{Kind, Property};
 use arrow::datatypes::DataType;
 use datafusion::common::metadata::FieldMetadata;
@@ -28,6 +28,7 @@ use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, Join, LogicalPlan
 use functions::effects::{Rewrite, may};
 use functions::scalar::cast_to;
 use lowering::lower::numbered_name;
+use proto::{Shortcut, Shortcuts};
 use semantics::continuous::{States, bucket_of, bucket_of_truncation};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -44,8 +45,19 @@ const WIDE_BYTES_MIN: f64 = if cfg!(debug_assertions) { 256.0 } else { 1e6 };
 const WIDE_SHARE_MAX: f64 = 0.75;
 const STATE_BYTES: f64 = 16.0;
 
+pub(crate) fn group_before_joins(
+    plan: LogicalPlan,
+    estimator: &Estimator<'_>,
+    shortcuts: Shortcuts,
+) -> Result<Transformed<LogicalPlan>> {
+    plan.transform_up_with_subqueries(|node| {
+        let new = shortcuts.try_attempt(Shortcut::EagerAggregation, || grouped_early(&node, estimator))?;
+        Ok(new.map_or(Transformed::no(node), Transformed::yes))
+    })
+}
+
 /// `None`: `plan` stays as it is.
-pub(crate) fn grouped_early(plan: &LogicalPlan, estimator: &Estimator<'_>) -> Result<Option<LogicalPlan>> {
+fn grouped_early(plan: &LogicalPlan, estimator: &Estimator<'_>) -> Result<Option<LogicalPlan>> {
     use JoinType::{LeftAnti, LeftMark, LeftSemi};
     match plan {
         LogicalPlan::Aggregate(groups) if !has_effects(plan) => below_joins(groups, estimator),
@@ -341,4 +353,10 @@ fn with_schema(plan: LogicalPlan, schema: &DFSchema) -> Result<LogicalPlan> {
     });
     let columns = columns.collect();
     Ok(LogicalPlan::Projection(Projection::try_new(columns, Arc::new(plan))?))
+}
+
+/// The name and the arguments of a call. A user's function may have the name of a built-in one.
+fn built_in(expr: &Expr) -> Option<(&str, &[Expr])> {
+    let Expr::ScalarFunction(call) = expr else { return None };
+    call.func.inner().is::<functions::scalar::Function>().then_some((call.name(), &call.args[..]))
 }

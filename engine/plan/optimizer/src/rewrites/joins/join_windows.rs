@@ -9,7 +9,7 @@
 use crate::cost::formulas::grouped;
 use crate::cost::logical::{Estimator, columns_of};
 use crate::rewrites::joins::restrict_joins::can_be_copied;
-use crate::cost::{ORDERED_ROWS_MIN, has_effects, is_exact};
+use crate::rewrites::joins::{ORDERED_ROWS_MIN, has_effects, is_exact};
 use aggregates::windows::windowed::WindowedAggregate;
 use aggregates::{Kind, Property};
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -25,7 +25,7 @@ use std::sync::Arc;
 
 const PARTITION_ROWS_MIN: f64 = 32.0;
 
-pub(crate) fn as_joins(
+pub fn join_windows(
     plan: LogicalPlan,
     estimator: &Estimator<'_>,
     shortcuts: Shortcuts,

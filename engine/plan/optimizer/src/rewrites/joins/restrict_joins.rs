@@ -10,7 +10,7 @@
 
 use crate::cost::joins::{JoinInputs, wants_matches_only};
 use crate::cost::logical::{Estimator, keys_of};
-use crate::cost::{ORDERED_ROWS_MIN, has_effects, is_exact};
+use crate::rewrites::joins::{ORDERED_ROWS_MIN, has_effects, is_exact};
 use aggregates::{Kind, Property};
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{JoinConstraint, JoinType, NullEquality, Result};
@@ -18,8 +18,8 @@ use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, Join, LogicalPlan
 use functions::effects::{Rewrite, may};
 use lowering::lower::numbered_name;
 use proto::{Shortcut, Shortcuts};
-use semantics::plans::{any_node, projected};
 use semantics::plans::effects::all_nodes;
+use semantics::plans::{any_node, projected};
 use semantics::security::is_barrier;
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ const COPIED_OPERATORS_MAX: usize = 32;
 /// A side must cost less than this share afterwards.
 const COST_SHARE_MAX: f64 = 0.7;
 
-pub(crate) fn restricted(
+pub fn restrict_joins(
     plan: LogicalPlan,
     estimator: &Estimator<'_>,
     shortcuts: Shortcuts,

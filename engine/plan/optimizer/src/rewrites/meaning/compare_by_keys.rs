@@ -23,6 +23,7 @@ use functions::keys::comparison::{Key, NUMERIC_KEY};
 use functions::types::{NUMERIC, TIMESTAMP, is_exact};
 use functions::{call, finite_field_type};
 use hyperfunctions::accuracy_of;
+use semantics::plans::has_part;
 use std::sync::Arc;
 use types::PgType;
 
@@ -102,7 +103,7 @@ fn key_for_sorting(expr: &mut Expr, ties_count: bool, schema: &DFSchema) -> bool
     true
 }
 
-pub fn equal_values(plan: LogicalPlan, _config: &ConfigOptions) -> Result<LogicalPlan> {
+pub fn compare_by_keys(plan: LogicalPlan, _config: &ConfigOptions) -> Result<LogicalPlan> {
     Ok(plan.transform_up_with_subqueries(node)?.data)
 }
 
@@ -188,10 +189,9 @@ fn within_calls(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let schema = merge_schema(&plan.inputs());
     // A value with a key need not be a column.
     let computes = |expr: &Expr| {
-        expr.exists(|part| {
-            Ok(matches!(part, Expr::ScalarFunction(_) | Expr::Cast(_) | Expr::Literal(ScalarValue::List(_), _)))
+        has_part(expr, |part| {
+            matches!(part, Expr::ScalarFunction(_) | Expr::Cast(_) | Expr::Literal(ScalarValue::List(_), _))
         })
-        .unwrap_or(true)
     };
     let is_plain = |field: &Field| !has_float_leaf(field.data_type()) && !has_key(field, Key::for_order);
     if schema.fields().iter().all(|field| is_plain(field)) && !plan.expressions().iter().any(computes) {
@@ -251,7 +251,7 @@ fn distinct_by_keys(function: &str, args: &mut [Expr], schema: &DFSchema) -> boo
 }
 
 /// Whether the accumulator of a call with DISTINCT compares keys. A GROUP BY of its argument cannot do that work.
-pub(super) fn has_distinct_keys(aggregate: &Aggregate) -> bool {
+pub(crate) fn has_distinct_keys(aggregate: &Aggregate) -> bool {
     let is_keyed = |arg: &Expr| group_key(arg, aggregate.input.schema()).is_some();
     aggregate.aggr_expr.iter().any(|expr| match expr {
         Expr::AggregateFunction(AggregateFunction { func, params }) if params.distinct => {

@@ -2,7 +2,6 @@
 //! other keys. But `0 = -0`, and `f::text` or `atan2(f, -1)` tells them apart. In a plan with such a call, this rule equates the
 //! canonical forms of floats, from which nothing follows for the floats themselves. Other types are always compared by their keys.
 
-use semantics::plans::any_expr;
 use datafusion::common::float_semantics::has_float_leaf;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, Result, ScalarValue};
@@ -11,6 +10,7 @@ use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator};
 use datafusion::optimizer::OptimizerConfig;
 use functions::call;
 use functions::keys::canonical::CANONICAL;
+use semantics::plans::any_expr;
 
 /// Common functions that give equal results for equal floats.
 #[rustfmt::skip]
@@ -33,7 +33,7 @@ pub fn may_show_sign(expr: &Expr, is_float: impl Fn(&Column) -> bool) -> bool {
 }
 
 /// It must come after expressions are simplified, and before conditions are moved or keys are dropped.
-pub(super) fn signed_zeros(plan: LogicalPlan, _: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+pub fn equate_signed_zeros(plan: LogicalPlan, _: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
     let shows_sign =
         plan.exists(|node| Ok(any_expr(node, |expr| may_show_sign(expr, |column| is_float(node, column)))))?;
     if shows_sign { plan.transform_up(with_canonical_forms) } else { Ok(Transformed::no(plan)) }

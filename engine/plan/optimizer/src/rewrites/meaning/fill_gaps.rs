@@ -1,22 +1,22 @@
 //! The analyzer rule that finds aggregations by `time_bucket_gapfill`. It comes last, when every name and type is known
 //! and WHERE still stands where it was written.
 
-use semantics::gapfill::filling::{Fill, How};
-use semantics::gapfill::node::{Bound, GapFill};
-use semantics::gapfill::range::{bounds, column_of, is_bound, is_null, is_simple};
-use semantics::gapfill::{RANGE_HINT, invalid, neighbors};
-use semantics::plans::any_node;
-use semantics::rules::with_schema_anew;
+use super::gap_neighbors::interpolated;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, Result, ScalarValue};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{
-    Aggregate, Expr, ExprSchemable, Extension, Filter, JoinType, LogicalPlan, Projection, Sort, Window, when,
+    Aggregate, Expr, ExprSchemable, Extension, Filter, JoinType, LogicalPlan, Projection, Sort, Union, Window, when,
 };
 use functions::time::gapfill::{BUCKET, INTERPOLATE, LOCF, zone_and_range};
 use functions::{call, raise};
 use proto::{Error, SqlState};
+use semantics::gapfill::filling::{Fill, How};
+use semantics::gapfill::node::{Bound, GapFill};
+use semantics::gapfill::range::{bounds, column_of, is_bound, is_null, is_simple};
+use semantics::gapfill::{RANGE_HINT, invalid};
+use semantics::plans::any_node;
 use std::sync::Arc;
 
 pub fn fill_gaps(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
@@ -38,6 +38,14 @@ pub fn fill_gaps(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
         }
     })
     .data()
+}
+
+/// What a plan's columns are, after those below it have changed.
+fn with_schema_anew(plan: LogicalPlan) -> Result<LogicalPlan> {
+    match plan {
+        LogicalPlan::Union(union) => Ok(LogicalPlan::Union(Union::try_new(union.inputs)?)),
+        other => other.recompute_schema(),
+    }
 }
 
 fn is_bucket(call: &ScalarFunction) -> bool {
@@ -287,7 +295,7 @@ fn column_for(call: &ScalarFunction, input: &LogicalPlan, wanted: &mut Vec<Wante
     let options = &call.args[1..];
     if marker == INTERPOLATE {
         if let Some(fill) = gap_fill(rows).filter(|_| !options.is_empty()) {
-            return neighbors::interpolated(&value, options, fill, input.schema(), wanted);
+            return interpolated(&value, options, fill, input.schema(), wanted);
         }
         wanted.push(Wanted { name: name.clone(), value, how: How::Interpolate });
         return Ok(Expr::Column(Column::new_unqualified(name)));

@@ -1,9 +1,6 @@
 //! `interpolate` with `prev` or `next`. These are computed above the gap filling, where they can read the keys of a series. So the
 //! node only yields the rows around each gap, and an expression draws the line.
 
-use semantics::gapfill::filling::{Fill, How};
-use semantics::gapfill::node::GapFill;
-use semantics::gapfill::range::is_null;
 use super::fill_gaps::Wanted;
 use arrow::datatypes::DataType;
 use datafusion::common::{Column, DFSchema, Result};
@@ -12,6 +9,9 @@ use functions::rows::ROW_FIELD;
 use functions::time::interpolation::ON_LINE;
 use functions::{call, raise};
 use proto::{Error, SqlState};
+use semantics::gapfill::filling::{Fill, How};
+use semantics::gapfill::node::GapFill;
+use semantics::gapfill::range::is_null;
 
 /// What takes the place of the call. `given` are `prev` and `next`, over `schema`.
 pub(super) fn interpolated(

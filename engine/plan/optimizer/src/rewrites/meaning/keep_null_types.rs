@@ -7,7 +7,7 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::OptimizerConfig;
 
-pub(super) fn typed_nulls(
+pub fn keep_null_types(
     inner: &LogicalRule,
     plan: LogicalPlan,
     config: &dyn OptimizerConfig,

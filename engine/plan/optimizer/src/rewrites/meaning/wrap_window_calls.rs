@@ -14,7 +14,7 @@ use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{AggregateUDF, Expr, LogicalPlan, WindowFunctionDefinition, WindowUDF};
 use std::sync::Arc;
 
-pub fn window_calls(plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
+pub fn wrap_window_calls(plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
     plan.transform_up_with_subqueries(|plan| node(plan, config)).data()
 }
 

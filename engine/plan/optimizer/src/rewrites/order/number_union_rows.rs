@@ -6,6 +6,7 @@ use arrow::datatypes::DataType;
 use datafusion::common::{Column, Result};
 use datafusion::logical_expr::expr::WindowFunction;
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, Sort, Union, Window, cast, lit};
+use semantics::plans::all_columns;
 use std::sync::Arc;
 
 // These are numbered names, with a number that lowering gives to no column.
@@ -27,10 +28,10 @@ pub(super) fn is_sorted(plan: &LogicalPlan) -> bool {
 }
 
 /// The rows of the union, sorted by their side and their position in it.
-pub(super) fn in_sequence(union: &Union) -> Result<LogicalPlan> {
+pub fn number_union_rows(union: &Union) -> Result<LogicalPlan> {
     let sides = (0_i64..).zip(&union.inputs).map(|(number, side)| numbered(side, number));
     let rows = LogicalPlan::Union(Union::try_new_with_loose_types(sides.collect::<Result<Vec<_>>>()?)?);
-    let mut columns = columns_of(&rows);
+    let mut columns = all_columns(&rows);
     let keys = columns.split_off(union.schema.fields().len()).into_iter().map(|key| key.sort(true, false)).collect();
     let sorted = LogicalPlan::Sort(Sort { expr: keys, input: Arc::new(rows), fetch: None });
     let named = |(expr, column): (Expr, Column)| expr.alias_qualified(column.relation, column.name);
@@ -47,11 +48,7 @@ fn numbered(side: &Arc<LogicalPlan>, number: i64) -> Result<Arc<LogicalPlan>> {
     } else {
         (Arc::clone(side), lit(0_i64))
     };
-    let mut columns = columns_of(side);
+    let mut columns = all_columns(side);
     columns.extend([lit(number).alias(SIDE), position.alias(POSITION)]);
     Ok(Arc::new(LogicalPlan::Projection(Projection::try_new(columns, input)?)))
-}
-
-fn columns_of(plan: &LogicalPlan) -> Vec<Expr> {
-    plan.schema().columns().into_iter().map(Expr::Column).collect()
 }

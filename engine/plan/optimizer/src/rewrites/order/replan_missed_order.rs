@@ -7,41 +7,20 @@
 //! does not pass on. [`with_missing_sorts`] then sorts the rows again.
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::TreeNode;
 use datafusion::config::ConfigOptions;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::ensure_requirements::EnsureRequirements;
 use datafusion::physical_optimizer::output_requirements::OutputRequirementExec;
 use datafusion::physical_optimizer::sanity_checker::check_input_requirements;
-use datafusion::physical_plan::sorts::sort::SortExec;
-use datafusion::physical_plan::{ExecutionPlanProperties, replace_children_if_necessary};
 use semantics::plans::Plan;
-use std::sync::Arc;
 
 /// It must follow the first push-down of projections, while the plan still states the order of its output.
-pub(crate) fn missed_order(plan: Plan, config: &ConfigOptions) -> Result<Plan> {
+pub fn replan_missed_order(plan: Plan, config: &ConfigOptions) -> Result<Plan> {
     let needs_order =
         |node: &Plan| !node.is::<OutputRequirementExec>() && node.required_input_ordering().iter().any(Option::is_some);
     match plan.exists(|node| Ok(needs_order(node) && check_input_requirements(node).is_err()))? {
         true => EnsureRequirements::new().optimize(plan, config),
         false => Ok(plan),
     }
-}
-
-/// Sorts the streams of each input that is not known to have the order that its operator needs.
-pub(crate) fn with_missing_sorts(plan: Plan) -> Result<Plan> {
-    plan.transform_up(|mut node| {
-        let mut has_changed = false;
-        for (at, needed) in node.required_input_ordering().into_iter().enumerate() {
-            let Some(needed) = needed.map(|needed| needed.into_single()) else { continue };
-            let mut inputs = node.children().into_iter().cloned().collect::<Vec<_>>();
-            if !inputs[at].equivalence_properties().ordering_satisfy_requirement(needed.clone())? {
-                inputs[at] =
-                    Arc::new(SortExec::new(needed.into(), Arc::clone(&inputs[at])).with_preserve_partitioning(true));
-                (node, has_changed) = (replace_children_if_necessary(node, inputs)?, true);
-            }
-        }
-        Ok(Transformed::new_transformed(node, has_changed))
-    })
-    .data()
 }

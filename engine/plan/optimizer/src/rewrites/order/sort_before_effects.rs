@@ -1,17 +1,21 @@
 //! `SELECT nextval('s'), x … ORDER BY x LIMIT 10`: PostgreSQL sorts first, so that numbers are drawn in the order of the rows,
 //! and only for those that are shown. The same holds for other functions with effects.
 
-use semantics::plans::in_order::in_order;
 use super::sort_before_sets::through;
-use semantics::host::HostFunction;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
+use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, ScalarUDF, Sort};
 use functions::sequences::is_of_sequences;
+use semantics::host::HostFunction;
+use semantics::plans::in_order::in_order;
+use semantics::plans::{any_node, has_part};
 use std::sync::Arc;
 
-/// The plan with such sorts below what draws numbers.
-pub(super) fn moved(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub fn sort_before_effects(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+    if !any_node(&plan, |node| matches!(node, LogicalPlan::Sort(_))) {
+        return Ok(plan);
+    }
     plan.transform_up_with_subqueries(|node| Ok(below(&node)?.map_or_else(|| Transformed::no(node), Transformed::yes)))
         .data()
 }
@@ -24,10 +28,8 @@ fn has_effects(function: &ScalarUDF) -> bool {
 fn below(node: &LogicalPlan) -> Result<Option<LogicalPlan>> {
     let LogicalPlan::Sort(sort @ Sort { fetch: None, .. }) = node else { return Ok(None) };
     let LogicalPlan::Projection(projection) = sort.input.as_ref() else { return Ok(None) };
-    let draws = |expr: &Expr| {
-        let found = expr.exists(|part| Ok(matches!(part, Expr::ScalarFunction(call) if has_effects(&call.func))));
-        found.unwrap_or(false)
-    };
+    let draws =
+        |expr: &Expr| has_part(expr, |part| matches!(part, Expr::ScalarFunction(call) if has_effects(&call.func)));
     if !projection.expr.iter().any(draws) {
         return Ok(None);
     }

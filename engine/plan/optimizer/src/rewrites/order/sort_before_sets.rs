@@ -1,17 +1,17 @@
 //! `SELECT x, generate_series(1, 3) … ORDER BY x`: where no key looks at the rows that a function returns, PostgreSQL sorts
 //! first, and each row's set follows in its own order. LIMIT then takes the first of them.
 
-use semantics::plans::in_order::in_order;
-use semantics::plans::any_node;
-use semantics::plans::size::expr_bytes;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, Sort, SortExpr, SubqueryAlias, Unnest};
 use proto::budget::allowance;
+use semantics::plans::any_node;
+use semantics::plans::in_order::in_order;
+use semantics::plans::size::expr_bytes;
 use std::sync::Arc;
 
-/// The plan with such sorts below the sets.
-pub(super) fn moved(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub fn sort_before_sets(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
     if !any_node(&plan, |node| matches!(node, LogicalPlan::Unnest(_))) {
         return Ok(plan);
     }

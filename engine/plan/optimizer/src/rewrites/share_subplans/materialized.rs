@@ -55,7 +55,8 @@ pub(crate) fn taken_out(
         subplans.push(subplan);
         plans.push(plan);
         let copies = scans.iter().zip(rows).collect::<Vec<_>>();
-        crate::rewrites::share_subplans::replaced(LogicalPlan::clone(&query.continuation), &copies).map(Transformed::yes)
+        crate::rewrites::share_subplans::replaced(LogicalPlan::clone(&query.continuation), &copies)
+            .map(Transformed::yes)
     });
     plans.insert(0, main.data()?);
     Ok((subplans, plans))

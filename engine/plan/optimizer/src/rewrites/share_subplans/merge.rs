@@ -326,7 +326,7 @@ impl Merged<'_> {
             |(reader, list): (&Reader<'_>, &Vec<Expr>)| reader.conditions.is_empty() && list.contains(expr);
         // The subquery of one copy may be another copy.
         lists.iter().all(|list| list.contains(expr))
-            || (!has_subquery(expr) && self.readers.iter().zip(lists).any(has_all_rows))
+            || (!expr.contains_scalar_subquery() && self.readers.iter().zip(lists).any(has_all_rows))
     }
 }
 
@@ -402,11 +402,7 @@ impl Outputs {
 
 /// Whether it may be computed for the rows of other copies.
 fn is_harmless(expr: &Expr, schema: &DFSchema) -> bool {
-    may(Rewrite::Move, expr, schema) && !has_subquery(expr)
-}
-
-fn has_subquery(expr: &Expr) -> bool {
-    !matches!(expr.exists(|part| Ok(matches!(part, Expr::ScalarSubquery(_)))), Ok(false))
+    may(Rewrite::Move, expr, schema) && !expr.contains_scalar_subquery()
 }
 
 /// The conditions that all lists have, and the rest of each.

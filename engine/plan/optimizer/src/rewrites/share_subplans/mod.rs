@@ -44,13 +44,13 @@ pub struct Sharing {
     pub subplans: Vec<(Arc<Subplan>, LogicalPlan)>,
 }
 
-/// Whether [`shared`] could find anything. It needs no statistics.
+/// Whether `share_subplans` could find anything. It needs no statistics.
 pub fn has_repeats(plan: &LogicalPlan, is_stored: IsStored) -> bool {
     !sites::groups(std::slice::from_ref(plan), is_stored).is_empty() || materialized::has_any(plan, is_stored)
 }
 
 /// `None` if nothing is worth sharing. No subplan is expected to have more than `bytes_max`.
-pub fn shared(
+pub fn share_subplans(
     plan: LogicalPlan,
     is_stored: IsStored,
     estimator: &Estimator<'_>,

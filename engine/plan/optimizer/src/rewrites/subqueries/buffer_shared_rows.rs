@@ -11,9 +11,9 @@ use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalN
 use datafusion::physical_plan::materialized_cte::{
     MaterializedCteBuffer, MaterializedCteExec, MaterializedCteScanExec,
 };
-use semantics::plans::{Plan, any_node};
 use semantics::plans::effects::all_nodes;
 use semantics::plans::shared_rows::is_scan_of;
+use semantics::plans::{Plan, any_node};
 use semantics::{incomparable, node_methods};
 use std::borrow::Cow;
 use std::fmt;
@@ -33,7 +33,7 @@ pub(super) struct Buffered {
 }
 
 /// `plan` is optimized, and the result serves for one physical plan.
-pub fn with_buffers(plan: &LogicalPlan) -> Result<Cow<'_, LogicalPlan>> {
+pub fn buffer_shared_rows(plan: &LogicalPlan) -> Result<Cow<'_, LogicalPlan>> {
     if !needs_buffers(plan) {
         return Ok(Cow::Borrowed(plan));
     }

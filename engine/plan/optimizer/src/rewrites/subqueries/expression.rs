@@ -1,5 +1,6 @@
 //! Sub-queries inside an expression: each is replaced by a column, or by a sub-query that runs once.
 
+use crate::rewrites::meaning::wrap_window_calls::wrap_window_calls;
 use crate::rewrites::subqueries::answer::Question;
 use crate::rewrites::subqueries::columns::extended;
 use crate::rewrites::subqueries::guard::{Tried, asked, both, only_where};
@@ -22,11 +23,10 @@ use functions::raise;
 use proto::budget::allowance;
 use proto::{Error, Shortcut};
 use semantics::host::calls_session;
-use semantics::plans::filtered;
-use semantics::plans::size::{expr_bytes, has_deep_cases};
 use semantics::plans::effects::{all_nodes, expr_may, plan_may};
+use semantics::plans::filtered;
 use semantics::plans::shared_rows::SharedRows;
-use crate::rewrites::meaning::wrap_window_calls::window_calls;
+use semantics::plans::size::{expr_bytes, has_deep_cases};
 use std::sync::Arc;
 
 /// Takes the sub-queries out of one statement.
@@ -367,7 +367,7 @@ impl<'a> Lifter<'a> {
         let (number, repeatable) = (self.numbers.next(), plan_may(Rewrite::Repeat, &inner));
         let why = match self.unnest {
             _ if keys.is_empty() => "the sub-query runs once, when a row needs it",
-            true => unnest::obstacle(&inner, outer.schema())?,
+            true => unnest::obstacle(&inner, outer.schema(), self.tables)?,
             false => "unnesting is off",
         };
         let row = Arc::new(Schema::new(self.fields(&outer, &keys)?));
@@ -392,5 +392,5 @@ impl<'a> Lifter<'a> {
 
 /// `plan` with the types that analysis gives its columns.
 fn coerced(plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
-    TypeCoercion::new().analyze(window_calls(plan, config)?, config)
+    TypeCoercion::new().analyze(wrap_window_calls(plan, config)?, config)
 }

@@ -3,7 +3,8 @@
 
 use crate::rewrites::subqueries::columns::narrowed;
 use crate::rewrites::subqueries::expression::{Asked, Lifter, Place, has, inside};
-use crate::rewrites::subqueries::node::{Apply, Kind};
+use crate::rewrites::subqueries::join_as_of::join_as_of;
+use crate::rewrites::subqueries::node::Kind;
 use crate::rewrites::subqueries::outer::{from_inside, from_outside, used};
 use crate::rewrites::subqueries::tables::Tables;
 use crate::rewrites::subqueries::unnest::{self, Asking, Reach};
@@ -20,10 +21,10 @@ use functions::raise;
 use proto::Error;
 use proto::budget::allowance;
 use semantics::as_of;
-use semantics::plans::size::plan_bytes;
-use semantics::plans::{any_expr, filtered, projected};
 use semantics::plans::effects::{expr_may, plan_may};
 use semantics::plans::shared_rows::SharedRows;
+use semantics::plans::size::plan_bytes;
+use semantics::plans::{any_expr, filtered, projected};
 use std::collections::HashMap;
 use std::sync::Arc;
 use tree::stack::with_large_stack;
@@ -60,18 +61,6 @@ fn concerned(plan: &LogicalPlan) -> Result<bool> {
         let is_as_of = matches!(node, LogicalPlan::Join(join) if as_of::is_marked(join));
         Ok(is_as_of || matches!(node, LogicalPlan::Subquery(_)) || any_expr(node, has))
     })
-}
-
-/// The optimizer would push a filter into every input of an extension node or into none. So the inner plan stops being
-/// one; it is optimised when it is planned.
-pub fn seal_subqueries(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-    let sealed = plan.transform_up_with_subqueries(|node| {
-        Ok(match Apply::of(&node).filter(|apply| !apply.is_sealed) {
-            Some(apply) => Transformed::yes(apply.sealed().node()),
-            None => Transformed::no(node),
-        })
-    });
-    sealed.data()
 }
 
 /// What a WHERE still asks after its joins.
@@ -235,7 +224,7 @@ impl Lifter<'_> {
         let lateral = !used(&join.right, join.left.schema())?.is_empty();
         let nested = join.filter.as_ref().is_some_and(has);
         match (lateral, nested, join.join_type) {
-            (false, false, _) if as_of::is_marked(&join) => as_of::joined(&join),
+            (false, false, _) if as_of::is_marked(&join) => join_as_of(&join),
             _ if as_of::is_marked(&join) => Err(raise(
                 Error::unsupported("LATERAL or a sub-query in the conditions of an ASOF JOIN")
                     .hint("Use LEFT JOIN LATERAL (SELECT … ORDER BY time DESC LIMIT 1) ON true."),

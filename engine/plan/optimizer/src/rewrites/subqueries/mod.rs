@@ -1,15 +1,15 @@
 //! Sub-queries with PostgreSQL's meaning. DataFusion never sees one that it could misread: its own rules for them are
-//! switched off (`crate::rewrites::groups::group_distinct_values`), and what none of the ways below takes ends as "not supported".
+//! switched off (`stages`), and what none of the ways below takes ends as "not supported".
 //!
-//! The life of a sub-query: [`lift_subqueries`] (the first analyzer rule) takes it out of its expression, innermost first, and puts
+//! The life of a sub-query: `lift_subqueries` takes it out of its expression, innermost first, and puts
 //! what it yields there instead.
 //! - Without columns of the query around it, it becomes a scalar sub-query that DataFusion runs once (`answer` makes one
 //!   value of EXISTS, IN, ANY and ALL).
 //! - `unnest` makes an ordinary join of it where both are provably the same.
-//! - All others become an [`Apply`] below the operator that asks, and a column of it. [`seal_subqueries`] (the last
-//!   analyzer rule) hides its inner plan from the optimizer, [`physical`] plans that by itself, and [`ApplyExec`] (`exec`)
+//! - All others become an [`Apply`] below the operator that asks, and a column of it. After analysis,
+//!   `seal_subqueries` hides its inner plan from the optimizer, [`physical`] plans that by itself, and [`ApplyExec`] (`exec`)
 //!   finds the distinct outer values (`work`, `resources::memo`). It `runs` the plan for one of them or for a `batch`, as `pace`
-//!   says, and adds what was `found` to the outer rows. `shared` lets the plan read a WITH query.
+//!   says, and adds what was `found` to the outer rows. `buffer_shared_rows` lets the plan read a WITH query.
 //!
 //! Inside an inner plan an outer column is a scalar sub-query over a relation of one row (`outer`): expressions, fragments
 //! and scans know such values already.
@@ -24,29 +24,29 @@
 
 mod answer;
 mod batch;
+pub(super) mod buffer_shared_rows;
 mod columns;
 mod exec;
 mod expression;
 mod found;
 mod guard;
-mod lift;
+mod join_as_of;
+pub(super) mod lift_subqueries;
 mod node;
 mod outer;
 mod pace;
 mod planner;
 mod runs;
-mod shared;
+pub(super) mod seal_subqueries;
 mod tables;
 mod unnest;
 mod wanted;
 mod work;
 
 pub use exec::ApplyExec;
-pub use lift::{lift_subqueries, seal_subqueries};
 pub use node::Apply;
 pub use outer::{OuterRowExec, outer_row_number};
 pub use planner::physical;
 pub use runs::InnerPlans;
-pub use shared::with_buffers;
 pub use tables::{JoinIsCheaper, TableOf, Tables, unique_keys};
-pub use unnest::{PROMQL_NODE, needs_statistics};
+pub use unnest::needs_statistics;

@@ -1,10 +1,10 @@
 //! From the logical node to the operator. The inner plan is optimised and planned by itself, at the same snapshot as the
 //! statement.
 
+use crate::rewrites::subqueries::buffer_shared_rows::{Buffered, buffer_shared_rows};
 use crate::rewrites::subqueries::exec::ApplyExec;
 use crate::rewrites::subqueries::node::Apply;
 use crate::rewrites::subqueries::runs::{Inner, InnerPlans};
-use crate::rewrites::subqueries::buffer_shared_rows::{Buffered, with_buffers};
 use datafusion::catalog::Session;
 use datafusion::common::Result;
 use datafusion::execution::SessionState;
@@ -17,7 +17,7 @@ use semantics::as_of::with_own_nodes;
 use semantics::plans::Plan;
 use std::sync::Arc;
 
-/// The operator of `node`, if it is one of this crate's.
+/// The operator of `node`, if it is an `Apply` or a buffer of shared rows.
 pub fn physical<'a>(
     planner: &'a dyn PhysicalPlanner,
     node: &'a dyn UserDefinedLogicalNode,
@@ -29,7 +29,7 @@ pub fn physical<'a>(
         if let Some(buffered) = node.as_any().downcast_ref::<Buffered>() {
             let mut inputs = inputs.to_vec();
             if let Some(rows) = &buffered.apart {
-                let rows = with_own_nodes(with_buffers(rows)?.as_ref())?.into_owned();
+                let rows = with_own_nodes(buffer_shared_rows(rows)?.as_ref())?.into_owned();
                 inputs.insert(0, planner.create_physical_plan(&rows, session).await?);
             }
             return Ok(Some(buffered.planned(&inputs)));

@@ -15,6 +15,8 @@ pub type JoinIsCheaper = Box<dyn Fn([LogicalPlan; 2]) -> Option<bool> + Send + S
 
 pub struct Tables {
     pub table_of: TableOf,
+    /// Whether a node evaluates PromQL, which EXPLAIN may give as the reason for an `Apply`.
+    pub is_promql: fn(&LogicalPlan) -> bool,
     pub join_is_cheaper: Option<JoinIsCheaper>,
     /// The names under which the views of continuous aggregates read their sources.
     pub aggregated: Vec<TableReference>,

@@ -9,8 +9,8 @@ use datafusion::common::{Column, DFSchema, JoinType};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use functions::effects::{Rewrite, may};
-use semantics::plans::filtered;
 use semantics::plans::effects::node_may;
+use semantics::plans::filtered;
 
 /// Only the rows of `node` that pass all of `wanted` matter. Returns such conditions for its input number `at`.
 pub fn of_input(node: &LogicalPlan, wanted: &[Expr], at: usize) -> Vec<Expr> {

@@ -10,11 +10,9 @@
 
 mod rows;
 mod slices;
-mod time_bounds;
 
 use crate::cost::logical::{Estimator, Scans};
 use crate::rewrites::subqueries::Apply;
-use arrow::datatypes::FieldRef;
 use datafusion::common::Result;
 use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{Expr, LogicalPlan, Sort, TableScan};
@@ -43,29 +41,21 @@ pub trait Sources {
     fn is_in_utc(&self) -> bool;
 }
 
-/// Makes a parameter, given its position after those that the plan has.
-pub type NewParameter<'a> = dyn Fn(usize, FieldRef) -> Result<Expr> + 'a;
-
-/// The plan with guesses, if any part of it gets some.
-///
-/// # Errors
-/// None that a valid plan would cause.
-pub fn widened(
-    plan: &LogicalPlan,
+pub(crate) fn guess_first_rows(
+    plan: LogicalPlan,
     sources: &dyn Sources,
     scans: &Scans<'_>,
-    parameter: &NewParameter<'_>,
-) -> Result<Option<LogicalPlan>> {
-    let may_apply = |node: &LogicalPlan| match node {
+) -> Result<Transformed<LogicalPlan>> {
+    Guesser { sources, estimator: Estimator::new(scans) }.everywhere(plan)
+}
+
+/// A quick test that rules out most plans, also for `compute_bounds_first`.
+pub(crate) fn may_widen(plan: &LogicalPlan) -> bool {
+    any_node(plan, |node| match node {
         LogicalPlan::Sort(sort) => sort.fetch.is_some(),
         LogicalPlan::Aggregate(aggregate) => aggregate.group_expr.is_empty(),
         _ => matches!(node, LogicalPlan::Window(_) | LogicalPlan::Subquery(_)),
-    };
-    if !any_node(plan, may_apply) {
-        return Ok(None);
-    }
-    let new = Guesser { sources, estimator: Estimator::new(scans) }.everywhere(plan.clone())?;
-    Ok(time_bounds::computed_first(&new.data, sources, parameter)?.or(new.transformed.then_some(new.data)))
+    })
 }
 
 struct Guesser<'a> {
@@ -113,7 +103,7 @@ fn growing(first: usize) -> impl Iterator<Item = usize> {
 }
 
 /// Whether the node adds the results of a subquery to each row of its only input.
-fn is_apply(node: &LogicalPlan) -> bool {
+pub(crate) fn is_apply(node: &LogicalPlan) -> bool {
     Apply::of(node).is_some_and(|apply| apply.is_sealed)
 }
 

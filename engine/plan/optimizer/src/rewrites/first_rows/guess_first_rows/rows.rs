@@ -1,8 +1,8 @@
 //! Guesses of how many sorted rows a query needs: of one side of a join, for its first ranks, or to find some that nobody has locked.
 
 use super::{Guesser, ROWS_MAX, growing, is_apply, position, row_wise_input};
-use crate::cost::ROWS_MIN;
 use crate::cost::logical::column_of;
+use crate::rewrites::joins::ROWS_MIN;
 use aggregates::Kind;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Column, JoinType, Result, ScalarValue};
@@ -194,8 +194,7 @@ fn ranked_side(filter: &Filter) -> Option<(Side<'_>, usize)> {
 }
 
 fn is_movable(key: &SortExpr, input: &LogicalPlan) -> bool {
-    let has_subquery = key.expr.exists(|part| Ok(matches!(part, Expr::ScalarSubquery(_))));
-    may(Rewrite::Move, &key.expr, input.schema()) && matches!(has_subquery, Ok(false))
+    may(Rewrite::Move, &key.expr, input.schema()) && !key.expr.contains_scalar_subquery()
 }
 
 fn is_table(plan: &LogicalPlan) -> bool {

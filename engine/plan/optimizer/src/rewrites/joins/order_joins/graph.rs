@@ -4,7 +4,7 @@
 //! may be *attached* to any set of inputs that has the columns which the join reads.
 
 use super::with_inputs;
-use crate::cost::{has_effects, is_exact, unprojected};
+use crate::rewrites::joins::{has_effects, is_exact, unprojected};
 use arrow::datatypes::DataType;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{DFSchema, DFSchemaRef, JoinConstraint, JoinType, NullEquality, Result};

@@ -4,8 +4,8 @@
 mod graph;
 mod search;
 
-use crate::cost::ORDERED_ROWS_MIN;
 use crate::cost::logical::Estimator;
+use crate::rewrites::joins::ORDERED_ROWS_MIN;
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchemaRef, Result};
 use datafusion::logical_expr::{Expr, Join, LogicalPlan};
@@ -18,7 +18,7 @@ use std::sync::Arc;
 /// Estimates are too rough to change a plan for less.
 const COST_SHARE_MAX: f64 = 0.9;
 
-pub(crate) fn ordered(
+pub fn order_joins(
     plan: LogicalPlan,
     estimator: &Estimator<'_>,
     shortcuts: Shortcuts,

@@ -1,7 +1,7 @@
 //! The tables in memory that the plans of a batch read: its outer rows, and the results of its stages.
 
 use super::Inputs;
-use super::numbered::{columns_of, named};
+use super::numbered::named;
 use crate::rewrites::subqueries::columns::MARK;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::{FieldRef, Schema, SchemaRef};
@@ -12,7 +12,7 @@ use datafusion::common::{Column, Result};
 use datafusion::datasource::memory::MemorySourceConfig;
 use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, TableScan, TableType};
-use semantics::plans::{Plan, projected};
+use semantics::plans::{Plan, all_columns, projected};
 use std::sync::Arc;
 
 #[derive(Debug, Clone, Copy)]
@@ -34,7 +34,7 @@ pub(super) fn scan(source: Source, fields: &[FieldRef], names: Vec<Column>) -> R
     let fields = fields.iter().enumerate().map(|(at, field)| field.as_ref().clone().with_name(format!("given{at}")));
     let given = Given { source, schema: Arc::new(Schema::new(fields.collect::<Vec<_>>())), columns: Vec::new() };
     let scan = LogicalPlanBuilder::scan(format!("{MARK}{source:?}"), provider_as_source(Arc::new(given)), None)?;
-    let columns = columns_of(scan.plan());
+    let columns = all_columns(scan.plan());
     projected(scan.build()?, columns.into_iter().zip(names).map(named).collect())
 }
 

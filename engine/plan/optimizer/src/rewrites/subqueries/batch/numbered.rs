@@ -5,6 +5,9 @@
 use super::given::{self, Source};
 use super::references::{position_of, resolved};
 use super::{Query, Stage, declined};
+use crate::rewrites::meaning::equate_signed_zeros::equate_signed_zeros;
+use crate::rewrites::meaning::wrap_window_calls::wrap_window_calls;
+use crate::rewrites::rule::{checked, logical};
 use crate::rewrites::subqueries::columns::{MARK, extended};
 use crate::rewrites::subqueries::node::Apply;
 use crate::rewrites::subqueries::outer::{moved_to, reads_row};
@@ -19,18 +22,15 @@ use datafusion::logical_expr::utils::split_conjunction_owned;
 use datafusion::logical_expr::{
     Expr, FetchType, Filter, LogicalPlan, SkipType, Sort, SortExpr, Union, Unnest, UserDefinedLogicalNodeCore, lit,
 };
+use datafusion::optimizer::optimize_projections::OptimizeProjections;
 use functions::effects::Rewrite;
-use semantics::plans::{filtered, projected};
 use semantics::plans::effects::expr_may;
 use semantics::plans::in_order::{in_order, is_in_order};
 use semantics::plans::shared_rows::is_scan_of;
-use crate::rewrites::meaning::wrap_window_calls::window_calls;
+use semantics::plans::{all_columns, filtered, projected};
 use semantics::security::is_barrier;
 use std::sync::Arc;
 use tree::stack::with_large_stack;
-
-/// The rules of the optimizer that a rewritten plan needs again.
-const RULES: [&str; 2] = ["signed_zeros", "optimize_projections"];
 
 pub(super) struct Rewriter<'a> {
     /// The number of the `Apply`.
@@ -130,8 +130,8 @@ impl<'a> Rewriter<'a> {
         let (columns_count, order) = (columns.len(), if is_scalar { Vec::new() } else { rows.order });
         let rows = Numbered { values: Vec::new(), order, ..rows };
         let rows = rows.projected(columns.clone().into_iter().map(Expr::Column), columns)?;
-        let mut plan = window_calls(rows.plan, self.state.config_options())?;
-        for rule in self.state.optimizers().iter().filter(|rule| RULES.contains(&rule.name())) {
+        let mut plan = wrap_window_calls(rows.plan, self.state.config_options())?;
+        for rule in [logical(None, equate_signed_zeros), checked(OptimizeProjections::new())] {
             plan = rule.rewrite(plan, self.state)?.data;
         }
         let order = rows.order.iter().map(|key| SortOptions::new(!key.asc, key.nulls_first)).collect();
@@ -153,7 +153,7 @@ impl<'a> Rewriter<'a> {
                 rows.projected(exprs, list.schema.columns())
             }
             LogicalPlan::SubqueryAlias(alias) => {
-                self.rows(&alias.input)?.projected(columns_of(&alias.input), alias.schema.columns())
+                self.rows(&alias.input)?.projected(all_columns(&alias.input), alias.schema.columns())
             }
             LogicalPlan::Sort(sort) => self.nearest(sort)?.map_or_else(|| self.sort(sort), Ok),
             LogicalPlan::Limit(limit) => match (limit.get_skip_type()?, limit.get_fetch_type()?) {
@@ -271,7 +271,7 @@ impl<'a> Rewriter<'a> {
                 true => (rows.plan, lit(0_u64).sort(true, false)),
                 false => self.with_places(rows.plan, Some(&rows.number), rows.order)?,
             };
-            let exprs = columns_of(input).into_iter().chain([Expr::Column(rows.number), lit(at), key.expr]);
+            let exprs = all_columns(input).into_iter().chain([Expr::Column(rows.number), lit(at), key.expr]);
             let names = own.iter().chain([&number, &turn, &place]).cloned();
             inputs.push(Arc::new(projected(plan, exprs.zip(names).map(named).collect())?));
         }
@@ -344,10 +344,6 @@ impl<'a> Rewriter<'a> {
     pub(super) fn names(&mut self, count: usize) -> Vec<Column> {
         (0..count).map(|_| self.name()).collect()
     }
-}
-
-pub(super) fn columns_of(plan: &LogicalPlan) -> Vec<Expr> {
-    plan.schema().columns().into_iter().map(Expr::Column).collect()
 }
 
 pub(super) fn named((expr, name): (Expr, Column)) -> Expr {

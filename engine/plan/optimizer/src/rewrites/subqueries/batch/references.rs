@@ -11,8 +11,8 @@ use datafusion::logical_expr::utils::{split_binary, split_conjunction};
 use datafusion::logical_expr::{Expr, LogicalPlan, Operator};
 use functions::effects::Rewrite;
 use semantics::host::calls_session;
-use semantics::plans::{any_expr, filtered};
 use semantics::plans::effects::{all_nodes, node_may};
+use semantics::plans::{any_expr, filtered};
 use std::sync::Arc;
 
 impl Rewriter<'_> {

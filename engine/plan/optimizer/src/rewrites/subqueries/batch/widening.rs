@@ -4,7 +4,7 @@
 //!
 //! The latest rows of a hypertable are found in the same way. Their near end is the latest time of the whole table.
 
-use super::numbered::{Numbered, Rewriter, columns_of};
+use super::numbered::{Numbered, Rewriter};
 use super::references::{reference, resolved, substituted};
 use super::{Inputs, Query, Stage};
 use crate::rewrites::subqueries::answer::grouped;
@@ -25,7 +25,7 @@ use datafusion::logical_expr::{
 use datafusion::physical_expr::PhysicalExpr;
 use exec::widening::{GROWTH, Verdict, widen};
 use futures::TryStreamExt;
-use semantics::plans::filtered;
+use semantics::plans::{all_columns, filtered};
 use semantics::security::is_barrier;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -172,7 +172,7 @@ impl Ends {
             | LogicalPlan::SubqueryAlias(_)
             | LogicalPlan::Union(_)
             | LogicalPlan::Extension(_) => {
-                let inputs = plan.inputs().into_iter().map(|input| self.closed(input, below(&columns_of(input))?));
+                let inputs = plan.inputs().into_iter().map(|input| self.closed(input, below(&all_columns(input))?));
                 inputs.collect::<Option<_>>()?
             }
             LogicalPlan::Join(join) => match join.join_type {

@@ -6,6 +6,7 @@
 
 use super::{Numbers, Pulled, fills_gaps};
 use crate::rewrites::subqueries::guard::only_where;
+use crate::rewrites::subqueries::join_as_of::join_as_of;
 use crate::rewrites::subqueries::outer::{from_outside, refers};
 use crate::rewrites::subqueries::tables::Tables;
 use crate::rewrites::subqueries::wanted::{reads_only, sunk};
@@ -15,9 +16,9 @@ use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{Expr, Filter, Join, JoinConstraint, LogicalPlan, Operator, TableType, ident};
 use functions::effects::Rewrite;
 use semantics::as_of;
-use semantics::plans::{filtered, projected};
 use semantics::plans::effects::{all_nodes, expr_may, node_may, plan_may};
 use semantics::plans::shared_rows::SharedRows;
+use semantics::plans::{filtered, projected};
 use semantics::security::{is_barrier, with_barrier};
 use std::cell::OnceCell;
 use std::rc::Rc;
@@ -190,7 +191,7 @@ fn joined(left: LogicalPlan, right: LogicalPlan, conditions: Vec<Expr>, kind: Jo
     let (left, right, equality) = (Arc::new(left), Arc::new(right), NullEquality::NullEqualsNothing);
     let join =
         Join::try_new(left, right, Vec::new(), conjunction(conditions), kind, JoinConstraint::On, equality, false)?;
-    if as_of::is_marked(&join) { as_of::joined(&join) } else { Ok(LogicalPlan::Join(join)) }
+    if as_of::is_marked(&join) { join_as_of(&join) } else { Ok(LogicalPlan::Join(join)) }
 }
 
 /// The lowest operator that has the same values in `columns` as `plan`.

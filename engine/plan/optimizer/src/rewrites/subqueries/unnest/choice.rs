@@ -9,8 +9,8 @@ use datafusion::common::Result;
 use datafusion::logical_expr::utils::split_conjunction_owned;
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan};
 use functions::effects::Rewrite;
-use semantics::plans::{any_node, filtered, projected};
 use semantics::plans::effects::plan_may;
+use semantics::plans::{any_node, filtered, projected};
 use std::collections::BTreeSet;
 
 /// The inner rows that the join would sort.

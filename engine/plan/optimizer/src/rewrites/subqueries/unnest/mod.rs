@@ -22,21 +22,19 @@ pub use matching::{mark, semi};
 pub use rows::{computed, join};
 pub use value::looked_up;
 
+use crate::rewrites::order::keep_visible_order::collects;
 use crate::rewrites::subqueries::columns::MARK;
 use crate::rewrites::subqueries::outer::{refers, used};
+use crate::rewrites::subqueries::tables::Tables;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Column, DFSchema, JoinType, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{Aggregate, Distinct, Expr, Join, LogicalPlan, SubqueryAlias};
 use functions::effects::Rewrite;
-use semantics::plans::projected;
 use semantics::plans::effects::{all_nodes, node_may};
-use semantics::plans::in_order::collects;
+use semantics::plans::projected;
 use std::cell::Cell;
 use std::sync::Arc;
-
-/// The name of the planner's node for PromQL, which EXPLAIN may give as the reason for an `Apply`.
-pub const PROMQL_NODE: &str = "PromQL";
 
 /// Numbers what is made for a statement.
 #[derive(Debug, Default)]
@@ -221,7 +219,7 @@ pub fn has_fixed_rows(plan: &LogicalPlan) -> bool {
 }
 
 /// Why an inner plan that uses columns of `outer` is no join, for EXPLAIN.
-pub fn obstacle(plan: &LogicalPlan, outer: &DFSchema) -> Result<&'static str> {
+pub fn obstacle(plan: &LogicalPlan, outer: &DFSchema, tables: &Tables) -> Result<&'static str> {
     if is_volatile(plan)? {
         return Ok("the sub-query calls a volatile function");
     }
@@ -237,7 +235,7 @@ pub fn obstacle(plan: &LogicalPlan, outer: &DFSchema) -> Result<&'static str> {
             LogicalPlan::Distinct(_) => "the sub-query has a DISTINCT over rows that are found by more than equations",
             LogicalPlan::Window(_) => "the sub-query has window functions",
             LogicalPlan::Union(_) => "the sub-query has a set operation",
-            LogicalPlan::Extension(own) if own.node.name() == PROMQL_NODE => "the sub-query evaluates PromQL",
+            _ if (tables.is_promql)(node) => "the sub-query evaluates PromQL",
             LogicalPlan::Extension(_) => "the sub-query has one of its own that is run for each row",
             _ => "",
         };

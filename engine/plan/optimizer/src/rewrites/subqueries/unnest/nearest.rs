@@ -16,8 +16,8 @@ use datafusion::logical_expr::{
 };
 use functions::effects::Rewrite;
 use semantics::as_of::marker;
-use semantics::plans::filtered;
 use semantics::plans::effects::plan_may;
+use semantics::plans::filtered;
 
 /// What stands above an operator.
 enum Above {

@@ -20,8 +20,8 @@ use datafusion::logical_expr::{
 };
 use functions::effects::Rewrite;
 use functions::time::gapfill::BUCKET;
-use semantics::plans::{filtered, projected};
 use semantics::plans::effects::node_may;
+use semantics::plans::{filtered, projected};
 use std::sync::Arc;
 use types::PgType;
 

@@ -8,8 +8,8 @@ use crate::rewrites::subqueries::outer::{from_outside, refers, used};
 use datafusion::common::{JoinType, Result};
 use datafusion::logical_expr::{Expr, LogicalPlan, SubqueryAlias, ident, lit};
 use functions::effects::Rewrite;
-use semantics::plans::projected;
 use semantics::plans::effects::expr_may;
+use semantics::plans::projected;
 use std::sync::Arc;
 
 /// `None`: not this way.

@@ -27,9 +27,9 @@ use functions::effects::Rewrite;
 use functions::internal::column_type::typed_like;
 use functions::internal::subquery::SINGLE_ROW;
 use proto::budget::allowance;
+use semantics::plans::effects::{expr_may, node_may};
 use semantics::plans::size::expr_bytes;
 use semantics::plans::{filtered, projected};
-use semantics::plans::effects::{expr_may, node_may};
 use std::sync::Arc;
 
 /// The outer rows with what `inner` yields for each: a value for each of its columns. `None`: not this way.

@@ -1,0 +1,77 @@
+//! .
+
+use super::place_calls::{has_call, uses_sequence};
+use arrow::array::BooleanArray;
+use arrow::datatypes::DataType;
+use datafusion::common::config::ConfigOptions;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::{Column, Result};
+use datafusion::logical_expr::{Expr, Filter, LogicalPlan, Projection, ScalarUDF};
+use functions::scalar::{Function, Overload};
+use semantics::host::{HostFunction, calls};
+use semantics::plans::in_order::in_order;
+use std::sync::Arc;
+
+/// It comes after sorts have been moved below such calls.
+pub fn keep_effects(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+    if !has_call(&plan, must_be_computed) {
+        return Ok(plan);
+    }
+    let needs_order = has_call(&plan, |expr| calls(expr, changes_session));
+    let ordered = plan.transform_up_with_subqueries(|node| match node {
+        LogicalPlan::Projection(projection) if needs_order => in_turn(projection).map(Transformed::yes),
+        node => Ok(Transformed::no(node)),
+    });
+    // Only the columns of a query in FROM can go unread.
+    let unread = ordered.data()?.transform_down_with_subqueries(|node| match node {
+        LogicalPlan::SubqueryAlias(_) => {
+            Ok(Transformed::new(node.transform_up(kept).data()?, true, TreeNodeRecursion::Jump))
+        }
+        node => Ok(Transformed::no(node)),
+    });
+    // The rows that OFFSET skips are computed too.
+    let skipped = unread.data()?.transform_up_with_subqueries(|node| match &node {
+        LogicalPlan::Limit(limit) if limit.skip.is_some() && limit.fetch.is_some() => node.map_children(kept),
+        _ => Ok(Transformed::no(node)),
+    });
+    skipped.data()
+}
+
+fn changes_session(function: &HostFunction) -> bool {
+    function.needs_session() && function.has_effects()
+}
+
+fn must_be_computed(expr: &Expr) -> bool {
+    uses_sequence(expr) || calls(expr, changes_session)
+}
+
+/// A select list sees the settings that the calls before it have changed. If it has effects itself, it reads one stream.
+fn in_turn(projection: Projection) -> Result<LogicalPlan> {
+    let Projection { expr, mut input, schema, .. } = projection;
+    let unfolded = |part: Expr| match (HostFunction::called_by(&part).map(HostFunction::unfolded), part) {
+        (Some(function), Expr::ScalarFunction(call)) => Ok(Transformed::yes(ScalarUDF::from(function).call(call.args))),
+        (_, part) => Ok(Transformed::no(part)),
+    };
+    let exprs = expr.into_iter().map(|expr| expr.transform_up(unfolded).data()).collect::<Result<Vec<_>>>()?;
+    if exprs.iter().any(|expr| calls(expr, changes_session)) && !matches!(*input, LogicalPlan::EmptyRelation(_)) {
+        input = Arc::new(in_order(Arc::unwrap_or_clone(input)));
+    }
+    Projection::try_new_with_schema(exprs, input, schema).map(LogicalPlan::Projection)
+}
+
+/// The optimizer drops the columns that nobody reads. So a filter that passes all rows reads those with effects.
+fn kept(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let LogicalPlan::Projection(projection) = &node else { return Ok(Transformed::no(node)) };
+    let columns = projection.expr.iter().zip(projection.schema.columns());
+    let columns: Vec<Column> = columns.filter(|(expr, _)| must_be_computed(expr)).map(|(_, it)| it).collect();
+    if columns.is_empty() {
+        return Ok(Transformed::no(node));
+    }
+    let computed = Function::new(
+        "computed",
+        |types| Some(Overload::new(types, DataType::Boolean)),
+        |call| Ok(Arc::new(BooleanArray::from(vec![true; call.rows]))),
+    );
+    let condition = computed.volatile().udf().call(columns.into_iter().map(Expr::Column).collect());
+    Ok(Transformed::yes(LogicalPlan::Filter(Filter::try_new(condition, Arc::new(node))?)))
+}

@@ -1,0 +1,48 @@
+//! .
+
+use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::logical_expr::utils::{conjunction, split_conjunction};
+use datafusion::logical_expr::{Expr, Filter, LogicalPlan, Operator};
+use datafusion::optimizer::OptimizerConfig;
+use functions::effects::Rewrite;
+use functions::scalar::Function;
+use semantics::plans::effects::may_with_sources;
+use semantics::security::{Barrier, Passing, SERIES_CONDITIONS};
+use std::sync::Arc;
+
+pub fn pass_barriers(plan: LogicalPlan, _: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+    let LogicalPlan::Filter(filter) = &plan else { return Ok(Transformed::no(plan)) };
+    let LogicalPlan::Extension(own) = filter.input.as_ref() else { return Ok(Transformed::no(plan)) };
+    let Some(Barrier(hidden, kind)) = own.node.as_any().downcast_ref() else { return Ok(Transformed::no(plan)) };
+    let parts = split_conjunction(&filter.predicate).into_iter().cloned();
+    let (passing, staying) = parts.partition::<Vec<_>, _>(|part| match kind {
+        Passing::Leakproof => is_leakproof(part),
+        Passing::Movable => may_with_sources(Rewrite::Move, part, hidden),
+        Passing::None => false,
+    });
+    let Some(passing) = conjunction(passing) else { return Ok(Transformed::no(plan)) };
+    let filtered = |condition, input| Filter::try_new(condition, Arc::new(input)).map(LogicalPlan::Filter);
+    let barrier = Barrier(filtered(passing, hidden.clone())?, *kind).node();
+    Ok(Transformed::yes(match conjunction(staying) {
+        Some(staying) => filtered(staying, barrier)?,
+        None => barrier,
+    }))
+}
+
+/// Whether no value of a column makes it fail or has another effect.
+fn is_leakproof(condition: &Expr) -> bool {
+    use Operator::*;
+    let leaks = condition.exists(|part| {
+        Ok(!match part {
+            Expr::BinaryExpr(both) => matches!(both.op, Eq | NotEq | Lt | LtEq | Gt | GtEq | And | Or),
+            Expr::Column(_) | Expr::Literal(..) | Expr::Placeholder(_) | Expr::InList(_) | Expr::Between(_) => true,
+            Expr::Not(_) | Expr::IsNull(_) | Expr::IsNotNull(_) => true,
+            Expr::ScalarFunction(call) => {
+                call.func.inner().is::<Function>() && SERIES_CONDITIONS.contains(&call.name())
+            }
+            _ => false,
+        })
+    });
+    matches!(leaks, Ok(false))
+}

@@ -1,0 +1,10 @@
+//! Rewrites that give values, windows and gap filling the meaning that they have in PostgreSQL and TimescaleDB.
+
+pub(super) mod compare_by_keys;
+pub mod equate_signed_zeros;
+pub(super) mod fill_gaps;
+mod frames;
+mod gap_neighbors;
+pub(super) mod keep_null_types;
+pub(super) mod restore_union_names;
+pub(super) mod wrap_window_calls;

@@ -1,0 +1,13 @@
+mod effects;
+mod expressions;
+mod filters;
+pub mod first_rows;
+mod groups;
+pub mod joins;
+pub mod meaning;
+pub mod narrow_catalog_scans;
+pub mod order;
+pub mod rule;
+pub mod share_subplans;
+pub mod stages;
+pub mod subqueries;

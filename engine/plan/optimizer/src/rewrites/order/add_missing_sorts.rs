@@ -1,0 +1,25 @@
+//! .
+
+use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::physical_plan::sorts::sort::SortExec;
+use datafusion::physical_plan::{ExecutionPlanProperties, replace_children_if_necessary};
+use semantics::plans::Plan;
+use std::sync::Arc;
+
+pub fn add_missing_sorts(plan: Plan) -> Result<Plan> {
+    plan.transform_up(|mut node| {
+        let mut has_changed = false;
+        for (at, needed) in node.required_input_ordering().into_iter().enumerate() {
+            let Some(needed) = needed.map(|needed| needed.into_single()) else { continue };
+            let mut inputs = node.children().into_iter().cloned().collect::<Vec<_>>();
+            if !inputs[at].equivalence_properties().ordering_satisfy_requirement(needed.clone())? {
+                inputs[at] =
+                    Arc::new(SortExec::new(needed.into(), Arc::clone(&inputs[at])).with_preserve_partitioning(true));
+                (node, has_changed) = (replace_children_if_necessary(node, inputs)?, true);
+            }
+        }
+        Ok(Transformed::new_transformed(node, has_changed))
+    })
+    .data()
+}

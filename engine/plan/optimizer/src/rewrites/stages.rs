@@ -1,0 +1,358 @@
+//! All rewrites, in the order in which a plan meets them. The planner calls one function for each stage.
+//!
+//! An `optional` rule only gains speed, and is left out without the shortcut `optimizer_rules`. A `required` one makes a plan runnable,
+//! or decides as PostgreSQL's planner does which rows an expression is computed for. The rules that are types are DataFusion's.
+
+use super::effects::guard_operands::guard_operands;
+use super::effects::keep_effects::keep_effects;
+use super::effects::place_calls::place_calls;
+use super::effects::push_down_projections::push_down_projections;
+use super::effects::run_unions_in_turn::run_unions_in_turn;
+use super::expressions::defer_long_constants::defer_long_constants;
+use super::expressions::hash_long_lists::hash_long_lists;
+use super::expressions::hide_nested_constants::hide_nested_constants;
+use super::expressions::share_common_parts::share_common_parts;
+use super::filters::add_bucket_ranges::add_bucket_ranges;
+use super::filters::compute_bounds_first::{NewParameter, compute_bounds_first};
+use super::filters::fence_offsets::fence_offsets;
+use super::filters::infer_join_conditions::infer_join_conditions;
+use super::filters::inline_named_times::inline_named_times;
+use super::filters::pass_barriers::pass_barriers;
+use super::filters::push_down_filters::push_down_filters;
+use super::first_rows::guess_first_rows::{Sources, guess_first_rows, may_widen};
+use super::first_rows::limit_buckets::limit_buckets;
+use super::first_rows::limit_ranks::limit_ranks;
+use super::first_rows::read_last_points::read_last_points;
+use super::first_rows::read_newest_samples::read_newest_samples;
+use super::first_rows::simplify_first_values::simplify_first_values;
+use super::groups::group_below_unions::group_below_unions;
+use super::groups::group_distinct_values::group_distinct_values;
+use super::joins::choose_build_sides::choose_build_sides;
+use super::joins::eliminate_joins::eliminate_joins;
+use super::joins::group_before_joins::group_before_joins;
+use super::joins::join_windows::join_windows;
+use super::joins::order_joins::order_joins;
+use super::joins::restrict_joins::restrict_joins;
+use super::meaning::compare_by_keys::compare_by_keys;
+use super::meaning::equate_signed_zeros::equate_signed_zeros;
+use super::meaning::fill_gaps::fill_gaps;
+use super::meaning::keep_null_types::keep_null_types;
+use super::meaning::restore_union_names::restore_union_names;
+use super::meaning::wrap_window_calls::wrap_window_calls;
+use super::order::add_missing_sorts::add_missing_sorts;
+use super::order::hide_circular_equalities::hide_circular_equalities;
+use super::order::keep_visible_order::keep_visible_order;
+use super::order::replan_missed_order::replan_missed_order;
+use super::order::sort_before_effects::sort_before_effects;
+use super::order::sort_before_sets::sort_before_sets;
+use super::share_subplans::{IsStored, Sharing, share_subplans};
+use super::subqueries::buffer_shared_rows::buffer_shared_rows;
+use super::subqueries::lift_subqueries::lift_subqueries;
+use super::subqueries::seal_subqueries::seal_subqueries;
+use crate::cost::{Estimator, Scans};
+use crate::rewrites::joins::has_large_scan;
+use crate::rewrites::rule::{self, AnalysisRule, LogicalRule, PhysicalRule, analyzer, around, checked, instead_of};
+use crate::rewrites::subqueries::Tables;
+use datafusion::common::Result;
+use datafusion::config::ConfigOptions;
+use datafusion::logical_expr::LogicalPlan;
+use datafusion::optimizer::analyzer::type_coercion::TypeCoercion;
+use datafusion::optimizer::common_subexpr_eliminate::CommonSubexprEliminate;
+use datafusion::optimizer::eliminate_aggregate_distinct::EliminateAggregateDistinct;
+use datafusion::optimizer::eliminate_cross_join::EliminateCrossJoin;
+use datafusion::optimizer::eliminate_duplicated_expr::EliminateDuplicatedExpr;
+use datafusion::optimizer::eliminate_filter::EliminateFilter;
+use datafusion::optimizer::eliminate_group_by_constant::EliminateGroupByConstant;
+use datafusion::optimizer::eliminate_join::EliminateJoin;
+use datafusion::optimizer::eliminate_limit::EliminateLimit;
+use datafusion::optimizer::eliminate_outer_join::EliminateOuterJoin;
+use datafusion::optimizer::extract_equijoin_predicate::ExtractEquijoinPredicate;
+use datafusion::optimizer::extract_leaf_expressions::{ExtractLeafExpressions, PushDownLeafProjections};
+use datafusion::optimizer::filter_null_join_keys::FilterNullJoinKeys;
+use datafusion::optimizer::optimize_projections::OptimizeProjections;
+use datafusion::optimizer::optimize_unions::OptimizeUnions;
+use datafusion::optimizer::optimizer::ApplyOrder::{BottomUp, TopDown};
+use datafusion::optimizer::propagate_empty_relation::PropagateEmptyRelation;
+use datafusion::optimizer::push_down_filter::PushDownFilter;
+use datafusion::optimizer::push_down_limit::PushDownLimit;
+use datafusion::optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggregate;
+use datafusion::optimizer::simplify_expressions::SimplifyExpressions;
+use datafusion::optimizer::single_distinct_to_groupby::SingleDistinctToGroupBy;
+use datafusion::optimizer::unions_to_filter::UnionsToFilter;
+use datafusion::optimizer::{AnalyzerRule, Optimizer, OptimizerContext, OptimizerRule};
+use datafusion::physical_optimizer::aggregate_statistics::AggregateStatistics;
+use datafusion::physical_optimizer::combine_partial_final_agg::CombinePartialFinalAggregate;
+use datafusion::physical_optimizer::eliminate_constant_join::EliminateConstantJoin;
+use datafusion::physical_optimizer::ensure_coop::EnsureCooperative;
+use datafusion::physical_optimizer::ensure_requirements::EnsureRequirements;
+use datafusion::physical_optimizer::filter_pushdown::FilterPushdown;
+use datafusion::physical_optimizer::hash_join_buffering::HashJoinBuffering;
+use datafusion::physical_optimizer::join_selection::JoinSelection;
+use datafusion::physical_optimizer::limit_pushdown::LimitPushdown;
+use datafusion::physical_optimizer::limit_pushdown_past_window::LimitPushPastWindows;
+use datafusion::physical_optimizer::limited_distinct_aggregation::LimitedDistinctAggregation;
+use datafusion::physical_optimizer::output_requirements::OutputRequirements;
+use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
+use datafusion::physical_optimizer::pushdown_sort::PushdownSort;
+use datafusion::physical_optimizer::topk_repartition::TopKRepartition;
+use datafusion::physical_optimizer::update_aggr_exprs::OptimizeAggregateOrder;
+use datafusion::physical_optimizer::window_topn::WindowTopN;
+use proto::{Shortcut, Shortcuts};
+use semantics::plans::Plan;
+use std::borrow::Cow;
+use std::sync::Arc;
+
+/// Stage 1 gets the lowered plan, before the plan cache turns its constants into parameters.
+pub fn before_analysis(plan: LogicalPlan, shortcuts: Shortcuts) -> Result<LogicalPlan> {
+    if shortcuts.allows(Shortcut::OptimizerRules) { inline_named_times(plan) } else { Ok(plan) }
+}
+
+/// Stage 2 gives the plan PostgreSQL's meaning. Each rule runs once.
+pub fn analysis(tables: Tables) -> Vec<AnalysisRule> {
+    vec![
+        analyzer(place_calls),
+        // It includes `join_as_of`.
+        analyzer(move |plan, config| lift_subqueries(plan, config, &tables)),
+        analyzer(wrap_window_calls),
+        analyzer(compare_by_keys),
+        analyzer(|plan, config| TypeCoercion::new().analyze(plan, config)),
+        analyzer(add_bucket_ranges),
+        analyzer(fill_gaps),
+        analyzer(sort_before_sets),
+        analyzer(sort_before_effects),
+        // It includes `number_union_rows`.
+        analyzer(keep_visible_order),
+        analyzer(keep_effects),
+    ]
+}
+
+/// Stage 3 follows the planner's own rewrite `answer_from_aggregates`, which binds and plans the views of continuous aggregates.
+pub fn after_analysis(plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
+    seal_subqueries(plan, config)
+}
+
+/// How a plan holds the values of its statement.
+pub enum Values {
+    Literals,
+    /// It is a generic plan for the plan cache.
+    Parameters,
+}
+
+/// Stage 4 optimizes without statistics. DataFusion repeats the list a few times, or until the plan stays the same.
+pub fn logical(shortcuts: Shortcuts, values: Values) -> Vec<LogicalRule> {
+    let required = Some::<LogicalRule>;
+    let optional = |rule: LogicalRule| shortcuts.allows(Shortcut::OptimizerRules).then_some(rule);
+    let rules = [
+        optional(rule::logical(Some(BottomUp), hash_long_lists)),
+        required(checked(OptimizeUnions::new())),
+        optional(checked(UnionsToFilter::new())),
+        required(checked(SimplifyExpressions::new())),
+        required(checked(ReplaceDistinctWithAggregate::new())),
+        optional(around(Arc::new(EliminateJoin::new()), eliminate_joins)),
+        required(rule::logical(None, equate_signed_zeros)),
+        required(checked(ExtractEquijoinPredicate::new())),
+        optional(checked(EliminateDuplicatedExpr::new())),
+        required(checked(EliminateFilter::new())),
+        required(checked(EliminateCrossJoin::new())),
+        required(around(Arc::new(EliminateLimit::new()), fence_offsets)),
+        optional(around(Arc::new(PropagateEmptyRelation::new()), keep_null_types)),
+        optional(checked(FilterNullJoinKeys::default())),
+        optional(checked(EliminateOuterJoin::new())),
+        required(checked(PushDownLimit::new())),
+        required(match (around(Arc::new(PushDownFilter::new()), push_down_filters), values) {
+            (push_down, Values::Literals) => push_down,
+            (push_down, Values::Parameters) => around(push_down, infer_join_conditions),
+        }),
+        optional(checked(EliminateAggregateDistinct::new())),
+        optional(around(Arc::new(SingleDistinctToGroupBy::new()), group_distinct_values)),
+        optional(checked(EliminateGroupByConstant::new())),
+        optional(around(Arc::new(CommonSubexprEliminate::new()), share_common_parts)),
+        optional(checked(ExtractLeafExpressions::new())),
+        optional(checked(PushDownLeafProjections::new())),
+        required(checked(OptimizeProjections::new())),
+        required(rule::logical(Some(TopDown), pass_barriers)),
+        required(rule::logical(Some(BottomUp), defer_long_constants)),
+        required(rule::logical(Some(BottomUp), hide_circular_equalities)),
+        required(rule::logical(Some(BottomUp), restore_union_names)),
+        required(rule::logical(Some(BottomUp), simplify_first_values)),
+        required(rule::logical(Some(BottomUp), guard_operands)),
+        required(rule::logical(Some(BottomUp), hide_nested_constants)),
+    ];
+    rules.into_iter().flatten().collect()
+}
+
+/// Runs the part of stage 4 that puts conditions and keys where the estimator looks for them. The result is not fit for running.
+pub fn for_estimates(plan: LogicalPlan, config: &Arc<ConfigOptions>) -> Result<LogicalPlan> {
+    let optimizer = Optimizer::with_rules(vec![
+        checked(SimplifyExpressions::new()),
+        checked(ExtractEquijoinPredicate::new()),
+        checked(EliminateCrossJoin::new()),
+        around(Arc::new(PushDownFilter::new()), push_down_filters),
+    ]);
+    optimizer.optimize(plan, &OptimizerContext::new_with_config_options(Arc::clone(config)), |_, _| {})
+}
+
+/// Stage 5 adds guesses, or returns `None`. The guesses themselves, and plans over continuous aggregates, skip stages 5 and 6.
+pub fn widening(
+    plan: &LogicalPlan,
+    sources: &dyn Sources,
+    scans: &Scans<'_>,
+    parameter: &NewParameter<'_>,
+    shortcuts: Shortcuts,
+) -> Result<Option<LogicalPlan>> {
+    shortcuts.try_attempt(Shortcut::Widening, || {
+        if !may_widen(plan) {
+            return Ok(None);
+        }
+        let new = guess_first_rows(plan.clone(), sources, scans)?;
+        Ok(compute_bounds_first(&new.data, sources, parameter)?.or(new.transformed.then_some(new.data)))
+    })
+}
+
+/// Stage 6 takes out shared subplans, each of which passes stages 7 to 9 by itself. The inner plan of a subquery skips it.
+pub fn sharing(
+    plan: LogicalPlan,
+    is_stored: IsStored,
+    scans: &Scans<'_>,
+    bytes_max: usize,
+    shortcuts: Shortcuts,
+) -> Result<Option<Sharing>> {
+    let estimator = Estimator::new(scans);
+    shortcuts.try_attempt(Shortcut::SharedSubplans, || share_subplans(plan, is_stored, &estimator, bytes_max))
+}
+
+/// Stage 7 looks for a cheaper plan with the same columns, if there are statistics.
+pub fn by_cost(plan: &LogicalPlan, scans: &Scans<'_>, shortcuts: Shortcuts) -> Option<LogicalPlan> {
+    let estimator = &Estimator::new(scans);
+    if !has_large_scan(plan, estimator) {
+        return None;
+    }
+    let search = || -> Result<Option<LogicalPlan>> {
+        let new = order_joins(plan.clone(), estimator, shortcuts)?
+            .transform_data(|plan| match restrict_joins(plan, estimator, shortcuts)? {
+                new if new.transformed => new.transform_data(|plan| order_joins(plan, estimator, shortcuts)),
+                same => Ok(same),
+            })?
+            .transform_data(|plan| join_windows(plan, estimator, shortcuts))?;
+        let grouped = group_before_joins(new.data, estimator, shortcuts)?;
+        if !new.transformed && !grouped.transformed {
+            return Ok(None);
+        }
+        // They leave columns that nobody reads.
+        Ok(Some(OptimizeProjections::new().rewrite(grouped.data, &OptimizerContext::new())?.data))
+    };
+    search().inspect_err(|error| tracing::debug!(target: "optimizer::cost", %error, "joins stay as written")).ok()?
+}
+
+/// Stage 8 adds what belongs to a single physical plan. The planner supplies its first rewrite, which reads the catalog.
+pub fn before_operators(
+    plan: &LogicalPlan,
+    narrow_catalog_scans: impl FnOnce(&LogicalPlan) -> Result<Option<LogicalPlan>>,
+) -> Result<Cow<'_, LogicalPlan>> {
+    match narrow_catalog_scans(plan)? {
+        Some(narrowed) => Ok(Cow::Owned(buffer_shared_rows(&narrowed)?.into_owned())),
+        None => buffer_shared_rows(plan),
+    }
+}
+
+/// Stage 9 gets the operators. Each rule runs once.
+pub fn physical(shortcuts: Shortcuts) -> Vec<PhysicalRule> {
+    let required = Some::<PhysicalRule>;
+    let optional = |rule: PhysicalRule| shortcuts.allows(Shortcut::OptimizerRules).then_some(rule);
+    let rules = [
+        required(rule::physical(run_unions_in_turn)),
+        required(Arc::new(OutputRequirements::new_add_mode())),
+        optional(Arc::new(AggregateStatistics::new())),
+        optional(Arc::new(EliminateConstantJoin::new())),
+        required(instead_of(JoinSelection::new(), choose_build_sides)),
+        optional(Arc::new(LimitedDistinctAggregation::new())),
+        optional(Arc::new(FilterPushdown::new())),
+        optional(Arc::new(WindowTopN::new())),
+        required(Arc::new(EnsureRequirements::new())),
+        optional(Arc::new(CombinePartialFinalAggregate::new())),
+        optional(Arc::new(OptimizeAggregateOrder::new())),
+        required(instead_of(ProjectionPushdown::new(), push_down_projections)),
+        required(rule::physical(replan_missed_order)),
+        required(Arc::new(OutputRequirements::new_remove_mode())),
+        optional(Arc::new(LimitPushPastWindows::new())),
+        required(Arc::new(HashJoinBuffering::new())),
+        required(Arc::new(LimitPushdown::new())),
+        optional(Arc::new(TopKRepartition::new())),
+        required(instead_of(ProjectionPushdown::new(), push_down_projections)),
+        optional(Arc::new(PushdownSort::new())),
+        required(Arc::new(EnsureCooperative::new())),
+        optional(Arc::new(FilterPushdown::new_post_optimization())),
+        // The cut runs it once more.
+        required(rule::physical(|plan, _| add_missing_sorts(plan))),
+    ];
+    rules.into_iter().flatten().collect()
+}
+
+/// Stage 10 is only for plans that read the partials of a continuous aggregate.
+pub fn over_partials(plan: Plan) -> Result<Plan> {
+    group_below_unions(plan)
+}
+
+/// What a plan is run for.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Purpose {
+    Statement,
+    /// It is the inner plan of a subquery, for many outer rows at once.
+    Batch,
+    /// It is an inner plan that is reset for each outer row, which `limit_ranks` would prevent.
+    OuterRow,
+}
+
+/// Stage 11 tells scans and nodes which rows they may leave out.
+pub fn before_cut(mut plan: Plan, purpose: Purpose, config: &Arc<ConfigOptions>, shortcuts: Shortcuts) -> Result<Plan> {
+    if purpose != Purpose::OuterRow {
+        // It includes `limit_matches`.
+        plan = attempt(shortcuts, Shortcut::RankedRows, plan, |plan| limit_ranks(plan, config))?;
+    }
+    plan = attempt(shortcuts, Shortcut::LastPoints, plan, |plan| {
+        let plan = read_last_points(plan)?;
+        if purpose == Purpose::Statement { read_newest_samples(plan) } else { Ok(plan) }
+    })?;
+    attempt(shortcuts, Shortcut::TimeLimits, plan, limit_buckets)
+}
+
+/// Applies a rewrite if its shortcut is allowed. The rewrite declines by returning the plan that it was given.
+fn attempt(allowed: Shortcuts, shortcut: Shortcut, plan: Plan, rewrite: impl Fn(Plan) -> Result<Plan>) -> Result<Plan> {
+    let changed = || rewrite(Arc::clone(&plan)).map(|new| (!Arc::ptr_eq(&new, &plan)).then_some(new));
+    Ok(allowed.try_attempt(shortcut, changed)?.unwrap_or(plan))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use datafusion::optimizer::decorrelate_lateral_join::DecorrelateLateralJoin;
+    use datafusion::optimizer::decorrelate_predicate_subquery::DecorrelatePredicateSubquery;
+    use datafusion::optimizer::rewrite_set_comparison::RewriteSetComparison;
+    use datafusion::optimizer::scalar_subquery_to_join::ScalarSubqueryToJoin;
+    use datafusion::physical_optimizer::PhysicalOptimizerRule;
+    use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
+    use datafusion::physical_optimizer::topk_aggregation::TopKAggregation;
+
+    #[test]
+    fn each_rule_of_datafusion_is_listed_in_its_order_or_left_out_on_purpose() {
+        let left_out = [
+            // A subquery that `lift_subqueries` has missed must end as "not supported", and not get another meaning.
+            RewriteSetComparison::new().name().to_owned(),
+            DecorrelatePredicateSubquery::new().name().to_owned(),
+            ScalarSubqueryToJoin::new().name().to_owned(),
+            DecorrelateLateralJoin::new().name().to_owned(),
+            // It keeps only the first groups for a sort with a limit, and lets a NaN evict a better one.
+            TopKAggregation::new().name().to_owned(),
+        ];
+        let mut theirs = names(&Optimizer::new().rules, &PhysicalOptimizer::new().rules);
+        let mut ours = names(&logical(Shortcuts::default(), Values::Literals), &physical(Shortcuts::default()));
+        ours.retain(|name| theirs.contains(name));
+        theirs.retain(|name| !left_out.contains(name));
+        assert_eq!(ours, theirs);
+    }
+
+    fn names(logical: &[LogicalRule], physical: &[PhysicalRule]) -> Vec<String> {
+        let logical = logical.iter().map(|rule| rule.name().to_owned());
+        logical.chain(physical.iter().map(|rule| rule.name().to_owned())).collect()
+    }
+}
