@@ -13,6 +13,8 @@ mod dependencies;
 mod modules;
 #[path = "tidy/refusals.rs"]
 mod refusals;
+#[path = "tidy/rewrites.rs"]
+mod rewrites;
 #[path = "tidy/sources.rs"]
 mod sources;
 #[path = "tidy/words.rs"]
@@ -43,6 +45,11 @@ const RULES: &[Rule] = &[
         name: "operators have classes",
         why: "rules know an operator only by its properties",
         check: classes::operators_are_classified,
+    },
+    Rule {
+        name: "rewrites explain themselves",
+        why: "nobody can check a rewrite without an example and the conditions under which it is valid",
+        check: rewrites::rewrites_explain_themselves,
     },
     Rule {
         name: "cycles of imports",

@@ -1,4 +1,4 @@
-//! .
+//! Finds the scans that a column comes from, as far as leaving out rows by that column there leaves out the same rows above.
 
 use crate::join::{Join, Side};
 use datafusion::common::JoinType;

@@ -3,16 +3,16 @@
 //! The `engine` leads a SELECT through these steps:
 //! 1. `prepare` has a [`Bindable`] bound and lowered to a logical plan. Relations are looked up by name in the statement's `context`,
 //!    and views are planned in place. What these steps make counts against the statement's allowance.
-//! 2. Values replace `parameters`, and DataFusion optimizes with the rules that `state` lists. A GROUP BY may be answered from a
+//! 2. Values replace `parameters`, and the plan enters `optimizer::rewrites::stages`. A GROUP BY may be answered from a
 //!    `continuous` aggregate. A statement that runs again takes its plan from the `plan_cache`, and [`constant_exchange`] says which
 //!    statements can share one. Statistics make some `choices` before the optimizer runs.
-//! 3. The `physical_planner` has the crate `sharing` find repeated subplans and `cost` order the joins, and makes operators. `scans`
-//!    exclude chunks, and `rules` tell them which rows they may leave out.
-//! 4. `cut` divides the plan, as each `join` allows. What can run where the rows are becomes a fragment.
+//! 3. The `physical_planner` gathers statistics for the later stages, and makes operators. `scans` exclude chunks, and the last stage
+//!    tells them which rows they may leave out.
+//! 4. `cut` divides the plan, as its joins allow. What can run where the rows are becomes a fragment.
 //! 5. Executing the rest makes each `exchange` call `NodeQueries::execute`. On the nodes, `exec` runs the fragment, and batches stream
 //!    back. `explain` shows such a plan, with the `titles` that PostgreSQL's users know.
 //!
-//! Three kinds of operators have further plans made while they run: those of `prometheus`, those of the crate `subqueries`
+//! Three kinds of operators have further plans made while they run: those of `prometheus`, those of subqueries
 //! (`inner_plan`), and those of `exec::widening` (`engine/attempts`).
 //!
 //! Memory plays no part in a plan: an operator that finds none spills where it runs (`exec::operators`).

@@ -1,3 +1,7 @@
+//! All rewrites of plans, in folders by subject. [`stages`] lists them in their order, and is the place to start reading.
+//!
+//! A rewrite's file is named after its entry function. Its comment has a query, a sketch of the plan before and after, in which inputs
+//! are indented below their operator, and the conditions under which it is valid. [`rule`] makes DataFusion's rules of such functions.
 mod effects;
 mod expressions;
 mod filters;

@@ -1,4 +1,10 @@
-//! Finds each GROUP BY that an aggregate must or may answer, and chooses the aggregate.
+//! Finds each GROUP BY that a continuous aggregate must or may answer, and chooses the aggregate.
+//! ```text
+//! SELECT time_bucket('1 day', time), avg(v) FROM readings GROUP BY 1
+//! Aggregate by day: avg(v)   =>   Aggregate by day: merge
+//!   Scan readings                   Union (hourly partials), (readings where those are dirty)
+//! ```
+//! It is valid when `matching` finds that the groups and their calls can be computed from those of the aggregate.
 
 use super::answer::Answer;
 use super::basis::{Window, candidates};

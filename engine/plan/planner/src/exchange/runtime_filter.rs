@@ -1,5 +1,4 @@
-//! Which scans a column comes from, where leaving out rows by that column below is leaving out the same rows above: a
-//! filter on the column, learnt while the statement runs, may then go down to the scans.
+//! A filter on a column that is learnt while the statement runs goes down to the scans behind that column, also through exchanges.
 
 use super::broadcast::SentRows;
 use super::build_side::CollectedExec;

@@ -1,11 +1,4 @@
-//! ORDER BY in a sub-select, view or WITH: SQL promises nothing, and people rely on what PostgreSQL does. One walk from the
-//! top asks at each operator whether anybody sees the order of its rows. A sort that nobody sees is taken away; one that is
-//! seen gets the node `InOrder` above it, because the planner would take a sort below an aggregate, a window or a join
-//! for needless.
-//!
-//! An order is seen by the client and by LIMIT, by aggregates that collect (`array_agg`), by DISTINCT ON, and by window
-//! functions without an ORDER BY of their own. Choosing rows and columns passes the question on; joins, groups, other sorts and set
-//! operations answer it with no. The exception is a UNION ALL whose rows go straight to the client or to a LIMIT.
+//! The node `InOrder` keeps a sort below an aggregate, a window or a join, which DataFusion would take for needless.
 //!
 //! The operator of `InOrder` only asks for its input in one stream and in that order, which also has data nodes hand out
 //! rows instead of what is made of them. [`without_in_order`] takes it out of a plan that was cut.

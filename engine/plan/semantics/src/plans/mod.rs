@@ -1,5 +1,6 @@
-//! What all rules and operators need of DataFusion's plans: searches and constructors here, rules made of functions in [`rule`], and the
-//! `methods` that are the same in most operators. Each operator has a [`class`]. [`size`] estimates the memory for planning.
+//! What all rewrites and operators need of DataFusion's plans: searches and constructors here, and the `methods` that are the same in most
+//! operators. Each operator has a [`class`]. [`effects`] says what may be moved or repeated, [`in_order`] keeps a sort, [`shared_rows`] are
+//! computed once, and [`size`] estimates the memory for planning.
 
 pub mod class;
 pub mod effects;

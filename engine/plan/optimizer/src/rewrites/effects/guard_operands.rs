@@ -1,5 +1,11 @@
-//! Moves the operands that an aggregate's operator would compute for too many rows into a projection below it. These are operands in
-//! which AND or OR guards something that can fail, and sort keys that FILTER guards: the sort comes before the filter.
+//! Moves the operands that an aggregate's operator would compute for too many rows into a projection below it.
+//! ```text
+//! SELECT bool_or(x <> 0 AND 1 / x > 0) FROM t
+//! Aggregate bool_or(x <> 0 AND 1 / x > 0)   =>   Aggregate bool_or(operand)
+//!                                                  Projection x <> 0 AND 1 / x > 0 AS operand
+//! ```
+//! It is valid when the call's FILTER goes along as a CASE. It is needed where AND or OR guards something that can fail, and for sort keys
+//! that FILTER guards, because the sort comes before the filter.
 
 use datafusion::common::alias::AliasGenerator;
 use datafusion::common::tree_node::{Transformed, TreeNode};

@@ -1,4 +1,11 @@
-//! .
+//! Keeps the optimizer from dropping or reordering calls that have effects.
+//! ```text
+//! SELECT x FROM (SELECT x, nextval('s') AS n FROM t) q
+//! Projection x, nextval('s') AS n   =>   Filter computed(n)
+//!                                          Projection x, nextval('s') AS n
+//! ```
+//! It is valid when PostgreSQL makes the call too, as it does for unread columns and for rows that OFFSET skips. The filter passes all
+//! rows.
 
 use super::place_calls::{has_call, uses_sequence};
 use arrow::array::BooleanArray;

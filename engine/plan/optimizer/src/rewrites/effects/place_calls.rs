@@ -1,4 +1,10 @@
-//! Two analyzer rules for plans that call the session or use sequences. They leave all other plans as they are.
+//! Moves calls of the session and of sequences to where they are made as often as they should be.
+//! ```text
+//! SELECT … WHERE time > cutoff();  VALUES (nextval('s'))
+//! Filter time > cutoff()   =>   Filter time > (SELECT cutoff())
+//! Values (nextval('s'))         Projection nextval('s') over Values
+//! ```
+//! It is valid when the call in a condition is stable, reads no row, and has no guard such as CASE or OR. Calls in VALUES always move.
 
 use arrow::datatypes::{DataType, Field};
 use datafusion::common::config::ConfigOptions;

@@ -1,5 +1,10 @@
-//! DataFusion's push-down of projections also takes what a nested loop's condition computes from one side, and computes it for all
-//! rows of that side. It must not do so for an operand that CASE or OR guards.
+//! Runs DataFusion's push-down of projections, which also computes parts of a nested loop's condition for all rows of one side.
+//! ```text
+//! SELECT … FROM a JOIN b ON a.x < 100 / b.y
+//! Nested loop a.x < 100 / b.y   =>   Nested loop a.x < q
+//!                                      a, (Projection 100 / b.y AS q)
+//! ```
+//! It is valid when no CASE or OR in such a condition guards an operand that can fail. Otherwise the conditions stay as they are.
 
 use arrow::datatypes::Schema;
 use datafusion::common::Result;

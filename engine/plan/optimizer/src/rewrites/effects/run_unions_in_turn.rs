@@ -1,4 +1,9 @@
-//! DataFusion runs all branches of a UNION ALL at once. If their calls can see each other's effects, they run one after the other.
+//! Runs the branches of a UNION ALL one after the other, and not all at once, if their calls can see each other's effects.
+//! ```text
+//! SELECT nextval('s') UNION ALL SELECT currval('s')
+//! Union a, b   =>   UnionInTurn a, b
+//! ```
+//! It is valid when no operator relies yet on the streams of the union or on their order.
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
@@ -18,7 +23,6 @@ use semantics::plans::Plan;
 use semantics::{classify, display_by_name, operator_methods};
 use std::sync::Arc;
 
-/// It must come before the rules that rely on the streams of a union and on their order.
 pub fn run_unions_in_turn(plan: Plan, _: &ConfigOptions) -> Result<Plan> {
     let rewritten = plan.transform_up(|node| match node.is::<UnionExec>() && needs_order(&node)? {
         true => Ok(Transformed::yes(in_turn(node))),

@@ -1,5 +1,9 @@
-//! Long constants of a select list, and those that aggregates take. DataFusion writes a constant into every row of a batch;
-//! one of 100 MB would take the process down. Here it becomes a call that asks for memory first.
+//! Turns a long constant into a call that asks for memory first, because DataFusion writes a constant into every row of a batch.
+//! ```text
+//! SELECT '… 100 MB …' FROM t
+//! Projection '…'   =>   Projection long_constant('…')
+//! ```
+//! It is valid when the constant is an item of a select list or the first argument of an aggregate, which need not be literals.
 
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Result, ScalarValue};

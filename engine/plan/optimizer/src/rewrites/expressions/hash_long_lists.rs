@@ -1,4 +1,9 @@
-//! Long lists of constants become sets (`functions::internal::in_set`), before any other rule of the optimizer copies or compares them.
+//! Turns long lists of constants into sets, before any other rule copies or compares them.
+//! ```text
+//! SELECT … WHERE id IN (1, 2, …, 5000)
+//! Filter id IN (1, 2, …, 5000)   =>   Filter in_set(id)
+//! ```
+//! It is valid when all items can be folded to constants of one type.
 
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, Result, ScalarValue};

@@ -1,7 +1,10 @@
 //! Turns constants with an array or row inside another into calls.
-//!
-//! DataFusion takes a constant for the bounds of its expression, but cannot compare two such values. It then fails to estimate a filter
-//! above it, and does not see that rows are sorted by a key that contains it.
+//! ```text
+//! SELECT ARRAY[ROW(1, 2)] AS a, x FROM t ORDER BY a, x
+//! Projection [(1, 2)], x   =>   Projection nested_constant(…), x
+//! ```
+//! It is valid when no function needs the value as a literal. DataFusion takes a constant for the bounds of its expression, but cannot
+//! compare two such values. It would fail to estimate a filter above it, and not see that rows are sorted by a key that contains it.
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode};

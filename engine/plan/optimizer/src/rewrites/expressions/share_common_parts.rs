@@ -1,5 +1,10 @@
-//! DataFusion computes equal parts of expressions once. It takes a `timestamp` constant for equal to a `timestamptz` with the same
-//! microseconds, so a plan with such a pair is left as it is. So is one whose filter repeats a subquery.
+//! Lets DataFusion compute equal parts of expressions once.
+//! ```text
+//! SELECT f(x) + 1, f(x) + 2 FROM t
+//! Projection f(x) + 1, f(x) + 2   =>   Projection c + 1, c + 2
+//!                                        Projection f(x) AS c
+//! ```
+//! It is valid when no `timestamp` constant has the microseconds of a `timestamptz` one, because DataFusion takes the two for equal.
 
 use crate::rewrites::rule::LogicalRule;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};

@@ -1,5 +1,10 @@
-//! `time_bucket(w, t) = x` also says something about `t` alone. This rule adds that to the filter, because chunks and row
-//! groups are pruned by conditions on bare columns. It is no shortcut, because gap filling also takes its range from them.
+//! Adds what a comparison of `time_bucket` says about the time itself, because only conditions on bare columns exclude chunks.
+//! ```text
+//! SELECT … WHERE time_bucket('1 hour', t) = '2025-03-01 10:00'
+//! Filter bucket = 10:00   =>   Filter bucket = 10:00 AND t >= 10:00 AND t < 11:00
+//! ```
+//! It is valid when the call has only a constant width and a time, and is compared with a constant. It is no shortcut, because gap filling
+//! also takes its range from these conditions.
 
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, Result};

@@ -1,5 +1,12 @@
-//! `WHERE time > (SELECT …)`. A runtime filter excludes chunks only after the plan has listed them all. So with many chunks, the
-//! bounds are computed first, and become parameters of the rest.
+//! Computes a subquery that bounds the time before the rest is planned, since a runtime filter acts only after all chunks are listed.
+//! ```text
+//! SELECT … FROM readings WHERE time > (SELECT max(done) FROM jobs)
+//! Filter time > (subquery)   =>   Widening
+//!   Scan readings                   1. $1 = (subquery)
+//!                                   2. Scan readings where time > $1
+//! ```
+//! It is valid when the bound reads no column, both parts may run twice, and the rest has no other subquery. It is done for many chunks
+//! only.
 
 use crate::rewrites::first_rows::guess_first_rows::{Sources, is_apply};
 use arrow::datatypes::FieldRef;

@@ -1,4 +1,10 @@
-//! .
+//! Turns `OFFSET 0`, which DataFusion would remove, into a fence that holds back the conditions that can fail.
+//! ```text
+//! SELECT * FROM (SELECT x FROM t WHERE x <> 0 OFFSET 0) s WHERE 1 / x > 0
+//! Filter 1 / x > 0   =>   Filter 1 / x > 0
+//!   Limit skip 0            Barrier
+//! ```
+//! It is valid when the limit leaves all rows.
 
 use crate::rewrites::rule::LogicalRule;
 use datafusion::common::Result;

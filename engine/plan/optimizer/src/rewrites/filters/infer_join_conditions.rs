@@ -1,5 +1,11 @@
-//! In `a LEFT JOIN b ON a.id = b.id WHERE a.id = $1`, only rows of `b` with that id can match. DataFusion infers this for outer and
-//! semi joins by evaluating the condition, which it cannot do with a parameter. This rule does it for comparisons of a join key.
+//! Copies the comparison of a join key with a parameter to the other side of an outer or semi join.
+//! ```text
+//! SELECT … FROM a LEFT JOIN b ON a.id = b.id WHERE a.id = $1
+//! Filter a.id = $1   =>   Filter a.id = $1
+//!   Left join a, b          Left join a, (Filter b.id = $1)
+//! ```
+//! It is valid when the condition is on the side whose rows the join keeps, both keys are columns but no floats, and the join is not for
+//! `NOT IN`. DataFusion infers the same by evaluating the condition, which it cannot do with a parameter.
 
 use crate::rewrites::rule::LogicalRule;
 use datafusion::common::tree_node::Transformed;

@@ -1,9 +1,10 @@
-//! Reports often name their period once, in a `WITH` query without a table:
-//!
-//! ```sql
+//! Puts the times that a `WITH` query without a table names into the comparisons that use them, so that these exclude chunks.
+//! ```text
 //! WITH period AS (SELECT date '2025-03-01' AS start) SELECT … FROM sales, period WHERE time >= start
+//! Filter time >= start   =>   Filter time >= date '2025-03-01'
+//!   Join sales, period          Join sales, period
 //! ```
-//! The comparisons get these times as constants, and so exclude chunks. The join itself stays.
+//! It is valid when the column is the same constant in all rows, no outer join can make it NULL, and the query fills no gaps.
 
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, JoinType, Result};

@@ -1,4 +1,11 @@
-//! .
+//! Moves harmless conditions below a security barrier or a fence, so that they still exclude chunks.
+//! ```text
+//! SELECT * FROM protected WHERE id = 7 AND secret::int = 0
+//! Filter id = 7 AND secret::int = 0   =>   Filter secret::int = 0
+//!   Barrier                                  Barrier
+//!                                              Filter id = 7
+//! ```
+//! It is valid when the condition is leakproof. A fence also lets pass all else that cannot fail, unless its input has a volatile call.
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode};

@@ -1,7 +1,12 @@
-//! DataFusion's push-down of filters, as far as a condition's effects allow it.
-//! - `HAVING random() < 0.1` is to choose among groups: below the grouping it would choose among their rows.
-//! - `100 / a.id > 1` is not copied to the other side of a join on `id`, which may have a zero.
-//! - `OFFSET 0` holds back what can fail.
+//! Runs DataFusion's push-down of filters, as far as the effects of each condition allow it.
+//! ```text
+//! SELECT k FROM t GROUP BY k HAVING k > 0 AND random() < 0.1
+//! Filter k > 0 AND random() < 0.1   =>   Filter random() < 0.1
+//!   Aggregate by k                         Aggregate by k
+//!                                            Filter k > 0
+//! ```
+//! It is valid when a volatile condition still chooses among the same rows or groups, and one that can fail is not copied to other rows. So
+//! `100 / a.id > 1` does not reach the other side of a join on `id`, which may have a zero.
 
 use super::pass_barriers::pass_barriers;
 use crate::rewrites::rule::LogicalRule;

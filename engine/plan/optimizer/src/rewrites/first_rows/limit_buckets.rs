@@ -1,8 +1,11 @@
-//! `GROUP BY time_bucket(w, time) ORDER BY 1 LIMIT n` needs only the rows at one end of time. Its sort mostly runs on the
-//! coordinator, where a node cannot see it, so the scan is told.
-//!
-//! Each node stops when it has all its rows of its own first `n` buckets, which include those among the first `n` of all nodes.
-//! Later buckets may lack rows. So nothing that can fail is computed from a group until the limit has dropped those.
+//! Tells a scan that only the first buckets are wanted, because their sort mostly runs on the coordinator, where a node cannot see it.
+//! ```text
+//! SELECT time_bucket('1h', time), avg(v) FROM t GROUP BY 1 ORDER BY 1 LIMIT 5
+//! Aggregate by bucket   =>   Aggregate by bucket
+//!   Scan t                     Scan t, first 5 buckets
+//! ```
+//! It is valid when the first sort key is a group key, no filter drops groups, and nothing that can fail is computed from a group before
+//! the limit. Each node completes its own first buckets, which include the first ones of all nodes, and later buckets may lack rows.
 //!
 //! The same holds for another key, whose later rows are read but not grouped. A limit without an order gets one by such a key.
 

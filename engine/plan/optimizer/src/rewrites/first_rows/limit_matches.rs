@@ -1,6 +1,10 @@
-//! The nearest rows for each row of a join's other side, such as the previous reading. If only the first rows of each group are wanted, and
-//! all matches of a row are in one group, then only the first matches of that row can be among them. A range join finds these without
-//! the others. Whoever is above still decides.
+//! Tells a range join that only the nearest matches of each row are wanted, while the window above still decides.
+//! ```text
+//! SELECT …, rank() OVER (PARTITION BY e.id ORDER BY r.t DESC) FROM e JOIN r ON r.t < e.t    -- of which rank 1 is kept
+//! Join on r.t < e.t   =>   Join on r.t < e.t AND nearest_matches(r.t, descending, 1)
+//! ```
+//! It is valid when all matches of a row are in one group, the join bounds the first sort key, and a row that is passed over cannot show as
+//! one without a match.
 
 use crate::join::{Join, Side};
 use datafusion::common::config::ConfigOptions;

@@ -1,5 +1,12 @@
-//! The first rows of each group: `… WHERE place <= 3` over `row_number()` or `rank()`. Each node leaves out most rows that come later
-//! in their group before it sends them; the window and its filter stay, and decide.
+//! Lets each node leave out most rows that come late in their group before it sends them, while the window and its filter still decide.
+//! ```text
+//! SELECT * FROM (SELECT *, rank() OVER (PARTITION BY k ORDER BY v) AS place FROM t) s WHERE place <= 3
+//! Window rank()   =>   Window rank()
+//!   Scan t               Filter first_of_group(3, k, v)
+//!                          Scan t
+//! ```
+//! It is valid when the limit is constant, the window has only `row_number` and `rank` over the same keys, no key is volatile, and the
+//! query is not recursive.
 
 use super::limit_matches::{limit_matches, only_moves_rows};
 use aggregates::Kind;

@@ -1,8 +1,12 @@
-//! Last points: an aggregation that takes one row of each group, the one with the largest time, needs no other rows. Such
-//! are `DISTINCT ON (k) … ORDER BY k, time DESC`, `last(v, time) … GROUP BY k` and `max(time) … GROUP BY k`. Their
-//! scans are told, and the plan stays as it is: a store that keeps the last row of each series hands out these alone,
-//! any other hands out all. The same goes for rows that are joined to such an aggregation by its groups and the time it
-//! found: `(k, time) IN (SELECT k, max(time) … GROUP BY k)`. Aggregations that take the row with the smallest time are told likewise.
+//! Tells a scan that the last row of each series is enough, or the first one, though a store may still hand out all.
+//! ```text
+//! SELECT k, last(v, time) FROM t GROUP BY k
+//! Aggregate by k: last(v, time)   =>   Aggregate by k: last(v, time)
+//!   Scan t                               Scan t, last point of each k
+//! ```
+//! It is valid when each aggregate takes only the row with the largest time, as `max(time)` and `DISTINCT ON` also do, and no condition is
+//! volatile or bounds the time from above. The same goes for rows that are joined to such groups by their keys and their time, as in `(k,
+//! time) IN (SELECT k, max(time) … GROUP BY k)`.
 
 use crate::join::{Join, Side};
 use crate::lineage::{Traced, scans_behind};

@@ -1,4 +1,10 @@
-//! Last points for PromQL: which samples the scan of a selector may leave out.
+//! Tells the scan of a PromQL listing or instant query that the last row of each series is enough.
+//! ```text
+//! up{job="api"}
+//! Series, newest only   =>   Series, newest only
+//!   Scan samples               Scan samples, last point of each series
+//! ```
+//! It is valid when each condition reads only the key of the series, or is a constant bound on the time.
 
 use datafusion::common::Result;
 use datafusion::logical_expr::Operator;

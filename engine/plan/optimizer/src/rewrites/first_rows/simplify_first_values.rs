@@ -1,9 +1,10 @@
-//! The first row of each group, as `DISTINCT ON` and the latest row per device become it:
-//! `first_value(v ORDER BY device, time DESC) … GROUP BY device`. Within a group its own columns order nothing, and what is
-//! first by one key that is never NULL, `first` and `last` find without comparing whole rows.
-//!
-//! Each column has a call of its own. An order by chance, as in `ORDER BY device, random()`, is drawn once for all of them:
-//! else they would come from different rows.
+//! Finds the first row of each group with `first` or `last`, which compare one key instead of whole rows.
+//! ```text
+//! SELECT DISTINCT ON (device) v FROM readings ORDER BY device, time DESC
+//! Aggregate first_value(v ORDER BY device, time DESC)   =>   Aggregate last(v, time)
+//! ```
+//! It is valid when the order has one key beside those of the group, that key is never NULL, and the call has no DISTINCT or IGNORE NULLS.
+//! A volatile key, such as `random()`, is always computed once for all calls, or their results would come from different rows.
 
 use aggregates::Kind;
 use datafusion::common::tree_node::Transformed;

@@ -1,5 +1,11 @@
-//! The first step of an aggregation goes below a UNION ALL. Groups of raw rows are often complete on the coordinator only: united with
-//! them first, all partials would travel there.
+//! Moves the first step of an aggregation below a UNION ALL, so that the partials of a continuous aggregate stay on their nodes.
+//! ```text
+//! SELECT device, avg(v) FROM readings GROUP BY device    -- answered from an aggregate
+//! Partial aggregate          =>   Union
+//!   Union partials, recent          (Partial aggregate partials), (Partial aggregate recent)
+//! ```
+//! It is valid when the step promises no order, and only projections stand between it and the union. Groups of recent rows are often
+//! complete only on the coordinator, and all partials would travel there to be united with them.
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};

@@ -1,6 +1,11 @@
-//! Which of DataFusion's optimizer rules are used, and one of them with a condition: it rewrites `count(DISTINCT x)` into a
-//! count over groups, where the other aggregates allow it. They are taken of their own results then, and `sum` of a `sum` is
-//! of another type than `sum` wherever PostgreSQL widens it. Its groups would also tell `1 day` from `24:00:00`.
+//! Removes the duplicates of an aggregate with DISTINCT by a grouping of its own.
+//! ```text
+//! SELECT k, count(DISTINCT x) FROM t GROUP BY k
+//! Aggregate by k: count(DISTINCT x)   =>   Aggregate by k: count(x)
+//!                                            Aggregate by k, x
+//! ```
+//! It is valid when the other aggregates can be taken of their own results, which a `sum` that widens its type cannot. The values must also
+//! need no comparison key, since the groups would tell `1 day` from `24:00:00`.
 
 use crate::rewrites::meaning::compare_by_keys::has_distinct_keys;
 use crate::rewrites::rule::LogicalRule;

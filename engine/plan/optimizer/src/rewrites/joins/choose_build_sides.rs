@@ -1,5 +1,10 @@
-//! DataFusion's choice of the build side of each join, by our estimates. The build side is also the one that is read first, sent to
-//! the nodes of the other, and whose keys tell the other's scans what to skip.
+//! Lets DataFusion choose the build side of each join by our estimates.
+//! ```text
+//! SELECT … FROM readings JOIN devices USING (device)
+//! Hash join: build readings, probe devices   =>   Hash join: build devices, probe readings
+//! ```
+//! It is valid when DataFusion can swap that kind of join. The build side is also the one that is read first, that is sent to the nodes of
+//! the other, and whose keys tell the other's scans what to skip.
 
 use crate::cost::build_weight;
 use crate::cost::physical::estimate;

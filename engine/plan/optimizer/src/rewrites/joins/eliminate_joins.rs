@@ -1,4 +1,10 @@
-//! .
+//! Lets DataFusion remove or simplify joins, except in a plan with groups behind a barrier.
+//! ```text
+//! SELECT … FROM a JOIN b ON false
+//! Join a, b on false   =>   (no rows)
+//! ```
+//! It is valid when DataFusion's own conditions hold. The exception is for a `WITH` query that is read twice: the rule would change only
+//! the copy whose reader needs fewer aggregates, and the groups could then not be computed once for both.
 
 use crate::rewrites::rule::LogicalRule;
 use datafusion::common::Result;

@@ -1,11 +1,12 @@
-//! Eager aggregation: a large input is grouped before it is joined, if that leaves few rows.
-//!
+//! Groups a large input before it is joined if that leaves few rows, which is known as eager aggregation.
 //! ```text
-//! GROUP BY region: avg(v) ← join on device ← readings
-//! GROUP BY region: merge  ← join on device ← GROUP BY device: count(v), sum(v) ← readings
+//! SELECT region, avg(v) FROM readings JOIN devices USING (device) GROUP BY region
+//! Aggregate by region: avg(v)   =>   Aggregate by region: merge
+//!   devices ⋈ readings                 devices ⋈ Aggregate by device: count(v), sum(v)
 //! ```
-//! The input is grouped by everything of it that the joins and the keys read. All rows of a group then have the same matches, and
-//! the group's states are merged once for each match. The states are those of continuous aggregates.
+//! It is valid when the input is grouped by all of it that the joins and the keys read, so that the rows of a group have the same matches.
+//! The aggregates must have states, as in continuous aggregates, and no argument that can fail is computed for a row that a join would
+//! drop.
 //!
 //! The rows are also grouped before the last join if that only adds wide keys, such as the names and addresses of customers. These then
 //! travel once, and not to each node and back. A semi join first drops the rows without a match.

@@ -1,10 +1,11 @@
-//! Aggregates over whole window partitions become a join with a `GROUP BY`, if the partitions are few.
-//!
+//! Turns aggregates over a few whole window partitions into a join, so that the rows need no sort and stay on their nodes.
 //! ```text
-//! avg(v) OVER (PARTITION BY site) ← readings
-//! readings ⋈ (GROUP BY site: avg(v) ← readings)
+//! SELECT v - avg(v) OVER (PARTITION BY site) FROM readings
+//! Window by site: avg(v)   =>   readings ⋈ Aggregate by site: avg(v)
+//!   readings                                 readings
 //! ```
-//! The table is read twice, but its rows need no sort and stay on their nodes.
+//! It is valid when all calls have the same partitions, ignore order, and have no DISTINCT or FILTER. Equal keys must be identical, and the
+//! input must give the same rows in a second run.
 
 use crate::cost::formulas::grouped;
 use crate::cost::logical::{Estimator, columns_of};

@@ -1,12 +1,12 @@
-//! Restrictions that cross aggregates, windows and semi joins. If one side of a join has few keys, the tables of the other side lose
-//! their rows with other keys first, by a semi join with a copy of the part that chooses those keys.
-//!
+//! Takes the few keys of one side of a join below the aggregates, windows and semi joins of the other, by a semi join with a copy.
 //! ```text
-//! weeks of 2024 ⋈ GROUP BY week ← sales ⋈ days
-//! weeks of 2024 ⋈ GROUP BY week ← sales ⋈ (days ⋉ weeks of 2024)
+//! SELECT … FROM weeks JOIN (SELECT week, sum(v) FROM sales GROUP BY week) s USING (week) WHERE year = 2024
+//! weeks of 2024 ⋈ Aggregate by week   =>   weeks of 2024 ⋈ Aggregate by week
+//!                   sales                                    sales ⋉ weeks of 2024
 //! ```
-//! The join itself stays, so the copy may have more keys than its side. A runtime filter does the same without a copy, but only
-//! for a short list of keys of the side that is built.
+//! It is valid when the join drops that side's rows without a match, NULL matches nothing, and the copy gives the same rows in a second
+//! run. The join stays, so the copy may have more keys. A runtime filter needs no copy, but serves only a short list of keys of the build
+//! side.
 
 use crate::cost::joins::{JoinInputs, wants_matches_only};
 use crate::cost::logical::{Estimator, keys_of};

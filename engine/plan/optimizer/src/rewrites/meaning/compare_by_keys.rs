@@ -1,8 +1,10 @@
-//! Puts the keys of `functions::keys::comparison` into sorts, groups, joins, windows and aggregates, also into those that earlier rules
-//! have made. A group shows the first of its values.
-//!
-//! Floats have two zeros. DataFusion compares and groups them as one, but sorts `-0` before `0`. That shows only where a later
-//! key orders the ties, or where ties are peers, and only there do floats get a key.
+//! Puts the keys of `functions::keys::comparison` into sorts, groups, joins, windows and aggregates, also those of earlier rewrites.
+//! ```text
+//! SELECT n FROM t GROUP BY n    -- 1.0 and 1.00 are one group
+//! Aggregate by n   =>   Aggregate by key(n): first_value(n)
+//! ```
+//! It is valid when keys compare as their values do in PostgreSQL, and no result shows a key. DataFusion groups the two zeros of floats as
+//! one, but sorts `-0` before `0`. So floats get a key only where a later key orders the ties, or where ties are peers.
 
 use aggregates::Kind;
 use arrow::datatypes::Field;

@@ -1,6 +1,10 @@
-//! DataFusion takes equal values for interchangeable: it copies conditions across a join, and drops keys of sorts and groups that follow from
-//! other keys. But `0 = -0`, and `f::text` or `atan2(f, -1)` tells them apart. In a plan with such a call, this rule equates the
-//! canonical forms of floats, from which nothing follows for the floats themselves. Other types are always compared by their keys.
+//! Equates the canonical forms of floats in a plan that can tell `0` from `-0`.
+//! ```text
+//! SELECT … FROM a JOIN b ON a.f = b.f WHERE a.f::text = '0'
+//! Join on a.f = b.f   =>   Join on canonical(a.f) = canonical(b.f)
+//! ```
+//! It is valid when the floats are equated or grouped, since equal floats have one canonical form. DataFusion takes equal values for
+//! interchangeable: it would copy the condition to `b`, and drop keys of sorts and groups that follow from other keys.
 
 use datafusion::common::float_semantics::has_float_leaf;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};

@@ -1,5 +1,11 @@
-//! The analyzer rule that finds aggregations by `time_bucket_gapfill`. It comes last, when every name and type is known
-//! and WHERE still stands where it was written.
+//! Turns a grouping by `time_bucket_gapfill` into one by `time_bucket`, with a node above it that adds the missing buckets.
+//! ```text
+//! SELECT time_bucket_gapfill('1h', t), locf(avg(v)) FROM r WHERE t >= $1 AND t < $2 GROUP BY 1
+//! Projection locf(avg)                 =>   GapFill from $1 to $2, carrying avg
+//!   Aggregate by time_bucket_gapfill          Aggregate by time_bucket
+//! ```
+//! It is valid when the only such call is itself a group key, and its width and range read no row. Other groupings by it are refused. It
+//! must run when all types are known, and while WHERE still stands where it was written.
 
 use super::gap_neighbors::interpolated;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};

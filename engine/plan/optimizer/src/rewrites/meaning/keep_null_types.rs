@@ -1,4 +1,9 @@
-//! DataFusion replaces the empty side of an outer join by NULLs that have only an Arrow type. Here they keep their SQL type.
+//! Keeps the SQL types of the NULLs that DataFusion puts in place of the empty side of an outer join, which have only Arrow types.
+//! ```text
+//! SELECT b.doc FROM a LEFT JOIN (SELECT doc FROM t WHERE false) b ON true
+//! Left join a, (no rows)   =>   Projection a.*, NULL::jsonb AS doc
+//! ```
+//! It is valid when DataFusion's rule has replaced the join by a projection.
 
 use crate::rewrites::rule::LogicalRule;
 use datafusion::common::metadata::FieldMetadata;

@@ -1,4 +1,9 @@
-//! .
+//! Gives the names of a union's columns to its new first input, after the former one was left out for having no rows.
+//! ```text
+//! SELECT a FROM t WHERE false UNION ALL SELECT b FROM u UNION ALL SELECT c FROM v
+//! Union (u.b), (v.c)   =>   Union (u.b AS a), (v.c)
+//! ```
+//! It is valid when the union still has its former schema, since its inputs are matched by position.
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::Transformed;

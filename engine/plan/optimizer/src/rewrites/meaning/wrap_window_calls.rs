@@ -1,5 +1,9 @@
-//! The analyzer rule that wraps every call over a window; `aggregates::windows::windowed` says why. A call over a RANGE frame with a
-//! distance becomes one of `aggregates::windows::ranged`. Running the rule twice changes nothing.
+//! Wraps every call over a window in a function of ours, for the reasons that `aggregates::windows::windowed` gives.
+//! ```text
+//! SELECT lag(v) OVER (ORDER BY t), sum(v) OVER (ORDER BY t RANGE '1 day' PRECEDING) FROM r
+//! Window lag(v), sum(v)   =>   Window Windowed(lag)(v), Ranged(sum)(v) over a wider frame
+//! ```
+//! It is valid when the wider frame (`frames`) holds all rows of the written one. Running it twice changes nothing.
 
 use super::frames;
 use aggregates::Kind;

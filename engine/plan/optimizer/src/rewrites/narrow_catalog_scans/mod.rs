@@ -1,4 +1,9 @@
-//! Conditions and join keys narrow the scans of system catalogs before their rows are made. It is a semi-join reduction.
+//! Narrows the scans of system catalogs by conditions and join keys before their rows are made, which is a semi-join reduction.
+//! ```text
+//! SELECT attname FROM pg_class c JOIN pg_attribute ON attrelid = c.oid WHERE relname = 't'
+//! all of pg_class ⋈ all of pg_attribute   =>   pg_class named 't' ⋈ pg_attribute with its oid
+//! ```
+//! It is valid when the invariants below hold. Its entry is in the planner's `scans/catalog_table.rs`, which owns the scans.
 //!
 //! 1. `flow` follows each column up through the optimized plan, and notes where its values come from.
 //! 2. `conditions` turns the equalities of filters and joins into the clauses of a `graph`: "of this scan, only the rows matter

@@ -1,4 +1,12 @@
-//! .
+//! Sorts the streams of each input that is not known to have the order that its operator needs.
+//! ```text
+//! SELECT f(k), t FROM a WHERE k = 1 UNION ALL SELECT … ORDER BY 1, 2
+//! Merge by f(k), t   =>   Merge by f(k), t
+//!   Union                   Sort f(k), t
+//!                             Union
+//! ```
+//! It is valid when the operator needs the order only within each stream. It is needed where a union forgets that a function is constant,
+//! or where a column was known to be constant from statistics that a fragment does not pass on.
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};

@@ -1,6 +1,9 @@
-//! Conditions such as `least(a, b) = a`. DataFusion takes what they say for two names of one value, and puts one in the
-//! place of the other wherever it compares sort orders; here that would never end, and a plan with a sort fails its own
-//! check. As `(least(a, b) = a) IS TRUE` a condition keeps the same rows and says nothing of names.
+//! Hides an equation of which one side contains the other, since DataFusion would substitute it without end when it compares orders.
+//! ```text
+//! SELECT … WHERE least(a, b) = a ORDER BY a
+//! Filter least(a, b) = a   =>   Filter (least(a, b) = a) IS TRUE
+//! ```
+//! It is valid when the equation is a whole condition of a filter, where NULL and false both drop the row.
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode};

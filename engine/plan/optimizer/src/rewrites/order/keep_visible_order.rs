@@ -1,4 +1,12 @@
-//! .
+//! Keeps the ORDER BY of a subquery, view or WITH query if its order can be seen, since people rely on that, and removes it otherwise.
+//! ```text
+//! SELECT array_agg(x) FROM (SELECT x FROM t ORDER BY x) s
+//! Aggregate array_agg(x)   =>   Aggregate array_agg(x)
+//!   Sort x                        InOrder (Sort x)
+//! ```
+//! It is valid when nothing sees the order of a removed sort. An order is seen by the client, LIMIT, aggregates that collect, DISTINCT ON,
+//! and windows without an ORDER BY. Filters and projections pass it on. Joins, other groups, sorts and set operations hide it, except for a
+//! UNION ALL whose rows go straight to the client or to a LIMIT.
 
 use super::number_union_rows::{is_sorted, number_union_rows};
 use aggregates::{Kind, Property};

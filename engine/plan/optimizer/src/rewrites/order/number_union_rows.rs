@@ -1,5 +1,10 @@
-//! `a UNION ALL (b ORDER BY x)`: PostgreSQL returns one side after the other, each in its own order, and applications rely on that.
-//! DataFusion runs all sides at once, so their rows are numbered and merged by those numbers.
+//! Numbers and merges the rows of a UNION ALL, because applications rely on getting one side after the other, each in its own order.
+//! ```text
+//! SELECT x FROM a UNION ALL (SELECT x FROM b ORDER BY x)
+//! Union a, (Sort b)   =>   Sort side, position
+//!                            Union (a, 0, 0), (Sort b, 1, row_number())
+//! ```
+//! It is valid when no other order is asked for. `keep_visible_order` decides where it is needed.
 
 use aggregates::Kind;
 use arrow::datatypes::DataType;

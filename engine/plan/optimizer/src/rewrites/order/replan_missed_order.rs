@@ -1,10 +1,11 @@
 //! Plans sorts and exchanges a second time if an operator does not get the order that it needs.
-//!
-//! DataFusion leaves a function of a constant column out of a sort, and may then put an exchange below the sort, which forgets that it is
-//! constant. Once the projections are merged, it no longer counts as constant anywhere.
-//!
-//! That does not help where a union forgets such a function, or where a column was known to be constant from statistics that a fragment
-//! does not pass on. [`with_missing_sorts`] then sorts the rows again.
+//! ```text
+//! SELECT rank() OVER (PARTITION BY f(k) ORDER BY t) FROM r WHERE k = 1
+//! Window by f(k), t   =>   Window by f(k), t
+//!   Sort t                   Sort f(k), t
+//! ```
+//! It is valid when the plan still states the order of its output. DataFusion leaves a function of a constant column out of a sort, and may
+//! then put an exchange below the sort, which forgets that it is constant.
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNode;
@@ -15,7 +16,7 @@ use datafusion::physical_optimizer::output_requirements::OutputRequirementExec;
 use datafusion::physical_optimizer::sanity_checker::check_input_requirements;
 use semantics::plans::Plan;
 
-/// It must follow the first push-down of projections, while the plan still states the order of its output.
+/// It must follow the first push-down of projections, after which such a function no longer counts as constant anywhere.
 pub fn replan_missed_order(plan: Plan, config: &ConfigOptions) -> Result<Plan> {
     let needs_order =
         |node: &Plan| !node.is::<OutputRequirementExec>() && node.required_input_ordering().iter().any(Option::is_some);

@@ -1,5 +1,10 @@
-//! `SELECT nextval('s'), x … ORDER BY x LIMIT 10`: PostgreSQL sorts first, so that numbers are drawn in the order of the rows,
-//! and only for those that are shown. The same holds for other functions with effects.
+//! Sorts before calls with effects, as PostgreSQL does, so that they are made in order, and only for the rows that are shown.
+//! ```text
+//! SELECT nextval('s'), x FROM t ORDER BY x LIMIT 10
+//! Sort x                         =>   Projection nextval('s'), x
+//!   Projection nextval('s'), x          InOrder (Sort x)
+//! ```
+//! It is valid when no sort key is volatile or reads the result of such a call.
 
 use super::sort_before_sets::through;
 use datafusion::common::Result;

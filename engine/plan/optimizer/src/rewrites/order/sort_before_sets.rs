@@ -1,5 +1,10 @@
-//! `SELECT x, generate_series(1, 3) … ORDER BY x`: where no key looks at the rows that a function returns, PostgreSQL sorts
-//! first, and each row's set follows in its own order. LIMIT then takes the first of them.
+//! Sorts before a function returns its sets, as PostgreSQL does, so that each set keeps its own order, also for LIMIT.
+//! ```text
+//! SELECT x, generate_series(1, 3) FROM t ORDER BY x
+//! Sort x     =>   Unnest
+//!   Unnest          InOrder (Sort x)
+//! ```
+//! It is valid when no sort key is volatile or reads the rows that the function returns.
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};

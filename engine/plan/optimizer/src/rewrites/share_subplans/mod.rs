@@ -1,5 +1,10 @@
-//! Finds the parts of an optimized logical plan that are cheaper to compute once for several readers. It does not matter whether they
-//! come from a `WITH` query, a view or repeated text.
+//! Computes a repeated part of a plan once if that is cheaper, whether it comes from a `WITH` query, a view or repeated text.
+//! ```text
+//! SELECT … FROM totals a JOIN totals b USING (k) WHERE a.year = 2024 AND b.year = 2025
+//! totals of 2024 ⋈ totals of 2025   =>   (Filter 2024: s) ⋈ (Filter 2025: s)
+//!                                        s = totals of 2024 or 2025
+//! ```
+//! It is valid when the invariants below hold.
 //!
 //! 1. `sites` lists the subplans that have the same operators over the same tables. Each has its reader's conditions and columns by now.
 //! 2. `merge` makes one plan of them, with all rows and columns that any of them has.

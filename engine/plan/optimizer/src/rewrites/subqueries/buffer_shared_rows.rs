@@ -1,7 +1,12 @@
-//! Shared rows, such as those of a WITH query, that sub-queries read. DataFusion fails in two cases, so there the rows and their scans
-//! get their buffer here, for each physical plan anew.
-//! - It connects a scan with its rows only within one plan, and the inner plan of an [`Apply`] is planned by itself.
-//! - It runs a scalar sub-query that reads the rows at the same time as one that the rows need. So such rows are planned apart.
+//! Connects shared rows with the subqueries that read them by a buffer, in two cases where DataFusion cannot.
+//! ```text
+//! WITH w AS MATERIALIZED (…) SELECT (SELECT v FROM w WHERE w.t < a.t LIMIT 1) FROM a
+//! MaterializedCte w   =>   Buffered: fills the buffer with w
+//!   Apply (Scan w)           Apply (Buffered: reads it)
+//! ```
+//! It is valid when the result serves only one physical plan. DataFusion connects a scan with its rows only within one plan, and an inner
+//! plan is planned by itself. It also runs a scalar subquery that reads the rows at the same time as one that the rows need, so such rows
+//! are planned apart.
 
 use crate::rewrites::subqueries::node::Apply;
 use datafusion::common::tree_node::{Transformed, TransformedResult};

@@ -1,4 +1,9 @@
-//! .
+//! Turns a join with a marker (`semantics::as_of`) into an as-of join.
+//! ```text
+//! SELECT … FROM a ASOF JOIN b MATCH_CONDITION (a.t >= b.t) ON a.k = b.k
+//! Left join on a.k = b.k AND marker(a.t >= b.t)   =>   AsOfJoin by k, a.t >= b.t
+//! ```
+//! It is valid when the marker begins with an inequality between the two sides, and the conditions outside it are equations between them.
 
 use datafusion::common::{DFSchema, JoinConstraint, JoinType, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};

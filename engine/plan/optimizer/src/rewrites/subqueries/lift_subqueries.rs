@@ -1,5 +1,10 @@
-//! The first analyzer rule takes sub-queries out of expressions, the last one hides the inner plans of those that became an
-//! `Apply`.
+//! Takes subqueries out of expressions, and makes each a join, a value that is computed once, or an `Apply`.
+//! ```text
+//! SELECT * FROM a WHERE EXISTS (SELECT FROM b WHERE b.k = a.k)
+//! Filter EXISTS (…)   =>   Semi join on a.k = b.k
+//!   Scan a                   Scan a, Scan b
+//! ```
+//! It is valid when the join provably has the same rows, errors and volatile calls, which `unnest` decides. An `Apply` is always valid.
 
 use crate::rewrites::subqueries::columns::narrowed;
 use crate::rewrites::subqueries::expression::{Asked, Lifter, Place, has, inside};

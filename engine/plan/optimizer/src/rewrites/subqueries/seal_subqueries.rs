@@ -1,4 +1,10 @@
-//! .
+//! Hides the inner plan of each `Apply` from DataFusion, which would push a filter into all inputs of such a node or into none.
+//! ```text
+//! SELECT (SELECT v FROM b WHERE b.t < a.t LIMIT 1) FROM a
+//! Apply                  =>   Apply with the inner plan
+//!   Scan a, inner plan          Scan a
+//! ```
+//! It is valid when the inner plan has been analyzed. It is optimized by itself when it is planned.
 
 use crate::rewrites::subqueries::node::Apply;
 use datafusion::common::Result;

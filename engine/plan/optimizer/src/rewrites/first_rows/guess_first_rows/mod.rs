@@ -1,4 +1,10 @@
-//! Finds the parts of an optimized plan that need only the beginning of their input, and gives them guesses (`exec::widening`).
+//! Gives guesses (`exec::widening`) to the parts of a plan that need only the beginning of their input.
+//! ```text
+//! SELECT * FROM readings ORDER BY time DESC LIMIT 10
+//! Sort time DESC, first 10   =>   Sort time DESC, first 10
+//!   Scan readings                   Widening: the newest slice, then more, then all
+//! ```
+//! It is valid when the part may run several times, and the result of a guess shows whether it was enough.
 //!
 //! | Query | First guess | Module |
 //! |---|---|---|
@@ -6,7 +12,6 @@
 //! | The first n rows of a join, in the order of one side | 2 n rows of that side, or more if few are expected to match | `rows` |
 //! | n rows with `SKIP LOCKED` | n + 8 rows | `rows` |
 //! | n rows `WITH TIES` | 2 n + 8 rows | `rows` |
-//! | A time that is compared with a subquery | None: the subquery runs before the rest is planned | `time_bounds` |
 
 mod rows;
 mod slices;

@@ -1,5 +1,10 @@
-//! The order of joins. Each tree of joins is taken apart into a `graph`, and the order that a bounded `search` finds is used if it
-//! costs less than the written one. Of a tree with more than 64 inputs, the lower parts are ordered.
+//! Takes each tree of joins apart into a `graph`, and uses the order that a bounded `search` finds if it costs less than the written one.
+//! ```text
+//! SELECT … FROM sales JOIN customers USING (customer) JOIN days USING (day) WHERE days.is_holiday
+//! (sales ⋈ customers) ⋈ days   =>   (sales ⋈ days) ⋈ customers
+//! ```
+//! It is valid when no condition is volatile or parses texts, and each outer, semi or anti join follows the inputs that it reads. Of a tree
+//! with more than 64 inputs, the lower parts are ordered.
 
 mod graph;
 mod search;
