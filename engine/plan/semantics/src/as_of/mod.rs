@@ -1,6 +1,6 @@
 //! As-of joins: each left row meets the right row of its keys that is nearest in time, on one side.
 //!
-//! `lower` makes `ASOF JOIN` a left join whose condition has a *marker*, and `subquery::unnest::nearest` does so for the LATERAL
+//! `lower` makes `ASOF JOIN` a left join whose condition has a *marker*, and `subqueries::unnest::nearest` does so for the LATERAL
 //! form. The rewrite `join_as_of` turns such a join into DataFusion's node, which its optimizer knows. `planner` puts our operator, `exec`, in the
 //! place of DataFusion's, which would hold the right side in memory; `merge` is what it does.
 //!

@@ -1,5 +1,5 @@
 //! Widening: the coordinator runs a plan with a guess of how much of its input it needs, and again with more if too few rows came.
-//! `cost::widened` decides where, and makes the guesses. None of this travels to a node.
+//! The rewrite `guess_first_rows` decides where, and makes the guesses. None of this travels to a node.
 //!
 //! A [`Widening`] is a leaf that holds one plan for each guess, and last the plan without a guess. The `operator` has each one planned
 //! when the `search` comes to it. A guess limits a scan to some time slices, or a sort to its `first_rows`.

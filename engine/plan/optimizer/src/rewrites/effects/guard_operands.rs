@@ -16,6 +16,7 @@ use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Ope
 use datafusion::optimizer::OptimizerConfig;
 use functions::effects::{Rewrite, may};
 use functions::internal::column_type::typed_like;
+use semantics::plans::has_part;
 use std::sync::Arc;
 
 pub fn guard_operands(plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
@@ -46,7 +47,7 @@ fn has_guard(expr: &Expr, schema: &DFSchema) -> bool {
         Expr::AggregateFunction(call) => guards_keys(&call.params, schema),
         _ => false,
     };
-    matches!(expr.exists(|part| Ok(guards(part))), Ok(true))
+    has_part(expr, guards)
 }
 
 fn guards_keys(call: &AggregateFunctionParams, schema: &DFSchema) -> bool {

@@ -12,7 +12,7 @@ use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::OptimizerConfig;
 use functions::internal::nested_constant::nested_constant;
-use semantics::plans::any_expr;
+use semantics::plans::{any_expr, has_part};
 
 pub fn hide_nested_constants(plan: LogicalPlan, _: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
     use LogicalPlan::{Aggregate, Projection, Sort, Window};
@@ -29,9 +29,9 @@ pub fn hide_nested_constants(plan: LogicalPlan, _: &dyn OptimizerConfig) -> Resu
 fn has_incomparable(expr: &Expr) -> bool {
     let is_incomparable = |part: &Expr| {
         let nested = part.as_literal().filter(|value| value.data_type().is_nested() && !value.is_null());
-        Ok(nested.is_some_and(|value| value.partial_cmp(value).is_none()))
+        nested.is_some_and(|value| value.partial_cmp(value).is_none())
     };
-    expr.exists(is_incomparable).expect("looking does not fail")
+    has_part(expr, is_incomparable)
 }
 
 /// Some arguments must stay literals, such as the default of `lag` and the fractions of a percentile. The keys of grouping sets

@@ -15,7 +15,7 @@ use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Operator, TableScan};
 use exec::widening::{Enough, Widening};
-use semantics::plans::{any_node, projected};
+use semantics::plans::{any_node, has_part, projected};
 use std::sync::Arc;
 
 /// Fewer are listed sooner than a second plan is made. Tests cross the limit with few.
@@ -84,6 +84,6 @@ fn bound<'a>(condition: &'a Expr, scan: &TableScan, sources: &dyn Sources) -> Op
         Expr::ScalarSubquery(inner) => !sources.may_repeat(&inner.subquery),
         _ => matches!(part, Expr::Column(_)) || part.is_volatile_node(),
     };
-    let is_fit = bound.contains_scalar_subquery() && matches!(bound.exists(|part| Ok(is_obstacle(part))), Ok(false));
+    let is_fit = bound.contains_scalar_subquery() && !has_part(bound, is_obstacle);
     (is_fit && sources.slices_count(scan, &time.name)? >= SLICES_MIN).then_some(bound)
 }

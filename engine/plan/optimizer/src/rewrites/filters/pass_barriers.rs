@@ -8,13 +8,14 @@
 //! It is valid when the condition is leakproof. A fence also lets pass all else that cannot fail, unless its input has a volatile call.
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan, Operator};
 use datafusion::optimizer::OptimizerConfig;
 use functions::effects::Rewrite;
 use functions::scalar::Function;
 use semantics::plans::effects::may_with_sources;
+use semantics::plans::has_part;
 use semantics::security::{Barrier, Passing, SERIES_CONDITIONS};
 use std::sync::Arc;
 
@@ -40,16 +41,12 @@ pub fn pass_barriers(plan: LogicalPlan, _: &dyn OptimizerConfig) -> Result<Trans
 /// Whether no value of a column makes it fail or has another effect.
 fn is_leakproof(condition: &Expr) -> bool {
     use Operator::*;
-    let leaks = condition.exists(|part| {
-        Ok(!match part {
-            Expr::BinaryExpr(both) => matches!(both.op, Eq | NotEq | Lt | LtEq | Gt | GtEq | And | Or),
-            Expr::Column(_) | Expr::Literal(..) | Expr::Placeholder(_) | Expr::InList(_) | Expr::Between(_) => true,
-            Expr::Not(_) | Expr::IsNull(_) | Expr::IsNotNull(_) => true,
-            Expr::ScalarFunction(call) => {
-                call.func.inner().is::<Function>() && SERIES_CONDITIONS.contains(&call.name())
-            }
-            _ => false,
-        })
-    });
-    matches!(leaks, Ok(false))
+    let is_harmless = |part: &Expr| match part {
+        Expr::BinaryExpr(both) => matches!(both.op, Eq | NotEq | Lt | LtEq | Gt | GtEq | And | Or),
+        Expr::Column(_) | Expr::Literal(..) | Expr::Placeholder(_) | Expr::InList(_) | Expr::Between(_) => true,
+        Expr::Not(_) | Expr::IsNull(_) | Expr::IsNotNull(_) => true,
+        Expr::ScalarFunction(call) => call.func.inner().is::<Function>() && SERIES_CONDITIONS.contains(&call.name()),
+        _ => false,
+    };
+    !has_part(condition, |part| !is_harmless(part))
 }

@@ -1,7 +1,7 @@
 //! Equates the canonical forms of floats in a plan that can tell `0` from `-0`.
 //! ```text
 //! SELECT … FROM a JOIN b ON a.f = b.f WHERE a.f::text = '0'
-//! Join on a.f = b.f   =>   Join on canonical(a.f) = canonical(b.f)
+//! Join on a.f = b.f   =>   Join on canonical_form(a.f) = canonical_form(b.f)
 //! ```
 //! It is valid when the floats are equated or grouped, since equal floats have one canonical form. DataFusion takes equal values for
 //! interchangeable: it would copy the condition to `b`, and drop keys of sorts and groups that follow from other keys.

@@ -6,10 +6,11 @@
 //! It is valid when the equation is a whole condition of a filter, where NULL and false both drop the row.
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{BinaryExpr, Expr, Filter, LogicalPlan, Operator};
 use datafusion::optimizer::OptimizerConfig;
+use semantics::plans::has_part;
 
 pub fn hide_circular_equalities(plan: LogicalPlan, _config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
     let LogicalPlan::Filter(Filter { predicate, input, .. }) = &plan else { return Ok(Transformed::no(plan)) };
@@ -24,6 +25,6 @@ pub fn hide_circular_equalities(plan: LogicalPlan, _config: &dyn OptimizerConfig
 
 fn is_circular(condition: &Expr) -> bool {
     let Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) = condition else { return false };
-    let within = |part: &Expr, whole: &Expr| part != whole && whole.exists(|expr| Ok(expr == part)).unwrap_or(true);
+    let within = |part: &Expr, whole: &Expr| part != whole && has_part(whole, |expr| expr == part);
     within(left, right) || within(right, left)
 }

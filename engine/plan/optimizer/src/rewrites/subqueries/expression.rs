@@ -24,9 +24,9 @@ use proto::budget::allowance;
 use proto::{Error, Shortcut};
 use semantics::host::calls_session;
 use semantics::plans::effects::{all_nodes, expr_may, plan_may};
-use semantics::plans::filtered;
 use semantics::plans::shared_rows::SharedRows;
 use semantics::plans::size::{expr_bytes, has_deep_cases};
+use semantics::plans::{filtered, has_part};
 use std::sync::Arc;
 
 /// Takes the sub-queries out of one statement.
@@ -89,7 +89,7 @@ pub fn has(expr: &Expr) -> bool {
     let nested = |part: &Expr| {
         matches!(part, Expr::ScalarSubquery(_) | Expr::Exists(_) | Expr::InSubquery(_) | Expr::SetComparison(_))
     };
-    expr.exists(|part| Ok(nested(part))).expect("looking does not fail")
+    has_part(expr, nested)
 }
 
 /// A condition over two relations as a plan over `right` spells it.
