@@ -100,7 +100,6 @@ pub(crate) struct Cutter<'a> {
     /// Why nodes are to return bare rows; `None`: they do all they can.
     pub bare: Option<String>,
     pub parallelism: usize,
-    fragments: u32,
     /// Sides of joins that fragments take along.
     pub sides: Vec<Plan>,
     /// What scans will be told.
@@ -111,15 +110,7 @@ pub(crate) struct Cutter<'a> {
 
 impl<'a> Cutter<'a> {
     fn new(bare: Option<String>, parallelism: usize, scope: &'a Scope) -> Cutter<'a> {
-        Cutter {
-            scope,
-            bare,
-            parallelism,
-            fragments: 0,
-            sides: Vec::new(),
-            filters: Vec::new(),
-            shared: BTreeMap::new(),
-        }
+        Cutter { scope, bare, parallelism, sides: Vec::new(), filters: Vec::new(), shared: BTreeMap::new() }
     }
 
     /// The whole of `plan` as the coordinator runs it.
@@ -300,13 +291,7 @@ impl<'a> Cutter<'a> {
             Ok(TreeNodeRecursion::Continue)
         })?;
         let (bytes, values) = (Cutter::encoded(&plan, &runtime)?, Bytes::new());
-        let (number, why) = (self.next_fragment(), why.to_owned());
-        Ok(RemoteExec::new(Fragment { number, plan, bytes, values, parts, why, runtime }))
-    }
-
-    pub fn next_fragment(&mut self) -> u32 {
-        self.fragments += 1;
-        self.fragments
+        Ok(RemoteExec::new(Fragment { plan, bytes, values, parts, why: why.to_owned(), runtime }))
     }
 
     pub fn encoded(plan: &Plan, runtime: &RuntimeInputs) -> Result<Bytes> {

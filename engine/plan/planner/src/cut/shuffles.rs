@@ -111,8 +111,7 @@ impl Cutter<'_> {
     /// The rows that were gathered by `fragment`, published instead.
     fn shipped_again(&mut self, fragment: &Fragment, plan: Plan) -> Result<RemoteExec> {
         let bytes = Cutter::encoded(&plan, &fragment.runtime)?;
-        let number = self.next_fragment();
-        Ok(RemoteExec::new(Fragment { number, plan, bytes, why: String::new(), ..fragment.clone() }))
+        Ok(RemoteExec::new(Fragment { plan, bytes, why: String::new(), ..fragment.clone() }))
     }
 }
 

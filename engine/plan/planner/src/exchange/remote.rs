@@ -43,8 +43,6 @@ const BATCHES_AHEAD: usize = 4;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Fragment {
-    /// Counts from 1 within its plan.
-    pub number: u32,
     pub plan: Plan,
     pub bytes: Bytes,
     /// Of the plan's parameters.
