@@ -152,7 +152,7 @@ impl Cluster {
         self.processes().map(|(_, id)| id).collect()
     }
 
-    /// What all processes have computed so far, in steps of 10 ms.
+    /// What all processes have computed so far.
     ///
     /// # Errors
     /// When a process has ended.
@@ -337,12 +337,14 @@ pub async fn leader_among(http_addrs: Vec<SocketAddr>) -> Result<usize> {
     bail!("no server leads")
 }
 
-/// The user and system time of a process so far, in steps of 10 ms.
+/// The user and system time of a process so far.
 pub fn processor_time(id: u32) -> Result<Duration> {
-    let stat = std::fs::read_to_string(format!("/proc/{id}/stat"))?;
-    let (_, after_name) = stat.rsplit_once(')').context("a process has a name")?;
-    let ticks = after_name.split_whitespace().skip(11).take(2).map(str::parse::<u64>).sum::<Result<u64, _>>()?;
-    Ok(Duration::from_millis(ticks * 10))
+    Ok(nix::time::clock_getcpuclockid(nix::unistd::Pid::from_raw(id.try_into()?))?.now()?.into())
+}
+
+/// The processor time of several processes so far.
+pub fn used_ms(ids: &[u32]) -> Result<f64> {
+    ids.iter().map(|id| Ok(processor_time(*id)?.as_secs_f64() * 1e3)).sum()
 }
 
 /// The most memory that a process has had resident so far.

@@ -38,7 +38,6 @@ mod metrics;
 mod paired;
 mod peers;
 mod pgbench;
-mod processor_clock;
 mod profile;
 mod replicas;
 mod report;

@@ -4,7 +4,7 @@
 //! is the median of these ratios. The median ignores rare work such as a seal, which shows only in the mean times.
 
 use crate::answers::{Row, difference};
-use crate::processor_clock::ProcessorClock;
+use crate::cluster::used_ms;
 use anyhow::{Result, bail};
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -54,7 +54,6 @@ pub async fn compare(
         }
         number += 1;
     }
-    let mut clock = ProcessorClock::start()?;
     let (started, mut numbers, mut processor, mut elapsed) = (Instant::now(), [number; 2], Vec::new(), Vec::new());
     while elapsed.len() < ROUNDS_MIN
         || started.elapsed().as_secs_f64() < seconds && numbers[0].max(numbers[1]) < runs_max
@@ -62,13 +61,13 @@ pub async fn compare(
         let (mut processor_ms, mut elapsed_ms) = ([0.0; 2], [0.0; 2]);
         // Every turn follows one of the other side, and so finds the processor's caches equally cold.
         for side in [0, 1] {
-            let (before, turn, mut count) = (clock.used_ms(&ids[side])?, Instant::now(), 0);
+            let (before, turn, mut count) = (used_ms(&ids[side])?, Instant::now(), 0);
             while count == 0 || turn.elapsed() < TURN {
                 work(Run { side, number: numbers[side] + count, is_checked: false }).await?;
                 count += 1;
             }
             elapsed_ms[side] = turn.elapsed().as_secs_f64() * 1e3 / f64::from(count);
-            processor_ms[side] = (clock.used_ms(&ids[side])? - before) / f64::from(count);
+            processor_ms[side] = (used_ms(&ids[side])? - before) / f64::from(count);
             numbers[side] += count;
         }
         processor.push(processor_ms);

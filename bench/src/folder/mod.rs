@@ -8,9 +8,9 @@ mod results;
 use crate::answers::answer;
 use crate::args::PlaceArgs;
 use crate::baseline::{Pair, SIDES};
+use crate::cluster::used_ms;
 use crate::cluster::{Cluster, Mode};
 use crate::load::{connect, copy_file};
-use crate::processor_clock::ProcessorClock;
 use crate::{paired, peers, timing};
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
@@ -147,12 +147,11 @@ async fn load(client: &Client, folder: &Folder) -> Result<()> {
 
 async fn measure(cluster: &Cluster, client: &Client, query: &Query, repeats: u32) -> Result<Measured> {
     let (mut elapsed_ms, mut processor_ms) = (Vec::new(), Vec::new());
-    let mut clock = ProcessorClock::start()?;
     for _ in 0..=repeats {
-        let (before, started) = (clock.used_ms(&cluster.ids())?, Instant::now());
+        let (before, started) = (used_ms(&cluster.ids())?, Instant::now());
         timing::fetch(client, &query.timed).await?;
         elapsed_ms.push(started.elapsed().as_secs_f64() * 1e3);
-        processor_ms.push(clock.used_ms(&cluster.ids())? - before);
+        processor_ms.push(used_ms(&cluster.ids())? - before);
     }
     Ok(Measured { elapsed_ms, processor_ms, answer: answer(client, &query.checked).await? })
 }

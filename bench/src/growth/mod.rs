@@ -7,6 +7,7 @@ mod objects;
 mod servers;
 
 use crate::args::PlaceArgs;
+use crate::cluster::used_ms;
 use crate::cluster::{Cluster, Mode};
 use crate::load::connect;
 use anyhow::{Result, ensure};
@@ -108,11 +109,6 @@ impl Embedded {
     fn ids(&self) -> Vec<u32> {
         self.cluster.processes().map(|(_, id)| id).collect()
     }
-}
-
-/// The processor time of these processes so far.
-pub fn used_ms(ids: &[u32]) -> Result<f64> {
-    ids.iter().map(|id| Ok(crate::cluster::processor_time(*id)?.as_secs_f64() * 1e3)).sum()
 }
 
 /// The processor time for one call. The first two are not counted, because they fill caches.

@@ -3,9 +3,7 @@
 use super::{Embedded, GrowthArgs, print_ratio, repeated_ms, used_ms};
 use crate::load::connect;
 use anyhow::{Context, Result, ensure};
-use std::collections::BTreeMap;
 use std::ops::Range;
-use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 use tokio_postgres::Client;
@@ -111,16 +109,9 @@ async fn measure(args: &GrowthArgs, server: &Embedded) -> Result<Vec<(&'static s
     Ok(costs)
 }
 
-/// The time of a process is counted in steps that are too large for this, so it adds up the times of the threads.
+/// The processor time of each second.
 async fn idle_ms(id: u32, seconds: u64) -> Result<f64> {
-    let used_ns = || -> Result<BTreeMap<PathBuf, u64>> {
-        let files =
-            std::fs::read_dir(format!("/proc/{id}/task"))?.flatten().map(|thread| thread.path().join("schedstat"));
-        let read = |file: &PathBuf| std::fs::read_to_string(file).ok()?.split(' ').next()?.parse::<u64>().ok();
-        Ok(files.filter_map(|file| read(&file).map(|ns| (file, ns))).collect())
-    };
-    let before = used_ns()?;
+    let before = used_ms(&[id])?;
     tokio::time::sleep(Duration::from_secs(seconds)).await;
-    let ns = used_ns()?.iter().map(|(file, ns)| ns - before.get(file).unwrap_or(&0)).sum::<u64>();
-    Ok(ns as f64 / 1e6 / seconds as f64)
+    Ok((used_ms(&[id])? - before) / seconds as f64)
 }

@@ -6,8 +6,8 @@ mod cases;
 
 use crate::args::{PgbenchArgs, PlaceArgs};
 use crate::baseline::{Pair, SIDES};
+use crate::cluster::used_ms;
 use crate::cluster::{Cluster, Mode};
-use crate::growth::used_ms;
 use crate::load::{connect, value};
 use crate::paired::{self, Run};
 use crate::servers::{Servers, VOTERS};
