@@ -126,23 +126,24 @@ impl Scheduler {
         let now_us = self.clock.now_us();
         self.cluster.check_clock(now_us)?;
         let (table, chunks) = due_chunks(&catalog, job, now_us)?;
-        if matches!(job.action, Action::Tiering(_)) {
-            let mut changes = tiering_changes(&self.cluster, &chunks, now_us).await?;
-            changes.push(success());
-            return self.cluster.change(changes).await;
-        }
-        let mut changes = Vec::new();
-        for chunk in chunks {
-            if drops {
-                changes.push(CatalogChange::DropChunk { table: table.id, chunk: chunk.id });
-            } else {
-                // Each on its own: a failure loses no work.
-                self.cluster.nodes().seal(&chunk, &table.layout()).await?;
-                self.cluster
-                    .change(vec![CatalogChange::MarkChunk { table: table.id, chunk: chunk.id, compressed: true }])
-                    .await?;
+        let mut changes = match job.action {
+            Action::Tiering(_) => tiering_changes(&self.cluster, &chunks, now_us).await?,
+            Action::Retention(_) => {
+                chunks.iter().map(|chunk| CatalogChange::DropChunk { table: table.id, chunk: chunk.id }).collect()
             }
-        }
+            Action::Compression(_) => {
+                // Each on its own: a failure loses no work.
+                for chunk in chunks {
+                    self.cluster.nodes().seal(&chunk, &table.layout()).await?;
+                    let mark = CatalogChange::MarkChunk { table: table.id, chunk: chunk.id, compressed: true };
+                    self.cluster.change(vec![mark]).await?;
+                }
+                Vec::new()
+            }
+            Action::Call(_) | Action::Backup(_) | Action::Refresh { .. } | Action::Rules(_) => {
+                unreachable!("it has no age")
+            }
+        };
         changes.push(success());
         self.cluster.change(changes).await
     }
