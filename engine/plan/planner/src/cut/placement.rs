@@ -9,11 +9,10 @@ use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::union::UnionExec;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
-use datafusion::physical_plan::{ExecutionPlanProperties, Partitioning};
+use datafusion::physical_plan::{Distribution, ExecutionPlanProperties, Partitioning};
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shards::Shards;
 use functions::sequences::is_of_sequences;
-use semantics::gapfill::GapFillExec;
 use semantics::host::HostFunction;
 use semantics::plans::Plan;
 use semantics::plans::class::{Classified, Property};
@@ -119,8 +118,13 @@ fn has_rows_without_input(plan: &Plan) -> bool {
         keys.is_empty() || keys.groups().iter().any(|left_out| !left_out.contains(&false))
     };
     plan.downcast_ref::<AggregateExec>().is_some_and(has_total)
-        || plan.downcast_ref::<GapFillExec>().is_some_and(|gaps| gaps.keys().is_empty())
+        || matches!(needed_distribution(plan), Some(Distribution::SinglePartition))
         || plan.children().into_iter().any(has_rows_without_input)
+}
+
+/// An operator of ours needs its rows divided among nodes as it needs them divided among streams.
+fn needed_distribution(plan: &Plan) -> Option<Distribution> {
+    plan.has(Property::CustomScan).then(|| plan.input_distribution_requirements().child_distribution(0).cloned())?
 }
 
 /// One input on several nodes.
@@ -147,12 +151,10 @@ fn judge_unary(plan: &Plan, input: &Shards) -> Result<(), String> {
     if let Some(window) = plan.downcast_ref::<BoundedWindowAggExec>() {
         return input.together(&window.partition_keys(), &below);
     }
-    if let Some(gaps) = plan.downcast_ref::<GapFillExec>() {
-        let keys = gaps.keys();
-        return match keys.is_empty() {
-            true => Err("one series over all data nodes is wanted".to_owned()),
-            false => input.together(&keys, &below),
-        };
+    match needed_distribution(plan) {
+        Some(Distribution::KeyPartitioned(keys)) => return input.together(&keys, &below),
+        Some(Distribution::SinglePartition) => return Err("one series over all data nodes is wanted".to_owned()),
+        _ => (),
     }
     if let Some(sort) = plan.downcast_ref::<SortExec>() {
         let parted = sort.preserve_partitioning();
