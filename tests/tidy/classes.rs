@@ -25,12 +25,18 @@ pub fn operators_are_classified(tree: &Tree) -> Vec<String> {
 
 pub fn no_names_compared(tree: &Tree) -> Vec<String> {
     let ours = engine(tree).flat_map(operators).collect::<Vec<_>>();
+    let table = &tree.file("engine/functions/aggregates/src/kind.rs").unwrap().text;
+    let aggregates = table.split(" = \"").skip(1).filter_map(|rest| rest.split('"').next()).collect::<Vec<_>>();
     let mut found = Vec::new();
     for file in engine(tree) {
+        let has_rules = file.is_under("engine/plan/") || file.is_under("engine/run/");
         let is_name = |text: &&str| (text.ends_with("Exec") && *text != "Exec") || ours.contains(text);
         let only_shows = |line: &str| line.contains("operator_methods!") || line.contains("debug_struct");
         for (number, line) in file.product_lines().filter(|(_, line)| !only_shows(line)) {
-            let names = line.split('"').skip(1).step_by(2).filter(is_name);
+            let compares =
+                has_rules && ["==", "!=", "\" =>", "\" |", "matches!", "[\""].iter().any(|it| line.contains(it));
+            let texts = line.split('"').skip(1).step_by(2);
+            let names = texts.filter(|text| is_name(text) || (compares && aggregates.contains(text)));
             found.extend(names.map(|name| format!("{}:{number}: \"{name}\"", file.path)));
         }
     }
