@@ -4,15 +4,9 @@
 //! - A name never changes: plans carry it to other nodes, and continuous aggregates store it.
 //! - A wrapper that keeps the name has the kind of its function. One that computes something else has a name of its own.
 
-use crate::extremes::groups::Extremes;
-use crate::first_in_order::FirstInOrder;
-use crate::first_values::FirstValues;
-use crate::sums::{avg, sum, variance};
-use crate::{array_agg, bookend, distinct_values, extremes, floats, histogram, ordered_set, string_agg};
 use datafusion::execution::SessionStateDefaults;
-use datafusion::logical_expr::{AggregateUDF, Expr, GroupsAccumulator, WindowFunctionDefinition, WindowUDF};
-use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
-use std::sync::{Arc, LazyLock};
+use datafusion::logical_expr::{AggregateUDF, WindowFunctionDefinition, WindowUDF};
+use std::sync::Arc;
 
 /// The names of users' aggregates begin with this in a plan, so none is taken for a built-in one.
 pub const USER_PREFIX: &str = "state of ";
@@ -46,9 +40,9 @@ pub enum Property {
     IgnoresPeers,
 }
 
-macro_rules! table {
+macro_rules! kinds {
     (
-        aggregates { $($kind:ident = $name:literal, $make:path, [$($property:ident),*] $(, $groups:ident)*;)* }
+        aggregates { $($kind:ident = $name:literal, $make:path, [$($property:ident),*] $(, $groups:path)*;)* }
         others { $($other:ident = $other_name:literal, [$($other_property:ident),*];)* }
     ) => {
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -60,9 +54,6 @@ macro_rules! table {
             /// A function without an entry. It has no properties.
             Unknown,
         }
-
-        /// The kinds are the indexes.
-        static AGGREGATES: LazyLock<Vec<Arc<AggregateUDF>>> = LazyLock::new(|| vec![$(Arc::new($make(Kind::$kind))),*]);
 
         impl Kind {
             /// Resolves a name from the typed tree or from a stored layout.
@@ -93,40 +84,32 @@ macro_rules! table {
                 properties.contains(&property)
             }
         }
-
-        /// A quicker accumulator than the function's own, with the same states. Its groups must leave it all together.
-        pub fn groups_accumulator(call: &AggregateFunctionExpr) -> Option<Box<dyn GroupsAccumulator>> {
-            let kind = Kind::of(call.fun());
-            $($(if kind == Kind::$kind && let Some(accumulator) = $groups::of(call) {
-                return Some(Box::new(accumulator));
-            })*)*
-            None
-        }
     };
 }
 
-table! {
+/// Passes the table to a macro. Its paths begin at the root of the crate.
+macro_rules! table { ($reader:ident) => { $reader! {
     // An entry has the kind, the name, the constructor, the properties, and any accumulators for all groups at once.
     aggregates {
-        Count = "count", upstream, [Simple, SkipsNulls, Splits];
-        Sum = "sum", sum::function, [Simple, SkipsNulls, Splits, NullIfEmpty];
-        Avg = "avg", avg::function, [Simple, SkipsNulls, Splits, Moments, NullIfEmpty];
+        Count = "count", kind::upstream, [Simple, SkipsNulls, Splits];
+        Sum = "sum", sums::sum::function, [Simple, SkipsNulls, Splits, NullIfEmpty];
+        Avg = "avg", sums::avg::function, [Simple, SkipsNulls, Splits, Moments, NullIfEmpty];
         Min = "min", extremes::function,
-            [Simple, SkipsNulls, Idempotent, Splits, MergesResults, NullIfEmpty, PicksEnd], Extremes;
+            [Simple, SkipsNulls, Idempotent, Splits, MergesResults, NullIfEmpty, PicksEnd], extremes::groups::Extremes;
         Max = "max", extremes::function,
-            [Simple, SkipsNulls, Idempotent, Splits, MergesResults, NullIfEmpty, PicksEnd], Extremes;
-        BoolAnd = "bool_and", upstream, [SkipsNulls, Idempotent, Splits, MergesResults];
-        BoolOr = "bool_or", upstream, [SkipsNulls, Idempotent, Splits, MergesResults, NullIfEmpty];
-        BitAnd = "bit_and", upstream, [SkipsNulls, Idempotent, MergesResults];
-        BitOr = "bit_or", upstream, [SkipsNulls, Idempotent, MergesResults];
-        BitXor = "bit_xor", upstream, [SkipsNulls, MergesResults];
+            [Simple, SkipsNulls, Idempotent, Splits, MergesResults, NullIfEmpty, PicksEnd], extremes::groups::Extremes;
+        BoolAnd = "bool_and", kind::upstream, [SkipsNulls, Idempotent, Splits, MergesResults];
+        BoolOr = "bool_or", kind::upstream, [SkipsNulls, Idempotent, Splits, MergesResults, NullIfEmpty];
+        BitAnd = "bit_and", kind::upstream, [SkipsNulls, Idempotent, MergesResults];
+        BitOr = "bit_or", kind::upstream, [SkipsNulls, Idempotent, MergesResults];
+        BitXor = "bit_xor", kind::upstream, [SkipsNulls, MergesResults];
         First = "first", bookend::function, [TakesOrder, Idempotent, NullIfEmpty, PicksEnd];
         Last = "last", bookend::function, [TakesOrder, Idempotent, NullIfEmpty, PicksEnd];
         // These three are also window functions.
-        FirstValue = "first_value", upstream,
-            [TakesOrder, ShowsOrder, Idempotent, PicksEnd, IgnoresPeers], FirstValues, FirstInOrder;
-        LastValue = "last_value", upstream, [TakesOrder, ShowsOrder, PicksEnd, IgnoresPeers];
-        NthValue = "nth_value", upstream, [TakesOrder, ShowsOrder, IgnoresPeers];
+        FirstValue = "first_value", kind::upstream,
+            [TakesOrder, ShowsOrder, Idempotent, PicksEnd, IgnoresPeers], first_values::FirstValues, first_in_order::FirstInOrder;
+        LastValue = "last_value", kind::upstream, [TakesOrder, ShowsOrder, PicksEnd, IgnoresPeers];
+        NthValue = "nth_value", kind::upstream, [TakesOrder, ShowsOrder, IgnoresPeers];
         ArrayAgg = "array_agg", array_agg::function, [TakesOrder, ShowsOrder, NullIfEmpty];
         FilteredArrayAgg = "filtered_array_agg", array_agg::filtered, [];
         StringAgg = "string_agg", string_agg::function, [TakesOrder, ShowsOrder, SkipsNulls, NullIfEmpty];
@@ -136,10 +119,10 @@ table! {
         PercentileDisc = "percentile_disc", ordered_set::function, [TakesOrder];
         PercentileContList = "percentile_cont_list", ordered_set::function, [TakesOrder];
         PercentileCont = "percentile_cont", floats::function, [];
-        Variance = "variance", variance::function, [SkipsNulls, Moments];
-        VarPop = "var_pop", variance::function, [SkipsNulls, Moments];
-        Stddev = "stddev", variance::function, [SkipsNulls, Moments];
-        StddevPop = "stddev_pop", variance::function, [SkipsNulls, Moments];
+        Variance = "variance", sums::variance::function, [SkipsNulls, Moments];
+        VarPop = "var_pop", sums::variance::function, [SkipsNulls, Moments];
+        Stddev = "stddev", sums::variance::function, [SkipsNulls, Moments];
+        StddevPop = "stddev_pop", sums::variance::function, [SkipsNulls, Moments];
         Corr = "corr", floats::function, [SkipsNulls, Moments];
         CovarPop = "covar_pop", floats::function, [SkipsNulls, Moments];
         CovarSamp = "covar_samp", floats::function, [SkipsNulls, Moments];
@@ -172,7 +155,10 @@ table! {
         CounterAgg = "counter_agg", [];
         GaugeAgg = "gauge_agg", [];
     }
-}
+} } }
+pub(crate) use table;
+
+table!(kinds);
 
 impl Kind {
     pub fn of(function: &AggregateUDF) -> Kind {
@@ -188,26 +174,11 @@ impl Kind {
     }
 
     /// # Panics
-    /// If the kind is not among the table's aggregates.
-    pub fn function(self) -> Arc<AggregateUDF> {
-        Arc::clone(&AGGREGATES[self as usize])
-    }
-
-    /// A plain call of [`Kind::function`].
-    pub fn call(self, argument: Expr) -> Expr {
-        self.function().call(vec![argument])
-    }
-
-    /// # Panics
     /// If the kind is no window function.
     pub fn window(self) -> Arc<WindowUDF> {
         let mut functions = SessionStateDefaults::default_window_functions().into_iter();
         functions.find(|function| function.name() == self.name()).expect("DataFusion has this window function")
     }
-}
-
-pub fn all() -> impl Iterator<Item = Arc<AggregateUDF>> {
-    AGGREGATES.iter().cloned()
 }
 
 /// DataFusion's aggregate of this kind.
@@ -216,16 +187,4 @@ pub(crate) fn upstream(kind: Kind) -> AggregateUDF {
     let function = functions.find(|function| function.name() == kind.name()).expect("DataFusion has this aggregate");
     let function = Arc::unwrap_or_clone(function);
     if kind == Kind::BoolAnd { function.with_aliases(["every"]) } else { function }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_aggregate_has_the_kind_of_its_entry() {
-        for (at, function) in all().enumerate() {
-            assert_eq!(Kind::of(&function) as usize, at, "{}", function.name());
-        }
-    }
 }

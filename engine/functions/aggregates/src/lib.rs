@@ -1,7 +1,7 @@
 //! Aggregates and window functions: ours where DataFusion has none or gives another answer than PostgreSQL, and DataFusion's where
 //! it agrees.
 //!
-//! `kind` has the table of all functions and their properties. `runs` makes the state of consecutive rows at once.
+//! `kind` has the table of all functions and their properties, and `registry` makes them. `runs` makes the state of consecutive rows at once.
 //! `sums` has `sum`, `avg` and the variances, and `windows` computes functions over frames. Most other files have one family of
 //! aggregates. Four are shared: `signature` gives an aggregate its types, `state` builds states, `fold` has the accumulators for
 //! states of a fixed size, and `frame_queue` keeps the rows of a moving frame.
@@ -25,6 +25,7 @@ mod histogram;
 mod kind;
 mod ordered_set;
 mod percentile_groups;
+mod registry;
 mod regression;
 pub mod runs;
 mod signature;
@@ -34,5 +35,6 @@ pub mod sums;
 pub mod windows;
 
 pub use fold::passes;
-pub use kind::{Kind, Property, USER_PREFIX, all, groups_accumulator};
+pub use kind::{Kind, Property, USER_PREFIX};
 pub use ordered_set::{Choice, Pick, discrete};
+pub use registry::{all, groups_accumulator};
