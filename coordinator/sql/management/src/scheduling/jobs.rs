@@ -267,7 +267,8 @@ fn configured(job: &Job, text: &str, table: Option<&TableDef>) -> Result<Action>
         }
         Action::Retention(_) => Action::Retention(one()?),
         Action::Tiering(_) => Action::Tiering(one()?),
-        _ => Action::Compression(one()?),
+        Action::Compression(_) => Action::Compression(one()?),
+        Action::Call(_) | Action::Backup(_) | Action::Rules(_) => unreachable!("it has no ages"),
     })
 }
 

@@ -59,12 +59,11 @@ impl Kind {
     }
 
     pub(crate) fn is_of(self, job: &Job) -> bool {
-        matches!(
-            (self, &job.action),
-            (Kind::Retention, Action::Retention(_))
-                | (Kind::Compression, Action::Compression(_))
-                | (Kind::Tiering, Action::Tiering(_))
-        )
+        match self {
+            Kind::Retention => matches!(job.action, Action::Retention(_)),
+            Kind::Compression => matches!(job.action, Action::Compression(_)),
+            Kind::Tiering => matches!(job.action, Action::Tiering(_)),
+        }
     }
 }
 
