@@ -1,4 +1,4 @@
-//! Runs the branches of a UNION ALL one after the other, and not all at once, if their calls can see each other's effects.
+//! Runs the branches of a UNION ALL one after the other, and not all at once, if any calls below it can see each other's effects.
 //! ```text
 //! SELECT nextval('s') UNION ALL SELECT currval('s')
 //! Union a, b   =>   UnionInTurn a, b

@@ -1,4 +1,4 @@
-//! Turns constants with an array or row inside another into calls.
+//! Turns constants with an array or row inside another into calls, in select lists, sorts, aggregates and windows.
 //! ```text
 //! SELECT ARRAY[ROW(1, 2)] AS a, x FROM t ORDER BY a, x
 //! Projection [(1, 2)], x   =>   Projection nested_constant(…), x
