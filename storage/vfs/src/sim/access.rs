@@ -54,6 +54,8 @@ impl Vfs for SimVfs {
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
+        let hook = self.0.lock().before_remove.clone();
+        hook.map_or(Ok(()), |hook| hook())?;
         let mut disk = self.0.lock();
         disk.alive()?;
         disk.inode(path).ok_or(io::ErrorKind::NotFound)?;
@@ -188,6 +190,8 @@ impl VfsFile for SimFile {
     }
 
     fn sync(&self) -> io::Result<()> {
+        let hook = self.disk.lock().before_sync.clone();
+        hook.map_or(Ok(()), |hook| hook())?;
         self.with(|disk, inode| {
             let path = disk.path_of(inode);
             if disk.change("sync", &path)? {

@@ -5,10 +5,13 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 const SECTOR_BYTES: usize = 512;
 
-#[derive(Clone)]
+type Hook = Arc<dyn Fn() -> io::Result<()> + Send + Sync>;
+
+#[derive(Default, Clone)]
 pub(super) struct Disk {
     pub(super) random: u64,
     pub(super) boots_count: u64,
@@ -23,6 +26,8 @@ pub(super) struct Disk {
     pub(super) files_synced: u64,
     pub(super) syncs_repeated: u64,
     pub(super) struck: Vec<Strike>,
+    pub(super) before_sync: Option<Hook>,
+    pub(super) before_remove: Option<Hook>,
 }
 
 #[derive(Default, Clone)]
@@ -78,23 +83,6 @@ impl Inode {
 }
 
 impl Disk {
-    pub(super) fn new(seed: u64) -> Disk {
-        Disk {
-            random: seed,
-            boots_count: 0,
-            crashed: false,
-            fault: None,
-            steps: 0,
-            inodes: HashMap::new(),
-            inodes_made: 0,
-            dirs: BTreeMap::new(),
-            locks: BTreeSet::new(),
-            files_synced: 0,
-            syncs_repeated: 0,
-            struck: Vec::new(),
-        }
-    }
-
     /// splitmix64.
     pub(super) fn random(&mut self) -> u64 {
         self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -170,6 +158,8 @@ impl Disk {
     }
 
     pub(super) fn reboot(&mut self) {
+        self.before_sync = None;
+        self.before_remove = None;
         self.boots_count += 1;
         self.crashed = false;
         self.fault = None;

@@ -12,6 +12,7 @@ mod disk;
 
 use disk::{Disk, Inode};
 use parking_lot::Mutex;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -60,7 +61,7 @@ pub struct SimVfs(Arc<Mutex<Disk>>);
 
 impl SimVfs {
     pub fn new(seed: u64) -> SimVfs {
-        SimVfs(Arc::new(Mutex::new(Disk::new(seed))))
+        SimVfs(Arc::new(Mutex::new(Disk { random: seed, ..Disk::default() })))
     }
 
     /// Another disk with the same contents and the same fate.
@@ -73,6 +74,16 @@ impl SimVfs {
         disk.fault = Some(fault);
         disk.steps = 0;
         disk.struck.clear();
+    }
+
+    /// Runs `hook` before each sync of a file, until the next restart. It may wait or use the disk, and its error fails the call.
+    pub fn before_sync(&self, hook: impl Fn() -> io::Result<()> + Send + Sync + 'static) {
+        self.0.lock().before_sync = Some(Arc::new(hook));
+    }
+
+    /// As `before_sync`, for each removal of a file.
+    pub fn before_remove(&self, hook: impl Fn() -> io::Result<()> + Send + Sync + 'static) {
+        self.0.lock().before_remove = Some(Arc::new(hook));
     }
 
     /// Where the fault has struck since it was set, in order.

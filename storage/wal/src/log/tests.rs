@@ -2,7 +2,7 @@
 
 use super::*;
 use std::io;
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::mpsc::channel;
 use std::time::Duration;
 use vfs::{Fault, SimVfs};
 
@@ -291,51 +291,24 @@ fn threads_append_and_sync_together() {
     }
 }
 
-/// A file whose disk tells an error once, as Linux does: of two who sync it at the same time, one may hear nothing.
-struct TellsOnce {
-    file: Arc<dyn VfsFile>,
-    begun: Sender<()>,
-    /// The first sync fails when a second one has ended, or after a while.
-    first: Mutex<Option<Receiver<()>>>,
-    second: Sender<()>,
-}
-
-impl VfsFile for TellsOnce {
-    fn len(&self) -> io::Result<u64> {
-        self.file.len()
-    }
-
-    fn append(&self, parts: &[&[u8]]) -> io::Result<()> {
-        self.file.append(parts)
-    }
-
-    fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<()> {
-        self.file.read_at(offset, buf)
-    }
-
-    fn truncate(&self, len: u64) -> io::Result<()> {
-        self.file.truncate(len)
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        let Some(ended) = self.first.lock().take() else {
-            self.second.send(()).unwrap();
-            return Ok(());
-        };
-        self.begun.send(()).unwrap();
-        let _ = ended.recv_timeout(Duration::from_millis(100));
-        Err(io::Error::other("simulated EIO"))
-    }
-}
-
+/// The disk reports an error once, as Linux does: of two threads that sync at the same time, one may hear nothing.
 #[test]
 fn no_record_is_acknowledged_when_the_disk_tells_another_thread_of_the_error() {
     let vfs = SimVfs::new(9);
     let (log, _) = open(&vfs, 1000).unwrap();
     let (begun, is_begun) = channel();
     let (second, ended) = channel();
-    let file = Arc::clone(&log.state.lock().file);
-    log.state.lock().file = Arc::new(TellsOnce { file, begun, first: Mutex::new(Some(ended)), second });
+    let first = Mutex::new(Some(ended));
+    // The first sync fails when a second one has passed, or after a while.
+    vfs.before_sync(move || {
+        let Some(ended) = first.lock().take() else {
+            second.send(()).unwrap();
+            return Ok(());
+        };
+        begun.send(()).unwrap();
+        let _ = ended.recv_timeout(Duration::from_millis(100));
+        Err(io::Error::other("simulated EIO"))
+    });
     let lost = log.append(&[&[1; 500]]).unwrap();
     std::thread::scope(|scope| {
         let failed = scope.spawn(|| log.sync(lost));
@@ -347,61 +320,17 @@ fn no_record_is_acknowledged_when_the_disk_tells_another_thread_of_the_error() {
     });
 }
 
-/// A disk that runs a function before each removal.
-struct BeforeRemoval<F>(SimVfs, F);
-
-impl<F: Fn() + Send + Sync + 'static> Vfs for BeforeRemoval<F> {
-    fn remove(&self, path: &Path) -> io::Result<()> {
-        (self.1)();
-        self.0.remove(path)
-    }
-
-    fn create(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
-        self.0.create(path)
-    }
-
-    fn open(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
-        self.0.open(path)
-    }
-
-    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.0.rename(from, to)
-    }
-
-    fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        self.0.list(dir)
-    }
-
-    fn exists(&self, path: &Path) -> io::Result<bool> {
-        self.0.exists(path)
-    }
-
-    fn create_dir(&self, dir: &Path) -> io::Result<()> {
-        self.0.create_dir(dir)
-    }
-
-    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        self.0.sync_dir(dir)
-    }
-
-    fn lock(&self, path: &Path) -> io::Result<Box<dyn vfs::DirLock>> {
-        self.0.lock(path)
-    }
-}
-
 #[test]
 fn records_become_durable_while_old_files_are_removed() {
     let vfs = SimVfs::new(10);
-    let (mut log, _) = open(&vfs, 1000).unwrap();
+    let log = Arc::new(open(&vfs, 1000).unwrap().0);
     let lsns = [1, 2, 3].map(|byte| log.append(&[&[byte; 600]]).unwrap());
-    let log = Arc::new_cyclic(|itself: &std::sync::Weak<Log>| {
-        let itself = itself.clone();
-        log.vfs = Arc::new(BeforeRemoval(vfs.clone(), move || {
-            let log = itself.upgrade().unwrap();
-            assert!(!log.state.is_locked(), "a writer would wait for the removal");
-            log.sync(log.append(&[&[4; 600]]).unwrap()).unwrap();
-        }));
-        log
+    let writer = Arc::downgrade(&log);
+    vfs.before_remove(move || {
+        let log = writer.upgrade().unwrap();
+        assert!(!log.state.is_locked(), "a writer would wait for the removal");
+        log.sync(log.append(&[&[4; 600]]).unwrap()).unwrap();
+        Ok(())
     });
     log.truncate_before(lsns[2]).unwrap();
     vfs.restart();

@@ -1,7 +1,6 @@
 //! Three members in one process, whose messages are handed over as calls.
 
-use super::stuck::StuckVfs;
-use super::tests::Text;
+use super::tests::{Text, hold_syncs};
 use super::*;
 use parking_lot::Mutex;
 use proto::SystemClock;
@@ -33,13 +32,13 @@ impl Outbox for Mouth {
 struct Group {
     network: Arc<Network>,
     members: BTreeMap<u64, Arc<Driver<Text>>>,
-    disks: BTreeMap<u64, StuckVfs>,
+    disks: BTreeMap<u64, SimVfs>,
 }
 
 impl Group {
     fn new() -> Group {
         let network = Arc::new(Network::default());
-        let disks = (1..=3).map(|member| (member, StuckVfs::new(SimVfs::new(member)))).collect::<BTreeMap<_, _>>();
+        let disks = (1..=3).map(|member| (member, SimVfs::new(member))).collect::<BTreeMap<_, _>>();
         let open = |member| {
             let mouth = Arc::new(Mouth { member, network: Arc::clone(&network) });
             let state = Bytes::from_static(b">");
@@ -127,10 +126,10 @@ async fn a_leader_whose_disk_does_not_take_anything_learns_that_it_was_replaced(
         let (first, leadership, _) = group.leader(&[1, 2, 3]).await;
         leadership.committed(leadership.propose(b"a".to_vec(), true).unwrap()).await.unwrap();
         let disk = &group.disks[&first];
-        match is_full {
-            true => disk.disk.set_fault(Fault::Full(0)),
-            false => disk.hold(true),
+        if is_full {
+            disk.set_fault(Fault::Full(0));
         }
+        let hold = (!is_full).then(|| hold_syncs(disk));
         let lost = leadership.propose(b"b".to_vec(), true).unwrap();
         let outcome = leadership.committed(lost).await;
         assert!(outcome.is_ok() || leadership.is_over(), "the others may have it");
@@ -142,8 +141,8 @@ async fn a_leader_whose_disk_does_not_take_anything_learns_that_it_was_replaced(
         let (second, next, _) = group.leader(&group.others(first)).await;
         assert!(next.term() > leadership.term());
         next.committed(next.propose(b"d".to_vec(), true).unwrap()).await.unwrap();
-        disk.disk.heal();
-        disk.hold(false);
+        disk.heal();
+        drop(hold);
         group.follows(first, second).await;
         let text = group.members[&second].look(|machine| machine.0.clone());
         group.wait(first, &text).await;

@@ -25,8 +25,6 @@ mod rounds;
 #[cfg(feature = "testing")]
 pub mod stepped;
 #[cfg(test)]
-mod stuck;
-#[cfg(test)]
 mod tests;
 
 use super::configuration::{Configuration, MemberChange};

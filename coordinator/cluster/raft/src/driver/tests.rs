@@ -1,6 +1,5 @@
 //! One member, from outside.
 
-use super::stuck::StuckVfs;
 use super::*;
 use vfs::{Fault, SimVfs};
 
@@ -44,6 +43,17 @@ impl Outbox for Void {
     }
 }
 
+/// Makes the disk's syncs wait until the returned sender is dropped.
+pub(super) fn hold_syncs(vfs: &SimVfs) -> std::sync::mpsc::Sender<()> {
+    let (hold, released) = std::sync::mpsc::channel();
+    let released = Mutex::new(released);
+    vfs.before_sync(move || {
+        let _ = released.lock().recv();
+        Ok(())
+    });
+    hold
+}
+
 type Open = (Driver<Text>, Leadership, String);
 
 fn try_open(vfs: Arc<dyn Vfs>, log_bytes_max: u64, genesis: impl FnOnce() -> Genesis) -> Result<Driver<Text>> {
@@ -57,14 +67,7 @@ fn alone() -> Genesis {
 }
 
 fn open_with(vfs: &SimVfs, log_bytes_max: u64) -> Open {
-    leading(try_open(Arc::new(vfs.clone()), log_bytes_max, alone).unwrap())
-}
-
-fn open_on(vfs: Arc<dyn Vfs>) -> Open {
-    leading(try_open(vfs, 1 << 20, alone).unwrap())
-}
-
-fn leading(driver: Driver<Text>) -> Open {
+    let driver = try_open(Arc::new(vfs.clone()), log_bytes_max, alone).unwrap();
     let standing = driver.standing().borrow().clone();
     let Standing::Leading { leadership, machine } = standing else { panic!("who is alone leads at once") };
     (driver, leadership, machine.take().unwrap().0)
@@ -158,9 +161,9 @@ async fn a_full_disk_does_not_keep_a_process_that_is_to_stop() {
 
 #[tokio::test]
 async fn a_sync_that_does_not_end_does_not_keep_a_process_that_is_to_stop() {
-    let vfs = StuckVfs::new(SimVfs::new(8));
-    let (driver, leadership, _) = open_on(Arc::new(vfs.clone()));
-    vfs.hold(true);
+    let vfs = SimVfs::new(8);
+    let (driver, leadership, _) = open(&vfs);
+    let hold = hold_syncs(&vfs);
     let caught = leadership.propose(b"a".to_vec(), true).unwrap();
     // Nothing tells that the thread sits in it; without the wait it would be abandoned before, which is right as well.
     while !driver.shared.waiting.lock().proposals.is_empty() {
@@ -169,7 +172,7 @@ async fn a_sync_that_does_not_end_does_not_keep_a_process_that_is_to_stop() {
     driver.abandon();
     assert_eq!(leadership.committed(caught).await.unwrap_err().code, SqlState::ADMIN_SHUTDOWN);
     drop(driver);
-    vfs.hold(false);
+    drop(hold);
 }
 
 #[tokio::test]
