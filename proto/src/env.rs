@@ -1,6 +1,7 @@
 //! The two doors to the world outside that are not the disk: time and chance. Everything takes them as a trait, so that
 //! a whole cluster can run on a simulated clock from one seed.
 
+use parking_lot::Mutex;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 pub trait Clock: Send + Sync + 'static {
@@ -41,6 +42,41 @@ impl Clock for SystemClock {
 
     fn elapsed(&self) -> Duration {
         self.start.elapsed()
+    }
+}
+
+/// A clock that stands still until a test moves it. Its wall time and its elapsed time move separately.
+#[derive(Default)]
+pub struct ManualClock {
+    now_us: Mutex<i64>,
+    elapsed: Mutex<Duration>,
+}
+
+impl ManualClock {
+    pub fn at(now_us: i64) -> ManualClock {
+        ManualClock { now_us: Mutex::new(now_us), elapsed: Mutex::default() }
+    }
+
+    pub fn set_now_us(&self, now_us: i64) {
+        *self.now_us.lock() = now_us;
+    }
+
+    pub fn advance_now_us(&self, us: i64) {
+        *self.now_us.lock() += us;
+    }
+
+    pub fn set_elapsed_secs(&self, seconds: u64) {
+        *self.elapsed.lock() = Duration::from_secs(seconds);
+    }
+}
+
+impl Clock for ManualClock {
+    fn now_us(&self) -> i64 {
+        *self.now_us.lock()
+    }
+
+    fn elapsed(&self) -> Duration {
+        *self.elapsed.lock()
     }
 }
 

@@ -63,7 +63,7 @@ pub use data_node::{
     NodeReplicas, NodeStatus, NodeTransactions, NodeUsage, Offer, Resolved, Round, ScanChunks, Traffic, TxnOutcome,
     TxnStep, UniqueKey, WriteKind, WriteStream,
 };
-pub use env::{Clock, Rng, SystemClock, SystemRng};
+pub use env::{Clock, ManualClock, Rng, SystemClock, SystemRng};
 pub use error::{Error, Obstacle, Reaction, Result};
 pub use ids::{
     ChunkId, ClusterId, ColumnId, CommitSeq, NodeName, OwnChanges, QueryId, ReplicaId, SubTxn, TableId, Tid, TxnId,

@@ -182,25 +182,14 @@ impl Clocks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::atomic::{AtomicI64, Ordering};
+    use proto::ManualClock;
 
     const HOUR_US: i64 = 3_600_000_000;
     const ELAPSED: Duration = Duration::from_hours(2);
 
-    struct Settable(AtomicI64);
-
-    impl Clock for Settable {
-        fn now_us(&self) -> i64 {
-            self.0.load(Ordering::Relaxed)
-        }
-
-        fn elapsed(&self) -> Duration {
-            ELAPSED
-        }
-    }
-
-    fn of_three() -> (Arc<Settable>, Clocks) {
-        let clock = Arc::new(Settable(AtomicI64::new(0)));
+    fn of_three() -> (Arc<ManualClock>, Clocks) {
+        let clock = Arc::new(ManualClock::default());
+        clock.set_elapsed_secs(ELAPSED.as_secs());
         (Arc::clone(&clock), Clocks::new(clock, 3))
     }
 
@@ -232,7 +221,7 @@ mod tests {
         let (clock, clocks) = of_three();
         clocks.compare(2, just_read(0));
         clocks.compare(3, just_read(0));
-        clock.0.store(9 * HOUR_US, Ordering::Relaxed);
+        clock.set_now_us(9 * HOUR_US);
         assert_eq!(clocks.verdict(), Verdict::Wrong);
         assert_eq!(clocks.certain_offset_us(2), -9 * HOUR_US);
     }
@@ -241,13 +230,13 @@ mod tests {
     fn a_clock_that_has_jumped_neither_tells_the_time_nor_lets_rows_be_dropped() {
         let (clock, clocks) = of_three();
         clocks.compare(2, just_read(0));
-        clock.0.store(9 * HOUR_US, Ordering::Relaxed);
+        clock.set_now_us(9 * HOUR_US);
         assert_eq!((clocks.agreed_now_us(), clocks.vouches_for(9 * HOUR_US)), (None, false), "one against one");
         clocks.compare(3, just_read(0));
         assert_eq!((clocks.agreed_now_us(), clocks.vouches_for(9 * HOUR_US)), (Some(0), false));
-        clock.0.store(30_000_000, Ordering::Relaxed);
+        clock.set_now_us(30_000_000);
         assert_eq!(clocks.agreed_now_us(), Some(0), "it may lead, but it is not right");
-        clock.0.store(0, Ordering::Relaxed);
+        clock.set_now_us(0);
         assert!(clocks.vouches_for(0) && !clocks.vouches_for(9 * HOUR_US), "a transaction may have begun meanwhile");
     }
 

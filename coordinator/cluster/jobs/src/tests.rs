@@ -7,32 +7,12 @@ use definitions::{Compression, TableDef};
 use futures::future::BoxFuture;
 use gateway::Cluster;
 use leader::lease::testing::World;
-use proto::{Clock, Result};
+use proto::{Clock, ManualClock, Result};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 const DAY_US: i64 = 86_400_000_000;
 const MINUTE_US: i64 = 60_000_000;
-
-struct TestClock(AtomicI64);
-
-impl TestClock {
-    fn advance(&self, us: i64) {
-        self.0.fetch_add(us, Ordering::Relaxed);
-    }
-}
-
-impl Clock for TestClock {
-    fn now_us(&self) -> i64 {
-        self.0.load(Ordering::Relaxed)
-    }
-
-    fn elapsed(&self) -> Duration {
-        Duration::ZERO
-    }
-}
 
 /// Notes the jobs that it starts. Each ends when it gets a permit.
 struct Calls {
@@ -68,13 +48,13 @@ fn own_job(id: u32, table: &TableDef) -> CatalogChange {
 }
 
 /// A cluster whose table has rows in six weeks, a scheduler at the end of the sixth, and its clock.
-async fn world(seed: u64) -> (World, Scheduler, Arc<TestClock>, TableDef) {
+async fn world(seed: u64) -> (World, Scheduler, Arc<ManualClock>, TableDef) {
     let (world, cluster, table) = World::with_table(seed).await;
     let weeks = (0..6).flat_map(|week| (0..31).map(move |device| (NEW_YEAR_US + week * WEEK_US, device)));
     let mut txn = cluster.begin();
     txn.write(&table, readings(&table, &weeks.collect::<Vec<_>>())).await.unwrap();
     txn.commit().await.unwrap();
-    let clock = Arc::new(TestClock(AtomicI64::new(NEW_YEAR_US + 6 * WEEK_US)));
+    let clock = Arc::new(ManualClock::at(NEW_YEAR_US + 6 * WEEK_US));
     let scheduler = Scheduler::new(cluster.clone(), clock.clone(), Calls::new(&cluster, 0));
     (world, scheduler, clock, table)
 }
@@ -116,10 +96,10 @@ async fn retention_drops_what_became_old_when_it_is_due() {
     // Slices end on Thursdays, two days after the clock's Tuesday.
     scheduler.run_due().await;
     assert_eq!(scheduler.chunks_count(&table), 6);
-    clock.advance(DAY_US - 1);
+    clock.advance_now_us(DAY_US - 1);
     scheduler.run_due().await;
     assert_eq!(scheduler.history(1000).unwrap().runs_count(), 1);
-    clock.advance(1 + 7 * DAY_US);
+    clock.advance_now_us(1 + 7 * DAY_US);
     scheduler.run_due().await;
     assert_eq!(scheduler.chunks_count(&table), 4);
     let history = scheduler.history(1000).unwrap();
@@ -143,7 +123,7 @@ async fn compression_marks_old_chunks_and_is_tried_again_after_a_node_was_away()
     world.sequencer().tick().await;
     scheduler.run_due().await;
     assert_eq!(scheduler.history(1000).unwrap().runs_count(), 1, "not before the retry period is over");
-    clock.advance(5 * MINUTE_US);
+    clock.advance_now_us(5 * MINUTE_US);
     scheduler.run_due().await;
     assert_eq!(scheduler.history(1000).unwrap().ended.last_succeeded, Some(true));
     assert_eq!(scheduler.compressed_count(&table), 6);
@@ -156,7 +136,7 @@ async fn what_users_have_written_is_called_when_it_is_due() {
     let scheduler = Scheduler { runner: calls.clone(), ..scheduler };
     scheduler.cluster.change(vec![own_job(1000, &table), own_job(1001, &table)]).await.unwrap();
     scheduler.run_due().await;
-    clock.advance(DAY_US);
+    clock.advance_now_us(DAY_US);
     scheduler.run_due().await;
     assert_eq!(*calls.started.borrow(), [1000, 1001, 1000, 1001]);
     scheduler.cluster.change(vec![CatalogChange::DropTable(table.id)]).await.unwrap();
@@ -173,7 +153,7 @@ async fn a_job_that_fails_too_often_is_paused_and_others_go_on() {
     scheduler.cluster.change(changes).await.unwrap();
     for _ in 0..5 {
         scheduler.run_due().await;
-        clock.advance(DAY_US / 2);
+        clock.advance_now_us(DAY_US / 2);
     }
     assert_eq!(scheduler.history(1000).unwrap().ended.failures_count, 2);
     assert!(!scheduler.cluster.catalog().job(1000).unwrap().scheduled);
@@ -187,7 +167,7 @@ async fn a_job_goes_with_its_table_and_waits_for_its_first_start() {
     scheduler.cluster.change(vec![CatalogChange::AddJob(later)]).await.unwrap();
     scheduler.run_due().await;
     assert_eq!(scheduler.history(1000), None);
-    clock.advance(1);
+    clock.advance_now_us(1);
     scheduler.run_due().await;
     assert!(scheduler.history(1000).is_some());
     scheduler.cluster.change(vec![CatalogChange::DropTable(table.id)]).await.unwrap();
@@ -200,7 +180,7 @@ async fn a_job_goes_with_its_table_and_waits_for_its_first_start() {
 const SECOND_US: i64 = 1_000_000;
 
 /// A scheduler of the same clock, as it comes up with what the log has kept.
-async fn come_back(world: &World, clock: &Arc<TestClock>) -> Scheduler {
+async fn come_back(world: &World, clock: &Arc<ManualClock>) -> Scheduler {
     let cluster = world.open().await;
     Scheduler::new(cluster.clone(), clock.clone(), Calls::new(&cluster, 9))
 }
@@ -228,7 +208,7 @@ async fn what_became_of_runs_is_known_after_a_crash() {
     scheduler.cluster.change(vec![CatalogChange::AddJob(retention), CatalogChange::AddJob(failing)]).await.unwrap();
     for _ in 0..=90 {
         scheduler.run_due().await;
-        clock.advance(SECOND_US);
+        clock.advance_now_us(SECOND_US);
     }
     assert_eq!(scheduler.stats(1000, from_us), ([91, 91, 0], [Some(90), Some(90), Some(91)]));
 
@@ -242,7 +222,7 @@ async fn what_became_of_runs_is_known_after_a_crash() {
     );
     assert_eq!(scheduler.stats(1001, from_us), ([1, 0, 1], [Some(0), None, Some(300)]));
     assert_eq!(scheduler.history(1001).unwrap().ended.last_succeeded, Some(false));
-    clock.advance(209 * SECOND_US);
+    clock.advance_now_us(209 * SECOND_US);
     scheduler.run_due().await;
     assert_eq!(scheduler.stats(1001, from_us), ([2, 0, 2], [Some(300), None, Some(900)]));
 }
@@ -265,7 +245,7 @@ async fn four_jobs_run_at_once_and_the_next_leader_retries_those_that_were_cut_s
     let scheduler = come_back(&world, &clock).await;
     assert_eq!(scheduler.history(1005), None);
     scheduler.run_due().await;
-    clock.advance(5 * MINUTE_US);
+    clock.advance_now_us(5 * MINUTE_US);
     scheduler.run_due().await;
     let histories = (1000..1006).map(|id| scheduler.history(id).unwrap()).collect::<Vec<_>>();
     assert!(histories.iter().all(|history| history.ended.successes_count == 1));

@@ -218,23 +218,10 @@ impl Admission {
 mod tests {
     use super::*;
     use futures::FutureExt;
-    use std::sync::atomic::AtomicU64;
+    use proto::ManualClock;
 
-    #[derive(Default)]
-    struct Hand(AtomicU64);
-
-    impl Clock for Hand {
-        fn now_us(&self) -> i64 {
-            0
-        }
-
-        fn elapsed(&self) -> Duration {
-            Duration::from_millis(self.0.load(Ordering::Relaxed))
-        }
-    }
-
-    fn admission_control(slots: usize, waiting_max: usize) -> (Arc<AdmissionControl>, Arc<Hand>) {
-        let clock = Arc::new(Hand::default());
+    fn admission_control(slots: usize, waiting_max: usize) -> (Arc<AdmissionControl>, Arc<ManualClock>) {
+        let clock = Arc::new(ManualClock::default());
         (Arc::new(AdmissionControl::new(slots, waiting_max, clock.clone())), clock)
     }
 
@@ -270,7 +257,7 @@ mod tests {
         let (first, second, third) =
             (long(&admission_control).await, long(&admission_control).await, long(&admission_control).await);
         first.step().await.unwrap();
-        clock.0.store(1000, Ordering::Relaxed);
+        clock.set_elapsed_secs(1);
         assert!(first.step().now_or_never().is_some(), "nobody waits");
         let mut second_goes = second.step().boxed();
         assert!((&mut second_goes).now_or_never().is_none());

@@ -5,7 +5,7 @@ use super::*;
 use proto::{IndexKey, IndexList, IndexTerms};
 use std::ops::Range;
 
-fn store_with(vfs: &SimVfs, options: StoreOptions) -> (Store, Arc<TestClock>) {
+fn store_with(vfs: &SimVfs, options: StoreOptions) -> (Store, Arc<ManualClock>) {
     store_and_clock(vfs, StoreOptions { address_pin: Duration::ZERO, ..options })
 }
 
@@ -36,7 +36,7 @@ fn visits_beside(count: u32) -> Vec<(&'static str, usize)> {
     others.clone().step_by(5).for_each(|chunk| assert!(store.seal(ReplicaId(chunk)).unwrap()));
     store.set_indexes(indexed(others, false));
     let second = || {
-        clock.0.fetch_add(1, Ordering::SeqCst);
+        clock.set_elapsed_secs(clock.elapsed().as_secs() + 1);
         store.advance_horizon(CommitSeq(1), CommitSeq(101)).unwrap();
         drop((store.status(), store.usage()));
         store.seal_due().unwrap() + store.merge_due().unwrap() + store.index_due().unwrap()
@@ -121,7 +121,7 @@ fn the_history_of_many_chunks_fits_its_budget_after_one_round() {
 fn a_busy_chunk_does_not_wait_until_all_small_ones_are_sealed() {
     let (store, clock) = store_with(&SimVfs::new(1), StoreOptions { seal_bytes: 2 << 10, ..options() });
     commit(&store, 1, (10..50).map(one_row));
-    clock.0.store(300, Ordering::SeqCst);
+    clock.set_elapsed_secs(300);
     let (mut queue, mut sealed) = (store.core.seal_queue.lock(), Vec::new());
     for number in 2..100 {
         commit(&store, number, [write(1, &merging::batch(number))]);

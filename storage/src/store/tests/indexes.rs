@@ -125,7 +125,7 @@ fn a_build_that_has_failed_is_tried_again_a_minute_later() {
     store.set_indexes(list(1, &[NUMBER]));
     vfs.set_fault(Fault::Full(0));
     for (seconds, built) in [(0, 0), (59, 0), (60, 1)] {
-        clock.0.store(seconds, Ordering::SeqCst);
+        clock.set_elapsed_secs(seconds);
         assert_eq!(store.index_due().unwrap(), built, "after {seconds} s");
         vfs.heal();
     }

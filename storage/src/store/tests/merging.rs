@@ -10,7 +10,7 @@ pub(super) fn batch(number: u64) -> Vec<Row> {
     (0..100).map(|i| row(i * 7 % 100, &format!("host_{}", i % 5), number as f64, (number * 1000) as i64 + i)).collect()
 }
 
-pub(super) fn open_with_clock(vfs: &SimVfs) -> (Store, Arc<TestClock>) {
+pub(super) fn open_with_clock(vfs: &SimVfs) -> (Store, Arc<ManualClock>) {
     store_and_clock(vfs, StoreOptions { address_pin: Duration::ZERO, ..options() })
 }
 
@@ -88,10 +88,10 @@ fn removed_rows_go_when_no_snapshot_in_use_sees_them() {
     store.seal(ReplicaId(1)).unwrap();
     let rows = store.chunk_stats(&[ReplicaId(1)]).unwrap()[0].rows;
     for now in [0, 1, AGE - 1] {
-        clock.0.store(now, Ordering::SeqCst);
+        clock.set_elapsed_secs(now);
         assert_eq!(store.merge_due().unwrap(), 0, "at {now} s");
     }
-    clock.0.store(AGE, Ordering::SeqCst);
+    clock.set_elapsed_secs(AGE);
     remove(&store, 3, |row| row.number.unwrap() % 4 == 1);
     store.seal(ReplicaId(1)).unwrap();
     assert_eq!(store.merge_due().unwrap(), 1, "a quarter is gone");
@@ -121,7 +121,7 @@ fn a_segment_of_which_nothing_is_left_goes_as_a_whole() {
     remove(&store, 3, |row| row.number.unwrap() < 2000);
     store.seal(ReplicaId(1)).unwrap();
     store.merge_due().unwrap();
-    clock.0.store(AGE, Ordering::SeqCst);
+    clock.set_elapsed_secs(AGE);
     assert_eq!(store.merge_due().unwrap(), 1);
     assert_eq!(stats(&store), (100, 1));
     let files = vfs.list(&Path::new(DIR).join(SEGMENTS_DIR)).unwrap();
@@ -160,7 +160,7 @@ fn held_addresses_keep_segments_apart() {
     seal_many(&store, 1..=4);
     addressed(&store, request(1, 4)).unwrap();
     assert_eq!(store.merge_due().unwrap(), 0);
-    clock.0.store(60, Ordering::SeqCst);
+    clock.set_elapsed_secs(60);
     assert_eq!(store.merge_due().unwrap(), 1);
 }
 
@@ -246,6 +246,6 @@ fn a_chunk_that_is_being_filled_is_not_rewritten_for_a_few_tiny_segments() {
     store.seal(ReplicaId(1)).unwrap();
     seal_many(&store, 2..=4);
     assert_eq!(store.merge_due().unwrap(), 0);
-    clock.0.store(AGE, Ordering::SeqCst);
+    clock.set_elapsed_secs(AGE);
     assert_eq!((store.merge_due().unwrap(), stats(&store)), (1, (4300, 1)));
 }

@@ -30,6 +30,7 @@ use arrow::array::{Array, AsArray, Float64Array, Int64Array, RecordBatch, String
 use arrow::datatypes::{DataType, Field, Float64Type, Int64Type, Schema, TimeUnit, TimestampMicrosecondType};
 use dice::{Dice, rounds};
 use proto::data_node::FIELD_ID;
+use proto::env::ManualClock;
 use proto::{ChunkLayout, ChunkWrite, ClusterId, ColumnId, ColumnPredicate, CommitMode, SubTxn, TableId, WriteKind};
 use segment::projection::ScanColumn;
 use std::collections::BTreeMap;
@@ -42,18 +43,6 @@ const TIME: ColumnId = ColumnId(1);
 const HOST: ColumnId = ColumnId(2);
 const VALUE: ColumnId = ColumnId(3);
 const NUMBER: ColumnId = ColumnId(4);
-
-pub(super) struct TestClock(pub(super) AtomicU64);
-
-impl Clock for TestClock {
-    fn now_us(&self) -> i64 {
-        0
-    }
-
-    fn elapsed(&self) -> Duration {
-        Duration::from_secs(self.0.load(Ordering::SeqCst))
-    }
-}
 
 pub(super) struct TestRng(pub(super) AtomicU64);
 
@@ -94,10 +83,10 @@ pub(super) fn try_open(vfs: &SimVfs) -> Result<Store> {
 }
 
 pub(super) fn try_open_with(vfs: &SimVfs, options: StoreOptions) -> Result<Store> {
-    open_at(vfs, options, &Arc::new(TestClock(AtomicU64::new(0))))
+    open_at(vfs, options, &Arc::new(ManualClock::default()))
 }
 
-pub(super) fn open_at(vfs: &SimVfs, options: StoreOptions, clock: &Arc<TestClock>) -> Result<Store> {
+pub(super) fn open_at(vfs: &SimVfs, options: StoreOptions, clock: &Arc<ManualClock>) -> Result<Store> {
     let rng = Arc::new(TestRng(AtomicU64::new(77)));
     Store::open(Arc::new(vfs.clone()), Arc::clone(clock) as Arc<dyn Clock>, rng, Path::new(DIR), options)
 }
@@ -111,8 +100,8 @@ fn open_with(vfs: &SimVfs, options: StoreOptions) -> Store {
     store_and_clock(vfs, options).0
 }
 
-fn store_and_clock(vfs: &SimVfs, options: StoreOptions) -> (Store, Arc<TestClock>) {
-    let clock = Arc::new(TestClock(AtomicU64::new(0)));
+fn store_and_clock(vfs: &SimVfs, options: StoreOptions) -> (Store, Arc<ManualClock>) {
+    let clock = Arc::new(ManualClock::default());
     let store = open_at(vfs, options, &clock).unwrap();
     store.attach(identity()).unwrap();
     (store, clock)

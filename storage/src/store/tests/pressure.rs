@@ -93,7 +93,7 @@ fn write_that_waits(is_holder_committed: bool, times: u64) -> Result<(), Storage
             }
         };
         wake();
-        clock.0.store(3600 * times + 1, Ordering::SeqCst);
+        clock.set_elapsed_secs(3600 * times + 1);
         insert(&store, 3, 3, 1, &rows(1)).unwrap();
         // If it can be woken twice, it has read the clock and waited again.
         wake();

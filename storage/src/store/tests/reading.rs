@@ -234,7 +234,7 @@ fn a_drop_does_not_disturb_a_scan_and_closes_the_chunk() {
 fn the_real_disk_keeps_what_the_simulated_one_does() {
     let dir = tempfile::tempdir().unwrap();
     let open = || {
-        let (clock, rng) = (Arc::new(TestClock(AtomicU64::new(0))), Arc::new(TestRng(AtomicU64::new(77))));
+        let (clock, rng) = (Arc::new(ManualClock::default()), Arc::new(TestRng(AtomicU64::new(77))));
         Store::open(Arc::new(crate::RealVfs), clock, rng, dir.path(), options())
     };
     let store = open().unwrap();

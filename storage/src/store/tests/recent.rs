@@ -127,7 +127,7 @@ fn a_write_is_compared_with_late_rows_that_overtake_it() {
 
 #[test]
 fn an_idle_chunk_is_sealed_soon_unless_it_is_tiny() {
-    let (vfs, clock) = (SimVfs::new(1), Arc::new(TestClock(AtomicU64::new(0))));
+    let (vfs, clock) = (SimVfs::new(1), Arc::new(ManualClock::default()));
     let store = open_at(&vfs, StoreOptions { seal_bytes: 1 << 20, ..options() }, &clock).unwrap();
     store.attach(identity()).unwrap();
     for (chunk, times) in [(1, 0..2), (2, 1000..2000), (3, 2000..3000)] {
@@ -135,7 +135,7 @@ fn an_idle_chunk_is_sealed_soon_unless_it_is_tiny() {
         insert(&store, chunk.into(), chunk.into(), chunk, &rows).unwrap();
     }
     for (seconds, expected) in [(1, [0, 0, 0]), (5, [0, 1, 0]), (60, [0, 1, 0]), (100, [0, 1, 1]), (300, [1, 1, 1])] {
-        clock.0.store(seconds, Ordering::SeqCst);
+        clock.set_elapsed_secs(seconds);
         store.seal_due().unwrap();
         assert_eq!([1, 2, 3].map(|chunk| orders(&vfs, ReplicaId(chunk)).len()), expected, "after {seconds} s");
     }

@@ -194,9 +194,9 @@ fn addresses_pin_a_chunk_until_memory_runs_short() {
     let (store, clock) = store_and_clock(&vfs, options);
     insert(&store, 1, 1, 1, &rows(10)).unwrap();
     let (_, at) = addressed(&store, request(1, 1)).unwrap()[0].clone();
-    clock.0.store(59, Ordering::SeqCst);
+    clock.set_elapsed_secs(59);
     assert_eq!(store.seal_due().unwrap(), 0, "somebody has addresses");
-    clock.0.store(60, Ordering::SeqCst);
+    clock.set_elapsed_secs(60);
     assert_eq!(store.seal_due().unwrap(), 1);
 
     insert(&store, 2, 2, 1, &rows(10)).unwrap();
@@ -253,7 +253,7 @@ fn a_chunk_that_is_changed_all_the_time_is_sealed_all_the_same() {
     let (store, clock) = store_and_clock(&vfs, options);
     insert(&store, 1, 1, 1, &rows(10)).unwrap();
     let sealed_at = (0..300).step_by(30).find(|seconds| {
-        clock.0.store(*seconds, Ordering::SeqCst);
+        clock.set_elapsed_secs(*seconds);
         addressed(&store, request(1, 1)).unwrap();
         store.seal_due().unwrap() > 0
     });

@@ -8,24 +8,15 @@ pub use network::{Death, FakeNode, Network};
 
 use arrow::array::{ArrayRef, Float64Array, Int32Array, RecordBatch, TimestampMicrosecondArray};
 use definitions::TableDef;
-use proto::Clock;
+use proto::ManualClock;
 use std::sync::Arc;
-use std::time::Duration;
 
 pub const WEEK_US: i64 = 7 * 24 * 3600 * 1_000_000;
 /// 2019-01-01 00:00 UTC.
 pub const NEW_YEAR_US: i64 = 1_546_300_800_000_000;
 
-pub struct FixedClock;
-
-impl Clock for FixedClock {
-    fn now_us(&self) -> i64 {
-        NEW_YEAR_US
-    }
-
-    fn elapsed(&self) -> Duration {
-        Duration::ZERO
-    }
+pub fn fixed_clock() -> ManualClock {
+    ManualClock::at(NEW_YEAR_US)
 }
 
 /// One row per device at each time.

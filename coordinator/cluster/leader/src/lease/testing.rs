@@ -8,7 +8,7 @@ use crate::sequencer::Sequencer;
 use catalog::CatalogChange;
 use catalog::testing::conditions;
 use cluster::admin::NewNode;
-use cluster::testing::{DEVICES, FakeNode, FixedClock, NEW_YEAR_US, Network, rows};
+use cluster::testing::{DEVICES, FakeNode, NEW_YEAR_US, Network, fixed_clock, rows};
 use cluster::{ClusterOptions, NodeConnector};
 use definitions::TableDef;
 use gateway::{Cluster, Transaction};
@@ -58,7 +58,7 @@ impl World {
         let (vfs, rng) = (Arc::new(self.vfs.clone()), Arc::new(SeededRng(AtomicU64::new(7))));
         let connector = Arc::clone(&self.network) as Arc<dyn NodeConnector>;
         let dir = Path::new("/coordinator");
-        let coordinator = Coordinator::open(vfs, Arc::new(FixedClock), rng, dir, Seat::alone(), connector, options)?;
+        let coordinator = Coordinator::open(vfs, Arc::new(fixed_clock()), rng, dir, Seat::alone(), connector, options)?;
         Ok(self.led_by(coordinator.lead().await?))
     }
 

@@ -1,6 +1,7 @@
 //! One member, from outside.
 
 use super::*;
+use proto::ManualClock;
 use vfs::{Fault, SimVfs};
 
 /// All entries, one after the other.
@@ -19,18 +20,6 @@ impl StateMachine for Text {
     fn apply(&mut self, entry: &[u8]) -> Result<(), String> {
         self.0.push_str(std::str::from_utf8(entry).map_err(|e| e.to_string())?);
         Ok(())
-    }
-}
-
-struct Frozen;
-
-impl Clock for Frozen {
-    fn now_us(&self) -> i64 {
-        0
-    }
-
-    fn elapsed(&self) -> Duration {
-        Duration::ZERO
     }
 }
 
@@ -59,7 +48,7 @@ type Open = (Driver<Text>, Leadership, String);
 fn try_open(vfs: Arc<dyn Vfs>, log_bytes_max: u64, genesis: impl FnOnce() -> Genesis) -> Result<Driver<Text>> {
     let options =
         DriverOptions { log_bytes_max, segment_bytes_max: 4096, tick: Duration::from_millis(100), reserve_bytes: 0 };
-    Driver::open(vfs, Arc::new(Frozen), Path::new("/c"), options, Arc::new(Void), genesis)
+    Driver::open(vfs, Arc::new(ManualClock::default()), Path::new("/c"), options, Arc::new(Void), genesis)
 }
 
 fn alone() -> Genesis {

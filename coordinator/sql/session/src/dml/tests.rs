@@ -9,26 +9,15 @@ use datafusion::scalar::ScalarValue;
 use functions::scalar_value::parse_scalar;
 use futures::TryStreamExt;
 use leader::lease::testing::World;
-use proto::{Clock, Error, Result, Rng};
+use proto::{Error, ManualClock, Result, Rng};
 use service::SqlSession;
 use std::sync::Arc;
-use std::time::Duration;
 use syntax::ast::Statement;
 use syntax::parse;
 use types::PgType;
 use write::{Action, Way};
 
-struct StoppedClock;
-
-impl Clock for StoppedClock {
-    fn now_us(&self) -> i64 {
-        1_700_000_000_123_456
-    }
-
-    fn elapsed(&self) -> Duration {
-        Duration::ZERO
-    }
-}
+const NOW_US: i64 = 1_700_000_000_123_456;
 
 struct NoRng;
 
@@ -39,7 +28,7 @@ impl Rng for NoRng {
 }
 
 async fn session() -> (World, Session) {
-    let (world, server) = front(Arc::new(StoppedClock), Arc::new(NoRng)).await;
+    let (world, server) = front(Arc::new(ManualClock::at(NOW_US)), Arc::new(NoRng)).await;
     let mut session = open(&server, 1);
     run(
         &mut session,
@@ -76,7 +65,7 @@ type Params<'a> = &'a [(Option<PgType>, Option<&'a str>)];
 async fn made(session: &mut Session, sql: &str, params: Params<'_>, way: Way) -> (bool, Made) {
     let statement = parsed(sql);
     let variables = session.txn.variables.clone();
-    session.txn.block.enter(&variables, StoppedClock.now_us());
+    session.txn.block.enter(&variables, NOW_US);
     let declared = params.iter().map(|(ty, _)| ty.clone()).collect::<Vec<_>>();
     let (types, plan) = match write::prepare(session, &statement, &declared, &Arc::default(), way).await {
         Ok(plan) => (plan.params(), plan),

@@ -4,10 +4,9 @@ use super::cluster::{Cluster, WAYS, hypertable, rows, statement, text};
 use crate::{Engine, ExplainOptions};
 use arrow::compute::concat_batches;
 use futures::TryStreamExt;
-use proto::{Clock, Shortcut};
+use proto::{ManualClock, Shortcut};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 async fn answered(cluster: &Arc<Cluster>, sql: &str, push_down: bool, unnest: bool) -> Vec<String> {
     let mut context = cluster.context(push_down);
@@ -21,22 +20,10 @@ async fn answered(cluster: &Arc<Cluster>, sql: &str, push_down: bool, unnest: bo
     batches.first().map_or_else(Vec::new, |first| text(&concat_batches(&first.schema(), &batches).unwrap(), false))
 }
 
-struct Stopped;
-
-impl Clock for Stopped {
-    fn now_us(&self) -> i64 {
-        0
-    }
-
-    fn elapsed(&self) -> Duration {
-        Duration::ZERO
-    }
-}
-
 /// Its time stands still, so that a busy machine makes no batch slow.
 fn patient_cluster() -> Arc<Cluster> {
     let mut cluster = Cluster::new(&["dn1", "dn2"]);
-    Arc::get_mut(&mut cluster).unwrap().engine = Engine::new(&Default::default(), Arc::new(Stopped));
+    Arc::get_mut(&mut cluster).unwrap().engine = Engine::new(&Default::default(), Arc::new(ManualClock::default()));
     cluster
 }
 

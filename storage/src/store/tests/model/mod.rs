@@ -61,7 +61,7 @@ fn pick<V>(dice: &Dice, map: &BTreeMap<u64, V>) -> Option<u64> {
 struct Life {
     dice: Dice,
     vfs: SimVfs,
-    clock: Arc<TestClock>,
+    clock: Arc<ManualClock>,
     /// `None` only while it is closed.
     store: Option<Store>,
     twin: Twin,
@@ -77,7 +77,7 @@ struct Life {
 
 impl Life {
     fn new(seed: u64) -> Life {
-        let (vfs, clock) = (SimVfs::new(seed), Arc::new(TestClock(AtomicU64::new(0))));
+        let (vfs, clock) = (SimVfs::new(seed), Arc::new(ManualClock::default()));
         let mut life = Life {
             dice: Dice::new(seed),
             vfs,

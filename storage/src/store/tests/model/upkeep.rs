@@ -73,8 +73,8 @@ impl Life {
 
     /// Time goes on, and snapshots become too old.
     pub(super) fn age(&mut self) {
-        self.clock.0.fetch_add(self.dice.below(400), Ordering::SeqCst);
-        let now = self.clock.0.load(Ordering::SeqCst);
+        let now = self.clock.elapsed().as_secs() + self.dice.below(400);
+        self.clock.set_elapsed_secs(now);
         let old = self.twin.marks.iter().filter(|(then, _)| then + 600 <= now).map(|(_, seq)| *seq);
         self.twin.floor = old.max().unwrap_or(0).max(self.twin.floor);
         self.twin.marks.push((now, self.seq));

@@ -7,7 +7,7 @@ use crate::lease::testing::{World, insert};
 use bytes::Bytes;
 use cluster::leader::{Leader, Request};
 use cluster::locks::{Mode, Object, Owner, Term, Wanted};
-use cluster::testing::{DEVICES, FixedClock};
+use cluster::testing::{DEVICES, fixed_clock};
 use cluster::{ClusterOptions, Mirror};
 use futures::FutureExt;
 use proto::frames::FramePipe;
@@ -28,7 +28,7 @@ impl Line {
         let (lease, welcome) = world.sequencer().join(2).await.unwrap();
         let welcome = take(&mut &append(Vec::new(), &welcome).unwrap()[..]).unwrap();
         let mirror =
-            Mirror::join(welcome, Arc::new(FixedClock), world.network.clone(), ClusterOptions::default()).unwrap();
+            Mirror::join(welcome, Arc::new(fixed_clock()), world.network.clone(), ClusterOptions::default()).unwrap();
         let ((near, gateway), (leader, far)) = (FramePipe::pair(), FramePipe::pair());
         let remote = RemoteLeader::start(Arc::clone(&mirror), near, Box::pin(std::future::pending()));
         Line { mirror, remote, gateway, leader, serving: tokio::spawn(serve(lease, far)) }

@@ -6,7 +6,7 @@ use catalog::CatalogChange;
 use catalog::testing::conditions;
 use cluster::leader::{Answer, Exporter, Leader, Notice, Request};
 use cluster::locks::{Mode, Object, Owner, Term, Wanted};
-use cluster::testing::{DEVICES, FixedClock};
+use cluster::testing::{DEVICES, fixed_clock};
 use cluster::{Mirror, NodeConnector};
 use futures::future::BoxFuture;
 use futures::{FutureExt, poll};
@@ -44,7 +44,7 @@ impl Leader for Loopback {
 async fn join(world: &World, leader: &Cluster, server: u64) -> Arc<Cluster> {
     let (lease, welcome) = world.sequencer().join(server).await.unwrap();
     let connector = Arc::clone(&world.network) as Arc<dyn NodeConnector>;
-    let mirror = Mirror::join(welcome, Arc::new(FixedClock), connector, leader.options.clone()).unwrap();
+    let mirror = Mirror::join(welcome, Arc::new(fixed_clock()), connector, leader.options.clone()).unwrap();
     // The tests report and reconnect by themselves.
     mirror.stop.cancel();
     Cluster::new(Arc::clone(&mirror), Arc::new(Loopback { lease, mirror }))

@@ -7,7 +7,7 @@ use crate::sequencer::log::{DecisionLog, Machine, Position, RaftLog, Record};
 use async_trait::async_trait;
 use cluster::ClusterOptions;
 use cluster::clocks::Clocks;
-use cluster::testing::{DEVICES, FixedClock, NEW_YEAR_US, rows};
+use cluster::testing::{DEVICES, NEW_YEAR_US, fixed_clock, rows};
 use consensus::{Driver, DriverOptions, Standing};
 use gateway::Cluster;
 use proto::{ClusterId, Error, Result, SqlState};
@@ -112,14 +112,14 @@ async fn with_panicking_log(world: &World) -> Arc<Cluster> {
     let genesis = || unreachable!("the directory is there");
     let (vfs, dir) = (Arc::new(world.vfs.clone()), Path::new("/coordinator"));
     let driver =
-        Driver::<Machine>::open(vfs, Arc::new(FixedClock), dir, options, Seat::alone().outbox, genesis).unwrap();
+        Driver::<Machine>::open(vfs, Arc::new(fixed_clock()), dir, options, Seat::alone().outbox, genesis).unwrap();
     let standing = driver.standing().borrow().clone();
     let Standing::Leading { leadership, machine } = standing else { panic!("who is alone leads at once") };
     let (epoch, machine) = (leadership.term(), machine.take().unwrap());
     let log = Arc::new(PanickingLog(RaftLog::new(leadership, Arc::new(driver), false), AtomicBool::new(false)));
     let options = ClusterOptions { check_interval: Duration::from_secs(3600), ..ClusterOptions::default() };
     let connector = Arc::clone(&world.network) as _;
-    let clocks = Arc::new(Clocks::new(Arc::new(FixedClock), 1));
+    let clocks = Arc::new(Clocks::new(Arc::new(fixed_clock()), 1));
     let sequencer = Sequencer::begin_leadership(clocks, options, log, machine, epoch, ClusterId::NONE, connector);
     world.led_by(sequencer.await.unwrap())
 }

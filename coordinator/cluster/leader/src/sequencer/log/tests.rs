@@ -4,7 +4,7 @@ use super::raft_log::{DecisionLog, RaftLog, verify};
 use super::record::{Machine, Record};
 use bytes::Bytes;
 use catalog::CatalogState;
-use cluster::testing::FixedClock;
+use cluster::testing::fixed_clock;
 use consensus::{Driver, DriverOptions, Genesis, Outbox, SNAPSHOT_FILE, Standing, StateMachine};
 use proto::{ClusterId, CommitSeq, Result, SqlState, TxnId};
 use std::collections::BTreeMap;
@@ -34,7 +34,7 @@ fn open_with(vfs: &SimVfs, log_bytes_max: u64) -> Result<(RaftLog, Machine)> {
     let genesis = || Genesis { member: 1, incarnation: 5, voters: vec![1], state };
     let driver = Driver::<Machine>::open(
         Arc::new(vfs.clone()),
-        Arc::new(FixedClock),
+        Arc::new(fixed_clock()),
         Path::new(DIR),
         options,
         Arc::new(Void),

@@ -2,7 +2,7 @@
 
 use super::*;
 use catalog::{Action, BackupPolicy, CatalogChange, Job, Role, Span};
-use cluster::testing::{FixedClock, NEW_YEAR_US};
+use cluster::testing::{NEW_YEAR_US, fixed_clock};
 use proto::ClusterId;
 
 /// The headroom of a disk of one terabyte.
@@ -13,7 +13,7 @@ const SECOND_US: i64 = 1_000_000;
 /// The seconds of the moments that are kept, if commit N comes in second 10 N, and the clock is wrong for the second one.
 fn seconds_with(wrong_us: Option<i64>) -> Vec<i64> {
     let (sequence, machine) = (Sequence::new(1), Machine::new(CatalogState::new(ClusterId::NONE)));
-    let mut history = History::new(Duration::from_hours(1), Some(NEW_YEAR_US), &FixedClock, &sequence, &machine);
+    let mut history = History::new(Duration::from_hours(1), Some(NEW_YEAR_US), &fixed_clock(), &sequence, &machine);
     for (second, error_us) in [(10_i64, Some(0)), (20, wrong_us), (30, Some(0))] {
         let seq = sequence.open();
         sequence.close(seq);
@@ -29,7 +29,7 @@ fn churned(commits_count: u32, rate: u32) -> History {
     let create = |oid: u32| CatalogChange::CreateRole(Role::new(oid, "r"));
     first.apply(&create(0)).unwrap();
     let (length, machine) = (Duration::from_secs(1000), Machine::new(first));
-    let mut history = History::new(length, Some(NEW_YEAR_US), &FixedClock, &Sequence::new(0), &machine);
+    let mut history = History::new(length, Some(NEW_YEAR_US), &fixed_clock(), &Sequence::new(0), &machine);
     for number in 1..=commits_count {
         let (seq, elapsed) = (CommitSeq(number.into()), Duration::from_secs(number.into()) / rate);
         history.catalogs.replay(seq, [CatalogChange::DropRole("r".to_owned()), create(number)].into()).unwrap();
@@ -69,7 +69,7 @@ fn the_oldest_past_gives_way_first_and_does_not_wait_for_the_log() {
 fn a_leader_dates_its_commits_only_when_a_majority_agrees_on_the_time() {
     for began_us in [NEW_YEAR_US - 7200 * SECOND_US, NEW_YEAR_US + 7200 * SECOND_US] {
         let machine = Machine::new(CatalogState::new(ClusterId::NONE));
-        let mut history = History::new(Duration::from_hours(1), None, &FixedClock, &Sequence::new(0), &machine);
+        let mut history = History::new(Duration::from_hours(1), None, &fixed_clock(), &Sequence::new(0), &machine);
         history.note(None, Duration::from_secs(10), CommitSeq(1));
         assert!(matches!(&history.unrecorded().0[..], [Record::History { moments, .. }] if moments.is_empty()));
         history.note(Some(began_us + 20 * SECOND_US), Duration::from_secs(20), CommitSeq(2));
@@ -102,7 +102,7 @@ impl Held {
         catalog.raise_cluster_version(proto::version::protocol()).unwrap();
         catalog.apply(&CatalogChange::AddJob(Job::new(1000, None, Action::Backup(policy), second, second))).unwrap();
         let log = Machine::new(catalog);
-        let mut history = History::new(Duration::ZERO, Some(NEW_YEAR_US), &FixedClock, &Sequence::new(0), &log);
+        let mut history = History::new(Duration::ZERO, Some(NEW_YEAR_US), &fixed_clock(), &Sequence::new(0), &log);
         history.holds.take(HOLD.to_owned(), CommitSeq(0), age_max);
         let mut held = Held { history, log };
         held.record();
@@ -122,7 +122,7 @@ impl Held {
     }
 
     fn horizon_of_next_leader(&self) -> CommitSeq {
-        History::new(Duration::ZERO, Some(NEW_YEAR_US), &FixedClock, &Sequence::new(1), &self.log).horizon()
+        History::new(Duration::ZERO, Some(NEW_YEAR_US), &fixed_clock(), &Sequence::new(1), &self.log).horizon()
     }
 }
 
