@@ -2,13 +2,15 @@
 //!
 //! `SERIATIM_BUG=Name` injects one into a process, and [`Bug::inject`] some into a thread. In a release build, `is_on` is false at
 //! compile time. A bug can be declared only in a group, and the test of a group goes through all of its bugs.
+//!
+//! A bug of any group may be followed by the `(workload, scenario)` of `tests/simulation` that finds it soonest.
 
 use super::ENABLED;
 use std::cell::Cell;
 use std::sync::LazyLock;
 
 macro_rules! bugs {
-    ($($(#[$group_doc:meta])* $group:ident { $($(#[$doc:meta])* $bug:ident,)* })*) => {
+    ($($(#[$group_doc:meta])* $group:ident { $($(#[$doc:meta])* $bug:ident $(($workload:ident, $scenario:ident))*,)* })*) => {
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum Bug {
             $($($(#[$doc])* $bug,)*)*
@@ -17,6 +19,9 @@ macro_rules! bugs {
         impl Bug {
             const ALL: &'static [Bug] = &[$($(Bug::$bug,)*)*];
             $($(#[$group_doc])* pub const $group: &'static [Bug] = &[$(Bug::$bug,)*];)*
+            /// The bugs that `tests/simulation` must find, each with the names of a workload and a scenario.
+            pub const SIMULATED: &'static [(Bug, &'static str, &'static str)] =
+                &[$($($((Bug::$bug, stringify!($workload), stringify!($scenario)),)*)*)*];
         }
     };
 }
@@ -95,119 +100,119 @@ bugs! {
         /// One entry takes the vote from all followers.
         ChangeManyVoters,
     }
-    /// `tests/simulation` finds these. Its table `BUGS` must give each a workload and a scenario.
+    /// `tests/simulation` finds these. Each must name a workload and a scenario.
     CLUSTER {
         /// A participant whose vote was lost is taken for a yes.
-        CommitWithoutVote,
+        CommitWithoutVote (Appends, Nodes),
         /// The client is answered when the record is appended, not when it is durable.
-        AnswerBeforeDurable,
+        AnswerBeforeDurable (Appends, Delays),
         /// Participants are told when the record is appended, not when it is durable.
-        TellBeforeDurable,
+        TellBeforeDurable (Appends, Leaders),
         /// The client is answered, and snapshots show the commit, before participants were told.
-        ShowBeforeTold,
+        ShowBeforeTold (Appends, Delays),
         /// Locks are released while an earlier sequence may still hide the commit.
-        UnlockBeforeVisible,
+        UnlockBeforeVisible (Appends, Delays),
         /// A record whose fate is not known is taken for lost, and the transaction aborted.
-        AbortUndecided,
+        AbortUndecided (Appends, Leaders),
         /// A one-round commit whose answer was lost is taken for one that did not happen.
-        LostIsNo,
+        LostIsNo (Appends, Nodes),
         /// Prepared and never decided: committed, not aborted.
-        PresumeCommit,
+        PresumeCommit (Appends, Leaders),
         /// What a node holds in doubt is aborted although it is running.
-        AbortRunning,
+        AbortRunning (Appends, Delays),
         /// What a node holds in doubt is aborted although it was decided.
-        AbortDecided,
+        AbortDecided (Appends, Nodes),
         /// A node is up before it was told the decisions it missed.
-        UpBeforeTold,
+        UpBeforeTold (Appends, Nodes),
         /// A decision counts as told when a participant could not be reached.
-        ForgetDecision,
+        ForgetDecision (Appends, Nodes),
         /// A statement takes the answer to a request that left before it arrived.
-        SharedSync,
+        SharedSync (Appends, Delays),
         /// A deposed leader goes on giving snapshots.
-        UnconfirmedLeader,
+        UnconfirmedLeader (Appends, Leaders),
         /// A gateway uses a node that answers, although the leader says that it is down.
-        OwnNodeView,
+        OwnNodeView (Appends, Routes),
         /// A snapshot reaches a gateway before its catalog.
-        LateCatalog,
+        LateCatalog (Appends, Delays),
         /// The answer to a lock brings no snapshot and no catalog.
-        GrantWithoutUpdate,
+        GrantWithoutUpdate (Appends, Delays),
         /// The leader's frames overtake each other. It strikes in the simulated network.
-        UnorderedUpdates,
+        UnorderedUpdates (Appends, Delays),
         /// A gateway gets change maps that are older than its snapshot.
-        StaleChangeMaps,
+        StaleChangeMaps (Appends, Delays),
         /// The horizon ignores the snapshots that are held on other servers.
-        HorizonOfLeader,
+        HorizonOfLeader (Appends, Delays),
         /// A commit is answered while an earlier sequence may still hide it.
-        AnswerBeforeVisible,
+        AnswerBeforeVisible (Appends, Delays),
         /// The locks of a lease are released while its commits are under way.
-        UnlockAtLeaseEnd,
+        UnlockAtLeaseEnd (Appends, Streams),
         /// A session with an advisory lock outlives its lease. It strikes in the simulated session.
-        AdvisorySurvives,
+        AdvisorySurvives (Appends, Streams),
         /// A gateway that gets no answer to its commit tells the nodes to abort.
-        GatewayAbortsLate,
+        GatewayAbortsLate (Appends, Streams),
         /// The commits of a lease that has ended are taken.
-        EndedLeaseCommits,
+        EndedLeaseCommits (Appends, Streams),
         /// All transactions of an ended lease are aborted, even those that are being decided.
-        SweepIgnoresDeciding,
+        SweepIgnoresDeciding (Appends, Streams),
         /// A transaction that the leader has not heard of counts as ended.
-        SweepUnreported,
+        SweepUnreported (Appends, Delays),
         /// The sweep leaves transactions that have not voted.
-        SweepPreparedOnly,
+        SweepPreparedOnly (Appends, Gateways),
         /// A transaction that is not among the recent commits counts as aborted.
-        OutcomeIgnoresForgotten,
+        OutcomeIgnoresForgotten (Appends, Streams),
         /// A new lease does not end the former one of its server.
-        JoinKeepsFormer,
+        JoinKeepsFormer (Appends, Streams),
         /// Commits do not wait at the barrier of a catch-up.
-        NoBarrier,
+        NoBarrier (Appends, Nodes),
         /// Snapshots include sequences that are still open.
-        SnapshotAboveOpen,
+        SnapshotAboveOpen (Appends, Delays),
         /// A new leader does not know the decisions that its predecessor left untold.
-        ForgetUndone,
+        ForgetUndone (Appends, Leaders),
         /// A node that restarts has forgotten its votes. It strikes in the simulated node.
-        ForgetPrepared,
-        ChangeStaysOnPrimary,
-        MissingRowCountsAsChanged,
-        UpsertForgetsStoredValues,
-        RollbackNotLogged,
-        EveryCommitAsynchronous,
-        ExportWithoutSync,
-        DroppedChunkTakesRows,
-        WholeBatchInSync,
-        ServerJoinsTwice,
-        LateTableMissesServers,
-        ServerLeavesWithItsVote,
-        LeaderKeepsItsVote,
-        AnyClockDropsRows,
-        HistoryByOwnClock,
-        HistoryFillsDisk,
-        ChangedChunkNotBackedUp,
-        NewLeaderForgetsHolds,
-        WindowAboveOpenCommit,
-        WindowIgnoresHorizon,
-        DroppedChunkNotHeld,
-        OrderOfTheReplica,
-        SharedPosition,
-        OrdinalStopsAtLimit,
-        ConfirmationRoundedUp,
-        KeepaliveShowsSnapshot,
-        IdleHoldPassesUnconfirmed,
-        WindowWithoutSync,
-        UnknownChunkSkipped,
-        ReleasedBeforeDurable,
-        NumbersNotReserved,
-        SenderBehindConfirmation,
-        TierReadersIgnored,
-        TierAbsentReplicaIgnored,
-        TierReplicaListUnchecked,
-        TierLowerVersion,
-        TierNoMarker,
-        TierGoalUnchecked,
-        TierUnlistedObjectsDeleted,
-        TierNoClaims,
-        TierNoDelay,
-        TierTakeoverKeepsDelays,
-        TierNoSecondSweep,
-        TierBackupByReference,
+        ForgetPrepared (Appends, Nodes),
+        ChangeStaysOnPrimary (Updates, Delays),
+        MissingRowCountsAsChanged (Updates, Delays),
+        UpsertForgetsStoredValues (Updates, Delays),
+        RollbackNotLogged (Updates, Nodes),
+        EveryCommitAsynchronous (Updates, PowerCuts),
+        ExportWithoutSync (Asynchronous, Nodes),
+        DroppedChunkTakesRows (Definitions, Delays),
+        WholeBatchInSync (Appends, Nodes),
+        ServerJoinsTwice (Membership, Leaders),
+        LateTableMissesServers (Growth, Delays),
+        ServerLeavesWithItsVote (Membership, Delays),
+        LeaderKeepsItsVote (Membership, Delays),
+        AnyClockDropsRows (Clocks, Delays),
+        HistoryByOwnClock (Clocks, Delays),
+        HistoryFillsDisk (History, Delays),
+        ChangedChunkNotBackedUp (Backups, Delays),
+        NewLeaderForgetsHolds (Backups, Leaders) (Slots, Leaders),
+        WindowAboveOpenCommit (Slots, Delays),
+        WindowIgnoresHorizon (Slots, Delays),
+        DroppedChunkNotHeld (Slots, Delays),
+        OrderOfTheReplica (Slots, Delays),
+        SharedPosition (Slots, Delays),
+        OrdinalStopsAtLimit (Slots, Delays),
+        ConfirmationRoundedUp (Slots, Delays),
+        KeepaliveShowsSnapshot (Slots, Delays),
+        IdleHoldPassesUnconfirmed (Slots, Delays),
+        WindowWithoutSync (Slots, PowerCuts),
+        UnknownChunkSkipped (Slots, Leaders),
+        ReleasedBeforeDurable (Slots, Leaders),
+        NumbersNotReserved (Slots, Leaders),
+        SenderBehindConfirmation (Slots, Leaders),
+        TierReadersIgnored (Tiers, Delays),
+        TierAbsentReplicaIgnored (Tiers, Nodes),
+        TierReplicaListUnchecked (Tiers, Delays),
+        TierLowerVersion (Tiers, Delays),
+        TierNoMarker (Tiers, Delays),
+        TierGoalUnchecked (Tiers, Delays),
+        TierUnlistedObjectsDeleted (Tiers, Delays),
+        TierNoClaims (Tiers, Delays),
+        TierNoDelay (Tiers, Delays),
+        TierTakeoverKeepsDelays (Tiers, Delays),
+        TierNoSecondSweep (Tiers, Delays),
+        TierBackupByReference (Tiers, Delays),
     }
     /// The script of a missed rollback in `tests/simulation` finds these.
     MISSED_ROLLBACK {
@@ -224,12 +229,12 @@ bugs! {
     REPLICAS {
         LackingReplicaNotMarked,
         MarkedOneCommitLate,
-        StagedRowsNotHandedOver,
+        StagedRowsNotHandedOver (Moves, Delays),
         InSyncWithoutBarrier,
-        InSyncWithoutLastRound,
-        ReplicaBehindIsRead,
+        InSyncWithoutLastRound (Moves, Delays),
+        ReplicaBehindIsRead (Slots, Nodes),
         HorizonIgnored,
-        RemovalsNotExported,
+        RemovalsNotExported (Backups, Delays),
         GarbageForgotten,
     }
     /// The randomized test of hints in `tests/it` finds these.
@@ -264,12 +269,12 @@ bugs! {
     INTERLEAVINGS {
         WithPartsRerunAlone,
         ImplicitTransactionLooksAnew,
-        TruncateSharesChunks,
+        TruncateSharesChunks (Definitions, Delays),
         KeyOutlivesAttempt,
         DefinitionsUnchecked,
     }
     /// The randomized test of failovers in `tests/it` finds these. Each has lost data in a release.
     FAILOVERS {
-        OnCommitOutlivesRollback,
+        OnCommitOutlivesRollback (Definitions, Leaders),
     }
 }

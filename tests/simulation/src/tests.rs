@@ -73,130 +73,6 @@ const EXPECTED: &[&str] = &[
     "error 40001",
 ];
 
-/// Each bug is listed under the workload and the scenario that find it soonest.
-const BUGS: &[(Workload, Scenario, &[Bug])] = {
-    use Bug::*;
-    &[
-        (
-            Workload::Appends,
-            Scenario::Delays,
-            &[
-                SharedSync,
-                LateCatalog,
-                GrantWithoutUpdate,
-                UnorderedUpdates,
-                StaleChangeMaps,
-                HorizonOfLeader,
-                AnswerBeforeVisible,
-                UnlockBeforeVisible,
-                SweepUnreported,
-                AnswerBeforeDurable,
-                ShowBeforeTold,
-                AbortRunning,
-                SnapshotAboveOpen,
-            ],
-        ),
-        (
-            Workload::Appends,
-            Scenario::Streams,
-            &[
-                UnlockAtLeaseEnd,
-                AdvisorySurvives,
-                GatewayAbortsLate,
-                EndedLeaseCommits,
-                SweepIgnoresDeciding,
-                OutcomeIgnoresForgotten,
-                JoinKeepsFormer,
-            ],
-        ),
-        (Workload::Appends, Scenario::Gateways, &[SweepPreparedOnly]),
-        (
-            Workload::Appends,
-            Scenario::Leaders,
-            &[UnconfirmedLeader, TellBeforeDurable, AbortUndecided, PresumeCommit, ForgetUndone],
-        ),
-        (
-            Workload::Appends,
-            Scenario::Nodes,
-            &[
-                NoBarrier,
-                CommitWithoutVote,
-                LostIsNo,
-                AbortDecided,
-                UpBeforeTold,
-                ForgetDecision,
-                ForgetPrepared,
-                WholeBatchInSync,
-            ],
-        ),
-        (Workload::Appends, Scenario::Routes, &[OwnNodeView]),
-        (
-            Workload::Updates,
-            Scenario::Delays,
-            &[ChangeStaysOnPrimary, MissingRowCountsAsChanged, UpsertForgetsStoredValues],
-        ),
-        (Workload::Updates, Scenario::Nodes, &[RollbackNotLogged]),
-        (Workload::Updates, Scenario::PowerCuts, &[EveryCommitAsynchronous]),
-        (Workload::Asynchronous, Scenario::Nodes, &[ExportWithoutSync]),
-        (Workload::Definitions, Scenario::Delays, &[TruncateSharesChunks, DroppedChunkTakesRows]),
-        (Workload::Definitions, Scenario::Leaders, &[OnCommitOutlivesRollback]),
-        (Workload::Moves, Scenario::Delays, &[StagedRowsNotHandedOver, InSyncWithoutLastRound]),
-        (Workload::Membership, Scenario::Leaders, &[ServerJoinsTwice]),
-        (Workload::Membership, Scenario::Delays, &[ServerLeavesWithItsVote, LeaderKeepsItsVote]),
-        (Workload::Growth, Scenario::Delays, &[LateTableMissesServers]),
-        (Workload::Clocks, Scenario::Delays, &[AnyClockDropsRows, HistoryByOwnClock]),
-        (Workload::History, Scenario::Delays, &[HistoryFillsDisk]),
-        (Workload::Backups, Scenario::Delays, &[ChangedChunkNotBackedUp, RemovalsNotExported]),
-        (Workload::Backups, Scenario::Leaders, &[NewLeaderForgetsHolds]),
-        (
-            Workload::Slots,
-            Scenario::Delays,
-            &[
-                WindowAboveOpenCommit,
-                WindowIgnoresHorizon,
-                DroppedChunkNotHeld,
-                OrderOfTheReplica,
-                SharedPosition,
-                OrdinalStopsAtLimit,
-                ConfirmationRoundedUp,
-                KeepaliveShowsSnapshot,
-                IdleHoldPassesUnconfirmed,
-            ],
-        ),
-        (Workload::Slots, Scenario::PowerCuts, &[WindowWithoutSync]),
-        (Workload::Slots, Scenario::Nodes, &[ReplicaBehindIsRead]),
-        (
-            Workload::Slots,
-            Scenario::Leaders,
-            &[
-                UnknownChunkSkipped,
-                ReleasedBeforeDurable,
-                NewLeaderForgetsHolds,
-                NumbersNotReserved,
-                SenderBehindConfirmation,
-            ],
-        ),
-        (
-            Workload::Tiers,
-            Scenario::Delays,
-            &[
-                TierReadersIgnored,
-                TierReplicaListUnchecked,
-                TierLowerVersion,
-                TierNoMarker,
-                TierGoalUnchecked,
-                TierUnlistedObjectsDeleted,
-                TierNoClaims,
-                TierNoDelay,
-                TierTakeoverKeepsDelays,
-                TierNoSecondSweep,
-                TierBackupByReference,
-            ],
-        ),
-        (Workload::Tiers, Scenario::Nodes, &[TierAbsentReplicaIgnored]),
-    ]
-};
-
 pub fn seeds(count: u64) -> Range<u64> {
     let first = number("SERIATIM_SEED").unwrap_or(0);
     first..first + number("SERIATIM_ROUNDS").unwrap_or(count)
@@ -208,6 +84,18 @@ fn chosen<T: Debug + Copy>(variable: &str, all: &[T]) -> Vec<T> {
     let chosen = all.iter().copied().filter(is_named).collect::<Vec<_>>();
     assert!(!chosen.is_empty(), "{variable} must name some of {all:?}");
     chosen
+}
+
+fn named<T: Debug + Copy>(name: &str, all: &[T]) -> T {
+    let found = all.iter().find(|choice| format!("{choice:?}") == name);
+    *found.unwrap_or_else(|| panic!("{name} is none of {all:?}"))
+}
+
+fn injected_bugs() -> Vec<(Bug, Workload, Scenario)> {
+    Bug::SIMULATED
+        .iter()
+        .map(|&(bug, workload, scenario)| (bug, named(workload, &Workload::ALL), named(scenario, &Scenario::ALL)))
+        .collect()
 }
 
 /// Returns what `report` makes of the world at the end.
@@ -286,17 +174,18 @@ fn the_same_seed_gives_the_same_history() {
 
 #[test]
 fn every_bug_has_a_workload() {
+    let injected = injected_bugs();
     for bug in Bug::CLUSTER {
-        assert!(BUGS.iter().any(|(.., bugs)| bugs.contains(bug)), "add {bug:?} to BUGS");
+        assert!(injected.iter().any(|(other, ..)| other == bug), "declare {bug:?} with a workload and a scenario");
     }
 }
 
 #[test]
 #[ignore = "slow: it runs the simulation again for each injected bug"]
 fn every_injected_bug_is_found() {
-    let missed = BUGS.iter().flat_map(|&(workload, scenario, bugs)| {
+    let missed = injected_bugs().into_iter().flat_map(|(bug, workload, scenario)| {
         let failure = |seed, bug| run(seed, workload, scenario, Some(bug), |_| ()).err();
-        Bug::missed(bugs, |bug| seeds(SEEDS_PER_BUG_MAX).find_map(|seed| failure(seed, bug)))
+        Bug::missed(&[bug], |bug| seeds(SEEDS_PER_BUG_MAX).find_map(|seed| failure(seed, bug)))
     });
     assert_eq!(missed.collect::<Vec<_>>(), [], "these bugs were not found");
 }
