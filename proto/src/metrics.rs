@@ -4,6 +4,7 @@
 //! Names of tables, roles and databases never get here, nor any text of a statement.
 
 use std::fmt::Write;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -17,16 +18,12 @@ const KINDS: [&str; 8] = ["select", "insert", "update", "delete", "copy", "defin
 /// Of SQLSTATE; the last stands for all others.
 const ERROR_CLASSES: [&str; 13] = ["08", "22", "23", "25", "28", "40", "42", "53", "54", "55", "57", "XX", "other"];
 
-pub static METRICS: Metrics = Metrics::new();
+pub static METRICS: LazyLock<Metrics> = LazyLock::new(Metrics::default);
 
 #[derive(Default)]
 pub struct Counter(AtomicU64);
 
 impl Counter {
-    const fn new() -> Counter {
-        Counter(AtomicU64::new(0))
-    }
-
     pub fn add(&self, count: u64) {
         self.0.fetch_add(count, Ordering::Relaxed);
     }
@@ -36,13 +33,10 @@ impl Counter {
     }
 }
 
+#[derive(Default)]
 pub struct Gauge(AtomicI64);
 
 impl Gauge {
-    const fn new() -> Gauge {
-        Gauge(AtomicI64::new(0))
-    }
-
     /// Counts one more until the returned value is dropped.
     pub fn enter(&'static self) -> Entered {
         self.0.fetch_add(1, Ordering::Relaxed);
@@ -67,16 +61,13 @@ impl Drop for Entered {
     }
 }
 
+#[derive(Default)]
 pub struct Durations {
     buckets: [Counter; BOUNDS_US.len() + 1],
     sum_us: Counter,
 }
 
 impl Durations {
-    const fn new() -> Durations {
-        Durations { buckets: [const { Counter::new() }; BOUNDS_US.len() + 1], sum_us: Counter::new() }
-    }
-
     pub fn add(&self, took: Duration) {
         let us = took.as_micros() as u64;
         self.buckets[BOUNDS_US.partition_point(|bound| *bound < us)].add(1);
@@ -125,6 +116,7 @@ impl Sampled {
     }
 }
 
+#[derive(Default)]
 pub struct Metrics {
     statements: [Durations; KINDS.len()],
     errors: [Counter; ERROR_CLASSES.len()],
@@ -178,53 +170,6 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    const fn new() -> Metrics {
-        Metrics {
-            statements: [const { Durations::new() }; KINDS.len()],
-            errors: [const { Counter::new() }; ERROR_CLASSES.len()],
-            rows_sent: Counter::new(),
-            bytes_sent: Counter::new(),
-            rows_written: Counter::new(),
-            points_over_limit: Counter::new(),
-            deduplicated_samples: Counter::new(),
-            sessions: Gauge::new(),
-            queries_waiting: Gauge::new(),
-            queries_requeued: Counter::new(),
-            commits: Durations::new(),
-            fragments: Durations::new(),
-            node_calls: Counter::new(),
-            catalog_steps: Counter::new(),
-            catalog_reads: Counter::new(),
-            log_bytes: Counter::new(),
-            log_syncs: Counter::new(),
-            seals: Durations::new(),
-            compactions: Durations::new(),
-            segment_bytes: Counter::new(),
-            replica_bytes: Counter::new(),
-            replica_barriers: Durations::new(),
-            tier_requests: Counter::new(),
-            tier_failures: Counter::new(),
-            tier_read_bytes: Counter::new(),
-            tier_written_bytes: Counter::new(),
-            tier_blocking_reads: Counter::new(),
-            tier_cache_bytes: Gauge::new(),
-            rules: Durations::new(),
-            rules_evaluated: Counter::new(),
-            rules_failed: Counter::new(),
-            ticks: Durations::new(),
-            ticks_due: Counter::new(),
-            ticks_skipped: Counter::new(),
-            ticks_unstored: Counter::new(),
-            notifications_sent: Counter::new(),
-            notifications_failed: Counter::new(),
-            notifications_dropped: Counter::new(),
-            leases: Counter::new(),
-            lease_frames: Counter::new(),
-            lease_heartbeats: Counter::new(),
-            lease_bytes: Counter::new(),
-        }
-    }
-
     /// A statement has come to its end; `tag` as PostgreSQL's clients get it.
     pub fn statement(&self, tag: &str, took: Duration) {
         let kind = match tag.split(' ').next().unwrap_or_default() {
@@ -375,7 +320,7 @@ mod tests {
 
     #[test]
     fn durations_are_counted_in_every_bucket_above_them() {
-        let metrics = Metrics::new();
+        let metrics = Metrics::default();
         metrics.statement("INSERT 0 5", Duration::from_micros(700));
         metrics.statement("INSERT 0 1", Duration::from_secs(100));
         metrics.error("42P01");
