@@ -11,7 +11,7 @@ pub struct NodeIdentity {
     pub name: NodeName,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeStatus {
     pub protocol: u32,
     pub build: String,

@@ -260,10 +260,7 @@ impl NodeControl for FakeNode {
             staged: state.staged.keys().copied().collect(),
             commit_seq_max: seqs.max().unwrap_or(CommitSeq::ZERO),
             epoch_max: state.disk.epoch_max,
-            time_zones: 0,
-            flight_addr: String::new(),
-            usage: proto::NodeUsage::default(),
-            damaged: Vec::new(),
+            ..NodeStatus::default()
         })
     }
 

@@ -239,17 +239,10 @@ impl Actor for OneHandshake {
             ["begin"] => {
                 let status = NodeStatus {
                     protocol: PROTOCOL,
-                    build: String::new(),
-                    identity: None,
                     incarnation: 1,
                     in_doubt: self.in_doubt.clone(),
-                    staged: Vec::new(),
-                    commit_seq_max: CommitSeq::ZERO,
                     epoch_max: self.epoch,
-                    time_zones: 0,
-                    flight_addr: String::new(),
-                    usage: proto::NodeUsage::default(),
-                    damaged: Vec::new(),
+                    ..NodeStatus::default()
                 };
                 let leadership = (CLUSTER, self.epoch);
                 let mut recovery = Recovery::begin(&node, leadership, &status, &self.running);
