@@ -107,13 +107,8 @@ impl Nodes {
 
     /// Those of a node that is down are missing.
     pub async fn index_sizes(&self, chunks: Vec<&Arc<ChunkDef>>) -> Vec<proto::IndexSize> {
-        let answers = Self::by_node(&chunks).map(|(name, mut replicas)| async move {
-            replicas.sort_unstable();
-            let mut sizes = self.link(&name).ok()?.index_sizes(replicas.clone()).await.ok()?;
-            // A node of the previous release answers for all its replicas.
-            sizes.retain(|size| replicas.binary_search(&size.replica).is_ok());
-            Some(sizes)
-        });
+        let answers =
+            Self::by_node(&chunks).map(|(name, replicas)| async move { self.link(&name)?.index_sizes(replicas).await });
         join_all(answers).await.into_iter().flatten().flatten().collect()
     }
 
