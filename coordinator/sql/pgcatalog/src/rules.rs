@@ -42,7 +42,7 @@ pub(crate) fn query(def: &RelationDef, catalog: &dyn SystemCatalog) -> Option<&'
         ("seriatim_information", "alerts") => ALERTS,
         _ => return None,
     };
-    catalog.has_rule_states().then_some(query)
+    catalog.state()?.has_rule_states(&catalog.current_database()).then_some(query)
 }
 
 pub(crate) fn definitions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
@@ -74,7 +74,8 @@ fn rows(
     more: impl Fn(&ListedGroup, &RuleDef) -> [(&'static str, Value); 3],
 ) -> Vec<Row> {
     let mut rows = Vec::new();
-    for listed in catalog.rule_groups() {
+    let Some(state) = catalog.state() else { return Vec::new() };
+    for listed in crate::system::ListedGroup::visible(state, &catalog.current_database(), &catalog.current_user()) {
         let (job, every) = (&listed.job, listed.job.schedule_interval);
         let Some(RuleGroup { file, position, name, is_sql, owner, query_offset_ms, limit, rules, .. }) = job.rules()
         else {

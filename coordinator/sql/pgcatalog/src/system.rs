@@ -1,7 +1,8 @@
 //! What the catalogs are made from: the objects that exist, and the session that asks. It is synchronous, and blocks where it
 //! has to ask the data nodes or the leader.
 
-use catalog::{CatalogState, DomainDef, FunctionDef, Job, SequenceDef, SequencePosition, TypeDef, ViewDef};
+use crate::privileges;
+use catalog::{CatalogState, DomainDef, FunctionDef, Job, SequenceDef, SequencePosition, Tag, TypeDef, ViewDef};
 use cluster::admin::ListedReplica;
 use cluster::locks::Wanted;
 use cluster::slots::ListedSlot;
@@ -10,6 +11,7 @@ use gateway::Cluster;
 use jobs::History;
 use proto::{ChunkStats, ReplicaId, Result, TableId};
 use registry::Activity;
+use service::Statements;
 use service::access::Line;
 use service::statistics::StatementStatistics;
 use std::collections::{BTreeSet, HashMap};
@@ -113,18 +115,6 @@ pub struct DataNodeServer {
     pub acl: Option<Vec<String>>,
 }
 
-/// A statement that this session has prepared, for `pg_prepared_statements`.
-#[derive(Debug, Clone)]
-pub struct PreparedStatement {
-    pub name: String,
-    pub text: Arc<str>,
-    pub made_us: i64,
-    /// The oids of their types.
-    pub params: Vec<u32>,
-    /// By PREPARE and not by the protocol.
-    pub from_sql: bool,
-}
-
 /// An open cursor of this session, for `pg_cursors`.
 #[derive(Debug, Clone)]
 pub struct OpenCursor {
@@ -185,7 +175,7 @@ impl std::iter::Sum for Bytes {
 
 /// What exists in the session's database and cluster, and who asks.
 pub trait SystemCatalog: Send + Sync {
-    /// The statement's version of the catalog. With `None`, there are no publications.
+    /// The statement's version of the catalog. With `None`, there are no publications, rules or grants on relations.
     fn state(&self) -> Option<&CatalogState> {
         None
     }
@@ -220,24 +210,17 @@ pub trait SystemCatalog: Send + Sync {
     fn chunks_count(&self, table: TableId) -> usize;
     /// Of this database, by number, with what became of their runs.
     fn jobs(&self, only: Option<&BTreeSet<u32>>) -> Vec<(Arc<Job>, Option<History>)>;
-    /// Those of this database that the user may see.
-    fn rule_groups(&self) -> Vec<ListedGroup> {
-        Vec::new()
-    }
-    /// Whether this database has the table of their states.
-    fn has_rule_states(&self) -> bool {
-        false
-    }
     /// Whether `CREATE EXTENSION timescaledb` was run in this database.
     fn timescaledb(&self) -> bool;
     fn user_types(&self) -> Vec<Arc<TypeDef>>;
-    /// The class, the oid and the comment of each database, and of each of these roles, that has one.
-    fn shared_comments(&self, _roles: &[Role]) -> Vec<(&'static str, u32, String)> {
-        Vec::new()
-    }
     /// Class, oid and part of what has a comment that no other method tells, and the comment.
-    fn comments(&self, _only: Option<&BTreeSet<u32>>) -> Vec<(String, u32, u32, String)> {
-        Vec::new()
+    fn comments(&self, only: Option<&BTreeSet<u32>>) -> Vec<(String, u32, u32, String)> {
+        let Some(state) = self.state() else { return Vec::new() };
+        let owned = |(class, oid, part, text): (&str, u32, u32, &str)| (class.to_owned(), oid, part, text.to_owned());
+        match only {
+            Some(oids) => oids.iter().flat_map(|oid| state.comments_about(*oid)).map(owned).collect(),
+            None => state.comments().map(owned).collect(),
+        }
     }
     fn domains(&self) -> Vec<Arc<DomainDef>> {
         Vec::new()
@@ -265,9 +248,6 @@ pub trait SystemCatalog: Send + Sync {
     /// The transaction's `now()`.
     fn now_us(&self) -> i64;
     fn started_us(&self) -> i64;
-    fn in_recovery(&self) -> bool {
-        false
-    }
 
     fn table_bytes(&self, table: TableId) -> Bytes;
     fn chunk_bytes(&self, chunk: &ChunkDef) -> Bytes;
@@ -294,16 +274,11 @@ pub trait SystemCatalog: Send + Sync {
     }
     /// Of a relation, of its column at a place, or of a function; `None` when nothing was granted.
     fn acl(&self, oid: u32, column: Option<usize>) -> Option<Vec<String>> {
-        let _ = (oid, column);
-        None
+        privileges::granted_acl(self.state()?, oid, column)
     }
     /// Of a type or a domain; `None` when nothing was granted or revoked.
-    fn type_acl(&self, _oid: u32) -> Option<Vec<String>> {
-        None
-    }
-    /// Role, schema, `r`, `S`, `f` or `T`, and what is granted on those it makes.
-    fn default_acls(&self) -> Vec<(String, Option<String>, char, Vec<String>)> {
-        Vec::new()
+    fn type_acl(&self, oid: u32) -> Option<Vec<String>> {
+        privileges::type_acl(self.state()?, oid)
     }
     /// The lines of `pg_hba.conf`, as they are now.
     fn access_lines(&self) -> Vec<Line> {
@@ -314,8 +289,8 @@ pub trait SystemCatalog: Send + Sync {
         let _ = (owner, relation);
         true
     }
-    fn prepared_statements(&self) -> Vec<PreparedStatement> {
-        Vec::new()
+    fn prepared_statements(&self) -> Option<&Statements> {
+        None
     }
     fn cursors(&self) -> Vec<OpenCursor> {
         Vec::new()
@@ -326,8 +301,8 @@ pub trait SystemCatalog: Send + Sync {
     fn sequences(&self) -> Vec<Arc<SequenceDef>> {
         Vec::new()
     }
-    fn owned_sequences(&self, _table: TableId) -> Vec<Arc<SequenceDef>> {
-        Vec::new()
+    fn owned_sequences(&self, table: TableId) -> Vec<Arc<SequenceDef>> {
+        self.state().into_iter().flat_map(|state| state.sequences_with(Tag::Uses(table.0))).cloned().collect()
     }
     /// The last number that each has given.
     fn positions(&self, sequences: &[Arc<SequenceDef>]) -> Vec<SequencePosition> {

@@ -40,7 +40,7 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
     ("inet_client_port", |catalogs, _| {
         Ok(catalogs.system().client_address().map_or(Value::Null, |address| Value::Int(address.port().into())))
     }),
-    ("pg_is_in_recovery", |catalogs, _| Ok(Value::Bool(catalogs.system().in_recovery()))),
+    ("pg_is_in_recovery", |_, _| Ok(Value::Bool(false))),
     ("pg_is_wal_replay_paused", |_, _| Ok(Value::Bool(false))),
     ("pg_current_wal_lsn", |catalogs, _| {
         let position = catalogs.system().cluster().map(|cluster| wait(cluster.current_lsn())).transpose()?;

@@ -100,7 +100,12 @@ fn role_settings(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 fn descriptions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = catalog.shared_comments(&fill.selection.roles(catalog)).into_iter().map(|(class, oid, text)| {
+    let Some(state) = catalog.state() else { return Vec::new() };
+    let databases = state.databases().map(|database| ("pg_database", database.oid, &database.comment));
+    let roles = fill.selection.roles(catalog).into_iter().filter_map(|role| state.role_by_oid(role.oid));
+    let objects = databases.chain(roles.map(|role| ("pg_authid", role.oid, &role.comment)));
+    let comments = objects.filter_map(|(class, oid, comment)| Some((class, oid, comment.clone()?)));
+    let rows = comments.map(|(class, oid, text)| {
         fill.row([("objoid", int(oid)), ("classoid", relation_oid(class)), ("description", Value::text(text))])
     });
     rows.collect()
@@ -279,13 +284,16 @@ fn settings(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 fn prepared_statements(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = catalog.prepared_statements().into_iter().map(|statement| {
+    let is_prepare = |text: &str| text.get(..7).is_some_and(|word| word.eq_ignore_ascii_case("prepare"));
+    let mut all = catalog.prepared_statements().into_iter().flat_map(|all| all.iter()).collect::<Vec<_>>();
+    all.sort_by_key(|(name, _)| *name);
+    let rows = all.into_iter().map(|(name, prepared)| {
         fill.row([
-            ("name", Value::text(statement.name)),
-            ("statement", Value::text(statement.text)),
-            ("prepare_time", Value::Timestamp(statement.made_us)),
-            ("parameter_types", Value::array(statement.params.iter().map(|oid| int(*oid)))),
-            ("from_sql", Value::Bool(statement.from_sql)),
+            ("name", Value::text(name)),
+            ("statement", Value::text(prepared.statement.text.clone())),
+            ("prepare_time", Value::Timestamp(prepared.made_us)),
+            ("parameter_types", Value::array(prepared.parameter_oids().iter().map(|oid| int(*oid)))),
+            ("from_sql", Value::Bool(is_prepare(&prepared.statement.text))),
             ("generic_plans", int(0)),
             ("custom_plans", int(0)),
         ])
@@ -356,7 +364,9 @@ fn locks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 fn default_acls(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = (1..).zip(catalog.default_acls()).map(|(number, (role, schema, kind, acl))| {
+    let database = catalog.state().and_then(|state| state.database(&catalog.current_database()).ok());
+    let Some(database) = database else { return Vec::new() };
+    let rows = (1..).zip(crate::privileges::default_acls(database)).map(|(number, (role, schema, kind, acl))| {
         fill.row([
             ("oid", int(oids::DEFAULT_ACLS + number)),
             ("defaclrole", Value::Int(role_oid(catalog, &role))),

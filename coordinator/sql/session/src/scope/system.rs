@@ -14,8 +14,8 @@ use jobs::History;
 use management::{Statistics, bytes_of};
 use parking_lot::Mutex;
 use pgcatalog::{
-    Activity, Bytes, DataNodeServer, Database, ListedFunction, ListedLock, OpenCursor, PreparedStatement, Role, Schema,
-    SlowQuery, SystemCatalog, View, deparse, privileges,
+    Activity, Bytes, DataNodeServer, Database, ListedFunction, ListedLock, OpenCursor, Role, Schema, SlowQuery,
+    SystemCatalog, View, deparse, privileges,
 };
 use proto::metrics::METRICS;
 use proto::{ChunkStats, ReplicaId, Shortcut, TableId};
@@ -149,10 +149,6 @@ impl SystemCatalog for System {
         counted(self.catalog.sequences_with(Tag::Database(&self.database)).cloned())
     }
 
-    fn owned_sequences(&self, table: TableId) -> Vec<Arc<SequenceDef>> {
-        self.catalog.sequences_with(Tag::Uses(table.0)).cloned().collect()
-    }
-
     fn positions(&self, sequences: &[Arc<SequenceDef>]) -> Vec<SequencePosition> {
         let ids = sequences.iter().map(|sequence| sequence.id).collect();
         let known = self.cluster.positions_for(cluster::locks::Owner::session(self.pid), ids);
@@ -191,13 +187,6 @@ impl SystemCatalog for System {
 
     fn role_name(&self, oid: u32) -> Option<String> {
         self.catalog.role_by_oid(oid).map(|role| role.name.clone())
-    }
-
-    fn shared_comments(&self, roles: &[Role]) -> Vec<(&'static str, u32, String)> {
-        let databases = self.catalog.databases().map(|database| ("pg_database", database.oid, &database.comment));
-        let roles = roles.iter().filter_map(|role| self.catalog.role_by_oid(role.oid));
-        let roles = roles.map(|role| ("pg_authid", role.oid, &role.comment));
-        databases.chain(roles).filter_map(|(class, oid, comment)| Some((class, oid, comment.clone()?))).collect()
     }
 
     fn databases(&self) -> Vec<Database> {
@@ -249,28 +238,12 @@ impl SystemCatalog for System {
         jobs.map(|job| (job.clone(), History::of(&self.catalog, job.id).map(|history| shown(job, history)))).collect()
     }
 
-    fn rule_groups(&self) -> Vec<pgcatalog::ListedGroup> {
-        pgcatalog::ListedGroup::visible(&self.catalog, &self.database, &self.current_user())
-    }
-
-    fn has_rule_states(&self) -> bool {
-        self.catalog.has_rule_states(&self.database)
-    }
-
     fn timescaledb(&self) -> bool {
         self.catalog.has_extension(&self.database, "timescaledb")
     }
 
     fn routines(&self) -> Vec<Arc<FunctionDef>> {
         counted(self.catalog.functions(&self.database).cloned())
-    }
-
-    fn comments(&self, only: Option<&BTreeSet<u32>>) -> Vec<(String, u32, u32, String)> {
-        let owned = |(class, oid, part, text): (&str, u32, u32, &str)| (class.to_owned(), oid, part, text.to_owned());
-        match only {
-            Some(oids) => oids.iter().flat_map(|oid| self.catalog.comments_about(*oid)).map(owned).collect(),
-            None => self.catalog.comments().map(owned).collect(),
-        }
     }
 
     fn domains(&self) -> Vec<Arc<DomainDef>> {
@@ -414,18 +387,6 @@ impl SystemCatalog for System {
         reads_all_stats(&self.catalog, &self.current_user)
     }
 
-    fn acl(&self, oid: u32, column: Option<usize>) -> Option<Vec<String>> {
-        privileges::granted_acl(&self.catalog, oid, column)
-    }
-
-    fn type_acl(&self, oid: u32) -> Option<Vec<String>> {
-        privileges::type_acl(&self.catalog, oid)
-    }
-
-    fn default_acls(&self) -> Vec<(String, Option<String>, char, Vec<String>)> {
-        self.catalog.database(&self.database).map_or_else(|_| Vec::new(), |database| privileges::default_acls(database))
-    }
-
     fn access_lines(&self) -> Vec<Line> {
         self.server.options.configuration.access_lines()
     }
@@ -461,18 +422,8 @@ impl SystemCatalog for System {
         lost.or_else(|| self.failure.get().cloned()).map_or(Ok(()), Err)
     }
 
-    fn prepared_statements(&self) -> Vec<PreparedStatement> {
-        let is_prepare = |text: &str| text.get(..7).is_some_and(|word| word.eq_ignore_ascii_case("prepare"));
-        let all = self.statements.iter().map(|(name, prepared)| PreparedStatement {
-            name: name.to_owned(),
-            text: prepared.statement.text.clone(),
-            made_us: prepared.made_us,
-            params: prepared.parameter_oids(),
-            from_sql: is_prepare(&prepared.statement.text),
-        });
-        let mut all = all.collect::<Vec<_>>();
-        all.sort_by(|a, b| a.name.cmp(&b.name));
-        all
+    fn prepared_statements(&self) -> Option<&Statements> {
+        Some(&self.statements)
     }
 
     fn cursors(&self) -> Vec<OpenCursor> {
