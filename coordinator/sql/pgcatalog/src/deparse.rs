@@ -9,20 +9,6 @@ use tree::Stored;
 use tree::print::{self, NamedRelation, Names, Owner, quote_ident};
 use types::{PgType, UserType};
 
-/// As `pg_get_expr`. Without a table, it is an expression of a domain.
-pub fn expression_text(
-    catalog: &CatalogState,
-    database: &str,
-    path: &[String],
-    expr: &Stored,
-    table: Option<&TableDef>,
-    pretty: bool,
-) -> String {
-    let columns = table.map(column_names).unwrap_or_default();
-    let owner = table.map_or(Owner::Domain, |table| Owner::Table { name: &table.name, columns: &columns });
-    print::expression(expr, owner, &PathNames { catalog, database, path, rebound_for: None }, pretty)
-}
-
 /// The text of a table's expression that is to be bound again. A call of a built-in function is qualified if a role that the
 /// table's owner does not trust has an overload of it.
 pub fn text_to_rebind(
@@ -41,42 +27,12 @@ pub fn text_to_rebind(
     print::expression(expr, owner, &names, false)
 }
 
-pub fn trigger_condition_text(
-    catalog: &CatalogState,
-    database: &str,
-    path: &[String],
-    expr: &Stored,
-    table: &TableDef,
-    pretty: bool,
-) -> String {
-    let owner = Owner::Trigger { columns: &column_names(table) };
-    print::expression(expr, owner, &PathNames { catalog, database, path, rebound_for: None }, pretty)
-}
-
-/// The query of a view, a materialized view or a continuous aggregate.
-pub fn query_text(
-    catalog: &CatalogState,
-    database: &str,
-    path: &[String],
-    relation: TableId,
-    pretty: bool,
-) -> Option<String> {
-    let (query, columns) = match catalog.relation_by_id(relation)? {
-        Relation::View(view) => (&view.query, &view.columns),
-        Relation::Table(table) => (&table.query.as_ref()?.query, &table.columns),
-        Relation::Sequence(_) => return None,
-    };
-    let Ok(stored) = query.bound() else { return Some(UserType::shown(&query.unbound()?.sql).into_owned()) };
-    // The columns of a materialized view are renamed as those of any table.
-    let names = columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>();
-    Some(print::query(stored, &names, &PathNames { catalog, database, path, rebound_for: None }, pretty))
-}
-
 fn column_names(table: &TableDef) -> ColumnNames {
     table.columns.iter().map(|column| (column.id, column.name.clone())).collect()
 }
 
-struct PathNames<'a> {
+/// Names objects as a session with this search path must write them.
+pub struct PathNames<'a> {
     catalog: &'a CatalogState,
     database: &'a str,
     path: &'a [String],
@@ -84,7 +40,35 @@ struct PathNames<'a> {
     rebound_for: Option<&'a str>,
 }
 
-impl PathNames<'_> {
+impl<'a> PathNames<'a> {
+    pub fn new(catalog: &'a CatalogState, database: &'a str, path: &'a [String]) -> PathNames<'a> {
+        PathNames { catalog, database, path, rebound_for: None }
+    }
+
+    /// As `pg_get_expr`. Without a table, it is an expression of a domain.
+    pub fn expression_text(&self, expr: &Stored, table: Option<&TableDef>, pretty: bool) -> String {
+        let columns = table.map(column_names).unwrap_or_default();
+        let owner = table.map_or(Owner::Domain, |table| Owner::Table { name: &table.name, columns: &columns });
+        print::expression(expr, owner, self, pretty)
+    }
+
+    pub fn trigger_condition_text(&self, expr: &Stored, table: &TableDef, pretty: bool) -> String {
+        print::expression(expr, Owner::Trigger { columns: &column_names(table) }, self, pretty)
+    }
+
+    /// The query of a view, a materialized view or a continuous aggregate.
+    pub fn query_text(&self, relation: TableId, pretty: bool) -> Option<String> {
+        let (query, columns) = match self.catalog.relation_by_id(relation)? {
+            Relation::View(view) => (&view.query, &view.columns),
+            Relation::Table(table) => (&table.query.as_ref()?.query, &table.columns),
+            Relation::Sequence(_) => return None,
+        };
+        let Ok(stored) = query.bound() else { return Some(UserType::shown(&query.unbound()?.sql).into_owned()) };
+        // The columns of a materialized view are renamed as those of any table.
+        let names = columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>();
+        Some(print::query(stored, &names, self, pretty))
+    }
+
     /// `has` tells whether a schema has an object of this kind and name.
     fn qualified(&self, schema: &str, name: &str, has: impl Fn(&str) -> bool) -> String {
         let is_first = self.path.iter().find(|other| has(other)).is_some_and(|first| first == schema);

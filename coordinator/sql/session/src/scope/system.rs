@@ -13,9 +13,10 @@ use gateway::Cluster;
 use jobs::History;
 use management::{Statistics, bytes_of};
 use parking_lot::Mutex;
+use pgcatalog::deparse::PathNames;
 use pgcatalog::{
     Activity, Bytes, DataNodeServer, Database, ListedFunction, ListedLock, OpenCursor, Role, Schema, SlowQuery,
-    SystemCatalog, View, deparse, privileges,
+    SystemCatalog, View, privileges,
 };
 use proto::metrics::METRICS;
 use proto::{ChunkStats, ReplicaId, Shortcut, TableId};
@@ -126,15 +127,15 @@ impl SystemCatalog for System {
     }
 
     fn expression_text(&self, expr: &Stored, table: Option<&TableDef>, pretty: bool) -> String {
-        deparse::expression_text(&self.catalog, &self.database, &self.search_path(), expr, table, pretty)
+        PathNames::new(&self.catalog, &self.database, &self.search_path()).expression_text(expr, table, pretty)
     }
 
     fn trigger_condition_text(&self, expr: &Stored, table: &TableDef, pretty: bool) -> String {
-        deparse::trigger_condition_text(&self.catalog, &self.database, &self.search_path(), expr, table, pretty)
+        PathNames::new(&self.catalog, &self.database, &self.search_path()).trigger_condition_text(expr, table, pretty)
     }
 
     fn query_text(&self, relation: TableId, pretty: bool) -> Option<String> {
-        deparse::query_text(&self.catalog, &self.database, &self.search_path(), relation, pretty)
+        PathNames::new(&self.catalog, &self.database, &self.search_path()).query_text(relation, pretty)
     }
 
     fn updatable_columns(&self, view: TableId) -> Vec<String> {
