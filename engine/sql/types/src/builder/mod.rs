@@ -59,6 +59,29 @@ enum Values {
     List(Box<ListBuilder>),
 }
 
+/// A `match` on [`Values`] whose first arm stands for each of Arrow's own builders.
+macro_rules! match_values {
+    ($values:expr, { $builder:ident => $plain:expr, $($others:tt)* }) => {
+        match $values {
+            Values::Bool($builder) => $plain,
+            Values::Int2($builder) => $plain,
+            Values::Int4($builder) => $plain,
+            Values::Int8($builder) => $plain,
+            Values::Oid($builder) => $plain,
+            Values::Float4($builder) => $plain,
+            Values::Float8($builder) => $plain,
+            Values::Decimal($builder, _) => $plain,
+            Values::Text($builder) => $plain,
+            Values::Bytes($builder) => $plain,
+            Values::Date($builder) => $plain,
+            Values::Time($builder) => $plain,
+            Values::Timestamp($builder) => $plain,
+            Values::Interval($builder) => $plain,
+            $($others)*
+        }
+    };
+}
+
 struct ListBuilder {
     elements: ColumnBuilder,
     /// Ends of the lists so far, with a zero in front.
@@ -117,24 +140,11 @@ impl ColumnBuilder {
 
     pub fn len(&self) -> usize {
         use arrow::array::ArrayBuilder;
-        match &self.values {
-            Values::Bool(builder) => builder.len(),
-            Values::Int2(builder) => builder.len(),
-            Values::Int4(builder) => builder.len(),
-            Values::Int8(builder) => builder.len(),
-            Values::Oid(builder) => builder.len(),
-            Values::Float4(builder) => builder.len(),
-            Values::Float8(builder) => builder.len(),
-            Values::Decimal(builder, _) => builder.len(),
+        match_values!(&self.values, {
+            builder => builder.len(),
             Values::Numeric(builder) => builder.len(),
-            Values::Text(builder) => builder.len(),
-            Values::Bytes(builder) => builder.len(),
-            Values::Date(builder) => builder.len(),
-            Values::Time(builder) => builder.len(),
-            Values::Timestamp(builder) => builder.len(),
-            Values::Interval(builder) => builder.len(),
             Values::List(list) => list.offsets.len() - 1,
-        }
+        })
     }
 
     pub fn is_empty(&self) -> bool {
@@ -142,27 +152,14 @@ impl ColumnBuilder {
     }
 
     pub fn append_null(&mut self) {
-        match &mut self.values {
-            Values::Bool(builder) => builder.append_null(),
-            Values::Int2(builder) => builder.append_null(),
-            Values::Int4(builder) => builder.append_null(),
-            Values::Int8(builder) => builder.append_null(),
-            Values::Oid(builder) => builder.append_null(),
-            Values::Float4(builder) => builder.append_null(),
-            Values::Float8(builder) => builder.append_null(),
-            Values::Decimal(builder, _) => builder.append_null(),
+        match_values!(&mut self.values, {
+            builder => builder.append_null(),
             Values::Numeric(builder) => builder.append_null(),
-            Values::Text(builder) => builder.append_null(),
-            Values::Bytes(builder) => builder.append_null(),
-            Values::Date(builder) => builder.append_null(),
-            Values::Time(builder) => builder.append_null(),
-            Values::Timestamp(builder) => builder.append_null(),
-            Values::Interval(builder) => builder.append_null(),
             Values::List(list) => {
                 list.offsets.push(list.elements.len() as i32);
                 list.nulls.append_null();
             }
-        }
+        })
     }
 
     /// Reads a value as its `typinput` would.
@@ -243,24 +240,11 @@ impl ColumnBuilder {
 
     /// The column; the builder is empty afterwards. Its Arrow type is `ty.arrow()`.
     pub fn finish(&mut self) -> ArrayRef {
-        let array: ArrayRef = match &mut self.values {
-            Values::Bool(builder) => Arc::new(builder.finish()),
-            Values::Int2(builder) => Arc::new(builder.finish()),
-            Values::Int4(builder) => Arc::new(builder.finish()),
-            Values::Int8(builder) => Arc::new(builder.finish()),
-            Values::Oid(builder) => Arc::new(builder.finish()),
-            Values::Float4(builder) => Arc::new(builder.finish()),
-            Values::Float8(builder) => Arc::new(builder.finish()),
-            Values::Decimal(builder, _) => Arc::new(builder.finish()),
+        let array: ArrayRef = match_values!(&mut self.values, {
+            builder => Arc::new(builder.finish()),
             Values::Numeric(builder) => builder.finish(),
-            Values::Text(builder) => Arc::new(builder.finish()),
-            Values::Bytes(builder) => Arc::new(builder.finish()),
-            Values::Date(builder) => Arc::new(builder.finish()),
-            Values::Time(builder) => Arc::new(builder.finish()),
-            Values::Timestamp(builder) => Arc::new(builder.finish()),
-            Values::Interval(builder) => Arc::new(builder.finish()),
             Values::List(list) => list.finish(&self.ty),
-        };
+        });
         debug_assert_eq!(*array.data_type(), self.ty.arrow());
         array
     }
