@@ -6,7 +6,6 @@ use crate::whole_rows::{self, CurrentColumns};
 use crate::{Binder, BoundQuery, Catalog, Environment, Relation, errors};
 use proto::{Error, Result};
 use std::collections::{HashMap, HashSet};
-use std::convert::Infallible;
 use tree::{
     Column, ColumnRef, CteRef, Expr, ExprKind, FromEntry, Query, Reader, RelationName, Rows, Stored, StoredColumn,
     StoredQuery, StoredRelation, Subquery, SubqueryKind, Volatility,
@@ -164,12 +163,7 @@ fn store(expr: &mut Expr, catalog: &dyn Catalog) -> Result<()> {
         });
         renumber_ctes(query, &mut ctes, &mut ctes_count);
     });
-    let Ok(()) = expr.rewrite::<Infallible>(&mut |part| {
-        if let ExprKind::Column(id) = &mut part.kind {
-            *id = columns.get(id).copied().unwrap_or(*id);
-        }
-        Ok(true)
-    });
+    expr.renumber_reads(&columns);
     result
 }
 

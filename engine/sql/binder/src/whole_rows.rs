@@ -3,7 +3,6 @@
 //! type that has grown with it.
 
 use std::collections::HashMap;
-use std::convert::Infallible;
 use tree::{Body, Column, ColumnRef, Expr, ExprKind, FromItem, Function, Query};
 use types::PgType;
 
@@ -15,23 +14,20 @@ pub(crate) fn renew(expr: &mut Expr, current: &CurrentColumns) {
         return;
     }
     let is_flat = |ty: &PgType| matches!(ty, PgType::Json | PgType::Jsonb | PgType::Text);
-    let Ok(()) = expr.rewrite::<Infallible>(&mut |part| {
-        match &mut part.kind {
-            ExprKind::Cast(value, _) if matches!(part.ty, PgType::Row(_)) => {
-                let mut renewed = Expr::clone(value);
-                renew_row(&mut renewed, current);
-                if !value.ty.same_as(&renewed.ty) && renewed.ty.same_as(&part.ty.unpacked()) {
-                    **value = renewed;
-                }
+    expr.visit_mut(&mut |part| match &mut part.kind {
+        ExprKind::Cast(value, _) if matches!(part.ty, PgType::Row(_)) => {
+            let mut renewed = Expr::clone(value);
+            renew_row(&mut renewed, current);
+            if !value.ty.same_as(&renewed.ty) && renewed.ty.same_as(&part.ty.unpacked()) {
+                **value = renewed;
             }
-            _ if !is_flat(&part.ty) => {}
-            ExprKind::Cast(value, _) => renew_row(value, current),
-            ExprKind::Call(call) if matches!(call.function, Function::Builtin(_)) => {
-                call.args.iter_mut().for_each(|value| renew_row(value, current));
-            }
-            _ => {}
         }
-        Ok(true)
+        _ if !is_flat(&part.ty) => {}
+        ExprKind::Cast(value, _) => renew_row(value, current),
+        ExprKind::Call(call) if matches!(call.function, Function::Builtin(_)) => {
+            call.args.iter_mut().for_each(|value| renew_row(value, current));
+        }
+        _ => {}
     });
     expr.visit_queries_mut(&mut |query| {
         let Body::Select(select) = &mut query.body else { return };

@@ -86,13 +86,12 @@ impl ComputedKey {
 
 /// Makes the expression change the case of letters as releases before format 21 did.
 pub fn use_former_case(value: &mut Expr) {
-    let Ok(()) = value.rewrite::<std::convert::Infallible>(&mut |part| {
+    value.visit_mut(&mut |part| {
         if let ExprKind::Call(call) = &mut part.kind
             && let Some(function) = former(&call.function)
         {
             call.function = function;
         }
-        Ok(true)
     });
 }
 

@@ -6,7 +6,6 @@ use crate::{
     Subquery,
 };
 use std::collections::HashMap;
-use std::convert::Infallible;
 
 /// Writes each walk once, for shared and for mutable references.
 macro_rules! walks {
@@ -162,14 +161,7 @@ impl Query {
                 }
             }
         });
-        for expr in self.expressions_mut() {
-            let Ok(()) = expr.rewrite::<Infallible>(&mut |part| {
-                if let ExprKind::Column(id) = &mut part.kind {
-                    *id = column(*id);
-                }
-                Ok(true)
-            });
-        }
+        self.expressions_mut().into_iter().for_each(|expr| expr.renumber_reads(columns));
         self
     }
 }

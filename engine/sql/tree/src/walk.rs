@@ -1,9 +1,11 @@
 //! The parts of expressions and queries, for reading and for changing.
 
 use crate::{
-    Aggregate, Body, Expr, ExprKind, FrameBound, FromItem, JoinKind, Query, Rows, Select, SubqueryKind, Volatility,
-    WindowCall,
+    Aggregate, Body, ColumnRef, Expr, ExprKind, FrameBound, FromItem, JoinKind, Query, Rows, Select, SubqueryKind,
+    Volatility, WindowCall,
 };
+use std::collections::HashMap;
+use std::convert::Infallible;
 
 /// Writes each walk once, for shared and for mutable references.
 macro_rules! walks {
@@ -157,6 +159,23 @@ impl Expr {
             }
             _ => Ok(()),
         }
+    }
+
+    /// As [`Expr::rewrite`], for a `step` that cannot fail and always goes on into the parts.
+    pub fn visit_mut(&mut self, step: &mut dyn FnMut(&mut Expr)) {
+        let Ok(()) = self.rewrite::<Infallible>(&mut |part| {
+            step(part);
+            Ok(true)
+        });
+    }
+
+    /// Changes the id of each column that it reads and that has a new one in `ids`.
+    pub fn renumber_reads(&mut self, ids: &HashMap<ColumnRef, ColumnRef>) {
+        self.visit_mut(&mut |part| {
+            if let ExprKind::Column(id) = &mut part.kind {
+                *id = ids.get(id).copied().unwrap_or(*id);
+            }
+        });
     }
 
     /// That of the most volatile function that it calls.

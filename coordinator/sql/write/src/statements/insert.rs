@@ -20,7 +20,6 @@ use lowering::Evaluator;
 use planner::{PlanNode, Title};
 use proto::{Error, Result, Shortcut};
 use service::RowStream;
-use std::convert::Infallible;
 use std::sync::Arc;
 use tree::signatures::Place;
 use tree::{Body, Builder, Expr, ExprKind, Query};
@@ -115,11 +114,10 @@ fn row_source(session: &Session, mut values: Vec<Expr>, parameters: &[PgType]) -
     let mut builder = Builder::default();
     let inputs = parameters.iter().map(|ty| builder.column("parameter", ty.clone())).collect::<Vec<_>>();
     for value in &mut values {
-        let Ok(()) = value.rewrite::<Infallible>(&mut |part| {
+        value.visit_mut(&mut |part| {
             if let ExprKind::Parameter(at) = part.kind {
                 *part = inputs[at].read();
             }
-            Ok(true)
         });
     }
     Ok(InsertInput::Row(Evaluator::new(&values, &inputs, &session.settings())?, schema_of(&inputs)))

@@ -106,14 +106,7 @@ impl Ids {
             query.renumber_introduced(&mut |id| *columns.entry(id).or_insert_with(|| self.next()));
             renumber_ctes(query, &mut ctes, &mut self.ctes_count);
         });
-        for expr in copy.expressions_mut() {
-            let Ok(()) = expr.rewrite::<Infallible>(&mut |part| {
-                if let ExprKind::Column(id) = &mut part.kind {
-                    *id = columns.get(id).copied().unwrap_or(*id);
-                }
-                Ok(true)
-            });
-        }
+        copy.expressions_mut().into_iter().for_each(|expr| expr.renumber_reads(&columns));
         copy
     }
 

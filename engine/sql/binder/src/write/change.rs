@@ -5,7 +5,6 @@ use crate::Binder;
 use crate::query::selection;
 use crate::scope::{Clause, Role};
 use proto::Result;
-use std::convert::Infallible;
 use syntax::ast;
 use tree::{Action, Change, Column, Expr, FromEntry, FromItem, JoinKind, RelationName, Right, Rows, Select, Write};
 
@@ -84,11 +83,10 @@ impl Binder<'_> {
         let (mut columns, last) = (copies(self), conditions.len() - 1);
         let mut from = FromItem::relation(&target.alias, RelationName::Target(target.table), columns.clone());
         for (number, mut condition) in conditions.into_iter().enumerate() {
-            let Ok(()) = condition.rewrite::<Infallible>(&mut |part| {
+            condition.visit_mut(&mut |part| {
                 if let Some(at) = own.iter().position(|column| Some(column.id) == part.as_column()) {
                     *part = columns[at].read();
                 }
-                Ok(true)
             });
             let outputs = columns.iter().map(|column| self.computed(&column.name, column.read())).collect();
             let select =

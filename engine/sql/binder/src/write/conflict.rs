@@ -5,7 +5,6 @@ use crate::folded_names::spelled_as_in;
 use crate::scope::{Clause, NamedColumn, NamedRelation, Namespace};
 use crate::{Binder, errors};
 use proto::{Error, Result, SqlState};
-use std::convert::Infallible;
 use std::rc::Rc;
 use syntax::ast::{self, InferClause};
 use tree::{Column, Comparison, Conflict, ConflictUpdate, Constant, Expr, ExprKind, Right, Stored};
@@ -124,11 +123,10 @@ fn constraint(target: &Target, written: &ast::QualifiedName) -> Result<TableKey>
 fn excluded_names(target: &Target, excluded: &[Column]) -> NamedRelation {
     let moved = |named: &Rc<NamedColumn>| {
         let mut value = named.value.clone();
-        let Ok(()) = value.rewrite::<Infallible>(&mut |part| {
+        value.visit_mut(&mut |part| {
             if let Some(at) = target.bound.columns.iter().position(|column| part.as_column() == Some(column.id)) {
                 *part = excluded[at].read();
             }
-            Ok(true)
         });
         Rc::new(NamedColumn::new(named.name.clone(), value))
     };
