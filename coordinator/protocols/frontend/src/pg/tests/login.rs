@@ -129,17 +129,21 @@ async fn garbage_is_hung_up_on() {
     Raw::trusty(server.addr).await;
 }
 
+async fn assert_refused_as_proof(addr: std::net::SocketAddr, bytes: &[u8]) {
+    let mut raw = Raw::connect(addr).await;
+    raw.send(&startup(V3, b"user\0alice\0")).await;
+    assert_eq!(raw.read().await.unwrap().kind, b'R');
+    raw.send(bytes).await;
+    let messages = raw.until_closed().await;
+    assert_eq!((kinds(&messages).as_str(), messages[0].field(b'C').as_str()), ("E", "08P01"), "{bytes:?}");
+}
+
 /// The length alone is enough to be refused: none of the gigabyte is waited for.
 #[tokio::test]
 async fn an_oversized_message_before_login_is_refused_unread() {
     let server = start().await;
     for length in [0x3fff_ffff_u32, 32 * 1024 + 1, 0xffff_ffff, 3] {
-        let mut raw = Raw::connect(server.addr).await;
-        raw.send(&startup(V3, b"user\0alice\0")).await;
-        assert_eq!(raw.read().await.unwrap().kind, b'R');
-        raw.send(&[&b"p"[..], &length.to_be_bytes()].concat()).await;
-        let messages = raw.until_closed().await;
-        assert_eq!((kinds(&messages).as_str(), messages[0].field(b'C').as_str()), ("E", "08P01"));
+        assert_refused_as_proof(server.addr, &[&b"p"[..], &length.to_be_bytes()].concat()).await;
     }
 }
 
@@ -147,12 +151,7 @@ async fn an_oversized_message_before_login_is_refused_unread() {
 async fn nothing_but_the_proof_is_taken_in_before_login() {
     let server = start().await;
     for kind in *b"QPBdcfSX" {
-        let mut raw = Raw::connect(server.addr).await;
-        raw.send(&startup(V3, b"user\0alice\0")).await;
-        assert_eq!(raw.read().await.unwrap().kind, b'R');
-        raw.send(&message(kind, b"rows 1\0")).await;
-        let messages = raw.until_closed().await;
-        assert_eq!((kinds(&messages).as_str(), messages[0].field(b'C').as_str()), ("E", "08P01"));
+        assert_refused_as_proof(server.addr, &message(kind, b"rows 1\0")).await;
     }
 }
 
@@ -168,12 +167,7 @@ async fn malformed_proofs_are_refused() {
         b"SCRAM-SHA-256\0\0\0\0\x01n,,n=,r=a",
     ];
     for body in bodies {
-        let mut raw = Raw::connect(server.addr).await;
-        raw.send(&startup(V3, b"user\0alice\0")).await;
-        assert_eq!(raw.read().await.unwrap().kind, b'R');
-        raw.send(&message(b'p', body)).await;
-        let messages = raw.until_closed().await;
-        assert_eq!((kinds(&messages).as_str(), messages[0].field(b'C').as_str()), ("E", "08P01"));
+        assert_refused_as_proof(server.addr, &message(b'p', body)).await;
     }
 }
 
