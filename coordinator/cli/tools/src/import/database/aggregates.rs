@@ -10,6 +10,7 @@ use super::steps::Step;
 use super::target::Target;
 use anyhow::{Context, bail};
 use std::collections::HashMap;
+use syntax::literal;
 use tokio_postgres::Row;
 
 /// About so many rows are imported in one transaction.
@@ -239,8 +240,4 @@ impl Aggregate {
 fn described(rows_count: i64, first: &str, last: &str) -> String {
     let rows = if rows_count == 1 { "1 row".to_owned() } else { format!("{rows_count} rows") };
     if first == last { format!("{rows} at {first}") } else { format!("{rows} from {first} to {last}") }
-}
-
-fn literal(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "''"))
 }
