@@ -48,8 +48,8 @@ pub use registry::{Activity, ActivityDetails};
 pub use relations::{constraint_oid, sequence_rows};
 pub use schema::is_system_schema;
 pub use system::{
-    Bytes, DataNodeServer, Database, ListedArgument, ListedFunction, ListedGroup, ListedLock, OpenCursor, Role, Schema,
-    SlowQuery, SystemCatalog, View,
+    Bytes, DataNodeServer, Database, ListedArgument, ListedFunction, ListedLock, OpenCursor, Role, Schema, SlowQuery,
+    SystemCatalog, View,
 };
 pub use table::relation;
 pub use tree::print::quote_ident;

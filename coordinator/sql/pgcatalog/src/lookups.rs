@@ -1,7 +1,6 @@
 //! From a key to the objects whose rows can have it, through the indexes of the catalog. A lookup may find too much, but never
 //! too little.
 
-use crate::privileges::{listed_role, listed_schema};
 use crate::schema::{self, RelationDef};
 use crate::selection::{Found, Selection};
 use crate::system::{SystemCatalog, View};
@@ -287,7 +286,7 @@ impl<'a> Search<'a> {
             Meaning::Role | Meaning::Group => self.role(meaning, state.role(name).ok()),
             Meaning::Schema => {
                 let schema = database.schemas.get(name);
-                self.found.schemas.extend(schema.map(|schema| (name.to_owned(), listed_schema(name, schema))));
+                self.found.schemas.extend(schema.map(|schema| (name.to_owned(), crate::Schema::of(name, schema))));
             }
             Meaning::Object => {
                 self.found.names.insert(name.to_owned());
@@ -419,7 +418,7 @@ impl<'a> Search<'a> {
                 Relation::Sequence(sequence) => found.sequences.push(Arc::clone(sequence)),
             }
         }
-        found.roles = roles.into_values().map(|role| listed_role(state, role)).collect();
+        found.roles = roles.into_values().map(|role| crate::Role::of(state, role)).collect();
         found.roles.sort_by_key(|role| catalog::predefined().any(|other| other.oid == role.oid));
         found
     }

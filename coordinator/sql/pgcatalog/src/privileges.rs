@@ -243,7 +243,7 @@ pub fn default_acls(database: &Database) -> Vec<(String, Option<String>, char, V
 }
 
 /// Who may do what, as `nspacl` and `datacl` show it.
-fn rights_acl(owner: &str, rights: &Rights, letters: &[(Right, char)]) -> Vec<String> {
+pub(crate) fn rights_acl(owner: &str, rights: &Rights, letters: &[(Right, char)]) -> Vec<String> {
     let granted = rights.iter().filter_map(|(grantee, right)| {
         let (_, letter) = letters.iter().find(|(known, _)| known == right)?;
         Some((grantee, *letter))
@@ -274,51 +274,5 @@ fn letter(privilege: Privilege) -> char {
         Privilege::Trigger => 't',
         Privilege::Usage => 'U',
         Privilege::Execute => 'X',
-    }
-}
-
-pub fn listed_database(database: &Database) -> crate::Database {
-    let usual = catalog::everybody([Right::Connect, Right::Temporary]);
-    let letters = [(Right::Create, 'C'), (Right::Temporary, 'T'), (Right::Connect, 'c')];
-    let rights = database.rights.as_ref().filter(|rights| **rights != usual);
-    let acl = rights.map(|rights| rights_acl(&database.owner, rights, &letters));
-    let settings = database.settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
-    crate::Database { oid: database.oid, name: database.name.clone(), owner: database.owner.clone(), settings, acl }
-}
-
-pub fn listed_schema(name: &str, schema: &catalog::Schema) -> crate::Schema {
-    let for_all = [(&Grantee::Public, 'U'), (&Grantee::Public, 'C')];
-    let acl = match &schema.rights {
-        None => (name == "public").then(|| listed(&schema.owner, "UC", for_all.into_iter())),
-        Some(rights) if rights.is_empty() => None,
-        Some(rights) => Some(rights_acl(&schema.owner, rights, &[(Right::Usage, 'U'), (Right::Create, 'C')])),
-    };
-    crate::Schema { oid: schema.oid, name: name.to_owned(), owner: schema.owner.clone(), acl }
-}
-
-pub fn listed_role(catalog: &CatalogState, role: &catalog::Role) -> crate::Role {
-    crate::Role {
-        oid: role.oid,
-        name: role.name.clone(),
-        superuser: role.superuser,
-        inherit: role.inherit,
-        create_role: role.create_role,
-        create_db: role.create_db,
-        login: role.login,
-        connection_limit: role.connection_limit,
-        valid_until_us: role.valid_until_us,
-        settings: {
-            let of_databases =
-                catalog.databases().filter_map(|of| Some((of.oid, role.database_settings.get(&of.name)?)));
-            let all =
-                [(0, &role.settings)].into_iter().chain(of_databases).filter(|(_, settings)| !settings.is_empty());
-            all.map(|(oid, settings)| (oid, settings.iter().map(|(name, value)| format!("{name}={value}")).collect()))
-                .collect()
-        },
-        member_of: role.member_of.iter().cloned().collect(),
-        admin_of: role.admin_of.iter().cloned().collect(),
-        // The first role owns what a fresh cluster has, and may do everything.
-        bypass_rls: role.bypass_rls || role.oid == 10,
-        replication: role.replication || role.oid == 10,
     }
 }

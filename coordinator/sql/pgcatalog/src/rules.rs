@@ -75,7 +75,7 @@ fn rows(
 ) -> Vec<Row> {
     let mut rows = Vec::new();
     let Some(state) = catalog.state() else { return Vec::new() };
-    for listed in crate::system::ListedGroup::visible(state, &catalog.current_database(), &catalog.current_user()) {
+    for listed in ListedGroup::visible(state, &catalog.current_database(), &catalog.current_user()) {
         let (job, every) = (&listed.job, listed.job.schedule_interval);
         let Some(RuleGroup { file, position, name, is_sql, owner, query_offset_ms, limit, rules, .. }) = job.rules()
         else {

@@ -1,8 +1,10 @@
 //! What the catalogs are made from: the objects that exist, and the session that asks. It is synchronous, and blocks where it
 //! has to ask the data nodes or the leader.
 
-use crate::privileges;
-use catalog::{CatalogState, DomainDef, FunctionDef, Job, SequenceDef, SequencePosition, Tag, TypeDef, ViewDef};
+use crate::privileges::{self, listed, rights_acl};
+use catalog::{
+    CatalogState, DomainDef, FunctionDef, Grantee, Job, Right, SequenceDef, SequencePosition, Tag, TypeDef, ViewDef,
+};
 use cluster::admin::ListedReplica;
 use cluster::locks::Wanted;
 use cluster::slots::ListedSlot;
@@ -25,6 +27,18 @@ pub struct Schema {
     pub name: String,
     pub owner: String,
     pub acl: Option<Vec<String>>,
+}
+
+impl Schema {
+    pub fn of(name: &str, schema: &catalog::Schema) -> Schema {
+        let for_all = [(&Grantee::Public, 'U'), (&Grantee::Public, 'C')];
+        let acl = match &schema.rights {
+            None => (name == "public").then(|| listed(&schema.owner, "UC", for_all.into_iter())),
+            Some(rights) if rights.is_empty() => None,
+            Some(rights) => Some(rights_acl(&schema.owner, rights, &[(Right::Usage, 'U'), (Right::Create, 'C')])),
+        };
+        Schema { oid: schema.oid, name: name.to_owned(), owner: schema.owner.clone(), acl }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -90,6 +104,37 @@ pub struct Role {
     pub settings: Vec<(u32, Vec<String>)>,
 }
 
+impl Role {
+    pub fn of(catalog: &CatalogState, role: &catalog::Role) -> Role {
+        Role {
+            oid: role.oid,
+            name: role.name.clone(),
+            superuser: role.superuser,
+            inherit: role.inherit,
+            create_role: role.create_role,
+            create_db: role.create_db,
+            login: role.login,
+            connection_limit: role.connection_limit,
+            valid_until_us: role.valid_until_us,
+            settings: {
+                let of_databases =
+                    catalog.databases().filter_map(|of| Some((of.oid, role.database_settings.get(&of.name)?)));
+                let all =
+                    [(0, &role.settings)].into_iter().chain(of_databases).filter(|(_, settings)| !settings.is_empty());
+                all.map(|(oid, settings)| {
+                    (oid, settings.iter().map(|(name, value)| format!("{name}={value}")).collect())
+                })
+                .collect()
+            },
+            member_of: role.member_of.iter().cloned().collect(),
+            admin_of: role.admin_of.iter().cloned().collect(),
+            // The first role owns what a fresh cluster has, and may do everything.
+            bypass_rls: role.bypass_rls || role.oid == 10,
+            replication: role.replication || role.oid == 10,
+        }
+    }
+}
+
 #[derive(Debug, Clone, PartialEq)]
 pub struct Database {
     pub oid: u32,
@@ -98,6 +143,17 @@ pub struct Database {
     /// Each as `name=value`.
     pub settings: Vec<String>,
     pub acl: Option<Vec<String>>,
+}
+
+impl Database {
+    pub fn of(database: &catalog::Database) -> Database {
+        let usual = catalog::everybody([Right::Connect, Right::Temporary]);
+        let letters = [(Right::Create, 'C'), (Right::Temporary, 'T'), (Right::Connect, 'c')];
+        let rights = database.rights.as_ref().filter(|rights| **rights != usual);
+        let acl = rights.map(|rights| rights_acl(&database.owner, rights, &letters));
+        let settings = database.settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        Database { oid: database.oid, name: database.name.clone(), owner: database.owner.clone(), settings, acl }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -290,7 +290,7 @@ fn prepared_statements(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let rows = all.into_iter().map(|(name, prepared)| {
         fill.row([
             ("name", Value::text(name)),
-            ("statement", Value::text(prepared.statement.text.clone())),
+            ("statement", Value::text(&prepared.statement.text)),
             ("prepare_time", Value::Timestamp(prepared.made_us)),
             ("parameter_types", Value::array(prepared.parameter_oids().iter().map(|oid| int(*oid)))),
             ("from_sql", Value::Bool(is_prepare(&prepared.statement.text))),

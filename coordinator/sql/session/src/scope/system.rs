@@ -166,7 +166,7 @@ impl SystemCatalog for System {
 
     fn schemas(&self) -> Vec<Schema> {
         let schemas = self.catalog.database(&self.database).into_iter().flat_map(|database| database.schemas.iter());
-        schemas.map(|(name, schema)| privileges::listed_schema(name, schema)).collect()
+        schemas.map(|(name, schema)| Schema::of(name, schema)).collect()
     }
 
     fn schema_oid(&self, name: &str) -> Option<u32> {
@@ -179,7 +179,7 @@ impl SystemCatalog for System {
 
     fn roles(&self) -> Vec<Role> {
         let roles = self.catalog.roles().chain(catalog::predefined());
-        counted(roles.map(|role| privileges::listed_role(&self.catalog, role)))
+        counted(roles.map(|role| Role::of(&self.catalog, role)))
     }
 
     fn role_oid(&self, name: &str) -> Option<u32> {
@@ -191,7 +191,7 @@ impl SystemCatalog for System {
     }
 
     fn databases(&self) -> Vec<Database> {
-        self.catalog.databases().map(|database| privileges::listed_database(database)).collect()
+        self.catalog.databases().map(|database| Database::of(database)).collect()
     }
 
     fn data_nodes(&self) -> Vec<DataNodeServer> {
