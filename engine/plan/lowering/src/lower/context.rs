@@ -2,13 +2,14 @@
 
 use super::relations::Relations;
 use super::value::Value;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{DFSchema, ExprSchema, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use functions::raise;
 use proto::Error;
 use proto::budget::allowance;
+use semantics::plans::replace_columns;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -115,14 +116,11 @@ impl Context<'_> {
         let found = self.around.contexts().find_map(|outer| Some((outer, outer.columns.get(&id)?)));
         let (outer, expr) = found.ok_or_else(|| raise(Error::internal(format!("column {} is out of reach", id.0))))?;
         outer.is_read_inside.set(true);
-        let reference = expr.clone().transform_up(|part| match part {
-            Expr::Column(column) => {
-                let field = Arc::clone(outer.schema.field_from_column(&column)?);
-                Ok(Transformed::yes(Expr::OuterReferenceColumn(field, column)))
-            }
-            part => Ok(Transformed::no(part)),
+        let reference = replace_columns(expr.clone(), |column| {
+            let field = Arc::clone(outer.schema.field_from_column(column)?);
+            Ok(Expr::OuterReferenceColumn(field, column.clone()))
         });
-        Value::new(reference.data()?, self.schema)
+        Value::new(reference?, self.schema)
     }
 
     /// The partials of a continuous aggregate store a `bpchar` as a text without trailing blanks, also within an array.

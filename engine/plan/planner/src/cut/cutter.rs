@@ -19,7 +19,7 @@ use crate::exchange::shuffle::{ExchangeInput, Publication};
 use crate::exchange::subquery_results;
 use bytes::Bytes;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::config::{ConfigOptions, OptimizerOptions};
 use datafusion::physical_expr::expressions::col;
 use datafusion::physical_optimizer::sanity_checker::check_plan_tree_sanity;
@@ -39,8 +39,8 @@ use optimizer::join::Join;
 use optimizer::rewrites::order::add_missing_sorts::add_missing_sorts;
 use proto::{NodeName, ReplicaId, ScanChunks, Shortcut};
 use samples::{KEY, Mode, SeriesExec};
-use semantics::plans::Plan;
 use semantics::plans::in_order::without_in_order;
+use semantics::plans::{Plan, replace_up};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -127,14 +127,10 @@ impl<'a> Cutter<'a> {
         if self.filters.is_empty() {
             return Ok(plan);
         }
-        let told = plan.transform_up(|node| {
+        replace_up(plan, |node| {
             let told = node.downcast_ref::<RemoteExec>().and_then(|remote| remote.with_filters(&self.filters));
-            Ok(match told {
-                Some(remote) => Transformed::yes(Arc::new(remote) as Plan),
-                None => Transformed::no(node),
-            })
-        });
-        Ok(told?.data)
+            Ok(told.map(|remote| Arc::new(remote) as Plan))
+        })
     }
 
     pub fn place(&mut self, plan: Plan) -> Result<Piece> {

@@ -31,7 +31,7 @@ use exec::operators::ColumnBounds;
 use optimizer::cost::build_weight;
 use optimizer::join::{Join, Side};
 use proto::Shortcut;
-use semantics::plans::Plan;
+use semantics::plans::{Plan, replace_input};
 use std::sync::Arc;
 
 /// How many times too high an estimate is expected to be at most.
@@ -99,7 +99,7 @@ impl Input {
 
     pub fn joined(&self, below: Plan) -> Result<Plan> {
         match &self.exchange {
-            Some(exchange) => replace_children_if_necessary(Arc::clone(exchange), vec![below]),
+            Some(exchange) => replace_input(exchange, below),
             None => Ok(below),
         }
     }
@@ -195,7 +195,7 @@ impl Cutter<'_> {
                     let remote = self.gather(piece.plan, shards, true, why)?;
                     self.redistributed(remote, Distribution::SinglePartition)?
                 }
-                (.., Some(merge)) => replace_children_if_necessary(Arc::clone(merge), vec![piece.plan])?,
+                (.., Some(merge)) => replace_input(merge, piece.plan)?,
                 (.., None) => piece.plan,
             });
         }

@@ -10,7 +10,6 @@ use crate::context::Scope;
 use crate::exchange::build_side::{CollectedExec, Seen};
 use crate::exchange::estimate::estimate;
 use crate::exchange::remote::RemoteExec;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{DataFusionError, Result};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
@@ -28,7 +27,7 @@ use futures::{TryStreamExt, stream};
 use parking_lot::Mutex;
 use semantics::plans::class::{Classified, Property};
 use semantics::plans::in_order::without_in_order;
-use semantics::plans::{Plan, any_physical_expr};
+use semantics::plans::{Plan, any_physical_expr, replace_input, replace_operators};
 use semantics::{classify, display_by_name, operator_methods};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -95,7 +94,7 @@ impl Term {
         let mut plan = work_table;
         for (node, at) in self.path.iter().rev() {
             let Some(join) = JoinDef::of(node.as_ref()) else {
-                plan = narrow(replace_children_if_necessary(Arc::clone(node), vec![plan])?)?;
+                plan = narrow(replace_input(node, plan)?)?;
                 continue;
             };
             let side = reset_plan_states(Arc::clone(node.children()[1 - at]))?;
@@ -140,14 +139,8 @@ impl ExecutionPlan for KeptSidesExec {
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let [first, next] = [0, 1].map(|at| Arc::clone(self.union.children()[at]));
         let (feed, properties) = (Feed::like(&self.term.work_table), Arc::clone(next.properties()));
-        let plan = next.transform_up(|node| {
-            Ok(if node.is::<WorkTableExec>() {
-                Transformed::yes(Arc::clone(&feed) as Plan)
-            } else {
-                Transformed::no(node)
-            })
-        });
-        let state = Mutex::new((plan.data()?, Phase::Calling { spent: 0.0 }));
+        let plan = replace_operators(next, |_: &WorkTableExec| Ok(Arc::clone(&feed) as Plan))?;
+        let state = Mutex::new((plan, Phase::Calling { spent: 0.0 }));
         let steps = Arc::new(Steps { term: Arc::clone(&self.term), feed, state });
         let next = Arc::new(StepExec { work_table: Arc::clone(&self.term.work_table), steps, properties });
         let rows =

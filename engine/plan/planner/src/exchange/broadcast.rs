@@ -4,13 +4,12 @@
 use arrow::array::RecordBatch;
 use datafusion::catalog::memory::MemorySourceConfig;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::execution::TaskContext;
 use datafusion::physical_plan::{ExecutionPlan, PlanProperties, SendableRecordBatchStream};
 use exec::fragment::estimate::Estimate;
 use functions::error::raise;
 use proto::Error;
-use semantics::plans::{Plan, unordered};
+use semantics::plans::{Plan, replace_operators, unordered};
 use semantics::{classify, display_by_name, operator_methods};
 use std::sync::Arc;
 
@@ -32,11 +31,7 @@ impl SentRows {
 
     /// `plan` with `leaf` in the places of its sent rows.
     pub fn replaced(plan: Plan, leaf: impl Fn(&SentRows) -> Result<Plan>) -> Result<Plan> {
-        let replaced = plan.transform_up(|node| match node.downcast_ref::<SentRows>() {
-            Some(sent) => Ok(Transformed::yes(leaf(sent)?)),
-            None => Ok(Transformed::no(node)),
-        });
-        Ok(replaced?.data)
+        replace_operators(plan, leaf)
     }
 
     /// The leaf that holds the rows themselves; its encoding is DataFusion's.

@@ -3,9 +3,9 @@
 //! The operator of `InOrder` only asks for its input in one stream and in that order, which also has data nodes hand out
 //! rows instead of what is made of them. [`without_in_order`] takes it out of a plan that was cut.
 
-use crate::plans::Plan;
+use crate::plans::{Plan, replace_operators};
 use crate::{classify, display_by_name, node_methods, operator_methods};
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DFSchemaRef, Result};
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalNode, UserDefinedLogicalNodeCore};
@@ -74,11 +74,7 @@ pub fn physical(node: &dyn UserDefinedLogicalNode, inputs: &[Plan]) -> Option<Pl
 
 /// A finished plan without the operators that kept its sorts.
 pub fn without_in_order(plan: Plan) -> Result<Plan> {
-    plan.transform_up(|node| match node.downcast_ref::<InOrderExec>() {
-        Some(kept) => Ok(Transformed::yes(Arc::clone(&kept.input))),
-        None => Ok(Transformed::no(node)),
-    })
-    .data()
+    replace_operators(plan, |kept: &InOrderExec| Ok(Arc::clone(&kept.input)))
 }
 
 #[derive(Debug)]

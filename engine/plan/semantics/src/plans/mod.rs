@@ -6,8 +6,14 @@ pub mod class;
 pub mod effects;
 pub mod in_order;
 mod methods;
+mod replace;
 pub mod shared_rows;
 pub mod size;
+
+pub use replace::{
+    over_single_column, replace_columns, replace_input, replace_nodes, replace_operators, replace_physical_columns,
+    replace_up,
+};
 
 use arrow::datatypes::SchemaRef;
 use datafusion::common::Result;

@@ -1,9 +1,9 @@
 //! Rows that are computed once, when the first reader asks, and kept for all readers.
 
 use super::effects::all_nodes;
+use crate::plans::replace_up;
 use crate::security::fenced;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::logical_expr::logical_plan::{
     MaterializedCte, MaterializedCteId, MaterializedCtePlan, MaterializedCteScan,
@@ -43,11 +43,7 @@ impl SharedRows {
         if !is_read_once {
             return self.around(readers);
         }
-        let streamed = readers.transform_up(|node| match is_scan_of(&node, self.id) {
-            true => Ok(Transformed::yes(fenced(LogicalPlan::clone(&self.rows)))),
-            false => Ok(Transformed::no(node)),
-        });
-        streamed.data()
+        replace_up(readers, |node| Ok(is_scan_of(node, self.id).then(|| fenced(LogicalPlan::clone(&self.rows)))))
     }
 }
 

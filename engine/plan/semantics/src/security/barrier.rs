@@ -5,10 +5,9 @@
 //!
 //! It stands in the logical and in the physical plan while they are optimized, and never runs.
 
-use crate::plans::Plan;
 use crate::plans::effects::plan_may;
+use crate::plans::{Plan, replace_operators};
 use crate::{classify, display_by_name, node_methods, operator_methods};
-use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchemaRef, Result};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalNode, UserDefinedLogicalNodeCore};
@@ -87,11 +86,7 @@ pub fn physical(node: &dyn UserDefinedLogicalNode, inputs: &[Plan]) -> Option<Pl
 
 /// Of a plan that is optimized.
 pub fn without_barriers(plan: Plan) -> Result<Plan> {
-    let bare = plan.transform_up(|node| match node.downcast_ref::<BarrierExec>() {
-        Some(BarrierExec(input)) => Ok(Transformed::yes(Arc::clone(input))),
-        None => Ok(Transformed::no(node)),
-    });
-    Ok(bare?.data)
+    replace_operators(plan, |barrier: &BarrierExec| Ok(Arc::clone(&barrier.0)))
 }
 
 #[derive(Debug)]

@@ -6,14 +6,13 @@
 use crate::fragment::shards::Shards;
 use arrow::datatypes::SchemaRef;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::execution::TaskContext;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
 };
 use functions::error::raise;
 use proto::Error;
-use semantics::plans::Plan;
+use semantics::plans::{Plan, replace_operators};
 use semantics::{classify, operator_methods};
 use std::any::Any;
 use std::fmt;
@@ -55,11 +54,7 @@ impl ShuffledRows {
 
     /// `plan` with `leaf` in the places of its shuffled rows.
     pub fn replaced(plan: Plan, leaf: impl Fn(&ShuffledRows) -> Result<Plan>) -> Result<Plan> {
-        let replaced = plan.transform_up(|node| match node.downcast_ref::<ShuffledRows>() {
-            Some(rows) => Ok(Transformed::yes(leaf(rows)?)),
-            None => Ok(Transformed::no(node)),
-        });
-        Ok(replaced?.data)
+        replace_operators(plan, leaf)
     }
 }
 

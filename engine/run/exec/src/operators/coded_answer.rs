@@ -10,13 +10,13 @@ use arrow::datatypes::UInt32Type;
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::physical_expr::expressions::Column;
+use datafusion::physical_plan::SendableRecordBatchStream;
 use datafusion::physical_plan::projection::ProjectionExec;
-use datafusion::physical_plan::{SendableRecordBatchStream, replace_children_if_necessary};
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use proto::footprint::array_bytes;
-use semantics::plans::Plan;
 use semantics::plans::class::{Classified, Property};
+use semantics::plans::{Plan, replace_input};
 use std::sync::Arc;
 
 /// Small batches are gathered until they have so many rows, or are so many. Each may keep whole pages in memory.
@@ -31,7 +31,7 @@ type Coded = DictionaryArray<UInt32Type>;
 pub(super) fn coded_plan(plan: &Plan) -> Result<Option<Plan>> {
     if plan.has(Property::Forwards) && plan.has(Property::KeepsOrder) {
         let input = coded_plan(plan.children()[0])?;
-        return input.map(|input| replace_children_if_necessary(Arc::clone(plan), vec![input])).transpose();
+        return input.map(|input| replace_input(plan, input)).transpose();
     }
     let computes = |projection: &ProjectionExec| projection.expr().iter().any(|column| !column.expr.is::<Column>());
     if plan.exists(|node| Ok(node.downcast_ref::<ProjectionExec>().is_some_and(computes)))? {

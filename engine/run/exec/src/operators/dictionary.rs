@@ -27,7 +27,7 @@ use kernels::Kernels;
 use lowering::routine::RoutineFunction;
 use parking_lot::Mutex;
 use proto::scan::verdicts::Verdicts;
-use semantics::plans::Plan;
+use semantics::plans::{Plan, over_single_column};
 use std::collections::{HashMap, VecDeque};
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -178,11 +178,7 @@ impl OfEntries {
         as_codes: bool,
     ) -> Result<OfEntries> {
         let alone = Arc::new(Schema::new(vec![field.with_nullable(true)]));
-        let expr = Arc::clone(expr).transform_down(|part| match part.downcast_ref::<Column>() {
-            Some(column) => Ok(Transformed::yes(Arc::new(Column::new(column.name(), 0)) as Arc<dyn PhysicalExpr>)),
-            None => Ok(Transformed::no(part)),
-        });
-        let expr = vectorized(&expr.data()?);
+        let expr = vectorized(&over_single_column(expr)?);
         let as_codes = as_codes && expr.data_type(&alone)? == DataType::Utf8;
         let verdicts = (expr.data_type(&alone)? == DataType::Boolean).then(Mutex::default);
         let calls_routine = expr.exists(|part| {

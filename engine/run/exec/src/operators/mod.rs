@@ -67,8 +67,8 @@ use projection::Projection;
 use proto::{Shortcut, Shortcuts};
 use resources::cooperative::interruptible;
 use samples::SeriesExec;
-use semantics::plans::Plan;
 use semantics::plans::class::{Classified, Property};
+use semantics::plans::{Plan, replace_input, replace_up};
 use sort::in_memory::Sort;
 use std::sync::Arc;
 use window::functions::WindowFunctions;
@@ -174,10 +174,7 @@ pub fn runnable(plan: Plan, shortcuts: Shortcuts) -> Result<Plan> {
         };
         Ok(own.map_or(Transformed::no(node), Transformed::yes))
     });
-    let guarded = spilling
-        .data()?
-        .transform_up(|node| Ok(repeats::guarded(&node)?.map_or(Transformed::no(node), Transformed::yes)));
-    guarded.data()
+    replace_up(spilling.data()?, repeats::guarded)
 }
 
 /// Ours in the place of an aggregate, a sort or a window.
@@ -192,11 +189,11 @@ fn substitute(node: &Plan, shortcuts: Shortcuts) -> Result<Option<Plan>> {
             }
             own => own,
         };
-        let own = own.map_or_else(|| replace_children_if_necessary(Arc::clone(node), vec![input]), Ok)?;
+        let own = own.map_or_else(|| replace_input(node, input), Ok)?;
         return Ok(Some(if let Some(bound) = bound { bound.below(own)? } else { own }));
     }
     if node.is::<SeriesExec>() {
-        return coded(input)?.map(|input| replace_children_if_necessary(Arc::clone(node), vec![input])).transpose();
+        return coded(input)?.map(|input| replace_input(node, input)).transpose();
     }
     if let Some(sort) = node.downcast_ref::<SortExec>() {
         let own = shortcuts.try_attempt(Shortcut::OwnSorts, || Sort::of(sort))?;
@@ -240,9 +237,7 @@ fn streaming(plan: &Plan) -> Result<Plan> {
         return Ok(Arc::new(sieve.over(streaming(sieve.input())?).streaming()));
     }
     match plan.children()[..] {
-        [input] if plan.is::<ProjectionExec>() => {
-            replace_children_if_necessary(Arc::clone(plan), vec![streaming(input)?])
-        }
+        [input] if plan.is::<ProjectionExec>() => replace_input(plan, streaming(input)?),
         _ => Ok(Arc::clone(plan)),
     }
 }

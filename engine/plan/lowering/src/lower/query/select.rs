@@ -7,8 +7,9 @@ use crate::lower::names::{Names, named};
 use crate::lower::nodes;
 use crate::lower::value::Value;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::{Distinct, DistinctOn, Expr, LogicalPlan, LogicalPlanBuilder, SortExpr};
+use semantics::plans::replace_columns;
 use std::collections::HashSet;
 use std::sync::Arc;
 use tree::{ColumnRef, Computed, ExprKind, Volatility};
@@ -169,11 +170,7 @@ fn first_rows(
     };
     for ((expr, name), output) in outputs.into_iter().zip(&select.outputs) {
         let result = if is_deferred(&output.value) && expr.any_column_refs() && !expr.contains_outer() {
-            let over_kept = expr.transform_up(|part| match part {
-                Expr::Column(_) => Ok(Transformed::yes(keep(part))),
-                _ => Ok(Transformed::no(part)),
-            });
-            over_kept?.data
+            replace_columns(expr, |column| Ok(keep(Expr::Column(column.clone()))))?
         } else {
             keep(expr)
         };

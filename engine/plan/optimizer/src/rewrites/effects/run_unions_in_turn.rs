@@ -6,7 +6,7 @@
 //! It is valid when no operator relies yet on the streams of the union or on their order.
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::config::ConfigOptions;
 use datafusion::execution::TaskContext;
 use datafusion::physical_expr::EquivalenceProperties;
@@ -19,16 +19,12 @@ use datafusion::physical_plan::{
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use semantics::host::Effects;
-use semantics::plans::Plan;
+use semantics::plans::{Plan, replace_up};
 use semantics::{classify, display_by_name, operator_methods};
 use std::sync::Arc;
 
 pub fn run_unions_in_turn(plan: Plan, _: &ConfigOptions) -> Result<Plan> {
-    let rewritten = plan.transform_up(|node| match node.is::<UnionExec>() && needs_order(&node)? {
-        true => Ok(Transformed::yes(in_turn(node))),
-        false => Ok(Transformed::no(node)),
-    });
-    rewritten.data()
+    replace_up(plan, |node| Ok((node.is::<UnionExec>() && needs_order(node)?).then(|| in_turn(Arc::clone(node)))))
 }
 
 fn needs_order(union: &Plan) -> Result<bool> {

@@ -6,7 +6,7 @@
 //! It is valid when the call has only a constant width and a time, and is compared with a constant. It is no shortcut, because gap filling
 //! also takes its range from these conditions.
 
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::utils::split_conjunction;
@@ -14,6 +14,7 @@ use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
 use functions::casts::cast::{TIME_CASTS, convert_scalar};
 use functions::scalar::{session_now, session_zone};
 use functions::time::bucket_ranges::{implied_range, plain_call};
+use semantics::plans::replace_up;
 use types::Zone;
 
 pub fn add_bucket_ranges(plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
@@ -44,17 +45,16 @@ fn implied(condition: &Expr, zone: Zone, now_us: i64) -> Option<Expr> {
 
 /// The value of a parameter is a literal that may still be under a cast.
 fn with_casts_done(expr: &Expr, zone: Zone, now_us: i64) -> Result<Expr> {
-    let done = expr.clone().transform_up(|part| {
-        let operand = match &part {
+    replace_up(expr.clone(), |part| {
+        let operand = match part {
             Expr::Cast(cast) => cast.expr.as_literal(),
             Expr::ScalarFunction(call) if TIME_CASTS.contains(&call.name()) || call.name() == "cast_interval" => {
                 call.args[0].as_literal()
             }
             _ => None,
         };
-        let Some(operand) = operand else { return Ok(Transformed::no(part)) };
+        let Some(operand) = operand else { return Ok(None) };
         let value = convert_scalar(operand, &part.get_type(&DFSchema::empty())?, zone, now_us)?;
-        Ok(Transformed::yes(Expr::Literal(value, None)))
-    });
-    Ok(done?.data)
+        Ok(Some(Expr::Literal(value, None)))
+    })
 }

@@ -11,7 +11,6 @@
 
 use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::physical_expr::expressions::{Column, Literal};
 use datafusion::physical_expr::{LexOrdering, PhysicalExpr, PhysicalSortExpr, ScalarFunctionExpr};
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateInputMode};
@@ -22,12 +21,12 @@ use datafusion::physical_plan::limit::LocalLimitExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::sorts::sort_preserving_merge::SortPreservingMergeExec;
-use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, replace_children_if_necessary};
+use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
 use exec::fragment::scan::{ChunkScan, FirstBuckets};
 use functions::effects::{Rewrite, may_physical};
 use functions::time::bucket_ranges::Buckets;
-use semantics::plans::Plan;
 use semantics::plans::class::{Classified, Property};
+use semantics::plans::{Plan, replace_input, replace_physical_columns, replace_up};
 use std::sync::Arc;
 
 type Expr = Arc<dyn PhysicalExpr>;
@@ -38,24 +37,23 @@ const BUCKETS_MAX: usize = 100_000;
 const KEYS_MAX: usize = 4096;
 
 pub fn limit_buckets(plan: Plan) -> Result<Plan> {
-    plan.transform_up(|node| {
+    replace_up(plan, |node| {
         let marked = node.downcast_ref::<SortExec>().and_then(|sort| sorted(sort, sort.expr(), sort.input()));
-        Ok(marked.or_else(|| limited(&node)).map_or(Transformed::no(node), Transformed::yes))
+        Ok(marked.or_else(|| limited(node)))
     })
-    .data()
 }
 
 fn limited(limit: &Plan) -> Option<Plan> {
     let skipped =
         limit.downcast_ref().map(GlobalLimitExec::skip).or(limit.is::<CoalescePartitionsExec>().then_some(0))?;
     let below = in_some_order(limit.children()[0], limit.fetch()?.checked_add(skipped)?)?;
-    replace_children_if_necessary(Arc::clone(limit), vec![below]).ok()
+    replace_input(limit, below).ok()
 }
 
 /// Any `count` of the groups that `plan` gives.
 fn in_some_order(plan: &Plan, count: usize) -> Option<Plan> {
     if plan.is::<ProjectionExec>() || (plan.is::<LocalLimitExec>() && plan.fetch() == Some(count)) {
-        return replace_children_if_necessary(Arc::clone(plan), vec![in_some_order(plan.children()[0], count)?]).ok();
+        return replace_input(plan, in_some_order(plan.children()[0], count)?).ok();
     }
     let aggregate = plan.downcast_ref::<AggregateExec>().filter(|_| plan.output_ordering().is_none())?;
     aggregate.output_group_expr().into_iter().find_map(|key| {
@@ -71,14 +69,12 @@ fn sorted(sort: &SortExec, keys: &LexOrdering, plan: &Plan) -> Option<Plan> {
     let count = sort.fetch().filter(|count| (1..=BUCKETS_MAX).contains(count))?;
     if let Some(projection) = plan.downcast_ref::<ProjectionExec>() {
         let inlined = keys.iter().map(|key| {
-            let expr = Arc::clone(&key.expr).transform_up(|part| match part.downcast_ref::<Column>() {
-                Some(column) => Ok(Transformed::yes(Arc::clone(&projection.expr()[column.index()].expr))),
-                None => Ok(Transformed::no(part)),
-            });
-            Some(PhysicalSortExpr::new(expr.ok()?.data, key.options))
+            let expr =
+                replace_physical_columns(&key.expr, |column| Ok(Arc::clone(&projection.expr()[column.index()].expr)));
+            Some(PhysicalSortExpr::new(expr.ok()?, key.options))
         });
         let below = sorted(sort, &LexOrdering::new(inlined.collect::<Option<Vec<_>>>()?)?, projection.input())?;
-        return replace_children_if_necessary(Arc::clone(plan), vec![below]).ok();
+        return replace_input(plan, below).ok();
     }
     let (first, options) = (keys.first().expr.downcast_ref::<Column>()?, keys.first().options);
     keys.iter().all(|key| may_physical(Rewrite::Move, &key.expr, &plan.schema())).then_some(())?;
@@ -108,7 +104,7 @@ fn groups(plan: &Plan, wanted: FirstBuckets) -> Option<Plan> {
     } else {
         (plan.has(Property::Forwards) && plan.fetch().is_none()).then(|| groups(input, wanted))??
     };
-    replace_children_if_necessary(Arc::clone(plan), vec![below]).ok()
+    replace_input(plan, below).ok()
 }
 
 /// The same for the aggregation's input.
@@ -131,7 +127,7 @@ fn rows(plan: &Plan, wanted: FirstBuckets) -> Option<Plan> {
         Some(Some(columns)) => FirstBuckets { time: *columns.get(wanted.time)?, ..wanted },
         None => through(&plan.downcast_ref::<ProjectionExec>()?.expr().get(wanted.time)?.expr, wanted)?,
     };
-    replace_children_if_necessary(Arc::clone(plan), vec![rows(plan.children()[0], wanted)?]).ok()
+    replace_input(plan, rows(plan.children()[0], wanted)?).ok()
 }
 
 /// What is wanted of the column that `expr` is, or is the bucket of.

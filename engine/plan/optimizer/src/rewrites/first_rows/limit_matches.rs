@@ -13,15 +13,15 @@ use datafusion::physical_expr::expressions::{Column, lit};
 use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr, ScalarFunctionExpr, conjunction};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
+use datafusion::physical_plan::ExecutionPlanProperties;
 use datafusion::physical_plan::joins::utils::JoinFilter;
 use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec, NestedLoopJoinExecBuilder};
 use datafusion::physical_plan::projection::ProjectionExec;
-use datafusion::physical_plan::{ExecutionPlanProperties, replace_children_if_necessary};
 use exec::fragment::shards::column;
 use functions::internal::first_of_group::NEAREST_MATCHES;
 use functions::keys::canonical::original;
 use semantics::plans::class::{Classified, Property};
-use semantics::plans::{Plan, any_physical_expr};
+use semantics::plans::{Plan, any_physical_expr, replace_input};
 use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 
@@ -61,7 +61,7 @@ pub(crate) fn limit_matches(
         None if only_moves_rows(plan) => limit_matches(plan.children()[0], group, key, limit, config)?,
         None => return Ok(Arc::clone(plan)),
     };
-    replace_children_if_necessary(Arc::clone(plan), vec![input])
+    replace_input(plan, input)
 }
 
 pub(super) fn only_moves_rows(plan: &Plan) -> bool {

@@ -12,7 +12,7 @@ use super::limit_matches::{limit_matches, only_moves_rows};
 use aggregates::Kind;
 use arrow::datatypes::DataType;
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{BinaryExpr, CastExpr, Column, lit};
@@ -23,11 +23,10 @@ use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::recursive_query::RecursiveQueryExec;
-use datafusion::physical_plan::replace_children_if_necessary;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowUDFExpr};
 use exec::parameter::is_constant;
 use functions::internal::first_of_group::FIRST_OF_GROUP;
-use semantics::plans::Plan;
+use semantics::plans::{Plan, replace_input, replace_up};
 use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 
@@ -36,16 +35,15 @@ pub fn limit_ranks(plan: Plan, config: &Arc<ConfigOptions>) -> Result<Plan> {
     if plan.exists(|node| Ok(node.is::<RecursiveQueryExec>()))? {
         return Ok(plan);
     }
-    plan.transform_up(|node| {
-        let Some(filter) = node.downcast_ref::<FilterExec>() else { return Ok(Transformed::no(node)) };
+    replace_up(plan, |node| {
+        let Some(filter) = node.downcast_ref::<FilterExec>() else { return Ok(None) };
         for part in split_conjunction(filter.predicate()) {
             if let Some(input) = limit(part).map(|limit| below(filter.input(), &limit, config)).transpose()?.flatten() {
-                return Ok(Transformed::yes(replace_children_if_necessary(node, vec![input])?));
+                return replace_input(node, input).map(Some);
             }
         }
-        Ok(Transformed::no(node))
+        Ok(None)
     })
-    .data()
 }
 
 /// What is asked of a rank: `column relation value`.
@@ -85,7 +83,7 @@ fn below(plan: &Plan, limit: &Limit, config: &Arc<ConfigOptions>) -> Result<Opti
         let Some(column) = column else { return Ok(None) };
         let limit = Limit { column, value: Arc::clone(&limit.value), ..*limit };
         let input = below(projection.input(), &limit, config)?;
-        return input.map(|input| replace_children_if_necessary(Arc::clone(plan), vec![input])).transpose();
+        return input.map(|input| replace_input(plan, input)).transpose();
     }
     let Some(window) = plan.downcast_ref::<BoundedWindowAggExec>() else { return Ok(None) };
     let first = window.input().schema().fields().len();
@@ -122,7 +120,7 @@ fn below(plan: &Plan, limit: &Limit, config: &Arc<ConfigOptions>) -> Result<Opti
     args.extend(rank.order_by().iter().map(|key| Arc::clone(&key.expr)));
     let input = limit_matches(window.input(), rank.partition_by(), &rank.order_by()[0], &limit.value, config)?;
     let input = filtered(&input, &args, config)?;
-    replace_children_if_necessary(Arc::clone(plan), vec![input]).map(Some)
+    replace_input(plan, input).map(Some)
 }
 
 fn is_rank(function: &Arc<dyn WindowExpr>) -> bool {
@@ -135,7 +133,7 @@ fn is_rank(function: &Arc<dyn WindowExpr>) -> bool {
 fn filtered(plan: &Plan, args: &[Arc<dyn PhysicalExpr>], config: &Arc<ConfigOptions>) -> Result<Plan> {
     if only_moves_rows(plan) {
         let input = filtered(plan.children()[0], args, config)?;
-        return replace_children_if_necessary(Arc::clone(plan), vec![input]);
+        return replace_input(plan, input);
     }
     let function = Arc::clone(FUNCTIONS.scalar(FIRST_OF_GROUP).expect("it is registered"));
     let call = ScalarFunctionExpr::try_new(function, args.to_vec(), &plan.schema(), Arc::clone(config))?;

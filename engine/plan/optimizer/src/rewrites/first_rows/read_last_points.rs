@@ -12,37 +12,33 @@ use crate::join::{Join, Side};
 use crate::lineage::{Traced, scans_behind};
 use aggregates::Kind;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column};
 use datafusion::physical_expr::utils::{collect_columns, split_conjunction};
 use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
+use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
-use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
 use exec::fragment::scan::{ChunkScan, RelationName};
 use exec::fragment::shards::{column as index, outputs};
 use exec::parameter::is_constant;
 use proto::{ColumnId, LastPoint};
-use semantics::plans::Plan;
 use semantics::plans::class::{Classified, Property};
+use semantics::plans::{Plan, replace_input, replace_up};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub fn read_last_points(plan: Plan) -> Result<Plan> {
-    let plan = plan.transform_up(|node| {
-        let marked = node.downcast_ref::<AggregateExec>().and_then(|aggregate| {
-            let input = [false, true]
-                .into_iter()
-                .find_map(|earliest| with_last_point(aggregate.input(), aggregate, earliest))?;
-            Some(replace_children_if_necessary(Arc::clone(&node), vec![input]))
-        });
-        marked.map_or(Ok(Transformed::no(node)), |plan| Ok(Transformed::yes(plan?)))
-    });
-    let plan = plan.data()?;
+    let plan = replace_up(plan, |node| {
+        let Some(aggregate) = node.downcast_ref::<AggregateExec>() else { return Ok(None) };
+        let input =
+            [false, true].into_iter().find_map(|earliest| with_last_point(aggregate.input(), aggregate, earliest));
+        input.map(|input| replace_input(node, input)).transpose()
+    })?;
     let mut joined = BTreeMap::new();
     plan.apply(|node| {
         if let Some(join) = Join::of(node) {
@@ -54,7 +50,7 @@ pub fn read_last_points(plan: Plan) -> Result<Plan> {
     if joined.is_empty() {
         return Ok(plan);
     }
-    plan.transform_up(|node| {
+    replace_up(plan, |node| {
         let scan = node.downcast_ref::<ChunkScan>().filter(|scan| scan.last_point.is_none() && scan.limit.is_none());
         let told = scan.and_then(|scan| {
             let (_, last_point) = joined
@@ -62,9 +58,8 @@ pub fn read_last_points(plan: Plan) -> Result<Plan> {
                 .filter(|(table, _)| scan.source.as_ref().is_some_and(|source| source.relation == *table))?;
             Some(scan.clone().with_last_point(Some(last_point.clone())))
         });
-        Ok(told.map_or_else(|| Transformed::no(Arc::clone(&node)), |scan| Transformed::yes(Arc::new(scan) as Plan)))
+        Ok(told.map(|scan| Arc::new(scan) as Plan))
     })
-    .data()
 }
 
 /// What is joined to a group of a table's rows, and the last time in it.
@@ -191,9 +186,7 @@ fn with_last_point(input: &Plan, aggregate: &AggregateExec, earliest: bool) -> O
     }
     let last_point = LastPoint { of: of.into_iter().collect(), time, ties: false, earliest };
     let told: Plan = Arc::new(scan.clone().with_last_point(Some(last_point)));
-    path.into_iter()
-        .rev()
-        .try_fold(told, |below, operator| replace_children_if_necessary(Arc::clone(operator), vec![below]).ok())
+    path.into_iter().rev().try_fold(told, |below, operator| replace_input(operator, below).ok())
 }
 
 fn column_of(scan: &ChunkScan, column: &Column) -> Option<ColumnId> {

@@ -12,18 +12,17 @@ use datafusion::physical_expr::expressions::{BinaryExpr, Column};
 use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{PhysicalExpr, split_conjunction};
 use datafusion::physical_plan::filter::FilterExec;
-use datafusion::physical_plan::replace_children_if_necessary;
 use exec::fragment::scan::ChunkScan;
 use exec::parameter::is_constant;
 use proto::LastPoint;
 use samples::{Identity, KEY, SeriesExec, TIME};
-use semantics::plans::Plan;
+use semantics::plans::{Plan, replace_input};
 use std::sync::Arc;
 
 pub fn read_newest_samples(plan: Plan) -> Result<Plan> {
     let Some(scan) = newest_scan(&plan) else { return Ok(plan) };
-    let filter = replace_children_if_necessary(Arc::clone(plan.children()[0]), vec![Arc::new(scan) as Plan])?;
-    replace_children_if_necessary(plan, vec![filter])
+    let filter = replace_input(plan.children()[0], Arc::new(scan) as Plan)?;
+    replace_input(&plan, filter)
 }
 
 fn newest_scan(plan: &Plan) -> Option<ChunkScan> {

@@ -8,25 +8,19 @@
 //! complete only on the coordinator, and all partials would travel there to be united with them.
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::physical_plan::ExecutionPlanProperties;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::union::UnionExec;
-use datafusion::physical_plan::{ExecutionPlanProperties, replace_children_if_necessary};
-use semantics::plans::Plan;
-use std::sync::Arc;
+use semantics::plans::{Plan, replace_input, replace_up};
 
 pub fn group_below_unions(plan: Plan) -> Result<Plan> {
-    plan.transform_up(|node| {
+    replace_up(plan, |node| {
         let is_first_step =
             node.downcast_ref::<AggregateExec>().is_some_and(|groups| *groups.mode() == AggregateMode::Partial);
-        let arms = if is_first_step && node.output_ordering().is_none() { over_each_arm(&node)? } else { None };
-        Ok(match arms {
-            Some(arms) => Transformed::yes(UnionExec::try_new(arms)?),
-            None => Transformed::no(node),
-        })
+        let arms = if is_first_step && node.output_ordering().is_none() { over_each_arm(node)? } else { None };
+        arms.map(UnionExec::try_new).transpose()
     })
-    .data()
 }
 
 /// `None`: there is more than projections between the operator and a union.
@@ -36,6 +30,6 @@ fn over_each_arm(operator: &Plan) -> Result<Option<Vec<Plan>>> {
         projection if projection.is::<ProjectionExec>() => over_each_arm(projection)?,
         _ => None,
     };
-    let above = |arm| replace_children_if_necessary(Arc::clone(operator), vec![arm]);
+    let above = |arm| replace_input(operator, arm);
     arms.map(|arms: Vec<Plan>| arms.into_iter().map(above).collect()).transpose()
 }

@@ -19,7 +19,7 @@ use functions::effects::{Rewrite, may};
 use lowering::lower::numbered_name;
 use proto::{Shortcut, Shortcuts};
 use semantics::plans::effects::all_nodes;
-use semantics::plans::{any_node, projected};
+use semantics::plans::{any_node, projected, replace_columns};
 use semantics::security::is_barrier;
 use std::sync::Arc;
 
@@ -155,10 +155,8 @@ impl<'a> Keyed<'a> {
         if !has_same_type || (value.try_as_col().is_none() && self.key.try_as_col().is_none()) {
             return None;
         }
-        let key = self.key.clone().transform_up(|part| {
-            Ok(if matches!(part, Expr::Column(_)) { Transformed::yes(value.clone()) } else { Transformed::no(part) })
-        });
-        Keyed::new(input, key.ok()?.data)
+        let key = replace_columns(self.key.clone(), |_| Ok(value.clone()));
+        Keyed::new(input, key.ok()?)
     }
 
     /// Whether the key passes an operator that would be spared work.

@@ -8,21 +8,19 @@
 
 use super::sort_before_sets::through;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, ScalarUDF, Sort};
 use functions::sequences::is_of_sequences;
 use semantics::host::HostFunction;
 use semantics::plans::in_order::in_order;
-use semantics::plans::{any_node, has_part};
+use semantics::plans::{any_node, has_part, replace_nodes};
 use std::sync::Arc;
 
 pub fn sort_before_effects(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
     if !any_node(&plan, |node| matches!(node, LogicalPlan::Sort(_))) {
         return Ok(plan);
     }
-    plan.transform_up_with_subqueries(|node| Ok(below(&node)?.map_or_else(|| Transformed::no(node), Transformed::yes)))
-        .data()
+    replace_nodes(plan, below)
 }
 
 fn has_effects(function: &ScalarUDF) -> bool {

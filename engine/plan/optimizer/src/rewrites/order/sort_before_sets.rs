@@ -7,27 +7,22 @@
 //! It is valid when no sort key is volatile or reads the rows that the function returns.
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, Sort, SortExpr, SubqueryAlias, Unnest};
 use proto::budget::allowance;
-use semantics::plans::any_node;
 use semantics::plans::in_order::in_order;
 use semantics::plans::size::expr_bytes;
+use semantics::plans::{any_node, replace_columns, replace_nodes};
 use std::sync::Arc;
 
 pub fn sort_before_sets(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
     if !any_node(&plan, |node| matches!(node, LogicalPlan::Unnest(_))) {
         return Ok(plan);
     }
-    plan.transform_up_with_subqueries(|node| match &node {
-        LogicalPlan::Sort(sort) if sort.fetch.is_none() => Ok(match below(sort)? {
-            Some(moved) => Transformed::yes(moved),
-            None => Transformed::no(node),
-        }),
-        _ => Ok(Transformed::no(node)),
+    replace_nodes(plan, |node| match node {
+        LogicalPlan::Sort(sort) if sort.fetch.is_none() => below(sort),
+        _ => Ok(None),
     })
-    .data()
 }
 
 /// `None` when a key looks at the sets, or there are none.
@@ -65,20 +60,17 @@ fn below(sort: &Sort) -> Result<Option<LogicalPlan>> {
 
 /// The key as it reads below the operator.
 pub(super) fn through(key: SortExpr, node: &LogicalPlan) -> Result<SortExpr> {
-    let computed = key.expr.transform(|expr| match &expr {
-        Expr::Column(column) => {
-            let place = node.schema().index_of_column(column)?;
-            Ok(Transformed::yes(match node {
-                LogicalPlan::Projection(projection) => {
-                    allowance::count(expr_bytes(&projection.expr[place])?);
-                    projection.expr[place].clone().unalias()
-                }
-                node => Expr::Column(node.inputs()[0].schema().columns().swap_remove(place)),
-            }))
-        }
-        _ => Ok(Transformed::no(expr)),
+    let computed = replace_columns(key.expr, |column| {
+        let place = node.schema().index_of_column(column)?;
+        Ok(match node {
+            LogicalPlan::Projection(projection) => {
+                allowance::count(expr_bytes(&projection.expr[place])?);
+                projection.expr[place].clone().unalias()
+            }
+            node => Expr::Column(node.inputs()[0].schema().columns().swap_remove(place)),
+        })
     });
-    Ok(SortExpr { expr: computed.data()?, ..key })
+    Ok(SortExpr { expr: computed?, ..key })
 }
 
 /// Whether all its columns are there before the sets are made.

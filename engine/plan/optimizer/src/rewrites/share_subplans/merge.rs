@@ -16,7 +16,7 @@ use datafusion::logical_expr::{
 };
 use functions::effects::{Rewrite, may};
 use lowering::lower::{numbered_name, without_numbers};
-use semantics::plans::{filtered, projected};
+use semantics::plans::{filtered, projected, replace_columns};
 use std::sync::Arc;
 
 pub(crate) struct Merged<'a> {
@@ -343,14 +343,13 @@ impl<'a> Reader<'a> {
 /// An expression over the copies of `inputs` as one over the merged plans, without its names.
 fn mapped(expr: &Expr, inputs: &[&Reader<'_>]) -> Option<Expr> {
     let mut is_known = true;
-    let mapped = expr.clone().unalias_nested().data.transform_up(|part| {
-        let Expr::Column(column) = &part else { return Ok(Transformed::no(part)) };
+    let mapped = replace_columns(expr.clone().unalias_nested().data, |column| {
         let found =
             inputs.iter().find_map(|input| input.columns.get(input.copy.schema().maybe_index_of_column(column)?));
         is_known &= found.is_some();
-        Ok(Transformed::yes(found.cloned().map_or(part, Expr::Column)))
+        Ok(Expr::Column(found.unwrap_or(column).clone()))
     });
-    mapped.data().ok().filter(|_| is_known)
+    mapped.ok().filter(|_| is_known)
 }
 
 /// The different expressions of a merged operator, and their columns.

@@ -4,7 +4,7 @@ use crate::cost::Estimator;
 use crate::rewrites::share_subplans::merge::{Merged, Reader};
 use arrow::datatypes::SchemaRef;
 use datafusion::catalog::{Session, TableProvider};
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Column, Result, TableReference, internal_datafusion_err, internal_err};
 use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, TableScan, TableType, lit};
@@ -16,7 +16,7 @@ use exec::fragment::estimate::Estimate;
 use exec::shuffle::{SpoolExec, SpoolScan};
 use futures::future::{BoxFuture, ready};
 use lowering::lower::numbered_name;
-use semantics::plans::{Plan, filtered, projected};
+use semantics::plans::{Plan, filtered, projected, replace_columns};
 use semantics::security::fenced;
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
@@ -82,10 +82,8 @@ fn read(computed: Estimate) -> Estimate {
 
 /// The rows and columns of a copy. `names` has the columns of `scan`, by those of the merged plan.
 fn rows_of(reader: &Reader<'_>, scan: LogicalPlan, names: &HashMap<&Column, Column>) -> Result<LogicalPlan> {
-    let renamed = |expr: Expr| {
-        let name = |part: &Expr| names.get(part.try_as_col()?).cloned().map(Expr::Column);
-        expr.transform_up(|part| Ok(name(&part).map_or(Transformed::no(part), Transformed::yes))).data()
-    };
+    let renamed =
+        |expr: Expr| replace_columns(expr, |column| Ok(Expr::Column(names.get(column).unwrap_or(column).clone())));
     let rows = filtered(scan, reader.conditions.iter().cloned().map(renamed).collect::<Result<_>>()?)?;
     // Nothing that can fail may see the rows of other readers.
     let rows = if reader.conditions.is_empty() { rows } else { fenced(rows) };

@@ -18,7 +18,7 @@ use datafusion::physical_plan::materialized_cte::{
 };
 use semantics::plans::effects::all_nodes;
 use semantics::plans::shared_rows::is_scan_of;
-use semantics::plans::{Plan, any_node};
+use semantics::plans::{Plan, any_node, replace_nodes};
 use semantics::{incomparable, node_methods};
 use std::borrow::Cow;
 use std::fmt;
@@ -81,15 +81,14 @@ fn has_scan(plan: &LogicalPlan) -> bool {
 }
 
 fn with_reader(plan: LogicalPlan, id: MaterializedCteId, reader: &Buffered) -> Result<LogicalPlan> {
-    let replaced = plan.transform_up_with_subqueries(|node| {
-        if is_scan_of(&node, id) {
-            return Ok(Transformed::yes(Buffered { schema: Arc::clone(node.schema()), ..reader.clone() }.node()));
+    replace_nodes(plan, |node| {
+        if is_scan_of(node, id) {
+            return Ok(Some(Buffered { schema: Arc::clone(node.schema()), ..reader.clone() }.node()));
         }
-        let Some(mut apply) = Apply::of(&node).cloned() else { return Ok(Transformed::no(node)) };
+        let Some(mut apply) = Apply::of(node).cloned() else { return Ok(None) };
         apply.inner = Arc::new(with_reader(LogicalPlan::clone(&apply.inner), id, reader)?);
-        Ok(Transformed::yes(apply.node()))
-    });
-    replaced.data()
+        Ok(Some(apply.node()))
+    })
 }
 
 impl Buffered {

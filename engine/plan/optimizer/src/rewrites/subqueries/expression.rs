@@ -26,7 +26,7 @@ use semantics::host::calls_session;
 use semantics::plans::effects::{all_nodes, expr_may, plan_may};
 use semantics::plans::shared_rows::SharedRows;
 use semantics::plans::size::{expr_bytes, has_deep_cases};
-use semantics::plans::{filtered, has_part};
+use semantics::plans::{filtered, has_part, replace_up};
 use std::sync::Arc;
 
 /// Takes the sub-queries out of one statement.
@@ -94,13 +94,10 @@ pub fn has(expr: &Expr) -> bool {
 
 /// A condition over two relations as a plan over `right` spells it.
 pub fn inside(condition: Expr, left: &DFSchema, right: &DFSchema) -> Result<Expr> {
-    let inside = condition.transform_up(|part| match part {
-        Expr::Column(column) if left.has_column(&column) && !right.has_column(&column) => {
-            from_inside(Expr::Column(column), left).map(Transformed::yes)
-        }
-        part => Ok(Transformed::no(part)),
-    });
-    inside.data()
+    replace_up(condition, |part| {
+        let is_left = part.try_as_col().is_some_and(|column| left.has_column(column) && !right.has_column(column));
+        is_left.then(|| from_inside(part.clone(), left)).transpose()
+    })
 }
 
 impl<'a> Lifter<'a> {

@@ -23,7 +23,7 @@ use functions::internal::subquery::OUTCOME;
 use functions::raise;
 use proto::Error;
 use semantics::plans::effects::{all_nodes, node_may};
-use semantics::plans::{Plan, any_node, unordered};
+use semantics::plans::{Plan, any_node, replace_up, unordered};
 use semantics::{classify, display_by_name, operator_methods};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -74,25 +74,19 @@ pub fn has_nested_use<'a>(exprs: impl IntoIterator<Item = &'a Expr>, outer: &DFS
 
 /// An expression over `outer` as an inner plan spells it.
 pub fn from_inside(expr: Expr, outer: &DFSchema) -> Result<Expr> {
-    let inside = expr.transform_up(|part| match part {
-        Expr::Column(column) if outer.has_column(&column) => {
-            let field = Arc::clone(outer.field_from_column(&column)?);
-            Ok(Transformed::yes(Expr::OuterReferenceColumn(field, column)))
-        }
-        part => Ok(Transformed::no(part)),
-    });
-    Ok(inside?.data)
+    replace_up(expr, |part| {
+        let Some(column) = part.try_as_col().filter(|column| outer.has_column(column)) else { return Ok(None) };
+        let field = Arc::clone(outer.field_from_column(column)?);
+        Ok(Some(Expr::OuterReferenceColumn(field, column.clone())))
+    })
 }
 
 /// The other way: as `outer` itself spells it.
 pub fn from_outside(expr: Expr, outer: &DFSchema) -> Result<Expr> {
-    let outside = expr.transform_up(|part| match part {
-        Expr::OuterReferenceColumn(_, column) if outer.has_column(&column) => {
-            Ok(Transformed::yes(Expr::Column(column)))
-        }
-        part => Ok(Transformed::no(part)),
-    });
-    Ok(outside?.data)
+    replace_up(expr, |part| match part {
+        Expr::OuterReferenceColumn(_, column) if outer.has_column(column) => Ok(Some(Expr::Column(column.clone()))),
+        _ => Ok(None),
+    })
 }
 
 /// A sub-query that is run once.

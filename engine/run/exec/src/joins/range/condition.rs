@@ -3,7 +3,6 @@
 use crate::fragment::shards::column;
 use crate::joins::definition::{Expr, JoinDef, LEFT, RIGHT};
 use arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{JoinSide, ScalarValue};
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{BinaryExpr, CaseExpr, Column, Literal};
@@ -12,6 +11,7 @@ use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::joins::utils::JoinFilter;
 use functions::internal::first_of_group::NEAREST_MATCHES;
 use lowering::in_turn::unguarded;
+use semantics::plans::replace_physical_columns;
 use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 
@@ -182,11 +182,10 @@ fn built_in(expr: &Expr) -> Option<&ScalarFunctionExpr> {
 /// The only side that a part of `filter` reads, and the same expression over the rows of that side.
 fn of_one_side(expr: &Expr, filter: &JoinFilter) -> Option<(usize, Expr)> {
     let mut is_read = [false; 2];
-    let moved = Arc::clone(expr).transform_up(|part| {
-        let Some(column) = part.downcast_ref::<Column>() else { return Ok(Transformed::no(part)) };
+    let moved = replace_physical_columns(expr, |column| {
         let origin = &filter.column_indices()[column.index()];
         is_read[usize::from(origin.side == JoinSide::Right)] = true;
-        Ok(Transformed::yes(Arc::new(Column::new(column.name(), origin.index)) as Expr))
+        Ok(Arc::new(Column::new(column.name(), origin.index)))
     });
-    (is_read[LEFT] != is_read[RIGHT]).then_some((usize::from(is_read[RIGHT]), moved.ok()?.data))
+    (is_read[LEFT] != is_read[RIGHT]).then_some((usize::from(is_read[RIGHT]), moved.ok()?))
 }

@@ -25,12 +25,12 @@ use datafusion::physical_plan::aggregates::{
 };
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use datafusion::physical_plan::{ExecutionPlan, SendableRecordBatchStream, replace_children_if_necessary};
+use datafusion::physical_plan::{ExecutionPlan, SendableRecordBatchStream};
 use futures::{TryStreamExt, stream};
 use parking_lot::Mutex;
 use proto::{MetadataSink, PartsMetadata, ReplicaId, SortKey};
-use semantics::plans::Plan;
 use semantics::plans::class::{Classified, Property};
+use semantics::plans::{Plan, replace_input};
 use std::sync::Arc;
 
 #[derive(Clone)]
@@ -185,7 +185,7 @@ fn source(expr: &Arc<dyn PhysicalExpr>, sources: &[usize]) -> Option<usize> {
 
 fn with_leaf(plan: &Plan, leaf: Plan) -> Result<Plan> {
     match plan.children()[..] {
-        [input] => replace_children_if_necessary(Arc::clone(plan), vec![with_leaf(input, leaf)?]),
+        [input] => replace_input(plan, with_leaf(input, leaf)?),
         _ => Ok(leaf),
     }
 }

@@ -12,7 +12,7 @@ use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, new_null_array};
 use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::common::ScalarValue;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{
     BinaryExpr, CastExpr, Column, DynamicFilterPhysicalExpr, InListExpr, IsNotNullExpr, LikeExpr, Literal,
@@ -20,7 +20,6 @@ use datafusion::physical_expr::expressions::{
 use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr, split_conjunction};
 use datafusion::physical_plan::projection::ProjectionExec;
-use datafusion::physical_plan::replace_children_if_necessary;
 use functions::internal::first_of_group::FIRST_OF_GROUP;
 use functions::internal::in_set::InSet;
 use functions::text::padding::WITHOUT_BLANKS;
@@ -30,7 +29,7 @@ use proto::{
 };
 use samples::Compiled;
 use samples::conditions::KEY_MATCHES;
-use semantics::plans::Plan;
+use semantics::plans::{Plan, over_single_column, replace_input, replace_physical_columns};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -49,11 +48,10 @@ pub(crate) fn filtered(input: &Plan, condition: &Expr, values: &dyn Values) -> O
         return input.downcast_ref::<BoundScan>()?.below_filter(condition);
     };
     let (scan, schema) = (projection.input().downcast_ref::<BoundScan>()?, projection.input().schema());
-    let inlined = Arc::clone(condition).transform_up(|part| match part.downcast_ref::<Column>().map(Column::index) {
-        Some(at) => crate::parameter::with_values(&projection.expr()[at].expr, &schema, values).map(Transformed::yes),
-        None => Ok(Transformed::no(part)),
+    let inlined = replace_physical_columns(condition, |column| {
+        crate::parameter::with_values(&projection.expr()[column.index()].expr, &schema, values)
     });
-    replace_children_if_necessary(Arc::clone(input), vec![scan.below_filter(&inlined.ok()?.data)?]).ok()
+    replace_input(input, scan.below_filter(&inlined.ok()?)?).ok()
 }
 
 /// What `condition` adds to the `known` predicates of a scan of these columns. Tests come last.
@@ -181,16 +179,13 @@ impl Condition {
         if expr.exists(|part| Ok(needs_filter(part))).ok()? {
             return None;
         }
-        let alone = Arc::clone(expr).transform_down(|part| match part.downcast_ref::<Column>() {
-            Some(column) => Ok(Transformed::yes(Arc::new(Column::new(column.name(), 0)) as Expr)),
-            None => Ok(Transformed::no(part)),
-        });
+        let alone = over_single_column(expr);
         let schema = Arc::new(Schema::new(vec![field.clone().with_nullable(true)]));
         let selector = call_with_text(expr, KEY_MATCHES).filter(|(key, _)| key.is::<Column>());
         let selector = selector.and_then(|(_, selection)| Compiled::of(selection).ok());
         let condition = Condition {
             is_alone,
-            expr: vectorized(&alone.ok()?.data),
+            expr: vectorized(&alone.ok()?),
             schema,
             json: json(expr),
             text: super::text_conditions::of(expr),

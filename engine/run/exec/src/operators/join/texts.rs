@@ -7,13 +7,12 @@ use crate::operators::dictionary::{coded_type, over_codes};
 use crate::operators::filter::sieve::with_schema;
 use arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::physical_expr::{conjunction, split_conjunction};
 use datafusion::physical_plan::joins::utils::JoinFilter;
 use datafusion::physical_plan::{ExecutionPlan, PlanProperties};
 use lowering::in_turn::{in_turn, unguarded};
 use proto::{Shortcut, Shortcuts, in_place};
-use semantics::plans::Plan;
+use semantics::plans::{Plan, replace_up};
 use std::any::Any;
 use std::sync::Arc;
 
@@ -29,14 +28,11 @@ pub(crate) fn prepared(plan: Plan, shortcuts: Shortcuts) -> Result<Plan> {
     if !shortcuts.allows(Shortcut::Dictionaries) || in_place::is_active() {
         return Ok(plan);
     }
-    let prepared = plan.transform_up(|node| {
+    replace_up(plan, |node| {
         let has_texts = || node.children().iter().any(|side| side.schema().fields().iter().any(is_text));
-        Ok(match Method::of(&node, shortcuts).filter(|it| it.is_own && !it.is_by_range && has_texts()) {
-            Some(method) => Transformed::yes(SpillingJoinExec::plan(node, method, Some(Codes::default()))),
-            None => Transformed::no(node),
-        })
-    });
-    prepared.data()
+        let method = Method::of(node, shortcuts).filter(|it| it.is_own && !it.is_by_range && has_texts());
+        Ok(method.map(|method| SpillingJoinExec::plan(Arc::clone(node), method, Some(Codes::default()))))
+    })
 }
 
 impl SpillingJoinExec {

@@ -12,9 +12,9 @@ use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::physical_expr::PhysicalExpr;
-use datafusion::physical_expr::expressions::Column;
 use grid::{Check, Grid, Steps};
 use parking_lot::Mutex;
+use semantics::plans::over_single_column;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::ops::Range;
@@ -94,11 +94,7 @@ impl StepFunction {
     fn of(expr: &Expr, input: &Schema) -> Option<StepFunction> {
         let column = Steps::of(expr, input)?.column;
         let alone = Arc::new(Schema::new(vec![input.field(column.index()).clone().with_nullable(true)]));
-        let expr = Arc::clone(expr).transform_down(|part| match part.is::<Column>() {
-            true => Ok(Transformed::yes(Arc::new(Column::new(column.name(), 0)) as Expr)),
-            false => Ok(Transformed::no(part)),
-        });
-        let expr = expr.data().ok()?;
+        let expr = over_single_column(expr).ok()?;
         let steps = Arc::new(Steps::of(&expr, &alone)?);
         Some(StepFunction { column: Arc::new(column), expr, alone, steps, state: Arc::default() })
     }

@@ -15,7 +15,6 @@ use datafusion::common::Result;
 use datafusion::common::utils::evaluate_partition_ranges;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::window::WindowExpr;
-use datafusion::physical_plan::execution_plan::replace_children_if_necessary;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
 use functions::error::raise;
 use functions::scalar::copies::{Copies, may_be_long};
@@ -25,7 +24,7 @@ use proto::budget::{Held, Pressure};
 use proto::footprint::array_bytes;
 use resources::bytes_of;
 use resources::queue::Meter;
-use semantics::plans::Plan;
+use semantics::plans::{Plan, replace_input};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -82,7 +81,7 @@ impl Operator for Bounded {
         counted(input, &run.context, |input| {
             let feed = Feed::like(self.0.children()[0]);
             feed.put(run.stream, input);
-            let window = replace_children_if_necessary(Arc::clone(&self.0), vec![feed as Plan])?;
+            let window = replace_input(&self.0, feed as Plan)?;
             let output = window.execute(run.stream, Arc::clone(&run.context))?;
             window.metrics().unwrap_or_default().iter().for_each(|metric| run.all_metrics.register(Arc::clone(metric)));
             Ok(output)

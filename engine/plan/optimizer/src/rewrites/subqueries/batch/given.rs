@@ -7,12 +7,11 @@ use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::{FieldRef, Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::catalog::{Session, TableProvider};
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Column, Result};
 use datafusion::datasource::memory::MemorySourceConfig;
 use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, TableScan, TableType};
-use semantics::plans::{Plan, all_columns, projected};
+use semantics::plans::{Plan, all_columns, projected, replace_up};
 use std::sync::Arc;
 
 #[derive(Debug, Clone, Copy)]
@@ -40,18 +39,17 @@ pub(super) fn scan(source: Source, fields: &[FieldRef], names: Vec<Column>) -> R
 
 /// `plan` with the rows of one batch.
 pub(super) fn filled(plan: &LogicalPlan, inputs: &Inputs) -> Result<LogicalPlan> {
-    let filled = plan.clone().transform_up(|node| {
-        let LogicalPlan::TableScan(scan) = &node else { return Ok(Transformed::no(node)) };
+    replace_up(plan.clone(), |node| {
+        let LogicalPlan::TableScan(scan) = node else { return Ok(None) };
         let provider = source_as_provider(&scan.source)?;
-        let Some(given) = provider.downcast_ref::<Given>() else { return Ok(Transformed::no(node)) };
+        let Some(given) = provider.downcast_ref::<Given>() else { return Ok(None) };
         let columns = match given.source {
             Source::Outer => &inputs.outer[..given.schema.fields().len()],
             Source::Stage(stage) => inputs.stages[stage].columns(),
         };
         let source = provider_as_source(Arc::new(Given { columns: columns.to_vec(), ..given.clone() }));
-        Ok(Transformed::yes(LogicalPlan::TableScan(TableScan { source, ..scan.clone() })))
-    });
-    filled.data()
+        Ok(Some(LogicalPlan::TableScan(TableScan { source, ..scan.clone() })))
+    })
 }
 
 #[async_trait]

@@ -12,7 +12,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan, Operator};
 use functions::effects::Rewrite;
 use semantics::host::calls_session;
 use semantics::plans::effects::{all_nodes, node_may};
-use semantics::plans::{any_expr, filtered};
+use semantics::plans::{any_expr, filtered, replace_columns, replace_up};
 use std::sync::Arc;
 
 impl Rewriter<'_> {
@@ -73,11 +73,7 @@ pub(super) fn position_of(expr: &Expr) -> Option<usize> {
 
 /// `expr` with the columns of `values` in the place of its references.
 pub(super) fn resolved(expr: Expr, values: &[Column]) -> Result<Expr> {
-    let resolved = expr.transform_up(|part| match position_of(&part) {
-        Some(position) => Ok(Transformed::yes(Expr::Column(values[position].clone()))),
-        None => Ok(Transformed::no(part)),
-    });
-    resolved.data()
+    replace_up(expr, |part| Ok(position_of(part).map(|position| Expr::Column(values[position].clone()))))
 }
 
 /// `expr` with `sources` in the place of the first columns of `schema`.
@@ -85,12 +81,10 @@ pub(super) fn resolved(expr: Expr, values: &[Column]) -> Result<Expr> {
 /// # Errors
 /// When it reads another column.
 pub(super) fn substituted(expr: Expr, schema: &DFSchema, sources: &[Expr]) -> Result<Expr> {
-    let substituted = expr.transform_up(|part| {
-        let Expr::Column(column) = &part else { return Ok(Transformed::no(part)) };
+    replace_columns(expr, |column| {
         let source = sources.get(schema.index_of_column(column)?).ok_or_else(|| super::declined("this column"))?;
-        Ok(Transformed::yes(source.clone().unalias()))
-    });
-    substituted.data()
+        Ok(source.clone().unalias())
+    })
 }
 
 /// The optimizer computes an outer value that a condition names twice below its filter. That would join all rows with all outer rows.

@@ -26,13 +26,13 @@ use crate::rewrites::order::keep_visible_order::collects;
 use crate::rewrites::subqueries::columns::MARK;
 use crate::rewrites::subqueries::outer::{refers, used};
 use crate::rewrites::subqueries::tables::Tables;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Column, DFSchema, JoinType, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{Aggregate, Distinct, Expr, Join, LogicalPlan, SubqueryAlias};
 use functions::effects::Rewrite;
 use semantics::plans::effects::{all_nodes, node_may};
-use semantics::plans::projected;
+use semantics::plans::{projected, replace_columns};
 use std::cell::Cell;
 use std::sync::Arc;
 
@@ -204,11 +204,7 @@ fn renamed(conditions: Vec<Expr>, numbers: &Numbers) -> Result<(Vec<Expr>, Vec<E
 }
 
 pub fn exchanged(expr: Expr, mut with: impl FnMut(&Column) -> Result<Column>) -> Result<Expr> {
-    let exchanged = expr.transform_up(|part| match &part {
-        Expr::Column(column) => Ok(Transformed::yes(Expr::Column(with(column)?))),
-        _ => Ok(Transformed::no(part)),
-    });
-    Ok(exchanged?.data)
+    replace_columns(expr, |column| with(column).map(Expr::Column))
 }
 
 /// Whether reading `plan` again gives the same rows. A LIMIT takes what comes first.

@@ -18,7 +18,6 @@ use crate::rewrites::subqueries::node::Kind;
 use crate::rewrites::subqueries::outer::{from_outside, has_nested_use, once_if_read};
 use crate::rewrites::subqueries::tables::{TableOf, unique_keys};
 use aggregates::Kind::{Count, FirstValue};
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Column, JoinType, Result, ScalarValue, TableReference};
 use datafusion::logical_expr::expr::{AggregateFunction, Case, Sort as SortExpr};
 use datafusion::logical_expr::{Aggregate, EmptyRelation, Expr, LogicalPlan, SubqueryAlias, lit, when};
@@ -29,7 +28,7 @@ use functions::internal::subquery::SINGLE_ROW;
 use proto::budget::allowance;
 use semantics::plans::effects::{expr_may, node_may};
 use semantics::plans::size::expr_bytes;
-use semantics::plans::{filtered, projected};
+use semantics::plans::{filtered, projected, replace_columns};
 use std::sync::Arc;
 
 /// The outer rows with what `inner` yields for each: a value for each of its columns. `None`: not this way.
@@ -185,11 +184,7 @@ fn is_one(fetch: Option<&Expr>) -> bool {
 
 fn substitute(outputs: &mut [Expr], order: &mut [SortExpr], below: impl Fn(&Column) -> Result<Expr>) -> Result<()> {
     for expr in outputs.iter_mut().chain(order.iter_mut().map(|key| &mut key.expr)) {
-        let substituted = std::mem::take(expr).transform_up(|part| match &part {
-            Expr::Column(column) => below(column).map(Transformed::yes),
-            _ => Ok(Transformed::no(part)),
-        });
-        *expr = substituted.data()?;
+        *expr = replace_columns(std::mem::take(expr), &mut below)?;
     }
     Ok(())
 }
@@ -214,17 +209,16 @@ impl Side {
     /// `output` for outer rows with and without a group. `None` unless each aggregate that it reads has a known value over no rows.
     fn with_empty_groups(&self, output: &Expr, aggregate: &Aggregate) -> Result<Option<Expr>> {
         let mut is_known = true;
-        let value = output.clone().transform_up(|part| {
-            let Expr::Column(column) = &part else { return Ok(Transformed::no(part)) };
+        let value = replace_columns(output.clone(), |column| {
             let own = Expr::Column(self.column(column));
             let empty = answer::over_no_rows(&aggregate.aggr_expr[aggregate.schema.index_of_column(column)?]);
             is_known &= empty.is_some();
-            Ok(Transformed::yes(match empty.flatten() {
-                Some(empty) => when(Expr::Column(self.keys[0].clone()).is_not_null(), own).otherwise(empty)?,
-                None => own,
-            }))
+            match empty.flatten() {
+                Some(empty) => when(Expr::Column(self.keys[0].clone()).is_not_null(), own).otherwise(empty),
+                None => Ok(own),
+            }
         })?;
-        Ok(is_known.then_some(value.data))
+        Ok(is_known.then_some(value))
     }
 
     /// `exprs` are the columns; keys come first.
