@@ -14,8 +14,10 @@ pub fn operators_are_classified(tree: &Tree) -> Vec<String> {
     let upstream = &tree.file("engine/plan/semantics/src/plans/class/upstream.rs").unwrap().text;
     let mut found = Vec::new();
     for file in engine(tree).filter(|file| !file.text.contains("fn downcast_delegate")) {
-        let has_class =
-            |name| file.text.contains(&format!("classify!({name}")) || upstream.contains(&format!("::{name}:"));
+        let has_class = |name| {
+            ["classify", "local_operator"].iter().any(|it| file.text.contains(&format!("{it}!({name}")))
+                || upstream.contains(&format!("::{name}:"))
+        };
         found.extend(
             operators(file).filter(|name| !has_class(*name)).map(|name| format!("{}: classify {name}", file.path)),
         );

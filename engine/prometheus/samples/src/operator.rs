@@ -96,11 +96,7 @@ impl DisplayAs for SeriesExec {
 classify!(SeriesExec: [Travels, Light, CustomScan]);
 
 impl ExecutionPlan for SeriesExec {
-    operator_methods!(name("SeriesExec"), properties, input(input), metrics);
-
-    fn benefits_from_input_partitioning(&self) -> Vec<bool> {
-        vec![false]
-    }
+    operator_methods!(name("SeriesExec"), properties, input(input), metrics, no_repartition);
 
     fn apply_expressions(
         &self,

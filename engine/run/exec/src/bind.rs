@@ -33,7 +33,7 @@ use proto::{
 use resources::admission::Admission;
 use samples::{SampleFilter, SeriesExec};
 use semantics::plans::Plan;
-use semantics::{classify, display_by_name, operator_methods};
+use semantics::{local_operator, operator_methods};
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
@@ -378,8 +378,7 @@ impl fmt::Debug for BoundScan {
     }
 }
 
-display_by_name!(BoundScan);
-classify!(BoundScan: []);
+local_operator!(BoundScan: []);
 
 impl ExecutionPlan for BoundScan {
     operator_methods!(name("BoundScan"), properties, leaf, no_expressions, metrics);

@@ -2,7 +2,6 @@
 
 use super::relations::Relations;
 use super::value::Value;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{DFSchema, ExprSchema, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::{Expr, LogicalPlan};

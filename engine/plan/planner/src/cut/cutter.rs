@@ -40,7 +40,7 @@ use optimizer::rewrites::order::add_missing_sorts::add_missing_sorts;
 use proto::{NodeName, ReplicaId, ScanChunks, Shortcut};
 use samples::{KEY, Mode, SeriesExec};
 use semantics::plans::in_order::without_in_order;
-use semantics::plans::{Plan, replace_up};
+use semantics::plans::{Plan, replace_operators, replace_up};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -293,7 +293,9 @@ impl<'a> Cutter<'a> {
     pub fn encoded(plan: &Plan, runtime: &RuntimeInputs) -> Result<Bytes> {
         let travelling = match runtime.sides.is_empty() {
             true => plan.clone(),
-            false => SentRows::replaced(plan.clone(), |sent| Ok(RowsSlot::plan(sent.side, sent.rows.schema())))?,
+            false => {
+                replace_operators(plan.clone(), |sent: &SentRows| Ok(RowsSlot::plan(sent.side, sent.rows.schema())))?
+            }
         };
         codec::encode(&travelling).map_err(functions::error::raise)
     }

@@ -28,7 +28,7 @@ use parking_lot::Mutex;
 use semantics::plans::class::{Classified, Property};
 use semantics::plans::in_order::without_in_order;
 use semantics::plans::{Plan, any_physical_expr, replace_input, replace_operators};
-use semantics::{classify, display_by_name, operator_methods};
+use semantics::{local_operator, operator_methods};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -126,8 +126,7 @@ impl KeptSidesExec {
     }
 }
 
-display_by_name!(KeptSidesExec);
-classify!(KeptSidesExec: []);
+local_operator!(KeptSidesExec: []);
 
 impl ExecutionPlan for KeptSidesExec {
     operator_methods!(name("KeptSidesExec"), properties, input(union), no_expressions, metrics);
@@ -208,8 +207,7 @@ struct StepExec {
     properties: Arc<PlanProperties>,
 }
 
-display_by_name!(StepExec);
-classify!(StepExec: []);
+local_operator!(StepExec: []);
 
 impl ExecutionPlan for StepExec {
     operator_methods!(name("StepExec"), properties, input(work_table), no_expressions);

@@ -9,8 +9,8 @@ use datafusion::physical_plan::{ExecutionPlan, PlanProperties, SendableRecordBat
 use exec::fragment::estimate::Estimate;
 use functions::error::raise;
 use proto::Error;
-use semantics::plans::{Plan, replace_operators, unordered};
-use semantics::{classify, display_by_name, operator_methods};
+use semantics::plans::{Plan, unordered};
+use semantics::{local_operator, operator_methods};
 use std::sync::Arc;
 
 #[derive(Debug)]
@@ -29,19 +29,13 @@ impl SentRows {
         SentRows { side, rows, estimate, properties: Arc::new(properties) }
     }
 
-    /// `plan` with `leaf` in the places of its sent rows.
-    pub fn replaced(plan: Plan, leaf: impl Fn(&SentRows) -> Result<Plan>) -> Result<Plan> {
-        replace_operators(plan, leaf)
-    }
-
     /// The leaf that holds the rows themselves; its encoding is DataFusion's.
     pub fn filled(&self, rows: Vec<RecordBatch>) -> Result<Plan> {
         Ok(MemorySourceConfig::try_new_exec(&[rows], self.schema(), None)?)
     }
 }
 
-display_by_name!(SentRows);
-classify!(SentRows as "Broadcast Scan": []);
+local_operator!(SentRows as "Broadcast Scan": []);
 
 impl ExecutionPlan for SentRows {
     operator_methods!(name("SentRows"), properties, leaf, no_expressions);

@@ -24,7 +24,7 @@ use parking_lot::Mutex;
 use resources::bytes_of;
 use resources::shared::{Shared, WeakShared};
 use semantics::plans::Plan;
-use semantics::{classify, display_by_name, operator_methods};
+use semantics::{local_operator, operator_methods};
 use std::fmt;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -202,8 +202,7 @@ async fn head(input: Plan, rows_max: usize, context: &Arc<TaskContext>) -> Resul
     Ok(Head::of(Seen::All(concat_batches(&schema, &batches)?), None, context))
 }
 
-display_by_name!(CollectedExec);
-classify!(CollectedExec: [Light, Minor]);
+local_operator!(CollectedExec: [Light, Minor]);
 
 impl ExecutionPlan for CollectedExec {
     operator_methods!(name("CollectedExec"), properties, input(input), no_expressions);

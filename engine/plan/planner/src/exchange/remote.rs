@@ -32,7 +32,7 @@ use resources::shared::{Shared, WeakShared};
 use resources::unread::{Unread, bytes_of};
 use resources::workers::{Rows, move_to_workers};
 use semantics::plans::Plan;
-use semantics::{classify, display_by_name, operator_methods};
+use semantics::{local_operator, operator_methods};
 use std::fmt;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
@@ -297,8 +297,7 @@ pub(crate) fn request(
     }
 }
 
-display_by_name!(RemoteExec);
-classify!(RemoteExec: [Remote, Light, ReadsMuch]);
+local_operator!(RemoteExec: [Remote, Light, ReadsMuch]);
 
 impl ExecutionPlan for RemoteExec {
     operator_methods!(name("RemoteExec"), properties, no_expressions, metrics);

@@ -26,7 +26,7 @@ use exec::shuffle::SpoolExec;
 use optimizer::lineage::Traced;
 use proto::{ColumnPredicate, ReplicaId, Shortcut};
 use resources::shared::Shared;
-use semantics::plans::Plan;
+use semantics::plans::{Plan, replace_operators};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -185,11 +185,11 @@ pub(crate) async fn resolve_inputs(fragment: &Fragment, context: &Arc<TaskContex
 /// The plan of a fragment that does not leave, with all that it was to be sent or to read from others below it.
 pub(crate) fn whole(plan: Plan, runtime: &RuntimeInputs) -> Result<Plan> {
     let plan = if let Some(bindings) = &runtime.bindings { bindings.applied(&plan)? } else { plan };
-    let plan = SentRows::replaced(plan, |sent| {
+    let plan = replace_operators(plan, |sent: &SentRows| {
         let side = runtime.sides.iter().find(|(number, _)| *number == sent.side);
         Ok(Arc::clone(&side.expect("a fragment has all the sides its plan names").1))
     })?;
-    ShuffledRows::replaced(plan, |rows| {
+    replace_operators(plan, |rows: &ShuffledRows| {
         match rows.from.as_ref().zip(Publication::of(rows)) {
             Some((from, shared)) if shared.has_stayed() => {
                 proto::mark!("query: a shared subplan is kept on the coordinator after all");
@@ -258,7 +258,7 @@ async fn completed(
     if let Some((bytes, values)) = scope.shortcuts().allows(Shortcut::NodeCache).then(beside_plan).flatten() {
         return Ok((bytes, values, parts, learnt));
     }
-    let plan = SentRows::replaced(Arc::clone(plan), |sent| sent.filled(vec![rows(sent.side).clone()]))?;
+    let plan = replace_operators(Arc::clone(plan), |sent: &SentRows| sent.filled(vec![rows(sent.side).clone()]))?;
     let plan = match &runtime.results {
         Some(results) => subquery_results::with_results(plan, results)?,
         None => plan,

@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 use resources::workers::Rows;
 use samples::{Reading, SampleTable, Scan, Tables, parts_schema, points_schema};
 use semantics::plans::Plan;
-use semantics::{classify, display_by_name, operator_methods};
+use semantics::{local_operator, operator_methods};
 use std::future::ready;
 use std::sync::Arc;
 
@@ -166,15 +166,10 @@ impl Tables for Scans {
     }
 }
 
-display_by_name!(PromqlExec);
-classify!(PromqlExec as "PromQL": [ReadsMuch, Copyable, CustomScan]);
+local_operator!(PromqlExec as "PromQL": [ReadsMuch, Copyable, CustomScan]);
 
 impl ExecutionPlan for PromqlExec {
-    operator_methods!(name("PromqlExec"), properties, input(arguments), no_expressions, metrics);
-
-    fn benefits_from_input_partitioning(&self) -> Vec<bool> {
-        vec![false]
-    }
+    operator_methods!(name("PromqlExec"), properties, input(arguments), no_expressions, metrics, no_repartition);
 
     fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
         Ok(PromqlExec::plan(children.swap_remove(0), self.sources.clone(), self.is_request))

@@ -22,7 +22,7 @@ use optimizer::rewrites::narrow_catalog_scans::Graph;
 use proto::Error;
 use resources::Spool;
 use semantics::plans::Plan;
-use semantics::{classify, display_by_name, operator_methods};
+use semantics::{local_operator, operator_methods};
 use std::sync::Arc;
 
 /// The rows of all scans of catalogs in one run of a plan.
@@ -118,8 +118,7 @@ impl RowsScan {
     }
 }
 
-display_by_name!(RowsScan);
-classify!(RowsScan: [Light, Copyable]);
+local_operator!(RowsScan: [Light, Copyable]);
 
 impl ExecutionPlan for RowsScan {
     operator_methods!(name("RowsScan"), properties, leaf, no_expressions);

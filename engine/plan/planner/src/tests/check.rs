@@ -10,15 +10,14 @@ use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType};
 use datafusion::physical_plan::{ExecutionPlan, Partitioning, PlanProperties, SendableRecordBatchStream};
 use functions::error::from_datafusion;
 use proto::SqlState;
-use semantics::{classify, display_by_name, operator_methods};
+use semantics::{local_operator, operator_methods};
 use std::sync::Arc;
 
 /// A leaf of any partitioning.
 #[derive(Debug)]
 struct Leaf(Arc<PlanProperties>);
 
-display_by_name!(Leaf);
-classify!(Leaf: []);
+local_operator!(Leaf: []);
 
 impl ExecutionPlan for Leaf {
     operator_methods!(name("Leaf"), leaf, no_expressions);

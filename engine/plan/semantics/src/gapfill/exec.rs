@@ -89,7 +89,7 @@ impl DisplayAs for GapFillExec {
 classify!(GapFillExec: [KeepsColumns, Travels, CustomScan] if |gaps| gaps.extent.is_none());
 
 impl ExecutionPlan for GapFillExec {
-    operator_methods!(name("GapFillExec"), properties, input(input), metrics);
+    operator_methods!(name("GapFillExec"), properties, input(input), metrics, keeps_order);
 
     fn apply_expressions(
         &self,
@@ -109,10 +109,6 @@ impl ExecutionPlan for GapFillExec {
 
     fn required_input_ordering(&self) -> Vec<Option<OrderingRequirements>> {
         vec![Some(OrderingRequirements::from(self.ordering.clone()))]
-    }
-
-    fn maintains_input_order(&self) -> Vec<bool> {
-        vec![true]
     }
 
     fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {

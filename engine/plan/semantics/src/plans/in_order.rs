@@ -4,19 +4,16 @@
 //! rows instead of what is made of them. [`without_in_order`] takes it out of a plan that was cut.
 
 use crate::plans::{Plan, replace_operators};
-use crate::{classify, display_by_name, node_methods, operator_methods};
+use crate::{local_operator, node_methods, operator_methods};
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DFSchemaRef, Result};
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalNode, UserDefinedLogicalNodeCore};
-use datafusion::physical_expr::{Distribution, LexOrdering, OrderingRequirements, PhysicalExpr};
+use datafusion::physical_expr::{LexOrdering, OrderingRequirements, PhysicalExpr};
 use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
 use datafusion::physical_plan::sorts::sort::SortExec;
-use datafusion::physical_plan::{
-    ExecutionPlan, ExecutionPlanProperties, InputDistributionRequirements, PlanProperties, SendableRecordBatchStream,
-};
+use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, SendableRecordBatchStream};
 use std::collections::HashSet;
-use std::fmt;
 use std::sync::Arc;
 
 pub fn in_order(sort: LogicalPlan) -> LogicalPlan {
@@ -35,7 +32,7 @@ struct InOrder {
 }
 
 impl UserDefinedLogicalNodeCore for InOrder {
-    node_methods!(name("InOrder"), input(input), no_expressions);
+    node_methods!(name("InOrder"), input(input), no_expressions, shows_name);
 
     fn schema(&self) -> &DFSchemaRef {
         self.input.schema()
@@ -44,10 +41,6 @@ impl UserDefinedLogicalNodeCore for InOrder {
     /// A condition may go below: what is left has the same order.
     fn prevent_predicate_push_down_columns(&self) -> HashSet<String> {
         HashSet::new()
-    }
-
-    fn fmt_for_explain(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        write!(f, "InOrder")
     }
 
     fn with_exprs_and_inputs(&self, _: Vec<Expr>, mut inputs: Vec<LogicalPlan>) -> Result<InOrder> {
@@ -84,15 +77,10 @@ struct InOrderExec {
     order: Option<LexOrdering>,
 }
 
-display_by_name!(InOrderExec);
-classify!(InOrderExec: [Copyable, Repeatable]);
+local_operator!(InOrderExec: [Copyable, Repeatable]);
 
 impl ExecutionPlan for InOrderExec {
-    operator_methods!(name("InOrderExec"), input(input));
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        self.input.properties()
-    }
+    operator_methods!(name("InOrderExec"), input(input), properties_of(input), keeps_order, single_stream);
 
     fn apply_expressions(
         &self,
@@ -101,20 +89,8 @@ impl ExecutionPlan for InOrderExec {
         datafusion::physical_plan::apply_expression_roots(self.order.iter().flatten().map(|key| &key.expr), f)
     }
 
-    fn input_distribution_requirements(&self) -> InputDistributionRequirements {
-        InputDistributionRequirements::new(vec![Distribution::SinglePartition])
-    }
-
     fn required_input_ordering(&self) -> Vec<Option<OrderingRequirements>> {
         vec![self.order.clone().map(OrderingRequirements::from)]
-    }
-
-    fn maintains_input_order(&self) -> Vec<bool> {
-        vec![true]
-    }
-
-    fn benefits_from_input_partitioning(&self) -> Vec<bool> {
-        vec![false]
     }
 
     fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {

@@ -7,6 +7,10 @@
 /// | `name("…")` | The name of the operator |
 /// | `properties`, `metrics` | They are in the field of that name. |
 /// | `input(field)` | That field is the only input. |
+/// | `properties_of(field)` | It has the properties of the plan in that field. |
+/// | `keeps_order` | It yields the rows of its only input in their order. |
+/// | `no_repartition` | It gains nothing if its only input is split into more streams. |
+/// | `single_stream` | Its only input must be one stream. This includes `no_repartition`. |
 /// | `leaf` | It has no input. |
 /// | `no_expressions` | It computes no expression that a rule would have to see. |
 #[macro_export]
@@ -30,6 +34,29 @@ macro_rules! operator_methods {
     (@properties) => {
         fn properties(&self) -> &std::sync::Arc<datafusion::physical_plan::PlanProperties> {
             &self.properties
+        }
+    };
+    (@properties_of $field:tt) => {
+        fn properties(&self) -> &std::sync::Arc<datafusion::physical_plan::PlanProperties> {
+            self.$field.properties()
+        }
+    };
+    (@keeps_order) => {
+        fn maintains_input_order(&self) -> Vec<bool> {
+            vec![true]
+        }
+    };
+    (@no_repartition) => {
+        fn benefits_from_input_partitioning(&self) -> Vec<bool> {
+            vec![false]
+        }
+    };
+    (@single_stream) => {
+        $crate::operator_methods!(@no_repartition);
+
+        fn input_distribution_requirements(&self) -> datafusion::physical_plan::InputDistributionRequirements {
+            let single = datafusion::physical_plan::Distribution::SinglePartition;
+            datafusion::physical_plan::InputDistributionRequirements::new(vec![single])
         }
     };
     (@metrics) => {
@@ -67,10 +94,13 @@ macro_rules! operator_methods {
     };
 }
 
-/// Implements `DisplayAs` for an operator that shows only its name. EXPLAIN does not use that trait.
+/// Gives an operator its class, as [`classify!`](crate::classify) does, and a `DisplayAs` that shows only its name. EXPLAIN does not
+/// use that trait. An operator that travels needs a `DisplayAs` of its own, by which tests compare it with its decoded copy.
 #[macro_export]
-macro_rules! display_by_name {
-    ($operator:ty) => {
+macro_rules! local_operator {
+    ($operator:ty $(as $title:literal)?: [$($property:ident),*]) => {
+        $crate::classify!($operator $(as $title)?: [$($property),*]);
+
         impl datafusion::physical_plan::DisplayAs for $operator {
             fn fmt_as(
                 &self,
@@ -84,7 +114,7 @@ macro_rules! display_by_name {
 }
 
 /// Writes methods of an `impl UserDefinedLogicalNodeCore`. It takes `name`, `input` and `no_expressions` as `operator_methods!` does,
-/// and `schema` for a node with that field.
+/// `schema` for a node with that field, and `shows_name` for one that is printed as its name alone.
 #[macro_export]
 macro_rules! node_methods {
     ($($method:ident $(($argument:tt))?),*) => {
@@ -92,6 +122,11 @@ macro_rules! node_methods {
     };
     (@name $name:tt) => {
         $crate::operator_methods!(@name $name);
+    };
+    (@shows_name) => {
+        fn fmt_for_explain(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            f.write_str(datafusion::logical_expr::UserDefinedLogicalNodeCore::name(self))
+        }
     };
     (@schema) => {
         fn schema(&self) -> &datafusion::common::DFSchemaRef {

@@ -7,16 +7,15 @@
 
 use crate::plans::effects::plan_may;
 use crate::plans::{Plan, replace_operators};
-use crate::{classify, display_by_name, node_methods, operator_methods};
+use crate::{local_operator, node_methods, operator_methods};
 use datafusion::common::{DFSchemaRef, Result};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalNode, UserDefinedLogicalNodeCore};
+use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
-use datafusion::physical_plan::{ExecutionPlan, PlanProperties};
 use functions::effects::Rewrite;
 use functions::raise;
 use proto::Error;
-use std::fmt;
 use std::sync::Arc;
 
 const NAME: &str = "SecurityBarrier";
@@ -56,14 +55,10 @@ pub fn is_barrier(node: &dyn UserDefinedLogicalNode) -> bool {
 
 /// By default no condition passes.
 impl UserDefinedLogicalNodeCore for Barrier {
-    node_methods!(name(NAME), input(0), no_expressions);
+    node_methods!(name(NAME), input(0), no_expressions, shows_name);
 
     fn schema(&self) -> &DFSchemaRef {
         self.0.schema()
-    }
-
-    fn fmt_for_explain(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        f.write_str(NAME)
     }
 
     fn with_exprs_and_inputs(&self, _: Vec<Expr>, mut inputs: Vec<LogicalPlan>) -> Result<Barrier> {
@@ -92,23 +87,10 @@ pub fn without_barriers(plan: Plan) -> Result<Plan> {
 #[derive(Debug)]
 struct BarrierExec(Plan);
 
-display_by_name!(BarrierExec);
-classify!(BarrierExec: []);
+local_operator!(BarrierExec: []);
 
 impl ExecutionPlan for BarrierExec {
-    operator_methods!(name(NAME), input(0), no_expressions);
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        self.0.properties()
-    }
-
-    fn maintains_input_order(&self) -> Vec<bool> {
-        vec![true]
-    }
-
-    fn benefits_from_input_partitioning(&self) -> Vec<bool> {
-        vec![false]
-    }
+    operator_methods!(name(NAME), input(0), no_expressions, properties_of(0), keeps_order, no_repartition);
 
     fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
         Ok(Arc::new(BarrierExec(children.swap_remove(0))))

@@ -12,7 +12,7 @@ use datafusion::physical_plan::{
 };
 use functions::error::raise;
 use proto::Error;
-use semantics::plans::{Plan, replace_operators};
+use semantics::plans::Plan;
 use semantics::{classify, operator_methods};
 use std::any::Any;
 use std::fmt;
@@ -50,11 +50,6 @@ impl ShuffledRows {
 
     pub fn streams(&self) -> usize {
         self.properties.partitioning.partition_count()
-    }
-
-    /// `plan` with `leaf` in the places of its shuffled rows.
-    pub fn replaced(plan: Plan, leaf: impl Fn(&ShuffledRows) -> Result<Plan>) -> Result<Plan> {
-        replace_operators(plan, leaf)
     }
 }
 

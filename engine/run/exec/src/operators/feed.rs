@@ -5,7 +5,7 @@ use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::{ExecutionPlan, Partitioning, PlanProperties};
 use parking_lot::Mutex;
 use semantics::plans::{Plan, unordered};
-use semantics::{classify, display_by_name, operator_methods};
+use semantics::{local_operator, operator_methods};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -45,8 +45,7 @@ impl fmt::Debug for Feed {
     }
 }
 
-display_by_name!(Feed);
-classify!(Feed: []);
+local_operator!(Feed: []);
 
 impl ExecutionPlan for Feed {
     operator_methods!(name("Feed"), properties, leaf, no_expressions);

@@ -11,15 +11,15 @@ use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
 use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet};
 use datafusion::physical_plan::recursive_query::RecursiveQueryExec;
-use datafusion::physical_plan::{ExecutionPlan, PlanProperties};
 use functions::keys::comparison::Key;
 use functions::keys::nested_keys::key_bytes;
 use futures::StreamExt;
 use semantics::plans::Plan;
-use semantics::{classify, display_by_name, operator_methods};
+use semantics::{local_operator, operator_methods};
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
 use types::PgType;
@@ -46,18 +46,13 @@ impl KeyedRecursionExec {
     }
 }
 
-display_by_name!(KeyedRecursionExec);
-classify!(KeyedRecursionExec as "Recursive Union": []);
+local_operator!(KeyedRecursionExec as "Recursive Union": []);
 
 impl ExecutionPlan for KeyedRecursionExec {
-    operator_methods!(metrics);
+    operator_methods!(metrics, properties_of(original));
 
     fn name(&self) -> &str {
         self.original.name()
-    }
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        self.original.properties()
     }
 
     fn children(&self) -> Vec<&Plan> {

@@ -13,6 +13,7 @@ use datafusion::logical_expr::ColumnarValue;
 use datafusion::physical_expr::expressions::{CaseExpr, CastExpr, Literal};
 use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_expr::window::{StandardWindowExpr, WindowExpr};
+use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::coop::make_cooperative;
 use datafusion::physical_plan::execution_plan::{ReplaceChildrenOptions, replace_children_if_necessary};
@@ -22,14 +23,13 @@ use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::unnest::UnnestExec;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec, WindowUDFExpr};
-use datafusion::physical_plan::{ExecutionPlan, PlanProperties};
 use functions::scalar::copies::{Copies, NARROW_BYTES_MAX, STEP_BYTES, longest_bytes, may_be_long};
 use functions::scalar::slices::value_bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use resources::bytes_of;
 use semantics::plans::Plan;
-use semantics::{classify, display_by_name, operator_methods};
+use semantics::{local_operator, operator_methods};
 use std::any::Any;
 use std::sync::Arc;
 
@@ -227,19 +227,10 @@ struct RepeatsExec {
     place: Place,
 }
 
-display_by_name!(RepeatsExec);
-classify!(RepeatsExec: [KeepsOrder, Forwards, Hidden]);
+local_operator!(RepeatsExec: [KeepsOrder, Forwards, Hidden]);
 
 impl ExecutionPlan for RepeatsExec {
-    operator_methods!(name("RepeatsExec"), input(input), no_expressions);
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        self.input.properties()
-    }
-
-    fn maintains_input_order(&self) -> Vec<bool> {
-        vec![true]
-    }
+    operator_methods!(name("RepeatsExec"), input(input), no_expressions, properties_of(input), keeps_order);
 
     fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
         Ok(Arc::new(RepeatsExec { input: children.pop().expect("it has one input"), place: self.place.clone() }))

@@ -8,7 +8,7 @@ use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
 use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet};
-use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
+use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan};
 use functions::options::shortcuts;
 use proto::Shortcut;
 use semantics::operator_methods;
@@ -85,7 +85,7 @@ impl DisplayAs for SubstituteExec {
 }
 
 impl ExecutionPlan for SubstituteExec {
-    operator_methods!(input(input), metrics);
+    operator_methods!(input(input), metrics, properties_of(original));
 
     fn name(&self) -> &str {
         self.original.name()
@@ -93,10 +93,6 @@ impl ExecutionPlan for SubstituteExec {
 
     fn downcast_delegate(&self) -> Option<&dyn ExecutionPlan> {
         Some(self.original.as_ref())
-    }
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        self.original.properties()
     }
 
     fn fetch(&self) -> Option<usize> {

@@ -21,7 +21,7 @@ use proto::{
     CommitSeq, Error, FetchRequest, FragmentMessage, FragmentStream, NodeAddress, Publisher, Publishers,
     PublishingNode, ShuffledInput, SqlState,
 };
-use semantics::{classify, display_by_name, operator_methods};
+use semantics::{local_operator, operator_methods};
 use std::fmt;
 use std::sync::Arc;
 use tokio::runtime::Handle;
@@ -156,8 +156,7 @@ impl fmt::Debug for FetchExec {
     }
 }
 
-display_by_name!(FetchExec);
-classify!(FetchExec: []);
+local_operator!(FetchExec: []);
 
 impl ExecutionPlan for FetchExec {
     operator_methods!(name("FetchExec"), properties, leaf, no_expressions, metrics);

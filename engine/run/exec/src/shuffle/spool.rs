@@ -19,7 +19,7 @@ use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use proto::Error;
 use resources::spool::Spool;
 use semantics::plans::{Plan, unordered};
-use semantics::{classify, display_by_name, operator_methods};
+use semantics::{local_operator, operator_methods};
 use serde::{Deserialize, Serialize};
 use std::num::NonZeroUsize;
 use std::sync::{Arc, OnceLock};
@@ -126,8 +126,7 @@ impl Encodable for SpoolExec {
     }
 }
 
-display_by_name!(SpoolExec);
-classify!(SpoolExec as "Materialize": [Copyable]);
+local_operator!(SpoolExec as "Materialize": [Copyable]);
 
 impl ExecutionPlan for SpoolExec {
     operator_methods!(name("SpoolExec"), properties, input(input), no_expressions, metrics);
@@ -168,8 +167,7 @@ impl SpoolScan {
     }
 }
 
-display_by_name!(SpoolScan);
-classify!(SpoolScan as "Shared Scan": [ReadsMuch]);
+local_operator!(SpoolScan as "Shared Scan": [ReadsMuch]);
 
 impl ExecutionPlan for SpoolScan {
     operator_methods!(name("SpoolScan"), properties, leaf, no_expressions);

@@ -6,16 +6,13 @@ use datafusion::common::{DFSchemaRef, DataFusionError, Result};
 use datafusion::execution::TaskContext;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalNodeCore};
-use datafusion::physical_expr::{Distribution, LexOrdering, OrderingRequirements, PhysicalExpr};
+use datafusion::physical_expr::{LexOrdering, OrderingRequirements, PhysicalExpr};
 use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use datafusion::physical_plan::{
-    ExecutionPlan, ExecutionPlanProperties, InputDistributionRequirements, PlanProperties, SendableRecordBatchStream,
-};
+use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, PlanProperties, SendableRecordBatchStream};
 use futures::{TryStreamExt, stream};
 use semantics::plans::{Plan, unordered};
-use semantics::{classify, display_by_name, incomparable, node_methods, operator_methods};
-use std::fmt;
+use semantics::{incomparable, local_operator, node_methods, operator_methods};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -48,14 +45,10 @@ impl FirstRows {
 incomparable!(FirstRows);
 
 impl UserDefinedLogicalNodeCore for FirstRows {
-    node_methods!(name("FirstRows"), input(input), no_expressions);
+    node_methods!(name("FirstRows"), input(input), no_expressions, shows_name);
 
     fn schema(&self) -> &DFSchemaRef {
         self.input.schema()
-    }
-
-    fn fmt_for_explain(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("FirstRows")
     }
 
     fn with_exprs_and_inputs(&self, _: Vec<Expr>, mut inputs: Vec<LogicalPlan>) -> Result<FirstRows> {
@@ -105,22 +98,13 @@ impl FirstRowsExec {
     }
 }
 
-display_by_name!(FirstRowsExec);
-classify!(FirstRowsExec: [Copyable, Minor]);
+local_operator!(FirstRowsExec: [Copyable, Minor]);
 
 impl ExecutionPlan for FirstRowsExec {
-    operator_methods!(name("FirstRowsExec"), properties, input(input), no_expressions);
-
-    fn input_distribution_requirements(&self) -> InputDistributionRequirements {
-        InputDistributionRequirements::new(vec![Distribution::SinglePartition])
-    }
+    operator_methods!(name("FirstRowsExec"), properties, input(input), no_expressions, single_stream);
 
     fn required_input_ordering(&self) -> Vec<Option<OrderingRequirements>> {
         vec![self.order.clone().map(OrderingRequirements::from)]
-    }
-
-    fn benefits_from_input_partitioning(&self) -> Vec<bool> {
-        vec![false]
     }
 
     fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {

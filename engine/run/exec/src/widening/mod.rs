@@ -19,7 +19,6 @@ pub use search::{Verdict, widen};
 use datafusion::common::{DFSchemaRef, Result};
 use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalNodeCore};
 use semantics::{incomparable, node_methods};
-use std::fmt;
 use std::sync::Arc;
 
 /// Each guess is this many times the one before.
@@ -60,7 +59,7 @@ impl Widening {
 incomparable!(Widening);
 
 impl UserDefinedLogicalNodeCore for Widening {
-    node_methods!(name("Widening"), no_expressions);
+    node_methods!(name("Widening"), no_expressions, shows_name);
 
     fn inputs(&self) -> Vec<&LogicalPlan> {
         Vec::new()
@@ -68,10 +67,6 @@ impl UserDefinedLogicalNodeCore for Widening {
 
     fn schema(&self) -> &DFSchemaRef {
         self.plain.schema()
-    }
-
-    fn fmt_for_explain(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Widening")
     }
 
     fn with_exprs_and_inputs(&self, _: Vec<Expr>, _: Vec<LogicalPlan>) -> Result<Widening> {

@@ -21,7 +21,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use proto::{Error, SqlState};
 use semantics::plans::{Plan, unordered};
-use semantics::{classify, display_by_name, operator_methods};
+use semantics::{local_operator, operator_methods};
 use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -195,8 +195,7 @@ fn after(mut skipped: usize, rows: Rows) -> Rows {
     rest.try_filter(|batch| ready(batch.num_rows() > 0)).boxed()
 }
 
-display_by_name!(WideningExec);
-classify!(WideningExec: [ReadsMuch, Copyable, Reusable, CustomScan]);
+local_operator!(WideningExec: [ReadsMuch, Copyable, Reusable, CustomScan]);
 
 impl ExecutionPlan for WideningExec {
     operator_methods!(name("WideningExec"), properties, leaf, no_expressions, metrics);

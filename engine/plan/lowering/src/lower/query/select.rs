@@ -7,7 +7,6 @@ use crate::lower::names::{Names, named};
 use crate::lower::nodes;
 use crate::lower::value::Value;
 use datafusion::common::Result;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::{Distinct, DistinctOn, Expr, LogicalPlan, LogicalPlanBuilder, SortExpr};
 use semantics::plans::replace_columns;
 use std::collections::HashSet;

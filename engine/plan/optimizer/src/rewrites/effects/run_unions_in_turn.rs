@@ -20,7 +20,7 @@ use datafusion::physical_plan::{
 use futures::{StreamExt, TryStreamExt, stream};
 use semantics::host::Effects;
 use semantics::plans::{Plan, replace_up};
-use semantics::{classify, display_by_name, operator_methods};
+use semantics::{local_operator, operator_methods};
 use std::sync::Arc;
 
 pub fn run_unions_in_turn(plan: Plan, _: &ConfigOptions) -> Result<Plan> {
@@ -54,8 +54,7 @@ struct UnionInTurnExec {
     properties: Arc<PlanProperties>,
 }
 
-display_by_name!(UnionInTurnExec);
-classify!(UnionInTurnExec as "Append": [Repeatable]);
+local_operator!(UnionInTurnExec as "Append": [Repeatable]);
 
 impl ExecutionPlan for UnionInTurnExec {
     operator_methods!(name("UnionInTurnExec"), properties, no_expressions);

@@ -4,7 +4,6 @@ use crate::cost::Estimator;
 use crate::rewrites::share_subplans::merge::{Merged, Reader};
 use arrow::datatypes::SchemaRef;
 use datafusion::catalog::{Session, TableProvider};
-use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Column, Result, TableReference, internal_datafusion_err, internal_err};
 use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, TableScan, TableType, lit};

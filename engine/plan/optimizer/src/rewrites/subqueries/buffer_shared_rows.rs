@@ -21,7 +21,6 @@ use semantics::plans::shared_rows::is_scan_of;
 use semantics::plans::{Plan, any_node, replace_nodes};
 use semantics::{incomparable, node_methods};
 use std::borrow::Cow;
-use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
@@ -123,14 +122,10 @@ impl Hash for Buffered {
 incomparable!(Buffered);
 
 impl UserDefinedLogicalNodeCore for Buffered {
-    node_methods!(name("Buffered"), schema, no_expressions);
+    node_methods!(name("Buffered"), schema, no_expressions, shows_name);
 
     fn inputs(&self) -> Vec<&LogicalPlan> {
         self.inputs.iter().collect()
-    }
-
-    fn fmt_for_explain(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Buffered")
     }
 
     fn with_exprs_and_inputs(&self, _: Vec<Expr>, inputs: Vec<LogicalPlan>) -> Result<Buffered> {

@@ -24,7 +24,7 @@ use functions::raise;
 use proto::Error;
 use semantics::plans::effects::{all_nodes, node_may};
 use semantics::plans::{Plan, any_node, replace_up, unordered};
-use semantics::{classify, display_by_name, operator_methods};
+use semantics::{local_operator, operator_methods};
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -248,8 +248,7 @@ pub struct OuterRowExec {
     properties: Arc<PlanProperties>,
 }
 
-display_by_name!(OuterRowExec);
-classify!(OuterRowExec: [Reusable]);
+local_operator!(OuterRowExec: [Reusable]);
 
 impl ExecutionPlan for OuterRowExec {
     operator_methods!(name("OuterRowExec"), properties, leaf, no_expressions);

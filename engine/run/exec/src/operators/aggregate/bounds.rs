@@ -21,13 +21,11 @@ use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateInputMode};
 use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
 use datafusion::physical_plan::projection::ProjectionExec;
-use datafusion::physical_plan::{
-    ExecutionPlan, PlanProperties, SendableRecordBatchStream, replace_children_if_necessary,
-};
+use datafusion::physical_plan::{ExecutionPlan, SendableRecordBatchStream, replace_children_if_necessary};
 use functions::time::bucket_ranges::Buckets;
 use futures::StreamExt;
 use semantics::plans::Plan;
-use semantics::{classify, display_by_name, operator_methods};
+use semantics::{local_operator, operator_methods};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -154,15 +152,10 @@ impl SeenBuckets {
     }
 }
 
-display_by_name!(BoundExec);
-classify!(BoundExec: [Hidden]);
+local_operator!(BoundExec: [Hidden]);
 
 impl ExecutionPlan for BoundExec {
-    operator_methods!(name("BoundExec"), input(input), no_expressions);
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        self.input.properties()
-    }
+    operator_methods!(name("BoundExec"), input(input), no_expressions, properties_of(input));
 
     fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
         Ok(Arc::new(BoundExec { input: children.pop().expect("it has one input"), ..Arc::unwrap_or_clone(self) }))

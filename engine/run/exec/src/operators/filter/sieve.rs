@@ -22,7 +22,7 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, PlanProperties, SendableRecordBatchStream};
 use futures::{StreamExt, TryStreamExt, stream};
 use semantics::plans::Plan;
-use semantics::{classify, display_by_name, operator_methods};
+use semantics::{local_operator, operator_methods};
 use std::fmt;
 use std::sync::Arc;
 
@@ -206,8 +206,7 @@ impl fmt::Debug for SieveExec {
     }
 }
 
-display_by_name!(SieveExec);
-classify!(SieveExec: []);
+local_operator!(SieveExec: []);
 
 impl ExecutionPlan for SieveExec {
     operator_methods!(name("SieveExec"), properties, input(input), metrics);

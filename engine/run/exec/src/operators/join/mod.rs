@@ -398,7 +398,7 @@ impl DisplayAs for SpillingJoinExec {
 }
 
 impl ExecutionPlan for SpillingJoinExec {
-    operator_methods!();
+    operator_methods!(properties_of(join));
 
     fn name(&self) -> &str {
         self.join.planned.name()
@@ -406,10 +406,6 @@ impl ExecutionPlan for SpillingJoinExec {
 
     fn downcast_delegate(&self) -> Option<&dyn ExecutionPlan> {
         Some(self.join.planned.as_ref())
-    }
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        self.join.properties()
     }
 
     fn children(&self) -> Vec<&Plan> {

@@ -18,7 +18,7 @@ use datafusion::physical_plan::{
 use futures::{StreamExt, TryStreamExt, stream};
 use proto::ReplicaId;
 use semantics::plans::Plan;
-use semantics::{classify, display_by_name, operator_methods};
+use semantics::{local_operator, operator_methods};
 use std::sync::Arc;
 
 /// Each is a sort of its own in the plan.
@@ -102,8 +102,7 @@ pub(crate) fn over(plan: &Plan, scan: Plan) -> Result<Plan> {
     }
 }
 
-display_by_name!(SequenceExec);
-classify!(SequenceExec: []);
+local_operator!(SequenceExec: []);
 
 impl ExecutionPlan for SequenceExec {
     operator_methods!(name("SequenceExec"), properties, no_expressions);

@@ -184,7 +184,7 @@ fn is_one(fetch: Option<&Expr>) -> bool {
 
 fn substitute(outputs: &mut [Expr], order: &mut [SortExpr], below: impl Fn(&Column) -> Result<Expr>) -> Result<()> {
     for expr in outputs.iter_mut().chain(order.iter_mut().map(|key| &mut key.expr)) {
-        *expr = replace_columns(std::mem::take(expr), &mut below)?;
+        *expr = replace_columns(std::mem::take(expr), &below)?;
     }
     Ok(())
 }
