@@ -21,6 +21,7 @@ pub mod bytea;
 pub mod casts;
 pub mod columns;
 pub mod effects;
+mod equality;
 pub mod error;
 pub mod extensions;
 pub mod internal;

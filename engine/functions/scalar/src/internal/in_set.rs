@@ -15,7 +15,6 @@ use datafusion::physical_expr::expressions::{Column, InListExpr};
 use proto::ipc;
 use std::any::Any;
 use std::fmt;
-use std::hash::{Hash, Hasher};
 use std::sync::{Arc, OnceLock};
 
 pub const NAME: &str = "in_set";
@@ -113,16 +112,4 @@ impl fmt::Debug for InSet {
     }
 }
 
-impl PartialEq for InSet {
-    fn eq(&self, other: &InSet) -> bool {
-        self.name == other.name
-    }
-}
-
-impl Eq for InSet {}
-
-impl Hash for InSet {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.name.hash(state);
-    }
-}
+crate::identified_by!(InSet, |it| &it.name);

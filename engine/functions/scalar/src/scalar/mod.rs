@@ -29,7 +29,6 @@ use order::Order;
 use proto::budget::allowance;
 use proto::footprint::array_bytes;
 use proto::{Error, SqlState, in_place};
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use types::{PgType, Styles, TimeZone, Zone};
 
@@ -360,19 +359,7 @@ impl Function {
     }
 }
 
-impl PartialEq for Function {
-    fn eq(&self, other: &Self) -> bool {
-        self.name == other.name
-    }
-}
-
-impl Eq for Function {}
-
-impl Hash for Function {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.name.hash(state);
-    }
-}
+crate::identified_by!(Function, |it| &it.name);
 
 impl ScalarUDFImpl for Function {
     fn name(&self) -> &str {

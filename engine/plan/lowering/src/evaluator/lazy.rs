@@ -13,7 +13,6 @@ use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use functions::effects::{Rewrite, may_physical};
 use std::fmt;
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 type Expr = Arc<dyn PhysicalExpr>;
@@ -22,7 +21,7 @@ type Expr = Arc<dyn PhysicalExpr>;
 const COPIED_ONE_IN: usize = 5;
 
 /// It has the operands, the type and the text of the expression that it holds.
-#[derive(Debug, Eq)]
+#[derive(Debug)]
 struct Lazy {
     kind: Kind,
     original: Expr,
@@ -131,17 +130,7 @@ impl PhysicalExpr for Lazy {
     }
 }
 
-impl PartialEq for Lazy {
-    fn eq(&self, other: &Lazy) -> bool {
-        self.original.eq(&other.original)
-    }
-}
-
-impl Hash for Lazy {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.original.hash(state);
-    }
-}
+functions::identified_by!(Lazy, |it| &it.original);
 
 impl fmt::Display for Lazy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -12,7 +12,6 @@ use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, EmitTo, GroupsAccumulator, Signature, Volatility,
 };
 use functions::options::{SqlOptions, base_config};
-use std::hash::{Hash, Hasher};
 use std::sync::{Arc, Mutex, PoisonError};
 use tree::derived::{Accumulation, Stage};
 use types::PgType;
@@ -68,11 +67,7 @@ impl PartialEq for UserAggregate {
 
 impl Eq for UserAggregate {}
 
-impl Hash for UserAggregate {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.name.hash(state);
-    }
-}
+functions::hashed_by!(UserAggregate, |it| &it.name);
 
 impl AggregateUDFImpl for UserAggregate {
     fn name(&self) -> &str {

@@ -15,7 +15,6 @@ use datafusion::logical_expr::{
     ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
 use functions::rows::reshaped;
-use std::hash::{Hash, Hasher};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use tree::derived::Fold;
 
@@ -104,11 +103,7 @@ impl PartialEq for FoldResult {
 
 impl Eq for FoldResult {}
 
-impl Hash for FoldResult {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.name.hash(state);
-    }
-}
+functions::hashed_by!(FoldResult, |it| &it.name);
 
 impl ScalarUDFImpl for FoldResult {
     fn name(&self) -> &str {

@@ -14,7 +14,6 @@ use datafusion::logical_expr::{
 };
 use functions::raise;
 use functions::rows::reshaped;
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use tree::Program;
 use types::PgType;
@@ -110,11 +109,7 @@ impl PartialEq for RoutineFunction {
 
 impl Eq for RoutineFunction {}
 
-impl Hash for RoutineFunction {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.name.hash(state);
-    }
-}
+functions::hashed_by!(RoutineFunction, |it| &it.name);
 
 impl ScalarUDFImpl for RoutineFunction {
     fn name(&self) -> &str {

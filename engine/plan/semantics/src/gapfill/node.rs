@@ -7,7 +7,6 @@ use datafusion::common::{DFSchema, DFSchemaRef, Result};
 use datafusion::logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNodeCore};
 use std::collections::HashSet;
 use std::fmt;
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,12 +63,9 @@ fn schema_of(input: &LogicalPlan, fills: &[Fill]) -> Result<DFSchemaRef> {
     Ok(Arc::new(DFSchema::new_with_metadata(fields, filled.metadata().clone())?))
 }
 
-impl Hash for GapFill {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        (&self.input, self.time, &self.groups, &self.fills, &self.width, &self.zone).hash(state);
-        (&self.start, &self.finish).hash(state);
-    }
-}
+functions::hashed_by!(GapFill, |it| {
+    (&it.input, it.time, &it.groups, &it.fills, &it.width, &it.zone, &it.start, &it.finish)
+});
 
 incomparable!(GapFill);
 

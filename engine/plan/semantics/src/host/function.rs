@@ -15,7 +15,6 @@ use functions::raise;
 use functions::rows::reshaped;
 use proto::Error;
 use std::any::Any;
-use std::hash::{Hash, Hasher};
 use std::sync::{Arc, Weak};
 use tree::signatures::{Kind, Place, lock_wait_of};
 use tree::{Builtin, LockWait, Volatility};
@@ -172,11 +171,7 @@ impl HostFunction {
 
 impl Eq for HostFunction {}
 
-impl Hash for HostFunction {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.target.name.hash(state);
-    }
-}
+functions::hashed_by!(HostFunction, |it| &it.target.name);
 
 impl ScalarUDFImpl for HostFunction {
     fn name(&self) -> &str {

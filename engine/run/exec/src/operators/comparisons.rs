@@ -12,7 +12,6 @@ use kernels::{Kernels, texts};
 use lowering::lazy;
 use std::cmp::Ordering;
 use std::fmt;
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 /// Replaces the comparisons that `AND` and `OR` combine into `condition`.
@@ -30,21 +29,11 @@ pub(super) fn vectorized(condition: &Arc<dyn PhysicalExpr>) -> Arc<dyn PhysicalE
     }
 }
 
-/// Of a binary operator or a `LIKE`.
-#[derive(Debug, Eq)]
+/// It holds a binary operator or a `LIKE`.
+#[derive(Debug)]
 struct Comparison(Arc<dyn PhysicalExpr>);
 
-impl PartialEq for Comparison {
-    fn eq(&self, other: &Comparison) -> bool {
-        self.0.eq(&other.0)
-    }
-}
-
-impl Hash for Comparison {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.0.hash(state);
-    }
-}
+functions::identified_by!(Comparison, |it| &it.0);
 
 /// `None` if there is no kernel for it.
 fn compare(column: &dyn Array, operator: Operator, constant: &ScalarValue) -> Option<BooleanArray> {

@@ -30,7 +30,6 @@ use proto::scan::verdicts::Verdicts;
 use semantics::plans::{Plan, over_single_column};
 use std::collections::{HashMap, VecDeque};
 use std::fmt;
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 /// Dictionaries whose answers are remembered: each stream is in another row group.
@@ -347,16 +346,4 @@ impl fmt::Debug for OfEntries {
     }
 }
 
-impl PartialEq for OfEntries {
-    fn eq(&self, other: &OfEntries) -> bool {
-        (&self.column, self.as_codes, &self.expr) == (&other.column, other.as_codes, &other.expr)
-    }
-}
-
-impl Eq for OfEntries {}
-
-impl Hash for OfEntries {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        (&self.column, self.as_codes, &self.expr).hash(state);
-    }
-}
+functions::identified_by!(OfEntries, |it| (&it.column, it.as_codes, &it.expr));

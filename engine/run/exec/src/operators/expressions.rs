@@ -14,7 +14,6 @@ use datafusion::physical_expr::expressions::{Column, LikeExpr};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use functions::scalar::Function;
 use std::fmt;
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -148,16 +147,4 @@ impl fmt::Debug for WithKernel {
     }
 }
 
-impl PartialEq for WithKernel {
-    fn eq(&self, other: &WithKernel) -> bool {
-        self.original.eq(&other.original)
-    }
-}
-
-impl Eq for WithKernel {}
-
-impl Hash for WithKernel {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.original.hash(state);
-    }
-}
+functions::identified_by!(WithKernel, |it| &it.original);

@@ -21,7 +21,6 @@ use semantics::plans::shared_rows::is_scan_of;
 use semantics::plans::{Plan, any_node, replace_nodes};
 use semantics::{incomparable, node_methods};
 use std::borrow::Cow;
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 /// With the rows and their readers, it owns the buffer. Without them, it reads it.
@@ -113,11 +112,7 @@ impl PartialEq for Buffered {
 
 impl Eq for Buffered {}
 
-impl Hash for Buffered {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.buffer.id().hash(state);
-    }
-}
+functions::hashed_by!(Buffered, |it| it.buffer.id());
 
 incomparable!(Buffered);
 

@@ -7,7 +7,6 @@ use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalN
 use semantics::{incomparable, node_methods};
 use std::collections::HashSet;
 use std::fmt;
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -132,11 +131,7 @@ fn schema_of(outer: &LogicalPlan, inner: &LogicalPlan, kind: Kind, number: usize
     Ok(Arc::new(outer.schema().join(&DFSchema::new_with_metadata(fields, inner.schema().metadata().clone())?)?))
 }
 
-impl Hash for Apply {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        (&self.outer, &self.inner, self.kind, self.number, &self.keys, &self.guard).hash(state);
-    }
-}
+functions::hashed_by!(Apply, |it| (&it.outer, &it.inner, it.kind, it.number, &it.keys, &it.guard));
 
 incomparable!(Apply);
 

@@ -7,7 +7,6 @@ use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::utils::AggregateOrderSensitivity;
 use datafusion::logical_expr::{Accumulator, AggregateUDFImpl, GroupsAccumulator, Signature};
 use datafusion::physical_expr::aggregate::{AggregateExprBuilder, AggregateFunctionExpr};
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 /// The same call over the `rows`, with [`Lists`] as its accumulator if that can compute it.
@@ -28,11 +27,7 @@ struct Call(Arc<AggregateFunctionExpr>);
 
 impl Eq for Call {}
 
-impl Hash for Call {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.0.name().hash(state);
-    }
-}
+functions::hashed_by!(Call, |it| it.0.name());
 
 impl AggregateUDFImpl for Call {
     fn name(&self) -> &str {

@@ -17,7 +17,6 @@ use functions::internal::first_of_group::{BEFORE_KEYS, FIRST_OF_GROUP};
 use parking_lot::Mutex;
 use std::collections::BinaryHeap;
 use std::fmt;
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 /// Rows that are wanted of a group at most; and keys that are remembered, of all groups.
@@ -187,8 +186,4 @@ impl PartialEq for FirstOfGroup {
 
 impl Eq for FirstOfGroup {}
 
-impl Hash for FirstOfGroup {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.call.hash(state);
-    }
-}
+functions::hashed_by!(FirstOfGroup, |it| &it.call);

@@ -16,7 +16,6 @@ use grid::{Check, Grid, Steps};
 use parking_lot::Mutex;
 use semantics::plans::over_single_column;
 use std::fmt;
-use std::hash::{Hash, Hasher};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -219,16 +218,4 @@ impl fmt::Display for StepFunction {
     }
 }
 
-impl PartialEq for StepFunction {
-    fn eq(&self, other: &StepFunction) -> bool {
-        (&self.column, &self.expr) == (&other.column, &other.expr)
-    }
-}
-
-impl Eq for StepFunction {}
-
-impl Hash for StepFunction {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        (&self.column, &self.expr).hash(state);
-    }
-}
+functions::identified_by!(StepFunction, |it| (&it.column, &it.expr));
