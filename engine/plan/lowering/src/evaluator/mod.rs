@@ -11,7 +11,7 @@ pub mod in_turn;
 pub mod lazy;
 
 use crate::lower;
-use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, new_empty_array};
+use arrow::array::{ArrayRef, RecordBatch, new_empty_array};
 use arrow::compute::concat;
 use arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion::common::DFSchemaRef;
@@ -167,9 +167,7 @@ impl Ready {
         let columns = self.positions.iter().zip(self.schema.fields());
         let columns =
             columns.map(|(position, field)| reshaped(&input(*position)?, field.data_type()).map_err(from_datafusion));
-        let (columns, options) =
-            (columns.collect::<Result<_>>()?, RecordBatchOptions::new().with_row_count(Some(rows_count)));
-        let batch = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options);
+        let batch = proto::batch_of(Arc::clone(&self.schema), columns.collect::<Result<_>>()?, rows_count);
         let batch = batch.map_err(|error| from_datafusion(error.into()))?;
         let mut effects = Effects::default();
         self.exprs.iter().filter(|_| rows_count > 1).for_each(|(expr, _)| effects.add(expr));

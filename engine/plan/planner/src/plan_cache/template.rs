@@ -15,7 +15,7 @@ use crate::exchange::small_query::{Forecast, Load};
 use crate::parameters::first_equals;
 use crate::scans::provider::Located;
 use crate::scans::rows_scan::{CatalogRows, RowsScan};
-use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::array::RecordBatch;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Result, ScalarValue};
@@ -231,8 +231,7 @@ impl Template {
         let list = self.plan.downcast_ref::<ProjectionExec>().filter(|it| it.input().is::<PlaceholderRowExec>())?;
         let columns =
             list.expr().iter().map(|column| exec::parameter::constant(&column.expr, &values)?.to_array().ok());
-        let options = RecordBatchOptions::new().with_row_count(Some(1));
-        RecordBatch::try_new_with_options(list.schema(), columns.collect::<Option<_>>()?, &options).ok()
+        proto::batch_of(list.schema(), columns.collect::<Option<_>>()?, 1).ok()
     }
 
     /// Tells the fragments of a plan that was cut for this run what those of the last runs have read.

@@ -5,8 +5,8 @@ use crate::exchange::remote::RemoteExec;
 use crate::target::Narrowing;
 use crate::{Engine, ExplainOptions, Explained, Nodes, QueryContext, Relation, Relations};
 use arrow::array::{
-    Array, ArrayRef, Float64Array, Int32Array, Int64Array, RecordBatch, RecordBatchOptions, StringArray,
-    TimestampMicrosecondArray, UInt64Array,
+    Array, ArrayRef, Float64Array, Int32Array, Int64Array, RecordBatch, StringArray, TimestampMicrosecondArray,
+    UInt64Array,
 };
 use arrow::compute::{cast, concat_batches, take_record_batch};
 use arrow::datatypes::{DataType, Schema};
@@ -106,8 +106,7 @@ impl ChunkStore for Stored {
                 }
             });
             let schema = Schema::new(request.columns.iter().map(|c| c.field.clone()).collect::<Vec<_>>());
-            let options = RecordBatchOptions::new().with_row_count(Some(all.num_rows()));
-            RecordBatch::try_new_with_options(Arc::new(schema), columns.collect(), &options).unwrap()
+            proto::batch_of(Arc::new(schema), columns.collect(), all.num_rows()).unwrap()
         });
         let batches = rows.into_iter().flat_map(|rows| {
             let size = 100.min(request.batch_rows);

@@ -2,7 +2,7 @@
 //! with the rows.
 
 use super::exec::{Columns, Matching};
-use arrow::array::{Array, ArrayRef, RecordBatch, RecordBatchOptions, make_comparator, new_null_array};
+use arrow::array::{Array, ArrayRef, RecordBatch, make_comparator, new_null_array};
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::common::Result;
 use datafusion::execution::memory_pool::MemoryReservation;
@@ -64,7 +64,7 @@ impl Merge {
         let shown = &schema.fields()[left_side.shown..];
         let nulls = shown.iter().map(|field| new_null_array(field.data_type(), 1)).collect();
         Ok(Merge {
-            held: vec![batch(Arc::new(Schema::new(shown)), nulls, 1)?],
+            held: vec![proto::batch_of(Arc::new(Schema::new(shown)), nulls, 1)?],
             times: new_null_array(input.field(side.time).data_type(), 0),
             right: Some(right),
             keys: Vec::new(),
@@ -100,7 +100,7 @@ impl Merge {
         let columns = [left.columns()[..self.matching.sides[0].shown].to_vec(), self.rows_at(&self.matches)?].concat();
         self.matches.clear();
         self.metrics.record_output(left.num_rows());
-        batch(Arc::clone(&self.schema), columns, left.num_rows())
+        Ok(proto::batch_of(Arc::clone(&self.schema), columns, left.num_rows())?)
     }
 
     /// Whether all left rows have their matches. Else more right rows are needed.
@@ -157,7 +157,7 @@ impl Merge {
     }
 
     fn push(&mut self, columns: Vec<ArrayRef>, rows_count: usize) -> Result<()> {
-        let rows = batch(self.held[0].schema(), columns, rows_count)?;
+        let rows = proto::batch_of(self.held[0].schema(), columns, rows_count)?;
         self.held_size = (self.held_size.0 + rows_count, self.held_size.1 + bytes_of(&rows));
         self.held.push(rows);
         Ok(())
@@ -169,8 +169,4 @@ impl Merge {
             |at| copies.interleave(&self.held.iter().map(|rows| rows.column(at).as_ref()).collect::<Vec<_>>(), places);
         (0..self.matching.sides[1].shown).map(column).collect()
     }
-}
-
-fn batch(schema: SchemaRef, columns: Vec<ArrayRef>, rows_count: usize) -> Result<RecordBatch> {
-    Ok(RecordBatch::try_new_with_options(schema, columns, &RecordBatchOptions::new().with_row_count(Some(rows_count)))?)
 }

@@ -2,7 +2,6 @@
 
 use super::grid::Grid;
 use super::{RANGE_HINT, invalid};
-use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::config::ConfigOptions;
@@ -75,7 +74,6 @@ fn time_of(bound: &Edge, ty: &DataType, what: &str, options: &ConfigOptions) -> 
 }
 
 pub(super) fn evaluated(expr: &Arc<dyn PhysicalExpr>) -> Result<ScalarValue> {
-    let options = RecordBatchOptions::new().with_row_count(Some(1));
-    let row = RecordBatch::try_new_with_options(Arc::new(Schema::empty()), Vec::new(), &options)?;
+    let row = proto::batch_of(Arc::new(Schema::empty()), Vec::new(), 1)?;
     ScalarValue::try_from_array(&expr.evaluate(&row)?.to_array(1)?, 0)
 }

@@ -3,7 +3,7 @@
 use crate::rewrites::narrow_catalog_scans::graph::{Clause, Graph, Source, SourceId, Test};
 use crate::rewrites::narrow_catalog_scans::spelling;
 use crate::rewrites::narrow_catalog_scans::table::{Allowed, CatalogTable, Effort, Key};
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, RecordBatchOptions};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch};
 use arrow::compute::{cast, filter_record_batch};
 use arrow::datatypes::{DataType, FieldRef, Int64Type, Schema};
 use datafusion::common::config::ConfigOptions;
@@ -198,8 +198,7 @@ fn combinations(schema: Schema, values: &[Values], count: usize) -> Result<Recor
         columns.push(ScalarValue::iter_to_array((0..count).map(|row| typed[row / period % typed.len()].clone()))?);
         period *= typed.len();
     }
-    let options = RecordBatchOptions::new().with_row_count(Some(count));
-    Ok(RecordBatch::try_new_with_options(Arc::new(schema), columns, &options)?)
+    Ok(proto::batch_of(Arc::new(schema), columns, count)?)
 }
 
 fn scalars<'a>(arrays: impl IntoIterator<Item = &'a ArrayRef>) -> Option<Vec<ScalarValue>> {

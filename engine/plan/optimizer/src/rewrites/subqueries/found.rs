@@ -1,7 +1,7 @@
 //! Puts the inner rows that were found beside their outer rows.
 
 use crate::rewrites::subqueries::node::Kind;
-use arrow::array::{RecordBatch, RecordBatchOptions, StringArray, StructArray, UInt32Array, new_null_array};
+use arrow::array::{RecordBatch, StringArray, StructArray, UInt32Array, new_null_array};
 use arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion::common::{HashMap, Result};
 use functions::error::from_datafusion;
@@ -64,8 +64,7 @@ impl Found {
             let arrays = self.results.iter().map(|rows| rows.column(at).as_ref()).chain([null.as_ref()]);
             columns.push(copies.interleave(&arrays.collect::<Vec<_>>(), &places)?);
         }
-        let options = RecordBatchOptions::new().with_row_count(Some(places.len()));
-        Ok(Some(RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)?))
+        Ok(Some(proto::batch_of(Arc::clone(schema), columns, places.len())?))
     }
 }
 

@@ -5,7 +5,7 @@ use crate::rewrites::subqueries::exec::Shape;
 use crate::rewrites::subqueries::found::{Found, outcome};
 use crate::rewrites::subqueries::node::Kind;
 use crate::rewrites::subqueries::runs::{Inner, Run};
-use arrow::array::{Array, RecordBatch, RecordBatchOptions};
+use arrow::array::{Array, RecordBatch};
 use arrow::compute::interleave;
 use arrow::row::{RowConverter, Rows, SortField};
 use datafusion::common::cast::as_boolean_array;
@@ -204,9 +204,8 @@ impl Work {
         let columns = self.shape.keys.iter().map(|key| {
             interleave(&batches.clone().map(|batch| batch.rows.column(*key).as_ref()).collect::<Vec<_>>(), &places)
         });
-        let options = RecordBatchOptions::new().with_row_count(Some(places.len()));
         let columns = columns.collect::<Result<_, _>>()?;
-        Ok(RecordBatch::try_new_with_options(Arc::clone(&self.shape.row), columns, &options)?)
+        Ok(proto::batch_of(Arc::clone(&self.shape.row), columns, places.len())?)
     }
 
     fn hand_on(&mut self, piece: Piece, made: Vec<Part>) {

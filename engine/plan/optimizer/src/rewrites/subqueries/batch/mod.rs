@@ -19,7 +19,7 @@ mod widening;
 
 use crate::rewrites::subqueries::runs::{Bounds, InnerPlans, Run, too_many_rows};
 use crate::rewrites::subqueries::tables::TableOf;
-use arrow::array::{ArrayRef, AsArray, Int32Array, RecordBatch, RecordBatchOptions, UInt64Array, new_null_array};
+use arrow::array::{ArrayRef, AsArray, Int32Array, RecordBatch, UInt64Array, new_null_array};
 use arrow::compute::{SortColumn, SortOptions, lexsort_to_indices, take, take_record_batch};
 use arrow::datatypes::{FieldRef, Int32Type, Schema};
 use datafusion::common::{DataFusionError, Result};
@@ -127,8 +127,7 @@ impl BatchPlan {
             inputs.stages.push(rows);
         }
         let (rows, ranges) = self.last.by_number(&inputs, run).await?;
-        let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
-        let rows = RecordBatch::try_new_with_options(run.inner.first.schema(), rows.columns().to_vec(), &options)?;
+        let rows = proto::batch_of(run.inner.first.schema(), rows.columns().to_vec(), rows.num_rows())?;
         let mut parts = Part::split(rows, ranges).map(Some).collect::<Vec<_>>();
         unanswered.into_iter().for_each(|number| parts[number] = None);
         Ok(parts)
