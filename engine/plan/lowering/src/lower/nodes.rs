@@ -6,18 +6,15 @@ use aggregates::Kind;
 use datafusion::common::{Column, DFSchema, JoinConstraint, JoinType, NullEquality, Result, Spans, TableReference};
 use datafusion::logical_expr::expr::WindowFunction;
 use datafusion::logical_expr::{
-    EmptyRelation, Expr, ExprFunctionExt, Filter, Join, LogicalPlan, Projection, Sort, SortExpr, Subquery,
-    SubqueryAlias, Window, lit,
+    EmptyRelation, Expr, ExprFunctionExt, Filter, Join, LogicalPlan, Sort, SortExpr, Subquery, SubqueryAlias, Window,
+    lit,
 };
+use semantics::plans::{all_columns, projected};
 use std::sync::Arc;
 
 /// One row without columns.
 pub(super) fn one_row() -> LogicalPlan {
     LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: true, schema: Arc::clone(DFSchema::empty_ref()) })
-}
-
-pub(super) fn columns_of(plan: &LogicalPlan) -> Vec<Expr> {
-    plan.schema().columns().into_iter().map(Expr::Column).collect()
 }
 
 pub(super) fn values_of(plan: &LogicalPlan) -> Vec<Value> {
@@ -26,14 +23,10 @@ pub(super) fn values_of(plan: &LogicalPlan) -> Vec<Value> {
     plan.schema().iter().map(value).collect()
 }
 
-pub(super) fn projected(plan: LogicalPlan, exprs: Vec<Expr>) -> Result<LogicalPlan> {
-    Projection::try_new(exprs, Arc::new(plan)).map(LogicalPlan::Projection)
-}
-
 /// A plan with these columns; `plan` itself if it has just them.
 pub(super) fn renamed(plan: LogicalPlan, exprs: Vec<Expr>, names: &[String]) -> Result<LogicalPlan> {
     let exprs = exprs.into_iter().zip(names).map(|(expr, name)| named(expr, name)).collect::<Vec<_>>();
-    if exprs == columns_of(&plan) { Ok(plan) } else { projected(plan, exprs) }
+    if exprs == all_columns(&plan) { Ok(plan) } else { projected(plan, exprs) }
 }
 
 /// `plan` with `exprs` in the place of its columns, under their names. Columns beyond them are left out.
@@ -44,7 +37,7 @@ pub(super) fn replaced(plan: LogicalPlan, exprs: Vec<Expr>) -> Result<LogicalPla
 
 /// The first `count` columns.
 pub(super) fn narrowed(plan: LogicalPlan, count: usize) -> Result<LogicalPlan> {
-    let mut columns = columns_of(&plan);
+    let mut columns = all_columns(&plan);
     columns.truncate(count);
     replaced(plan, columns)
 }

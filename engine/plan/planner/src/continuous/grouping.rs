@@ -15,6 +15,7 @@ use datafusion::optimizer::simplify_expressions::ExprSimplifier;
 use functions::error::raise;
 use lowering::lower::numbered_name;
 use proto::{Error, SqlState};
+use semantics::plans::has_part;
 use std::sync::Arc;
 
 /// The relation of the source's columns. Those of joined tables have none.
@@ -192,7 +193,7 @@ pub(super) fn source_column(name: &str) -> Expr {
 
 /// Whether it depends on a row of the source at most.
 pub(super) fn is_of_source(expr: &Expr) -> bool {
-    !any_part(expr, |part| match part {
+    !has_part(expr, |part| match part {
         Expr::Column(column) => column.relation.is_none(),
         other => matches!(
             other,
@@ -202,11 +203,7 @@ pub(super) fn is_of_source(expr: &Expr) -> bool {
 }
 
 pub(super) fn reads_source(expr: &Expr) -> bool {
-    any_part(expr, |part| matches!(part, Expr::Column(column) if column.relation.is_some()))
-}
-
-pub(super) fn any_part(expr: &Expr, mut is: impl FnMut(&Expr) -> bool) -> bool {
-    expr.exists(|part| Ok(is(part))).expect("looking does not fail")
+    has_part(expr, |part| matches!(part, Expr::Column(column) if column.relation.is_some()))
 }
 
 /// With its outermost parts that have a replacement replaced.
@@ -226,7 +223,7 @@ fn resolved(expr: &Expr, schema: &DFSchema, columns: &[Expr]) -> Option<Expr> {
         other => Ok(Transformed::no(other)),
     });
     let mut parts = 0..EXPRESSION_PARTS_MAX;
-    resolved.data().ok().filter(|expr| !any_part(expr, |part| part.is_volatile_node() || parts.next().is_none()))
+    resolved.data().ok().filter(|expr| !has_part(expr, |part| part.is_volatile_node() || parts.next().is_none()))
 }
 
 fn folded(expr: Expr, simplifier: &ExprSimplifier) -> Expr {

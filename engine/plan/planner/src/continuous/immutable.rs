@@ -1,13 +1,13 @@
 //! Which expressions have the same value in every session and at any time: only those are stored. Functions do not say whether they
 //! follow the session's zone and styles, so their types decide.
 
-use super::grouping::any_part;
 use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::{Expr, ExprSchemable, Volatility};
 use functions::types::{Class, class};
 use lowering::routine::{FoldResult, RoutineFunction};
 use semantics::continuous::bucket_of;
+use semantics::plans::has_part;
 
 /// They take or give a `timestamptz`, and do not ask the session.
 const OF_ANY_ZONE: &[&str] = &[
@@ -30,7 +30,7 @@ const OF_ANY_ZONE: &[&str] = &[
 const OF_ANY_STYLE: &[&str] = &["date_part", "date_trunc", "extract", "limited_time", "to_char", "to_date"];
 
 pub(super) fn is_immutable(expr: &Expr, schema: &DFSchema) -> bool {
-    !any_part(expr, |part| {
+    !has_part(expr, |part| {
         let (name, arguments) = match part {
             // A definition may only call routines that are declared IMMUTABLE. A compiled body is taken at its word.
             Expr::ScalarFunction(call) if RoutineFunction::program_of(&call.func).is_some() => return false,

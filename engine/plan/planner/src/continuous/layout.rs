@@ -7,7 +7,7 @@
 //! The table may have further columns for imported buckets.
 
 use super::calls::{StoredCall, stored_type};
-use super::grouping::{Grouping, any_part, is_of_source};
+use super::grouping::{Grouping, is_of_source};
 use super::immutable::is_immutable;
 use arrow::datatypes::{DataType, Fields};
 use datafusion::common::{DataFusionError, Result};
@@ -16,6 +16,7 @@ use definitions::continuous::{Bucket, ContinuousDef};
 use functions::error::raise;
 use proto::{Error, SqlState, TimeRanges};
 use semantics::continuous::{bucket_of, rows_count};
+use semantics::plans::has_part;
 use types::PgType;
 
 #[derive(Debug, PartialEq)]
@@ -76,7 +77,7 @@ impl Layout {
         }
         // Such a call may be about any column, so that no span is known to be unaffected.
         let has_zoned_call = |expr: &Expr| {
-            any_part(expr, |part| bucket_of(part, &DataType::Null).is_some_and(|(bucket, _)| bucket.is_zoned()))
+            has_part(expr, |part| bucket_of(part, &DataType::Null).is_some_and(|(bucket, _)| bucket.is_zoned()))
         };
         if self.keys.iter().chain(&self.filters).chain(&self.states).any(has_zoned_call) {
             return self.bucket.starts_of(stored);

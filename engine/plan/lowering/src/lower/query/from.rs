@@ -9,6 +9,7 @@ use datafusion::logical_expr::{EmptyRelation, Expr, LogicalPlan, LogicalPlanBuil
 use functions::raise;
 use proto::Error;
 use semantics::as_of;
+use semantics::plans::all_columns;
 use semantics::plans::size::plan_bytes;
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -23,7 +24,7 @@ pub(super) fn item(item: &FromItem, around: Around) -> Result<Input> {
 }
 
 fn source(source: &tree::FromEntry, around: Around) -> Result<Input> {
-    let as_it_is = |plan: LogicalPlan| (nodes::columns_of(&plan), plan);
+    let as_it_is = |plan: LogicalPlan| (all_columns(&plan), plan);
     let (mut exprs, mut plan) = match &source.rows {
         Rows::Relation(name) => as_it_is(around.statement.relations.plan(name)?),
         Rows::Stored { .. } => return Err(raise(Error::internal("a stored definition was not instantiated"))),
@@ -56,7 +57,7 @@ fn source(source: &tree::FromEntry, around: Around) -> Result<Input> {
     let (plan, qualifier) = (nodes::renamed(plan, exprs, &wanted)?, names::qualifier(&source.name, around));
     let plan = if has_qualifier(&plan, &qualifier) { plan } else { nodes::qualified(plan, qualifier)? };
     let ids = columns.iter().map(|column| column.id).chain(source.presence);
-    Ok(Input { columns: ids.zip(nodes::columns_of(&plan)).collect(), plan })
+    Ok(Input { columns: ids.zip(all_columns(&plan)).collect(), plan })
 }
 
 fn has_qualifier(plan: &LogicalPlan, qualifier: &TableReference) -> bool {

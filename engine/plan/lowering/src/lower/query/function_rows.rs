@@ -16,6 +16,7 @@ use arrow::datatypes::DataType;
 use datafusion::common::{Column, NullHandling, Result, UnnestOptions};
 use datafusion::logical_expr::{Expr, LogicalPlan, Unnest, cast};
 use semantics::host::{HostFunction, Target};
+use semantics::plans::{all_columns, projected};
 use std::collections::HashSet;
 use std::sync::Arc;
 use tree::signatures::{Kind, Place};
@@ -32,7 +33,7 @@ pub(super) fn source(calls: &[SetCall], ordinality: bool, around: Around) -> Res
         _ => None,
     };
     let (mut exprs, mut plan) = match stream {
-        Some(plan) => (nodes::columns_of(&plan), plan),
+        Some(plan) => (all_columns(&plan), plan),
         None if calls.iter().all(is_scalar) => {
             (calls.iter().map(|call| context.expr(&value_of(call))).collect::<Result<_>>()?, one.plan)
         }
@@ -77,7 +78,7 @@ pub(super) fn unnested(input: Input, calls: &[SetCall], kept: &HashSet<ColumnRef
     }
 
     let options = UnnestOptions::new().with_null_handling(NullHandling::Drop);
-    let unnest = Unnest::try_new(Arc::new(nodes::projected(input.plan, exprs)?), unnested, options)?;
+    let unnest = Unnest::try_new(Arc::new(projected(input.plan, exprs)?), unnested, options)?;
     let mut output = Input { plan: LogicalPlan::Unnest(unnest), columns };
     for (id, column, finish) in results {
         let value = finish(Value::new(Expr::Column(column), output.plan.schema())?, &around.over(&output))?;

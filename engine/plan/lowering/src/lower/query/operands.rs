@@ -4,9 +4,9 @@
 use crate::lower::context::{Around, Input};
 use crate::lower::expression::once::is_volatile;
 use crate::lower::names::Names;
-use crate::lower::nodes;
 use datafusion::common::Result;
 use datafusion::logical_expr as logical;
+use semantics::plans::projected;
 use std::borrow::Cow;
 use std::collections::HashSet;
 use tree::signatures::Kind;
@@ -92,7 +92,7 @@ impl Moved {
             exprs.push(expr);
             columns.insert(column_at(at), column);
         }
-        Ok(Input { plan: nodes::projected(input.plan, exprs)?, columns })
+        Ok(Input { plan: projected(input.plan, exprs)?, columns })
     }
 }
 

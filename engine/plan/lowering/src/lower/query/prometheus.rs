@@ -7,6 +7,7 @@ use crate::lower::names::Names;
 use crate::lower::nodes;
 use datafusion::common::Result;
 use datafusion::logical_expr::LogicalPlan;
+use semantics::plans::projected;
 use tree::SetCall;
 
 /// The function that serves the HTTP API.
@@ -20,6 +21,6 @@ pub(super) fn rows(set: &SetCall, context: &Context, around: Around) -> Result<L
         let value = convert(scalar::expression(argument, context)?, &argument.ty.arrow(), context)?;
         arguments.push(value.expr.alias(names.unique("argument")));
     }
-    let arguments = nodes::projected(nodes::one_row(), arguments)?;
+    let arguments = projected(nodes::one_row(), arguments)?;
     nodes::narrowed(around.statement.relations.promql(set.call.function.implementation, arguments)?, set.columns.len())
 }

@@ -8,7 +8,7 @@ use crate::lower::nodes;
 use crate::lower::value::Value;
 use datafusion::common::Result;
 use datafusion::logical_expr::{Distinct, DistinctOn, Expr, LogicalPlan, LogicalPlanBuilder, SortExpr};
-use semantics::plans::replace_columns;
+use semantics::plans::{all_columns, projected, replace_columns};
 use std::collections::HashSet;
 use std::sync::Arc;
 use tree::{ColumnRef, Computed, ExprKind, Volatility};
@@ -49,10 +49,8 @@ pub(super) fn select(select: &tree::Select, query: &tree::Query, needs_keys: boo
         select.outputs.iter().map(|output| Ok((context.expr(&output.value)?, names.unique(&output.column.name))));
     let outputs = outputs.collect::<Result<Vec<_>>>()?;
     let plan = match &select.distinct {
-        tree::Distinct::No => nodes::projected(input.plan, list(outputs))?,
-        tree::Distinct::All => {
-            LogicalPlan::Distinct(Distinct::All(Arc::new(nodes::projected(input.plan, list(outputs))?)))
-        }
+        tree::Distinct::No => projected(input.plan, list(outputs))?,
+        tree::Distinct::All => LogicalPlan::Distinct(Distinct::All(Arc::new(projected(input.plan, list(outputs))?))),
         tree::Distinct::On(on) => {
             let shown = if needs_keys { outputs.len() } else { query.columns.len() };
             let plan = first_rows(input.plan, outputs, shown, on, select, query, around)?;
@@ -130,8 +128,8 @@ fn first_rows(
     // The operator would compute a key once for each of its uses. Over plain columns it reads the input itself, where the rules
     // for the latest row of each group recognize it.
     if ids().zip(&outputs).any(|(id, (expr, _))| is_key(id) && !matches!(expr, Expr::Column(_))) {
-        plan = nodes::projected(plan, list(outputs.clone()))?;
-        outputs.iter_mut().zip(nodes::columns_of(&plan)).for_each(|(output, column)| output.0 = column);
+        plan = projected(plan, list(outputs.clone()))?;
+        outputs.iter_mut().zip(all_columns(&plan)).for_each(|(output, column)| output.0 = column);
     }
     let input = Input { plan, columns: ids().zip(outputs.iter().map(|(expr, _)| expr.clone())).collect() };
     let context = around.over(&input);
@@ -175,7 +173,7 @@ fn first_rows(
         };
         results.push((result, name));
     }
-    nodes::projected(distinct(kept)?, list(results))
+    projected(distinct(kept)?, list(results))
 }
 
 /// Whether DISTINCT ON computes this output only for the rows that it keeps. Making a `numeric` of floats, as in

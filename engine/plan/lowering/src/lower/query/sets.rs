@@ -13,6 +13,7 @@ use datafusion::common::{JoinConstraint, JoinType, NullEquality, Result};
 use datafusion::logical_expr::{Distinct, Join, LogicalPlan, Union, lit};
 use functions::call;
 use functions::internal::identity::IDENTITY;
+use semantics::plans::{all_columns, projected};
 use std::sync::Arc;
 use tree::{Body, ExprKind, SetOperation, SetOperator, Volatility};
 
@@ -41,7 +42,7 @@ pub(super) fn set_operation(operation: &SetOperation, columns: &[tree::Column], 
         let plan = match operation.all {
             true => numbered_among_equals(plan)?,
             // Rows without columns are all equal, and the join needs something to compare.
-            false if columns.is_empty() => nodes::projected(plan, vec![lit(true).alias("equal")])?,
+            false if columns.is_empty() => projected(plan, vec![lit(true).alias("equal")])?,
             false => plan,
         };
         nodes::qualified(plan, names::qualifier(name, around))
@@ -119,11 +120,11 @@ fn alike(sides: Vec<LogicalPlan>, columns: &[tree::Column]) -> Result<Vec<Logica
 
 fn numbered_among_equals(plan: LogicalPlan) -> Result<LogicalPlan> {
     // A node that numbers the rows of another node does not know which columns are equal, so the plan must not know it either.
-    let apart = (0_i64..).zip(nodes::columns_of(&plan)).map(|(at, column)| call(IDENTITY, vec![column, lit(at)]));
+    let apart = (0_i64..).zip(all_columns(&plan)).map(|(at, column)| call(IDENTITY, vec![column, lit(at)]));
     let plan = nodes::replaced(plan, apart.collect())?;
     let mut names = Names::default();
     plan.schema().columns().iter().for_each(|column| names.reserve(column));
-    let columns = nodes::columns_of(&plan);
+    let columns = all_columns(&plan);
     nodes::numbered(plan, Kind::RowNumber, columns, Vec::new(), &names.unique("number"))
 }
 

@@ -18,6 +18,7 @@ use functions::internal::subquery::ARRAY_OF_ROWS;
 use functions::{call, raise};
 use proto::Error;
 use semantics::plans::effects::plan_may;
+use semantics::plans::projected;
 use std::sync::Arc;
 use tree::signatures::{Argument, CallForm, resolve_function};
 use tree::{Comparison, SubqueryKind};
@@ -66,7 +67,7 @@ fn collected(plan: LogicalPlan, column: &tree::Column, context: &Context) -> Res
     let grouped = Aggregate::try_new(Arc::new(rows.plan), Vec::new(), vec![lowered.call])?;
     let row = Input::new(LogicalPlan::Aggregate(grouped), []);
     let array = (lowered.finish)(nodes::values_of(&row.plan).swap_remove(0), &around.over(&row))?;
-    nodes::projected(row.plan, vec![array.expr.alias("array")])
+    projected(row.plan, vec![array.expr.alias("array")])
 }
 
 fn quantified(values: &[tree::Expr], op: Comparison, all: bool, plan: LogicalPlan, context: &Context) -> Result<Expr> {
