@@ -58,45 +58,20 @@ use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::analyzer::type_coercion::TypeCoercion;
 use datafusion::optimizer::common_subexpr_eliminate::CommonSubexprEliminate;
-use datafusion::optimizer::eliminate_aggregate_distinct::EliminateAggregateDistinct;
 use datafusion::optimizer::eliminate_cross_join::EliminateCrossJoin;
-use datafusion::optimizer::eliminate_duplicated_expr::EliminateDuplicatedExpr;
-use datafusion::optimizer::eliminate_filter::EliminateFilter;
-use datafusion::optimizer::eliminate_group_by_constant::EliminateGroupByConstant;
 use datafusion::optimizer::eliminate_join::EliminateJoin;
 use datafusion::optimizer::eliminate_limit::EliminateLimit;
-use datafusion::optimizer::eliminate_outer_join::EliminateOuterJoin;
 use datafusion::optimizer::extract_equijoin_predicate::ExtractEquijoinPredicate;
-use datafusion::optimizer::extract_leaf_expressions::{ExtractLeafExpressions, PushDownLeafProjections};
-use datafusion::optimizer::filter_null_join_keys::FilterNullJoinKeys;
 use datafusion::optimizer::optimize_projections::OptimizeProjections;
-use datafusion::optimizer::optimize_unions::OptimizeUnions;
 use datafusion::optimizer::optimizer::ApplyOrder::{BottomUp, TopDown};
 use datafusion::optimizer::propagate_empty_relation::PropagateEmptyRelation;
 use datafusion::optimizer::push_down_filter::PushDownFilter;
-use datafusion::optimizer::push_down_limit::PushDownLimit;
-use datafusion::optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggregate;
 use datafusion::optimizer::simplify_expressions::SimplifyExpressions;
 use datafusion::optimizer::single_distinct_to_groupby::SingleDistinctToGroupBy;
-use datafusion::optimizer::unions_to_filter::UnionsToFilter;
 use datafusion::optimizer::{AnalyzerRule, Optimizer, OptimizerContext, OptimizerRule};
-use datafusion::physical_optimizer::aggregate_statistics::AggregateStatistics;
-use datafusion::physical_optimizer::combine_partial_final_agg::CombinePartialFinalAggregate;
-use datafusion::physical_optimizer::eliminate_constant_join::EliminateConstantJoin;
-use datafusion::physical_optimizer::ensure_coop::EnsureCooperative;
-use datafusion::physical_optimizer::ensure_requirements::EnsureRequirements;
-use datafusion::physical_optimizer::filter_pushdown::FilterPushdown;
-use datafusion::physical_optimizer::hash_join_buffering::HashJoinBuffering;
 use datafusion::physical_optimizer::join_selection::JoinSelection;
-use datafusion::physical_optimizer::limit_pushdown::LimitPushdown;
-use datafusion::physical_optimizer::limit_pushdown_past_window::LimitPushPastWindows;
-use datafusion::physical_optimizer::limited_distinct_aggregation::LimitedDistinctAggregation;
-use datafusion::physical_optimizer::output_requirements::OutputRequirements;
 use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
-use datafusion::physical_optimizer::pushdown_sort::PushdownSort;
-use datafusion::physical_optimizer::topk_repartition::TopKRepartition;
-use datafusion::physical_optimizer::update_aggr_exprs::OptimizeAggregateOrder;
-use datafusion::physical_optimizer::window_topn::WindowTopN;
+use datafusion::{optimizer, physical_optimizer};
 use proto::{Shortcut, Shortcuts};
 use semantics::plans::Plan;
 use std::borrow::Cow;
@@ -144,31 +119,31 @@ pub fn logical(shortcuts: Shortcuts, values: Values) -> Vec<LogicalRule> {
     let optional = |rule: LogicalRule| shortcuts.allows(Shortcut::OptimizerRules).then_some(rule);
     let rules = [
         optional(rule::logical(Some(BottomUp), hash_long_lists)),
-        required(checked(OptimizeUnions::new())),
-        optional(checked(UnionsToFilter::new())),
+        required(checked(optimizer::optimize_unions::OptimizeUnions::new())),
+        optional(checked(optimizer::unions_to_filter::UnionsToFilter::new())),
         required(checked(SimplifyExpressions::new())),
-        required(checked(ReplaceDistinctWithAggregate::new())),
+        required(checked(optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggregate::new())),
         optional(around(Arc::new(EliminateJoin::new()), eliminate_joins)),
         required(rule::logical(None, equate_signed_zeros)),
         required(checked(ExtractEquijoinPredicate::new())),
-        optional(checked(EliminateDuplicatedExpr::new())),
-        required(checked(EliminateFilter::new())),
+        optional(checked(optimizer::eliminate_duplicated_expr::EliminateDuplicatedExpr::new())),
+        required(checked(optimizer::eliminate_filter::EliminateFilter::new())),
         required(checked(EliminateCrossJoin::new())),
         required(around(Arc::new(EliminateLimit::new()), fence_offsets)),
         optional(around(Arc::new(PropagateEmptyRelation::new()), keep_null_types)),
-        optional(checked(FilterNullJoinKeys::default())),
-        optional(checked(EliminateOuterJoin::new())),
-        required(checked(PushDownLimit::new())),
+        optional(checked(optimizer::filter_null_join_keys::FilterNullJoinKeys::default())),
+        optional(checked(optimizer::eliminate_outer_join::EliminateOuterJoin::new())),
+        required(checked(optimizer::push_down_limit::PushDownLimit::new())),
         required(match (around(Arc::new(PushDownFilter::new()), push_down_filters), values) {
             (push_down, Values::Literals) => push_down,
             (push_down, Values::Parameters) => around(push_down, infer_join_conditions),
         }),
-        optional(checked(EliminateAggregateDistinct::new())),
+        optional(checked(optimizer::eliminate_aggregate_distinct::EliminateAggregateDistinct::new())),
         optional(around(Arc::new(SingleDistinctToGroupBy::new()), group_distinct_values)),
-        optional(checked(EliminateGroupByConstant::new())),
+        optional(checked(optimizer::eliminate_group_by_constant::EliminateGroupByConstant::new())),
         optional(around(Arc::new(CommonSubexprEliminate::new()), share_common_parts)),
-        optional(checked(ExtractLeafExpressions::new())),
-        optional(checked(PushDownLeafProjections::new())),
+        optional(checked(optimizer::extract_leaf_expressions::ExtractLeafExpressions::new())),
+        optional(checked(optimizer::extract_leaf_expressions::PushDownLeafProjections::new())),
         required(checked(OptimizeProjections::new())),
         required(rule::logical(Some(TopDown), pass_barriers)),
         required(rule::logical(Some(BottomUp), defer_long_constants)),
@@ -261,27 +236,27 @@ pub fn physical(shortcuts: Shortcuts) -> Vec<PhysicalRule> {
     let optional = |rule: PhysicalRule| shortcuts.allows(Shortcut::OptimizerRules).then_some(rule);
     let rules = [
         required(rule::physical(run_unions_in_turn)),
-        required(Arc::new(OutputRequirements::new_add_mode())),
-        optional(Arc::new(AggregateStatistics::new())),
-        optional(Arc::new(EliminateConstantJoin::new())),
+        required(Arc::new(physical_optimizer::output_requirements::OutputRequirements::new_add_mode())),
+        optional(Arc::new(physical_optimizer::aggregate_statistics::AggregateStatistics::new())),
+        optional(Arc::new(physical_optimizer::eliminate_constant_join::EliminateConstantJoin::new())),
         required(instead_of(JoinSelection::new(), choose_build_sides)),
-        optional(Arc::new(LimitedDistinctAggregation::new())),
-        optional(Arc::new(FilterPushdown::new())),
-        optional(Arc::new(WindowTopN::new())),
-        required(Arc::new(EnsureRequirements::new())),
-        optional(Arc::new(CombinePartialFinalAggregate::new())),
-        optional(Arc::new(OptimizeAggregateOrder::new())),
+        optional(Arc::new(physical_optimizer::limited_distinct_aggregation::LimitedDistinctAggregation::new())),
+        optional(Arc::new(physical_optimizer::filter_pushdown::FilterPushdown::new())),
+        optional(Arc::new(physical_optimizer::window_topn::WindowTopN::new())),
+        required(Arc::new(physical_optimizer::ensure_requirements::EnsureRequirements::new())),
+        optional(Arc::new(physical_optimizer::combine_partial_final_agg::CombinePartialFinalAggregate::new())),
+        optional(Arc::new(physical_optimizer::update_aggr_exprs::OptimizeAggregateOrder::new())),
         required(instead_of(ProjectionPushdown::new(), push_down_projections)),
         required(rule::physical(replan_missed_order)),
-        required(Arc::new(OutputRequirements::new_remove_mode())),
-        optional(Arc::new(LimitPushPastWindows::new())),
-        required(Arc::new(HashJoinBuffering::new())),
-        required(Arc::new(LimitPushdown::new())),
-        optional(Arc::new(TopKRepartition::new())),
+        required(Arc::new(physical_optimizer::output_requirements::OutputRequirements::new_remove_mode())),
+        optional(Arc::new(physical_optimizer::limit_pushdown_past_window::LimitPushPastWindows::new())),
+        required(Arc::new(physical_optimizer::hash_join_buffering::HashJoinBuffering::new())),
+        required(Arc::new(physical_optimizer::limit_pushdown::LimitPushdown::new())),
+        optional(Arc::new(physical_optimizer::topk_repartition::TopKRepartition::new())),
         required(instead_of(ProjectionPushdown::new(), push_down_projections)),
-        optional(Arc::new(PushdownSort::new())),
-        required(Arc::new(EnsureCooperative::new())),
-        optional(Arc::new(FilterPushdown::new_post_optimization())),
+        optional(Arc::new(physical_optimizer::pushdown_sort::PushdownSort::new())),
+        required(Arc::new(physical_optimizer::ensure_coop::EnsureCooperative::new())),
+        optional(Arc::new(physical_optimizer::filter_pushdown::FilterPushdown::new_post_optimization())),
         // The cut runs it once more.
         required(rule::physical(|plan, _| add_missing_sorts(plan))),
     ];
