@@ -17,7 +17,7 @@ use crate::scans::provider::Located;
 use crate::scans::rows_scan::{CatalogRows, RowsScan};
 use arrow::array::RecordBatch;
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::datasource::source::DataSourceExec;
 use datafusion::logical_expr::ScalarUDF;
@@ -40,8 +40,8 @@ use optimizer::join::Join;
 use parking_lot::Mutex;
 use proto::{NodeName, Shortcut};
 use semantics::host::HostFunction;
-use semantics::plans::Plan;
 use semantics::plans::class::{Classified, Property};
+use semantics::plans::{Plan, replace_up};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use tree::stack::with_large_stack;
@@ -296,9 +296,8 @@ impl Template {
             return Ok(Arc::clone(&cuts[0]));
         }
         drop(cuts);
-        let placed = |node: Plan| Ok(located(&node, &inputs.tables)?.map_or(Transformed::no(node), Transformed::yes));
-        let plan =
-            with_large_stack(|| fragment(Arc::clone(&self.plan).transform_up(placed).data()?, scope, &options()))?;
+        let placed = || replace_up(Arc::clone(&self.plan), |node| located(node, &inputs.tables));
+        let plan = with_large_stack(|| fragment(placed()?, scope, &options()))?;
         let (remotes, collects) = (remotes(&plan), plan.exists(|node| Ok(node.is::<CollectedExec>()))?);
         let is_light =
             is_light(&plan) && !plan.exists(|node| Ok(node.has(Property::Remote) || node.is::<DataSourceExec>()))?;

@@ -6,14 +6,13 @@ use crate::context::Relation;
 use crate::continuous::Layout;
 use binder::BoundQuery;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::logical_expr::{Expr, LogicalPlan, Sort, Union};
 use definitions::continuous::Imported;
 use functions::error::raise;
 use functions::scalar::cast_to;
 use proto::{Error, TableId};
 use semantics::continuous::in_ranges;
-use semantics::plans::{filtered, projected};
+use semantics::plans::{filtered, projected, replace_columns};
 use std::sync::Arc;
 use tree::{Builder, Coercion, ExprKind, FromItem, RelationName};
 use types::PgType;
@@ -39,11 +38,7 @@ impl Planner<'_> {
             return Ok(union);
         }
         for key in &mut order {
-            let over_union = |part| match part {
-                Expr::Column(own) => Ok(Transformed::yes(column_of(&union, schema.index_of_column(&own)?))),
-                other => Ok(Transformed::no(other)),
-            };
-            key.expr = key.expr.clone().transform_up(over_union).data()?;
+            key.expr = replace_columns(key.expr.clone(), |own| Ok(column_of(&union, schema.index_of_column(own)?)))?;
         }
         Ok(LogicalPlan::Sort(Sort { expr: order, input: Arc::new(union), fetch: None }))
     }

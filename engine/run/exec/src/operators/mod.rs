@@ -101,16 +101,14 @@ pub(crate) fn with_values(node: Plan, values: &dyn Values) -> Result<Plan> {
 
 /// Puts our operators into a fragment whose scans are bound and whose parameters have their values.
 pub(crate) fn on_node(plan: Plan, takes_dictionaries: bool, shortcuts: Shortcuts) -> Result<Plan> {
-    let by_time = plan.transform_up(|node| {
-        let Some(sort) = node.downcast_ref::<SortExec>() else { return Ok(Transformed::no(node)) };
-        let sort = match shortcuts.try_attempt(Shortcut::OwnSorts, || SequenceExec::in_place_of(sort))? {
-            Some(sequence) => Some(Arc::new(sequence) as Plan),
-            None => shortcuts.try_attempt(Shortcut::TimeLimits, || sort::top_rows::bounded(sort))?,
-        };
-        Ok(sort.map_or(Transformed::no(node), Transformed::yes))
-    });
-    // From the top: who takes codes asks for them before a filter below makes texts.
-    let by_time = by_time.data()?;
+    let by_time = replace_up(plan, |node| {
+        let Some(sort) = node.downcast_ref::<SortExec>() else { return Ok(None) };
+        match shortcuts.try_attempt(Shortcut::OwnSorts, || SequenceExec::in_place_of(sort))? {
+            Some(sequence) => Ok(Some(Arc::new(sequence) as Plan)),
+            None => shortcuts.try_attempt(Shortcut::TimeLimits, || sort::top_rows::bounded(sort)),
+        }
+    })?;
+    // The walk starts at the top, so that an operator that takes codes asks for them before a filter below makes texts.
     let answer = if takes_dictionaries { coded_answer::coded_plan(&by_time)? } else { None };
     let substituted = join::texts::prepared(answer.unwrap_or(by_time), shortcuts)?.transform_down(|node| {
         let own = match node.downcast_ref::<SieveExec>() {
@@ -160,21 +158,20 @@ pub fn on_coordinator_above(plan: Plan, is_finished: fn(&Plan) -> bool, shortcut
 /// The last step before a plan runs, on a node or the coordinator: its joins can be interrupted, and they and its DISTINCT
 /// aggregates spill. The copies of long values are bounded by `repeats`. Such a plan does not travel.
 pub fn runnable(plan: Plan, shortcuts: Shortcuts) -> Result<Plan> {
-    let spilling = interruptible(plan)?.transform_up(|node| {
-        let own = match node.downcast_ref::<AggregateExec>() {
+    let spilling = replace_up(interruptible(plan)?, |node| {
+        Ok(match node.downcast_ref::<AggregateExec>() {
             Some(_) if !shortcuts.allows(Shortcut::OwnAggregates) => None,
-            Some(aggregate) if SubstituteExec::is(&node) || !has_lists(aggregate) => None,
+            Some(aggregate) if SubstituteExec::is(node) || !has_lists(aggregate) => None,
             Some(aggregate) if aggregate.group_expr().is_true_no_grouping() => {
                 let own = Ungrouped(Arc::new(aggregate.clone()));
-                Some(SubstituteExec::plan(&node, Arc::clone(aggregate.input()), own))
+                Some(SubstituteExec::plan(node, Arc::clone(aggregate.input()), own))
             }
-            Some(_) => substitute(&node, shortcuts)?,
-            None if let Some(own) = recursion::KeyedRecursionExec::in_place_of(&node) => Some(own),
-            None => SpillingJoinExec::in_place_of(&node, shortcuts),
-        };
-        Ok(own.map_or(Transformed::no(node), Transformed::yes))
-    });
-    replace_up(spilling.data()?, repeats::guarded)
+            Some(_) => substitute(node, shortcuts)?,
+            None if let Some(own) = recursion::KeyedRecursionExec::in_place_of(node) => Some(own),
+            None => SpillingJoinExec::in_place_of(node, shortcuts),
+        })
+    })?;
+    replace_up(spilling, repeats::guarded)
 }
 
 /// Ours in the place of an aggregate, a sort or a window.

@@ -22,7 +22,7 @@ use semantics::gapfill::filling::{Fill, How};
 use semantics::gapfill::node::{Bound, GapFill};
 use semantics::gapfill::range::{bounds, column_of, is_bound, is_null, is_simple};
 use semantics::gapfill::{RANGE_HINT, invalid};
-use semantics::plans::any_node;
+use semantics::plans::{any_node, replace_up};
 use std::sync::Arc;
 
 pub fn fill_gaps(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
@@ -404,17 +404,12 @@ fn sorted(sort: Sort) -> Result<Transformed<LogicalPlan>> {
 
 /// Inside of calls, what the select list computed in the place of its columns.
 fn with_selected(key: Expr, list: &Projection) -> Result<Expr> {
-    let selected = |part: Expr| match &part {
-        Expr::Column(column) => Ok(match list.schema.maybe_index_of_column(column) {
-            Some(index) => Transformed::yes(list.expr[index].clone().unalias()),
-            None => Transformed::no(part),
-        }),
-        _ => Ok(Transformed::no(part)),
-    };
+    let selected =
+        |part: &Expr| Some(list.expr[list.schema.maybe_index_of_column(part.try_as_col()?)?].clone().unalias());
     key.transform_down(|part| match part {
         Expr::ScalarFunction(call) if is_marker(&call) => {
-            let call = Expr::ScalarFunction(call).transform_up(selected)?;
-            Ok(Transformed::new(call.data, true, TreeNodeRecursion::Jump))
+            let call = replace_up(Expr::ScalarFunction(call), |part| Ok(selected(part)))?;
+            Ok(Transformed::new(call, true, TreeNodeRecursion::Jump))
         }
         other => Ok(Transformed::no(other)),
     })
