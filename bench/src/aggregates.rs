@@ -1,7 +1,7 @@
 //! What continuous aggregates cost and save, each figure beside that of the same work on the raw rows.
 
 use crate::args::AggregatesArgs;
-use crate::cluster::{Cluster, Mode};
+use crate::cluster::Mode;
 use crate::load::connect;
 use crate::report::percentile;
 use anyhow::Result;
@@ -40,10 +40,8 @@ const PANELS: [(&str, &str, &str); 4] = [
 /// # Errors
 /// A server's.
 pub async fn run(args: &AggregatesArgs) -> Result<()> {
-    let dir = tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&args.place.scratch)?;
-    let cluster = Cluster::start(&args.place.binary()?, dir.path(), Mode::Processes(2), false).await?;
+    let cluster = args.place.start_cluster(Mode::Processes(2), &[]).await?;
     let (client, days) = (connect(&cluster.url()).await?, i64::from(args.days));
-    client.batch_execute("SET TIME ZONE 'UTC'").await?;
     create_table(&client, "cpu").await?;
     for day in 0..days {
         copy(&client, "cpu", day * STEPS_PER_DAY, STEPS_PER_DAY).await?;

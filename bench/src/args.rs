@@ -1,6 +1,6 @@
 //! What the user may choose.
 
-use crate::cluster::Mode;
+use crate::cluster::{Cluster, Mode};
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
 use std::path::PathBuf;
@@ -101,7 +101,7 @@ pub struct PlaceArgs {
     /// The seriatim to start; else the one beside this program.
     #[arg(long)]
     pub seriatim: Option<PathBuf>,
-    /// Directory for the cluster; it should be on the disk to be measured.
+    /// Directory for data and clusters; it should be on the disk to be measured.
     #[arg(long, default_value_os_t = std::env::temp_dir())]
     pub scratch: PathBuf,
 }
@@ -110,7 +110,15 @@ impl PlaceArgs {
     /// # Errors
     /// When it was not built.
     pub fn binary(&self) -> Result<PathBuf> {
-        binary(self.seriatim.as_ref())
+        let beside = || std::env::current_exe().map(|own| own.with_file_name("seriatim"));
+        let path = self.seriatim.clone().map_or_else(beside, Ok)?;
+        ensure!(path.is_file(), "{} is missing: cargo build --release", path.display());
+        path.canonicalize().with_context(|| path.display().to_string())
+    }
+
+    /// Every process gets the flags.
+    pub async fn start_cluster(&self, mode: Mode, flags: &[&str]) -> Result<Cluster> {
+        Cluster::start(&self.binary()?, &self.scratch, mode, false, flags, Vec::new()).await
     }
 }
 
@@ -153,20 +161,8 @@ pub struct CommitsArgs {
     /// Where the numbers are written, for machines.
     #[arg(long)]
     pub json: Option<PathBuf>,
-    /// The seriatim to start; else the one beside this program.
-    #[arg(long)]
-    pub seriatim: Option<PathBuf>,
-    /// Directory for the clusters; it should be on the disk to be measured.
-    #[arg(long, default_value_os_t = std::env::temp_dir())]
-    pub scratch: PathBuf,
-}
-
-impl CommitsArgs {
-    /// # Errors
-    /// When it was not built.
-    pub fn binary(&self) -> Result<PathBuf> {
-        binary(self.seriatim.as_ref())
-    }
+    #[command(flatten)]
+    pub place: PlaceArgs,
 }
 
 #[derive(Parser)]
@@ -329,29 +325,8 @@ pub struct ServerArgs {
     /// Where the numbers are written, for machines.
     #[arg(long)]
     pub json: Option<PathBuf>,
-    /// The seriatim to start; else the one beside this program.
-    #[arg(long)]
-    pub seriatim: Option<PathBuf>,
-    /// Directory for data and clusters; it should be on the disk to be measured.
-    #[arg(long, default_value_os_t = std::env::temp_dir())]
-    pub scratch: PathBuf,
-}
-
-impl ServerArgs {
-    /// The program to measure.
-    ///
-    /// # Errors
-    /// When it was not built.
-    pub fn binary(&self) -> Result<PathBuf> {
-        binary(self.seriatim.as_ref())
-    }
-}
-
-fn binary(chosen: Option<&PathBuf>) -> Result<PathBuf> {
-    let beside = || Ok::<_, anyhow::Error>(std::env::current_exe()?.with_file_name("seriatim"));
-    let path = chosen.cloned().map_or_else(beside, Ok)?;
-    ensure!(path.is_file(), "{} is missing: cargo build --release", path.display());
-    path.canonicalize().with_context(|| path.display().to_string())
+    #[command(flatten)]
+    pub place: PlaceArgs,
 }
 
 #[cfg(test)]

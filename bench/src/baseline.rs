@@ -9,7 +9,6 @@ use crate::timing::fetch;
 use crate::workload::{Dialect, Workload};
 use anyhow::{Context, Result};
 use std::path::Path;
-use tempfile::TempDir;
 use tokio_postgres::Client;
 
 pub const SIDES: [&str; 2] = ["baseline", "this build"];
@@ -21,19 +20,15 @@ pub struct Pair {
     pub clusters: [Cluster; 2],
     pub clients: [Client; 2],
     pub ids: [Vec<u32>; 2],
-    _dir: TempDir,
 }
 
 impl Pair {
     pub async fn start(binaries: [&Path; 2], scratch: &Path, mode: Mode, flags: &[&str]) -> Result<Pair> {
-        let dir = tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(scratch)?;
-        let start = async |side: usize| {
-            let flags = ["--log", "error"].iter().chain(flags).map(|flag| flag.to_string()).collect();
-            Cluster::start_with(binaries[side], &dir.path().join(side.to_string()), mode, false, flags).await
-        };
+        let flags = [&["--log", "error"], flags].concat();
+        let start = |side: usize| Cluster::start(binaries[side], scratch, mode, false, &flags, Vec::new());
         let clusters = [start(0).await?, start(1).await?];
         let clients = [connect(&clusters[0].url()).await?, connect(&clusters[1].url()).await?];
-        Ok(Pair { ids: clusters.each_ref().map(Cluster::ids), clusters, clients, _dir: dir })
+        Ok(Pair { ids: clusters.each_ref().map(Cluster::ids), clusters, clients })
     }
 
     /// Runs on both sides at once.
@@ -61,7 +56,7 @@ impl Pair {
 
 /// Compares the load and the queries of a generated workload.
 pub async fn run(args: &ComparisonArgs, baseline: &Path, workload: &Workload) -> Result<()> {
-    let pair = Pair::start([baseline, &args.run.binary()?], &args.run.scratch, args.mode(), &[]).await?;
+    let pair = Pair::start([baseline, &args.run.place.binary()?], &args.run.place.scratch, args.mode(), &[]).await?;
     let load_again = async |run: Run| {
         let url = pair.clusters[run.side].url();
         load(&url, Dialect::Timescale, workload, args.run.clients).await?;

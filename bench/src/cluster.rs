@@ -1,13 +1,15 @@
 //! Processes of the release binary: a coordinator and its nodes, or all in one. Killed when dropped.
 
+use crate::process::{Process, scratch_dir};
 use anyhow::{Context, Result, bail, ensure};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
+use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_postgres::tls::NoTlsStream;
@@ -41,12 +43,11 @@ fn plural(count: u32) -> &'static str {
 
 pub struct Cluster {
     binary: PathBuf,
-    scratch: PathBuf,
     mode: Mode,
     /// For every process.
     flags: Vec<String>,
     variables: Vec<(&'static str, String)>,
-    processes: Vec<(String, Child)>,
+    processes: Vec<(String, Process)>,
     node_addrs: Vec<SocketAddr>,
     sql_addrs: Vec<SocketAddr>,
     /// By the name of the process.
@@ -55,49 +56,36 @@ pub struct Cluster {
     peers: String,
     /// Where the processes have certificates, by their names.
     certificates: Option<PathBuf>,
+    /// It comes last, so that it is removed after the processes have ended.
+    pub dir: TempDir,
 }
 
 impl Cluster {
-    /// An empty one.
+    /// Starts an empty cluster in a new directory below `scratch`. Every process gets the flags and the environment variables.
     ///
     /// # Errors
     /// When a process does not get ready; its stderr is shown.
-    pub async fn start(binary: &Path, scratch: &Path, mode: Mode, tls: bool) -> Result<Cluster> {
-        Cluster::start_with(binary, scratch, mode, tls, Vec::new()).await
-    }
-
-    /// As `start`, with more flags for every process.
-    pub async fn start_with(
+    pub async fn start(
         binary: &Path,
         scratch: &Path,
         mode: Mode,
         tls: bool,
-        flags: Vec<String>,
-    ) -> Result<Cluster> {
-        Cluster::start_in(binary, scratch, mode, tls, flags, Vec::new()).await
-    }
-
-    /// As `start_with`, in an environment with these variables.
-    pub async fn start_in(
-        binary: &Path,
-        scratch: &Path,
-        mode: Mode,
-        tls: bool,
-        flags: Vec<String>,
+        flags: &[&str],
         variables: Vec<(&'static str, String)>,
     ) -> Result<Cluster> {
+        let dir = scratch_dir(scratch)?;
         let mut cluster = Cluster {
             binary: binary.to_owned(),
-            scratch: scratch.to_owned(),
             mode,
-            flags,
+            flags: flags.iter().map(|flag| flag.to_string()).collect(),
             variables,
             processes: Vec::new(),
             node_addrs: Vec::new(),
             sql_addrs: Vec::new(),
             http_addrs: BTreeMap::new(),
             peers: String::new(),
-            certificates: tls.then(|| scratch.join("certificates")),
+            certificates: tls.then(|| dir.path().join("certificates")),
+            dir,
         };
         if let Some(dir) = &cluster.certificates {
             let mut command = Command::new(binary);
@@ -108,10 +96,10 @@ impl Cluster {
             });
             ensure!(command.stdout(Stdio::null()).status()?.success(), "there are no certificates");
         }
-        let node_addrs = cluster.spawn_all(&[])?;
+        cluster.spawn_all()?;
         let (client, connection) = cluster.connect().await?;
         let connection = tokio::spawn(connection);
-        for (number, addr) in (1..).zip(node_addrs) {
+        for (number, addr) in (1..).zip(&cluster.node_addrs) {
             let add = format!("SELECT add_data_node('dn{number}', host => '{}', port => {})", addr.ip(), addr.port());
             client.simple_query(&add).await.context("add_data_node")?;
         }
@@ -126,11 +114,10 @@ impl Cluster {
     /// # Errors
     /// When a process does not come back, or the query fails.
     pub async fn crash(&mut self, query: &str) -> Result<(u64, f64)> {
-        let addrs = self.node_addrs.clone();
-        self.kill();
-        let log_bytes = bytes_under(&self.scratch, "log")?;
+        self.processes.clear();
+        let log_bytes = bytes_under(self.dir.path(), "log")?;
         let started = Instant::now();
-        self.spawn_all(&addrs)?;
+        self.spawn_all()?;
         loop {
             let (client, connection) = tokio_postgres::connect(&self.url(), NoTls).await?;
             tokio::spawn(connection);
@@ -145,7 +132,7 @@ impl Cluster {
 
     /// Names and process ids.
     pub fn processes(&self) -> impl Iterator<Item = (&str, u32)> {
-        self.processes.iter().map(|(name, process)| (name.as_str(), process.id()))
+        self.processes.iter().map(|(name, process)| (name.as_str(), process.0.id()))
     }
 
     pub fn ids(&self) -> Vec<u32> {
@@ -165,31 +152,24 @@ impl Cluster {
         self.processes().map(|(name, id)| (name.to_owned(), peak_mib(id))).collect()
     }
 
-    /// Returns the addresses of the nodes, when they are processes. They keep those of an earlier start.
-    fn spawn_all(&mut self, former: &[SocketAddr]) -> Result<Vec<SocketAddr>> {
+    /// Data nodes keep the addresses of an earlier start.
+    fn spawn_all(&mut self) -> Result<()> {
         let (nodes, coordinators) = match self.mode {
             Mode::Processes(nodes) => (nodes, 1),
             Mode::Group { nodes, coordinators } => (nodes, coordinators),
             Mode::Embedded => {
-                let dir = self.scratch.join("embedded");
-                self.sql_addrs = vec![self.spawn("embedded", &dir, &["--trust", "--sql-addr", "127.0.0.1:0"])?];
-                return Ok(Vec::new());
+                self.sql_addrs = vec![self.spawn("embedded", "embedded", &["--trust", "--sql-addr", "127.0.0.1:0"])?];
+                return Ok(());
             }
         };
-        let mut addrs = Vec::new();
-        for number in 0..nodes as usize {
-            let dir = self.scratch.join(format!("dn{}", number + 1));
-            let addr = former.get(number).map_or_else(|| "127.0.0.1:0".to_owned(), |addr| addr.to_string());
-            addrs.push(self.spawn("node", &dir, &["--node-addr", &addr, "--flight-addr", "127.0.0.1:0"])?);
-        }
-        self.node_addrs = addrs.clone();
+        self.node_addrs.resize(nodes as usize, ([127, 0, 0, 1], 0).into());
+        (0..nodes as usize).try_for_each(|node| self.start_node_again(node))?;
         self.peers = match coordinators {
             1 => String::new(),
             _ => free_addrs(coordinators)?.join(","),
         };
         self.sql_addrs = vec![([127, 0, 0, 1], 0).into(); coordinators as usize];
-        (0..coordinators as usize).try_for_each(|index| self.start_again(index))?;
-        Ok(addrs)
+        (0..coordinators as usize).try_for_each(|index| self.start_again(index))
     }
 
     /// A coordinator, on its directory and its address.
@@ -198,17 +178,13 @@ impl Cluster {
     /// When it does not get ready.
     pub fn start_again(&mut self, coordinator: usize) -> Result<()> {
         let number = (coordinator + 1).to_string();
-        let dir = self.scratch.join(if self.peers.is_empty() {
-            "coordinator".to_owned()
-        } else {
-            coordinator_name(coordinator)
-        });
+        let name = if self.peers.is_empty() { "coordinator".to_owned() } else { coordinator_name(coordinator) };
         let (addr, peers) = (self.sql_addrs[coordinator].to_string(), self.peers.clone());
         let mut arguments = vec!["--trust", "--sql-addr", &addr, "--http-addr", "127.0.0.1:0"];
         if !peers.is_empty() {
             arguments.extend(["--peers", &peers, "--member", &number]);
         }
-        self.sql_addrs[coordinator] = self.spawn("coordinator", &dir, &arguments)?;
+        self.sql_addrs[coordinator] = self.spawn("coordinator", &name, &arguments)?;
         Ok(())
     }
 
@@ -227,9 +203,7 @@ impl Cluster {
     /// When none of this name runs.
     pub fn kill_process(&mut self, name: &str) -> Result<()> {
         let place = self.processes.iter().position(|(process, _)| *process == name).context("not running")?;
-        let (_, mut process) = self.processes.remove(place);
-        process.kill()?;
-        process.wait()?;
+        self.processes.remove(place);
         Ok(())
     }
 
@@ -238,8 +212,9 @@ impl Cluster {
     /// # Errors
     /// When it does not get ready.
     pub fn start_node_again(&mut self, node: usize) -> Result<()> {
-        let (dir, addr) = (self.scratch.join(format!("dn{}", node + 1)), self.node_addrs[node].to_string());
-        self.spawn("node", &dir, &["--node-addr", &addr]).map(drop)
+        let (name, addr) = (format!("dn{}", node + 1), self.node_addrs[node].to_string());
+        self.node_addrs[node] = self.spawn("node", &name, &["--node-addr", &addr, "--flight-addr", "127.0.0.1:0"])?;
+        Ok(())
     }
 
     /// Runs a command of the binary that is a client of this cluster.
@@ -265,15 +240,6 @@ impl Cluster {
         }
     }
 
-    fn kill(&mut self) {
-        for (_, process) in &mut self.processes {
-            // Both fail only when it has ended already.
-            let _ = process.kill();
-            let _ = process.wait();
-        }
-        self.processes.clear();
-    }
-
     /// Of the first coordinator.
     pub fn sql_addr(&self) -> SocketAddr {
         self.sql_addrs[0]
@@ -291,22 +257,21 @@ impl Cluster {
     }
 
     /// Returns the address the process prints when it is ready.
-    fn spawn(&mut self, role: &str, dir: &Path, arguments: &[&str]) -> Result<SocketAddr> {
+    fn spawn(&mut self, role: &str, name: &str, arguments: &[&str]) -> Result<SocketAddr> {
         let mut command = Command::new(&self.binary);
-        command.arg(role).arg("--data-dir").arg(dir).args(arguments).stdin(Stdio::null()).stdout(Stdio::piped());
+        command.arg(role).arg("--data-dir").arg(self.dir.path().join(name)).args(arguments);
         command.args(&self.flags).envs(self.variables.iter().cloned());
-        if let (Some(certificates), Some(name)) = (&self.certificates, dir.file_name()) {
+        if let Some(certificates) = &self.certificates {
             command.arg("--tls").arg(certificates.join(name).with_extension("pem"));
         }
-        let mut child = command.spawn().with_context(|| self.binary.display().to_string())?;
-        let stdout = child.stdout.take().expect("stdout is piped");
-        let name = dir.file_name().map_or_else(String::new, |name| name.to_string_lossy().into_owned());
-        self.processes.push((name.clone(), child));
+        let mut process = Process::spawn(command.stdin(Stdio::null()).stdout(Stdio::piped()))?;
+        let stdout = process.0.stdout.take().expect("stdout is piped");
+        self.processes.push((name.to_owned(), process));
         let mut lines = BufReader::new(stdout).lines();
         let ready =
             lines.by_ref().map_while(|line| line.ok()).find_map(|line| match line.split_once(" listening on ")? {
                 ("http", address) => {
-                    self.http_addrs.insert(name.clone(), address.trim().parse().ok()?);
+                    self.http_addrs.insert(name.to_owned(), address.trim().parse().ok()?);
                     None
                 }
                 (_, address) => address.trim().parse().ok(),
@@ -315,12 +280,6 @@ impl Cluster {
         // A full pipe would stop the process.
         std::thread::spawn(move || lines.for_each(drop));
         Ok(address)
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        self.kill();
     }
 }
 

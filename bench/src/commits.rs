@@ -7,6 +7,7 @@
 use crate::args::CommitsArgs;
 use crate::cluster::{Cluster, Mode};
 use crate::load::connect;
+use crate::process::scratch_dir;
 use crate::report::{Machine, percentile};
 use anyhow::{Context, Result, ensure};
 use serde::Serialize;
@@ -61,16 +62,14 @@ const WORKLOADS: [Workload; 4] = [
 /// # Errors
 /// A server's, and that of a cluster that does not start.
 pub async fn run(args: &CommitsArgs) -> Result<Commits> {
-    let scratch = tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&args.scratch)?;
-    let fsync_ms = fsync_ms(scratch.path())?;
+    let fsync_ms = fsync_ms(scratch_dir(&args.place.scratch)?.path())?;
     println!("one fsync: {fsync_ms:.2} ms");
     let mut engines = Vec::new();
     for coordinators in &args.coordinators {
         let name = format!("{coordinators} coordinator{}", if *coordinators == 1 { "" } else { "s" });
         println!("{name}");
-        let dir = scratch.path().join(format!("c{coordinators}"));
         let mode = Mode::Group { nodes: 2, coordinators: *coordinators };
-        let mut cluster = Cluster::start(&args.binary()?, &dir, mode, false).await?;
+        let mut cluster = args.place.start_cluster(mode, &[]).await?;
         let cells = measure(&cluster.url(), args, ["create_distributed_hypertable", "dn1", "dn2"]).await?;
         let failovers_s = match *coordinators > 1 {
             true => failovers(&mut cluster, args.failovers).await?,

@@ -1,7 +1,7 @@
 //! What a foreign key costs: the servers' processor time for an INSERT of one row, into tables with and without such keys.
 
 use crate::args::ForeignKeysArgs;
-use crate::cluster::{Cluster, Mode};
+use crate::cluster::Mode;
 use crate::load::connect;
 use anyhow::Result;
 use std::time::Duration;
@@ -28,8 +28,7 @@ const TURNS_COUNT: u32 = 10;
 pub async fn run(args: &ForeignKeysArgs) -> Result<()> {
     println!("| µs of CPU for a row | {} |\n|---|---:|---:|---:|---:|", NAMES.join(" | "));
     for (title, begin, end) in [("autocommit", "", ""), ("one transaction", "BEGIN", "COMMIT")] {
-        let dir = tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&args.place.scratch)?;
-        let cluster = Cluster::start(&args.place.binary()?, dir.path(), Mode::Processes(2), false).await?;
+        let cluster = args.place.start_cluster(Mode::Processes(2), &[]).await?;
         let client = connect(&cluster.url()).await?;
         client.batch_execute(TABLES).await?;
         client.batch_execute(begin).await?;

@@ -1,7 +1,7 @@
 //! What the span of a file's times costs `seriatim import` and `INSERT … SELECT`, and what it costs to compare rows.
 
 use crate::args::PlaceArgs;
-use crate::cluster::{Cluster, Mode};
+use crate::cluster::Mode;
 use crate::load::connect;
 use anyhow::Result;
 use std::time::{Duration, Instant};
@@ -22,9 +22,8 @@ const INSERT: &str = "INSERT INTO t SELECT timestamptz '2020-01-01' + g * interv
 /// # Errors
 /// A server's.
 pub async fn run(place: &PlaceArgs) -> Result<()> {
-    let dir = tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&place.scratch)?;
-    let cluster = Cluster::start(&place.binary()?, dir.path(), Mode::Processes(2), false).await?;
-    let (client, path) = (connect(&cluster.url()).await?, dir.path().join("readings.csv"));
+    let cluster = place.start_cluster(Mode::Processes(2), &[]).await?;
+    let (client, path) = (connect(&cluster.url()).await?, cluster.dir.path().join("readings.csv"));
     let mut best = [[Duration::MAX; TITLES.len()]; 2];
     for _ in 0..TURNS_COUNT {
         for (days, best) in [1_u16, 400].into_iter().zip(&mut best) {

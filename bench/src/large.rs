@@ -14,7 +14,6 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
-use tempfile::TempDir;
 use tokio_postgres::Client;
 
 const TABLES: &str = "
@@ -53,18 +52,15 @@ pub async fn run(args: &LargeArgs) -> Result<()> {
 struct Server {
     client: Client,
     cluster: Cluster,
-    _dir: TempDir,
 }
 
 impl Server {
     async fn start(args: &LargeArgs) -> Result<Server> {
-        let dir = tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&args.place.scratch)?;
-        let (mode, flags) =
-            (args.nodes.map_or(Mode::Embedded, Mode::Processes), vec![format!("--memory={}", args.memory)]);
-        let cluster = Cluster::start_with(&args.place.binary()?, dir.path(), mode, false, flags).await?;
+        let mode = args.nodes.map_or(Mode::Embedded, Mode::Processes);
+        let cluster = args.place.start_cluster(mode, &["--memory", &args.memory]).await?;
         let client = connect(&cluster.url()).await?;
         client.batch_execute(TABLES).await?;
-        Ok(Server { client, cluster, _dir: dir })
+        Ok(Server { client, cluster })
     }
 
     /// Gives the seconds that it took, and what was sent.

@@ -1,7 +1,7 @@
 //! Ingest by line protocol: 1,000 hosts with four tags, as agents send them.
 
 use crate::args::LinesArgs;
-use crate::cluster::{Cluster, Mode};
+use crate::cluster::Mode;
 use crate::load::{connect, value};
 use anyhow::{Result, ensure};
 use std::net::SocketAddr;
@@ -18,8 +18,7 @@ const CLIENTS: usize = 4;
 /// # Errors
 /// A server's, and when rows are missing.
 pub async fn run(args: &LinesArgs) -> Result<()> {
-    let dir = tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&args.place.scratch)?;
-    let cluster = Cluster::start(&args.place.binary()?, dir.path(), Mode::Processes(2), false).await?;
+    let cluster = args.place.start_cluster(Mode::Processes(2), &[]).await?;
     for fields in [10, 1] {
         let bodies = (0..args.batches)
             .map(|batch| (0..BATCH_LINES).map(|at| line(batch * BATCH_LINES + at, fields)).collect())

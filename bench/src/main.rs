@@ -38,6 +38,7 @@ mod metrics;
 mod paired;
 mod peers;
 mod pgbench;
+mod process;
 mod profile;
 mod replicas;
 mod report;
@@ -55,51 +56,50 @@ use args::{CommitsArgs, ComparisonArgs, EventsArgs, LiveArgs, ProfileArgs, Scale
 use clap::Parser;
 use cluster::{Cluster, Mode};
 use command::{Args, Command};
-use profile::Watched;
+use process::scratch_dir;
 use report::{EngineResult, Machine, Report, Restart};
 use std::path::Path;
-use tempfile::TempDir;
 use workload::{Dialect, Workload, devops, events};
 
-fn main() -> Result<()> {
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+#[tokio::main]
+async fn main() -> Result<()> {
     match Args::parse().command {
-        Command::Tsbs(args) => runtime.block_on(tsbs(args)),
-        Command::Events(args) => runtime.block_on(of_rows(args, events::generate)),
-        Command::Ticks(args) => runtime.block_on(of_rows(args, workload::ticks::generate)),
+        Command::Tsbs(args) => tsbs(args).await,
+        Command::Events(args) => of_rows(args, events::generate).await,
+        Command::Ticks(args) => of_rows(args, workload::ticks::generate).await,
         Command::Live(LiveArgs { rows, comparison }) => {
-            runtime.block_on(of_rows(EventsArgs { rows, comparison }, workload::live::generate))
+            of_rows(EventsArgs { rows, comparison }, workload::live::generate).await
         }
-        Command::Folder(args) => runtime.block_on(folder::run(&args)),
-        Command::Tpch(args) => runtime.block_on(folder::tpch(args)),
-        Command::Shortcuts(args) => runtime.block_on(shortcuts::run(&args)),
-        Command::Metrics(args) => runtime.block_on(metrics::run(&args)),
-        Command::Rules(args) => runtime.block_on(rules::run(&args)),
-        Command::Lines(args) => runtime.block_on(lines::run(&args)),
-        Command::Import(args) => runtime.block_on(import::run(&args)),
-        Command::ForeignKeys(args) => runtime.block_on(foreign_keys::run(&args)),
+        Command::Folder(args) => folder::run(&args).await,
+        Command::Tpch(args) => folder::tpch(args).await,
+        Command::Shortcuts(args) => shortcuts::run(&args).await,
+        Command::Metrics(args) => metrics::run(&args).await,
+        Command::Rules(args) => rules::run(&args).await,
+        Command::Lines(args) => lines::run(&args).await,
+        Command::Import(args) => import::run(&args).await,
+        Command::ForeignKeys(args) => foreign_keys::run(&args).await,
         Command::Kernels => {
             kernels::run();
             Ok(())
         }
-        Command::Scans(args) => runtime.block_on(scans::run(&args)),
-        Command::Large(args) => runtime.block_on(large::run(&args)),
-        Command::Scale(args) => runtime.block_on(scale(args)),
-        Command::ScaleOut(args) => runtime.block_on(scale_out::run(&args)),
-        Command::Growth(args) => runtime.block_on(growth::run(&args)),
-        Command::Lookups(args) => runtime.block_on(lookups::run(&args)),
-        Command::Commits(args) => runtime.block_on(commits(args)),
-        Command::Changes(args) => runtime.block_on(changes::run(&args)),
-        Command::Pgbench(args) => runtime.block_on(pgbench::run(&args)),
-        Command::Replicas(args) => runtime.block_on(replicas::run(&args)),
-        Command::Tiers(args) => runtime.block_on(tiers::run(&args)),
-        Command::Aggregates(args) => runtime.block_on(aggregates::run(&args)),
+        Command::Scans(args) => scans::run(&args).await,
+        Command::Large(args) => large::run(&args).await,
+        Command::Scale(args) => scale(args).await,
+        Command::ScaleOut(args) => scale_out::run(&args).await,
+        Command::Growth(args) => growth::run(&args).await,
+        Command::Lookups(args) => lookups::run(&args).await,
+        Command::Commits(args) => commits(args).await,
+        Command::Changes(args) => changes::run(&args).await,
+        Command::Pgbench(args) => pgbench::run(&args).await,
+        Command::Replicas(args) => replicas::run(&args).await,
+        Command::Tiers(args) => tiers::run(&args).await,
+        Command::Aggregates(args) => aggregates::run(&args).await,
     }
 }
 
 async fn tsbs(args: TsbsArgs) -> Result<()> {
     let TsbsArgs { hours, devops: made, comparison } = args;
-    let scratch = scratch(&comparison.run)?;
+    let scratch = scratch_dir(&comparison.run.place.scratch)?;
     let run = &comparison.run;
     let dir = scratch.path().join("csv");
     let workload = devops::generate(&dir, made.hosts, hours, run.seed, &made.chunk, run.instances)?;
@@ -108,13 +108,9 @@ async fn tsbs(args: TsbsArgs) -> Result<()> {
 
 async fn of_rows(args: EventsArgs, generate: fn(&Path, u64, u64, u32) -> Result<Workload>) -> Result<()> {
     let EventsArgs { rows, comparison } = args;
-    let scratch = scratch(&comparison.run)?;
+    let scratch = scratch_dir(&comparison.run.place.scratch)?;
     let workload = generate(&scratch.path().join("csv"), rows, comparison.run.seed, comparison.run.instances)?;
     compare(&comparison, &workload, scratch.path()).await
-}
-
-fn scratch(run: &ServerArgs) -> Result<TempDir> {
-    Ok(tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&run.scratch)?)
 }
 
 async fn compare(args: &ComparisonArgs, workload: &Workload, scratch: &Path) -> Result<()> {
@@ -128,12 +124,11 @@ async fn compare(args: &ComparisonArgs, workload: &Workload, scratch: &Path) -> 
     let profile = Some(&args.profile);
     let mut engines = match &args.against {
         Some(url) => measure(Server::against(url, args.plain_postgres), &args.run, workload, None, false).await?,
-        None => measure_ours(&args.run, args.mode(), workload, scratch, profile, args.flight, false).await?,
+        None => measure_ours(&args.run, args.mode(), workload, profile, args.flight, false).await?,
     };
     if args.tls {
         println!("with TLS");
-        let dir = scratch.join("tls");
-        engines.extend(measure_ours(&args.run, args.mode(), workload, &dir, None, false, true).await?);
+        engines.extend(measure_ours(&args.run, args.mode(), workload, None, false, true).await?);
     }
     for peer in if args.peers { &peers::ALL[..] } else { &[] } {
         println!("{}", peer.name);
@@ -154,19 +149,16 @@ async fn scale(args: ScaleArgs) -> Result<()> {
     let devops = |dir: &Path, hours| devops::generate(dir, made.hosts, hours, run.seed, &made.chunk, run.instances);
     let events = |dir: &Path, rows| events::generate(dir, rows, run.seed, run.instances);
     for size in 0..if args.events.is_empty() { args.hours.len() } else { args.events.len() } {
-        let scratch = scratch(run)?;
+        let scratch = scratch_dir(&run.place.scratch)?;
         let dir = scratch.path().join("csv");
         let workload = match args.events.get(size) {
             Some(rows) => events(&dir, *rows)?,
             None => devops(&dir, args.hours[size])?,
         };
         announce(&workload);
-        for (number, mode) in args.modes().into_iter().enumerate() {
+        for mode in args.modes() {
             println!("{mode}");
-            let dir = scratch.path().join(format!("cluster{number}"));
-            let ours = measure_ours(run, mode, &workload, &dir, None, false, false).await?;
-            // Its room is wanted for the next one.
-            std::fs::remove_dir_all(&dir).with_context(|| dir.display().to_string())?;
+            let ours = measure_ours(run, mode, &workload, None, false, false).await?;
             reports.push(report(run, &workload, ours));
         }
     }
@@ -204,14 +196,11 @@ async fn measure_ours(
     run: &ServerArgs,
     mode: Mode,
     workload: &Workload,
-    scratch: &Path,
     profile: Option<&ProfileArgs>,
     flight: bool,
     tls: bool,
 ) -> Result<Vec<EngineResult>> {
-    std::fs::create_dir_all(scratch).with_context(|| scratch.display().to_string())?;
-    // Stops its processes when it is dropped.
-    let cluster = Cluster::start(&run.binary()?, scratch, mode, tls).await?;
+    let cluster = Cluster::start(&run.place.binary()?, &run.place.scratch, mode, tls, &[], Vec::new()).await?;
     let layout = if tls { format!("{mode}, TLS") } else { mode.to_string() };
     let url = cluster.url();
     measure(Server { url, cluster: Some(cluster), dialect: Dialect::Timescale, layout }, run, workload, profile, flight)
@@ -242,8 +231,7 @@ async fn measure(
     let kinds = (workload.kinds)(dialect);
     let timings = timing::run(&url, &kinds).await?;
     if let (Some(profile), Some(cluster)) = (profile, &cluster) {
-        let watched = cluster.processes().map(|(name, id)| Watched { name: name.to_owned(), id }).collect::<Vec<_>>();
-        profile::run(&url, &watched, &kinds, &timings, profile).await?;
+        profile::run(cluster, &kinds, &timings, profile).await?;
     }
     let over_flight = match (flight, &cluster) {
         (true, Some(cluster)) => {

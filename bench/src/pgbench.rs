@@ -2,7 +2,7 @@
 //! to the transactions that it counted.
 
 use crate::args::PgbenchArgs;
-use crate::cluster::{Cluster, Mode};
+use crate::cluster::Mode;
 use crate::load::{connect, value};
 use anyhow::{Context, Result, ensure};
 use std::path::Path;
@@ -71,11 +71,10 @@ const SCRIPTS: [Script; 4] = [
 /// # Errors
 /// When `pgbench` is missing, a transaction fails, or the tables do not add up.
 pub async fn run(args: &PgbenchArgs) -> Result<()> {
-    let dir = tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&args.place.scratch)?;
-    let cluster = Cluster::start(&args.place.binary()?, dir.path(), Mode::Processes(2), false).await?;
+    let cluster = args.place.start_cluster(Mode::Processes(2), &[]).await?;
     println!("| transactions/s | clients | seriatim | postgres | ratio |\n|---|---:|---:|---:|---:|");
     for script in &SCRIPTS {
-        let file = dir.path().join("script.sql");
+        let file = cluster.dir.path().join("script.sql");
         std::fs::write(&file, script.text)?;
         for clients in &args.clients {
             let ours = measure(&cluster.url(), true, script, &file, *clients, args).await?;

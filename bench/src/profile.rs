@@ -4,14 +4,16 @@
 //! What it measures is not what `timing` measured: perf costs time itself.
 
 use crate::args::ProfileArgs;
+use crate::cluster::Cluster;
 use crate::flamegraph::Frame;
 use crate::load::connect;
+use crate::process::Process;
 use crate::report::Timing;
 use crate::timing::fetch;
 use crate::workload::Kind;
 use anyhow::{Context, Result, bail, ensure};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// Samples per second and thread; not in step with anything that happens a hundred times a second.
@@ -19,12 +21,6 @@ const FREQUENCY: &str = "197";
 
 /// For perf to get ready.
 const BEGIN_MAX: Duration = Duration::from_secs(30);
-
-/// A process to look at.
-pub struct Watched {
-    pub name: String,
-    pub id: u32,
-}
 
 /// # Errors
 /// When perf is missing, or may not look at other processes.
@@ -41,16 +37,16 @@ pub fn ensure_perf() -> Result<()> {
 ///
 /// # Errors
 /// perf's, and the server's.
-pub async fn run(url: &str, watched: &[Watched], kinds: &[Kind], timings: &[Timing], args: &ProfileArgs) -> Result<()> {
+pub async fn run(cluster: &Cluster, kinds: &[Kind], timings: &[Timing], args: &ProfileArgs) -> Result<()> {
     let Some(dir) = &args.profile else { return Ok(()) };
     std::fs::create_dir_all(dir).with_context(|| dir.display().to_string())?;
     for (kind, _) in kinds.iter().zip(timings).filter(|(_, timing)| is_slow(timing, args.profile_above_ms)) {
-        let recordings = watched.iter().map(|process| Recording::start(process, kind.name, dir));
+        let recordings = cluster.processes().map(|(name, id)| Recording::start(name, id, kind.name, dir));
         let mut recordings = recordings.collect::<Result<Vec<_>>>()?;
         for recording in &mut recordings {
             recording.begun().await?;
         }
-        let runs = repeat(url, kind, Duration::from_secs(args.profile_seconds)).await?;
+        let runs = repeat(&cluster.url(), kind, Duration::from_secs(args.profile_seconds)).await?;
         for recording in recordings {
             let (path, samples) = recording.finish(kind.name, runs)?;
             println!("{:<24} {runs} runs, {samples} samples: {}", kind.name, path.display());
@@ -80,26 +76,25 @@ async fn repeat(url: &str, kind: &Kind, length: Duration) -> Result<u64> {
 /// perf at work on one process.
 struct Recording {
     process: String,
-    perf: Child,
+    perf: Process,
     samples: PathBuf,
 }
 
 impl Recording {
-    fn start(process: &Watched, kind: &str, dir: &Path) -> Result<Recording> {
-        let samples = dir.join(format!("{kind}.{}.perf", process.name));
+    fn start(process: &str, id: u32, kind: &str, dir: &Path) -> Result<Recording> {
+        let samples = dir.join(format!("{kind}.{process}.perf"));
         let mut command = Command::new("perf");
         // The binary has no frame pointers.
-        command.args(["record", "-q", "-F", FREQUENCY, "--call-graph", "dwarf,16384", "-p", &process.id.to_string()]);
+        command.args(["record", "-q", "-F", FREQUENCY, "--call-graph", "dwarf,16384", "-p", &id.to_string()]);
         command.arg("-o").arg(&samples).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
-        let perf = command.spawn().context("perf record")?;
-        Ok(Recording { process: process.name.clone(), perf, samples })
+        Ok(Recording { process: process.to_owned(), perf: Process::spawn(&mut command)?, samples })
     }
 
     /// Waits until perf has found all threads: then it has written the head of its file.
     async fn begun(&mut self) -> Result<()> {
         let started = Instant::now();
         while std::fs::metadata(&self.samples).map_or(0, |file| file.len()) == 0 {
-            let waits = self.perf.try_wait()?.is_none() && started.elapsed() < BEGIN_MAX;
+            let waits = self.perf.0.try_wait()?.is_none() && started.elapsed() < BEGIN_MAX;
             ensure!(waits, "perf does not record {} (see /proc/sys/kernel/perf_event_paranoid)", self.process);
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
@@ -109,13 +104,13 @@ impl Recording {
     /// Returns the picture's path and the number of its samples.
     fn finish(mut self, kind: &str, runs: u64) -> Result<(PathBuf, u64)> {
         // On SIGINT it writes what it has; `Child::kill` would lose that.
-        let id = self.perf.id().to_string();
+        let id = self.perf.0.id().to_string();
         Command::new("kill").args(["-INT", &id]).stderr(Stdio::null()).status().context("kill")?;
         let mut said = String::new();
-        if let Some(mut stderr) = self.perf.stderr.take() {
+        if let Some(mut stderr) = self.perf.0.stderr.take() {
             std::io::Read::read_to_string(&mut stderr, &mut said)?;
         }
-        self.perf.wait()?;
+        self.perf.0.wait()?;
         if !self.samples.is_file() {
             bail!(
                 "perf recorded nothing of {}: {} (see /proc/sys/kernel/perf_event_paranoid)",
@@ -131,14 +126,6 @@ impl Recording {
         std::fs::write(&path, root.svg(&format!("{kind}, {}, {runs} runs", self.process)))?;
         std::fs::remove_file(&self.samples)?;
         Ok((path, root.samples))
-    }
-}
-
-impl Drop for Recording {
-    fn drop(&mut self) {
-        // Fails only when it has ended, which is as it should be.
-        let _ = self.perf.kill();
-        let _ = self.perf.wait();
     }
 }
 

@@ -1,10 +1,11 @@
 //! What replicas cost and how fast they are made: writes with one and with two, a node that catches up, chunks that move while
 //! clients work, backup and restore.
 
-use crate::args::ReplicasArgs;
+use crate::args::{PlaceArgs, ReplicasArgs};
 use crate::cluster::{Cluster, Mode};
 use crate::commits;
 use crate::load::{self, connect, value};
+use crate::process::scratch_dir;
 use crate::report::percentile;
 use crate::workload::{Dialect, Workload, devops};
 use anyhow::{Result, ensure};
@@ -33,21 +34,18 @@ const CHUNK_MIB: u64 = 256;
 /// # Errors
 /// A server's, that of any client during the move, and when rows are missing anywhere.
 pub async fn run(args: &ReplicasArgs) -> Result<()> {
-    let binary = args.place.binary()?;
-    let scratch = || tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&args.place.scratch);
-    let csv = scratch()?;
+    let csv = scratch_dir(&args.place.scratch)?;
     let workload = devops::generate(csv.path(), 1000, args.hours, 42, "12 hours", 1)?;
     println!("{}", workload.title);
     // In turn, so that what else the machine does hits both.
     for factor in [1, 2].repeat(args.rounds) {
-        let dir = scratch()?;
-        let mut cluster = Cluster::start(&binary, dir.path(), Mode::Processes(2), false).await?;
+        let mut cluster = args.place.start_cluster(Mode::Processes(2), &[]).await?;
         writes(&cluster.url(), factor, &workload).await?;
         if factor > 1 {
             catch_up(&mut cluster, &workload).await?;
         }
     }
-    bulk(&binary, scratch()?.path(), args.mib).await
+    bulk(&args.place, args.mib).await
 }
 
 async fn writes(url: &str, factor: u32, workload: &Workload) -> Result<()> {
@@ -77,9 +75,10 @@ async fn catch_up(cluster: &mut Cluster, workload: &Workload) -> Result<()> {
     Ok(())
 }
 
-async fn bulk(binary: &Path, scratch: &Path, mib: u64) -> Result<()> {
-    let (first, folder) = (scratch.join("first"), scratch.join("backups"));
-    let cluster = Cluster::start(binary, &first, Mode::Processes(2), false).await?;
+async fn bulk(place: &PlaceArgs, mib: u64) -> Result<()> {
+    let scratch = scratch_dir(&place.scratch)?;
+    let folder = scratch.path().join("backups");
+    let cluster = place.start_cluster(Mode::Processes(2), &[]).await?;
     let (url, client) = (cluster.url(), connect(&cluster.url()).await?);
     let setup = format!(
         "CREATE TABLE bulk (time bigint NOT NULL, payload text);
@@ -92,7 +91,7 @@ async fn bulk(binary: &Path, scratch: &Path, mib: u64) -> Result<()> {
     client.batch_execute("SELECT compress_chunk(c) FROM show_chunks('bulk') c").await?;
     println!("{} in chunks", value(&client, "SELECT pg_size_pretty(hypertable_size('bulk'))").await?);
 
-    println!("writing and syncing as much: {:.1?}", disk_time(scratch, mib)?);
+    println!("writing and syncing as much: {:.1?}", disk_time(scratch.path(), mib)?);
     println!("backup: {:.1?}", cluster.time_command(&["backup"], &folder)?);
     let grown = mib + mib.div_ceil(100);
     fill(&client, mib..grown).await?;
@@ -115,9 +114,8 @@ async fn bulk(binary: &Path, scratch: &Path, mib: u64) -> Result<()> {
         started.elapsed()
     );
     drop(cluster);
-    std::fs::remove_dir_all(first)?;
 
-    let cluster = Cluster::start(binary, &scratch.join("second"), Mode::Processes(3), false).await?;
+    let cluster = place.start_cluster(Mode::Processes(3), &[]).await?;
     println!("restore: {:.1?}", cluster.time_command(&["restore"], &folder)?);
     let rows = value(&connect(&cluster.url()).await?, "SELECT count(*) FROM bulk").await?;
     ensure!(rows == (grown << 10).to_string(), "{rows} rows were restored");

@@ -28,8 +28,7 @@ const PANELS: [(&str, &str); 2] = [
 /// # Errors
 /// A server's.
 pub async fn run(args: &ScansArgs) -> Result<()> {
-    let dir = tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&args.place.scratch)?;
-    let cluster = Cluster::start(&args.place.binary()?, dir.path(), Mode::Processes(2), false).await?;
+    let cluster = args.place.start_cluster(Mode::Processes(2), &[]).await?;
     let client = connect(&cluster.url()).await?;
     load(&client, args.rows).await?;
 

@@ -2,10 +2,11 @@
 
 use crate::cluster::{leader_among, processor_time};
 use crate::load::{connect, value};
+use crate::process::{Process, scratch_dir};
 use anyhow::{Context, Result, bail, ensure};
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
@@ -15,7 +16,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub struct Server {
     command: Command,
-    process: Child,
+    pub process: Process,
     pub url: String,
     pub http_addr: SocketAddr,
 }
@@ -38,7 +39,7 @@ impl Servers {
 
     /// As `start`, with other flags for every server.
     pub async fn start_with(binary: &Path, scratch: &Path, count: usize, flags: Vec<String>) -> Result<Servers> {
-        let dir = tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(scratch)?;
+        let dir = scratch_dir(scratch)?;
         let peers = (0..VOTERS).map(|_| Ok(free_addr()?.to_string())).collect::<Result<Vec<_>>>()?.join(",");
         let mut servers = Servers { all: Vec::new(), peers: peers.clone(), flags, dir };
         for number in 1..=VOTERS {
@@ -66,8 +67,7 @@ impl Servers {
         for (flag, addr) in [("--sql-addr", sql_addr), ("--http-addr", http_addr), ("--node-addr", free_addr()?)] {
             command.arg(flag).arg(addr.to_string());
         }
-        let process =
-            command.stdin(Stdio::null()).stdout(Stdio::null()).spawn().with_context(|| binary.display().to_string())?;
+        let process = Process::spawn(command.stdin(Stdio::null()).stdout(Stdio::null()))?;
         let url = format!("host={} port={} user=postgres dbname=postgres", sql_addr.ip(), sql_addr.port());
         self.all.push(Server { command, process, url, http_addr });
         Ok(())
@@ -83,7 +83,7 @@ impl Servers {
                 if answer.as_ref().is_ok_and(|answer| answer == "t") {
                     break;
                 }
-                ensure!(server.process.try_wait()?.is_none(), "a server ended before it was ready");
+                ensure!(server.process.0.try_wait()?.is_none(), "a server ended before it was ready");
                 ensure!(started.elapsed() < START_TIMEOUT, "the cluster did not start: {answer:?}");
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
@@ -97,31 +97,25 @@ impl Servers {
     }
 
     pub fn ids(&self) -> Vec<u32> {
-        self.all.iter().map(|server| server.process.id()).collect()
+        self.all.iter().map(|server| server.process.0.id()).collect()
     }
 
     /// The processor time of each server so far.
     pub fn seconds(&self) -> Result<Vec<f64>> {
-        self.all.iter().map(|server| Ok(processor_time(server.process.id())?.as_secs_f64())).collect()
+        self.all.iter().map(|server| Ok(processor_time(server.process.0.id())?.as_secs_f64())).collect()
     }
 }
 
 impl Server {
-    pub fn kill(&mut self) {
-        // Both fail only when it has ended already.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
-
-    /// After `kill`, on the same directory and addresses.
+    /// Starts a killed server on the same directory and addresses.
     pub fn start_again(&mut self) -> Result<()> {
-        self.process = self.command.spawn()?;
+        self.process = Process::spawn(&mut self.command)?;
         Ok(())
     }
 
     /// The processor time of the thread that writes the coordinator's log.
     pub fn raft_seconds(&self) -> Result<f64> {
-        for thread in std::fs::read_dir(format!("/proc/{}/task", self.process.id()))? {
+        for thread in std::fs::read_dir(format!("/proc/{}/task", self.process.0.id()))? {
             let thread = thread?.path();
             if std::fs::read_to_string(thread.join("comm")).is_ok_and(|name| name.trim() == "raft") {
                 let times = std::fs::read_to_string(thread.join("schedstat"))?;
@@ -129,12 +123,6 @@ impl Server {
             }
         }
         bail!("the server has no raft thread")
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        self.kill();
     }
 }
 

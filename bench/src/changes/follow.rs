@@ -3,6 +3,7 @@
 use super::{TABLE, insert};
 use crate::cluster::Cluster;
 use crate::load::connect;
+use crate::process::Process;
 use anyhow::{Result, ensure};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -30,13 +31,12 @@ pub async fn run(binary: &Path, cluster: &Cluster, url: &str, rows: u64) -> Resu
 async fn follow_until(binary: &Path, cluster: &Cluster, url: &str, rows: u64) -> Result<Duration> {
     let (target, started, mut command) = (connect(&cluster.url()).await?, Instant::now(), Command::new(binary));
     command.args(["import", url, "--follow", "--sql-addr", &cluster.sql_addr().to_string()]);
-    let mut importer = command.stdout(Stdio::null()).spawn()?;
+    let mut importer = Process::spawn(command.stdout(Stdio::null()))?;
     // The query fails until the table is there.
     while !target.query_one("SELECT count(*) FROM a", &[]).await.is_ok_and(|row| row.get::<_, i64>(0) == rows as i64) {
-        ensure!(importer.try_wait()?.is_none(), "the importer has ended; drop its slot at the source");
+        ensure!(importer.0.try_wait()?.is_none(), "the importer has ended; drop its slot at the source");
         tokio::time::sleep(ASK_INTERVAL).await;
     }
-    importer.kill()?;
-    importer.wait()?;
+    importer.kill();
     Ok(started.elapsed())
 }

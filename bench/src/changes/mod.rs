@@ -44,9 +44,7 @@ pub struct ChangesArgs {
 /// # Errors
 /// A server's.
 pub async fn run(args: &ChangesArgs) -> Result<()> {
-    let dir = tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&args.place.scratch)?;
-    let (binary, flags) = (args.place.binary()?, vec!["--memory=1GiB".to_owned()]);
-    let cluster = Cluster::start_with(&binary, dir.path(), Mode::Processes(2), false, flags).await?;
+    let cluster = args.place.start_cluster(Mode::Processes(2), &["--memory=1GiB"]).await?;
     let client = connect(&cluster.url()).await?;
     let publish = "SELECT create_distributed_hypertable('a', 'time', 'client'); CREATE PUBLICATION p FOR TABLE a";
     client.batch_execute(&format!("{TABLE}; {publish}")).await?;
@@ -61,7 +59,7 @@ pub async fn run(args: &ChangesArgs) -> Result<()> {
     }
     client.batch_execute("DROP TABLE a").await?;
     match &args.postgres {
-        Some(url) => follow::run(&binary, &cluster, url, args.rows).await,
+        Some(url) => follow::run(&args.place.binary()?, &cluster, url, args.rows).await,
         None => Ok(()),
     }
 }

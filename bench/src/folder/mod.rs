@@ -8,9 +8,9 @@ mod results;
 use crate::answers::answer;
 use crate::args::PlaceArgs;
 use crate::baseline::{Pair, SIDES};
-use crate::cluster::used_ms;
-use crate::cluster::{Cluster, Mode};
+use crate::cluster::{Cluster, Mode, used_ms};
 use crate::load::{connect, copy_file};
+use crate::process::scratch_dir;
 use crate::{paired, peers, timing};
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
@@ -85,15 +85,14 @@ pub async fn run(args: &FolderArgs) -> Result<()> {
     if let Some(baseline) = &args.baseline {
         return compare_binaries(args, [baseline, &binary], &folder).await;
     }
-    let scratch = || tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&args.place.scratch);
+    let scratch = || scratch_dir(&args.place.scratch);
     let mut peers = Vec::new();
     for peer in &args.peers {
         println!("{peer}");
         peers.push(measure_peer(args, peer, scratch()?.path()).with_context(|| peer.clone())?);
     }
     println!("seriatim");
-    let dir = scratch()?;
-    let cluster = Cluster::start(&binary, dir.path(), Mode::Processes(args.nodes), false).await?;
+    let cluster = args.place.start_cluster(Mode::Processes(args.nodes), &[]).await?;
     let client = connect(&cluster.url()).await?;
     load(&client, &folder).await?;
     tokio::time::sleep(Duration::from_secs(args.pause_seconds)).await;

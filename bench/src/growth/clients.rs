@@ -1,6 +1,6 @@
 //! Many clients at once: large queries beyond the memory budget, and writers of one row.
 
-use super::{Embedded, GrowthArgs, print_ratio, used_ms};
+use super::{GrowthArgs, print_ratio, start_embedded, used_ms};
 use crate::load::{connect, value};
 use crate::servers::{Servers, VOTERS};
 use anyhow::{Context, Result, ensure};
@@ -24,17 +24,18 @@ const WRITES: [(&str, &[&str]); 6] = [
 
 pub async fn overload(args: &GrowthArgs) -> Result<()> {
     const QUERY: &str = "SELECT label, count(*) FROM events GROUP BY label ORDER BY count(*) DESC LIMIT 5";
-    let server = Embedded::start(args, "1GiB").await?;
+    let server = start_embedded(args, "1GiB").await?;
+    let client = connect(&server.url()).await?;
     let create = format!(
         "CREATE TABLE events (time timestamptz NOT NULL, source int, label text);
          SELECT create_hypertable('events', 'time', 'source'); ALTER TABLE events SET (timescaledb.compress);
          INSERT INTO events SELECT to_timestamp(1735900000 + i), i % 200, md5(i::text) FROM generate_series(1, {}) i",
         args.groups
     );
-    server.client.batch_execute(&create).await?;
-    server.client.batch_execute("SELECT compress_chunk(c) FROM show_chunks('events') c").await?;
-    server.client.batch_execute(QUERY).await?;
-    let clients = connect_all(args, &[server.cluster.url()], args.queries).await?;
+    client.batch_execute(&create).await?;
+    client.batch_execute("SELECT compress_chunk(c) FROM show_chunks('events') c").await?;
+    client.batch_execute(QUERY).await?;
+    let clients = connect_all(args, &[server.url()], args.queries).await?;
     let (mut figures, mut errors) = (Vec::new(), Vec::new());
     for at_once in [1, clients.len()] {
         let (before, started) = (used_ms(&server.ids())?, Instant::now());
@@ -42,7 +43,7 @@ pub async fn overload(args: &GrowthArgs) -> Result<()> {
             let answers = join_all(together.iter().map(|client| client.batch_execute(QUERY))).await;
             errors.extend(answers.into_iter().filter_map(Result::err));
         }
-        let peak_mib = server.cluster.peak_mib()[0].1 as f64;
+        let peak_mib = server.peak_mib()[0].1 as f64;
         figures.push([(used_ms(&server.ids())? - before) / 1e3, started.elapsed().as_secs_f64(), peak_mib]);
     }
     for (at, unit) in ["s", "s elapsed", "peak MiB"].into_iter().enumerate() {
@@ -53,8 +54,8 @@ pub async fn overload(args: &GrowthArgs) -> Result<()> {
 }
 
 pub async fn writers(args: &GrowthArgs) -> Result<()> {
-    let server = Embedded::start(args, "2GiB").await?;
-    compare_writers(args, &[server.cluster.url()], &server.ids(), &WRITES).await?;
+    let server = start_embedded(args, "2GiB").await?;
+    compare_writers(args, &[server.url()], &server.ids(), &WRITES).await?;
     drop(server);
     let servers = Servers::start(&args.place.binary()?, &args.place.scratch, VOTERS).await?;
     let urls = servers.all.iter().map(|server| server.url.clone()).collect::<Vec<_>>();

@@ -7,14 +7,10 @@ mod objects;
 mod servers;
 
 use crate::args::PlaceArgs;
-use crate::cluster::used_ms;
-use crate::cluster::{Cluster, Mode};
-use crate::load::connect;
+use crate::cluster::{Cluster, Mode, used_ms};
 use anyhow::{Result, ensure};
 use clap::{Parser, ValueEnum, value_parser};
 use std::time::{Duration, Instant};
-use tempfile::TempDir;
-use tokio_postgres::Client;
 
 #[derive(Parser)]
 pub struct GrowthArgs {
@@ -92,23 +88,8 @@ pub async fn run(args: &GrowthArgs) -> Result<()> {
     Ok(())
 }
 
-struct Embedded {
-    cluster: Cluster,
-    client: Client,
-    _dir: TempDir,
-}
-
-impl Embedded {
-    async fn start(args: &GrowthArgs, memory: &str) -> Result<Embedded> {
-        let dir = tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&args.place.scratch)?;
-        let flags = ["--log", "error", "--memory", memory].map(String::from).to_vec();
-        let cluster = Cluster::start_with(&args.place.binary()?, dir.path(), Mode::Embedded, false, flags).await?;
-        Ok(Embedded { client: connect(&cluster.url()).await?, cluster, _dir: dir })
-    }
-
-    fn ids(&self) -> Vec<u32> {
-        self.cluster.processes().map(|(_, id)| id).collect()
-    }
+async fn start_embedded(args: &GrowthArgs, memory: &str) -> Result<Cluster> {
+    args.place.start_cluster(Mode::Embedded, &["--log", "error", "--memory", memory]).await
 }
 
 /// The processor time for one call. The first two are not counted, because they fill caches.

@@ -1,6 +1,7 @@
 //! Work on one table, beside some chunks, tables or roles, and then beside ten times as many.
 
-use super::{Embedded, GrowthArgs, print_ratio, repeated_ms, used_ms};
+use super::{GrowthArgs, print_ratio, repeated_ms, start_embedded, used_ms};
+use crate::cluster::Cluster;
 use crate::load::connect;
 use anyhow::{Context, Result, ensure};
 use std::ops::Range;
@@ -74,22 +75,23 @@ async fn compare(
     count: u32,
     add: impl AsyncFn(&Client, Range<u32>) -> Result<()>,
 ) -> Result<()> {
-    let server = Embedded::start(args, "4GiB").await?;
-    server.client.batch_execute("CREATE ROLE app LOGIN").await?;
-    add(&server.client, 0..count).await?;
-    let base = measure(args, &server).await?;
-    add(&server.client, count..10 * count).await?;
-    for ((name, base), (_, grown)) in base.into_iter().zip(measure(args, &server).await?) {
+    let server = start_embedded(args, "4GiB").await?;
+    let client = connect(&server.url()).await?;
+    client.batch_execute("CREATE ROLE app LOGIN").await?;
+    add(&client, 0..count).await?;
+    let base = measure(args, &server, &client).await?;
+    add(&client, count..10 * count).await?;
+    for ((name, base), (_, grown)) in base.into_iter().zip(measure(args, &server, &client).await?) {
         print_ratio(&format!("{count} → {} {objects}: {name}, ms", 10 * count), base, grown);
     }
     Ok(())
 }
 
-async fn measure(args: &GrowthArgs, server: &Embedded) -> Result<Vec<(&'static str, f64)>> {
-    let (ids, url) = (server.ids(), server.cluster.url().replace("user=postgres", "user=app"));
+async fn measure(args: &GrowthArgs, server: &Cluster, client: &Client) -> Result<Vec<(&'static str, f64)>> {
+    let (ids, url) = (server.ids(), server.url().replace("user=postgres", "user=app"));
     let create =
         "CREATE TABLE probe (id int PRIMARY KEY, n int); INSERT INTO probe VALUES (1, 0); GRANT ALL ON probe TO PUBLIC";
-    server.client.batch_execute(create).await?;
+    client.batch_execute(create).await?;
     let describe = async || {
         let status = Command::new("psql").args(["-X", "-d", &url, "-c", "\\d probe"]).stdout(Stdio::null()).status();
         ensure!(status.context("psql")?.success(), "psql has failed");
@@ -101,11 +103,11 @@ async fn measure(args: &GrowthArgs, server: &Embedded) -> Result<Vec<(&'static s
     for (name, statement) in STATEMENTS {
         costs.push((name, repeated_ms(args, &ids, async || Ok(app.batch_execute(statement).await?)).await?));
     }
-    create_hypertable(&server.client, u32::MAX, SEALS).await?;
+    create_hypertable(client, u32::MAX, SEALS).await?;
     let before = used_ms(&ids)?;
-    compress(&server.client, u32::MAX).await?;
+    compress(client, u32::MAX).await?;
     costs.push(("a seal", (used_ms(&ids)? - before) / f64::from(SEALS)));
-    server.client.batch_execute(&format!("DROP TABLE probe, h{}", u32::MAX)).await?;
+    client.batch_execute(&format!("DROP TABLE probe, h{}", u32::MAX)).await?;
     Ok(costs)
 }
 

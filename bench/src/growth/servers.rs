@@ -40,7 +40,7 @@ pub async fn restart(args: &GrowthArgs) -> Result<()> {
         send(tables_count..tables_count + 10, FIRST_SECOND).await?;
         tables_count += 10;
     }
-    servers.all[follower].kill();
+    servers.all[follower].process.kill();
     for second in 1..=10 {
         until(args, async || send(0..tables_count, FIRST_SECOND + second).await).await?;
     }

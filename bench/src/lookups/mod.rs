@@ -6,8 +6,7 @@ mod cases;
 
 use crate::args::{PgbenchArgs, PlaceArgs};
 use crate::baseline::{Pair, SIDES};
-use crate::cluster::used_ms;
-use crate::cluster::{Cluster, Mode};
+use crate::cluster::{Cluster, Mode, used_ms};
 use crate::load::{connect, value};
 use crate::paired::{self, Run};
 use crate::servers::{Servers, VOTERS};
@@ -16,7 +15,6 @@ use cases::{Query, Tables};
 use clap::{Parser, ValueEnum, value_parser};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-use tempfile::TempDir;
 use tokio_postgres::{Client, SimpleQueryMessage, Statement};
 
 /// These fill caches, and are not counted.
@@ -135,8 +133,7 @@ async fn short(args: &LookupsArgs) -> Result<()> {
     let tables = &cases::SHORT;
     let theirs = on_postgres(args, tables).await?;
     report(tables, "", &on_embedded(args, tables, tables.size).await?, &theirs, &[])?;
-    let dir = scratch(args)?;
-    let servers = Servers::start(&args.place.binary()?, dir.path(), VOTERS).await?;
+    let servers = Servers::start(&args.place.binary()?, &args.place.scratch, VOTERS).await?;
     let leader = servers.leader().await?;
     for (label, index) in [(", on the leader of three", leader), (", on a follower", (leader + 1) % VOTERS)] {
         let client = connect(&servers.all[index].url).await?;
@@ -154,10 +151,8 @@ async fn pgbench(args: &LookupsArgs) -> Result<()> {
 }
 
 async fn on_embedded(args: &LookupsArgs, tables: &Tables, size: u32) -> Result<Vec<Runs>> {
-    let dir = scratch(args)?;
-    let flags =
-        ["--log", "error", "--memory", "2GiB"].iter().chain(tables.flags).map(|flag| flag.to_string()).collect();
-    let cluster = Cluster::start_with(&args.place.binary()?, dir.path(), Mode::Embedded, false, flags).await?;
+    let flags = [&["--log", "error", "--memory", "2GiB"], tables.flags].concat();
+    let cluster = args.place.start_cluster(Mode::Embedded, &flags).await?;
     Session::open(&cluster).await?.measure(args, tables, size).await
 }
 
@@ -175,10 +170,6 @@ async fn on_postgres(args: &LookupsArgs, tables: &Tables) -> Result<Vec<Runs>> {
     let has_timescale = value(&client, "SELECT count(*) FROM pg_extension WHERE extname = 'timescaledb'").await? == "1";
     let session = Session { client, ids: vec![id], makes_hypertables: has_timescale && !tables.is_plain_on_postgres };
     session.measure(args, tables, tables.size).await
-}
-
-fn scratch(args: &LookupsArgs) -> Result<TempDir> {
-    Ok(tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&args.place.scratch)?)
 }
 
 /// `theirs` and `tenth` may be empty.

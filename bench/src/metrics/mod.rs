@@ -8,6 +8,7 @@ use crate::args::MetricsArgs;
 use crate::cluster::{Cluster, Mode, joint_peak_mib, processor_time};
 use crate::http::Connection;
 use crate::load::{connect, value};
+use crate::process::scratch_dir;
 use crate::report::cell;
 use anyhow::{Result, ensure};
 use panels::Panel;
@@ -30,18 +31,16 @@ struct Measured {
 /// # Errors
 /// A server's, and when samples are missing.
 pub async fn run(args: &MetricsArgs) -> Result<()> {
-    let scratch = || tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&args.place.scratch);
     for series in &args.series {
         // The peers take no samples that are much older.
         let end_s = (SystemTime::UNIX_EPOCH.elapsed()?.as_secs() / 60 - 2) * 60;
         let scrapes = Scrapes::new(*series, (args.samples / series).max(10), end_s);
-        let dir = scratch()?;
-        let cluster = Cluster::start(&args.place.binary()?, dir.path(), Mode::Processes(2), false).await?;
+        let cluster = args.place.start_cluster(Mode::Processes(2), &[]).await?;
         let mut all = measure_ours(cluster, &scrapes).await?;
         for (program, arguments) in peers::ALL.iter().filter(|_| args.peers) {
-            let dir = scratch()?;
+            let dir = scratch_dir(&args.place.scratch)?;
             let peer = Peer::start(program, arguments, dir.path()).await?;
-            all.push(measure(program, peer.addr, &[peer.process.id()], &scrapes).await?);
+            all.push(measure(program, peer.addr, &[peer.process.0.id()], &scrapes).await?);
         }
         println!("\n{series} series, {} samples\n", scrapes.samples);
         print_table(&all);
@@ -50,8 +49,7 @@ pub async fn run(args: &MetricsArgs) -> Result<()> {
 }
 
 async fn measure_ours(cluster: Cluster, scrapes: &Scrapes) -> Result<Vec<Measured>> {
-    let processes = cluster.processes().map(|(_, id)| id).collect::<Vec<_>>();
-    let recent = measure("seriatim", cluster.http_addr(), &processes, scrapes).await?;
+    let recent = measure("seriatim", cluster.http_addr(), &cluster.ids(), scrapes).await?;
     println!("peak memory after the queries, MiB: {:?}", cluster.peak_mib());
     let client = connect(&cluster.url()).await?;
     let rows = value(&client, "SELECT count(*) FROM prometheus").await?;

@@ -2,10 +2,11 @@
 
 use crate::cluster::free_addrs;
 use crate::http::Connection;
-use anyhow::{Context, Result, bail};
+use crate::process::Process;
+use anyhow::{Result, bail};
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 /// Programs and their arguments, of which the last takes the address. Nobody caches results.
@@ -20,9 +21,8 @@ pub const ALL: [(&str, &str); 2] = [
     ),
 ];
 
-/// It is killed when dropped.
 pub struct Peer {
-    pub process: Child,
+    pub process: Process,
     pub addr: SocketAddr,
 }
 
@@ -30,12 +30,8 @@ impl Peer {
     pub async fn start(program: &str, arguments: &str, dir: &Path) -> Result<Peer> {
         let addr = free_addrs(1)?[0].parse()?;
         let mut command = Command::new(program);
-        command
-            .args(format!("{arguments}={addr}").split(' '))
-            .current_dir(dir)
-            .stdout(Stdio::null())
-            .stderr(Stdio::null());
-        let peer = Peer { process: command.spawn().with_context(|| program.to_owned())?, addr };
+        command.args(format!("{arguments}={addr}").split(' ')).current_dir(dir);
+        let peer = Peer { process: Process::spawn(command.stdout(Stdio::null()).stderr(Stdio::null()))?, addr };
         for _ in 0..300 {
             if let Ok(mut connection) = Connection::open(addr).await
                 && connection.get("/api/v1/query?query=1").await.is_ok()
@@ -45,13 +41,5 @@ impl Peer {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         bail!("{program} did not get ready")
-    }
-}
-
-impl Drop for Peer {
-    fn drop(&mut self) {
-        // Both fail only when it has ended already.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }

@@ -39,7 +39,7 @@ pub async fn run(place: &PlaceArgs, failovers: u32) -> Result<()> {
     arrivals.measure("no failure").await?;
     for _ in 0..failovers {
         let leader = servers.leader().await?;
-        servers.all[leader].kill();
+        servers.all[leader].process.kill();
         arrivals.measure("the leader is killed").await?;
         servers.all[leader].start_again()?;
         arrivals.measure("it returns").await?;

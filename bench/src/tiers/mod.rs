@@ -57,8 +57,7 @@ struct TieredCluster {
 /// A server's, and when tiering changes an answer.
 pub async fn run(args: &TiersArgs) -> Result<()> {
     TcpStream::connect(args.s3).with_context(|| format!("no S3 server listens on {}", args.s3))?;
-    let dir = tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&args.place.scratch)?;
-    let mut tiered = TieredCluster::start(args, dir.path()).await?;
+    let mut tiered = TieredCluster::start(args).await?;
     println!("| With {} ms added to each request | |\n|---|---:|", args.delay_ms);
     month::run(&mut tiered, args.series).await?;
     outage::run(&mut tiered, args).await?;
@@ -66,13 +65,13 @@ pub async fn run(args: &TiersArgs) -> Result<()> {
 }
 
 impl TieredCluster {
-    async fn start(args: &TiersArgs, dir: &Path) -> Result<TieredCluster> {
+    async fn start(args: &TiersArgs) -> Result<TieredCluster> {
         let proxy = Proxy::start(args.s3, Duration::from_millis(args.delay_ms))?;
-        let (binary, flags) = (args.place.binary()?, vec!["--tier-to=s3://tiers/bench".to_owned()]);
-        let cluster = Cluster::start_in(&binary, dir, Mode::Processes(2), false, flags, proxy.variables()).await?;
+        let (binary, scratch, flags) = (args.place.binary()?, &args.place.scratch, ["--tier-to=s3://tiers/bench"]);
+        let cluster = Cluster::start(&binary, scratch, Mode::Processes(2), false, &flags, proxy.variables()).await?;
         let client = connect(&cluster.url()).await?;
         client.batch_execute("SELECT seriatim.set_default_replication_factor(2)").await?;
-        Ok(TieredCluster { cluster, client, proxy, dir: dir.to_owned() })
+        Ok(TieredCluster { dir: cluster.dir.path().to_owned(), cluster, client, proxy })
     }
 
     /// Returns when all chunks of the table have moved.
