@@ -1,5 +1,6 @@
 //! Processes of the release binary: a coordinator and its nodes, or all in one. Killed when dropped.
 
+use crate::load::{connect, retry};
 use crate::process::{Process, scratch_dir};
 use anyhow::{Context, Result, bail, ensure};
 use std::collections::BTreeMap;
@@ -12,8 +13,6 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio_postgres::tls::NoTlsStream;
-use tokio_postgres::{Client, Connection, NoTls, Socket};
 
 /// What a run is made with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -97,14 +96,12 @@ impl Cluster {
             ensure!(command.stdout(Stdio::null()).status()?.success(), "there are no certificates");
         }
         cluster.spawn_all()?;
-        let (client, connection) = cluster.connect().await?;
-        let connection = tokio::spawn(connection);
+        // A group accepts connections once it has a leader.
+        let client = retry(Duration::from_secs(30), 20, async || connect(&cluster.url()).await).await?;
         for (number, addr) in (1..).zip(&cluster.node_addrs) {
             let add = format!("SELECT add_data_node('dn{number}', host => '{}', port => {})", addr.ip(), addr.port());
             client.simple_query(&add).await.context("add_data_node")?;
         }
-        drop(client);
-        connection.await??;
         Ok(cluster)
     }
 
@@ -118,16 +115,10 @@ impl Cluster {
         let log_bytes = bytes_under(self.dir.path(), "log")?;
         let started = Instant::now();
         self.spawn_all()?;
-        loop {
-            let (client, connection) = tokio_postgres::connect(&self.url(), NoTls).await?;
-            tokio::spawn(connection);
-            match client.simple_query(query).await {
-                Ok(_) => return Ok((log_bytes, started.elapsed().as_secs_f64())),
-                // Nodes that are still replaying are not available.
-                Err(error) if started.elapsed().as_secs() > 120 => return Err(error.into()),
-                Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
-            }
-        }
+        // Nodes that are still replaying are not available.
+        let ask = async || anyhow::Ok(connect(&self.url()).await?.simple_query(query).await?);
+        retry(Duration::from_secs(120), 20, ask).await?;
+        Ok((log_bytes, started.elapsed().as_secs_f64()))
     }
 
     /// Names and process ids.
@@ -226,18 +217,6 @@ impl Cluster {
         command.args(words).arg(path).args(["--sql-addr", &self.sql_addr().to_string()]).stdout(Stdio::null());
         ensure!(command.status()?.success(), "{} failed", words[0]);
         Ok(started.elapsed())
-    }
-
-    /// As soon as somebody leads.
-    async fn connect(&self) -> Result<(Client, Connection<Socket, NoTlsStream>)> {
-        let started = Instant::now();
-        loop {
-            match tokio_postgres::connect(&self.url(), NoTls).await {
-                Ok(connected) => return Ok(connected),
-                Err(error) if started.elapsed().as_secs() > 30 => return Err(error.into()),
-                Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
-            }
-        }
     }
 
     /// Of the first coordinator.

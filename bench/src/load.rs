@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::io::AsyncReadExt;
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
@@ -150,4 +150,15 @@ pub async fn value(client: &Client, sql: &str) -> Result<String> {
     let messages = client.simple_query(sql).await.with_context(|| sql.to_owned())?;
     let row = messages.iter().find_map(|m| if let SimpleQueryMessage::Row(row) = m { Some(row) } else { None });
     Ok(row.and_then(|row| row.get(0)).with_context(|| format!("{sql}: no value"))?.to_owned())
+}
+
+/// Repeats the attempt until it succeeds. After the timeout, its last error is returned.
+pub async fn retry<T>(timeout: Duration, pause_ms: u64, attempt: impl AsyncFn() -> Result<T>) -> Result<T> {
+    let started = Instant::now();
+    loop {
+        match attempt().await {
+            Err(_) if started.elapsed() < timeout => tokio::time::sleep(Duration::from_millis(pause_ms)).await,
+            outcome => return outcome,
+        }
+    }
 }

@@ -2,7 +2,7 @@
 
 use super::{GrowthArgs, print_ratio, print_value, repeated_ms, used_ms};
 use crate::http::Connection;
-use crate::load::{connect, value};
+use crate::load::{connect, retry, value};
 use crate::servers::{Servers, VOTERS};
 use anyhow::{Result, ensure};
 use std::time::{Duration, Instant};
@@ -93,15 +93,7 @@ async fn replicas_count(client: &Client, condition: &str) -> Result<u32> {
 
 /// Repeats the attempt until it succeeds, or the time is over.
 async fn until(args: &GrowthArgs, attempt: impl AsyncFn() -> Result<()>) -> Result<()> {
-    let started = Instant::now();
-    loop {
-        match attempt().await {
-            Err(_) if started.elapsed().as_secs() < args.timeout => {
-                tokio::time::sleep(Duration::from_millis(200)).await
-            }
-            outcome => return outcome,
-        }
-    }
+    retry(Duration::from_secs(args.timeout), 200, attempt).await
 }
 
 fn print_wait(name: &str, servers: &Servers, before_ms: f64, started: Instant) -> Result<()> {

@@ -2,8 +2,9 @@
 
 use crate::cluster::free_addrs;
 use crate::http::Connection;
+use crate::load::retry;
 use crate::process::Process;
-use anyhow::{Result, bail};
+use anyhow::{Context, Result};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -32,14 +33,8 @@ impl Peer {
         let mut command = Command::new(program);
         command.args(format!("{arguments}={addr}").split(' ')).current_dir(dir);
         let peer = Peer { process: Process::spawn(command.stdout(Stdio::null()).stderr(Stdio::null()))?, addr };
-        for _ in 0..300 {
-            if let Ok(mut connection) = Connection::open(addr).await
-                && connection.get("/api/v1/query?query=1").await.is_ok()
-            {
-                return Ok(peer);
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        bail!("{program} did not get ready")
+        let ask = async || Connection::open(addr).await?.get("/api/v1/query?query=1").await;
+        retry(Duration::from_secs(30), 100, ask).await.with_context(|| format!("{program} did not get ready"))?;
+        Ok(peer)
     }
 }
