@@ -119,7 +119,7 @@ async fn copies(client: &Client) -> Result<()> {
         }
         tables.reverse();
     }
-    let [without, with] = tables.map(|(_, times_ms)| median(times_ms));
+    let [without, with] = tables.map(|(_, times_ms)| percentile(&times_ms, 0.5));
     compare("COPY of a day", without, with);
     Ok(())
 }
@@ -174,12 +174,7 @@ async fn median_ms(client: &Client, statement: &str, runs: usize) -> Result<f64>
         client.batch_execute(statement).await?;
         times_ms.push(started.elapsed().as_secs_f64() * 1e3);
     }
-    Ok(median(times_ms))
-}
-
-fn median(mut times_ms: Vec<f64>) -> f64 {
-    times_ms.sort_by(f64::total_cmp);
-    percentile(&times_ms, 0.5)
+    Ok(percentile(&times_ms, 0.5))
 }
 
 fn compare(name: &str, raw_ms: f64, own_ms: f64) {

@@ -8,7 +8,7 @@ use crate::args::CommitsArgs;
 use crate::cluster::{Cluster, Mode};
 use crate::load::connect;
 use crate::process::scratch_dir;
-use crate::report::{Machine, percentile};
+use crate::report::{Machine, percentile, table_header, table_row};
 use anyhow::{Context, Result, ensure};
 use serde::Serialize;
 use std::fmt::Write as _;
@@ -142,13 +142,9 @@ async fn cell(url: &str, workload: Workload, clients: u32, length: Duration) -> 
     let started = Instant::now();
     tokio::time::sleep(length).await;
     over.store(true, Ordering::Relaxed);
-    let mut times_ms = Vec::new();
-    while let Some(done) = tasks.join_next().await {
-        times_ms.extend(done??);
-    }
+    let times_ms = tasks.join_all().await.into_iter().collect::<Result<Vec<_>>>()?.concat();
     let elapsed = started.elapsed().as_secs_f64();
     ensure!(!times_ms.is_empty(), "{}: not one commit", workload.name);
-    times_ms.sort_by(f64::total_cmp);
     Ok(Cell {
         workload: workload.name.to_owned(),
         clients,
@@ -217,7 +213,6 @@ fn fsync_ms(dir: &Path) -> Result<f64> {
         file.sync_data()?;
         times_ms.push(started.elapsed().as_secs_f64() * 1e3);
     }
-    times_ms.sort_by(f64::total_cmp);
     Ok(percentile(&times_ms, 0.5))
 }
 
@@ -227,33 +222,22 @@ impl Commits {
         let Machine { cpu, cores, memory_gb, kernel } = &self.machine;
         let mut lines = vec![
             format!("{cpu}, {cores} cores, {memory_gb} GB, {kernel}; one fsync {:.2} ms\n", self.fsync_ms),
-            format!(
-                "| commits/s (p50, p99 ms) | {} |",
-                self.engines.iter().map(|engine| engine.name.clone()).collect::<Vec<_>>().join(" | ")
-            ),
-            format!("|---|{}", "---:|".repeat(self.engines.len())),
+            table_header("commits/s (p50, p99 ms)", self.engines.iter().map(|engine| &engine.name)),
         ];
         for (index, first) in self.engines[0].cells.iter().enumerate() {
             let cells = self.engines.iter().map(|engine| {
                 let Cell { commits_per_s, p50_ms, p99_ms, .. } = &engine.cells[index];
                 format!("{commits_per_s:.0} ({p50_ms:.2}, {p99_ms:.2})")
             });
-            let cells = cells.collect::<Vec<_>>().join(" | ");
-            lines.push(format!("| {}, {} clients | {cells} |", first.workload, first.clients));
+            lines.push(table_row(&format!("{}, {} clients", first.workload, first.clients), cells));
         }
         let failover = |engine: &Engine| match engine.failovers_s.as_slice() {
             [] => "-".to_owned(),
-            all => {
-                let mut sorted = all.to_vec();
-                sorted.sort_by(f64::total_cmp);
-                format!("{:.1} ({:.1})", percentile(&sorted, 0.5), sorted[sorted.len() - 1])
-            }
+            all => format!("{:.1} ({:.1})", percentile(all, 0.5), percentile(all, 1.0)),
         };
-        let cells = self.engines.iter().map(failover).collect::<Vec<_>>().join(" | ");
-        lines.push(format!(
-            "| kill -9 of the leader to the next commit, s (worst of {}) | {cells} |",
-            self.engines.iter().map(|engine| engine.failovers_s.len()).max().unwrap_or(0)
-        ));
+        let count = self.engines.iter().map(|engine| engine.failovers_s.len()).max().unwrap_or(0);
+        let name = format!("kill -9 of the leader to the next commit, s (worst of {count})");
+        lines.push(table_row(&name, self.engines.iter().map(failover)));
         lines.join("\n") + "\n"
     }
 }

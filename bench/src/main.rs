@@ -138,7 +138,7 @@ async fn compare(args: &ComparisonArgs, workload: &Workload, scratch: &Path) -> 
         }
     }
     let report = report(&args.run, workload, engines);
-    print!("\n{}", report.markdown());
+    print!("\n{report}");
     write_json(args.run.json.as_deref(), &report)
 }
 

@@ -54,19 +54,15 @@ pub fn measure(peer: &Peer, threads: u32, workload: &Workload, store: &Path) -> 
         "queries": listed(&(workload.kinds)(peer.dialect)),
     });
     let measured: Measured = ordered(&order)?;
-    let queries = timings(measured.queries);
     Ok(EngineResult {
         engine: peer.name.to_owned(),
         version: measured.version,
         layout: format!("{} threads of its process", threads),
         fsync: "as the package has it".to_owned(),
-        compress_s: None,
         rows_per_s: (workload.main().rows as f64 / measured.load_s) as u64,
-        peak_mib: Vec::new(),
-        restart: None,
-        dashboard: Vec::new(),
         bytes_per_row: Some(measured.bytes as f64 / workload.main().rows as f64),
-        queries,
+        queries: timings(measured.queries),
+        ..EngineResult::default()
     })
 }
 
@@ -81,14 +77,8 @@ pub fn over_flight(client: &str, address: SocketAddr, kinds: &[Kind], layout: &s
         engine: format!("seriatim, Flight ({client})"),
         version: measured.version,
         layout: layout.to_owned(),
-        fsync: String::new(),
-        compress_s: None,
-        rows_per_s: 0,
-        peak_mib: Vec::new(),
-        restart: None,
-        dashboard: Vec::new(),
-        bytes_per_row: None,
         queries: timings(measured.queries),
+        ..EngineResult::default()
     })
 }
 

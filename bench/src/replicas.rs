@@ -172,8 +172,7 @@ async fn p99_ms(url: &str, first_time: u64, during: impl Future<Output = Result<
     }
     during.await?;
     over.store(true, Ordering::Relaxed);
-    let mut times_ms = tasks.join_all().await.into_iter().collect::<Result<Vec<_>>>()?.concat();
-    times_ms.sort_by(f64::total_cmp);
+    let times_ms = tasks.join_all().await.into_iter().collect::<Result<Vec<_>>>()?.concat();
     Ok(percentile(&times_ms, 0.99))
 }
 

@@ -1,7 +1,7 @@
 //! The numbers, for people and for machines, with what one must know to judge them.
 
 use serde::{Deserialize, Serialize};
-use std::fmt::Write;
+use std::fmt;
 
 #[derive(Serialize)]
 pub struct Report {
@@ -21,7 +21,7 @@ pub struct Machine {
     pub kernel: String,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub struct EngineResult {
     pub engine: String,
     pub version: String,
@@ -47,7 +47,7 @@ pub struct Restart {
     pub seconds: f64,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub struct Timing {
     pub name: String,
     pub instances: usize,
@@ -62,35 +62,23 @@ pub struct Timing {
 }
 
 impl Timing {
-    pub fn new(name: &str, mut times_ms: Vec<f64>, rows: u64) -> Timing {
+    pub fn new(name: &str, times_ms: Vec<f64>, rows: u64) -> Timing {
         assert!(!times_ms.is_empty(), "{name} ran at least once");
-        times_ms.sort_by(f64::total_cmp);
         Timing {
             name: name.to_owned(),
             instances: times_ms.len(),
             rows,
-            min_ms: times_ms[0],
+            min_ms: percentile(&times_ms, 0.0),
             p50_ms: percentile(&times_ms, 0.5),
             p90_ms: percentile(&times_ms, 0.9),
             p99_ms: percentile(&times_ms, 0.99),
-            max_ms: times_ms[times_ms.len() - 1],
+            max_ms: percentile(&times_ms, 1.0),
             error: None,
         }
     }
 
     pub fn failed(name: &str, error: &str) -> Timing {
-        let error = Some(error.to_owned());
-        Timing {
-            name: name.to_owned(),
-            instances: 0,
-            rows: 0,
-            min_ms: 0.0,
-            p50_ms: 0.0,
-            p90_ms: 0.0,
-            p99_ms: 0.0,
-            max_ms: 0.0,
-            error,
-        }
+        Timing { name: name.to_owned(), error: Some(error.to_owned()), ..Timing::default() }
     }
 
     /// In a table: what the cells are medians of.
@@ -109,8 +97,10 @@ impl Timing {
     }
 }
 
-/// Of sorted values, interpolated between neighbours.
-pub fn percentile(sorted: &[f64], share: f64) -> f64 {
+/// Interpolates between neighbours. The values may come in any order.
+pub fn percentile(values: &[f64], share: f64) -> f64 {
+    let mut sorted = values.to_vec();
+    sorted.sort_by(f64::total_cmp);
     let place = share * (sorted.len() - 1) as f64;
     let (low, high) = (sorted[place.floor() as usize], sorted[place.ceil() as usize]);
     low + (high - low) * place.fract()
@@ -121,14 +111,19 @@ pub fn geometric_mean(ratios: impl Iterator<Item = f64>) -> Option<f64> {
     (!logarithms.is_empty()).then(|| (logarithms.iter().sum::<f64>() / logarithms.len() as f64).exp())
 }
 
-impl Report {
-    pub fn markdown(&self) -> String {
-        let mut text = String::new();
-        self.write_markdown(&mut text).expect("strings take everything");
-        text
-    }
+/// The first two lines of a Markdown table of numbers.
+pub fn table_header(corner: &str, titles: impl ExactSizeIterator<Item = impl fmt::Display>) -> String {
+    let rule = "---:|".repeat(titles.len());
+    format!("{}\n|---|{rule}", table_row(corner, titles))
+}
 
-    fn write_markdown(&self, text: &mut String) -> std::fmt::Result {
+pub fn table_row(name: &str, cells: impl IntoIterator<Item = impl fmt::Display>) -> String {
+    format!("| {name} | {} |", cells.into_iter().map(|cell| cell.to_string()).collect::<Vec<_>>().join(" | "))
+}
+
+/// Writes Markdown.
+impl fmt::Display for Report {
+    fn fmt(&self, text: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Machine { cpu, cores, memory_gb, kernel } = &self.machine;
         writeln!(text, "{}", self.title)?;
         writeln!(text, "{cpu}, {cores} cores, {memory_gb} GB, {kernel}\n")?;
@@ -137,19 +132,20 @@ impl Report {
         }
         let names = self.engines.iter().map(|engine| engine.engine.as_str()).collect::<Vec<_>>();
         writeln!(text, "\n| | {} |\n|---|{}", names.join(" | "), "---:|".repeat(names.len()))?;
-        self.write_row(text, "load, rows/s", |engine| engine.rows_per_s.to_string())?;
-        self.write_row(text, "compress after the load, s", |engine| {
+        let mut row = |name: &str, cell: &dyn Fn(&EngineResult) -> String| {
+            writeln!(text, "{}", table_row(name, self.engines.iter().map(cell)))
+        };
+        row("load, rows/s", &|engine| engine.rows_per_s.to_string())?;
+        row("compress after the load, s", &|engine| {
             engine.compress_s.map_or("-".into(), |seconds| format!("{seconds:.1}"))
         })?;
-        self.write_row(text, "bytes/row", |engine| {
-            engine.bytes_per_row.map_or("-".into(), |bytes| format!("{bytes:.2}"))
-        })?;
-        self.write_row(text, "peak memory while loading, MiB", |engine| engine.peak_text())?;
-        self.write_row(text, "first answer after kill -9, s (log, MB)", |engine| {
+        row("bytes/row", &|engine| engine.bytes_per_row.map_or("-".into(), |bytes| format!("{bytes:.2}")))?;
+        row("peak memory while loading, MiB", &|engine| engine.peak_text())?;
+        row("first answer after kill -9, s (log, MB)", &|engine| {
             engine.restart.as_ref().map_or("-".into(), |restart| format!("{:.1} ({})", restart.seconds, restart.log_mb))
         })?;
         for (index, timing) in self.engines[0].queries.iter().enumerate() {
-            self.write_row(text, &timing.label(), |engine| cell(&engine.queries[index], timing))?;
+            row(&timing.label(), &|engine| cell(&engine.queries[index], timing))?;
         }
         for Timing { name, instances, p50_ms, p99_ms, .. } in &self.engines[0].dashboard {
             writeln!(text, "\nA dashboard {name}: median {p50_ms:.1} ms, p99 {p99_ms:.1} ms of {instances} refreshes")?;
@@ -160,10 +156,6 @@ impl Report {
             }
         }
         Ok(())
-    }
-
-    fn write_row(&self, text: &mut String, name: &str, cell: impl Fn(&EngineResult) -> String) -> std::fmt::Result {
-        writeln!(text, "| {name} | {} |", self.engines.iter().map(cell).collect::<Vec<_>>().join(" | "))
     }
 }
 
@@ -184,14 +176,11 @@ impl EngineResult {
 /// One column for each run.
 pub fn growth(reports: &[Report]) -> String {
     let ours = reports.iter().map(|report| &report.engines[0]).collect::<Vec<_>>();
-    let mut lines = vec![
-        format!("| rows | {} |", reports.iter().map(|report| report.rows.to_string()).collect::<Vec<_>>().join(" | ")),
-        format!("|---|{}", "---:|".repeat(reports.len())),
-        format!("| processes | {} |", ours.iter().map(|engine| engine.layout.as_str()).collect::<Vec<_>>().join(" | ")),
-    ];
+    let mut lines = vec![table_header("rows", reports.iter().map(|report| report.rows))];
     let mut row = |name: &str, cell: &dyn Fn(&EngineResult) -> String| {
-        lines.push(format!("| {name} | {} |", ours.iter().map(|engine| cell(engine)).collect::<Vec<_>>().join(" | ")));
+        lines.push(table_row(name, ours.iter().copied().map(cell)));
     };
+    row("processes", &|engine| engine.layout.clone());
     row("load, rows/s", &|engine| engine.rows_per_s.to_string());
     row("bytes/row", &|engine| engine.bytes_per_row.map_or("-".into(), |bytes| format!("{bytes:.2}")));
     row("peak memory while loading, MiB", &|engine| engine.peak_text());

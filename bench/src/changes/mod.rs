@@ -111,9 +111,8 @@ async fn delay(cluster: &Cluster, client: &Client) -> Result<()> {
     }
     client.batch_execute("TRUNCATE a").await?;
     let pairs = consumer.await??.into_iter().zip(commits);
-    let mut delays_ms =
+    let delays_ms =
         pairs.map(|(arrived, committed)| arrived.duration_since(committed).as_secs_f64() * 1e3).collect::<Vec<_>>();
-    delays_ms.sort_by(f64::total_cmp);
     println!(
         "| ms from commit to client: p50, p99 | {:.0}, {:.0} |",
         percentile(&delays_ms, 0.5),

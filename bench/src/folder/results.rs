@@ -1,7 +1,7 @@
 //! The times and answers of each engine, and the tables that compare them.
 
 use crate::answers::{Row, difference};
-use crate::report::{geometric_mean, percentile};
+use crate::report::{geometric_mean, percentile, table_header, table_row};
 use serde::Deserialize;
 
 #[derive(Deserialize)]
@@ -23,9 +23,9 @@ type Figure = fn(&Measured) -> f64;
 
 const FIGURES: [(&str, Figure); 4] = [
     ("first", |measured| measured.elapsed_ms[0]),
-    ("repeated", |measured| median(&measured.elapsed_ms[1..])),
+    ("repeated", |measured| percentile(&measured.elapsed_ms[1..], 0.5)),
     ("first, CPU", |measured| measured.processor_ms[0]),
-    ("repeated, CPU", |measured| median(&measured.processor_ms[1..])),
+    ("repeated, CPU", |measured| percentile(&measured.processor_ms[1..], 0.5)),
 ];
 
 pub struct Results {
@@ -51,19 +51,19 @@ impl Results {
 
     fn times(&self) -> Vec<String> {
         let titles = self.engines().flat_map(|engine| FIGURES.map(|(title, _)| format!("{}: {title}", engine.version)));
-        let mut lines = header("ms", &titles.collect::<Vec<_>>());
+        let mut lines = vec![table_header("ms", titles.collect::<Vec<_>>().iter())];
         for (index, name) in self.names.iter().enumerate() {
             let cells = self.engines().flat_map(|engine| match &engine.queries[index] {
                 Ok(measured) => FIGURES.map(|(_, figure)| format!("{:.1}", figure(measured))),
                 Err(_) => FIGURES.map(|_| "failed".to_owned()),
             });
-            lines.push(format!("| {name} | {} |", cells.collect::<Vec<_>>().join(" | ")));
+            lines.push(table_row(name, cells));
         }
         lines
     }
 
     fn ratios(&self) -> Vec<String> {
-        let mut lines = header("our time over that of", &["queries", "geometric mean", "worst"].map(String::from));
+        let mut lines = vec![table_header("our time over that of", ["queries", "geometric mean", "worst"].iter())];
         for peer in &self.peers {
             for (title, figure) in FIGURES {
                 let ratios = self.answered_by(peer).map(|(name, ours, theirs)| (figure(ours) / figure(theirs), name));
@@ -101,16 +101,6 @@ impl Results {
         let all = self.names.iter().zip(&self.ours.queries).zip(&peer.queries);
         all.filter_map(|((name, ours), theirs)| Some((name, ours.as_ref().ok()?, theirs.as_ref().ok()?)))
     }
-}
-
-fn header(corner: &str, titles: &[String]) -> Vec<String> {
-    vec![format!("| {corner} | {} |", titles.join(" | ")), format!("|---|{}", "---:|".repeat(titles.len()))]
-}
-
-fn median(times: &[f64]) -> f64 {
-    let mut times = times.to_vec();
-    times.sort_by(f64::total_cmp);
-    percentile(&times, 0.5)
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, Mode, joint_peak_mib, processor_time};
 use crate::http::Connection;
 use crate::load::{connect, value};
 use crate::process::scratch_dir;
-use crate::report::cell;
+use crate::report::{cell, table_header, table_row};
 use anyhow::{Result, ensure};
 use panels::Panel;
 use peers::Peer;
@@ -78,11 +78,8 @@ async fn measure(name: &'static str, addr: SocketAddr, processes: &[u32], scrape
 }
 
 fn print_table(all: &[Measured]) {
-    let row = |label: &str, cell: &dyn Fn(&Measured) -> String| {
-        println!("| {label} | {} |", all.iter().map(cell).collect::<Vec<_>>().join(" | "));
-    };
-    row("", &|one| one.name.to_owned());
-    println!("|---|{}", "---:|".repeat(all.len()));
+    let row = |label: &str, cell: &dyn Fn(&Measured) -> String| println!("{}", table_row(label, all.iter().map(cell)));
+    println!("{}", table_header("", all.iter().map(|one| one.name)));
     for (at, (label, places)) in
         [("samples/s", 0), ("CPU for a sample, µs", 2), ("peak memory, MiB", 0), ("the same after the dashboard", 0)]
             .into_iter()

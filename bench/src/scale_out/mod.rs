@@ -7,6 +7,7 @@ mod workloads;
 
 use crate::args::ScaleOutArgs;
 use crate::load::{connect, value};
+use crate::report::{table_header, table_row};
 use crate::servers::{Server, Servers, VOTERS};
 use anyhow::{Result, ensure};
 use futures::future::try_join_all;
@@ -68,7 +69,7 @@ async fn three_servers(args: &ScaleOutArgs, workloads: &[Workload]) -> Result<(V
     if args.baseline.is_some() {
         titles.extend(["baseline: leader", "other servers", "µs per unit", "ratio"]);
     }
-    print_header("Three servers", titles.into_iter().map(str::to_owned));
+    println!("\n{}", table_header("Three servers", titles.iter()));
     let (duration, mut ours) = (Duration::from_secs(args.seconds), Vec::new());
     for workload in workloads {
         let (mut cells, mut samples) = (vec![workload.unit().to_owned()], Vec::new());
@@ -89,7 +90,7 @@ async fn three_servers(args: &ScaleOutArgs, workloads: &[Workload]) -> Result<(V
     }
 
     let titles = ["commits/s", "all processes, µs per commit", "the leader's raft thread, µs per commit"];
-    print_header(&format!("{COMMITTING_CLIENTS} clients"), titles.map(str::to_owned));
+    println!("\n{}", table_header(&format!("{COMMITTING_CLIENTS} clients"), titles.iter()));
     let mut commits = Vec::new();
     for (servers, name) in clusters.iter().zip(["1-row INSERT", "baseline"]) {
         let clients =
@@ -214,7 +215,7 @@ impl Dedicated {
 
 fn print_leader_shares(workloads: &[Workload], clusters: &[Dedicated]) {
     let titles = clusters.iter().map(|cluster| format!("{} servers", cluster.idle.seconds.len()));
-    print_header("Share of a leader without rows or clients, of the time per unit", titles);
+    println!("\n{}", table_header("Share of a leader without rows or clients, of the time per unit", titles));
     for (index, workload) in workloads.iter().enumerate() {
         let samples = clusters.iter().map(|cluster| &cluster.samples[index]);
         print_row(workload.name(), samples.map(|it| format!("{} of {:.2} µs", it.percent(it.leader), it.unit_us())));
@@ -226,7 +227,8 @@ fn print_leader_shares(workloads: &[Workload], clusters: &[Dedicated]) {
 }
 
 fn print_projection(workloads: &[Workload], of_three: &[Sample], clusters: &[Dedicated], commits: &Sample) {
-    print_header("Calculated gain (the leader's limit)", MACHINES.map(|machines| format!("{machines} machines")));
+    let titles = MACHINES.iter().map(|machines| format!("{machines} machines"));
+    println!("\n{}", table_header("Calculated gain (the leader's limit)", titles));
     for (index, (workload, sample)) in workloads.iter().zip(of_three).enumerate() {
         let costs = clusters.iter().map(|cluster| cluster.cost(index)).collect::<Vec<_>>();
         let cell = |machines: usize| {
@@ -243,11 +245,6 @@ fn print_projection(workloads: &[Workload], of_three: &[Sample], clusters: &[Ded
     print_row(&name, MACHINES.map(|machines| format!("{:.2}", load(machines))));
 }
 
-fn print_header(name: &str, titles: impl IntoIterator<Item = String>) {
-    let titles = titles.into_iter().collect::<Vec<_>>();
-    println!("\n| {name} | {} |\n|---|{}", titles.join(" | "), "---:|".repeat(titles.len()));
-}
-
 fn print_row(name: &str, cells: impl IntoIterator<Item = String>) {
-    println!("| {name} | {} |", cells.into_iter().collect::<Vec<_>>().join(" | "));
+    println!("{}", table_row(name, cells));
 }

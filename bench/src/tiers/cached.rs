@@ -1,8 +1,8 @@
 //! The TSBS queries on two copies of the same rows: one is local, and one is tiered and in the cache.
 
-use super::{TieredCluster, TiersArgs, percentile_of, time_ms};
+use super::{TieredCluster, TiersArgs, time_ms};
 use crate::load::{self, connect};
-use crate::report::geometric_mean;
+use crate::report::{geometric_mean, percentile};
 use crate::timing::fetch;
 use crate::workload::{Dialect, devops};
 use anyhow::{Result, ensure};
@@ -32,7 +32,7 @@ pub async fn run(tiered: &TieredCluster, args: &TiersArgs) -> Result<()> {
                 }
             }
         }
-        let [local, cached] = times_ms.map(|times_ms| percentile_of(times_ms, 0.5));
+        let [local, cached] = times_ms.map(|times_ms| percentile(&times_ms, 0.5));
         let (ratio, count) = (cached / local, tiered.proxy.take_reads_count());
         println!("| {} | {local:.2} | {cached:.2} | {ratio:.2} | {count} |", kind.name);
         ratios.push(ratio);

@@ -108,8 +108,3 @@ async fn time_ms(client: &Client, statement: &str) -> Result<f64> {
     fetch(client, statement).await?;
     Ok(started.elapsed().as_secs_f64() * 1e3)
 }
-
-fn percentile_of(mut times_ms: Vec<f64>, share: f64) -> f64 {
-    times_ms.sort_by(f64::total_cmp);
-    crate::report::percentile(&times_ms, share)
-}

@@ -3,8 +3,9 @@
 
 use super::month::{DAYS, ONE_SERIES, insert_day};
 use super::proxy::Fault;
-use super::{TieredCluster, TiersArgs, percentile_of, time_ms};
+use super::{TieredCluster, TiersArgs, time_ms};
 use crate::load::connect;
+use crate::report::percentile;
 use anyhow::{Result, ensure};
 use std::time::{Duration, Instant};
 use tokio_postgres::Client;
@@ -33,7 +34,7 @@ pub async fn run(tiered: &mut TieredCluster, args: &TiersArgs) -> Result<()> {
         proxy.set_rule(|_| None);
     }
     for ((name, _), (running, stopped)) in STATEMENTS.iter().zip(running.into_iter().zip(stopped)) {
-        let [running, stopped] = [running, stopped].map(|times_ms| percentile_of(times_ms, 0.99));
+        let [running, stopped] = [running, stopped].map(|times_ms| percentile(&times_ms, 0.99));
         let ratio = stopped / running;
         println!("| p99 of {name}, bucket running and stopped | {running:.2} ms, {stopped:.2} ms, {ratio:.2}× |");
     }
