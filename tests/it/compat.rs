@@ -40,8 +40,8 @@
 
 use crate::backups::backup;
 use crate::cluster::{
-    BUCKET, Cluster, Member, Process, Session, Shape, binary, connect, error_of, free_addrs, required, scratch_dir,
-    until_true,
+    BUCKET, Cluster, Member, Polling, Process, Session, Shape, binary, connect, error_of, free_addrs, required,
+    scratch_dir, start_when_port_is_free, until_true,
 };
 use crate::replicas::until_whole;
 use flate2::Compression;
@@ -51,7 +51,6 @@ use std::fmt::Write;
 use std::fs::{File, create_dir_all, read_to_string};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 use tempfile::TempDir;
 
 /// The commits that changed a format. The first is also the first release.
@@ -76,10 +75,6 @@ const RENAMED: [(&str, &str); 5] = [
 ];
 /// Where the catalog in `servers.tar.gz` expects the data nodes.
 const SERVER_NODE_PORTS: [u16; 3] = [17963, 17964, 17965];
-
-/// Recovery takes seconds; a debug build on a busy machine is given a minute.
-const ASK_INTERVAL: Duration = Duration::from_millis(50);
-const ASKS_MAX: usize = 1200;
 
 /// Of the superuser in these directories.
 pub const PASSWORD: &str = "compat";
@@ -289,22 +284,16 @@ async fn a_range_type_of_an_earlier_release_gets_its_multirange_type() {
 
 /// Starts the servers of `servers.tar.gz`. Waits for a node's port while another run of this test holds it.
 async fn start_servers(dir: &Path, peers: &str) -> Vec<Process> {
-    let (mut ticks, mut servers) = (tokio::time::interval(ASK_INTERVAL), Vec::new());
+    let mut servers = Vec::new();
     for (member, port) in (1..).zip(SERVER_NODE_PORTS) {
         let data_dir = dir.join(format!("s{member}"));
-        let mut asks = 0;
-        let server = loop {
-            ticks.tick().await;
-            asks += 1;
+        let start = || {
             let mut command = binary();
             command.args(["server", "--peers", peers, "--member", &format!("{member}"), "--data-dir"]).arg(&data_dir);
             command.args(["--sql-addr", &free_addrs(1)[0].to_string(), "--node-addr", &format!("127.0.0.1:{port}")]);
-            match Process::try_start(command, "sql listening on ", &data_dir.with_extension("log")) {
-                Err(why) if why.contains("Address already in use") && asks < ASKS_MAX => continue,
-                server => break server.unwrap(),
-            }
+            Process::try_start(command, "sql listening on ", &data_dir.with_extension("log"))
         };
-        servers.push(server);
+        servers.push(start_when_port_is_free(start).await);
     }
     servers
 }
@@ -315,17 +304,15 @@ async fn served(server: &Process) -> Session {
                  SELECT ping_data_node('dn1') AND ping_data_node('dn2') AND ping_data_node('dn3')";
     let mut config = tokio_postgres::Config::new();
     config.host("127.0.0.1").port(server.address().port()).user("postgres").password(PASSWORD);
-    let mut ticks = tokio::time::interval(ASK_INTERVAL);
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    for _ in 0..ASKS_MAX {
-        ticks.tick().await;
+    let mut polling = Polling::for_seconds(60);
+    loop {
         if let Ok(session) = connect(&config).await
             && session.try_rows(ready).await.is_ok_and(|rows| rows.last() == Some(&vec![Some("t".to_owned())]))
         {
             return session;
         }
+        polling.pause(|| format!("the servers do not get ready\n{}", server.log_tail())).await;
     }
-    panic!("the servers do not get ready\n{}", server.log_tail());
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -14,15 +14,11 @@
 
 mod clients;
 
-use crate::cluster::{Cluster, Session};
+use crate::cluster::{Cluster, Polling, Session};
 pub use clients::Clients;
 use clients::snapshot;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
-use std::time::Duration;
-
-const ASK_INTERVAL: Duration = Duration::from_millis(20);
-const ASKS_MAX: usize = 1000;
 
 /// Transactions are numbered through; a transfer has its transaction's number.
 pub type Number = i64;
@@ -191,15 +187,14 @@ impl Bank {
 
     /// A session on a cluster of which everything can be read again; asks until it is so.
     pub async fn readable(&self, cluster: &Cluster) -> Session {
-        let mut ticks = tokio::time::interval(ASK_INTERVAL);
-        for _ in 0..ASKS_MAX {
-            ticks.tick().await;
+        let mut polling = Polling::with_pause_ms(20, 20);
+        loop {
             let session = cluster.connect_after_recovery().await;
             if snapshot(&session).await.is_ok() {
                 return session;
             }
+            polling.pause(|| "not readable".to_owned()).await;
         }
-        panic!("not readable")
     }
 
     /// With nobody writing any more: the tables against everything that clients were told. What was open is decided now,

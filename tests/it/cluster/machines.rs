@@ -2,8 +2,8 @@
 //! loopback. Two more machines can join them.
 
 use super::{
-    ASK_INTERVAL, ASKS_MAX, Host, Network, Process, Session, binary_path, command_of, connect, free_addrs, scratch_dir,
-    started,
+    Host, Network, Polling, Process, RECOVERY_SECONDS, Session, binary_path, command_of, connect, free_addrs,
+    scratch_dir, started,
 };
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -174,37 +174,37 @@ impl Machines {
 
     /// Asks until the body of the answer begins so.
     pub async fn until_http(&self, machine: usize, path: &str, beginning: &str) {
-        let (mut ticks, mut answer) = (tokio::time::interval(ASK_INTERVAL), String::new());
-        for _ in 0..ASKS_MAX {
-            ticks.tick().await;
-            answer = self.http_get(machine, path);
+        let mut polling = Polling::for_seconds(RECOVERY_SECONDS);
+        loop {
+            let answer = self.http_get(machine, path);
             if answer.contains(&format!("\r\n\r\n{beginning}")) {
                 return;
             }
+            polling.pause(|| format!("{path}: {answer}")).await;
         }
-        panic!("{path}: {answer}");
     }
 
     /// A session at this machine in which the statements have just ended well, and the last has given `t`. Asks until then,
     /// whoever leads.
     pub async fn until(&self, machine: usize, statements: &str) -> Session {
-        let (mut ticks, mut last) = (tokio::time::interval(ASK_INTERVAL), String::new());
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut polling = Polling::for_seconds(RECOVERY_SECONDS);
         let mut session = None;
-        for _ in 0..ASKS_MAX {
-            ticks.tick().await;
+        loop {
             let asked = async {
                 let session =
                     if let Some(session) = session.take() { session } else { connect(&self.config(machine)).await? };
                 session.try_rows(statements).await.map(|rows| (session, rows))
             };
-            match asked.await {
+            let last = match asked.await {
                 Ok((session, rows)) if rows.last() == Some(&vec![Some("t".to_owned())]) => return session,
-                Ok((kept, rows)) => (session, last) = (Some(kept), format!("{rows:?}")),
-                Err(error) => last = format!("{error:?}"),
-            }
+                Ok((kept, rows)) => {
+                    session = Some(kept);
+                    format!("{rows:?}")
+                }
+                Err(error) => format!("{error:?}"),
+            };
+            polling.pause(|| format!("{statements}: {last}")).await;
         }
-        panic!("{statements}: {last}");
     }
 }
 

@@ -18,7 +18,7 @@ mod session;
 pub use files::{files_below, files_with, files_with_extension, flip_a_bit};
 pub use host::{Host, Network};
 pub use machines::Machines;
-pub use polling::until_true;
+pub use polling::{Polling, until_true};
 pub use process::Process;
 pub use raw::{Message, RawClient};
 pub use server::{Server, postgres, postgres_server, scratch_database};
@@ -62,8 +62,7 @@ const COORDINATORS_COUNT: usize = 3;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Recovery ends within seconds; a debug build on a busy machine is given a minute.
-const ASK_INTERVAL: Duration = Duration::from_millis(50);
-const ASKS_MAX: usize = 1200;
+const RECOVERY_SECONDS: u64 = 60;
 /// In the words of a process that cannot listen.
 const PORT_TAKEN: &str = "Address already in use";
 
@@ -156,20 +155,10 @@ impl Cluster {
     /// On directories that may be there already, and whose catalog then says where the nodes listen; the superuser has this
     /// password. Waits for a port that somebody else has: another run of the same test.
     pub async fn adopt(shape: Shape, dir: TempDir, ports: &[u16], options: &[&str], password: &'static str) -> Cluster {
-        let mut ticks = tokio::time::interval(ASK_INTERVAL);
         let mut nodes = Vec::new();
         for (index, port) in ports.iter().enumerate() {
             let addr = SocketAddr::from(([127, 0, 0, 1], *port));
-            let mut asks = 0;
-            let node = loop {
-                ticks.tick().await;
-                asks += 1;
-                match start_node(dir.path(), index, Some(addr), None) {
-                    Err(why) if why.contains(PORT_TAKEN) && asks < ASKS_MAX => continue,
-                    process => break started(process),
-                }
-            };
-            nodes.push(node);
+            nodes.push(start_when_port_is_free(|| start_node(dir.path(), index, Some(addr), None)).await);
         }
         Cluster::launch_with(shape, dir, nodes, options, Some(password))
     }
@@ -265,10 +254,9 @@ impl Cluster {
 
     /// A session with any coordinator, as soon as the group has a leader; panics when that takes longer than it may.
     pub async fn led(&self) -> Session {
-        let mut ticks = tokio::time::interval(ASK_INTERVAL);
+        let mut polling = Polling::for_seconds(RECOVERY_SECONDS);
         let mut last = String::new();
-        for _ in 0..ASKS_MAX {
-            ticks.tick().await;
+        loop {
             // One after the other: who has stopped takes the connection and never speaks, and a client that tries them by
             // itself waits there.
             for coordinator in 0..self.sql_addrs.len() {
@@ -278,8 +266,8 @@ impl Cluster {
                     Err(_) => last = format!("coordinator {} is silent", coordinator + 1),
                 }
             }
+            polling.pause(|| format!("nobody leads: {last}")).await;
         }
-        panic!("nobody leads: {last}");
     }
 
     /// The coordinator that leads.
@@ -315,16 +303,13 @@ impl Cluster {
     /// A session on a cluster that has just been started again and may still be settling what it left in doubt. Asks
     /// until every node answers; panics when that takes longer than recovery may.
     pub async fn connect_after_recovery(&self) -> Session {
-        let mut ticks = tokio::time::interval(ASK_INTERVAL);
-        let mut last = String::new();
-        for _ in 0..ASKS_MAX {
-            ticks.tick().await;
+        let mut polling = Polling::for_seconds(RECOVERY_SECONDS);
+        loop {
             match self.ask_all_nodes().await {
                 Ok(session) => return session,
-                Err(e) => last = format!("{e:?}"),
+                Err(e) => polling.pause(|| format!("not settled: {e:?}")).await,
             }
         }
-        panic!("not settled: {last}");
     }
 
     async fn ask_all_nodes(&self) -> Result<Session, tokio_postgres::Error> {
@@ -423,6 +408,16 @@ pub fn command_of(program: &str) -> Command {
 
 fn started(process: Result<Process, String>) -> Process {
     process.unwrap_or_else(|why| panic!("{why}"))
+}
+
+pub async fn start_when_port_is_free(start: impl Fn() -> Result<Process, String>) -> Process {
+    let mut polling = Polling::for_seconds(RECOVERY_SECONDS);
+    loop {
+        match start() {
+            Err(why) if why.contains(PORT_TAKEN) => polling.pause(|| why).await,
+            process => return started(process),
+        }
+    }
 }
 
 fn start_coordinator(

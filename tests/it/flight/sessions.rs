@@ -2,12 +2,11 @@
 
 use super::client::Client;
 use super::{address, start};
-use crate::cluster::connect;
+use crate::cluster::{Polling, connect};
 use arrow::array::AsArray;
 use arrow_flight::Action;
 use arrow_flight::sql::CommandStatementQuery;
 use bytes::Bytes;
-use std::time::Duration;
 
 async fn text(client: &mut Client, sql: &str, transaction: Option<&Bytes>) -> String {
     client.rows(sql, transaction).await.unwrap()[0].column(0).as_string::<i32>().value(0).to_owned()
@@ -96,14 +95,10 @@ async fn a_client_that_has_gone_does_not_lock_its_role_out() {
     drop(client);
     let mut config = cluster.config("one");
     config.user("one");
-    let mut attempts = tokio::time::interval(Duration::from_millis(100));
-    for _ in 0..300 {
-        attempts.tick().await;
-        if connect(&config).await.is_ok() {
-            return;
-        }
+    let mut polling = Polling::for_seconds(30);
+    while connect(&config).await.is_err() {
+        polling.pause(|| "the role is still at its limit".to_owned()).await;
     }
-    panic!("the role is still at its limit");
 }
 
 /// Sets the session option `catalog`, and says whether that was accepted.

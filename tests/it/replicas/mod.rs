@@ -22,11 +22,10 @@ mod stale;
 mod survivor;
 
 use crate::bank::{Bank, Clients, Fate};
-use crate::cluster::{Cluster, Session, Shape};
+use crate::cluster::{Cluster, Polling, Session, Shape};
 use std::time::Duration;
 
 const ASK_INTERVAL: Duration = Duration::from_millis(50);
-const ASKS_MAX: usize = 1800;
 
 /// Everything in the background happens five times as often.
 const BRISK: [&str; 2] = ["--node-check-interval", "200ms"];
@@ -65,15 +64,13 @@ const COMPRESS: &str = "SELECT compress_chunk(c) FROM show_chunks('t') c";
 
 /// Asks until the query gives these lines.
 pub async fn until(session: &Session, query: &str, expected: &[&str]) {
-    let mut ticks = tokio::time::interval(ASK_INTERVAL);
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    for _ in 0..ASKS_MAX {
-        ticks.tick().await;
-        if session.lines(query).await == expected {
-            return;
+    let mut polling = Polling::for_seconds(90);
+    loop {
+        match session.lines(query).await {
+            lines if lines == expected => return,
+            lines => polling.pause(|| format!("{query}: {lines:?} instead of {expected:?}")).await,
         }
     }
-    assert_eq!(session.lines(query).await, expected, "{query}");
 }
 
 /// Until every chunk has at least two replicas, all in sync.
@@ -96,12 +93,8 @@ pub async fn verify_all(session: &Session) {
 
 /// Until so many more transactions are committed, or a client has found something.
 async fn work(bank: &Bank, clients: &Clients, transactions: usize) {
-    let (goal, mut ticks) = (bank.count(Fate::Committed) + transactions, tokio::time::interval(ASK_INTERVAL));
-    for _ in 0..ASKS_MAX {
-        ticks.tick().await;
-        if bank.count(Fate::Committed) >= goal || clients.has_failed() {
-            return;
-        }
+    let (goal, mut polling) = (bank.count(Fate::Committed) + transactions, Polling::for_seconds(90));
+    while bank.count(Fate::Committed) < goal && !clients.has_failed() {
+        polling.pause(|| format!("nothing is committed: {:?}", bank.take_errors().last())).await;
     }
-    panic!("nothing is committed: {:?}", bank.take_errors().last());
 }

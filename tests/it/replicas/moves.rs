@@ -94,13 +94,9 @@ async fn a_new_node_gets_its_share_and_the_old_files_go() {
     )
     .await;
     let files = |node| std::fs::read_dir(cluster.data_dir(Member::Node(node)).join("segments")).unwrap().count();
-    let mut ticks = tokio::time::interval(ASK_INTERVAL);
-    for asks in 0.. {
-        ticks.tick().await;
-        if (0..3).map(files).sum::<usize>() == 4 {
-            break;
-        }
-        assert!(asks < 400, "the files of a replica that has left are still there");
+    let mut polling = Polling::for_seconds(20);
+    while (0..3).map(files).sum::<usize>() != 4 {
+        polling.pause(|| "the files of a replica that has left are still there".to_owned()).await;
     }
     assert_eq!(session.client.query_one(&prepared, &[]).await.unwrap().get::<_, i64>(0), 100_000);
 }

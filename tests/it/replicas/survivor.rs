@@ -75,19 +75,15 @@ async fn an_empty_node_that_is_kept_out_names_the_remedies_and_can_be_let_in() {
     cluster.kill(Member::Node(1));
     std::fs::remove_dir_all(cluster.data_dir(Member::Node(1))).unwrap();
     (0..2).for_each(|node| cluster.restart(Member::Node(node)));
-    let mut ticks = tokio::time::interval(ASK_INTERVAL);
+    let mut polling = Polling::for_seconds(90);
     let has_remedies =
         |hint: &str| hint.contains("restore_stale_chunk()") && hint.contains("restore_stale_node('dn2')");
     for statement in [COUNT, "INSERT INTO t VALUES (4)"] {
         let mut error = session.error(statement).await;
-        for _ in 0..ASKS_MAX {
-            if error.hint().is_some_and(has_remedies) {
-                break;
-            }
-            ticks.tick().await;
+        while !error.hint().is_some_and(has_remedies) {
+            polling.pause(|| format!("{error:?}")).await;
             error = session.error(statement).await;
         }
-        assert!(error.hint().is_some_and(has_remedies), "{error:?}");
         // Clients of other databases get the same words.
         let said = format!("{} {}", error.detail().unwrap(), error.hint().unwrap());
         assert!(!said.contains("public.") && !said.contains("\"t\""), "{said}");

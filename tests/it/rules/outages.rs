@@ -2,7 +2,7 @@
 
 use super::receivers::Alertmanager;
 use super::{SAMPLES, group, heard, load};
-use crate::cluster::{Cluster, Machines, Member, Session, Shape, member_dir, scratch_dir};
+use crate::cluster::{Cluster, Machines, Member, Session, Shape, member_dir, scratch_dir, until_true};
 use crate::failures::full_disk::SmallDisk;
 use crate::replicas::{until, until_whole};
 
@@ -185,14 +185,8 @@ async fn alerts_fire_while_the_disk_is_full_and_are_stored_afterwards() {
 
     // What the files have room for is still taken.
     disk.fill();
-    let mut pauses = tokio::time::interval(std::time::Duration::from_millis(100));
-    while !cluster
-        .log(Member::Coordinator(0))
-        .lines()
-        .any(|line| line.contains("cannot be stored") && line.contains("job=1000"))
-    {
-        pauses.tick().await;
-    }
+    let is_failure = |line: &str| line.contains("cannot be stored") && line.contains("job=1000");
+    until_true("a failure in the log", async || cluster.log(Member::Coordinator(0)).lines().any(is_failure)).await;
     let mut fired = serde_json::Value::Null;
     for (function, state) in [("lock", "firing"), ("unlock", "resolved"), ("lock", "firing")] {
         session.run(&format!("SELECT pg_advisory_{function}(1)")).await;

@@ -1,22 +1,20 @@
 //! When the password that a server is started with replaces that of the role `postgres`.
 
-use crate::cluster::{Machines, connect};
-use std::time::Duration;
+use crate::cluster::{Machines, Polling, connect};
 
 const PASSWORDS: [&str; 3] = ["changed", "configured anew", Machines::PASSWORD];
 
 /// Waits until the machine takes logins. Returns the password that lets `postgres` in.
 async fn password_of(machines: &Machines, machine: usize) -> &'static str {
-    let mut ticks = tokio::time::interval(Duration::from_millis(100));
-    for _ in 0..600 {
-        ticks.tick().await;
+    let mut polling = Polling::with_pause_ms(100, 60);
+    loop {
         for password in PASSWORDS {
             if connect(machines.config(machine).password(password)).await.is_ok() {
                 return password;
             }
         }
+        polling.pause(|| format!("no password opens machine {machine}")).await;
     }
-    panic!("no password opens machine {machine}");
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -4,20 +4,17 @@
 use super::agent::{Agent, DAY, WEEK, is_aggregated};
 use super::{size, usage};
 use crate::backups::backup::run;
-use crate::cluster::{Cluster, Member, Session, Shape, free_addrs, scratch_dir};
+use crate::cluster::{Cluster, Member, Polling, Session, Shape, free_addrs, scratch_dir};
 use crate::http::Port;
 use crate::replicas::{until, verify_all};
 use std::path::Path;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 const FLUSH_INTERVAL: i64 = DAY / 4;
 const STEP: i64 = WEEK / 2;
 const RETENTION: i64 = 4 * WEEK;
 /// Each week, one in so many tables is compared with the model.
 const CHECKED_PART: usize = 13;
-/// Asking counts as the server's work too, so it is rare.
-const ASK_INTERVAL: Duration = Duration::from_millis(200);
-const ASKS_MAX: usize = 1500;
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "soak: it takes minutes"]
@@ -113,13 +110,8 @@ async fn set_clock(session: &Session, file: &Path, time: i64) {
 }
 
 async fn wait_for(what: &str, is_done: impl AsyncFn() -> bool) {
-    let mut ticks = tokio::time::interval(ASK_INTERVAL);
-    for _ in 0..ASKS_MAX {
-        ticks.tick().await;
-        if is_done().await {
-            return;
-        }
-        ticks.reset();
+    let mut polling = Polling::with_pause_ms(200, 300);
+    while !is_done().await {
+        polling.pause(|| format!("{what} are not done")).await;
     }
-    panic!("{what} are not done");
 }

@@ -19,16 +19,12 @@
 //! `ROLE_` stands for a prefix that no other test's roles have.
 
 use super::import_database::Sides;
-use crate::cluster::scratch_dir;
+use crate::cluster::{Polling, scratch_dir};
 use crate::replicas::until;
 use std::fs::File;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 use tempfile::TempDir;
-
-const ASK_INTERVAL: Duration = Duration::from_millis(100);
-const ASKS_MAX: usize = 1200;
 
 const TABLES: &str = "SELECT oid::regclass FROM pg_class WHERE relkind IN ('r', 'p') AND NOT relispartition \
     AND relnamespace::regnamespace::text !~ '^(pg_|_timescaledb|information_schema)' AND relname <> 'skipped'";
@@ -77,19 +73,16 @@ impl Move {
     }
 
     async fn until(&mut self, what: &str, holds: impl AsyncFn(&mut Move) -> bool) {
-        let mut ticks = tokio::time::interval(ASK_INTERVAL);
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        for _ in 0..ASKS_MAX {
-            ticks.tick().await;
+        let mut polling = Polling::with_pause_ms(100, 120);
+        loop {
             let has_ended = self.follower.is_none() || self.outcome().is_some();
             if holds(self).await {
                 return;
             }
-            if has_ended {
-                break;
-            }
+            let message = format!("waited in vain for {what}:\n{}", self.said());
+            assert!(!has_ended, "{message}");
+            polling.pause(|| message).await;
         }
-        panic!("waited in vain for {what}:\n{}", self.said());
     }
 
     async fn until_equal(&mut self, table: &str) {
