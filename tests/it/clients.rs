@@ -12,7 +12,7 @@
 //!
 //! `.ci/run` sees to all of them.
 
-use crate::cluster::{Cluster, Machines, Server, Shape, required};
+use crate::cluster::{Cluster, Machines, Server, Shape, python, required, stdout_of};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tokio_postgres::config::Host;
@@ -166,9 +166,7 @@ pub fn program(name: &str) -> PathBuf {
 
 fn answers(name: &str, command: &mut Command) {
     let expected = std::fs::read_to_string(program(&format!("answers/{name}.txt"))).unwrap();
-    let output = command.output().unwrap_or_else(|error| panic!("{name}: {error}"));
-    let [said, errors] = [output.stdout, output.stderr].map(|text| String::from_utf8_lossy(&text).into_owned());
-    assert!(output.status.success(), "{name}: {said}{errors}");
+    let said = stdout_of(command);
     for (line, (found, expected)) in (1..).zip(said.lines().zip(expected.lines())) {
         assert_eq!(found, expected, "{name}, line {line}");
     }
@@ -184,11 +182,5 @@ fn uri(server: &Server) -> String {
 
 /// Runs a script of `tests/clients`, which fails where an answer is not what went in.
 fn run(script: &str, arguments: &[String]) {
-    let python = std::env::var("SERIATIM_PYTHON").unwrap_or_else(|_| "python3".to_owned());
-    let mut command = Command::new(&python);
-    command.arg("-B").arg(program(script)).args(arguments);
-    let output = command.env("PYTHONIOENCODING", "utf-8").output().unwrap_or_else(|e| panic!("{python}: {e}"));
-    let [said, errors] = [output.stdout, output.stderr].map(|text| String::from_utf8_lossy(&text).into_owned());
-    assert!(output.status.success(), "{said}{errors}");
-    print!("{said}");
+    print!("{}", stdout_of(python().arg("-B").arg(program(script)).args(arguments)));
 }

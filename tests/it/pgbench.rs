@@ -1,11 +1,11 @@
 //! `pgbench` with its own tables and scripts, straight and through PgBouncer in transaction mode.
 
-use crate::cluster::{Cluster, Shape, binary, free_addrs, scratch_dir};
+use crate::cluster::{Cluster, Running, Shape, binary, free_addrs, scratch_dir};
 use crate::psql::{run, text};
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 const CLIENTS: i64 = 6;
 const EACH: i64 = 10;
@@ -44,15 +44,6 @@ async fn pgbench_makes_its_tables_and_keeps_its_balances() {
     balances_agree_after_all_scripts(&cluster, cluster.sql_addr(), "-i", &["simple", "extended", "prepared"]).await;
 }
 
-struct PgBouncer(Child);
-
-impl Drop for PgBouncer {
-    fn drop(&mut self) {
-        self.0.kill().ok();
-        self.0.wait().ok();
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow: it needs pgbench and PgBouncer"]
 async fn clients_of_pgbouncer_share_sessions_between_transactions() {
@@ -72,7 +63,7 @@ async fn clients_of_pgbouncer_share_sessions_between_transactions() {
     if file.metadata().unwrap().uid() == 0 {
         command.args(["-u", "nobody"]);
     }
-    let mut pgbouncer = PgBouncer(command.arg(&file).stderr(Stdio::piped()).spawn().expect("pgbouncer is installed"));
+    let mut pgbouncer = Running(command.arg(&file).stderr(Stdio::piped()).spawn().expect("pgbouncer is installed"));
     let mut log = BufReader::new(pgbouncer.0.stderr.take().unwrap()).lines().map_while(Result::ok);
     assert!(log.any(|line| line.contains("process up")), "pgbouncer has ended");
     std::thread::spawn(move || log.for_each(drop));

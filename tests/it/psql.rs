@@ -2,10 +2,9 @@
 //! is what psql 15 printed on PostgreSQL 15 for tables of the same shape, with chunks as inheriting tables and data nodes
 //! as foreign servers.
 
-use crate::cluster::{Cluster, Session, Shape, connect};
-use std::io::Write;
+use crate::cluster::{Cluster, Session, Shape, connect, run_with_input};
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Output};
 
 /// Feeds `script` to psql as the superuser.
 pub async fn psql(cluster: &Cluster, database: &str, options: &[&str], script: &str) -> Output {
@@ -17,13 +16,7 @@ pub async fn psql(cluster: &Cluster, database: &str, options: &[&str], script: &
 }
 
 pub async fn run(mut command: Command, script: String) -> Output {
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let running = tokio::task::spawn_blocking(move || {
-        let mut child = command.spawn().unwrap_or_else(|e| panic!("{command:?}: {e}"));
-        child.stdin.take().expect("stdin is piped").write_all(script.as_bytes()).unwrap();
-        child.wait_with_output().unwrap()
-    });
-    running.await.unwrap()
+    tokio::task::spawn_blocking(move || run_with_input(&mut command, script.as_bytes())).await.unwrap()
 }
 
 pub fn text(bytes: &[u8]) -> String {

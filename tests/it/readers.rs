@@ -1,6 +1,6 @@
 //! Segments are Parquet files that others read: they see in them what SQL says.
 
-use crate::cluster::{Cluster, Member, Shape, files_with_extension, required};
+use crate::cluster::{Cluster, Member, Shape, files_with_extension, required, stdout_of};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -55,10 +55,7 @@ fn lines_of(python: &str, script: &str, arguments: &[&str], files: &[PathBuf]) -
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/readers").join(script);
     let mut command = Command::new(python);
     command.arg(script).args(arguments).args(files).env("TZ", "UTC").env("PYTHONIOENCODING", "utf-8");
-    let output = command.output().unwrap_or_else(|e| panic!("{python}: {e}"));
-    let (text, errors) = (String::from_utf8(output.stdout).unwrap(), String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.success(), "{arguments:?}: {errors}");
-    text.lines().map(|line| line.to_owned()).collect()
+    stdout_of(&mut command).lines().map(|line| line.to_owned()).collect()
 }
 
 #[tokio::test(crate = "crate::watched")]

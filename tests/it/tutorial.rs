@@ -1,7 +1,7 @@
 //! The tutorial, statement by statement, in the words of its beta and in those of the releases that followed. Expected
 //! values: what TimescaleDB 2.13.1 printed for it.
 
-use crate::cluster::{Cluster, Session, Shape, connect};
+use crate::cluster::{Cluster, Session, Shape, connect, stdout_of};
 
 /// The statements that name things differently in the two.
 struct Names {
@@ -185,12 +185,8 @@ async fn read_back(session: &Session) {
 /// `demo --tutorial` shows the same statements, and `--exit` ends it after the last.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn the_demo_runs_them_and_shows_what_they_answer() {
-    let output = tokio::task::spawn_blocking(|| {
-        crate::cluster::binary().args(["demo", "--tutorial", "--sql-addr", "127.0.0.1:0", "--exit"]).output().unwrap()
-    });
-    let output = output.await.unwrap();
-    let shown = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success(), "{shown}\n{}", String::from_utf8_lossy(&output.stderr));
+    let arguments = ["demo", "--tutorial", "--sql-addr", "127.0.0.1:0", "--exit"];
+    let shown = tokio::task::block_in_place(|| stdout_of(crate::cluster::binary().args(arguments)));
     for line in [
         "create_distributed_hypertable",
         "(1,public,conditions,t)",

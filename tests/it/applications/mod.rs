@@ -5,7 +5,7 @@ mod dbt;
 mod foreign_tables;
 mod zabbix;
 
-use crate::cluster::{Machines, Session};
+use crate::cluster::{Machines, Session, stdout_of};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -26,7 +26,5 @@ fn fixture(name: &str) -> PathBuf {
 fn run_client(machines: &Machines, command: &mut Command) {
     let port = machines.sql_addr(0).port().to_string();
     command.envs([("PGHOST", "127.0.0.1"), ("PGPORT", port.as_str()), ("PGPASSWORD", Machines::PASSWORD)]);
-    let output = command.output().unwrap();
-    let said = [output.stdout, output.stderr].concat();
-    assert!(output.status.success(), "{command:?}\n{}", String::from_utf8_lossy(&said));
+    stdout_of(command);
 }

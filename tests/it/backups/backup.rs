@@ -1,7 +1,9 @@
 //! `seriatim backup` and `seriatim restore`, and transactions in the past.
 
 use crate::bank::{Bank, Clients};
-use crate::cluster::{Cluster, Member, Process, Session, Shape, binary, connect, flip_a_bit, required, scratch_dir};
+use crate::cluster::{
+    Cluster, Member, Process, Session, Shape, binary, connect, flip_a_bit, outcome_of, required, result_of, scratch_dir,
+};
 use arrow::array::{ArrayRef, Int32Array, RecordBatch};
 use bytes::Bytes;
 use dice::Dice;
@@ -15,9 +17,7 @@ use std::sync::Arc;
 pub fn run(cluster: &Cluster, variables: &[(&str, &str)], arguments: &[&str]) -> Result<String, String> {
     let mut command = binary();
     command.envs(variables.iter().copied()).args(arguments).args(["--sql-addr", &cluster.sql_addr().to_string()]);
-    let output = tokio::task::block_in_place(|| command.output().unwrap());
-    let text = |bytes| String::from_utf8(bytes).unwrap();
-    if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+    result_of(tokio::task::block_in_place(|| command.output().unwrap()))
 }
 
 pub fn layers(repository: &str) -> Vec<PathBuf> {
@@ -434,8 +434,7 @@ async fn a_restored_cluster_runs_no_job_that_can_delete_until_somebody_decides()
 
 /// Both streams of a command, whatever its exit code.
 fn printed(arguments: &[&str]) -> String {
-    let output = tokio::task::block_in_place(|| binary().args(arguments).output().unwrap());
-    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    tokio::task::block_in_place(|| outcome_of(binary().args(arguments)).1)
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

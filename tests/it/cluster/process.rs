@@ -1,10 +1,11 @@
 //! One child process: started, awaited by the line it prints, stopped by its id.
 
+use super::Running;
 use std::fs::OpenOptions;
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
@@ -15,7 +16,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 const LINES_UNREAD_MAX: usize = 4096;
 
 pub struct Process {
-    child: Child,
+    child: Running,
     lines: Receiver<String>,
     log: PathBuf,
     address: SocketAddr,
@@ -43,7 +44,7 @@ impl Process {
             }
         });
         let unbound = SocketAddr::from(([127, 0, 0, 1], 0));
-        let mut process = Process { child, lines, log: log.to_owned(), address: unbound };
+        let mut process = Process { child: Running(child), lines, log: log.to_owned(), address: unbound };
         process.address = process.await_address(&command, ready)?;
         Ok(process)
     }
@@ -59,7 +60,7 @@ impl Process {
                     return Err(format!("{command:?} did not print \"{ready}\"\n{}", self.log_tail()));
                 }
                 Err(RecvTimeoutError::Disconnected) => {
-                    let status = self.child.wait().unwrap();
+                    let status = self.child.0.wait().unwrap();
                     return Err(format!("{command:?} ended with {status}\n{}", self.log_tail()));
                 }
             }
@@ -72,8 +73,8 @@ impl Process {
 
     /// SIGKILL.
     pub fn kill(mut self) {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
+        self.child.0.kill().unwrap();
+        self.child.0.wait().unwrap();
     }
 
     /// Stops it for a while. None of its threads runs any more when this returns, which a signal alone does not promise: on
@@ -82,13 +83,13 @@ impl Process {
         self.signal("-STOP");
         let deadline = Instant::now() + Duration::from_secs(10);
         while !self.is_paused() {
-            assert!(Instant::now() < deadline, "process {} does not stop", self.child.id());
+            assert!(Instant::now() < deadline, "process {} does not stop", self.child.0.id());
             std::thread::yield_now();
         }
     }
 
     pub fn is_paused(&self) -> bool {
-        let threads = std::fs::read_dir(format!("/proc/{}/task", self.child.id()));
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.child.0.id()));
         !threads.is_ok_and(|mut threads| threads.any(|thread| runs(&thread.unwrap().path())))
     }
 
@@ -103,7 +104,7 @@ impl Process {
 
     /// As `kill` spells it.
     fn signal(&self, signal: &str) {
-        let id = self.child.id();
+        let id = self.child.0.id();
         assert!(super::send_signal(signal, id), "no process {id}");
     }
 
@@ -116,7 +117,7 @@ impl Process {
 
     /// How it ended, if it has.
     pub fn ended(&mut self) -> Option<ExitStatus> {
-        self.child.try_wait().unwrap()
+        self.child.0.try_wait().unwrap()
     }
 
     /// The end of stdout is the end of the process.
@@ -124,7 +125,7 @@ impl Process {
         loop {
             match self.lines.recv_timeout(STOP_TIMEOUT) {
                 Ok(_) => continue,
-                Err(RecvTimeoutError::Disconnected) => return self.child.wait().unwrap(),
+                Err(RecvTimeoutError::Disconnected) => return self.child.0.wait().unwrap(),
                 Err(RecvTimeoutError::Timeout) => panic!("still running\n{}", self.log_tail()),
             }
         }
@@ -140,12 +141,12 @@ impl Process {
     }
 
     pub fn open_files(&self) -> u64 {
-        std::fs::read_dir(format!("/proc/{}/fd", self.child.id())).unwrap().count() as u64
+        std::fs::read_dir(format!("/proc/{}/fd", self.child.0.id())).unwrap().count() as u64
     }
 
     /// How often its living threads of this name have slept, and so had to be woken.
     pub fn wake_ups(&self, name: &str) -> u64 {
-        let threads = std::fs::read_dir(format!("/proc/{}/task", self.child.id())).unwrap().flatten();
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.child.0.id())).unwrap().flatten();
         let counts = threads.filter_map(|thread| {
             let status = std::fs::read_to_string(thread.path().join("status")).ok()?;
             let field = |key: &str| status.lines().find_map(|line| line.strip_prefix(key)).map(str::trim);
@@ -155,14 +156,14 @@ impl Process {
     }
 
     fn status_mib(&self, name: &str) -> u64 {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.0.id())).unwrap();
         let line = status.lines().find_map(|line| line.strip_prefix(name)).unwrap();
         line.trim().trim_end_matches(" kB").parse::<u64>().unwrap() >> 10
     }
 
     /// Of all its threads, as the system counts it: in hundredths of a second.
     pub fn processor_time(&self) -> Duration {
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child.id())).unwrap();
+        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child.0.id())).unwrap();
         // The name of the program may hold blanks; behind it come the state and, as eleventh and twelfth from there, the times.
         let (_, fields) = stat.rsplit_once(')').unwrap();
         let ticks = fields.split_whitespace().skip(11).take(2).map(|field| field.parse::<u64>().unwrap()).sum::<u64>();
@@ -174,14 +175,6 @@ impl Process {
         let text = std::fs::read_to_string(&self.log).unwrap_or_default();
         let lines = text.lines().collect::<Vec<_>>();
         lines[lines.len().saturating_sub(30)..].join("\n")
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // Both fail only when it has ended already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

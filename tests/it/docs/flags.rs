@@ -1,7 +1,7 @@
 //! The commands and flags of the binary, read from its `--help`. A flag that several commands share is listed once.
 
 use super::parts::{Part, Parts, code};
-use crate::cluster::binary;
+use crate::cluster::{binary, stdout_of};
 
 const SERVERS: [&str; 4] = ["embedded", "server", "coordinator", "node"];
 /// The commands that log in to a server.
@@ -94,9 +94,7 @@ fn commands_below(parent: &str) -> Vec<Command> {
 }
 
 fn help(command: &str) -> String {
-    let output = binary().args(command.split_whitespace()).arg("--help").output().unwrap();
-    assert!(output.status.success(), "seriatim {command} --help: {output:?}");
-    String::from_utf8(output.stdout).unwrap()
+    stdout_of(binary().args(command.split_whitespace()).arg("--help"))
 }
 
 fn flags_in(help: &str) -> Vec<Flag> {

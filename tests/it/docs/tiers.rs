@@ -1,7 +1,7 @@
 //! DuckDB runs the statement that the page about tiers builds for it, and must find the rows that SQL finds.
 
 use super::page::Page;
-use crate::cluster::{Cluster, Session, Shape, required, scratch_dir};
+use crate::cluster::{Cluster, Session, Shape, required, scratch_dir, stdout_of};
 use crate::replicas::until;
 use crate::tiers::bucket::Bucket;
 use crate::tiers::proxy::{KEY_ID, SECRET};
@@ -58,8 +58,7 @@ async fn compare(session: &Session, python: &str, setup: &str) {
     let sql = format!("SET autoinstall_known_extensions = false; {setup} COPY ({query}) TO 'rows.csv'");
     let mut command = Command::new(python);
     command.args(["-c", "import duckdb, sys; duckdb.execute(sys.argv[1])", &sql]).current_dir(dir.path());
-    let output = tokio::task::block_in_place(|| command.output().unwrap());
-    assert!(output.status.success(), "{query}\n{}", String::from_utf8_lossy(&output.stderr));
+    tokio::task::block_in_place(|| stdout_of(&mut command));
 
     session.run("CREATE TABLE found (LIKE archive)").await;
     let rows = std::fs::read(dir.path().join("rows.csv")).unwrap();

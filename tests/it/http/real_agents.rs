@@ -3,16 +3,16 @@
 use super::histogram_writes::{of_floats, of_integers, series};
 use super::prometheus::{field, send};
 use super::{Port, started};
-use crate::cluster::{Machines, free_addrs, scratch_dir};
+use crate::cluster::{Machines, Running, free_addrs, scratch_dir};
 use serde_json::{Value, json};
 use std::net::{SocketAddr, TcpStream};
-use std::process::{Child, Command};
+use std::process::Command;
 use std::time::{Duration, UNIX_EPOCH};
 use tempfile::TempDir;
 
 /// It is killed when it is dropped.
 struct Prometheus {
-    process: Child,
+    _process: Running,
     _dir: TempDir,
 }
 
@@ -22,14 +22,10 @@ impl Prometheus {
         std::fs::write(dir.path().join("prometheus.yml"), configuration.to_string()).unwrap();
         let mut command = Command::new("prometheus");
         command.current_dir(dir.path()).args(["--config.file=prometheus.yml", "--log.level=warn"]).args(flags);
-        Prometheus { process: command.arg(format!("--web.listen-address={addr}")).spawn().unwrap(), _dir: dir }
-    }
-}
-
-impl Drop for Prometheus {
-    fn drop(&mut self) {
-        self.process.kill().ok();
-        self.process.wait().ok();
+        Prometheus {
+            _process: Running(command.arg(format!("--web.listen-address={addr}")).spawn().unwrap()),
+            _dir: dir,
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! `seriatim import` against a server.
 
-use crate::cluster::{Cluster, Shape, binary};
+use crate::cluster::{Cluster, Shape, binary, outcome_of};
 use arrow::array::{
     ArrayRef, BinaryArray, Decimal128Array, DictionaryArray, Int32Array, ListArray, RecordBatch, StructArray,
     TimestampNanosecondArray,
@@ -17,11 +17,7 @@ use std::sync::Arc;
 /// What it prints, and whether it succeeded.
 fn import(cluster: &Cluster, file: &Path, arguments: &[&str]) -> (bool, String) {
     let address = format!("127.0.0.1:{}", cluster.config("postgres").get_ports()[0]);
-    let mut command = binary();
-    command.arg("import").arg(file).args(["--sql-addr", &address]).args(arguments);
-    let output = command.output().expect("the binary runs");
-    let text = [output.stdout, output.stderr].concat();
-    (output.status.success(), String::from_utf8(text).expect("it prints text"))
+    outcome_of(binary().arg("import").arg(file).args(["--sql-addr", &address]).args(arguments))
 }
 
 const READINGS: &str = "Weather station;;;\n\nZeitpunkt;Ger\u{e4}t;Temp (\u{b0}C);Regen\n\

@@ -1,7 +1,7 @@
 //! `seriatim import postgres://…` from the server that `SERIATIM_REFERENCE` names. The source's answers are the right ones.
 
 use crate::backups::dump::{QUESTIONS, TABLES};
-use crate::cluster::{Cluster, Session, Shape, binary, connect, postgres, scratch_database, scratch_dir};
+use crate::cluster::{Cluster, Session, Shape, binary, connect, outcome_of, postgres, scratch_database, scratch_dir};
 use std::process::Command;
 use tokio_postgres::Config;
 use tokio_postgres::config::Host;
@@ -46,10 +46,9 @@ impl Sides {
 
     /// Whether it succeeded, and what it printed.
     pub fn import(&self, arguments: &[&str]) -> (bool, String) {
-        let output = self.command().args(arguments).output().unwrap();
-        let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        let (succeeded, said) = outcome_of(self.command().args(arguments));
         assert!(!said.contains("hush") && !said.contains("SCRAM"), "{said}");
-        (output.status.success(), said)
+        (succeeded, said)
     }
 
     pub async fn lets_in(&self, role: &str, password: &str) -> bool {

@@ -1,19 +1,12 @@
 //! `seriatim import` of pipes and of line protocol.
 
-use crate::cluster::{Cluster, binary};
+use crate::cluster::{Cluster, binary, result_of, run_with_input};
 use flate2::{Compression, write::GzEncoder};
 use std::io::Write;
-use std::process::Stdio;
 
 fn import(cluster: &Cluster, arguments: &[&str], input: &[u8]) {
     let address = format!("127.0.0.1:{}", cluster.config("postgres").get_ports()[0]);
-    let mut command = binary();
-    command.args(["import", "--sql-addr", &address]).args(arguments);
-    let mut child =
-        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("the binary runs");
-    child.stdin.take().expect("it is piped").write_all(input).expect("it reads its input");
-    let output = child.wait_with_output().expect("it ends");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    result_of(run_with_input(binary().args(["import", "--sql-addr", &address]).args(arguments), input)).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

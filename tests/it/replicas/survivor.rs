@@ -3,7 +3,7 @@
 use super::servers::{THREE_UP, whole};
 use super::*;
 use crate::backups::backup;
-use crate::cluster::{Machines, Member, binary, scratch_dir, until_true};
+use crate::cluster::{Machines, Member, binary, outcome_of, scratch_dir, until_true};
 
 const COUNT: &str = "SELECT count(*) FROM t";
 
@@ -11,8 +11,7 @@ const COUNT: &str = "SELECT count(*) FROM t";
 fn recover(machines: &Machines, flags: &[&str]) -> (bool, String) {
     let mut command = binary();
     command.args(["recover", "--member", "1", "--peers", &machines.peers(), "--data-dir"]).arg(machines.data_dir(0));
-    let output = command.args(flags).output().unwrap();
-    (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    outcome_of(command.args(flags))
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -1,9 +1,9 @@
 //! What takes alerts in these tests: a port that keeps its requests, and a real Alertmanager that calls such a port.
 
-use crate::cluster::{free_addrs, scratch_dir};
+use crate::cluster::{Running, free_addrs, scratch_dir};
 use axum::http::{HeaderMap, StatusCode, Uri};
 use serde_json::{Value, json};
-use std::process::{Child, Command};
+use std::process::Command;
 use tempfile::TempDir;
 use tokio::sync::{mpsc, oneshot};
 
@@ -48,7 +48,7 @@ impl Request {
 pub struct Alertmanager {
     pub url: String,
     webhook: Receiver,
-    process: Child,
+    _process: Running,
     _dir: TempDir,
 }
 
@@ -63,7 +63,7 @@ impl Alertmanager {
         let mut command = Command::new("prometheus-alertmanager");
         command.current_dir(dir.path()).args(["--config.file=alertmanager.yml", "--storage.path=data"]);
         command.args(["--log.level=warn", "--cluster.listen-address=", &format!("--web.listen-address={addr}")]);
-        Alertmanager { url: format!("http://{addr}"), webhook, process: command.spawn().unwrap(), _dir: dir }
+        Alertmanager { url: format!("http://{addr}"), webhook, _process: Running(command.spawn().unwrap()), _dir: dir }
     }
 
     /// The alert in the next call of the webhook, which must have this name and status.
@@ -71,12 +71,5 @@ impl Alertmanager {
         let alert = self.webhook.request().await.body["alerts"][0].clone();
         assert!(alert["labels"]["alertname"] == name && alert["status"] == status, "{alert}");
         alert
-    }
-}
-
-impl Drop for Alertmanager {
-    fn drop(&mut self) {
-        self.process.kill().ok();
-        self.process.wait().ok();
     }
 }

@@ -1,23 +1,15 @@
 //! Who comes in: passwords, `pg_hba.conf` and the other files of a data directory.
 
 use super::{PASSWORD, Secured, ran, run};
-use crate::cluster::until_true;
+use crate::cluster::{result_of, until_true};
 
 fn login(secured: &Secured, port: u16, flags: &[&str]) -> Result<String, String> {
     let (address, ca) = (format!("localhost:{port}"), secured.path("certs/ca.crt"));
     let secure = ["--ca-file", ca.as_str()];
     let encrypted = if flags.contains(&"plain") { &["--sslmode", "disable"][..] } else { &secure };
     let flags = flags.iter().copied().filter(|flag| *flag != "plain").collect::<Vec<_>>();
-    let output = run(&[
-        &["sql", "--sql-addr", &address, "-c", "SELECT current_user, ssl, version FROM pg_stat_ssl"],
-        encrypted,
-        &flags,
-    ]
-    .concat());
-    match output.status.success() {
-        true => Ok(String::from_utf8(output.stdout).unwrap()),
-        false => Err(String::from_utf8(output.stderr).unwrap()),
-    }
+    let query = "SELECT current_user, ssl, version FROM pg_stat_ssl";
+    result_of(run(&[&["sql", "--sql-addr", &address, "-c", query], encrypted, &flags].concat()))
 }
 
 /// The tutorial's files, as they are written there.

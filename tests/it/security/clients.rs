@@ -2,7 +2,7 @@
 
 use super::{PASSWORD, Secured};
 use crate::clients::program;
-use std::process::Command;
+use crate::cluster::{python, stdout_of};
 
 const TABLE: &str = "CREATE TABLE t (time timestamptz NOT NULL, device integer, v double precision);
     SELECT create_distributed_hypertable('t', 'time', 'device', chunk_time_interval => interval '1 year');
@@ -14,9 +14,7 @@ async fn clients_encrypt_and_take_no_other_server() {
     let mut secured = Secured::new();
     let sql = secured.start_all(&[]);
     secured.sql(sql, TABLE);
-    let python = std::env::var("SERIATIM_PYTHON").unwrap_or_else(|_| "python3".to_owned());
-    let mut command = Command::new(&python);
+    let mut command = python();
     command.arg(program("encrypted.py")).arg(format!("localhost:{}", sql.port())).arg(secured.path("certs/ca.crt"));
-    let output = command.env("PGPASSWORD", PASSWORD).output().unwrap_or_else(|error| panic!("{python}: {error}"));
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    stdout_of(command.env("PGPASSWORD", PASSWORD));
 }

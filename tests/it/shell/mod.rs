@@ -3,12 +3,11 @@
 mod export;
 mod terminal;
 
-use crate::cluster::{Process, binary, free_addrs, scratch_dir};
+use crate::cluster::{Process, binary, free_addrs, result_of, run_with_input, scratch_dir};
 use std::fs::Permissions;
-use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use tempfile::TempDir;
 
 const PASSWORD: &str = "p:a@s/s";
@@ -49,11 +48,7 @@ impl Home {
 
 /// Standard output after a success, and standard error after a failure.
 fn output(command: &mut Command, input: &str) -> Result<String, String> {
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
-    let output = child.wait_with_output().unwrap();
-    let text = |bytes| String::from_utf8(bytes).unwrap();
-    if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+    result_of(run_with_input(command, input.as_bytes()))
 }
 
 #[track_caller]

@@ -1,9 +1,9 @@
 //! The shell on a pseudo-terminal, which util-linux's `script` provides.
 
 use super::{Home, PASSWORD, assert_has};
-use crate::cluster::binary;
+use crate::cluster::{Running, binary};
 use std::io::{Read, Write};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ const CTRL_C: &str = "\x03";
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 struct Terminal {
-    child: Child,
+    child: Running,
     screen: Receiver<u8>,
 }
 
@@ -30,14 +30,14 @@ impl Terminal {
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("`script` is installed");
         let (out, (sender, screen)) = (std::io::BufReader::new(child.stdout.take().unwrap()), sync_channel(1 << 16));
         std::thread::spawn(move || out.bytes().map_while(Result::ok).try_for_each(|byte| sender.send(byte)));
-        let mut terminal = Terminal { child, screen };
+        let mut terminal = Terminal { child: Running(child), screen };
         terminal.until("Password for role postgres: ");
         terminal.enter(PASSWORD, "postgres=> ");
         terminal
     }
 
     fn press(&mut self, keys: &str) {
-        self.child.stdin.as_mut().unwrap().write_all(keys.as_bytes()).unwrap();
+        self.child.0.stdin.as_mut().unwrap().write_all(keys.as_bytes()).unwrap();
     }
 
     /// What is shown up to this text.
@@ -62,12 +62,6 @@ impl Terminal {
     fn enter(&mut self, keys: &str, prompt: &str) -> String {
         self.press(&format!("{keys}\r"));
         self.prompted(prompt)
-    }
-}
-
-impl Drop for Terminal {
-    fn drop(&mut self) {
-        let _ = (self.child.kill(), self.child.wait());
     }
 }
 
@@ -105,7 +99,7 @@ fn a_person_edits_completes_recalls_and_cancels() {
     assert_has(&terminal.enter("FROM conditions;", READY), &["4322", "Time: "]);
     terminal.enter("CREATE ROLE app PASSWORD 'hidden';", READY);
     terminal.press("\x04");
-    assert!(terminal.child.wait().unwrap().success());
+    assert!(terminal.child.0.wait().unwrap().success());
 
     assert!(!std::fs::read_to_string(home.path(".seriatim_history")).unwrap().contains("hidden"));
     assert_has(&Terminal::log_in(&home).enter(UP, READY), &["4322"]);

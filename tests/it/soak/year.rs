@@ -110,6 +110,7 @@ async fn set_clock(session: &Session, file: &Path, time: i64) {
 }
 
 async fn wait_for(what: &str, is_done: impl AsyncFn() -> bool) {
+    // Asking counts as the server's work too, so it is rare.
     let mut polling = Polling::with_pause_ms(200, 300);
     while !is_done().await {
         polling.pause(|| format!("{what} are not done")).await;

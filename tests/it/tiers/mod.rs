@@ -11,7 +11,7 @@ mod reading;
 mod replicas;
 pub mod scripts;
 
-use crate::cluster::{Machines, Session, binary, until_true};
+use crate::cluster::{Machines, Session, binary, outcome_of, until_true};
 use crate::replicas::until;
 
 /// Statistics cannot answer it.
@@ -75,9 +75,8 @@ async fn until_tiered(session: &Session, chunks_count: u64) {
 fn client(machines: &Machines, arguments: &[&str]) -> Result<String, String> {
     let mut command = binary();
     command.args(arguments).args(["--sql-addr", &machines.sql_addr(0).to_string()]);
-    let output = tokio::task::block_in_place(|| command.output().unwrap());
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    if output.status.success() { Ok(text) } else { Err(text) }
+    let (succeeded, text) = tokio::task::block_in_place(|| outcome_of(&mut command));
+    if succeeded { Ok(text) } else { Err(text) }
 }
 
 pub fn status(machines: &Machines) -> String {

@@ -19,25 +19,16 @@
 //! `ROLE_` stands for a prefix that no other test's roles have.
 
 use super::import_database::Sides;
-use crate::cluster::{Polling, scratch_dir};
+use crate::cluster::{Polling, Running, scratch_dir};
 use crate::replicas::until;
 use std::fs::File;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
 const TABLES: &str = "SELECT oid::regclass FROM pg_class WHERE relkind IN ('r', 'p') AND NOT relispartition \
     AND relnamespace::regnamespace::text !~ '^(pg_|_timescaledb|information_schema)' AND relname <> 'skipped'";
 const SLOTS: &str = "SELECT count(*), count(active_pid) FROM pg_replication_slots WHERE database = current_database()";
-
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        self.0.kill().ok();
-        self.0.wait().ok();
-    }
-}
 
 struct Move {
     follower: Option<Running>,
