@@ -172,6 +172,12 @@ impl Machines {
         std::io::read_to_string(socket).unwrap()
     }
 
+    /// The name is given without the prefix `seriatim_`.
+    pub fn metric(&self, machine: usize, name: &str) -> u64 {
+        let (text, name) = (self.http_get(machine, "/metrics"), format!("seriatim_{name} "));
+        text.lines().find_map(|line| line.strip_prefix(&name)).expect(&name).parse().unwrap()
+    }
+
     /// Asks until the body of the answer begins so.
     pub async fn until_http(&self, machine: usize, path: &str, beginning: &str) {
         let mut polling = Polling::for_seconds(RECOVERY_SECONDS);

@@ -11,11 +11,6 @@ use std::collections::BTreeMap;
 const TABLES_COUNT: u64 = 30;
 const WEEK_S: u64 = 7 * 86_400;
 
-fn metric(machines: &Machines, machine: usize, name: &str) -> u64 {
-    let (text, name) = (machines.http_get(machine, "/metrics"), format!("seriatim_{name} "));
-    text.lines().find_map(|line| line.strip_prefix(&name)).unwrap().parse().unwrap()
-}
-
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow"]
 async fn a_request_calls_each_node_once_however_many_tables_it_has() {
@@ -30,7 +25,7 @@ async fn a_request_calls_each_node_once_however_many_tables_it_has() {
                 (leader, "lease_frames_total"),
                 (gateway, "commit_seconds_count"),
             ]
-            .map(|(machine, name)| metric(machines, machine, name))
+            .map(|(machine, name)| machines.metric(machine, name))
         };
         let (before, lines) = (counts(), (0..TABLES_COUNT).map(|n| format!("m{n},t{n}=a {fields} {time_s}\n")));
         port.deliver("/write?u=postgres&p=secret&precision=s", &[], &lines.collect::<String>()).is(204, "");
@@ -46,7 +41,7 @@ async fn a_request_calls_each_node_once_however_many_tables_it_has() {
         assert_eq!([first, second], [1, 1], "{what}");
         assert!(frames < TABLES_COUNT / 2, "{what}: {frames} frames");
     }
-    let calls = || [leader, gateway, third].map(|machine| metric(&machines, machine, "node_calls_total"));
+    let calls = || [leader, gateway, third].map(|machine| machines.metric(machine, "node_calls_total"));
     let remote_write = |time_ms: i64| {
         let all = (0..TABLES_COUNT)
             .flat_map(|n| field(1, [&series(&n.to_string(), &[])[2..], &sample(time_ms, 1.0)[..]].concat()));
@@ -74,9 +69,9 @@ async fn a_request_calls_each_node_once_however_many_tables_it_has() {
     session.run(&format!("BEGIN; {}", inserts.collect::<String>())).await;
     machines.start(third);
     machines.until_http(third, "/readyz", "ready").await;
-    let before = metric(&machines, third, "node_calls_total");
+    let before = machines.metric(third, "node_calls_total");
     session.run("SELECT FROM pg_namespace; COMMIT").await;
-    assert_eq!(metric(&machines, third, "node_calls_total") - before, 6);
+    assert_eq!(machines.metric(third, "node_calls_total") - before, 6);
     assert_eq!(session.number(&format!("SELECT count(*) FROM ({all}) points")).await, 5 * TABLES_COUNT as i64);
 }
 

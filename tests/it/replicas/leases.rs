@@ -6,21 +6,14 @@ use crate::cluster::Machines;
 
 const RUNS: i64 = 40;
 
-fn counter(machines: &Machines, machine: usize, name: &str) -> i64 {
-    let text = machines.http_get(machine, "/metrics");
-    text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).expect(name)
-}
-
 /// The frames and bytes that the work adds. What idle gateways send meanwhile is allowed for by their heartbeats, of which each
 /// sends ten in a second. In that time it also makes one request.
 async fn traffic(machines: &Machines, leader: usize, work: impl Future<Output = ()>) -> (i64, i64) {
-    let read = || {
-        ["frames", "bytes", "heartbeats"].map(|name| counter(machines, leader, &format!("seriatim_lease_{name}_total")))
-    };
+    let read = || ["frames", "bytes", "heartbeats"].map(|name| machines.metric(leader, &format!("lease_{name}_total")));
     let before = read();
     work.await;
     let after = read();
-    let [frames, bytes, heartbeats] = [0, 1, 2].map(|at| after[at] - before[at]);
+    let [frames, bytes, heartbeats] = [0, 1, 2].map(|at| (after[at] - before[at]) as i64);
     println!("{frames} frames, {bytes} bytes, {heartbeats} heartbeats");
     (frames - heartbeats / 4, bytes - heartbeats * 200)
 }
@@ -68,9 +61,9 @@ async fn a_query_costs_the_leader_one_frame_a_write_two_and_a_copied_row_nothing
     assert!(bytes < 2000, "{bytes} bytes for 2000 rows");
 
     // This commit and its update travel in many parts, and so does the catalog that a restarted server gets.
-    let before = counter(&machines, leader, "seriatim_lease_bytes_total");
+    let before = machines.metric(leader, "lease_bytes_total");
     session.run(&format!("COMMENT ON TABLE t IS '{}'", "x".repeat(500_000))).await;
-    assert!(counter(&machines, leader, "seriatim_lease_bytes_total") - before > 1_000_000);
+    assert!(machines.metric(leader, "lease_bytes_total") - before > 1_000_000);
     machines.take(follower).kill();
     machines.start(follower);
     machines.until(follower, "SELECT length(obj_description('t'::regclass, 'pg_class')) = 500000").await;

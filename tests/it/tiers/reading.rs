@@ -24,11 +24,6 @@ const QUERIES: [&str; 13] = [
     "SELECT pad FROM t WHERE ctid = (SELECT ctid FROM t WHERE time = 4321)",
 ];
 
-fn metric(machines: &Machines, name: &str) -> u64 {
-    let (text, name) = (machines.http_get(0, "/metrics"), format!("seriatim_tier_{name} "));
-    text.lines().find_map(|line| line.strip_prefix(&name)).unwrap().parse().unwrap()
-}
-
 fn damage(path: &Path) {
     std::fs::write(path, vec![7; path.metadata().unwrap().len() as usize]).unwrap();
 }
@@ -68,12 +63,12 @@ async fn check_cold_queries(machines: &mut Machines, session: Session, table: &s
     for (query, expected) in queries.iter().zip(answers) {
         let session = restart_cold(machines).await;
         session.run(&format!("ANALYZE {table}; EXPLAIN {query}")).await;
-        assert_eq!(metric(machines, "read_bytes_total"), 0, "planning {query}");
+        assert_eq!(machines.metric(0, "tier_read_bytes_total"), 0, "planning {query}");
         for _ in 0..2 {
             assert_eq!(session.lines(query).await, expected, "{query}");
         }
-        assert!(!expected.is_empty() && metric(machines, "read_bytes_total") > 0, "{query}");
-        assert_eq!(metric(machines, "blocking_reads_total"), 0, "{query}");
+        assert!(!expected.is_empty() && machines.metric(0, "tier_read_bytes_total") > 0, "{query}");
+        assert_eq!(machines.metric(0, "tier_blocking_reads_total"), 0, "{query}");
     }
 }
 
@@ -90,7 +85,7 @@ async fn a_damaged_cache_is_refilled_and_a_damaged_object_is_named() {
         let plan = session.lines(&explain).await.join("\n");
         assert!(plan.contains(line), "{plan}");
     }
-    assert_eq!(metric(&machines, "blocking_reads_total"), 0);
+    assert_eq!(machines.metric(0, "tier_blocking_reads_total"), 0);
     assert_eq!(restart(&mut machines, damage).await.lines(query).await, expected);
 
     let object = files_below(folder.path()).into_iter().find(|path| path.ends_with("0.parquet")).unwrap();
@@ -117,7 +112,7 @@ async fn no_way_of_reading_blocks_on_the_bucket() {
     let expected = session.lines(QUERIES[1]).await;
     machines.variables.push(("SERIATIM_TIER_CACHE_MIB", "4".to_owned()));
     assert_eq!(restart_cold(&mut machines).await.lines(QUERIES[1]).await, expected);
-    assert!(metric(&machines, "cache_bytes") <= 4 << 20 && metric(&machines, "blocking_reads_total") > 0);
+    assert!(machines.metric(0, "tier_cache_bytes") <= 4 << 20 && machines.metric(0, "tier_blocking_reads_total") > 0);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
@@ -185,7 +180,7 @@ async fn a_scan_takes_two_requests_for_8_mib_and_an_absent_bucket_is_not_asked_a
     bucket.proxy.set_rule(|_| None);
     until_true("the probe", async || machines.log(0).contains("the bucket answers again")).await;
     assert_eq!(session.lines(query).await, expected);
-    let (requests, bytes) = (bucket.proxy.take_reads_count() as u64, metric(&machines, "written_bytes_total"));
+    let (requests, bytes) = (bucket.proxy.take_reads_count() as u64, machines.metric(0, "tier_written_bytes_total"));
     assert!(requests <= 2 * bytes.div_ceil(8 << 20), "{requests} requests for {bytes} bytes");
 }
 

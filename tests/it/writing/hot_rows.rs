@@ -51,10 +51,7 @@ async fn writers_of_one_row_take_turns_instead_of_running_again() {
 async fn inserts_of_one_key_are_not_all_sent_again_after_each_rollback() {
     const INSERT: &str = "BEGIN; INSERT INTO t VALUES (3); SELECT pg_sleep(0.03); ROLLBACK";
     let (machines, sessions) = start().await;
-    let calls_of = |machine| {
-        let text = machines.http_get(machine, "/metrics");
-        text.lines().find_map(|line| line.strip_prefix("seriatim_node_calls_total ")).unwrap().parse::<i64>().unwrap()
-    };
+    let calls_of = |machine| machines.metric(machine, "node_calls_total") as i64;
     let before = (0..3).map(calls_of).sum::<i64>();
     join_all(sessions.iter().map(|session| session.run(INSERT))).await;
     let calls = (0..3).map(calls_of).sum::<i64>() - before;

@@ -133,11 +133,7 @@ async fn a_first_write_that_has_waited_in_vain_can_be_rolled_back() {
 
 /// Of all three data nodes, without votes and commits.
 fn calls(machines: &Machines) -> u64 {
-    let of_machine = |machine| {
-        let text = machines.http_get(machine, "/metrics");
-        text.lines().find_map(|line| line.strip_prefix("seriatim_node_calls_total ")).unwrap().parse::<u64>().unwrap()
-    };
-    (0..3).map(of_machine).sum()
+    (0..3).map(|machine| machines.metric(machine, "node_calls_total")).sum()
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
