@@ -107,6 +107,12 @@ impl RawClient {
         self.send('Q', &cstr(sql));
     }
 
+    /// Sends a simple query, and reads until the server is ready again.
+    pub fn ask(&mut self, sql: &str) -> Vec<Message> {
+        self.query(sql);
+        self.read_until('Z')
+    }
+
     pub fn parse(&mut self, statement: &str, sql: &str, oids: &[u32]) {
         let mut body = [cstr(statement), cstr(sql)].concat();
         body.extend((oids.len() as i16).to_be_bytes());

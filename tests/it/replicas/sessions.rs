@@ -168,8 +168,7 @@ async fn sessions_outlive_the_leader_and_their_transactions_do_not() {
     }
     // An implicit transaction goes on only if it has lost nothing.
     for (mut raw, expected) in pipelines.into_iter().zip([None, Some("40001")]) {
-        raw.query("CLOSE ALL; UNLISTEN *; RESET ALL");
-        let error = raw.read_until('Z').into_iter().find(|message| message.tag == 'E');
+        let error = raw.ask("CLOSE ALL; UNLISTEN *; RESET ALL").into_iter().find(|message| message.tag == 'E');
         assert_eq!(error.and_then(|error| error.field('C')).as_deref(), expected);
     }
     for session in [&listener, &holder] {

@@ -171,8 +171,7 @@ async fn values_survive_the_way_in_and_out_in_binary() {
 async fn a_portal_hands_out_its_rows_in_pieces() {
     let server = server_with_readings().await;
     let (mut client, _) = raw_login(&server);
-    client.query("BEGIN");
-    client.read_until('Z');
+    client.ask("BEGIN");
     client.parse("s", "SELECT note FROM readings ORDER BY time", &[]);
     client.bind("p", "s", &[], false);
     client.sync();
@@ -186,8 +185,7 @@ async fn a_portal_hands_out_its_rows_in_pieces() {
         notes.extend(messages.iter().filter(|m| m.tag == 'D').map(|m| m.values().remove(0).expect("a note")));
     }
     assert_eq!(notes, (0..1000).map(|n| format!("note {n}").into_bytes()).collect::<Vec<_>>());
-    client.query("COMMIT");
-    client.read_until('Z');
+    client.ask("COMMIT");
     client.execute("p", 1);
     client.sync();
     let messages = client.read_until('Z');

@@ -40,11 +40,9 @@ const MISTAKES: &[&str] = &[
 async fn errors_of_definitions_point_where_those_of_postgres_do() {
     let server = Server::start().await;
     let (mut client, _) = raw_login(&server);
-    client.query("CREATE TABLE parent (a int, b int) PARTITION BY RANGE (a, b)");
-    client.read_until('Z');
+    client.ask("CREATE TABLE parent (a int, b int) PARTITION BY RANGE (a, b)");
     for marked in MISTAKES {
-        client.query(&marked.replace('^', ""));
-        let messages = client.read_until('Z');
+        let messages = client.ask(&marked.replace('^', ""));
         let error = messages.iter().find(|message| message.tag == 'E').expect(marked);
         let expected = marked.chars().position(|c| c == '^').map(|at| (at + 1).to_string());
         assert_eq!(error.field('P'), expected, "{marked}");

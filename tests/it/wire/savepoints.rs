@@ -16,8 +16,7 @@ fn said(messages: &[Message]) -> String {
 }
 
 fn simple(client: &mut RawClient, sql: &str) -> String {
-    client.query(sql);
-    said(&client.read_until('Z'))
+    said(&client.ask(sql))
 }
 
 fn extended(client: &mut RawClient, sql: &str) -> String {
@@ -83,8 +82,7 @@ async fn a_query_string_may_hold_a_whole_block() {
 async fn a_driver_saves_before_each_statement() {
     let server = server_with_readings().await;
     let (mut client, _) = raw_login(&server);
-    client.query("BEGIN");
-    client.read_until('Z');
+    client.ask("BEGIN");
     for number in 0..20 {
         let sql = if number % 3 == 0 { "SELECT 1 / 0" } else { ROW };
         for sql in ["SAVEPOINT autosave", sql] {

@@ -15,8 +15,7 @@ fn login(server: &Server, user: &str, options: &[(&str, &str)]) -> (RawClient, V
 }
 
 fn value(client: &mut RawClient, sql: &str) -> String {
-    client.query(sql);
-    let messages = client.read_until('Z');
+    let messages = client.ask(sql);
     let row = messages.iter().find(|message| message.tag == 'D').unwrap_or_else(|| panic!("{sql}: {messages:?}"));
     String::from_utf8(row.values().remove(0).unwrap_or_default()).unwrap()
 }
@@ -32,8 +31,7 @@ async fn what_the_client_sent_at_the_start_survives_discard_all() {
             &mut client,
             "SET search_path = other; SET timezone = 'UTC'; SET statement_timeout = 0; SHOW search_path",
         );
-        client.query(reset);
-        client.read_until('Z');
+        client.ask(reset);
         assert_eq!(value(&mut client, "SHOW search_path"), "tenant7", "{reset}");
         assert_eq!(value(&mut client, "SHOW timezone"), "Europe/Berlin", "{reset}");
         assert_eq!(value(&mut client, "SHOW statement_timeout"), "7s", "{reset}");
@@ -80,8 +78,7 @@ async fn a_role_sees_its_own_statements_and_nobody_a_password() {
         "SELECT count(*) FROM pg_stat_activity WHERE usename = 'looker' AND query LIKE '%looker%' AND state = 'active'";
     assert_eq!(value(&mut looker, own), "1");
     if !server.is_reference() {
-        other.query("ALTER ROLE looker PASSWORD 'very secret' VALID UNTIL 'infinity'");
-        other.read_until('Z');
+        other.ask("ALTER ROLE looker PASSWORD 'very secret' VALID UNTIL 'infinity'");
         let shown = session.value("SELECT query FROM pg_stat_activity WHERE application_name = 'other'").await;
         assert_eq!(shown, "ALTER ROLE looker PASSWORD '********' VALID UNTIL 'infinity'");
     }
@@ -97,8 +94,7 @@ async fn a_role_sees_its_own_statements_and_nobody_a_password() {
 async fn a_declared_cursor_is_a_portal() {
     let server = Server::start().await;
     let (mut client, _) = raw_login(&server);
-    client.query("BEGIN");
-    client.read_until('Z');
+    client.ask("BEGIN");
     client.parse("", "DECLARE srv CURSOR FOR SELECT n FROM generate_series(1, $1::int) AS n", &[]);
     client.bind("", "", &[Some("5")], false);
     client.execute("", 0);
@@ -109,8 +105,7 @@ async fn a_declared_cursor_is_a_portal() {
         client.sync();
         assert_eq!(tags(&client.read_until('Z')), expected);
     }
-    client.query("FETCH 10 FROM srv");
-    assert_eq!(tags(&client.read_until('Z')), "TCZ", "behind the last row there is none");
+    assert_eq!(tags(&client.ask("FETCH 10 FROM srv")), "TCZ", "behind the last row there is none");
     client.send('C', b"Psrv\0");
     client.execute("srv", 0);
     client.sync();
@@ -144,14 +139,12 @@ async fn errors_point_at_the_literal() {
         ("SELECT 1; SELECT cast('x' AS float8)", Some("23")),
         ("SELECT 'ab' || 'c' = 'abc', (1/0)", None),
     ] {
-        client.query(sql);
-        let messages = client.read_until('Z');
+        let messages = client.ask(sql);
         let error = messages.iter().find(|message| message.tag == 'E').expect(sql);
         assert_eq!(error.field('P').as_deref(), position, "{sql}");
     }
     // A sleeping statement ends when it is told to.
-    client.query("SET statement_timeout = 50; SELECT pg_sleep(60)");
-    let messages = client.read_until('Z');
+    let messages = client.ask("SET statement_timeout = 50; SELECT pg_sleep(60)");
     assert_eq!(messages[messages.len() - 2].field('C').as_deref(), Some("57014"));
     assert!(connect(server.config()).await.is_ok());
 }

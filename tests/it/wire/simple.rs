@@ -32,8 +32,7 @@ async fn command_tags_are_postgres_own() {
         ("DROP TABLE tags", "DROP TABLE"),
     ];
     for (sql, tag) in cases {
-        client.query(sql);
-        let messages = client.read_until('Z');
+        let messages = client.ask(sql);
         let complete = messages.iter().find(|m| m.tag == 'C').unwrap_or_else(|| panic!("{sql}: {messages:?}"));
         assert_eq!(complete.text(), tag, "{sql}");
     }
@@ -43,14 +42,10 @@ async fn command_tags_are_postgres_own() {
 async fn several_statements_answer_in_order_and_stop_at_the_first_error() {
     let server = Server::start().await;
     let (mut client, _) = raw_login(&server);
-    client.query("SELECT 1; SELECT 2 WHERE false; SELECT 3");
-    assert_eq!(tags(&client.read_until('Z')), "TDCTCTDCZ");
-    client.query("");
-    assert_eq!(tags(&client.read_until('Z')), "IZ");
-    client.query(" ; -- nothing\n ;");
-    assert_eq!(tags(&client.read_until('Z')), "IZ");
-    client.query("SELECT 1; SELECT 1/0; SELECT 2");
-    let messages = client.read_until('Z');
+    assert_eq!(tags(&client.ask("SELECT 1; SELECT 2 WHERE false; SELECT 3")), "TDCTCTDCZ");
+    assert_eq!(tags(&client.ask("")), "IZ");
+    assert_eq!(tags(&client.ask(" ; -- nothing\n ;")), "IZ");
+    let messages = client.ask("SELECT 1; SELECT 1/0; SELECT 2");
     assert_eq!(tags(&messages).replace('T', ""), "DCEZ");
     assert_eq!(messages[messages.len() - 2].field('C').as_deref(), Some("22012"));
 }
@@ -75,8 +70,7 @@ async fn errors_carry_severity_code_message_and_position() {
         ("SELECT 1/0", "22012", "division by zero", None),
     ];
     for (sql, code, message, position) in cases {
-        client.query(sql);
-        let messages = client.read_until('Z');
+        let messages = client.ask(sql);
         let error = messages.iter().find(|m| m.tag == 'E').unwrap_or_else(|| panic!("{sql}: {messages:?}"));
         assert_eq!(error.field('S').as_deref(), Some("ERROR"), "{sql}");
         assert_eq!(error.field('V').as_deref(), Some("ERROR"), "{sql}");
@@ -91,8 +85,7 @@ async fn a_failed_block_refuses_statements_until_it_ends() {
     let server = Server::start().await;
     let (mut client, _) = raw_login(&server);
     let mut state_after = |sql: &str| {
-        client.query(sql);
-        let messages = client.read_until('Z');
+        let messages = client.ask(sql);
         let code = messages.iter().find(|m| m.tag == 'E').and_then(|m| m.field('C'));
         let tag = messages.iter().find(|m| m.tag == 'C').map(Message::text);
         (code.or(tag).expect("an answer"), messages.last().expect("ReadyForQuery").body[0] as char)

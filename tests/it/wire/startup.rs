@@ -48,8 +48,7 @@ async fn a_session_opens_with_the_thirteen_parameters_and_a_cancel_key() {
 async fn a_changed_parameter_is_reported() {
     let server = Server::start().await;
     let (mut client, _) = raw_login(&server);
-    client.query("SET TIME ZONE 'Europe/Berlin'");
-    let messages = client.read_until('Z');
+    let messages = client.ask("SET TIME ZONE 'Europe/Berlin'");
     let status = messages.iter().find(|m| m.tag == 'S').expect("a ParameterStatus");
     assert_eq!(status.body, b"TimeZone\0Europe/Berlin\0");
 }

@@ -76,8 +76,7 @@ fn query(operator: &str, value: &str) -> String {
 
 /// The rows, or the code and the message of an error.
 fn answer(session: &mut RawClient, sql: &str) -> Result<Vec<String>, String> {
-    session.query(sql);
-    let messages = session.read_until('Z');
+    let messages = session.ask(sql);
     if let Some(error) = messages.iter().find(|message| message.tag == 'E') {
         return Err(['C', 'M'].map(|code| error.field(code).unwrap_or_default()).join(" "));
     }
