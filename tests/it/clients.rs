@@ -95,9 +95,7 @@ async fn compare_promql(peers_count: usize) {
     let mut machines = Machines::on_loopback(&["--election-timeout", "4s"]);
     (0..3).for_each(|machine| machines.start(machine));
     for machine in 0..3 {
-        machines
-            .until(machine, "SELECT ping_data_node('dn1') AND ping_data_node('dn2') AND ping_data_node('dn3')")
-            .await;
+        machines.until(machine, Machines::THREE_UP).await;
     }
     let addrs = (0..3).map(|machine| machines.http_addr(machine)).chain(crate::cluster::free_addrs(peers_count));
     run("promql_comparison.py", &addrs.map(|addr| addr.to_string()).collect::<Vec<_>>());

@@ -11,9 +11,7 @@ use std::process::Command;
 
 async fn three_servers() -> (Machines, Session) {
     let mut machines = Machines::on_loopback(&[]);
-    (0..3).for_each(|machine| machines.start(machine));
-    let session =
-        machines.until(0, "SELECT ping_data_node('dn1') AND ping_data_node('dn2') AND ping_data_node('dn3')").await;
+    let session = machines.start_founders().await;
     (machines, session)
 }
 

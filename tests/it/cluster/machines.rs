@@ -32,6 +32,7 @@ pub struct Machines {
 
 impl Machines {
     pub const PASSWORD: &str = "secret";
+    pub const THREE_UP: &str = "SELECT ping_data_node('dn1') AND ping_data_node('dn2') AND ping_data_node('dn3')";
 
     /// Not started yet. `{}` in a flag stands for the member's number.
     pub fn on_loopback(flags: &[&str]) -> Machines {
@@ -54,9 +55,8 @@ impl Machines {
         // A busy machine must not cause an election.
         let mut machines = Machines::on_loopback(&[&["--election-timeout", "1500ms"][..], flags].concat());
         (0..FOUNDERS).for_each(|machine| machines.start(machine));
-        let all_up = "SELECT ping_data_node('dn1') AND ping_data_node('dn2') AND ping_data_node('dn3')";
         for machine in 0..FOUNDERS {
-            machines.until(machine, all_up).await;
+            machines.until(machine, Machines::THREE_UP).await;
         }
         let leader = (0..FOUNDERS).find(|machine| machines.leads(*machine)).unwrap();
         (machines, [0, 1, 2].map(|next| (leader + next) % FOUNDERS))
@@ -109,6 +109,12 @@ impl Machines {
 
     pub fn start(&mut self, machine: usize) {
         self.start_with(machine, &[]);
+    }
+
+    /// Starts the first three, and returns a session at the first once it reaches their data nodes.
+    pub async fn start_founders(&mut self) -> Session {
+        (0..FOUNDERS).for_each(|machine| self.start(machine));
+        self.until(0, Machines::THREE_UP).await
     }
 
     pub fn start_with(&mut self, machine: usize, environment: &[(&str, &str)]) {

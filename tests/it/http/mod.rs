@@ -151,9 +151,7 @@ async fn a_flood_of_new_agents_loses_nothing() {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn any_server_takes_writes_of_roles_with_passwords_and_rights() {
     let mut machines = Machines::on_loopback(&["--election-timeout", "3s"]);
-    (0..3).for_each(|machine| machines.start(machine));
-    let session =
-        machines.until(0, "SELECT ping_data_node('dn1') AND ping_data_node('dn2') AND ping_data_node('dn3')").await;
+    let session = machines.start_founders().await;
     session.run("CREATE ROLE agent LOGIN PASSWORD 'a:b'").await;
     let leader = (0..3).find(|machine| machines.leads(*machine)).unwrap();
     let (follower, path, token) =

@@ -51,8 +51,7 @@ fn check_examples(metrics: &str) {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn status_and_metrics_follow_a_cluster_from_health_to_the_loss_of_all_servers() {
     let mut machines = Machines::on_loopback(&["--election-timeout", "3s"]);
-    (0..3).for_each(|machine| machines.start(machine));
-    machines.until(0, "SELECT ping_data_node('dn1') AND ping_data_node('dn2') AND ping_data_node('dn3')").await;
+    machines.start_founders().await;
     machines.until(0, "SELECT slot_name = 's' FROM pg_create_logical_replication_slot('s', 'pgoutput')").await;
     let leader = (0..3).find(|machine| machines.leads(*machine)).unwrap();
     let (first, second) = ((leader + 1) % 3, (leader + 2) % 3);

@@ -99,8 +99,7 @@ async fn transactions_that_are_open_while_servers_come_and_go_leave_whole_tables
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_new_server_takes_chunks_and_the_vote_of_a_dead_one_that_cannot_return() {
     let mut machines = Machines::on_loopback(&BRISK);
-    (0..3).for_each(|machine| machines.start(machine));
-    let session = machines.until(0, THREE_UP).await;
+    let session = machines.start_founders().await;
     readings(&session, 100).await;
     session.run(COMPRESS).await;
     assert_eq!(session.code("SELECT seriatim.remove_server(9)").await, "42704");

@@ -12,8 +12,7 @@ const WRITE: &str = "UPDATE t SET v = v + 1; SELECT count(*) = 10 FROM t";
 const NO_TIMEOUTS: [&str; 4] = ["--node-stage-timeout", "1h", "--node-commit-timeout", "1h"];
 
 async fn started(mut machines: Machines) -> Machines {
-    (0..3).for_each(|machine| machines.start(machine));
-    readings(&machines.until(0, THREE_UP).await, 10).await;
+    readings(&machines.start_founders().await, 10).await;
     machines
 }
 

@@ -1,6 +1,6 @@
 //! The second copy of what is written while a node is away.
 
-use super::servers::{THREE_UP, whole};
+use super::servers::whole;
 use super::*;
 use crate::cluster::{Machines, Member};
 
@@ -12,8 +12,7 @@ const HINTED: &str =
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn nothing_is_lost_when_a_second_machine_dies_while_the_first_is_away() {
     let mut machines = Machines::on_loopback(&[BRISK, NO_REPLACEMENT].concat());
-    (0..3).for_each(|machine| machines.start(machine));
-    let session = machines.until(0, THREE_UP).await;
+    let session = machines.start_founders().await;
     readings(&session, 100).await;
     session.run(COMPRESS).await;
     let sums = "SELECT time_bucket('1 day', time), sum(v) FROM t GROUP BY 1";

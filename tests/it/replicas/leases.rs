@@ -21,8 +21,7 @@ async fn traffic(machines: &Machines, leader: usize, work: impl Future<Output = 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_query_costs_the_leader_one_frame_a_write_two_and_a_copied_row_nothing() {
     let mut machines = Machines::on_loopback(&["--election-timeout", "2s"]);
-    (0..3).for_each(|machine| machines.start(machine));
-    readings(&machines.until(0, THREE_UP).await, 10).await;
+    readings(&machines.start_founders().await, 10).await;
     let leader = (0..3).find(|machine| machines.leads(*machine)).unwrap();
     let follower = (leader + 1) % 3;
     let session = machines.until(follower, THREE_UP).await;

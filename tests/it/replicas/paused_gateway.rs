@@ -1,6 +1,5 @@
 //! A gateway that gets SIGSTOP in the middle of a commit. It has no data node, so only its lease can hold up the others.
 
-use super::servers::THREE_UP;
 use super::verify_all;
 use crate::cluster::{Machines, until_true};
 use crate::writing::locks::begun;
@@ -20,8 +19,7 @@ const POINTS: [(&str, Option<bool>); 5] = [
 #[ignore = "slow: it waits for many restarts or elections"]
 async fn a_paused_gateway_holds_up_only_its_own_rows_and_only_until_its_lease_ends() {
     let mut machines = Machines::on_loopback(&["--election-timeout", "3s"]);
-    (0..3).for_each(|machine| machines.start(machine));
-    let other = machines.until(0, THREE_UP).await;
+    let other = machines.start_founders().await;
     other.run("CREATE TABLE t (id integer PRIMARY KEY, n integer); INSERT INTO t VALUES (1, 0), (2, 0)").await;
     let has_lease = "SELECT count(*) = 1 FROM pg_locks WHERE locktype = 'advisory'";
     for (point, commits) in POINTS {

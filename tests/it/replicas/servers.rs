@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-pub(super) const THREE_UP: &str = "SELECT ping_data_node('dn1') AND ping_data_node('dn2') AND ping_data_node('dn3')";
+pub(super) const THREE_UP: &str = Machines::THREE_UP;
 
 /// The bank starts again after so many faults: its readers look at all that it has.
 const FAULTS_PER_BANK: usize = 10;
@@ -95,8 +95,7 @@ async fn any_one_of_three_machines_may_be_cut_off() {
 
 async fn bank_outlives(kinds: &[Fault], mut machines: Machines) {
     let (dice, faults) = (Dice::from_environment(), faults(kinds, kinds.len()));
-    (0..3).for_each(|machine| machines.start(machine));
-    readings(&machines.until(0, THREE_UP).await, 10).await;
+    readings(&machines.start_founders().await, 10).await;
     let (mut outages, mut commits) = (BTreeMap::<_, Vec<_>>::new(), 0);
     for faults in faults.chunks(FAULTS_PER_BANK) {
         let session = machines.until(0, "DROP TABLE IF EXISTS ledger, lists, counters; SELECT true").await;
@@ -141,8 +140,7 @@ async fn bank_outlives(kinds: &[Fault], mut machines: Machines) {
 #[ignore = "slow: it keeps a cluster under load for a minute"]
 async fn the_bank_stays_whole_from_three_servers_to_five_and_back() {
     let (dice, mut machines) = (Dice::from_environment(), Machines::on_hosts(&["--insecure", BRISK[0], BRISK[1]]));
-    (0..3).for_each(|machine| machines.start(machine));
-    let session = machines.until(0, THREE_UP).await;
+    let session = machines.start_founders().await;
     readings(&session, 10).await;
     let bank = Arc::new(Bank::open(&session).await);
     let configs = [0, 1, 2, 3, 4].map(|machine| machines.config(machine));

@@ -99,8 +99,7 @@ async fn the_only_replica_is_not_read_from_an_old_copy_until_somebody_accepts_th
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_server_from_an_old_copy_rejoins_and_empty_servers_found_nothing_beside_it() {
     let (mut machines, copy) = (Machines::on_loopback(&BRISK), scratch_dir());
-    (0..3).for_each(|machine| machines.start(machine));
-    readings(&machines.until(0, THREE_UP).await, 100).await;
+    readings(&machines.start_founders().await, 100).await;
     let victim = (0..3).find(|machine| !machines.leads(*machine)).unwrap();
     let others = [(victim + 1) % 3, (victim + 2) % 3];
     machines.take(victim).kill();
@@ -142,8 +141,7 @@ async fn a_server_from_an_old_copy_rejoins_and_empty_servers_found_nothing_besid
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_server_with_commits_that_the_majority_has_lost_is_refused() {
     let (mut machines, copies) = (Machines::on_loopback(&BRISK), [scratch_dir(), scratch_dir()]);
-    (0..3).for_each(|machine| machines.start(machine));
-    readings(&machines.until(0, THREE_UP).await, 100).await;
+    readings(&machines.start_founders().await, 100).await;
     whole(&machines, 0).await;
     (0..2).for_each(|machine| machines.process(machine).pause());
     (0..2).for_each(|machine| copy_dir(&machines.data_dir(machine), copies[machine].path()));

@@ -1,6 +1,6 @@
 //! Going on after directories are lost for good.
 
-use super::servers::{THREE_UP, whole};
+use super::servers::whole;
 use super::*;
 use crate::backups::backup;
 use crate::cluster::{Machines, Member, binary, outcome_of, scratch_dir, until_true};
@@ -17,8 +17,7 @@ fn recover(machines: &Machines, flags: &[&str]) -> (bool, String) {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn one_survivor_serves_alone_keeps_former_members_out_and_grows_to_three() {
     let mut machines = Machines::on_loopback(&BRISK);
-    (0..3).for_each(|machine| machines.start(machine));
-    readings(&machines.until(0, THREE_UP).await, 100).await;
+    readings(&machines.start_founders().await, 100).await;
     let own_rows = "SELECT sum(num_rows)::bigint FROM seriatim_information.replicas WHERE node_name = 'dn1'";
     let kept = whole(&machines, 0).await.number(own_rows).await;
     assert!(0 < kept && kept < 100);

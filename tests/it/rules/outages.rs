@@ -119,11 +119,10 @@ async fn twenty_dead_leaders_leave_no_gap_and_restart_no_alert() {
     session.run(&load("a.yml", &group("interval: 3s, query_offset: 1m", &RULES))).await;
     until(&session, "SELECT state FROM seriatim_information.alerts", &["pending"]).await;
     let active_at = session.value(ACTIVE_AT).await;
-    let all_up = "SELECT ping_data_node('dn1') AND ping_data_node('dn2') AND ping_data_node('dn3')";
     let mut pauses = tokio::time::interval(std::time::Duration::from_millis(5));
     for round in 0..20 {
         let leader = (0..3).cycle().take(3000).find(|machine| machines.leads(*machine)).unwrap();
-        let session = machines.until(leader, all_up).await;
+        let session = machines.until(leader, Machines::THREE_UP).await;
         until_whole(&session).await;
         let last = session.value("SELECT max(last_evaluation) FROM seriatim_information.rules").await;
         // Every other kill comes in the middle of a tick.
@@ -137,9 +136,9 @@ async fn twenty_dead_leaders_leave_no_gap_and_restart_no_alert() {
         );
         machines.until((leader + 1) % 3, &goes_on).await;
         machines.start(leader);
-        machines.until(leader, all_up).await;
+        machines.until(leader, Machines::THREE_UP).await;
     }
-    let session = machines.until(0, all_up).await;
+    let session = machines.until(0, Machines::THREE_UP).await;
     assert!(check_recorded(&session, "3 seconds").await > 40);
     assert_eq!(session.value(ACTIVE_AT).await, active_at);
 }

@@ -36,8 +36,7 @@ pub async fn start_three(machines: &mut Machines) -> Session {
     // A busy machine must not cause an election.
     machines.variables.push(("SERIATIM_ELECTION_TIMEOUT", "1500ms".to_owned()));
     machines.variables.push(("SERIATIM_DISK_TIMEOUT", "60s".to_owned()));
-    (0..3).for_each(|machine| machines.start(machine));
-    machines.until(0, "SELECT ping_data_node('dn1') AND ping_data_node('dn2') AND ping_data_node('dn3')").await
+    machines.start_founders().await
 }
 
 /// Makes the hypertable `t` with so many chunks. Its `time` counts the rows from 0.

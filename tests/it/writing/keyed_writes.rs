@@ -139,10 +139,8 @@ fn calls(machines: &Machines) -> u64 {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_write_by_key_takes_one_call_before_the_votes() {
     let mut machines = Machines::on_loopback(&["--election-timeout", "3s"]);
-    (0..3).for_each(|machine| machines.start(machine));
-    let all_up = "SELECT ping_data_node('dn1') AND ping_data_node('dn2') AND ping_data_node('dn3')";
-    machines.until(0, all_up).await;
-    let session = machines.until((0..3).find(|machine| !machines.leads(*machine)).unwrap(), all_up).await;
+    machines.start_founders().await;
+    let session = machines.until((0..3).find(|machine| !machines.leads(*machine)).unwrap(), Machines::THREE_UP).await;
     // With one replica, all runs after the first travel with their commits.
     for (replicas, expected) in [(2, 5), (1, 1)] {
         session.run(&format!("SELECT seriatim.set_default_replication_factor({replicas})")).await;
