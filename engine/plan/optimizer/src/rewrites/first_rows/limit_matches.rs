@@ -14,6 +14,7 @@ use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr, ScalarFunctionExpr, conjunction};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::ExecutionPlanProperties;
+use datafusion::physical_plan::coop::CooperativeExec;
 use datafusion::physical_plan::joins::utils::JoinFilter;
 use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec, NestedLoopJoinExecBuilder};
 use datafusion::physical_plan::projection::ProjectionExec;
@@ -65,7 +66,8 @@ pub(crate) fn limit_matches(
 }
 
 pub(super) fn only_moves_rows(plan: &Plan) -> bool {
-    plan.has(Property::KeepsRows) && plan.fetch().is_none()
+    // A filter below `CooperativeExec` could drop rows for long without yielding.
+    plan.has(Property::KeepsRows) && !plan.is::<CooperativeExec>() && plan.fetch().is_none()
 }
 
 /// The join's condition with the call that tells it so. `None` if it could not use that.
