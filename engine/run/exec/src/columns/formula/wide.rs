@@ -135,3 +135,26 @@ fn long_float(value: Fixed<i128>) -> f64 {
 fn long(value: Fixed<i128>) -> Long {
     Long { digits: i256::from_i128(value.digits), scale: value.scale }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+    use types::numeric::Numeric;
+
+    fn numbers() -> impl Strategy<Value = Scaled> {
+        ("-?[0-9]{1,38}".prop_map(|digits| digits.parse::<i128>().unwrap()), 0..=SCALE_MAX)
+    }
+
+    proptest! {
+        #[test]
+        fn rows_that_need_256_bits_compute_as_numerics_do(left in numbers(), right in numbers()) {
+            let wide = |(digits, scale): Scaled| Wide::new(vec![digits], vec![scale], None).unwrap();
+            let (a, b) = (Numeric::from(left), Numeric::from(right));
+            prop_assert_eq!(wide(left).floats()[0].to_bits(), a.to_string().parse::<f64>().unwrap().to_bits());
+            if let Some(quotient) = wide(left).combined(Operator::Divide, &wide(right)) {
+                prop_assert_eq!(Numeric::from(quotient.at(0).scaled()).to_string(), a.divided_by(&b).unwrap().to_string());
+            }
+        }
+    }
+}
