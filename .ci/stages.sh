@@ -35,7 +35,7 @@ step() {
 # tests NAME MINUTES COMMAND...: as step, but counts what the test harness counted. A run that fails without a failed
 # test (it did not compile, it was stopped), or that runs no test, is one failure.
 tests() {
-    local name="$1" minutes="$2" started="$SECONDS" status=0 log ok bad
+    local name="$1" minutes="$2" started="$SECONDS" status=0 log ok bad replay
     shift 2
     log="$(mktemp -p "$scratch")"
     printf '\n== %s\n' "$name"
@@ -46,7 +46,9 @@ tests() {
         bad=1
     fi
     sed -n '/^failures:$/,/^test result:/p' "$log" | cut -c1-500 >>"$scratch/failures"
-    sed -n "s/^---- \(.*\) stdout ----\$/${replay_with:-}cargo test --workspace -- --include-ignored --exact \1/p" "$log" >>"$scratch/replays"
+    replay="${SERIATIM_BINARY:+SERIATIM_BINARY=$SERIATIM_BINARY }"
+    replay+="${SERIATIM_TEST_THRESHOLDS:+SERIATIM_TEST_THRESHOLDS=$SERIATIM_TEST_THRESHOLDS }${replay_with:-}"
+    sed -n "s|^---- \(.*\) stdout ----\$|${replay}cargo test --workspace -- --include-ignored --exact \1|p" "$log" >>"$scratch/replays"
     [ "$bad" -eq 0 ] || panics "$log" >>"$scratch/panics"
     finish "$name" "$started" "$ok" "$bad"
 }

@@ -8,13 +8,16 @@
 //! - An attempt is given up by unwinding, so that nobody takes that for a fault of the disk or of a value. Code that it may reach
 //!   catches no panic, and leaves shared state whole wherever it calls `blocking`.
 
+use crate::test_mode::Threshold;
 use parking_lot::{Mutex, MutexGuard};
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Duration;
 
-/// How long work may compute in place, or wait for a lock. Debug builds are slower, and should take the same way.
-pub const TIME_MAX: Duration = Duration::from_millis(if cfg!(debug_assertions) { 8 } else { 1 });
+/// How long work may compute in place, or wait for a lock. Tests run unoptimized code on a busy machine, so they need more
+/// time to take the same way.
+pub const TIME_MAX: Threshold<Duration> =
+    Threshold { usual: Duration::from_millis(1), in_tests: Duration::from_millis(8) };
 
 #[derive(Clone, Copy)]
 enum Mode {
@@ -55,7 +58,7 @@ pub fn blocking_if<T>(may_block: bool, work: impl FnOnce() -> T) -> T {
 
 /// Takes a lock whose holder may be waiting for the disk.
 pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    is_active().then(|| mutex.try_lock_for(TIME_MAX)).flatten().unwrap_or_else(|| blocking(|| mutex.lock()))
+    is_active().then(|| mutex.try_lock_for(TIME_MAX.get())).flatten().unwrap_or_else(|| blocking(|| mutex.lock()))
 }
 
 fn within<T>(mode: Mode, work: impl FnOnce() -> T) -> Option<T> {

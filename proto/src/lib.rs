@@ -47,6 +47,7 @@ pub mod shuffle;
 pub mod slots;
 mod sql_state;
 pub mod statistics;
+pub mod test_mode;
 pub mod thrift;
 pub mod tier;
 pub mod time;

@@ -26,6 +26,7 @@ const SERIES: ColumnId = ColumnId(2);
 const SEAL_BYTES: usize = 192 << 20;
 
 fn main() {
+    proto::test_mode::off_by_default();
     let arguments = std::env::args().skip(1).collect::<Vec<_>>();
     let divisor = if arguments.iter().any(|argument| argument == "--bench") { 1 } else { 1000 };
     let wanted = arguments.into_iter().find(|argument| !argument.starts_with('-'));

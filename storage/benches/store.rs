@@ -143,5 +143,9 @@ fn log(criterion: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(benches, writing, reading, log);
+fn usual_thresholds(_: &mut Criterion) {
+    proto::test_mode::off_by_default();
+}
+
+criterion_group!(benches, usual_thresholds, writing, reading, log);
 criterion_main!(benches);

@@ -53,6 +53,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, fmt};
 
 fn main() -> ExitCode {
+    proto::test_mode::off_by_default();
     proto::version::set_build(env!("SERIATIM_BUILD"));
     if let Some(dir) = std::env::var_os(uploads::FOLDER_VARIABLE) {
         return uploads::read_as_child(dir.as_ref()).map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS);

@@ -263,7 +263,7 @@ async fn answer(
         call::Request::Execute(request) => {
             // A node may compute a brief fragment in this task. Once those that came with it have taken long, it is better
             // computed beside them.
-            let is_brief = arrival.is_none_or(|arrival| arrival.elapsed() < in_place::TIME_MAX / 2);
+            let is_brief = arrival.is_none_or(|arrival| arrival.elapsed() < in_place::TIME_MAX.get() / 2);
             let request = FragmentRequest { is_brief, ..convert::fragment_from(request)? };
             let whole = tokio::time::timeout(FRAGMENT_TIME_MAX, whole_answer(node.as_ref(), request)).await;
             Ok(whole.unwrap_or(Ok(None))?.map(call_reply::Answer::Rows))

@@ -11,12 +11,13 @@ use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, Float32Type, Float64Type};
 use arrow::row::{RowConverter, SortField};
 use proto::numeric::comparable;
+use proto::test_mode::Threshold;
 use proto::{ColumnId, ColumnPredicate, PredicateKind, UniqueKey};
 use std::sync::{Arc, OnceLock};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Searches for fewer keys are not worth a Bloom filter.
-const FILTERED_ROWS_MIN: usize = if cfg!(debug_assertions) { 3 } else { 64 };
+const FILTERED_ROWS_MIN: Threshold<usize> = Threshold { usual: 64, in_tests: 3 };
 const ROWS_PER_FILTER_WORD: usize = 4;
 
 pub type KeyHashes = Arc<SortedHashes>;
@@ -159,7 +160,7 @@ fn same_hashes(a: &SortedHashes, b: &SortedHashes) -> Vec<(u32, u32)> {
     if a.rows.len() > b.rows.len() {
         return same_hashes(b, a).into_iter().map(|(b, a)| (a, b)).collect();
     }
-    let filter: &[u64] = if a.rows.len() >= FILTERED_ROWS_MIN { b.filter() } else { &[u64::MAX] };
+    let filter: &[u64] = if a.rows.len() >= FILTERED_ROWS_MIN.get() { b.filter() } else { &[u64::MAX] };
     let (b, mut pairs) = (&b.rows[..], Vec::new());
     for (hash, row) in a.rows.iter() {
         let (word, bits) = filter_bits(*hash, filter.len());

@@ -5,6 +5,7 @@ use arrow::datatypes::{DataType, Field, Int64Type, Schema};
 use bytes::Bytes;
 use proto::ColumnId;
 use proto::data_node::FIELD_ID;
+use proto::test_mode::Threshold;
 use roaring::RoaringBitmap;
 use segment::address::{Part, SET_OVERHEAD_BYTES};
 use std::collections::BTreeMap;
@@ -12,7 +13,7 @@ use std::sync::Arc;
 use wal::error::{Result, StorageError};
 
 /// A set is searched for runs of consecutive rows when it has gained so many rows at once.
-const RUN_ROWS_MIN: u64 = if cfg!(debug_assertions) { 3 } else { 256 };
+const RUN_ROWS_MIN: Threshold<u64> = Threshold { usual: 256, in_tests: 3 };
 
 /// The addresses of one or more writes. Many rows of a part take a bit each at most, and consecutive ones next to nothing.
 #[derive(Debug, Clone)]
@@ -92,7 +93,7 @@ fn set_bytes(rows: &RoaringBitmap) -> usize {
 /// Adds rows to a set, and keeps it compact.
 pub fn unite(set: &mut RoaringBitmap, rows: &RoaringBitmap) {
     *set |= rows;
-    if rows.len() >= RUN_ROWS_MIN {
+    if rows.len() >= RUN_ROWS_MIN.get() {
         set.optimize();
     }
 }

@@ -1,5 +1,6 @@
 //! A host of its own on this machine: a network namespace behind a pair of interfaces. It takes root and `ip`.
 
+use proto::test_mode;
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -72,7 +73,7 @@ impl Host {
     /// A program that runs there.
     pub fn command(&self, program: &str) -> Command {
         let mut command = Command::new("ip");
-        command.args(["netns", "exec", &self.namespace, program]);
+        command.args(["netns", "exec", &self.namespace, program]).env(test_mode::VARIABLE, test_mode::thresholds());
         command
     }
 

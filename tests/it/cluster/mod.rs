@@ -26,6 +26,7 @@ pub use raw::{Message, RawClient};
 pub use server::{Server, postgres, postgres_server, scratch_database};
 pub use session::{Session, connect, error_of};
 
+use proto::test_mode;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -401,10 +402,11 @@ pub fn binary() -> Command {
     command_of(&binary_path())
 }
 
-/// A binary of ours, with nothing of the developer's environment that it would read.
+/// A binary of ours under test, with nothing of the developer's environment that it would read.
 pub fn command_of(program: &str) -> Command {
     let mut command = Command::new(program);
     command.env_remove("SERIATIM_SUPERUSER_PASSWORD").env_remove(FAILPOINT);
+    command.env(test_mode::VARIABLE, test_mode::thresholds());
     command
 }
 

@@ -37,6 +37,7 @@ impl Group {
         let mut within = Command::new("sh");
         within.args(["-c", "echo $$ > \"$0/cgroup.procs\" && exec \"$@\""]).arg(&self.dir);
         within.arg(command.get_program()).args(command.get_args());
+        within.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
         within
     }
 }

@@ -124,7 +124,7 @@ impl Admission {
     /// # Errors
     /// `CONFIGURATION_LIMIT_EXCEEDED` when too many wait.
     pub async fn step(&self) -> Result<()> {
-        let has_overstayed = in_place::is_active() && self.state.lock().ran > in_place::TIME_MAX;
+        let has_overstayed = in_place::is_active() && self.state.lock().ran > in_place::TIME_MAX.get();
         if has_overstayed {
             // It goes on on the query threads.
             tokio::task::yield_now().await;

@@ -133,7 +133,7 @@ impl Stream for Brief {
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let Some((workers, memory)) = self.workers.clone() else { return self.rows.poll_next_unpin(context) };
-        if self.spent > in_place::TIME_MAX {
+        if self.spent > in_place::TIME_MAX.get() {
             let rows = std::mem::replace(&mut self.rows, stream::empty().boxed());
             self.rows = workers.carry(rows, &memory);
             self.workers = None;

@@ -7,6 +7,7 @@
 use super::Txn;
 use crate::error::Result;
 use arrow::datatypes::DataType;
+use proto::test_mode::Threshold;
 use proto::{ColumnId, ReplicaId, TxnId};
 use segment::address::Part;
 use segment::keys::KeyRows;
@@ -18,7 +19,7 @@ use std::sync::Arc;
 /// A transaction that needs more labels is large. A search for more rows visits all transactions.
 const LABELS_MAX: usize = 64;
 /// Visiting so many costs less than indexing them. Tests have few transactions, and should use the index.
-const CHANGED_MAX: usize = if cfg!(debug_assertions) { 0 } else { 16 };
+const CHANGED_MAX: Threshold<usize> = Threshold { usual: 16, in_tests: 0 };
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum Label {
@@ -84,7 +85,7 @@ impl TxnMap {
     }
 
     pub(in crate::store) fn update_index(&mut self) {
-        while self.changed.len() > CHANGED_MAX
+        while self.changed.len() > CHANGED_MAX.get()
             && let Some(txn) = self.changed.pop_first()
         {
             self.remove_labels(txn);

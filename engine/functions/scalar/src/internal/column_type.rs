@@ -29,12 +29,12 @@ pub fn typed_like(expr: Expr, original: &Field) -> Expr {
     }
 }
 
-/// Compares the columns of a plan before and after `rule`, by name. It does nothing in builds without debug assertions.
+/// Compares the columns of a plan before and after `rule`, by name. It does nothing unless the process is under test.
 ///
 /// # Errors
 /// Internal if a column has another SQL type than before.
 pub fn check_kept(rule: &str, before: &DFSchema, after: &DFSchema) -> Result<()> {
-    if !cfg!(debug_assertions) || std::ptr::eq(before, after) {
+    if !proto::test_mode::is_on() || std::ptr::eq(before, after) {
         return Ok(());
     }
     for (at, (relation, old)) in before.iter().enumerate() {

@@ -5,11 +5,12 @@
 use crate::cost::logical::{Estimator, Scans};
 use datafusion::logical_expr::LogicalPlan;
 use exec::fragment::estimate::Estimate;
+use proto::test_mode::Threshold;
 
 const SCANNED_ROW_US: f64 = 0.015;
 const SORTED_ROW_US: f64 = 0.2;
 /// Random tests reach both plans with few rows.
-const RUN_US: f64 = if cfg!(debug_assertions) { 10.0 } else { 3_000.0 };
+const RUN_US: Threshold<f64> = Threshold { usual: 3_000.0, in_tests: 10.0 };
 /// Batches take about so many runs while they grow and widen their ranges.
 const RUNS_MAX: f64 = 12.0;
 const BATCHED_VALUE_US: f64 = 5.0;
@@ -25,7 +26,7 @@ pub fn join_is_cheaper(outer: &LogicalPlan, inner: &LogicalPlan, scans: &Scans<'
     let values = distinct_rows(&outer);
     let sorted_rows = inner.rows * (values / distinct_rows(&inner)).min(1.0);
     let join = inner.cost * SCANNED_ROW_US + sorted_rows * SORTED_ROW_US;
-    let batches = values.min(RUNS_MAX) * RUN_US + values * BATCHED_VALUE_US + outer.rows * OUTER_ROW_US;
+    let batches = values.min(RUNS_MAX) * RUN_US.get() + values * BATCHED_VALUE_US + outer.rows * OUTER_ROW_US;
     Some(join < batches)
 }
 

@@ -189,7 +189,7 @@ impl Run<'_> {
     }
 
     fn is_in_time(&self) -> bool {
-        self.elapsed() <= in_place::TIME_MAX
+        self.elapsed() <= in_place::TIME_MAX.get()
     }
 }
 

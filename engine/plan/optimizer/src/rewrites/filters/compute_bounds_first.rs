@@ -15,11 +15,12 @@ use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Operator, TableScan};
 use exec::widening::{Enough, Widening};
+use proto::test_mode::Threshold;
 use semantics::plans::{any_node, has_part, projected};
 use std::sync::Arc;
 
 /// Fewer are listed sooner than a second plan is made. Tests cross the limit with few.
-const SLICES_MIN: usize = if cfg!(debug_assertions) { 16 } else { 128 };
+const SLICES_MIN: Threshold<usize> = Threshold { usual: 128, in_tests: 16 };
 
 /// Makes a parameter, given its position after those that the plan has.
 pub type NewParameter<'a> = dyn Fn(usize, FieldRef) -> Result<Expr> + 'a;
@@ -85,5 +86,5 @@ fn bound<'a>(condition: &'a Expr, scan: &TableScan, sources: &dyn Sources) -> Op
         _ => matches!(part, Expr::Column(_)) || part.is_volatile_node(),
     };
     let is_fit = bound.contains_scalar_subquery() && !has_part(bound, is_obstacle);
-    (is_fit && sources.slices_count(scan, &time.name)? >= SLICES_MIN).then_some(bound)
+    (is_fit && sources.slices_count(scan, &time.name)? >= SLICES_MIN.get()).then_some(bound)
 }

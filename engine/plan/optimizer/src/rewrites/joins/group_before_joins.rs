@@ -29,6 +29,7 @@ use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, Join, LogicalPlan
 use functions::effects::{Rewrite, may};
 use functions::scalar::cast_to;
 use lowering::lower::numbered_name;
+use proto::test_mode::Threshold;
 use proto::{Shortcut, Shortcuts};
 use semantics::continuous::{States, bucket_of, bucket_of_truncation};
 use std::collections::BTreeSet;
@@ -41,7 +42,7 @@ const GROUP_ROWS_MIN: f64 = 64.0;
 const JOINED_SHARE_MIN: f64 = 0.25;
 
 /// Keys of fewer bytes are broadcast sooner than they are joined a second time. Random tests cross the limit with few rows.
-const WIDE_BYTES_MIN: f64 = if cfg!(debug_assertions) { 256.0 } else { 1e6 };
+const WIDE_BYTES_MIN: Threshold<f64> = Threshold { usual: 1e6, in_tests: 256.0 };
 /// The share of the bytes that may still travel.
 const WIDE_SHARE_MAX: f64 = 0.75;
 const STATE_BYTES: f64 = 16.0;
@@ -124,7 +125,7 @@ fn saves_traffic(
     // A broadcast is gathered and goes to two nodes at least, and each of these has most groups.
     let before = 3.0 * sent.rows * wide + 2.0 * result_rows * (wide + narrow);
     let after = sent.rows * (wide + groups.row_bytes()) + groups.rows * (wide + 3.0 * narrow);
-    can_group(input, &lower.keys) && sent.rows * wide >= WIDE_BYTES_MIN && after <= before * WIDE_SHARE_MAX
+    can_group(input, &lower.keys) && sent.rows * wide >= WIDE_BYTES_MIN.get() && after <= before * WIDE_SHARE_MAX
 }
 
 /// `groups`, whose `keys` and `calls` are given over the joins, with another GROUP BY at the end of the path.

@@ -96,6 +96,6 @@ fn pays(input: &LogicalPlan, keys: &[Expr], estimator: &Estimator<'_>) -> bool {
         && can_be_copied(input)
         && !any_node(input, |node| matches!(node, LogicalPlan::Join(_)))
         && !estimate.is_guessed()
-        && rows >= ORDERED_ROWS_MIN
+        && rows >= ORDERED_ROWS_MIN.get()
         && grouped(estimate, columns).rows * PARTITION_ROWS_MIN <= rows
 }

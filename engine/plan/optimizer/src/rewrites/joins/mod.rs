@@ -11,16 +11,19 @@ use crate::cost::Estimator;
 use arrow::datatypes::DataType;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use functions::effects::{Rewrite, may};
+use proto::test_mode::Threshold;
 use semantics::plans::any_node;
 
 /// Inputs with fewer rows are joined within a fraction of a millisecond in any order.
 pub(super) const ROWS_MIN: f64 = 10_000.0;
 /// Random tests cross the limit with few rows.
-const ORDERED_ROWS_MIN: f64 = if cfg!(debug_assertions) { 250.0 } else { ROWS_MIN };
+const ORDERED_ROWS_MIN: Threshold<f64> = Threshold { usual: ROWS_MIN, in_tests: 250.0 };
 
 /// Whether the plan reads enough rows for its joins to matter.
 pub(super) fn has_large_scan(plan: &LogicalPlan, estimator: &Estimator<'_>) -> bool {
-    any_node(plan, |node| matches!(node, LogicalPlan::TableScan(_)) && estimator.of(node).rows >= ORDERED_ROWS_MIN)
+    any_node(plan, |node| {
+        matches!(node, LogicalPlan::TableScan(_)) && estimator.of(node).rows >= ORDERED_ROWS_MIN.get()
+    })
 }
 
 /// Whether it matters for which rows, and how often, the operator's expressions are computed.

@@ -73,7 +73,7 @@ impl Restrictor<'_> {
             let (sides, before) = (sides.each_ref(), &sides[side]);
             let by_key = JoinInputs { kind: join.join_type, sides, keys: &keys_of(join, sides)[at..=at], share: 1.0 };
             let is_filtered = by_key.is_told_keys(side) && target.is_stored();
-            if is_filtered || before.cost < ORDERED_ROWS_MIN || any_node(target.plan, has_effects) {
+            if is_filtered || before.cost < ORDERED_ROWS_MIN.get() || any_node(target.plan, has_effects) {
                 continue;
             }
             for source in source.selections() {

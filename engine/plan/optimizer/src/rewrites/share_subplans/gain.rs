@@ -6,12 +6,13 @@ use crate::rewrites::share_subplans::sites::{Place, Site, is_costly, is_step, sk
 use aggregates::Kind;
 use datafusion::common::{Column, JoinType};
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, TableScan, Window};
+use proto::test_mode::Threshold;
 use semantics::plans::any_node;
 use std::collections::HashMap;
 
 /// A shared subplan costs one more call to each node, which takes as long as handling so many rows. Random tests cross the limit
 /// with few rows.
-pub(crate) const GAIN_MIN: f64 = if cfg!(debug_assertions) { 250.0 } else { 10_000.0 };
+pub(crate) const GAIN_MIN: Threshold<f64> = Threshold { usual: 10_000.0, in_tests: 250.0 };
 /// Estimates are too rough for a smaller share of the cost to count as a gain.
 const GAIN_SHARE_MIN: f64 = 0.15;
 /// What a new group or a sorted row costs.
@@ -42,7 +43,7 @@ pub(crate) fn gain(alone: f64, merged: &Merged<'_>, estimator: &Estimator<'_>, b
     let gain = alone - work(&merged.plan, estimator) - kept - unskipped * UNSKIPPED_COST;
     // Without statistics, only groups can be expected to be few.
     let fits = if rows.is_guessed() { has_groups(&merged.plan) && unskipped == 0.0 } else { bytes <= bytes_max as f64 };
-    (fits && gain >= GAIN_MIN.max(alone * GAIN_SHARE_MIN)).then_some(gain)
+    (fits && gain >= GAIN_MIN.get().max(alone * GAIN_SHARE_MIN)).then_some(gain)
 }
 
 fn rows_of(plan: &LogicalPlan, estimator: &Estimator<'_>) -> f64 {

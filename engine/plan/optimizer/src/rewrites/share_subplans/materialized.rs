@@ -41,7 +41,8 @@ pub(crate) fn taken_out(
     }
     let (mut subplans, mut plans) = (Vec::new(), Vec::new());
     let main = plan.transform_up_with_subqueries(|node| {
-        let Some(query) = shareable(&node, is_stored).filter(|query| work(&query.cte, estimator) >= GAIN_MIN) else {
+        let Some(query) = shareable(&node, is_stored).filter(|query| work(&query.cte, estimator) >= GAIN_MIN.get())
+        else {
             return Ok(Transformed::no(node));
         };
         let mut scans = Vec::new();

@@ -93,7 +93,7 @@ impl Search<'_, '_> {
     /// Merges all sites if that gains, or else those that gain together with one of them.
     fn best<'a>(&mut self, sites: &'a [Site]) -> Option<Merged<'a>> {
         let costs = sites.iter().take(self.trials_left).map(|site| (site, gain::cost_alone(site, self.estimator)));
-        let sites = costs.filter(|(_, cost)| *cost >= gain::GAIN_MIN).collect::<Vec<_>>();
+        let sites = costs.filter(|(_, cost)| *cost >= gain::GAIN_MIN.get()).collect::<Vec<_>>();
         if sites.len() > 2
             && let Some((merged, _)) = self.tried(&sites)
         {

@@ -11,6 +11,7 @@ use datafusion::logical_expr::{
 };
 use exec::widening::{Enough, FirstRows, GROWTH, Widening};
 use functions::effects::{Rewrite, may};
+use proto::test_mode::Threshold;
 use semantics::host::HostFunction;
 use semantics::plans::any_node;
 use semantics::plans::in_order::is_in_order;
@@ -18,9 +19,9 @@ use std::sync::Arc;
 use tree::{LockWait, SKIPPED_GUESSES, SKIPPED_ROWS_MAX};
 
 /// A smaller side is joined sooner than a guess has been to its node and back. Tests cross the limit with few rows.
-const SIDE_ROWS_MIN: f64 = if cfg!(debug_assertions) { 16.0 } else { 5_000.0 };
+const SIDE_ROWS_MIN: Threshold<f64> = Threshold { usual: 5_000.0, in_tests: 16.0 };
 /// A row of a guess costs as much as so many rows of a plain join, since it is sorted and visits the coordinator.
-const SORTED_ROW_COST: usize = if cfg!(debug_assertions) { 2 } else { 100 };
+const SORTED_ROW_COST: Threshold<usize> = Threshold { usual: 100, in_tests: 2 };
 /// Each guess may have to read all of the other side.
 const JOIN_GUESSES_MAX: usize = 3;
 
@@ -60,8 +61,9 @@ impl Guesser<'_> {
             true => (1.0, JOIN_GUESSES_MAX),
         };
         let rows = if own.is_guessed() { f64::INFINITY } else { own.rows };
-        let is_useful =
-            |guess: &usize| rows >= SIDE_ROWS_MIN && *guess <= ROWS_MAX.min(rows as usize / SORTED_ROW_COST);
+        let is_useful = |guess: &usize| {
+            rows >= SIDE_ROWS_MIN.get() && *guess <= ROWS_MAX.min(rows as usize / SORTED_ROW_COST.get())
+        };
         // A guess whose rows all tie yields none.
         let values = side.keys.iter().map(|key| column_of(&key.expr, side.plan.schema(), &own).distinct);
         let ties = if side.needs_ties && !own.is_guessed() { own.rows / values.product::<f64>() } else { 0.0 };

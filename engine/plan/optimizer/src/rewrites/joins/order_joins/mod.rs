@@ -47,7 +47,9 @@ fn reordered(
 ) -> Result<Option<LogicalPlan>> {
     let Some((mut graph, written)) = Graph::of(plan) else { return Ok(None) };
     let estimates = graph.inputs.iter().map(|input| estimator.of(input.plan)).collect::<Vec<_>>();
-    if estimates.iter().any(|input| input.is_guessed()) || estimates.iter().all(|input| input.rows < ORDERED_ROWS_MIN) {
+    if estimates.iter().any(|input| input.is_guessed())
+        || estimates.iter().all(|input| input.rows < ORDERED_ROWS_MIN.get())
+    {
         return Ok(None);
     }
     // Of equal columns, that of the largest input becomes the key, because its placement and its scan matter most.
