@@ -21,6 +21,7 @@ use exec::shuffle::SpoolScan;
 use exec::widening::{FirstRows, Widening, WideningExec};
 use functions::options::{QueryMemory, shortcuts};
 use futures::future::{BoxFuture, ready};
+use optimizer::rewrites::fallback::give_up;
 use optimizer::rewrites::share_subplans::Sharing;
 use optimizer::rewrites::stages;
 use proto::Shortcut;
@@ -90,9 +91,16 @@ fn planned<'a>(plan: &'a LogicalPlan, session: &'a dyn Session, rewrites: Rewrit
         let guessing = if rewrites != Rewrites::None { add_guesses(plan, session)? } else { None };
         let plan = guessing.as_ref().unwrap_or(plan);
         let shared = if has_repeats { with_subplans(plan, needs.as_ref(), session).await } else { Ok(None) };
-        let operators = match shared.inspect_err(|error| tracing::debug!(%error, "no subplan is shared")) {
+        let operators = match shared {
             Ok(Some(shared)) => shared,
-            _ => operators(plan, needs.as_ref(), session).await?,
+            unshared => {
+                // If the error is the statement's own, the plain plan has it too.
+                let plain = operators(plan, needs.as_ref(), session).await?;
+                if let Err(error) = unshared {
+                    give_up("sharing subplans", error)?;
+                }
+                plain
+            }
         };
         // Templates, and the rules that mark scans, must see all operators.
         let opened = operators.transform_down(|node| {
@@ -138,7 +146,7 @@ fn operators<'a>(
     session: &'a dyn Session,
 ) -> BoxFuture<'a, Result<Plan>> {
     Box::pin(async move {
-        let cheaper = needs.and_then(|needs| needs.optimized(plan, session));
+        let cheaper = needs.map_or(Ok(None), |needs| needs.optimized(plan, session))?;
         let plan = cheaper.as_ref().unwrap_or(plan);
         let buffered = stages::before_operators(plan, |plan| narrow_catalog_scans(plan, session))?;
         let planner = DefaultPhysicalPlanner::with_extension_planners(vec![Arc::new(OwnNodes)]);

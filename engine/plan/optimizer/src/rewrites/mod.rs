@@ -4,6 +4,7 @@
 //! are indented below their operator, and the conditions under which it is valid. [`rule`] makes DataFusion's rules of such functions.
 mod effects;
 mod expressions;
+pub mod fallback;
 mod filters;
 pub mod first_rows;
 mod groups;

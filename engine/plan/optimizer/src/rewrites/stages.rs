@@ -50,6 +50,7 @@ use super::subqueries::buffer_shared_rows::buffer_shared_rows;
 use super::subqueries::lift_subqueries::lift_subqueries;
 use super::subqueries::seal_subqueries::seal_subqueries;
 use crate::cost::{Estimator, Scans};
+use crate::rewrites::fallback::give_up;
 use crate::rewrites::joins::has_large_scan;
 use crate::rewrites::rule::{self, AnalysisRule, LogicalRule, PhysicalRule, analyzer, around, checked, instead_of};
 use crate::rewrites::subqueries::Tables;
@@ -197,10 +198,10 @@ pub fn sharing(
 }
 
 /// Stage 7 looks for a cheaper plan with the same columns, if there are statistics.
-pub fn by_cost(plan: &LogicalPlan, scans: &Scans<'_>, shortcuts: Shortcuts) -> Option<LogicalPlan> {
+pub fn by_cost(plan: &LogicalPlan, scans: &Scans<'_>, shortcuts: Shortcuts) -> Result<Option<LogicalPlan>> {
     let estimator = &Estimator::new(scans);
     if !has_large_scan(plan, estimator) {
-        return None;
+        return Ok(None);
     }
     let search = || -> Result<Option<LogicalPlan>> {
         let new = order_joins(plan.clone(), estimator, shortcuts)?
@@ -216,7 +217,7 @@ pub fn by_cost(plan: &LogicalPlan, scans: &Scans<'_>, shortcuts: Shortcuts) -> O
         // They leave columns that nobody reads.
         Ok(Some(OptimizeProjections::new().rewrite(grouped.data, &OptimizerContext::new())?.data))
     };
-    search().inspect_err(|error| tracing::debug!(target: "optimizer::cost", %error, "joins stay as written")).ok()?
+    search().or_else(|error| give_up("planning joins by cost", error).map(|()| None))
 }
 
 /// Stage 8 adds what belongs to a single physical plan. The planner supplies its first rewrite, which reads the catalog.

@@ -28,6 +28,7 @@ use functions::error::from_datafusion;
 use functions::options::{QueryMemory, config};
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, TryStreamExt};
+use optimizer::rewrites::fallback;
 use optimizer::rewrites::stages::{self, Purpose};
 use proto::{Error, Result, Shortcut, Shortcuts};
 use resources::workers::{Rows, move_to_workers};
@@ -168,6 +169,7 @@ impl Engine {
             // If the error is the statement's own, planning it with its values will tell.
             match self.bounded_async(context, Box::pin(self.newly_cached(prepared, &typed, context))).await {
                 Ok(planned) => return Ok(planned),
+                Err(error) if fallback::is_failure(&error) => return Err(error),
                 Err(error) => tracing::debug!(%error, "a statement gets no generic plan"),
             }
         }

@@ -78,7 +78,7 @@ impl Needs {
     }
 
     /// A cheaper plan, if the gathered statistics show one.
-    pub fn optimized(&self, plan: &LogicalPlan, session: &dyn Session) -> Option<LogicalPlan> {
+    pub fn optimized(&self, plan: &LogicalPlan, session: &dyn Session) -> Result<Option<LogicalPlan>> {
         stages::by_cost(plan, &|scan| estimate(scan, session, &self.scope), self.scope.shortcuts())
     }
 }
