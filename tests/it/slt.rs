@@ -18,6 +18,10 @@ use tokio_postgres::{Config, SimpleQueryMessage};
 /// One script waits for the disk or for an election much of the time.
 const SCRIPTS_AT_ONCE: usize = 3;
 
+/// The scripts that the gate also runs on three processes. They send the main kinds of plans and writes over the wire.
+const SAMPLE: [&str; 8] =
+    ["aggregates", "alter", "joins", "transactions", "ts_hypertables", "ts_last_point", "upsert", "window"];
+
 /// The setting of each mode. A connection starts with it, so that RESET keeps it.
 const PUSH_DOWN: &str = "enable_partitionwise_aggregate=on";
 const NO_PUSH_DOWN: &str = "enable_partitionwise_aggregate=off";
@@ -27,6 +31,14 @@ const NO_SHORTCUTS: &str = "seriatim.disable_shortcuts=all";
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn scripts_embedded_with_push_down() {
     report_against_known(run_each(scripts(), Shape::Embedded, PUSH_DOWN).await);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn sample_of_scripts_on_three_processes() {
+    let mut sample = scripts();
+    sample.retain(|script| SAMPLE.contains(&stem(script).as_str()));
+    assert!(sample.len() == SAMPLE.len() || std::env::var_os("SERIATIM_SLT").is_some(), "the sample is {sample:?}");
+    report_unless_known(run_each(sample, Shape::Processes, PUSH_DOWN).await);
 }
 
 /// Every type and every kind of write goes to two replicas, which must have the same rows in the end.
