@@ -153,6 +153,20 @@ fn promises_hold_whatever_fails() {
     search(seeds(SEEDS));
 }
 
+/// A seed of the search means another workload once one is added, so these runs name theirs.
+#[test]
+fn runs_that_once_misled_the_checks_pass() {
+    for (seed, workload, scenario) in [
+        // A server that is removed before it learns its number joins again with another one.
+        (202_757, Workload::Membership, Scenario::Routes),
+        (205_017, Workload::Everything, Scenario::Everything),
+        // A declined one-round commit goes on in two phases, with another sequence.
+        (205_020, Workload::Everything, Scenario::Nodes),
+    ] {
+        assert_eq!(run(seed, workload, scenario, None, |_| ()), Ok(()));
+    }
+}
+
 #[test]
 #[ignore = "slow: it runs hundreds of seeds"]
 fn the_runs_reach_their_rare_events() {
