@@ -37,6 +37,7 @@ mod changes;
 mod clients;
 mod cluster;
 mod compat;
+mod compositions;
 mod continuous;
 mod contract;
 mod differential;

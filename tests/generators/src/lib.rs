@@ -8,6 +8,7 @@
 //! - A difference from PostgreSQL is tolerated only if the manual names it.
 
 pub mod budget;
+pub mod compositions;
 pub mod connection;
 pub mod histories;
 pub mod interleavings;

@@ -1,0 +1,143 @@
+//! Draws `FROM` clauses, and knows in which of them PostgreSQL keeps an order.
+
+use super::query::{ALL, Column, Need, Query};
+use super::schema::{Table, rows};
+use super::{Draw, Row, Scope};
+
+pub struct Source {
+    /// The `WITH` clause that must precede the query, if any.
+    pub with: String,
+    pub from: String,
+    pub row: Row,
+    pub facts: Facts,
+}
+
+/// What is known of the rows of a source or a query.
+#[derive(Clone, Copy, Default)]
+pub struct Facts {
+    /// PostgreSQL gives them in the same order with any plan.
+    pub is_ordered: bool,
+    /// No two of them have the same `k`.
+    pub is_keyed: bool,
+    pub is_large: bool,
+}
+
+impl Draw<'_> {
+    pub(super) fn source(&self, scope: &Scope) -> Source {
+        if !self.nests(scope, 55) {
+            return self.leaf(scope);
+        }
+        match self.dice.below(12) {
+            0..2 => self.join(scope, self.source(&scope.below()), self.item(&scope.small())),
+            2..4 => self.lateral(scope),
+            4 => self.recursion(scope),
+            5 => {
+                let (Query { sql, facts }, name) = (self.query(&scope.below(), ALL, Need::Any), self.name("w"));
+                let how = self.dice.pick(&["", "MATERIALIZED ", "NOT MATERIALIZED "]);
+                let source = Source { with: format!("WITH {name} AS {how}({sql}) "), ..self.aliased(&name, facts) };
+                let is_read_twice = !facts.is_large && self.dice.one_in(3);
+                if is_read_twice { self.join(scope, source, self.aliased(&name, facts)) } else { source }
+            }
+            6 => {
+                let Query { sql, facts } = self.query(&Scope { rows: Vec::new(), ..scope.below() }, ALL, Need::Any);
+                self.aliased(&self.define("VIEW", &format!(" AS {sql}")), facts)
+            }
+            _ => self.derived(scope),
+        }
+    }
+
+    pub(super) fn table(&self, scope: &Scope) -> &Table {
+        let tables = self.tables.iter().filter(|table| scope.may_be_large || !table.is_large);
+        self.dice.choose(tables).expect("some tables are small")
+    }
+
+    pub(super) fn aliased(&self, relation: &str, facts: Facts) -> Source {
+        let alias = self.name("a");
+        Source { with: String::new(), from: format!("{relation} {alias}"), row: Row::of(&alias), facts }
+    }
+
+    /// A function in `FROM`, or another relation whose only column is an integer.
+    pub(super) fn numbers(&self, relation: &str, is_keyed: bool) -> Source {
+        let source = self.aliased(relation, Facts { is_ordered: true, is_keyed, is_large: false });
+        let k = source.row.k;
+        let row = Row { n: format!("({k} % 3)"), s: format!("({k} % 4)::text"), k };
+        Source { from: source.from + " (k)", row, ..source }
+    }
+
+    fn leaf(&self, scope: &Scope) -> Source {
+        let Table { name, is_large } = self.table(scope);
+        let facts = Facts { is_ordered: true, is_keyed: true, is_large: *is_large };
+        match self.dice.below(12) {
+            0 => self.numbers(&format!("unnest({})", self.array(scope)), false),
+            1 => self.numbers(&self.series(scope), true),
+            2 => {
+                let values = format!("(VALUES {})", rows(&self.dice, self.dice.between(2..5)).join(", "));
+                let source = self.aliased(&values, Facts { is_large: false, ..facts });
+                Source { from: source.from + " (k, n, s)", ..source }
+            }
+            3..7 => self.aliased(&format!("{name}_sorted"), facts),
+            _ => self.aliased(name, Facts { is_ordered: false, ..facts }),
+        }
+    }
+
+    fn derived(&self, scope: &Scope) -> Source {
+        let Query { sql, facts } = self.query(&scope.below(), ALL, self.dice.pick(&[Need::Any, Need::Order]));
+        self.aliased(&format!("({sql})"), facts)
+    }
+
+    /// A source that is no join and has no `WITH` clause.
+    fn item(&self, scope: &Scope) -> Source {
+        if self.nests(scope, 40) { self.derived(scope) } else { self.leaf(scope) }
+    }
+
+    fn join(&self, scope: &Scope, left: Source, right: Source) -> Source {
+        let kind = self.dice.pick(&["JOIN", "JOIN", "LEFT JOIN", "LEFT JOIN", "RIGHT JOIN", "FULL JOIN"]);
+        let is_large = left.facts.is_large;
+        let mut on = format!("{} = {}", self.dice.pick(&[&left.row.k, &left.row.n]), right.row.k);
+        if kind != "FULL JOIN" && self.dice.one_in(3) {
+            on = format!("{on} AND {}", self.truth(&scope.over(&left.row, is_large).over(&right.row, is_large)));
+        }
+        let (from, row) = (format!("{} {kind} {} ON {on}", left.from, right.from), self.mixed(left.row, right.row));
+        Source { with: left.with, from, row, facts: Facts { is_large, ..Facts::default() } }
+    }
+
+    /// The correlation forces a nested loop, which keeps the order of the left side. The planner may swap two such loops, so only the
+    /// lowest may give several rows for one.
+    fn lateral(&self, scope: &Scope) -> Source {
+        let count = self.dice.pick(&[1, 1, 2]);
+        let left = if count == 1 { self.source(&scope.below()) } else { self.leaf(scope) };
+        let inner = Scope { is_correlated: true, ..scope.over(&left.row, left.facts.is_large).below() };
+        let Query { sql, facts } = self.select(&inner, ALL, Need::First(count));
+        let right = self.aliased(&format!("LATERAL ({sql})"), facts);
+        let from = format!("{} {} {} ON true", left.from, self.dice.pick(&["JOIN", "LEFT JOIN"]), right.from);
+        let facts = Facts { is_keyed: left.facts.is_keyed && count == 1, ..left.facts };
+        Source { with: left.with, from, row: self.mixed(left.row, right.row), facts }
+    }
+
+    fn mixed(&self, left: Row, right: Row) -> Row {
+        if self.dice.one_in(2) { Row { n: right.n, ..left } } else { Row { s: right.s, ..left } }
+    }
+
+    /// A recursion that ends by itself.
+    fn recursion(&self, scope: &Scope) -> Source {
+        let (below, name) = (scope.below().small(), self.name("r"));
+        let first = self.query(&below, ALL, Need::Any);
+        let step = |relation: &str, n: Option<String>| {
+            let Source { from, row, .. } = self.aliased(relation, first.facts);
+            let inner = below.over(&row, false);
+            let (k, n, s) = (row.k, n.unwrap_or_else(|| self.int(&inner)), self.output(&inner, Column::Text));
+            format!("SELECT {k} + 3, {n}, {s} FROM {from} WHERE {k} BETWEEN 0 AND 8")
+        };
+        let next = match self.dice.below(4) {
+            // A subquery reads the work table again.
+            0 => format!("(WITH w AS (TABLE {name}) {})", step("w", Some("(SELECT max(k) FROM w)".to_owned()))),
+            // An inner `WITH` hides the name, so nothing recurs.
+            1 => format!("(WITH {name} (k, n, s) AS (VALUES (5, 1, 'a')) {})", step(&name, None)),
+            _ => step(&name, None),
+        };
+        let union = self.dice.pick(&["UNION ALL", "UNION ALL", "UNION"]);
+        let facts = Facts { is_ordered: first.facts.is_ordered && union == "UNION ALL", ..Facts::default() };
+        let with = format!("WITH RECURSIVE {name} (k, n, s) AS (({}) {union} {next}) ", first.sql);
+        Source { with, ..self.aliased(&name, facts) }
+    }
+}
