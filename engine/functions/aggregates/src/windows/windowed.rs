@@ -6,7 +6,7 @@
 
 use super::frame_aggregate::FrameAggregate;
 use crate::Kind;
-use arrow::array::{ArrayRef, new_null_array};
+use arrow::array::{Array, ArrayRef, new_null_array};
 use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::{Result, ScalarValue};
@@ -20,6 +20,7 @@ use functions::raise;
 use functions::scalar::copies::Copies;
 use functions::scalar::slices::value_bytes;
 use proto::{Error, SqlState};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// An aggregate over a window.
@@ -121,7 +122,7 @@ impl Accumulator for CountedResults {
 }
 
 /// A window function such as `lag` or `rank`.
-#[derive(Debug, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct WindowedFunction {
     pub function: Arc<WindowUDF>,
     /// Whether the call has IGNORE NULLS.
@@ -153,9 +154,13 @@ impl WindowUDFImpl for WindowedFunction {
 
     fn partition_evaluator(&self, args: PartitionEvaluatorArgs) -> Result<Box<dyn PartitionEvaluator>> {
         let kind = Kind::of_window(&self.function);
-        let count =
-            args.input_exprs().get(usize::from(kind != Kind::Ntile)).and_then(|it| it.downcast_ref::<Literal>());
+        let count_at = usize::from(kind != Kind::Ntile);
+        let count = args.input_exprs().get(count_at).and_then(|it| it.downcast_ref::<Literal>());
         match (kind, count.map(Literal::value)) {
+            (Kind::NthValue | Kind::Ntile, None) => {
+                let (exprs, fields) = (args.input_exprs().to_vec(), args.input_fields().to_vec());
+                return Ok(Box::new(LateCount { function: self.clone(), count_at, exprs, fields, inner: None }));
+            }
             (_, Some(count)) if count.is_null() => {
                 let result = self.field(WindowUDFFieldArgs::new(args.input_fields(), self.name()))?;
                 return Ok(Box::new(NullCount(result.data_type().clone())));
@@ -188,5 +193,54 @@ struct NullCount(DataType);
 impl PartitionEvaluator for NullCount {
     fn evaluate_all(&mut self, _: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
         Ok(new_null_array(&self.0, rows))
+    }
+
+    fn evaluate(&mut self, _: &[ArrayRef], _: &Range<usize>) -> Result<ScalarValue> {
+        ScalarValue::try_from(&self.0)
+    }
+}
+
+/// `nth_value` or `ntile` in a subquery, with a number from the outer row. That number is the same for all rows of a partition.
+#[derive(Debug)]
+struct LateCount {
+    function: WindowedFunction,
+    /// The position of the number among the arguments.
+    count_at: usize,
+    exprs: Vec<Arc<dyn PhysicalExpr>>,
+    fields: Vec<FieldRef>,
+    inner: Option<Box<dyn PartitionEvaluator>>,
+}
+
+impl LateCount {
+    fn inner(&mut self, values: &[ArrayRef]) -> Result<&mut dyn PartitionEvaluator> {
+        let inner = match self.inner.take() {
+            Some(inner) => inner,
+            None => {
+                let counts = &values[self.count_at];
+                let count = if counts.is_empty() { ScalarValue::Null } else { ScalarValue::try_from_array(counts, 0)? };
+                self.exprs[self.count_at] = Arc::new(Literal::new(count));
+                self.function.partition_evaluator(PartitionEvaluatorArgs::new(
+                    &self.exprs,
+                    &self.fields,
+                    false,
+                    false,
+                ))?
+            }
+        };
+        Ok(self.inner.insert(inner).as_mut())
+    }
+}
+
+impl PartitionEvaluator for LateCount {
+    fn uses_window_frame(&self) -> bool {
+        Kind::of_window(&self.function.function) == Kind::NthValue
+    }
+
+    fn evaluate_all(&mut self, values: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
+        self.inner(values)?.evaluate_all(values, rows)
+    }
+
+    fn evaluate(&mut self, values: &[ArrayRef], frame: &Range<usize>) -> Result<ScalarValue> {
+        self.inner(values)?.evaluate(values, frame)
     }
 }
