@@ -54,7 +54,7 @@ use types::{PgType, TimeContext};
 pub use catalog::{Catalog, Domain, DomainTrace, PassedColumns, Relation, RelationColumn};
 pub use definition::{DefinedTable, Definition, bind_definition};
 pub use domains::{bind_domain_check, constrain, relation_domains, unconstrained};
-pub use locking::{with_addresses, with_lock_calls};
+pub use locking::{computed_outputs, with_addresses, with_lock_calls};
 pub use policies::bind_policies;
 pub use query::{add_grouped_column, are_fields};
 pub use routines::{

@@ -6,6 +6,7 @@
 //!
 //! A barrier keeps the calls above the query's joins, sort and limit. Simple conditions of the queries around it pass the barrier,
 //! so they narrow the locked rows as they do in PostgreSQL. With SKIP LOCKED or an offset, the limit comes after the calls.
+//! With SKIP LOCKED, so does the select list: most rows that the inner query gives are only there in case others must be skipped.
 //!
 //! A sub-query or a view with groups, DISTINCT or a set operation has no addresses, and its rows are not locked.
 
@@ -14,10 +15,11 @@ use crate::routines::Ids;
 use crate::{BoundQuery, Environment};
 use proto::Result;
 use std::borrow::Cow;
+use std::collections::HashSet;
 use tree::signatures::{resolve_operator, row_locking};
 use tree::{
-    Body, Call, Case, Column, Comparison, Computed, Constant, Expr, ExprKind, FromEntry, FromItem, LockStrength,
-    LockWait, Query, RelationName, Rows, SKIPPED_ROWS_MAX,
+    Body, Call, Case, Column, ColumnRef, Comparison, Computed, Constant, Expr, ExprKind, FromEntry, FromItem,
+    LockStrength, LockWait, Query, RelationName, Rows, SKIPPED_ROWS_MAX,
 };
 use types::PgType;
 
@@ -83,6 +85,23 @@ fn capped(count: Expr) -> Expr {
     Expr::new(PgType::Int8, ExprKind::Case(Box::new(Case { operand: None, branches, otherwise: Some(count) })))
 }
 
+/// The positions of those of the first `count` outputs that compute something, and that the sort does not need.
+pub fn computed_outputs(query: &Query, count: usize) -> Vec<usize> {
+    let Body::Select(select) = &query.body else { return Vec::new() };
+    let is_computed = |at: &usize| {
+        let Computed { column, value } = &select.outputs[*at];
+        !matches!(value.kind, ExprKind::Column(_) | ExprKind::Constant(_) | ExprKind::Parameter(_))
+            && query.order_by.iter().all(|key| key.expr.as_column() != Some(column.id))
+    };
+    (0..count).filter(is_computed).collect()
+}
+
+/// For each output that only reads a column, that column.
+fn read_columns(query: &Query) -> Vec<Option<ColumnRef>> {
+    let Body::Select(select) = &query.body else { return Vec::new() };
+    select.outputs.iter().map(|output| output.value.as_column()).collect()
+}
+
 struct Locking<'a> {
     environment: &'a Environment<'a>,
     ids: Ids,
@@ -113,6 +132,8 @@ impl Locking<'_> {
             (limit, offset) = (rows.limit.take(), rows.offset.take());
             rows.limit = limit_before_locks(limit.as_ref(), offset.as_ref(), if skips { SKIPPED_ROWS_MAX } else { 0 });
         }
+        let postponed = if skips { self.take_select_list(&mut rows, shown.len()) } else { Vec::new() };
+        let read = read_columns(&rows);
         let mut barrier = self.ids.filtered(rows, None);
         if let Body::Select(select) = &mut barrier.body {
             select.is_barrier = true;
@@ -124,7 +145,12 @@ impl Locking<'_> {
             let args = address.iter().map(Column::read).chain([is_shared]).collect();
             Expr::condition(ExprKind::Call(Call { function: row_locking(lock.wait).into(), args, variadic: false }))
         });
-        let (filter, values) = (Expr::all(calls.collect()), values.iter().map(Column::read).collect());
+        let (filter, mut values) = (Expr::all(calls.collect()), values.iter().map(Column::read).collect::<Vec<_>>());
+        let ids = read.into_iter().zip(&columns).filter_map(|(own, column)| Some((own?, column.id))).collect();
+        for (at, mut value) in postponed {
+            value.renumber_reads(&ids);
+            values[at] = value;
+        }
         let source = FromEntry { name: "locked".to_owned(), rows: Rows::Query(barrier), columns, presence: None };
         let mut locked = self.ids.select(values, Some(FromItem::Source(Box::new(source))), Some(filter));
         if let Body::Select(select) = &mut locked.body {
@@ -135,6 +161,27 @@ impl Locking<'_> {
         }
         *query = Query { with, limit, offset, ..locked };
         Ok(())
+    }
+
+    /// Takes the computed ones of the first `count` outputs out of the query, which gives the columns that they read instead. Returns
+    /// them with their positions.
+    fn take_select_list(&mut self, query: &mut Query, count: usize) -> Vec<(usize, Expr)> {
+        let sources = query.sources();
+        let own = sources.iter().flat_map(|source| source.columns.iter().map(|it| it.id).chain(source.presence));
+        let (mut own, positions) = (own.collect::<HashSet<_>>(), computed_outputs(query, count));
+        let Body::Select(select) = &mut query.body else { return Vec::new() };
+        let (mut taken, mut read) = (Vec::new(), Vec::new());
+        for at in positions {
+            let null = Expr::new(select.outputs[at].value.ty.clone(), ExprKind::Constant(Constant::Null));
+            let value = std::mem::replace(&mut select.outputs[at].value, null);
+            value.visit(&mut |part| {
+                let id = part.as_column().filter(|id| own.remove(id));
+                read.extend(id.map(|id| Column { id, name: "value".to_owned(), ty: part.ty.clone() }));
+            });
+            taken.push((at, value));
+        }
+        self.add_outputs(query, &read);
+        taken
     }
 
     /// Gives the source further columns with the addresses of its rows, and returns them. It may have them already.

@@ -12,7 +12,7 @@ use crate::session::Session;
 use crate::state::{Opened, Scan, Sources, Start, TransactionState};
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
-use binder::{BoundLocking, BoundQuery, Environment, RowsCount, Variables, Waiting, bind_locking};
+use binder::{BoundLocking, BoundQuery, Environment, RowsCount, Variables, Waiting, bind_locking, computed_outputs};
 use cluster::locks::Mode;
 use datafusion::scalar::ScalarValue;
 use exec::widening::{Verdict, widen};
@@ -102,6 +102,12 @@ async fn prepare_for(
     if bound.query.offset.is_some() && !is_cursor {
         return Ok(None);
     }
+    let shown_count = bound.query.columns.len() - ADDRESS.len() * targets.len();
+    // The query would compute its select list for rows that are then skipped, or not needed.
+    if matches!(waiting, Waiting::Skip { .. }) && !is_cursor && !computed_outputs(&bound.query, shown_count).is_empty()
+    {
+        return Ok(None);
+    }
     let catalog = session.txn.catalog().await;
     let basis = basis.with_time(bound.reads_zone, bound.reads_clock);
     let targets = targets.iter().map(|(target, strength)| {
@@ -109,7 +115,6 @@ async fn prepare_for(
         Ok((Target::of(&catalog, target)?, kind))
     });
     let targets = targets.collect::<Result<Vec<_>>>()?;
-    let shown_count = bound.query.columns.len() - ADDRESS.len() * targets.len();
     let identities = is_cursor.then(|| {
         let identities = targets.iter().map(|(target, _)| {
             // The query does not have the columns of a table below a view.
