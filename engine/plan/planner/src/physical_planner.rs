@@ -188,7 +188,7 @@ impl ExtensionPlanner for OwnNodes {
             .or_else(|| node.as_any().downcast_ref().map(widening))
             .or_else(|| node.as_any().downcast_ref().map(first_rows))
             .or_else(|| as_of::physical(node, inputs))
-            .or_else(|| in_order::physical(node, inputs).map(Ok))
+            .or_else(|| in_order::physical(node, inputs))
             .or_else(|| security::physical(node, inputs).map(Ok))
             .or_else(|| prometheus::physical(node, inputs, context));
         match operator {

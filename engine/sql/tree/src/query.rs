@@ -113,7 +113,7 @@ pub enum Distinct {
     #[default]
     No,
     All,
-    /// Keeps the first row for each value of these outputs. If there is an ORDER BY, it begins with them, in this order.
+    /// Keeps the first row for each value of these outputs. An ORDER BY begins with them, in this order, as far as it goes.
     On(Vec<ColumnRef>),
 }
 

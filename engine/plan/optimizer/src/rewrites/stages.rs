@@ -43,7 +43,6 @@ use super::order::add_missing_sorts::add_missing_sorts;
 use super::order::hide_circular_equalities::hide_circular_equalities;
 use super::order::keep_visible_order::keep_visible_order;
 use super::order::replan_missed_order::replan_missed_order;
-use super::order::sort_before_effects::sort_before_effects;
 use super::order::sort_before_sets::sort_before_sets;
 use super::share_subplans::{IsStored, Sharing, share_subplans};
 use super::subqueries::buffer_shared_rows::buffer_shared_rows;
@@ -95,8 +94,6 @@ pub fn analysis(tables: Tables) -> Vec<AnalysisRule> {
         analyzer(add_bucket_ranges),
         analyzer(fill_gaps),
         analyzer(sort_before_sets),
-        analyzer(sort_before_effects),
-        // It includes `number_union_rows`.
         analyzer(keep_visible_order),
         analyzer(keep_effects),
     ]

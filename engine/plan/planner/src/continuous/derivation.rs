@@ -111,14 +111,17 @@ pub(super) fn derive_in(
     let plan = Planner::new(state, scope).and_then(|planner| planner.view(view, &query));
     let plan = unsealed(plan.map_err(raise)?, state, Vec::new(), None)?;
     let (mut found, mut has_groups) = (None, false);
+    // DISTINCT ON is a grouping in the plan too.
+    query.bound().map_err(raise)?.query.visit_queries(&mut |query| {
+        has_groups |= matches!(&query.body, tree::Body::Select(select) if select.grouping.is_some());
+    });
     plan.apply_with_subqueries(|node| {
         if let LogicalPlan::Aggregate(groups) = node {
-            has_groups = true;
             found = Grouping::of(groups, state, &|node| rewriter.reference(node) == Some((view, source)));
         }
         Ok(if found.is_some() { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     })?;
-    let grouping = found.ok_or_else(|| match has_groups {
+    let grouping = found.filter(|_| has_groups).ok_or_else(|| match has_groups {
         true => invalid("Below its GROUP BY there may be conditions, inner joins and left joins with the hypertable on the left: no windows, limits, grouping sets, set-returning or volatile functions, and no functions that need the session."),
         false => {
             let error = Error::new(SqlState::FEATURE_NOT_SUPPORTED, "invalid continuous aggregate query");

@@ -1,9 +1,11 @@
-//! The node `InOrder` keeps a sort below an aggregate, a window or a join, which DataFusion would take for needless.
+//! The node `InOrder` keeps a sort below an aggregate, a window or a join, which DataFusion would take for needless. Above a
+//! UNION ALL, it makes the sides come one after the other.
 //!
 //! The operator of `InOrder` only asks for its input in one stream and in that order, which also has data nodes hand out
 //! rows instead of what is made of them. [`without_in_order`] takes it out of a plan that was cut.
 
-use crate::plans::{Plan, replace_operators};
+use crate::plans::union_in_turn::in_turn;
+use crate::plans::{Plan, replace_input, replace_operators};
 use crate::{local_operator, node_methods, operator_methods};
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DFSchemaRef, Result};
@@ -12,12 +14,14 @@ use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalN
 use datafusion::physical_expr::{LexOrdering, OrderingRequirements, PhysicalExpr};
 use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
 use datafusion::physical_plan::sorts::sort::SortExec;
+use datafusion::physical_plan::union::UnionExec;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, SendableRecordBatchStream};
 use std::collections::HashSet;
 use std::sync::Arc;
 
-pub fn in_order(sort: LogicalPlan) -> LogicalPlan {
-    LogicalPlan::Extension(Extension { node: Arc::new(InOrder { input: sort }) })
+pub fn in_order(input: LogicalPlan) -> LogicalPlan {
+    let is_union = matches!(input, LogicalPlan::Union(_));
+    LogicalPlan::Extension(Extension { node: Arc::new(InOrder { input, is_union }) })
 }
 
 /// Whether it is the node that keeps a sort; it holds nothing of its own.
@@ -25,10 +29,12 @@ pub fn is_in_order(node: &dyn UserDefinedLogicalNode) -> bool {
     node.as_any().is::<InOrder>()
 }
 
-/// The rows of a sort, in their order.
+/// The rows of a sort or a union, in their order.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd)]
 struct InOrder {
     input: LogicalPlan,
+    /// The optimizer may put limits and projections in between.
+    is_union: bool,
 }
 
 impl UserDefinedLogicalNodeCore for InOrder {
@@ -45,7 +51,7 @@ impl UserDefinedLogicalNodeCore for InOrder {
 
     fn with_exprs_and_inputs(&self, _: Vec<Expr>, mut inputs: Vec<LogicalPlan>) -> Result<InOrder> {
         assert_eq!(inputs.len(), 1, "rows of one input have an order");
-        Ok(InOrder { input: inputs.swap_remove(0) })
+        Ok(InOrder { input: inputs.swap_remove(0), is_union: self.is_union })
     }
 
     fn necessary_children_exprs(&self, columns: &[usize]) -> Option<Vec<Vec<usize>>> {
@@ -58,11 +64,23 @@ impl UserDefinedLogicalNodeCore for InOrder {
 }
 
 /// The operator of an `InOrder`, whose input begins with its sort.
-pub fn physical(node: &dyn UserDefinedLogicalNode, inputs: &[Plan]) -> Option<Plan> {
-    let input = inputs.first().filter(|_| is_in_order(node))?;
+pub fn physical(node: &dyn UserDefinedLogicalNode, inputs: &[Plan]) -> Option<Result<Plan>> {
+    let (own, input) = (node.as_any().downcast_ref::<InOrder>()?, inputs.first()?);
+    if own.is_union {
+        return Some(with_sides_in_turn(input));
+    }
     // The order of its output lacks the keys that are constant within each stream, as in the inputs of a union.
     let order = input.downcast_ref::<SortExec>().map(SortExec::expr).or_else(|| input.output_ordering()).cloned();
-    Some(Arc::new(InOrderExec { input: Arc::clone(input), order }))
+    Some(Ok(Arc::new(InOrderExec { input: Arc::clone(input), order })))
+}
+
+/// The union may be gone, if the optimizer has found all sides but one to be empty.
+fn with_sides_in_turn(plan: &Plan) -> Result<Plan> {
+    match plan.children()[..] {
+        _ if plan.is::<UnionExec>() => Ok(in_turn(Arc::clone(plan))),
+        [input] => replace_input(plan, with_sides_in_turn(input)?),
+        _ => Ok(Arc::clone(plan)),
+    }
 }
 
 /// A finished plan without the operators that kept its sorts.

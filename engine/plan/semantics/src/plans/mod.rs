@@ -1,6 +1,6 @@
 //! What all rewrites and operators need of DataFusion's plans: searches and constructors here, and the `methods` that are the same in most
-//! operators. Each operator has a [`class`]. [`effects`] says what may be moved or repeated, [`in_order`] keeps a sort, [`shared_rows`] are
-//! computed once, and [`size`] estimates the memory for planning.
+//! operators. Each operator has a [`class`]. [`effects`] says what may be moved or repeated, [`in_order`] and [`union_in_turn`] keep
+//! an order, [`shared_rows`] are computed once, and [`size`] estimates the memory for planning.
 
 pub mod class;
 pub mod effects;
@@ -9,6 +9,7 @@ mod methods;
 mod replace;
 pub mod shared_rows;
 pub mod size;
+pub mod union_in_turn;
 
 pub use replace::{
     over_single_column, replace_columns, replace_input, replace_nodes, replace_operators, replace_physical_columns,

@@ -69,7 +69,7 @@ impl Binder<'_> {
         let keys = &written.order_by;
         if let SelectClause::Select(select) = &written.body {
             return self.in_level(Level::default(), |binder| {
-                let query = binder.select(select, keys)?;
+                let query = binder.select(select, keys, written.with_ties)?;
                 binder.limited(query, written)
             });
         }
@@ -94,7 +94,7 @@ impl Binder<'_> {
 
     fn body(&mut self, written: &SelectClause) -> Result<Query> {
         match written {
-            SelectClause::Select(select) => self.in_level(Level::default(), |binder| binder.select(select, &[])),
+            SelectClause::Select(select) => self.in_level(Level::default(), |binder| binder.select(select, &[], false)),
             SelectClause::Parenthesized(query) => self.open_query(query),
             SelectClause::SetOperation(operation) => self.set_operation(operation),
             SelectClause::Values(values) => {

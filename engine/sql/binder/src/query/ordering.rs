@@ -43,12 +43,13 @@ impl Binder<'_> {
         Ok(outputs.all[at].column.clone())
     }
 
-    /// Appends to `order_by` the keys of DISTINCT ON that it lacks.
+    /// Appends to `order_by` the keys of DISTINCT ON that it lacks, unless they would break the ties of the limit.
     pub(super) fn distinct(
         &mut self,
         outputs: &mut Outputs,
         written: Option<&ast::DistinctClause>,
         order_by: &mut Vec<SortKey>,
+        with_ties: bool,
     ) -> Result<Distinct> {
         let written = match written {
             None => return Ok(Distinct::No),
@@ -78,13 +79,17 @@ impl Binder<'_> {
         }
         let unsorted = keys.iter().filter(|key| order_by.iter().all(|sorted| sorted.expr != **key));
         let unsorted = unsorted.map(|key| SortKey { expr: key.clone(), descending: false, nulls_first: false });
-        order_by.extend(unsorted.collect::<Vec<_>>());
-        match order_by[..keys.len()].iter().all(|sorted| keys.contains(&sorted.expr)) {
-            true => Ok(Distinct::On(order_by[..keys.len()].iter().filter_map(|key| key.expr.as_column()).collect())),
-            false => {
-                Err(errors::bad_reference("SELECT DISTINCT ON expressions must match initial ORDER BY expressions"))
-            }
+        let all = order_by.iter().cloned().chain(unsorted).collect::<Vec<_>>();
+        if !all[..keys.len()].iter().all(|sorted| keys.contains(&sorted.expr)) {
+            return Err(errors::bad_reference(
+                "SELECT DISTINCT ON expressions must match initial ORDER BY expressions",
+            ));
         }
+        let on = all[..keys.len()].iter().filter_map(|key| key.expr.as_column()).collect();
+        if !with_ties {
+            *order_by = all;
+        }
+        Ok(Distinct::On(on))
     }
 
     /// ORDER BY after VALUES or a set operation, which sees the columns of the result.

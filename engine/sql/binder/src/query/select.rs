@@ -30,7 +30,12 @@ impl Outputs<'_> {
 
 impl Binder<'_> {
     /// Its level is open already.
-    pub(super) fn select(&mut self, written: &ast::SimpleSelect, keys: &[ast::SortBy]) -> Result<Query> {
+    pub(super) fn select(
+        &mut self,
+        written: &ast::SimpleSelect,
+        keys: &[ast::SortBy],
+        with_ties: bool,
+    ) -> Result<Query> {
         if written.into.is_some() {
             return Err(errors::syntax("SELECT ... INTO is not allowed here"));
         }
@@ -48,7 +53,7 @@ impl Binder<'_> {
         let qualify = self.filter(Clause::Qualify, written.qualify.as_ref())?;
         let mut order_by = self.order_by(&mut outputs, keys)?;
         let groups = self.group_by(&mut outputs, written.group_by.as_ref())?;
-        let distinct = self.distinct(&mut outputs, written.distinct.as_ref(), &mut order_by)?;
+        let distinct = self.distinct(&mut outputs, written.distinct.as_ref(), &mut order_by, with_ties)?;
 
         let columns = outputs.shown().iter().map(|output| output.column.clone()).collect();
         let level = self.level();

@@ -1,19 +1,23 @@
 //! A whole query: WITH, the body, ORDER BY and the limit.
 
-use super::{limit, select, sets, values, with};
-use crate::lower::context::{Around, Input};
+use super::{limit, select, select_list, sets, values, with};
+use crate::lower::context::{Around, Columns, Input};
 use crate::lower::nodes;
 use datafusion::common::Result;
 use datafusion::logical_expr::{LogicalPlan, SortExpr};
 use functions::raise;
 use resources::interrupt;
+use semantics::plans::in_order::in_order;
 use tree::Body;
 use tree::stack::with_large_stack;
 
-/// The rows of a query before they are sorted. The columns of the result come first; the keys may read further ones.
+/// The rows of a query before they are sorted. The columns of the result come first, unless they are `unfinished`. The keys may
+/// read further ones.
 pub(super) struct Unsorted {
     pub plan: LogicalPlan,
     pub keys: Vec<SortExpr>,
+    /// The columns of the plan, if a part of the select list is to be computed after the sort.
+    pub unfinished: Option<Columns>,
 }
 
 /// The plan has the columns of the query, in their order.
@@ -27,16 +31,23 @@ fn limited(query: &tree::Query, around: Around) -> Result<LogicalPlan> {
     let with_keys = |plan| {
         let input = Input::new(plan, &query.columns);
         let keys = around.over(&input).sort_keys(&query.order_by)?;
-        Ok(Unsorted { plan: input.plan, keys })
+        Ok(Unsorted { plan: input.plan, keys, unfinished: None })
     };
-    let Unsorted { mut plan, keys } = match &query.body {
-        Body::Select(select) => select::select(select, query, by_numbers, around),
+    let Unsorted { mut plan, keys, unfinished } = match &query.body {
+        Body::Select(select) => select::select(select, query, around),
         Body::Values(rows) => values::values(rows, &query.columns, around).and_then(with_keys),
         Body::SetOperation(operation) => sets::set_operation(operation, &query.columns, around).and_then(with_keys),
     }?;
     if by_numbers {
         plan = limit::by_row_numbers(plan, &keys, query, around)?;
     }
-    let plan = nodes::narrowed(nodes::sorted(plan, keys), query.columns.len())?;
+    let plan = nodes::sorted(plan, keys);
+    let plan = match (&query.body, unfinished) {
+        (Body::Select(select), Some(columns)) => {
+            let shown = &select.outputs[..query.columns.len()];
+            select_list::finished(Input { plan: in_order(plan), columns }, shown, around)?.plan
+        }
+        _ => nodes::narrowed(plan, query.columns.len())?,
+    };
     if by_numbers { Ok(plan) } else { limit::by_counts(plan, query, around) }
 }

@@ -55,6 +55,8 @@ pub(super) fn by_row_numbers(
     let limit = count(query.limit.as_ref(), NEGATIVE_LIMIT, &context)?;
     let mut keep = |kind: Kind, admits: &dyn Fn(Expr) -> Result<Expr>| -> Result<()> {
         let name = names.unique(kind.name());
+        // The keys that only DISTINCT ON sorts by do not break ties.
+        let keys = if kind == Kind::Rank { &keys[..keys.len().min(query.order_by.len())] } else { keys };
         let rows = nodes::numbered(std::mem::take(&mut plan), kind, Vec::new(), keys.to_vec(), &name)?;
         let number = cast(Expr::Column(Column::new_unqualified(name)), DataType::Int64);
         plan = nodes::filtered(rows, admits(number)?)?;

@@ -106,6 +106,6 @@ pub(super) fn fills_gaps(kind: &ExprKind) -> bool {
     matches!(kind, ExprKind::Call(call) if matches!(call.function.name, "time_bucket_gapfill" | "locf" | "interpolate"))
 }
 
-fn has(expr: &Expr, is_one: fn(&ExprKind) -> bool) -> bool {
+pub(super) fn has(expr: &Expr, is_one: fn(&ExprKind) -> bool) -> bool {
     is_one(&expr.kind) || expr.children().into_iter().any(|child| has(child, is_one))
 }

@@ -19,9 +19,8 @@ use semantics::host::{HostFunction, calls};
 use semantics::plans::in_order::in_order;
 use std::sync::Arc;
 
-/// It comes after sorts have been moved below such calls.
 pub fn keep_effects(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-    if !has_call(&plan, must_be_computed) {
+    if !has_effects(&plan) {
         return Ok(plan);
     }
     let needs_order = has_call(&plan, |expr| calls(expr, changes_session));
@@ -42,6 +41,11 @@ pub fn keep_effects(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan>
         _ => Ok(Transformed::no(node)),
     });
     skipped.data()
+}
+
+/// Whether the plan or one of its subqueries makes a call that others can notice.
+pub fn has_effects(plan: &LogicalPlan) -> bool {
+    has_call(plan, must_be_computed)
 }
 
 fn changes_session(function: &HostFunction) -> bool {

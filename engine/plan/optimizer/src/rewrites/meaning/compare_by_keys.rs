@@ -128,12 +128,6 @@ fn node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
             let columns: Vec<Expr> = input.schema().columns().into_iter().map(Expr::Column).collect();
             Ok(Transformed::yes(grouped_by_keys(Aggregate::try_new(input, columns, Vec::new())?)?))
         }
-        LogicalPlan::Distinct(Distinct::On(mut on)) => {
-            let schema = Arc::clone(on.input.schema());
-            let (keyed_on, peers) = (grouped_by_sorting(&mut on.on_expr, &schema), on.on_expr.len());
-            let sorted = on.sort_expr.as_mut().is_some_and(|exprs| sorted_by_keys(exprs, peers, &schema));
-            Ok(Transformed::new_transformed(LogicalPlan::Distinct(Distinct::On(on)), keyed_on || sorted))
-        }
         // INTERSECT and EXCEPT are joins by all columns.
         LogicalPlan::Join(mut join) => {
             let (left, right) = (Arc::clone(join.left.schema()), Arc::clone(join.right.schema()));
@@ -177,7 +171,7 @@ fn sorted_by_keys(exprs: &mut [Sort], peer_keys: usize, schema: &DFSchema) -> bo
     changed
 }
 
-/// For PARTITION BY and DISTINCT ON.
+/// For PARTITION BY.
 fn grouped_by_sorting(exprs: &mut [Expr], schema: &DFSchema) -> bool {
     let mut changed = false;
     for expr in exprs {

@@ -3,7 +3,6 @@
 pub mod add_missing_sorts;
 pub(super) mod hide_circular_equalities;
 pub(super) mod keep_visible_order;
-mod number_union_rows;
 pub(super) mod replan_missed_order;
-pub(super) mod sort_before_effects;
 pub(super) mod sort_before_sets;
+pub(super) mod visibility;

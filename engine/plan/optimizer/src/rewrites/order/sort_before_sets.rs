@@ -59,7 +59,7 @@ fn below(sort: &Sort) -> Result<Option<LogicalPlan>> {
 }
 
 /// The key as it reads below the operator.
-pub(super) fn through(key: SortExpr, node: &LogicalPlan) -> Result<SortExpr> {
+fn through(key: SortExpr, node: &LogicalPlan) -> Result<SortExpr> {
     let computed = replace_columns(key.expr, |column| {
         let place = node.schema().index_of_column(column)?;
         Ok(match node {

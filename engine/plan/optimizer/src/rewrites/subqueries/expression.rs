@@ -6,6 +6,7 @@ use crate::rewrites::subqueries::columns::extended;
 use crate::rewrites::subqueries::guard::{Tried, asked, both, only_where};
 use crate::rewrites::subqueries::node::{Apply, Kind, Parts};
 use crate::rewrites::subqueries::outer::{bound, from_inside, once, once_if_read, used};
+use crate::rewrites::subqueries::outer_order::Reader;
 use crate::rewrites::subqueries::tables::Tables;
 use crate::rewrites::subqueries::unnest::{self, Asking, Numbers, has_fixed_rows};
 use arrow::datatypes::{Field, Schema};
@@ -27,15 +28,19 @@ use semantics::plans::effects::{all_nodes, expr_may, plan_may};
 use semantics::plans::shared_rows::SharedRows;
 use semantics::plans::size::{expr_bytes, has_deep_cases};
 use semantics::plans::{filtered, has_part, replace_up};
+use std::rc::Rc;
 use std::sync::Arc;
 
 /// Takes the sub-queries out of one statement.
+#[derive(Clone)]
 pub struct Lifter<'a> {
     config: &'a ConfigOptions,
-    pub numbers: Numbers,
+    pub numbers: Rc<Numbers>,
     pub tables: &'a Tables,
     /// Whether sub-queries may become joins.
     pub unnest: bool,
+    /// The sub-queries of the current operator must take its rows as they come.
+    is_in_turn: bool,
 }
 
 /// Where an expression is computed.
@@ -72,8 +77,7 @@ impl<'a> Place<'a> {
     }
 
     fn asking<'b>(&'b self, lifter: &'b Lifter<'_>) -> Asking<'b> {
-        Asking::new(self.input, self.guard.as_ref(), self.wanted, &lifter.numbers, lifter.tables)
-            .below(self.is_read_safely)
+        lifter.asking(self.input, self.guard.as_ref(), self.wanted).below(self.is_read_safely)
     }
 }
 
@@ -102,7 +106,16 @@ pub fn inside(condition: Expr, left: &DFSchema, right: &DFSchema) -> Result<Expr
 
 impl<'a> Lifter<'a> {
     pub fn new(config: &'a ConfigOptions, tables: &'a Tables) -> Lifter<'a> {
-        Lifter { config, tables, numbers: Numbers::default(), unnest: shortcuts(config).allows(Shortcut::Unnest) }
+        let unnest = shortcuts(config).allows(Shortcut::Unnest);
+        Lifter { config, tables, numbers: Rc::default(), unnest, is_in_turn: false }
+    }
+
+    pub fn in_turn(&self, is_in_turn: bool) -> Lifter<'a> {
+        Lifter { is_in_turn, ..self.clone() }
+    }
+
+    pub fn asking<'b>(&'b self, rows: &'b LogicalPlan, guard: Option<&'b Expr>, wanted: &'b [Expr]) -> Asking<'b> {
+        Asking::new(rows, guard, wanted, &self.numbers, self.tables, !self.is_in_turn)
     }
 
     /// `expr` without sub-queries that would have to run more than once.
@@ -112,7 +125,7 @@ impl<'a> Lifter<'a> {
         }
         match expr {
             Expr::ScalarSubquery(subquery) => {
-                let inner = self.plan(Arc::unwrap_or_clone(subquery.subquery))?;
+                let inner = self.plan(Arc::unwrap_or_clone(subquery.subquery), Reader::EXPRESSION)?;
                 self.value(inner, place)
             }
             Expr::Exists(_) | Expr::InSubquery(_) | Expr::SetComparison(_) => self.answer(&expr, place),
@@ -206,7 +219,11 @@ impl<'a> Lifter<'a> {
     /// What `expr`, perhaps under NOT, asks of a sub-query; `None` when it does not.
     pub fn question(&self, expr: &Expr, place: &mut Place<'_>) -> Result<Option<Asked>> {
         let asked = |question: Question, subquery: &Subquery, negated: bool| {
-            let inner = self.plan(subquery.subquery.as_ref().clone())?;
+            let reader = match question {
+                Question::Exists => Reader::of_exists(&subquery.subquery),
+                Question::Any { .. } => Reader::EXPRESSION,
+            };
+            let inner = self.plan(subquery.subquery.as_ref().clone(), reader)?;
             Ok(Some(Asked { question, inner, negated }))
         };
         match expr {
@@ -364,6 +381,7 @@ impl<'a> Lifter<'a> {
         let (number, repeatable) = (self.numbers.next(), plan_may(Rewrite::Repeat, &inner));
         let why = match self.unnest {
             _ if keys.is_empty() => "the sub-query runs once, when a row needs it",
+            true if self.is_in_turn => "a join would not take the outer rows in their order",
             true => unnest::obstacle(&inner, outer.schema(), self.tables)?,
             false => "unnesting is off",
         };

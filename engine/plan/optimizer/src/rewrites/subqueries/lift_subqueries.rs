@@ -11,8 +11,9 @@ use crate::rewrites::subqueries::expression::{Asked, Lifter, Place, has, inside}
 use crate::rewrites::subqueries::join_as_of::join_as_of;
 use crate::rewrites::subqueries::node::Kind;
 use crate::rewrites::subqueries::outer::{from_inside, from_outside, used};
+use crate::rewrites::subqueries::outer_order::{OuterOrder, Reader, Way};
 use crate::rewrites::subqueries::tables::Tables;
-use crate::rewrites::subqueries::unnest::{self, Asking, Reach};
+use crate::rewrites::subqueries::unnest::{self, Reach};
 use crate::rewrites::subqueries::wanted;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchema, JoinType, Result, ScalarValue};
@@ -38,7 +39,7 @@ pub fn lift_subqueries(plan: LogicalPlan, config: &ConfigOptions, tables: &Table
     if !concerned(&plan)? {
         return Ok(plan);
     }
-    let lifted = Lifter::new(config, tables).plan(plan)?;
+    let lifted = Lifter::new(config, tables).plan(plan, Reader::CLIENT)?;
     let mut left = None;
     lifted.apply_with_subqueries(|node| {
         node.apply_expressions(|expr| {
@@ -76,46 +77,65 @@ enum Condition {
 
 impl Lifter<'_> {
     /// `plan` without sub-queries in expressions, but for those that run once. Columns of queries around it stay.
-    pub fn plan(&self, plan: LogicalPlan) -> Result<LogicalPlan> {
-        let lifted = self.wanted_rows(plan, &[])?;
+    pub fn plan(&self, plan: LogicalPlan, reader: Reader) -> Result<LogicalPlan> {
+        let lifted = self.in_turn(false).wanted_rows(plan, &[], reader)?;
         // An answer may read its inner plan several times.
         allowance::require(plan_bytes(&lifted)?);
         Ok(lifted)
     }
 
     /// The same, where rows that fail a condition of `wanted` are dropped later.
-    fn wanted_rows(&self, plan: LogicalPlan, wanted: &[Expr]) -> Result<LogicalPlan> {
+    fn wanted_rows(&self, plan: LogicalPlan, wanted: &[Expr], reader: Reader) -> Result<LogicalPlan> {
         let of_inputs = (0..plan.inputs().len()).map(|at| wanted::of_input(&plan, wanted, at)).collect::<Vec<_>>();
-        let (mut of_inputs, before) = (of_inputs.into_iter(), Arc::clone(plan.schema()));
+        let (readers, before) = (reader.below(&plan), Arc::clone(plan.schema()));
+        let first = readers.first().copied().unwrap_or(Reader::EXPRESSION);
+        let mut of_inputs = of_inputs.into_iter().zip(readers);
         let node = plan.map_children(|input| {
-            let wanted = of_inputs.next().unwrap_or_default();
-            with_large_stack(|| self.wanted_rows(input, &wanted)).map(Transformed::yes)
+            let (wanted, reader) = of_inputs.next().unwrap_or((Vec::new(), Reader::EXPRESSION));
+            with_large_stack(|| self.wanted_rows(input, &wanted, reader)).map(Transformed::yes)
         });
-        let lifted = self.node(node.data()?, wanted)?;
+        let lifted = self.node(node.data()?, wanted, first)?;
         check_kept("lift_subqueries", &before, lifted.schema())?;
         Ok(lifted)
     }
 
-    fn node(&self, node: LogicalPlan, wanted: &[Expr]) -> Result<LogicalPlan> {
+    /// `reader` is that of the node's first input.
+    fn node(&self, node: LogicalPlan, wanted: &[Expr], reader: Reader) -> Result<LogicalPlan> {
         // What is below may have other columns that can be NULL.
         let node = if node.inputs().is_empty() { node } else { node.recompute_schema()? };
+        let has_subqueries = matches!(node, LogicalPlan::Join(_)) || any_expr(&node, has);
+        let way = if has_subqueries { reader.way(&node) } else { Way::Any };
+        let lifter = self.in_turn(way == Way::InTurn);
         match node {
             // It marks a LATERAL side, and not each of them.
             LogicalPlan::Subquery(lateral) => Ok(Arc::unwrap_or_clone(lateral.subquery)),
-            LogicalPlan::Join(join) => self.join(join, wanted),
             LogicalPlan::Values(values) => self.values(values),
-            node => {
-                let found = any_expr(&node, has);
-                match node {
-                    node if !found => Ok(node),
-                    LogicalPlan::Filter(filter) => self.filter(filter, wanted),
-                    LogicalPlan::Sort(_) => {
-                        let columns = node.schema().columns();
-                        narrowed(self.operator(node, wanted)?, columns)
-                    }
-                    node => self.operator(node, wanted),
-                }
+            node if !has_subqueries => Ok(node),
+            node if way == Way::Sorted => self.sorted_again(node, wanted),
+            LogicalPlan::Join(join) => lifter.join(join, wanted),
+            LogicalPlan::Filter(filter) => lifter.filter(filter, wanted),
+            node @ LogicalPlan::Sort(_) => {
+                let columns = node.schema().columns();
+                narrowed(self.operator(node, wanted)?, columns)
             }
+            node => lifter.operator(node, wanted),
+        }
+    }
+
+    /// For an operator whose first input must keep its order.
+    fn sorted_again(&self, mut node: LogicalPlan, wanted: &[Expr]) -> Result<LogicalPlan> {
+        // No condition could pass the numbering of the rows later.
+        if let LogicalPlan::Filter(filter) = node {
+            let (nested, plain) = split_conjunction_owned(filter.predicate).into_iter().partition(has);
+            node = filtered(filtered(Arc::unwrap_or_clone(filter.input), plain)?, nested)?;
+        }
+        let (columns, (rows, order)) = (node.schema().columns(), OuterOrder::of(&node, &self.numbers)?);
+        let mut rows = Some(rows);
+        let node = node.map_children(|input| Ok(Transformed::yes(rows.take().unwrap_or(input))))?.data;
+        match node.recompute_schema()? {
+            LogicalPlan::Filter(filter) => narrowed(order.restored(self.filter(filter, wanted)?), columns),
+            LogicalPlan::Join(join) => narrowed(order.restored(self.join(join, wanted)?), columns),
+            node => self.operator(node, wanted)?.map_children(|rows| Ok(Transformed::yes(order.restored(rows)))).data(),
         }
     }
 
@@ -196,9 +216,7 @@ impl Lifter<'_> {
         let Asked { question, inner, negated } = asked;
         match !self.unnest || question.is_asked_once(inner, input.schema())? {
             true => Ok(None),
-            false => {
-                unnest::semi(&Asking::new(input, None, wanted, &self.numbers, self.tables), question, inner, *negated)
-            }
+            false => unnest::semi(&self.asking(input, None, wanted), question, inner, *negated),
         }
     }
 
@@ -281,7 +299,7 @@ impl Lifter<'_> {
         // The optimizer will move a condition about the right side below the join, along with the select list that it reads.
         let mut moving = wanted.iter().filter(|it| wanted::reads_only(it, right.schema()));
         let may_move = moving.all(|it| expr_may(Rewrite::Move, it, right.schema()) && plan_may(Rewrite::Move, &right));
-        let asking = Asking::new(&left, None, wanted, &self.numbers, self.tables);
+        let asking = self.asking(&left, None, wanted);
         let asking = if is_lateral { asking.below(may_move) } else { asking.reaching(Reach::All) };
         let mut conditions = Vec::new();
         for (own, other) in join.on {

@@ -151,6 +151,11 @@ impl UserDefinedLogicalNodeCore for Apply {
         self.schema.fields().iter().skip(outer).map(|field| field.name().clone()).collect()
     }
 
+    /// It has one row for each outer row, so those beyond a limit need no run.
+    fn supports_limit_pushdown(&self) -> bool {
+        self.is_sealed && self.kind.is_scalar()
+    }
+
     fn fmt_for_explain(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let keys = self.keys.iter().map(Column::flat_name).collect::<Vec<_>>();
         write!(f, "Apply: {:?} by {}", self.kind, keys.join(", "))

@@ -47,6 +47,8 @@ pub struct Asking<'a> {
     wanted: &'a [Expr],
     pub numbers: &'a Numbers,
     pub tables: &'a Tables,
+    /// If not, only the ways without a join are open.
+    pub may_join: bool,
     reach: Reach,
     /// Set if the inner side reads `rows` from a buffer. The join must then do so too.
     kept: Rc<OnceCell<SharedRows>>,
@@ -59,8 +61,9 @@ impl<'a> Asking<'a> {
         wanted: &'a [Expr],
         numbers: &'a Numbers,
         tables: &'a Tables,
+        may_join: bool,
     ) -> Asking<'a> {
-        Asking { rows, guard, wanted, numbers, tables, reach: Reach::Harmless, kept: Rc::default() }
+        Asking { rows, guard, wanted, numbers, tables, may_join, reach: Reach::Harmless, kept: Rc::default() }
     }
 
     pub fn schema(&self) -> &'a DFSchema {

@@ -22,7 +22,7 @@ pub use matching::{mark, semi};
 pub use rows::{computed, join};
 pub use value::looked_up;
 
-use crate::rewrites::order::keep_visible_order::collects;
+use crate::rewrites::order::visibility::{collects, takes_first};
 use crate::rewrites::subqueries::columns::MARK;
 use crate::rewrites::subqueries::outer::{refers, used};
 use crate::rewrites::subqueries::tables::Tables;
@@ -71,6 +71,9 @@ enum Wanted {
 /// `None` when `plan` uses outer columns elsewhere than in conditions that may leave it, or must run for each outer row.
 fn pulled(plan: LogicalPlan, above: &Asking, wanted: Wanted) -> Result<Option<Pulled>> {
     let (outer, numbers) = (above.schema(), above.numbers);
+    if !above.may_join {
+        return Ok(None);
+    }
     if used(&plan, outer)?.is_empty() {
         return Ok(Some(Pulled { plan, conditions: Vec::new() }));
     }
@@ -207,11 +210,13 @@ pub fn exchanged(expr: Expr, mut with: impl FnMut(&Column) -> Result<Column>) ->
     replace_columns(expr, |column| with(column).map(Expr::Column))
 }
 
-/// Whether reading `plan` again gives the same rows. A LIMIT takes what comes first.
+/// Whether reading `plan` again gives the same rows. LIMIT and DISTINCT ON take what comes first.
 pub fn has_fixed_rows(plan: &LogicalPlan) -> bool {
-    let takes_first =
-        |node: &LogicalPlan| matches!(node, LogicalPlan::Limit(_) | LogicalPlan::Distinct(Distinct::On(_)));
-    all_nodes(plan, |node| !takes_first(node) && node_may(Rewrite::Repeat, node))
+    let picks = |node: &LogicalPlan| match node {
+        LogicalPlan::Aggregate(groups) => !groups.aggr_expr.is_empty() && groups.aggr_expr.iter().all(takes_first),
+        node => matches!(node, LogicalPlan::Limit(_)),
+    };
+    all_nodes(plan, |node| !picks(node) && node_may(Rewrite::Repeat, node))
 }
 
 /// Why an inner plan that uses columns of `outer` is no join, for EXPLAIN.

@@ -1,0 +1,167 @@
+//! Keeps the order of the rows that a sub-query is computed for. An `Apply` does that by itself, but a join mixes them. So the order
+//! travels through the join in columns, and the rows are sorted by these afterwards. That sort needs all rows, so a sub-query below a
+//! LIMIT usually stays an `Apply`, which stops with its reader.
+
+use crate::rewrites::effects::keep_effects::has_effects;
+use crate::rewrites::order::visibility::{Seen, has_one_row, has_order};
+use crate::rewrites::subqueries::columns::extended;
+use crate::rewrites::subqueries::unnest::Numbers;
+use aggregates::Kind;
+use datafusion::common::Result;
+use datafusion::logical_expr::expr::WindowFunction;
+use datafusion::logical_expr::{Expr, LogicalPlan, Sort, SortExpr, SubqueryAlias, Window, ident};
+use functions::effects::Rewrite;
+use semantics::plans::effects::plan_may;
+use semantics::plans::{all_columns, any_expr, any_node, filtered, has_part, projected};
+use std::sync::Arc;
+
+/// What the operators above a plan do with its rows.
+#[derive(Clone, Copy)]
+pub struct Reader {
+    seen: Seen,
+    /// A LIMIT may end the reading early.
+    may_stop: bool,
+}
+
+/// How the sub-queries of an operator are lifted.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Way {
+    Any,
+    /// They may become joins, after which the order is restored.
+    Sorted,
+    /// They become no joins.
+    InTurn,
+}
+
+impl Reader {
+    pub const CLIENT: Reader = Reader { seen: Seen::Last, may_stop: false };
+    /// A sub-query within an expression has one row, or its rows count in any order.
+    pub const EXPRESSION: Reader = Reader { seen: Seen::No, may_stop: false };
+
+    /// The reader of each input of the operator.
+    pub fn below(self, node: &LogicalPlan) -> Vec<Reader> {
+        let may_stop = match node {
+            LogicalPlan::Limit(limit) => self.may_stop || limit.fetch.is_some(),
+            LogicalPlan::Sort(_) | LogicalPlan::Aggregate(_) | LogicalPlan::Distinct(_) => false,
+            _ => self.may_stop,
+        };
+        let reader = |seen: Seen| Reader { seen, may_stop: may_stop && seen.is_certain() };
+        self.seen.below(node).into_iter().map(reader).collect()
+    }
+
+    /// EXISTS stops at the first row, as a recursion without an end needs it.
+    pub fn of_exists(plan: &LogicalPlan) -> Reader {
+        if may_be_endless(plan) { Reader { seen: Seen::Last, may_stop: true } } else { Reader::EXPRESSION }
+    }
+
+    /// This is the reader of the first input of `node`, which has sub-queries or is a join.
+    pub fn way(self, node: &LogicalPlan) -> Way {
+        let Some(input) = node.inputs().into_iter().next().filter(|_| self.seen != Seen::No) else { return Way::Any };
+        if let LogicalPlan::Join(join) = node {
+            return self.way_of_lateral(input, &join.right);
+        }
+        if self.may_stop && has_effects(if let LogicalPlan::Projection(_) = node { node } else { input }) {
+            return Way::InTurn;
+        }
+        if !self.needs_order_of(input) {
+            return Way::Any;
+        }
+        // An `Apply` would compare each value with all rows of its IN, and a filter above a sort would have all rows sorted.
+        let needs_join = || {
+            let is_in = |part: &Expr| matches!(part, Expr::InSubquery(_) | Expr::SetComparison(_));
+            any_expr(node, |expr| has_part(expr, is_in)) || (matches!(node, LogicalPlan::Filter(_)) && is_sorted(input))
+        };
+        if !self.may_stop || (needs_join() && !may_be_endless(input)) { Way::Sorted } else { Way::InTurn }
+    }
+
+    fn way_of_lateral(self, left: &LogicalPlan, right: &LogicalPlan) -> Way {
+        // PostgreSQL makes an ordinary join of a side that only filters.
+        let runs_for_each_row = any_node(right, |it| matches!(it, LogicalPlan::Limit(_) | LogicalPlan::Aggregate(_)));
+        match (runs_for_each_row, self.needs_order_of(left)) {
+            (true, true) if !self.may_stop && has_one_row(right) => Way::Sorted,
+            (true, true) => Way::InTurn,
+            (true, false) if self.seen.is_certain() && is_sorted(right) => Way::InTurn,
+            _ => Way::Any,
+        }
+    }
+
+    fn needs_order_of(self, input: &LogicalPlan) -> bool {
+        has_order(input) && (self.seen.is_certain() || is_sorted(input))
+    }
+}
+
+fn may_be_endless(plan: &LogicalPlan) -> bool {
+    any_node(plan, |node| matches!(node, LogicalPlan::RecursiveQuery(_)))
+}
+
+/// The order of an operator's input, in further columns of that input.
+pub struct OuterOrder {
+    keys: Vec<SortExpr>,
+    /// The input has lost its sort.
+    is_unsorted: bool,
+}
+
+impl OuterOrder {
+    /// Returns the first input of `node` with those columns.
+    pub fn of(node: &LogicalPlan, numbers: &Numbers) -> Result<(LogicalPlan, OuterOrder)> {
+        let input = node.inputs()[0];
+        if is_sorted(input) && plan_may(Rewrite::Drop, node) {
+            let (rows, keys) = without_sort(input, numbers)?;
+            return Ok((rows, OuterOrder { keys, is_unsorted: true }));
+        }
+        // If no join is made, nobody reads the numbers, and the optimizer removes the window.
+        let name = numbers.name();
+        let call = Expr::from(WindowFunction::new(Kind::RowNumber.window(), Vec::new())).alias(&name);
+        let rows = LogicalPlan::Window(Window::try_new(vec![call], Arc::new(input.clone()))?);
+        Ok((rows, OuterOrder { keys: vec![ident(name).sort(true, false)], is_unsorted: false }))
+    }
+
+    /// `rows` are that input with the values of its sub-queries.
+    pub fn restored(&self, rows: LogicalPlan) -> LogicalPlan {
+        if !self.is_unsorted && has_order(&rows) {
+            return rows;
+        }
+        LogicalPlan::Sort(Sort { expr: self.keys.clone(), input: Arc::new(rows), fetch: None })
+    }
+}
+
+/// Whether the plan ends in a sort that could come later.
+fn is_sorted(plan: &LogicalPlan) -> bool {
+    match plan {
+        LogicalPlan::Sort(sort) => sort.fetch.is_none() && !expands_sets(&sort.input),
+        LogicalPlan::Projection(_) | LogicalPlan::SubqueryAlias(_) | LogicalPlan::Filter(_) => {
+            is_sorted(plan.inputs()[0])
+        }
+        _ => false,
+    }
+}
+
+/// The rows of a set have an order of their own, which `sort_before_sets` keeps.
+fn expands_sets(plan: &LogicalPlan) -> bool {
+    match plan {
+        LogicalPlan::Projection(_) | LogicalPlan::SubqueryAlias(_) => expands_sets(plan.inputs()[0]),
+        _ => matches!(plan, LogicalPlan::Unnest(_)),
+    }
+}
+
+/// A sorted plan without its sort, and with its keys as the last columns.
+fn without_sort(plan: &LogicalPlan, numbers: &Numbers) -> Result<(LogicalPlan, Vec<SortExpr>)> {
+    let (rows, keys) = if let LogicalPlan::Sort(sort) = plan {
+        let keys = sort.expr.iter().map(|key| key.expr.clone().alias(numbers.name()));
+        (extended(LogicalPlan::clone(&sort.input), keys)?, sort.expr.clone())
+    } else {
+        let (rows, keys) = without_sort(plan.inputs()[0], numbers)?;
+        let rows = match plan {
+            LogicalPlan::Projection(list) => {
+                projected(rows, list.expr.iter().chain(keys.iter().map(|key| &key.expr)).cloned().collect())?
+            }
+            LogicalPlan::SubqueryAlias(named) => {
+                LogicalPlan::SubqueryAlias(SubqueryAlias::try_new(Arc::new(rows), named.alias.clone())?)
+            }
+            filter => filtered(rows, filter.expressions())?,
+        };
+        (rows, keys)
+    };
+    let columns = all_columns(&rows).split_off(plan.schema().fields().len());
+    Ok((rows, keys.iter().zip(columns).map(|(key, column)| key.with_expr(column)).collect()))
+}
