@@ -244,7 +244,13 @@ impl Parser<'_> {
         }
         if self.eat("BETWEEN") {
             let symmetric = !self.eat("ASYMMETRIC") && self.eat_any(&["SYMMETRIC", former::SYMMETRIC]);
-            let (low, high) = (operand(self)?, self.expect("AND", operand)?);
+            // AND ends the lower bound, so that may be a comparison.
+            let low = self.expr_while(|parser, next| {
+                next > Precedence::Like
+                    || next == Precedence::Comparison
+                    || parser.sees_any(&["IS DISTINCT FROM", "IS NOT DISTINCT FROM", "OPERATOR ("])
+            })?;
+            let (low, high) = (Box::new(low), self.expect("AND", operand)?);
             return Ok(ExprKind::Between { arg, low, high, symmetric, negated });
         }
         let Some(kind) = self.choose(LikeKind::PHRASES) else { return self.stop() };
