@@ -239,18 +239,32 @@ fn in_order_of_use(with: &ast::WithClause) -> Result<Vec<&ast::CommonTableExpr>>
     Ok(ordered)
 }
 
-/// The unqualified names that it reads, without its own and those of its own WITH.
+/// The unqualified names that it reads, without its own and those that a WITH within it gives.
 fn others_read(cte: &ast::CommonTableExpr) -> HashSet<String> {
-    let mut read = HashSet::new();
+    let mut read = HashSet::<String>::new();
     Node::Statement(&cte.query).visit(&mut |node| read.extend(relation_name(node).map(str::to_owned)));
-    for own in cte.query.with().into_iter().flat_map(|with| &with.ctes).chain([cte]) {
-        read.remove(&own.name.value);
-    }
+    read.retain(|name| *name != cte.name.value && mentions(Node::Statement(&cte.query), name));
     read
 }
 
+/// Whether it reads the name in a place where no WITH within it hides that.
 pub(crate) fn mentions(part: Node, name: &str) -> bool {
-    part.any(|node| relation_name(node) == Some(name))
+    let with = match part {
+        Node::Statement(statement) => statement.with(),
+        Node::SelectStmt(query) => query.with.as_ref(),
+        _ => None,
+    };
+    // The queries of a WITH are the first children. Without RECURSIVE, each hides its name only from the children after it.
+    let first_hidden = with.and_then(|with| {
+        let at = with.ctes.iter().position(|cte| cte.name.value == name)?;
+        Some(if with.recursive { 0 } else { at + 1 })
+    });
+    let (mut is_read, mut at) = (relation_name(part) == Some(name), 0);
+    part.for_each_child(&mut |child| {
+        is_read = is_read || (first_hidden.is_none_or(|first| at < first) && mentions(child, name));
+        at += 1;
+    });
+    is_read
 }
 
 fn relation_name(node: Node<'_>) -> Option<&str> {
