@@ -120,14 +120,6 @@ impl Domains {
 }
 
 impl Binder<'_> {
-    /// A subscript of `array` as one that counts from 1.
-    pub(crate) fn counted_from_one(&mut self, array: &Expr, subscript: Expr) -> Result<Expr> {
-        match self.environment.variables.zero_based.is_some_and(|at| array.kind == ExprKind::Parameter(at)) {
-            true => self.operator("+", vec![subscript, Expr::integer(PgType::Int4, 1)]),
-            false => Ok(subscript),
-        }
-    }
-
     /// The value of a name of one or more parts: a column, a whole row, or a variable.
     pub(crate) fn name(&mut self, parts: Vec<String>) -> Result<Expr> {
         let variables = self.environment.variables;

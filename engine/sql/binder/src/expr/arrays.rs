@@ -143,13 +143,15 @@ impl Binder<'_> {
     fn slice(&mut self, array: Expr, subscripts: &[&Indices]) -> Result<Expr> {
         let mut bounds = Vec::new();
         for subscript in subscripts {
-            bounds.push(match subscript {
+            let (lower, upper) = match subscript {
                 Indices::Index(index) => (Some(Expr::integer(PgType::Int4, 1)), Some(self.subscript(index)?)),
                 Indices::Slice(lower_bound, upper_bound) => (
                     lower_bound.as_ref().map(|bound| self.subscript(bound)).transpose()?,
                     upper_bound.as_ref().map(|bound| self.subscript(bound)).transpose()?,
                 ),
-            });
+            };
+            let mut counted = |bound: Option<Expr>| bound.map(|it| self.counted_from_one(&array, it)).transpose();
+            bounds.push((counted(lower)?, counted(upper)?));
         }
         Ok(Expr::new(array.ty.clone(), ExprKind::Slice { array: Box::new(array), bounds }))
     }

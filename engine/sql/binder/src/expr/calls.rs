@@ -157,7 +157,10 @@ impl Binder<'_> {
     pub(crate) fn call(&mut self, name: &str, arguments: Vec<Given>) -> Result<Called> {
         match super::special::is_special(name, &arguments) {
             true => self.special_call(name, arguments).map(Called::Value),
-            false => self.resolve(name, arguments, CallForm::default()).map(Called::Function),
+            false => {
+                let bound = self.resolve(name, arguments, CallForm::default())?;
+                self.with_own_subscripts(bound)
+            }
         }
     }
 

@@ -1,5 +1,6 @@
 //! Expressions. This file has the dispatch and the simple forms. `literals`, `operators`, `comparisons`, `arrays`, `rows`
 //! and `subqueries` have theirs; `calls` has functions, with `aggregates`, `windows` and the `special` forms of SQL.
+//! `zero_based` has the subscripts of `TG_ARGV`.
 
 mod aggregates;
 mod arrays;
@@ -12,6 +13,7 @@ mod rows;
 mod special;
 mod subqueries;
 mod windows;
+mod zero_based;
 
 use crate::Binder;
 use proto::{Error, Result, SqlState};
