@@ -1,5 +1,5 @@
 //! Conversions to domains. The result has the base type. It is bound as [`ExprKind::Checked`], which inlining replaces by one call
-//! for each constraint.
+//! for each constraint, after a cast if the value lacks the domain's length, precision or scale.
 //!
 //! `domain_value` has a condition over copies of the value. `domain_check` is for a value that must be computed once, and for the
 //! elements of an array: in its condition, `domain_subject` stands for each value that is tested.
@@ -8,6 +8,7 @@ use crate::type_names::{array_of, user_type_name};
 use crate::{Binder, Domain, Domains, Environment};
 use proto::{ColumnId, Error, Result, SqlState};
 use syntax::ast::TypeName;
+use tree::program::assigned;
 use tree::{
     Body, Case, Coercion, Comparison, DomainRef, Expr, ExprKind, Grouping, Query, RelationName, Select, Stored,
     StoredColumn, Test, Volatility,
@@ -67,7 +68,20 @@ pub(crate) fn expand(value: Expr, domain: Option<DomainRef>, environment: &Envir
         return binder.with_checked_fields(value, &own.domains, false);
     };
     let ty = binder.stored_domain(domain)?;
-    binder.with_checks(value.checked(ty.domain.elements), &ty)
+    // The constraints see the value after it has been rounded.
+    let Some(limited) = lacking_modifiers(&value.ty, &ty.domain.ty) else {
+        return binder.with_checks(value.checked(ty.domain.elements), &ty);
+    };
+    let checked = binder.with_checks(assigned(value, &limited).checked(ty.domain.elements), &ty)?;
+    Ok(assigned(checked, &limited.without_modifiers()))
+}
+
+/// `given` with the length, precision or scale of `wanted`. `None` if that has none, or `given` has it already. Routines declare a
+/// domain by its base type without these.
+pub(crate) fn lacking_modifiers(given: &PgType, wanted: &PgType) -> Option<PgType> {
+    let ((own, dimensions), (element, _)) = (given.innermost(), wanted.innermost());
+    let lacks = own != element && own.same_as(element) && *element != element.without_modifiers();
+    lacks.then(|| array_of(element, dimensions))
 }
 
 /// The value that was given to [`constrain`].

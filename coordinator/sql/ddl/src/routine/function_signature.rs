@@ -116,6 +116,7 @@ pub(crate) fn result_types(create: &CreateFunctionStmt) -> Vec<&TypeName> {
 }
 
 /// A type, or the row type of a table. As in PostgreSQL, what a function takes and gives has no length, precision or scale.
+/// Those of a domain are applied with its constraints.
 pub(crate) fn type_of(session: &dyn Context, catalog: &CatalogState, declared: &TypeName) -> Result<PgType> {
     if declared.dimensions == 0
         && let (schema, name) = declared.name.schema_and_name()

@@ -94,6 +94,7 @@ pub fn declared(def: &FunctionDef) -> Routine {
         is_variadic: def.is_variadic,
         result: def.result(),
         columns: if has_names { def.columns.clone() } else { Vec::new() },
+        column_domains: def.column_domains.clone(),
         dimensions: result_dimensions(def),
         returns_set: def.returns_set,
         volatility: match def.volatility {

@@ -113,8 +113,8 @@ async fn statements(
     };
     let columns = converted(def, &answer, &Surroundings::alone(&session.txn.settings()))?;
     let first = |values: ArrayRef| if def.returns_set { values } else { values.slice(0, 1) };
-    let columns = (answer.rows_count > 0).then(|| columns.into_iter().map(first).collect::<Vec<_>>());
-    for (at, values) in columns.as_deref().unwrap_or_default().iter().enumerate() {
+    let mut columns = (answer.rows_count > 0).then(|| columns.into_iter().map(first).collect::<Vec<_>>());
+    for (at, values) in columns.as_deref_mut().unwrap_or_default().iter_mut().enumerate() {
         let (ty, of_field) = (&def.columns[at].1, def.field_domains(def.row_of).get(at).copied().flatten());
         let is_met = match &answer.columns[..] {
             all if all.len() == def.columns.len() => {
@@ -125,7 +125,7 @@ async fn statements(
         };
         let domain = def.column_domain(at).or(of_field.filter(|_| !is_met));
         if domain.is_some() || (!is_met && ty.has_domains()) {
-            Scope::of(session).await?.check(session, values, ty, domain).await?;
+            *values = Scope::of(session).await?.constrained(session, values, ty, domain).await?;
         }
     }
     Ok(columns)

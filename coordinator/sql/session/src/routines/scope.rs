@@ -9,8 +9,9 @@ use arrow::array::ArrayRef;
 use catalog::CatalogState;
 use datafusion::logical_expr::ColumnarValue;
 use definitions::{SettingsKey, Stage};
+use functions::error::to_error;
 use lowering::Surroundings;
-use lowering::routine::{Computation, Expression, Frame};
+use lowering::routine::{Computation, Expression, Frame, held_as};
 use planner::QueryContext;
 use proto::{Result, Shortcut};
 use std::sync::{Arc, Weak};
@@ -56,20 +57,20 @@ impl Scope {
         Ok(Scope { around: session.server.engine.surroundings(&context), context, relations })
     }
 
-    /// Tests values that no expression has assigned against the constraints of `domain`, whose base type is `ty`.
-    /// Without one, they are tested against those of their fields.
+    /// Converts values that no expression has assigned to `domain`, whose base type is `ty`. Without one, they are tested against the
+    /// constraints of their fields.
     ///
     /// # Errors
-    /// `23502` and `23514`.
-    pub async fn check(
+    /// `23502` and `23514`, and those of a value that is too long or too large.
+    pub async fn constrained(
         &self,
         session: &mut Session,
         values: &ArrayRef,
         ty: &PgType,
         domain: Option<DomainRef>,
-    ) -> Result<()> {
+    ) -> Result<ArrayRef> {
         if values.is_empty() || (domain.is_none() && !ty.has_domains()) {
-            return Ok(());
+            return Ok(Arc::clone(values));
         }
         let checked = session.server.engine.bind(&self.context, |environment| {
             let mut checked = Expr::new(ty.clone(), ExprKind::Parameter(0)).checked(domain);
@@ -77,11 +78,12 @@ impl Scope {
             Ok(checked)
         })?;
         if checked.kind == ExprKind::Parameter(0) {
-            return Ok(());
+            return Ok(Arc::clone(values));
         }
         let expression = Arc::new(Expression::new(&checked, &self.around)?);
         let frame = Frame::new(vec![ColumnarValue::Array(Arc::clone(values))], std::slice::from_ref(ty), values.len())?;
-        Box::pin(self.served(session, &expression, &frame)).await.map(drop)
+        let converted = Box::pin(self.served(session, &expression, &frame)).await?;
+        held_as(&converted.into_array(values.len()).map_err(to_error)?, ty)
     }
 
     /// The value of an expression that calls the session.

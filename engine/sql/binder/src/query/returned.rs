@@ -2,14 +2,16 @@
 
 use super::selection;
 use crate::coerce::loses_length;
+use crate::domains::lacking_modifiers;
 use crate::errors::type_name;
 use crate::expr::{constructed, fields_of};
 use crate::scope::Level;
 use crate::{Binder, Routine};
 use proto::{Error, Result, SqlState};
 use syntax::ast;
+use tree::program::assigned;
 use tree::signatures::cast_context;
-use tree::{Coercion, Column, FromItem, Query, Select};
+use tree::{Body, Coercion, Column, Distinct, Expr, FromItem, Query, Select};
 use types::PgType;
 
 impl Binder<'_> {
@@ -68,12 +70,43 @@ impl Binder<'_> {
         }
         let query = self.with_types(query, &first_types)?;
         let query = self.with_types(query, &types)?;
+        let query = self.with_modifiers(query, routine)?;
         if !query.columns.iter().zip(&types).any(|(column, ty)| loses_length(&column.ty, ty)) {
             return Ok(query);
         }
         self.over(query, |binder, columns| {
             Ok(columns.iter().zip(&types).map(|(own, ty)| binder.passed_as(own.read(), ty)).collect())
         })
+    }
+
+    /// Applies the lengths, precisions and scales that the result has by its domains, or as the row of a table.
+    fn with_modifiers(&mut self, mut query: Query, routine: &Routine) -> Result<Query> {
+        let (types, catalog) = (routine.column_types(), self.environment.catalog);
+        let limits = query.columns.iter().zip(&types).enumerate().map(|(at, (column, ty))| {
+            let domain = routine.column_domains.get(at).copied().flatten();
+            let domain = domain.and_then(|own| catalog.domain_by_oid(own.oid));
+            lacking_modifiers(&column.ty, domain.as_ref().map_or(ty, |own| &own.ty))
+        });
+        let limits = limits.collect::<Vec<_>>();
+        if limits.iter().all(Option::is_none) {
+            return Ok(query);
+        }
+        let limited = |at: usize, value: Expr| match &limits[at] {
+            Some(ty) => assigned(assigned(value, ty), &types[at]),
+            None => value,
+        };
+        // Sorting and DISTINCT compare the values as they were.
+        if let Body::Select(select) = &mut query.body
+            && select.distinct == Distinct::No
+            && query.order_by.is_empty()
+        {
+            for (at, (output, column)) in select.outputs.iter_mut().zip(&mut query.columns).enumerate() {
+                output.value = limited(at, output.value.clone());
+                (output.column.ty, column.ty) = (output.value.ty.clone(), output.value.ty.clone());
+            }
+            return Ok(query);
+        }
+        self.over(query, |_, columns| Ok(columns.iter().enumerate().map(|(at, own)| limited(at, own.read())).collect()))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Calls of routines: which one a name and its arguments mean, and the value of each parameter.
 
 use super::{Routine, RoutineKind, RoutineParameter};
+use crate::domains::lacking_modifiers;
 use crate::errors::{self, no_function};
 use crate::expr::{
     BoundCall, Called, FUNCTION_SCHEMAS, Given, described, is_special, signature_arguments, type_called,
@@ -10,6 +11,7 @@ use crate::{Binder, BoundQuery, Environment, Variables, Visibility, bind_express
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 use syntax::ast;
+use tree::program::assigned;
 use tree::signatures::{
     CallForm, Chosen, Kind, Passed, Unresolved, functions, is_administrative, is_of_extension, resolve_call,
     resolve_call_with_domains, resolve_function, yields_name,
@@ -292,8 +294,16 @@ impl Binder<'_> {
             values.push(Expr::new(ty, ExprKind::Array(elements)));
         }
         let checked = values.into_iter().zip(&routine.parameters).map(|(mut value, parameter)| {
-            // The row of a table has its domains, unless it is written out.
+            // The row of a table has its modifiers and domains, unless it is written out.
             if let ExprKind::Row { fields, presence: None } = &mut value.kind {
+                if let (PgType::Composite(own), PgType::Composite(declared)) = (&mut value.ty, &parameter.ty) {
+                    for ((field, (_, ty)), (_, wanted)) in fields.iter_mut().zip(own).zip(declared) {
+                        if let Some(limited) = lacking_modifiers(ty, wanted) {
+                            *field = assigned(field.clone(), &limited);
+                            *ty = limited;
+                        }
+                    }
+                }
                 for (field, domain) in fields.iter_mut().zip(&parameter.domains.fields) {
                     *field = self.constrained_to(field.clone(), *domain)?;
                 }

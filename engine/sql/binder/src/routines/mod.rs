@@ -21,7 +21,7 @@ use syntax::ast;
 use tree::derived::Derived;
 use tree::signatures::{Overload, instantiate};
 use tree::{Expr, Program, Stored, Volatility};
-use types::PgType;
+use types::{DomainRef, PgType};
 
 pub use calls::{bind_call_with, bind_default, bind_procedure_call};
 pub(crate) use casts::UserCasts;
@@ -43,6 +43,8 @@ pub struct Routine {
     pub result: PgType,
     /// The named columns of the result, if it has such.
     pub columns: Vec<(String, PgType)>,
+    /// For each column of the result, named or not: its domain. Missing entries mean none.
+    pub column_domains: Vec<Option<DomainRef>>,
     /// For each column of the result, named or not: the dimensions of a polymorphic array, if the body tells them.
     pub dimensions: Vec<Option<usize>>,
     pub returns_set: bool,

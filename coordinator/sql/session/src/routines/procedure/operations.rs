@@ -106,9 +106,9 @@ impl Run<'_> {
                 return Err(Error::new(SqlState::SYNTAX_ERROR, text));
             };
             let SlotType { base, domains } = &self.types[slot];
-            let value = answer.column(position, base, &scope.around)?;
+            let mut value = answer.column(position, base, &scope.around)?;
             if domains.whole.is_some() {
-                scope.check(session, &value, base, domains.whole).await?;
+                value = scope.constrained(session, &value, base, domains.whole).await?;
             }
             if value.is_null(0) && self.body.slots[slot].not_null {
                 let text = format!(

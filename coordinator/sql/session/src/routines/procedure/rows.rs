@@ -105,7 +105,7 @@ impl Run<'_> {
         let scope = Scope::of(session).await?;
         let mut piece = Vec::with_capacity(columns.len());
         for (position, ty) in self.body.columns.iter().enumerate() {
-            let values = match row {
+            let mut values = match row {
                 Some(own) => answer.packed(own, &scope.around)?,
                 None => answer.column(position, ty, &scope.around)?,
             };
@@ -116,7 +116,7 @@ impl Run<'_> {
                 None => answer.columns[position].domain == domain,
             };
             if !is_met || (row.is_some() && domain.is_some()) {
-                scope.check(session, &values, ty, domain).await?;
+                values = scope.constrained(session, &values, ty, domain).await?;
             }
             piece.push(values);
         }
