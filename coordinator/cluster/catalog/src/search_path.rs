@@ -1,4 +1,4 @@
-//! What the name of a relation or a type means along a search path.
+//! What the name of a relation, a type or a function means along a search path.
 
 use crate::{CatalogState, Relation, TypeDef, temporary};
 use definitions::{ChunkDef, TableDef};
@@ -99,6 +99,19 @@ pub fn find_chunk<'a>(
     let own =
         table.hypertable.as_ref().filter(|own| chunk.name(own) == name && catalog.aggregate_in(table.id).is_none())?;
     in_schemas(search_path, schema, |schema| (own.chunk_schema == schema).then_some((table, chunk)))
+}
+
+/// The schemas in which a function is looked for before `pg_catalog`. There are none unless the path names that.
+pub fn before_builtins(path: &[String]) -> Vec<&str> {
+    let mut schemas = temporary::functions_path(path, None);
+    let count = schemas.iter().position(|schema| *schema == "pg_catalog").unwrap_or(0);
+    schemas.truncate(count);
+    schemas
+}
+
+/// Whether a user's function of this name comes before the built-in ones in the path.
+pub fn may_hide_builtin(catalog: &CatalogState, database: &str, path: &[String], name: &str) -> bool {
+    before_builtins(path).into_iter().any(|schema| catalog.functions_named(database, schema, name).next().is_some())
 }
 
 /// What `find` finds in the named schema, or else in the first schema of the path that has it.

@@ -1,7 +1,7 @@
 //! Stored definitions as a session shows them: with today's names, qualified where its search path needs that.
 
 use crate::relation_exists;
-use catalog::search_path::find;
+use catalog::search_path::{find, may_hide_builtin};
 use catalog::{CatalogState, ColumnNames, Relation};
 use definitions::TableDef;
 use proto::TableId;
@@ -148,7 +148,10 @@ impl Names for PathNames<'_> {
         {
             return Some(in_schema("pg_catalog", name, false));
         }
-        if tree::signatures::yields_name(name) && self.catalog.functions(self.database).any(|own| own.name == name) {
+        if may_hide_builtin(self.catalog, self.database, self.path, name)
+            || (tree::signatures::yields_name(name)
+                && self.catalog.functions(self.database).any(|own| own.name == name))
+        {
             return Some(in_schema("pg_catalog", name, false));
         }
         tree::signatures::is_of_extension(name).then(|| {

@@ -2,6 +2,7 @@
 
 use crate::errors::no_schema;
 use binder::{Domains, Routine, RoutineKind, RoutineParameter};
+use catalog::search_path::before_builtins;
 use catalog::{CatalogState, FunctionDef, Privilege, Securable, temporary};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
@@ -29,7 +30,12 @@ pub fn named(
     {
         return Err(no_schema(schema));
     }
-    of_class(catalog, "pg_proc", database, &path, role, name)
+    let mut found = of_class(catalog, "pg_proc", database, &path, role, name)?;
+    let builtins_rank = if schema.is_none() { before_builtins(search_path).len() } else { 0 };
+    for (rank, own) in &mut found {
+        Arc::make_mut(own).precedes_builtins = *rank < builtins_rank;
+    }
+    Ok(found)
 }
 
 /// The routines of a name and a [`FunctionDef::class`], each with the position of its schema in the path.
@@ -104,6 +110,7 @@ pub fn declared(def: &FunctionDef) -> Routine {
         },
         strict: def.strict,
         is_instance: false,
+        precedes_builtins: false,
         source: (!def.has_environment()).then(|| def.body.clone()),
         derived: def.derived.clone(),
     }

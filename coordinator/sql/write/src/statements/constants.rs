@@ -11,6 +11,7 @@ use crate::target::Target;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use binder::{builtin_type, column_positions};
+use catalog::search_path::may_hide_builtin;
 use catalog::{CatalogState, Relation};
 use datafusion::scalar::ScalarValue;
 use ddl::Caller;
@@ -24,6 +25,9 @@ use syntax::ast::{self, CastForm, Const, Expr, InsertStmt, OverridingKind, Quali
 use tree::{Coercion, Constant, ExprKind};
 use types::numeric::Numeric;
 use types::{ColumnBuilder, DecimalLimits, PgType, TimeContext, parse_decimal, parse_float4, parse_float8};
+
+/// The functions that give the time of the transaction.
+const NOW_FUNCTIONS: [&str; 2] = ["now", "transaction_timestamp"];
 
 /// How the rows of one statement become rows of its table.
 pub struct Constants {
@@ -71,6 +75,10 @@ impl Constants {
             .filter(|name| is_plain && name.0.len() <= 2)
             .map(QualifiedName::schema_and_name)?;
         let Some(Relation::Table(table)) = caller.find(catalog, &name) else { return None };
+        let path = caller.search_path();
+        if NOW_FUNCTIONS.iter().any(|function| may_hide_builtin(catalog, caller.database, &path, function)) {
+            return None;
+        }
         let all = table.columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>();
         let named = insert.columns.iter().map(|column| column.name.last().folded()).collect::<Vec<_>>();
         let mut given = column_positions(&table.name, &all, &named).ok()?;
@@ -242,7 +250,7 @@ fn is_now(expr: &Expr) -> bool {
     match &expr.kind {
         ast::ExprKind::SqlValueFunction(name) => name == "current_timestamp",
         ast::ExprKind::FuncCall(call) if call.args.is_empty() && !call.has_star && !call.has_clauses() => {
-            matches!(call.name.unqualified(), Some("now" | "transaction_timestamp"))
+            call.name.unqualified().is_some_and(|name| NOW_FUNCTIONS.contains(&name))
         }
         _ => false,
     }

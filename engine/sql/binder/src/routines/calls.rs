@@ -166,7 +166,9 @@ impl Binder<'_> {
             Err(error) if has_builtins && error.code == SqlState::INVALID_SCHEMA_NAME => return Ok(None),
             found => found?,
         };
+        let preceding = found.iter().filter(|(_, own)| own.precedes_builtins);
         let form = CallForm {
+            builtins_rank: preceding.map(|(rank, _)| rank + 1).max().unwrap_or(0),
             variadic: is_variadic(given),
             casts: self.implicit_casts(),
             ordered_count,

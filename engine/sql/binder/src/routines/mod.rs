@@ -52,6 +52,8 @@ pub struct Routine {
     pub strict: bool,
     /// Its polymorphic types are replaced by those of one call.
     pub is_instance: bool,
+    /// It was found through the search path, in a schema before `pg_catalog`.
+    pub precedes_builtins: bool,
     /// The text of its body; `None` if it has a role or settings of its own, so that only the session can run it.
     pub source: Option<String>,
     pub derived: Option<Derived>,

@@ -65,10 +65,12 @@ impl<'a> Parser<'a> {
         Ok(self.expr_after("FROM")?.into_iter().chain([first]).chain(self.list_after(",", Self::expr)?).collect())
     }
 
-    /// Reads the start of a call of the built-in `substring` or `substr`, which have one to three arguments without names.
+    /// Reads the start of a call of the built-in `substring` or `substr`, which have up to three arguments without names.
+    /// Without a keyword between them it is an ordinary call, which may mean a user's function.
     fn substring_name(&mut self) -> Option<&'static str> {
         let count = |wanted| self.argument_tokens().filter(|token| token.is_any(wanted)).count();
-        let is_builtin = self.sees_any(&["SUBSTRING (", "SUBSTR ("]) && !self.sees_at(2, ")");
+        let is_builtin =
+            self.sees_any(&["SUBSTRING (", "SUBSTR ("]) && count(&["FROM", "FOR", "SIMILAR", "ESCAPE"]) > 0;
         (is_builtin && count(&["=>", ":="]) == 0 && count(&[","]) < 3).then_some(())?;
         self.choose([("SUBSTRING (", "substring"), ("SUBSTR (", "substr")])
     }

@@ -155,6 +155,8 @@ pub struct Argument<'a> {
 pub struct CallForm<'a> {
     /// The sources and targets of users' implicit casts.
     pub casts: &'a [(PgType, PgType)],
+    /// The routines of a lower rank come before `pg_catalog` in the search path, and hide built-in functions.
+    pub builtins_rank: usize,
     /// The call has an `OVER` clause.
     pub over: bool,
     /// How many of the last arguments are those of `WITHIN GROUP`.

@@ -41,7 +41,7 @@ fn builtin(chosen: Chosen) -> Result<Resolved, Unresolved> {
     if let Chosen::Builtin(resolved) = chosen { Ok(resolved) } else { Err(Unresolved::NoMatch) }
 }
 
-/// Chooses among built-in functions and users' routines. Of two with the same parameters, the built-in one hides the routine.
+/// Chooses among built-in functions and users' routines. Of two with the same parameters, the first in the search path hides the other.
 ///
 /// # Errors
 /// No signature matches, or several match equally well.
@@ -74,7 +74,13 @@ pub fn resolve_call_with_domains(
         (_, true) => 2,
         (_, false) => 0,
     };
-    let is_plain = !form.variadic && domains.is_empty() && arguments.iter().all(|argument| argument.name.is_none());
+    let precedes = |own: &Overload| own.rank < form.builtins_rank && own.domains.iter().all(Option::is_none);
+    let may_hide =
+        |candidate: &Candidate| matches!(candidate.origin, Origin::Routine(at, _) if precedes(&routines[at]));
+    let is_plain = !form.variadic
+        && domains.is_empty()
+        && arguments.iter().all(|argument| argument.name.is_none())
+        && !routines.iter().any(precedes);
     for wanted in 0..3 {
         let signatures = builtins
             .iter()
@@ -87,7 +93,11 @@ pub fn resolve_call_with_domains(
         let routines =
             routines.map(|(position, own)| (&own.signature, &own.names[..], Origin::Routine(position, own.rank)));
         let candidate = |(signature, names, origin)| Candidate::of(signature, names, origin, arguments, form);
-        let candidates: Vec<_> = signatures.chain(routines).filter_map(candidate).collect();
+        let mut candidates: Vec<Candidate> = signatures.chain(routines).filter_map(candidate).collect();
+        let hiding: Vec<Candidate> = candidates.iter().filter(|&own| may_hide(own)).cloned().collect();
+        candidates.retain(|it| {
+            matches!(it.origin, Origin::Routine(..)) || !hiding.iter().any(|own| own.given().eq(it.given()))
+        });
         let resolved = by_domains(&candidates).unwrap_or_else(|| resolve(&candidates, &types));
         if !matches!(resolved, Err(Unresolved::NoMatch)) {
             return resolved;
