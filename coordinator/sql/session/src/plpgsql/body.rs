@@ -161,7 +161,8 @@ pub struct Guard {
 
 pub enum Sql {
     /// It is parsed when it is first reached. The written statements of a body are numbered from zero.
-    Written { sql: syntax::plpgsql::Sql, visible: Visible, number: usize },
+    /// A query stops after `rows_max` rows.
+    Written { sql: syntax::plpgsql::Sql, visible: Visible, number: usize, rows_max: Option<u32> },
     /// Of EXECUTE: the slots of its text and of its parameters.
     Computed { text: usize, using: Vec<usize> },
 }

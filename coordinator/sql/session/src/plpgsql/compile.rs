@@ -279,8 +279,12 @@ impl Compiler {
                 self.operation(Operation::RaiseAgain { guard: self.handled("RAISE without parameters")? });
             }
             StmtKind::ExecSql { query, into, strict } => {
-                let (targets, sql) = (self.targets(into)?, self.sql(query));
+                let (targets, mut sql) = (self.targets(into)?, self.sql(query));
                 let row = (!targets.is_empty()).then(|| self.slot(PgType::Record));
+                // STRICT must see whether there is a second row.
+                if let Sql::Written { rows_max, .. } = &mut sql {
+                    *rows_max = row.is_some().then_some(1 + u32::from(*strict));
+                }
                 self.operation(Operation::Run { sql, row, strict: *strict });
                 if let Some(row) = row {
                     self.store(row, targets);

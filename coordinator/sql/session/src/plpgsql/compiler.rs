@@ -204,7 +204,7 @@ impl Compiler {
 
     pub fn written(&mut self, sql: syntax::plpgsql::Sql, visible: Visible) -> Sql {
         self.body.statements_count += 1;
-        Sql::Written { sql, visible, number: self.body.statements_count - 1 }
+        Sql::Written { sql, visible, number: self.body.statements_count - 1, rows_max: None }
     }
 
     /// Its number among the operations.

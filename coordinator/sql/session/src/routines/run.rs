@@ -96,8 +96,7 @@ async fn statements(
     def: &Arc<FunctionDef>,
     arguments: Vec<ScalarValue>,
 ) -> Result<Option<Vec<ArrayRef>>> {
-    let parsed = || Ok(parse(&def.body).map_err(Error::without_location)?.into_iter().map(Statement::new).collect());
-    let (body, variables) = (session.bodies.sql.of(def, parsed)?, Arc::new(declared(def).variables()));
+    let (body, variables) = (session.bodies.sql.of(def, || parsed_body(def))?, Arc::new(declared(def).variables()));
     let mut last = None;
     for (statement, number) in body.iter().zip(1..) {
         let context = |error: Error| {
@@ -129,6 +128,17 @@ async fn statements(
         }
     }
     Ok(columns)
+}
+
+/// As in PostgreSQL, the query that gives a function its one value stops at its first row, unless its WITH writes.
+fn parsed_body(def: &FunctionDef) -> Result<Arc<[Statement]>> {
+    let all = parse(&def.body).map_err(Error::without_location)?;
+    let (count, returns_one) = (all.len(), !def.returns_set && !def.columns.is_empty());
+    let statements = all.into_iter().enumerate().map(|(at, parsed)| {
+        let stops = returns_one && at + 1 == count && !binder::writes_in_with(&parsed.statement);
+        Statement::limited(parsed, stops.then_some(1))
+    });
+    Ok(statements.collect())
 }
 
 /// One column that is a row may stand for all the columns of the result.

@@ -74,6 +74,14 @@ impl Statement {
         Statement { parsed, known: Mutex::default() }
     }
 
+    /// A query gets the limit `rows_max`, so that later rows have no effects and are not locked. Other statements stay as they are.
+    pub fn limited(mut parsed: Parsed, rows_max: Option<u32>) -> Statement {
+        if let (ast::Statement::Select(query), Some(count)) = (&mut parsed.statement, rows_max) {
+            query.limit_to(count);
+        }
+        Statement::new(parsed)
+    }
+
     pub fn command(&self) -> &ast::Statement {
         &self.parsed.statement
     }

@@ -1,7 +1,7 @@
 //! Queries, and the items of FROM.
 
 use super::{
-    Expr, ExprKind, FuncCall, Ident, Location, QualifiedName, SortBy, Statement, TypeName, WindowDef, keywords,
+    Const, Expr, ExprKind, FuncCall, Ident, Location, QualifiedName, SortBy, Statement, TypeName, WindowDef, keywords,
 };
 
 /// Any query: SELECT, VALUES, TABLE or a set operation.
@@ -28,6 +28,22 @@ impl SelectStmt {
     pub fn is_bare(&self) -> bool {
         let is_limited = self.limit.is_some() || self.offset.is_some();
         self.with.is_none() && self.order_by.is_empty() && !is_limited && self.locks.is_empty()
+    }
+
+    /// Makes its limit the lesser of its own and `count`. A limit WITH TIES stays as it is, because it is no upper bound.
+    pub fn limit_to(&mut self, count: u32) {
+        if self.with_ties {
+            return;
+        }
+        let location = self.location;
+        let number = |count: u32| Expr::new(ExprKind::Const(Const::Number(count.to_string())), location);
+        self.limit = Some(match self.limit.take() {
+            None => number(count),
+            Some(own) => match &own.kind {
+                ExprKind::Const(Const::Number(digits)) if let Ok(own) = digits.parse::<u32>() => number(own.min(count)),
+                _ => Expr::call(QualifiedName::of(&["pg_catalog", "least"]), vec![own, number(count)]),
+            },
+        });
     }
 
     /// Its rows, if it is VALUES and nothing else.

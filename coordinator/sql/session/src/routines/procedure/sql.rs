@@ -50,9 +50,9 @@ impl Run<'_> {
         self.sites.forget_session();
         let engine = &txn.engine();
         let (statements, variables, values) = match sql {
-            Sql::Written { sql, visible, number } => {
+            Sql::Written { sql, visible, number, rows_max } => {
                 let statements = self.body.statements[*number]
-                    .get_or_init(|| statements_of(counted(engine, &sql.text, || sql.parse())))
+                    .get_or_init(|| statements_of(counted(engine, &sql.text, || sql.parse()), *rows_max))
                     .clone()?;
                 let variables = self.body.variables(*visible, &self.types, parameter_type);
                 let values = self.parameters(&variables, *visible)?;
@@ -69,7 +69,7 @@ impl Run<'_> {
                 let values =
                     using.iter().zip(&variables.all).map(|(slot, variable)| self.parameter(*slot, &variable.ty));
                 let values = values.collect::<Result<_>>()?;
-                (statements_of(parse_counted(engine, text))?, variables, values)
+                (statements_of(parse_counted(engine, text), None)?, variables, values)
             }
         };
         Ok(Ready { statements, variables: Arc::new(variables), values })
@@ -84,8 +84,9 @@ impl Run<'_> {
     }
 }
 
-fn statements_of(parsed: Result<Vec<Parsed>>) -> Result<Arc<[Statement]>> {
-    Ok(parsed.map_err(|error| Error { position: None, ..error })?.into_iter().map(Statement::new).collect())
+fn statements_of(parsed: Result<Vec<Parsed>>, rows_max: Option<u32>) -> Result<Arc<[Statement]>> {
+    let parsed = parsed.map_err(|error| Error { position: None, ..error })?;
+    Ok(parsed.into_iter().map(|one| Statement::limited(one, rows_max)).collect())
 }
 
 /// Rows as records, and the type of these. Without a batch there is one record of NULLs.
