@@ -281,7 +281,13 @@ fn object(call: &Call, is_jsonb: bool) -> Result<ArrayRef> {
 fn pair_text(pair: &[JsonWriter], row: usize, text: &mut String) -> Result<()> {
     match &pair[0].shape {
         Shape::Scalar(ty, keys) if !matches!(ty, PgType::Json | PgType::Jsonb) => {
-            json_quoted(&text_of(keys, row)?, text)
+            let start = text.len();
+            write_scalar(ty, &text_of(keys, row)?, text);
+            // A number or a boolean has no quotes yet, and no character that needs an escape.
+            if !text[start..].starts_with('"') {
+                text.insert(start, '"');
+                text.push('"');
+            }
         }
         _ => return Err(raise(invalid("key value must be scalar, not array, composite, or json"))),
     }
