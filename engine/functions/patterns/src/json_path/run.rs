@@ -479,17 +479,12 @@ fn double(value: &JsonValue) -> Outcome<JsonValue> {
     }
 }
 
-/// `None` is unknown: of different types, and of arrays and objects.
+/// Null differs from every other value. Apart from that, values of different types, arrays and objects give `None`, for unknown.
 fn compared(comparison: Comparison, left: &JsonValue, right: &JsonValue) -> Option<bool> {
     use std::cmp::Ordering;
     let order = match (left, right) {
         (JsonValue::Null, JsonValue::Null) => Ordering::Equal,
-        // Of null and another scalar it is known that they differ.
-        (JsonValue::Null, other) | (other, JsonValue::Null)
-            if !matches!(other, JsonValue::Array(_) | JsonValue::Object(_)) =>
-        {
-            return Some(comparison == Comparison::NotEqual);
-        }
+        (JsonValue::Null, _) | (_, JsonValue::Null) => return Some(comparison == Comparison::NotEqual),
         (JsonValue::Bool(left), JsonValue::Bool(right)) => left.cmp(right),
         (JsonValue::Number(left), JsonValue::Number(right)) => left.cmp(right),
         (JsonValue::Text(left), JsonValue::Text(right)) => left.cmp(right),
