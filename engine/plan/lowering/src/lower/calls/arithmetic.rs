@@ -6,9 +6,11 @@
 use super::registered::registered;
 use crate::lower::casts::cast::reshape;
 use crate::lower::context::Context;
+use crate::lower::expression::folding::folded;
 use crate::lower::value::Value;
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType};
-use datafusion::common::Result;
+use datafusion::common::tree_node::TreeNode;
+use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::binary::BinaryTypeCoercer;
 use datafusion::logical_expr::{Expr, Operator, binary_expr};
 use functions::numbers::money::{CENTS, OF_CENTS};
@@ -30,12 +32,19 @@ pub(super) fn prefix(function: &str, value: Value, ty: &PgType, context: &Contex
 }
 
 /// Both operands are numbers or money. `function` is the implementation that the signature names.
-pub(super) fn binary(symbol: &str, function: &str, left: Operand, right: Operand, ty: &PgType) -> Result<Value> {
+pub(super) fn binary(
+    symbol: &str,
+    function: &str,
+    left: Operand,
+    right: Operand,
+    ty: &PgType,
+    context: &Context,
+) -> Result<Value> {
     if *left.ty == PgType::Money || *right.ty == PgType::Money {
         return money(function, left, right, ty);
     }
     if let PgType::Numeric(_) = ty {
-        return numeric(symbol, function, left.value, right.value);
+        return numeric(symbol, function, left.value, right.value, context);
     }
     let (left, right, arrow) = (left.value, right.value, ty.arrow());
     let bits = match symbol {
@@ -71,13 +80,47 @@ fn smallint_shift(value: Value, op: Operator, count: Value) -> Result<Value> {
     reshape(native(high, Operator::BitwiseShiftRight, Value::literal(16_i32))?, &DataType::Int16)
 }
 
-fn numeric(symbol: &str, function: &str, left: Value, right: Value) -> Result<Value> {
+fn numeric(symbol: &str, function: &str, left: Value, right: Value, context: &Context) -> Result<Value> {
     if let (Some(left_type), Some(right_type)) = (as_decimal(left.data_type()), as_decimal(right.data_type()))
         && let Some(op) = decimal_operator(symbol, &left_type, &right_type)
     {
+        // DataFusion would replace `x * 0` and `x % 1` with a zero that has the scale of only one operand.
+        let loses_scale = match op {
+            Operator::Multiply => {
+                [&left, &right].iter().any(|factor| may_fold_to(factor, ScalarValue::new_zero, context))
+            }
+            Operator::Modulo => may_fold_to(&right, ScalarValue::new_one, context),
+            _ => false,
+        };
+        if loses_scale {
+            let decimal = BinaryTypeCoercer::new(&left_type, &op, &right_type).get_result_type()?;
+            return reshape(Value::call(function, vec![left, right])?, &decimal);
+        }
         return native(reshape(left, &left_type)?, op, reshape(right, &right_type)?);
     }
     Value::call(function, vec![left, right])
+}
+
+/// Whether the value may become the constant that `number` returns for its type. A parameter may become any constant.
+fn may_fold_to(value: &Value, number: fn(&DataType) -> Result<ScalarValue>, context: &Context) -> bool {
+    let reads_rows = value.expr.exists(|part| {
+        Ok(matches!(
+            part,
+            Expr::Column(_)
+                | Expr::OuterReferenceColumn(..)
+                | Expr::ScalarSubquery(_)
+                | Expr::Exists(_)
+                | Expr::InSubquery(_)
+                | Expr::SetComparison(_)
+        ))
+    });
+    if reads_rows.unwrap_or(true) {
+        return false;
+    }
+    match folded(value.expr.clone(), context) {
+        Ok(Some(constant)) => number(&constant.data_type()).is_ok_and(|number| number == constant),
+        _ => true,
+    }
 }
 
 /// Arrow's operator, if a decimal holds its every result with PostgreSQL's scale.

@@ -32,7 +32,9 @@ pub(crate) fn operator(call: &tree::Call, args: Vec<Value>, ty: &PgType, context
     };
     let value = match function {
         "power" => return registered(function, vec![left.value, right.value], ty, context),
-        _ if is_number(left.ty) && is_number(right.ty) => return arithmetic::binary(symbol, function, left, right, ty),
+        _ if is_number(left.ty) && is_number(right.ty) => {
+            return arithmetic::binary(symbol, function, left, right, ty, context);
+        }
         "text_concat" => chained(function, as_text(left, context)?, as_text(right, context)?)?,
         "array_concat" => array_calls::concatenated(vec![left.value, right.value], ty, context)?,
         "array_contains" | "array_overlaps" => Value::call(function, vec![elements(left)?, elements(right)?])?,

@@ -51,7 +51,8 @@ fn has_part(expr: &tree::Expr, is_wanted: fn(&ExprKind) -> bool) -> bool {
     found
 }
 
-fn folded(expr: Expr, context: &Context) -> Result<Option<ScalarValue>> {
+/// As [`constant_value`], for a lowered expression that reads no column and has no subquery.
+pub(crate) fn folded(expr: Expr, context: &Context) -> Result<Option<ScalarValue>> {
     let schema = DFSchema::empty();
     if let Expr::Literal(value, _) = expr {
         return Ok(Some(value));
