@@ -48,7 +48,12 @@ pub fn series_types(types: &[DataType]) -> Option<Vec<DataType>> {
         }
         classes if classes.iter().all(|class| matches!(class, Class::Integer | Class::Numeric)) => {
             let scale = numbers.iter().map(|ty| scale_of(ty)).max().unwrap_or(0);
-            if numbers.contains(&&NUMERIC) { NUMERIC } else { DataType::Decimal128(38, scale) }
+            // The first value keeps the scale of the start, and a column of decimals has only one scale.
+            if numbers.contains(&&NUMERIC) || scale_of(&types[0]) != scale {
+                NUMERIC
+            } else {
+                DataType::Decimal128(38, scale)
+            }
         }
         _ => return None,
     };
