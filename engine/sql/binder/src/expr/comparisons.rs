@@ -96,6 +96,18 @@ impl Binder<'_> {
         if is_constructor(&left) && is_constructor(&right) {
             return self.compare_fields(fields_of(left), op, fields_of(right));
         }
+        self.compare_values(left, op, right)
+    }
+
+    /// A row constructor within another one is compared as a single value, in which two NULLs are equal.
+    fn compare_field(&mut self, left: Expr, op: Comparison, right: Expr) -> Result<Expr> {
+        match is_constructor(&left) && is_constructor(&right) {
+            true => self.compare_values(left, op, right),
+            false => self.compare(left, op, right),
+        }
+    }
+
+    fn compare_values(&mut self, left: Expr, op: Comparison, right: Expr) -> Result<Expr> {
         let ty = compared_type(&left.ty, op.symbol(), &right.ty)?;
         let (left, right, ty) = match is_beyond_timestamps(&left) || is_beyond_timestamps(&right) {
             true => (self.cast(left, &PgType::Date)?, self.cast(right, &PgType::Date)?, PgType::Date),
@@ -120,7 +132,7 @@ impl Binder<'_> {
             Comparison::Lt | Comparison::LtEq => Comparison::Lt,
             Comparison::Gt | Comparison::GtEq => Comparison::Gt,
             _ => {
-                let each = pairs.map(|(a, b)| self.compare(a, op, b)).collect::<Result<Vec<_>>>()?;
+                let each = pairs.map(|(a, b)| self.compare_field(a, op, b)).collect::<Result<Vec<_>>>()?;
                 let must_all_hold = matches!(op, Comparison::Eq | Comparison::NotDistinct);
                 return Ok(if must_all_hold { Expr::all(each) } else { Expr::any(each) });
             }
@@ -132,14 +144,14 @@ impl Binder<'_> {
         let mut rest = None;
         for (a, b) in pairs.rev() {
             rest = Some(match rest {
-                None => self.compare(a, op, b)?,
+                None => self.compare_field(a, op, b)?,
                 Some(rest) if self.needs_three_way(&a, strict, &b)? => self.three_way(a, strict, b, rest)?,
                 Some(rest) if a.volatility().max(b.volatility()) == Volatility::Volatile => {
                     self.compare_once(a, strict, b, rest)?
                 }
                 Some(rest) => {
-                    let decides = self.compare(a.clone(), strict, b.clone())?;
-                    Expr::any(vec![decides, Expr::all(vec![self.compare(a, Comparison::Eq, b)?, rest])])
+                    let decides = self.compare_field(a.clone(), strict, b.clone())?;
+                    Expr::any(vec![decides, Expr::all(vec![self.compare_field(a, Comparison::Eq, b)?, rest])])
                 }
             });
         }
@@ -173,14 +185,14 @@ impl Binder<'_> {
     fn compare_once(&mut self, a: Expr, strict: Comparison, b: Expr, rest: Expr) -> Result<Expr> {
         let or_equal = if strict == Comparison::Lt { Comparison::LtEq } else { Comparison::GtEq };
         let branches = vec![
-            (Expr::boolean(true), self.compare(a.clone(), or_equal, b.clone())?),
-            (Expr::boolean(false), self.compare(a.clone(), strict, b.clone())?),
+            (Expr::boolean(true), self.compare_field(a.clone(), or_equal, b.clone())?),
+            (Expr::boolean(false), self.compare_field(a.clone(), strict, b.clone())?),
         ];
         let (a, b) = match a.volatility() {
             Volatility::Volatile => (self.nullif(a, b.clone())?, b),
             _ => (a.clone(), self.nullif(b, a)?),
         };
-        let otherwise = Some(self.compare(a, strict, b)?);
+        let otherwise = Some(self.compare_field(a, strict, b)?);
         Ok(Expr::condition(ExprKind::Case(Box::new(Case { operand: Some(rest), branches, otherwise }))))
     }
 
