@@ -84,6 +84,9 @@ impl Template {
                 (Some("RN"), _) => (Item::Roman { upper: c == 'R' }, 2),
                 // The locale has no symbol for its currency.
                 (_, 'L') => (Item::Text(" ".to_owned()), 1),
+                // PostgreSQL accepts these patterns, and does nothing for them.
+                (Some("SP"), _) => (Item::Text(String::new()), 2),
+                (_, 'B' | 'C') => (Item::Text(String::new()), 1),
                 (Some("MI"), _) => (Item::Minus, 2),
                 (Some("PL"), _) => (Item::Plus, 2),
                 (Some("SG"), _) => (Item::Sign, 2),

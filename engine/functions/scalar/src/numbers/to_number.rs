@@ -59,7 +59,7 @@ fn patterns(template: &str) -> Result<Vec<Pattern>, Error> {
             Some("RN" | "TH" | "PL") => {
                 return Err(Error::unsupported(format!("the number pattern in to_number(…, '{template}')")).hint("Leave RN, TH, PL and V out of the pattern, and handle those parts of the text with string functions."));
             }
-            Some("FM") => (2, None),
+            Some("FM" | "SP") => (2, None),
             Some("MI") => (2, Some(Pattern::Minus)),
             Some("SG") => (2, Some(Pattern::PlusMinus)),
             Some("PR") => (2, Some(Pattern::Brackets)),
@@ -67,6 +67,7 @@ fn patterns(template: &str) -> Result<Vec<Pattern>, Error> {
                 '9' | '0' => (1, Some(Pattern::Digit)),
                 '.' | 'D' => (1, Some(Pattern::Point)),
                 ',' | 'G' => (1, Some(Pattern::Group)),
+                'B' | 'C' => (1, None),
                 'S' => (1, Some(Pattern::Sign)),
                 'L' => (1, Some(Pattern::Currency)),
                 'V' => return Err(Error::unsupported(format!("the number pattern in to_number(…, '{template}')")).hint("Leave RN, TH, PL and V out of the pattern, and handle those parts of the text with string functions.")),
