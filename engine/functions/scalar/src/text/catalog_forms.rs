@@ -5,12 +5,13 @@ use crate::error::invalid;
 use crate::lists::element;
 use crate::raise;
 use crate::scalar::{Call, Function, Overload};
-use crate::types::{BOOL, INT8, INTERVAL, TEXT, text_array};
+use crate::types::{BOOL, INT8, INTERVAL, NUMERIC, TEXT, text_array};
 use arrow::array::{ArrayRef, AsArray, Int64Array, ListBuilder, StringArray, StringBuilder};
-use arrow::datatypes::{DataType, Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType};
+use arrow::datatypes::{DataType, IntervalMonthDayNano, IntervalMonthDayNanoType};
 use datafusion::common::Result;
 use proto::{Error, SqlState};
 use std::sync::Arc;
+use types::numeric::{Numbers, Numeric};
 
 /// The two columns of `pg_options_to_table`, as lists.
 pub const OPTION_COLUMNS: [&str; 2] = ["option_names", "option_values"];
@@ -22,7 +23,7 @@ pub fn functions() -> Vec<Function> {
         Function::fixed("parse_ident", [TEXT, BOOL], text_array(), parse_ident),
         Function::new(names, options, |call| option_parts(call, |name, _| Some(name))),
         Function::new(values, options, |call| option_parts(call, |_, value| value)),
-        Function::fixed("pg_size_pretty", [INT8], TEXT, pretty_sizes),
+        Function::fixed("pg_size_pretty", [NUMERIC], TEXT, pretty_sizes),
         Function::fixed("interval_to_usec", [INTERVAL], INT8, interval_to_usec),
     ]
 }
@@ -51,8 +52,9 @@ fn option_parts(call: &Call, part: for<'a> fn(&'a str, Option<&'a str>) -> Optio
 }
 
 fn pretty_sizes(call: &Call) -> Result<ArrayRef> {
-    let sizes = call.array(0)?;
-    Ok(Arc::new(sizes.as_primitive::<Int64Type>().iter().map(|bytes| bytes.map(size_pretty)).collect::<StringArray>()))
+    let sizes = Numbers::new(&call.array(0)?).map_err(raise)?;
+    let text = |row: usize| -> proto::Result<Option<String>> { sizes.get(row)?.as_ref().map(with_unit).transpose() };
+    Ok(Arc::new((0..call.rows).map(text).collect::<proto::Result<StringArray>>().map_err(raise)?))
 }
 
 /// As `extract(epoch FROM …)` counts: a year has 365.25 days, and each further month 30.
@@ -111,22 +113,27 @@ pub fn split_ident(text: &str, strict: bool) -> proto::Result<Vec<String>> {
     }
 }
 
-/// Halves round away from zero; a unit is used up to ten times the next.
+/// What `pg_size_pretty` gives for a `bigint`.
 pub fn size_pretty(bytes: i64) -> String {
-    const UNITS: [&str; 6] = ["bytes", "kB", "MB", "GB", "TB", "PB"];
-    let (mut size, mut unit) = (bytes, 0);
-    // One bit more than the unit is kept, for the rounding.
-    let mut doubled = false;
-    let limit = |doubled: bool| if doubled { 20 * 1024 - 1 } else { 10 * 1024 };
-    while size.unsigned_abs() >= limit(doubled) && unit < UNITS.len() - 1 {
-        size >>= if doubled { 10 } else { 9 };
-        doubled = true;
-        unit += 1;
+    with_unit(&Numeric::from_integer(bytes)).expect("dividing an integer does not overflow")
+}
+
+/// Halves round away from zero; a unit is used up to ten times the next.
+fn with_unit(bytes: &Numeric) -> proto::Result<String> {
+    let (mut size, mut unit) = (bytes.clone(), "bytes");
+    let (kibi, limit) = (Numeric::from_integer(1024), Numeric::from_integer(10 * 1024));
+    let mut divisor = Numeric::from_integer(1);
+    for next in ["kB", "MB", "GB", "TB", "PB"] {
+        if size.abs() < limit {
+            break;
+        }
+        // The quotient keeps one more bit for the rounding, so that the size is rounded only once.
+        let halves = bytes.whole_quotient(&divisor.times(&Numeric::from_integer(512))?)?;
+        size = halves.plus(&Numeric::from_integer(halves.signum()))?.whole_quotient(&Numeric::from_integer(2))?;
+        divisor = divisor.times(&kibi)?;
+        unit = next;
     }
-    if doubled {
-        size = if size > 0 { (size + 1) / 2 } else { (size - 1) / 2 };
-    }
-    format!("{size} {}", UNITS[unit])
+    Ok(format!("{size} {unit}"))
 }
 
 #[cfg(test)]
