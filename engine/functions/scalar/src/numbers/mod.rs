@@ -5,6 +5,7 @@ mod degrees;
 pub mod digits;
 pub mod float_digits;
 pub mod greatest;
+mod hyperbolic;
 mod integers;
 mod logarithms;
 mod math;
@@ -21,6 +22,7 @@ pub(crate) fn functions() -> Vec<Function> {
         degrees::functions(),
         vec![float_digits::function()],
         greatest::functions(),
+        hyperbolic::functions(),
         integers::functions(),
         math::functions(),
         money::functions(),

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 #[rustfmt::skip]
 const SCALARS: &[&str] = &[
-    "acos", "acosh", "asin", "asinh", "atan", "atanh", "atan2", "cbrt", "cos", "cosh", "cot", "degrees", "radians", "sin",
+    "acos", "asin", "atan", "atanh", "atan2", "cbrt", "cos", "cosh", "cot", "degrees", "radians", "sin",
     "sinh", "tan", "tanh",
 ];
 

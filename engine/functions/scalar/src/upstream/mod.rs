@@ -16,7 +16,7 @@ use std::sync::Arc;
 #[rustfmt::skip]
 pub(crate) const SCALARS: &[&str] = &[
     // math
-    "acos", "acosh", "asin", "asinh", "atan", "atanh", "atan2", "cbrt", "cos", "cosh", "cot", "degrees",
+    "acos", "asin", "atan", "atanh", "atan2", "cbrt", "cos", "cosh", "cot", "degrees",
     "pi", "radians", "signum", "sin", "sinh", "tan", "tanh",
     // text
     "ascii", "bit_length", "btrim", "left", "character_length", "levenshtein", "ltrim",
