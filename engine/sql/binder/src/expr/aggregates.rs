@@ -56,10 +56,14 @@ impl Binder<'_> {
         if super::special::is_special(name, &given) {
             return Err(errors::syntax(format!("{name} takes no DISTINCT, ORDER BY, FILTER or OVER")));
         }
-        let bound = match own {
+        let mut bound = match own {
             Some(own) => self.routine_call(own, given)?,
             None => self.resolve(name, given, CallForm { over: function.over.is_some(), ..CallForm::default() })?,
         };
+        // DISTINCT compares the arguments, and `json` has no equality.
+        if !function.distinct {
+            self.add_json_casts(&mut bound.call)?;
+        }
         let kind = bound.call.function.kind;
         let mut order_by = self.sort_keys(&function.order_by)?;
         // As in PostgreSQL, a key that is also an argument has that argument's type, so `string_agg` sorts a `citext` as a text.

@@ -221,10 +221,11 @@ impl Binder<'_> {
     }
 
     pub(crate) fn value_of_call(&mut self, called: Called) -> Result<Expr> {
-        let bound = match called {
+        let mut bound = match called {
             Called::Value(value) => return Ok(value),
             Called::Function(bound) => bound,
         };
+        self.add_json_casts(&mut bound.call)?;
         let name = bound.call.function.name;
         match bound.call.function.kind {
             _ if bound.ty == PgType::Record => {

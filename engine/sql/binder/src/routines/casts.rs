@@ -8,8 +8,15 @@ use std::sync::Arc;
 use tree::derived::{Derived, Support};
 use tree::program::output_text;
 use tree::signatures::cast_context;
-use tree::{Coercion, Expr, ExprKind, RoutineForm};
+use tree::{Call, Case, Coercion, Expr, ExprKind, RoutineForm, Test, Volatility};
 use types::{Category, PgType};
+
+/// The built-in functions that write their arguments as JSON.
+#[rustfmt::skip]
+const JSON_WRITERS: &[&str] = &[
+    "array_to_json", "json_agg", "json_build_array", "json_build_object", "json_object_agg", "jsonb_agg", "jsonb_build_array",
+    "jsonb_build_object", "jsonb_object_agg", "to_json", "to_jsonb",
+];
 
 pub(crate) struct UserCasts {
     all: Vec<Arc<Routine>>,
@@ -57,6 +64,36 @@ impl Binder<'_> {
             }
             _ => None,
         }
+    }
+
+    /// If the call writes JSON, applies the functions that cast users' types to `json`, also to the elements of arrays. The fields of
+    /// a row stay as they are, because a stored definition could not print such a row with the names of its fields.
+    pub(crate) fn add_json_casts(&mut self, call: &mut Call) -> Result<()> {
+        if call.function.routine().is_some() || !JSON_WRITERS.contains(&call.function.name) {
+            return Ok(());
+        }
+        for arg in &mut call.args {
+            let (element, dimensions) = arg.ty.innermost();
+            if !matches!(element, PgType::Enum(_) | PgType::UserRange(_) | PgType::Citext | PgType::Cube)
+                || !matches!(
+                    self.user_cast(element, &PgType::Json, Coercion::Explicit),
+                    Some((_, Some(Support::Routine(_))))
+                )
+            {
+                continue;
+            }
+            let ty = (0..dimensions).fold(PgType::Json, |ty, _| PgType::Array(Box::new(ty)));
+            let json = self.by_user_cast(arg.clone(), &ty, Coercion::Explicit)?;
+            // The function is not called for NULL. That test would compute a volatile argument twice.
+            *arg = match dimensions > 0 || arg.volatility() == Volatility::Volatile {
+                true => json,
+                false => {
+                    let branches = vec![(arg.clone().is(Test::Null, true), json)];
+                    Expr::new(ty, ExprKind::Case(Box::new(Case { operand: None, branches, otherwise: None })))
+                }
+            };
+        }
+        Ok(())
     }
 
     /// The value as a `ty` without its modifiers, if a user's cast does that in this context. Otherwise it stays as it is.
