@@ -3,7 +3,8 @@
 //! Buckets of days and less start from Monday 2000-01-03, of months and years from 2000-01-01, unless an origin is
 //! given. Without a zone a `timestamptz` is bucketed in UTC, whatever the session's zone; with one, on its wall clock.
 //! Where that clock changes, the rules are those of TimescaleDB 2.28: no bucket starts after its rows, and an offset is elapsed
-//! time. Unlike there, a day of an offset is 24 hours in every session, so that such buckets can be stored.
+//! time. TimescaleDB counts the months and days of an offset in the session's zone. Here they are the same in every session: an offset
+//! with months is counted in the bucket's zone, and a day of any other offset is 24 hours, as continuous aggregates store it.
 
 use super::date_arithmetic::{midnight, shift};
 use crate::columns::LastParsed;
@@ -231,7 +232,10 @@ fn without_zone(width: Width, us: i64, session: Zone, options: &Options, row: us
 fn in_zone(width: Width, us: i64, zone: Zone, options: &Options, row: usize) -> Result<i64, Error> {
     let origin = value_us(&options.origin, row).map(|us| zone.to_local(us));
     match value_interval(&options.offset, row) {
-        Some(offset) => with_offset(us, offset, Zone::UTC, |us| width.start_in(zone, us, origin)),
+        Some(offset) => {
+            let calendar = if offset.months == 0 { Zone::UTC } else { zone };
+            with_offset(us, offset, calendar, |us| width.start_in(zone, us, origin))
+        }
         None => width.start_in(zone, us, origin),
     }
 }
