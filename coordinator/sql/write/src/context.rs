@@ -125,6 +125,11 @@ impl dyn Context {
         self.caller().variables.shortcuts()
     }
 
+    /// In PostgreSQL, foreign keys are triggers, which do not fire in replica mode.
+    pub(crate) fn enforces_foreign_keys(&self) -> bool {
+        !self.caller().variables.settings().is_replica
+    }
+
     pub(crate) fn cluster(&self) -> &Arc<Cluster> {
         self.server().cluster
     }

@@ -86,7 +86,7 @@ impl Event {
         }
     }
 
-    /// The positions of the columns whose old values the writer needs: all, those of the unique keys, or none.
+    /// The positions of the columns whose old values the writer needs: all, or those of the keys that may change.
     pub fn old_columns(&self, table: &TableDef) -> Vec<usize> {
         let (mut needs_all, mut needs_keys) = (false, false);
         for demand in table.demands() {
@@ -99,7 +99,13 @@ impl Event {
             }
         }
         let keys = if needs_keys && !self.keeps_keys(table) { &table.keys[..] } else { &[] };
-        let is_needed = |at: &usize| needs_all || keys.iter().any(|key| key.reads(table.columns[*at].id));
+        let references = table.foreign_keys.iter().map(|key| &key.columns);
+        let references = references.filter(|ids| !table.is_partitioned() && ids.iter().any(|id| self.set.contains(id)));
+        let references = references.flatten().copied().collect::<Vec<ColumnId>>();
+        let is_needed = |at: &usize| {
+            let id = table.columns[*at].id;
+            needs_all || keys.iter().any(|key| key.reads(id)) || references.contains(&id)
+        };
         (0..table.columns.len()).filter(is_needed).collect()
     }
 

@@ -233,7 +233,7 @@ impl Writer {
         event.rules.iter().try_for_each(|rules| rules.note_references(rows, session.is_none()))?;
         if let (Some(session), Some(old)) = (session, &rows.old) {
             let (catalog, empty) = (session.catalog().await, session.spool());
-            if !event.keeps_keys {
+            if !event.keeps_keys && session.enforces_foreign_keys() {
                 session.state().pending_keys.lock().note_removed(&catalog, &self.table, rows, &empty)?;
             }
             if let Some(new) = rows.new.as_ref().filter(|_| self.is_merge && self.table.is_partitioned()) {

@@ -39,7 +39,7 @@ pub struct Settings {
     /// The statement is the product's own, so it finds a user's function, operator, cast or type only by naming it.
     pub builtins_only: bool,
     pub row_security: bool,
-    /// Whether `session_replication_role` is `replica`, which decides what triggers fire.
+    /// Whether `session_replication_role` is `replica`, which decides what triggers fire, and turns foreign keys off.
     pub is_replica: bool,
     /// `seriatim.decimal_extract`.
     pub decimal_extract: bool,

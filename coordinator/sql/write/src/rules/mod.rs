@@ -11,7 +11,7 @@ use crate::event::{Changes, Event, Writing};
 use crate::expressions::RowExpressions;
 use crate::rules::domains::{DomainChecks, Values};
 use crate::rules::partitions::PartitionRules;
-use crate::rules::pending_keys::{KeyEvent, PendingKeys, columns_of};
+use crate::rules::pending_keys::{KeyEvent, PendingKeys, columns_of, new_keys};
 use crate::triggers::{Fired, Triggers, needs_session};
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use catalog::FunctionDef;
@@ -40,6 +40,8 @@ pub struct RowRules {
     domains: DomainChecks,
     /// The oids of the checks that an earlier release has copied from domains, column by column.
     domain_checks: Vec<u32>,
+    /// It follows from the settings among the `inputs`.
+    enforces_foreign_keys: bool,
     /// If there are any, rows pass these, and the table itself has only its statement triggers.
     partitions: Option<Arc<PartitionRules>>,
     pending: Arc<Mutex<PendingKeys>>,
@@ -145,6 +147,7 @@ impl RowRules {
             computed,
             checks,
             domain_checks,
+            enforces_foreign_keys: session.enforces_foreign_keys(),
             partitions: None,
             pending: Arc::clone(&session.state().pending_keys),
             fired: Arc::clone(&session.state().fired),
@@ -261,9 +264,15 @@ impl RowRules {
     pub(crate) fn note_references(&self, rows: &Changes, at_commit: bool) -> Result<()> {
         if let Some(partitions) = &self.partitions {
             partitions.note(rows, at_commit)?;
-        } else if let [_, Some(new)] = rows.seen() {
+        } else if self.enforces_foreign_keys
+            && let [old, Some(new)] = rows.seen()
+        {
             for key in self.table.foreign_keys.iter().filter(|key| self.may_set(&key.columns)) {
-                let columns = columns_of(&self.table, new, &key.columns)?;
+                let mut columns = columns_of(&self.table, new, &key.columns)?;
+                // A row may keep a key that refers to nothing, unless it moves to another partition.
+                if let Some(old) = old.filter(|_| !self.table.is_partitioned()) {
+                    columns = new_keys(&columns_of(&self.table, old, &key.columns)?, &columns)?;
+                }
                 self.pending.lock().note(&self.table, key, KeyEvent::Referred, columns, at_commit, &self.empty)?;
             }
         }

@@ -2,9 +2,9 @@
 
 use crate::assign::internal;
 use crate::event::Changes;
-use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch};
+use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch, make_comparator};
 use arrow::compute::kernels::cmp::distinct;
-use arrow::compute::{cast, filter, filter_record_batch, or};
+use arrow::compute::{SortOptions, cast, filter, filter_record_batch, or};
 use arrow::datatypes::DataType;
 use arrow::error::ArrowError;
 use arrow::row::{RowConverter, SortField};
@@ -311,6 +311,19 @@ pub(crate) fn columns_of(table: &TableDef, rows: &RecordBatch, wanted: &[ColumnI
         lowering::key_array(&table.columns[place].ty, rows.column(place))
     };
     wanted.iter().map(column).collect()
+}
+
+/// The columns of the `new` key, for the rows where it differs from the `old` one. Values that cannot be compared count as different.
+pub(crate) fn new_keys(old: &[ArrayRef], new: &[ArrayRef]) -> Result<Vec<ArrayRef>> {
+    let mut differs = vec![false; new[0].len()];
+    for (old, new) in old.iter().zip(new) {
+        let comparator = make_comparator(old.as_ref(), new.as_ref(), SortOptions::default()).ok();
+        for (row, is_different) in differs.iter_mut().enumerate() {
+            *is_different |= comparator.as_ref().is_none_or(|compare| compare(row, row).is_ne());
+        }
+    }
+    let differs = BooleanArray::from(differs);
+    new.iter().map(|column| filter(column, &differs).map_err(internal)).collect()
 }
 
 /// The columns of the old key and then those of the new one, for the rows where they differ.

@@ -72,7 +72,9 @@ pub(crate) async fn prepare(
     let events = [Event::INSERT, Event::update(table, set).beside_inserts(table), Event::DELETE];
     let events = events.into_iter().map(|event| event.of_statement(bound));
     let events = events.filter(|event| actions.contains(&Some(event.writing))).collect::<Vec<_>>();
-    let old_columns = events.iter().map(|event| event.old_columns(table)).max_by_key(Vec::len).unwrap_or_default();
+    let mut old_columns = events.iter().flat_map(|event| event.old_columns(table)).collect::<Vec<_>>();
+    old_columns.sort_unstable();
+    old_columns.dedup();
 
     let number = by_clause(merge, &PgType::Int4, |at| Expr::integer(PgType::Int4, at as i64));
     let mut values = bound.write.target.address.iter().map(Column::read).chain([number.clone()]).collect::<Vec<_>>();
