@@ -1,6 +1,7 @@
 //! Which partition each row belongs to. Every row that is stored in a tree of partitions passes here, whichever table of the
 //! tree the statement names.
 
+use super::check::check_nulls;
 use super::computed_keys::ComputedKeys;
 use arrow::array::{Array, ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
@@ -47,6 +48,22 @@ impl Router<'_> {
             return Err(Error::new(SqlState::CHECK_VIOLATION, text).of_table(schema, name, None));
         }
         self.leaves_below(self.table.id, rows)
+    }
+
+    /// Checks rows that may never be stored against the tables that would store them.
+    ///
+    /// # Errors
+    /// As [`Router::leaves`], and `23502`.
+    pub fn check(&self, rows: &RecordBatch) -> Result<()> {
+        for (leaf, numbers) in grouped(self.leaves(rows)?) {
+            let leaf = self.defined(leaf)?;
+            let own = reordered(rows, self.table, leaf)?;
+            check_nulls(leaf, |place| {
+                let nulls = own.column(place).logical_nulls();
+                nulls.is_some_and(|nulls| numbers.iter().any(|row| nulls.is_null(*row as usize)))
+            })?;
+        }
+        Ok(())
     }
 
     /// The rows of each table that stores some, with its columns.

@@ -202,6 +202,10 @@ impl Conflict {
         while let Some(rows) = rows.try_next().await? {
             let rows = by.admit(Some(session), Changes::inserted(rows, Progress::Proposed)).await?;
             let Some(rows) = rows.new else { continue };
+            if !to.partition.is_empty() && rows.num_rows() > 0 {
+                let catalog = session.catalog().await;
+                session.cluster().router(&catalog, to)?.check(&rows)?;
+            }
             let keyed = session.cluster().with_computed_keys(to, ingest::check(to, rows)?).await?;
             let columns = numbered(&keyed, incoming.rows_count() as i64)?.columns().to_vec();
             incoming.push(&RecordBatch::try_new(Arc::clone(&self.schema), columns).map_err(internal)?)?;
