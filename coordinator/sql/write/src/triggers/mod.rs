@@ -17,12 +17,12 @@ pub use function::{Records, Selected, TriggerBody};
 
 use crate::assign::internal;
 use crate::context::{Scope, Session};
-use crate::event::{Changes, Event};
+use crate::event::{Changes, Event, Writing};
 use crate::rules::domains::DomainChecks;
-use arrow::array::{Array, UInt32Array};
+use arrow::array::{Array, RecordBatch, UInt32Array, new_null_array};
 use arrow::compute::take;
 use catalog::FunctionDef;
-use definitions::TableDef;
+use definitions::{ColumnSource, TableDef};
 use function::{RowFunction, as_rows};
 use proto::{Error, Result, Shortcut, TableId};
 use std::sync::Arc;
@@ -129,6 +129,9 @@ impl Triggers {
         domains: &DomainChecks,
     ) -> Result<Changes> {
         for function in &self.before {
+            if rows.writing == Writing::Update {
+                rows.new = rows.new.map(|new| without_generated(&function.table, &new)).transpose()?;
+            }
             let can_batch = !function.body.needs_session();
             // A bulk load has no session to run the function row by row.
             let batches = session
@@ -155,6 +158,15 @@ impl Triggers {
         }
         Ok(rows)
     }
+}
+
+/// Generated columns are computed after the BEFORE triggers, which see NULL in them.
+fn without_generated(table: &TableDef, rows: &RecordBatch) -> Result<RecordBatch> {
+    let columns = table.columns.iter().zip(rows.columns()).map(|(column, values)| match column.source {
+        ColumnSource::Computed(_) => new_null_array(values.data_type(), values.len()),
+        ColumnSource::Given | ColumnSource::Identity { .. } => Arc::clone(values),
+    });
+    proto::batch_of(rows.schema(), columns.collect(), rows.num_rows()).map_err(internal)
 }
 
 /// Runs the tables' triggers BEFORE or `after` TRUNCATE.
