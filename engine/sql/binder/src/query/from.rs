@@ -377,7 +377,7 @@ impl Binder<'_> {
     }
 
     /// `TABLESAMPLE BERNOULLI (10)` takes each row with a chance of a tenth. So does SYSTEM, which may choose as it likes.
-    /// With a `seed`, a hash of the row's values decides, because rows have no lasting position.
+    /// With a `seed`, a hash of the row's values decides, because rows have no lasting position. Equal rows are numbered.
     fn sampled(&mut self, mut item: Item, written: &ast::Expr, seed: Option<&str>) -> Result<Item> {
         let percentage = match &written.kind {
             ast::ExprKind::PrefixOp { schema: None, op, arg } if op == "+" => signed_number(arg),
@@ -397,19 +397,26 @@ impl Binder<'_> {
         item.names.relations[0].columns.retain(|column| !column.hidden);
         let FromItem::Source(mut source) = item.from else { unreachable!("a table is a source") };
         let inner = source.columns.iter().map(|column| self.new_column(&column.name, column.ty.clone(), Role::Output));
-        let inner = FromEntry { columns: inner.collect(), presence: None, ..(*source).clone() };
+        let mut inner = FromEntry { columns: inner.collect(), presence: None, ..(*source).clone() };
+        let width = inner.columns.len();
         let (drawn, limit) = match seed {
             None => (self.call_by_name("random", Vec::new())?, percentage / 100.0),
             Some(seed) => {
+                let first = if item.names.relations[0].primary_key.is_empty() {
+                    inner = self.numbered_among_equals(inner)?;
+                    width
+                } else {
+                    0
+                };
                 let constants = [",", seed].map(|text| Expr::constant(PgType::Text, text));
-                let parts = constants.into_iter().chain(inner.columns.iter().map(|column| column.read()));
+                let parts = constants.into_iter().chain(inner.columns[first..].iter().map(|column| column.read()));
                 let text = self.call_by_name("concat_ws", parts.collect())?;
                 (self.call_by_name("hashtext", vec![text])?, (percentage / 100.0 - 0.5) * 2_f64.powi(32))
             }
         };
         let limit = self.read(&limit.to_string(), &PgType::Float8)?;
         let filter = Some(self.compare(drawn, Comparison::Lt, limit)?);
-        let outputs = inner.columns.iter().map(|column| self.computed(&column.name, column.read())).collect();
+        let outputs = inner.columns[..width].iter().map(|column| self.computed(&column.name, column.read())).collect();
         let from = Some(FromItem::Source(Box::new(inner)));
         source.rows = Rows::Query(selection(Select { from, filter, outputs, ..Select::default() }));
         Ok(Item { from: FromItem::Source(source), names: item.names })

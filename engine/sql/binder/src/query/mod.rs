@@ -1,8 +1,9 @@
 //! Queries. This file has their bodies, VALUES and limits. `select` has the clauses of a SELECT, with `from`, `functions`
 //! (in FROM), `grouping` and `ordering`; `sets` has set operations, and `with` the named queries, with SEARCH and
-//! CYCLE in `traversal`. `locks` has FOR UPDATE and FOR SHARE.
+//! CYCLE in `traversal`. `locks` has FOR UPDATE and FOR SHARE, and `equal_rows` serves TABLESAMPLE.
 
 mod added_column;
+mod equal_rows;
 mod from;
 mod functions;
 mod grouping;
