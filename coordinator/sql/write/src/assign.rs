@@ -98,6 +98,15 @@ pub(crate) fn taken(rows: &RecordBatch, places: &UInt32Array) -> Result<RecordBa
     take_record_batch(rows, places).map_err(internal)
 }
 
+/// Columns for `Changes::carried`.
+pub(crate) fn carried(columns: Vec<ArrayRef>) -> Result<Option<RecordBatch>> {
+    if columns.is_empty() {
+        return Ok(None);
+    }
+    let fields = columns.into_iter().map(|column| ("", column, true));
+    RecordBatch::try_from_iter_with_nullable(fields).map(Some).map_err(internal)
+}
+
 pub(crate) fn concat(schema: &SchemaRef, batches: &[RecordBatch]) -> Result<RecordBatch> {
     concat_batches(schema, batches).map_err(internal)
 }

@@ -6,7 +6,7 @@ use crate::context::{LocalRelations, QueryPlan, Session, View};
 use crate::event::{Changes, Writing};
 use crate::expressions::schema_of;
 use crate::target::may_read;
-use arrow::array::{ArrayRef, UInt32Array};
+use arrow::array::{ArrayRef, Int64Array, UInt32Array};
 use arrow::datatypes::SchemaRef;
 use binder::{BoundQuery, BoundWrite};
 use catalog::CatalogState;
@@ -18,6 +18,7 @@ use planner::{Bindable, ForClient, Relation};
 use proto::{Error, Result};
 use resources::Spool;
 use service::RowStream;
+use std::ops::Range;
 use std::sync::Arc;
 use tree::{Column, RelationName};
 use types::TimeContext;
@@ -32,6 +33,8 @@ struct Layout {
     table: Arc<TableDef>,
     /// Of the changed rows.
     changed: Vec<Column>,
+    /// The positions of [`tree::Returning::drawn`] among them.
+    drawn: Range<usize>,
     /// The position of `tableoid` among them, if the rows come without it.
     table_oid: Option<usize>,
     schema: SchemaRef,
@@ -49,20 +52,22 @@ impl Returning {
         is_for_client: bool,
     ) -> Result<Option<Returning>> {
         let Some(returning) = &bound.write.returning else { return Ok(None) };
-        let mut changed = [&bound.write.target.columns[..], &returning.carried].concat();
+        let mut changed = bound.write.target.columns.clone();
+        let drawn = changed.len()..changed.len() + returning.drawn.len();
+        changed.extend(returning.drawn.iter().map(|number| &number.column).chain(&returning.carried).cloned());
         let mut table_oid = None;
         if let Some((at, column)) = &returning.table_oid {
             if table.hypertable.is_some() {
                 return Err(Error::unsupported("tableoid in RETURNING of new rows of a hypertable")
                     .hint("Return the key, and select tableoid by that key afterwards."));
             }
-            changed.insert(*table_oid.insert(table.columns.len() + at), column.clone());
+            changed.insert(*table_oid.insert(drawn.end + at), column.clone());
         }
         let (origins, domains) = (bound.origins.clone(), bound.domains.clone());
         let query = BoundQuery { origins, domains, ..bound.query(returning.query.clone()) };
         let query: Arc<dyn Bindable> = if is_for_client { Arc::new(ForClient(query)) } else { Arc::new(query) };
         let schema = schema_of(&changed);
-        let layout = Arc::new(Layout { table: Arc::clone(table), changed, table_oid, schema });
+        let layout = Arc::new(Layout { table: Arc::clone(table), changed, drawn, table_oid, schema });
         let own = layout.relation(session.spool());
         let query = session.prepare(query, &own).await?;
         let mut has_subquery = false;
@@ -103,14 +108,19 @@ impl Returned {
         Ok(Returned { layout, context, catalog, cluster, rows })
     }
 
-    /// Carried columns beyond those that RETURNING reads are ignored.
-    pub fn push(&mut self, changes: &Changes) -> Result<()> {
+    /// Carried columns beyond those that RETURNING reads are ignored. If `triggers_may_draw`, the numbers that came with the rows
+    /// may be outdated, and RETURNING asks the sequences itself.
+    pub fn push(&mut self, changes: &Changes, triggers_may_draw: impl FnOnce() -> bool) -> Result<()> {
         let Returned { layout, context, catalog, cluster, rows } = self;
         let batch = changes.new.as_ref().or(changes.old.as_ref()).expect("the rows are read for RETURNING");
         let mut columns = batch.columns().to_vec();
-        match &changes.carried {
-            Some(carried) => columns.extend_from_slice(carried.columns()),
-            None => columns.push(xmax(changes.writing, batch.num_rows())),
+        if let Some(carried) = &changes.carried {
+            columns.extend_from_slice(carried.columns());
+        }
+        columns.push(xmax(changes.writing, batch.num_rows()));
+        if !layout.drawn.is_empty() && triggers_may_draw() {
+            let nulls: ArrayRef = Arc::new(Int64Array::new_null(batch.num_rows()));
+            columns[layout.drawn.clone()].fill(nulls);
         }
         if let Some(at) = layout.table_oid {
             let tables = cluster.router(catalog, &layout.table)?.leaves(batch)?;
@@ -126,7 +136,7 @@ impl Returned {
     }
 }
 
-/// The only column that an INSERT may carry. Applications tell by it that ON CONFLICT has updated a row.
+/// The only column that an INSERT may carry, besides its drawn numbers. Applications tell by it that ON CONFLICT has updated a row.
 pub fn xmax(writing: Writing, rows_count: usize) -> ArrayRef {
     Arc::new(UInt32Array::from_value(u32::from(writing == Writing::Update), rows_count))
 }

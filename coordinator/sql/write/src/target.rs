@@ -94,16 +94,7 @@ pub fn for_binder(catalog: &CatalogState, table: &TableDef) -> binder::Table {
     });
     let columns = table.columns.iter().map(column).collect();
     let keys = table.valid_keys().map(key).chain(exclusions).collect();
-    let may_replace_rows = table.partition.has_rules_below()
-        || table.triggers.iter().any(|trigger| !trigger.after && !trigger.each_statement);
-    binder::Table {
-        id: table.id,
-        schema: table.schema.clone(),
-        name: table.name.clone(),
-        columns,
-        keys,
-        may_replace_rows,
-    }
+    binder::Table { id: table.id, schema: table.schema.clone(), name: table.name.clone(), columns, keys }
 }
 
 /// The target of a write that the server makes without a statement.

@@ -203,7 +203,10 @@ impl Writer {
         }
         let Some(rows) = all else { return Ok(None) };
         self.rows_count += rows.count() as u64;
-        self.returned.iter_mut().try_for_each(|returned| returned.push(&rows))?;
+        if let Some(returned) = &mut self.returned {
+            let events = &self.events;
+            returned.push(&rows, || events.iter().flat_map(|event| &event.rules).any(|rules| rules.may_draw()))?;
+        }
         Ok(Some(rows))
     }
 

@@ -16,6 +16,8 @@ use std::sync::Arc;
 const NEXTVAL: &str = "nextval";
 const CURRVAL: &str = "currval";
 const LASTVAL: &str = "lastval";
+const CURRVAL_OR_NULL: &str = "currval_or_null";
+const LASTVAL_OR_NULL: &str = "lastval_or_null";
 const SETVAL: &str = "setval";
 
 /// The sequences as one session knows them, each by its name or its oid in digits. May block until numbers are reserved.
@@ -54,13 +56,15 @@ pub fn functions() -> Vec<Function> {
         Function::fixed(NEXTVAL, [TEXT], INT8, nextval).volatile(),
         Function::fixed(CURRVAL, [TEXT], INT8, currval).volatile(),
         Function::fixed(LASTVAL, [], INT8, lastval).volatile(),
+        Function::fixed(CURRVAL_OR_NULL, [TEXT], INT8, currval_or_null).volatile(),
+        Function::fixed(LASTVAL_OR_NULL, [], INT8, lastval_or_null).volatile(),
         Function::fixed(SETVAL, [TEXT, INT8, BOOL], INT8, setval).optional(1).volatile(),
     ]
 }
 
 /// Whether the function needs the sequences.
 pub fn is_of_sequences(name: &str) -> bool {
-    [NEXTVAL, CURRVAL, LASTVAL, SETVAL].contains(&name)
+    [NEXTVAL, CURRVAL, LASTVAL, CURRVAL_OR_NULL, LASTVAL_OR_NULL, SETVAL].contains(&name)
 }
 
 pub fn changes_sequence(name: &str) -> bool {
@@ -104,6 +108,17 @@ fn currval(call: &Call) -> Result<ArrayRef> {
 fn lastval(call: &Call) -> Result<ArrayRef> {
     let last = if call.rows == 0 { 0 } else { sequences(call.config)?.last().map_err(raise)? };
     Ok(Arc::new(Int64Array::from_value(last, call.rows)))
+}
+
+fn currval_or_null(call: &Call) -> Result<ArrayRef> {
+    let (names, sequences) = (call.array(0)?, sequences(call.config)?);
+    let current = |name: Option<&str>| sequences.current(name?).ok();
+    Ok(Arc::new(names.as_string::<i32>().iter().map(current).collect::<Int64Array>()))
+}
+
+fn lastval_or_null(call: &Call) -> Result<ArrayRef> {
+    let last = if call.rows == 0 { None } else { sequences(call.config)?.last().ok() };
+    Ok(Arc::new(Int64Array::from(vec![last; call.rows])))
 }
 
 fn setval(call: &Call) -> Result<ArrayRef> {

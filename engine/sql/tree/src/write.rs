@@ -81,13 +81,22 @@ pub struct ConflictUpdate {
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Returning {
-    /// Reads [`RelationName::CHANGED`]: the columns of the [`Target`], and then `carried`.
+    /// Reads [`RelationName::CHANGED`]: the columns of the [`Target`], then those of `drawn`, and then `carried`.
     pub query: Query,
+    /// What `currval` and `lastval` give for a row. These read no column, and are computed right after the row's new values.
+    pub drawn: Vec<Computed<Expr>>,
     /// The columns of FROM or USING that it reads.
     pub carried: Vec<Column>,
     /// The `tableoid` of rows that were written, which only the session knows. `query` reads it at this position among the carried
     /// columns.
     pub table_oid: Option<(usize, Column)>,
+}
+
+impl Write {
+    /// As [`Returning::drawn`].
+    pub fn drawn(&self) -> &[Computed<Expr>] {
+        self.returning.as_ref().map_or(&[][..], |returning| &returning.drawn[..])
+    }
 }
 
 impl RelationName {

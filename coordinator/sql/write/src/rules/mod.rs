@@ -188,6 +188,11 @@ impl RowRules {
             || expressions.any(RowExpressions::run_queries)
     }
 
+    /// Whether BEFORE triggers may have drawn numbers of sequences for the rows so far.
+    pub(crate) fn may_draw(&self) -> bool {
+        self.triggers.may_draw() || self.partitions.as_deref().is_some_and(PartitionRules::may_draw)
+    }
+
     pub(crate) fn triggers(&self) -> &Triggers {
         &self.triggers
     }

@@ -88,6 +88,11 @@ impl PartitionRules {
         Ok(())
     }
 
+    /// As [`RowRules::may_draw`].
+    pub fn may_draw(&self) -> bool {
+        self.leaves.lock().values().any(|leaf| leaf.rules.as_deref().is_some_and(RowRules::may_draw))
+    }
+
     /// Notes the references and the AFTER triggers of rows that have passed `apply`.
     pub fn note(&self, all: &Changes, at_commit: bool) -> Result<()> {
         let note = |id: Option<TableId>, event: &Event, run: &Changes| -> Result<()> {

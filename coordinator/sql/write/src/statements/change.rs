@@ -79,6 +79,7 @@ pub(crate) async fn prepare(
     values.extend(columns(table, row, table.hypertable.as_ref().map(|hypertable| hypertable.time_column).as_slice()));
     let (new, read) = NewRow::of(if is_update { updated(table, row, set) } else { Vec::new() });
     values.extend(old.iter().map(|at| row[*at].read()).chain(read));
+    values.extend(bound.write.drawn().iter().map(|number| number.value.clone()));
     values.extend(returning.iter().flat_map(|returning| &returning.carried).map(Column::read));
     let select =
         Builder::after(&bound.write.target.address).select(values, Some(change.from.clone()), change.filter.clone());
@@ -96,7 +97,7 @@ pub(crate) async fn prepare(
         cursor: change.cursor.clone(),
         query: session.prepare(Arc::new(select), &own).await?,
         keyed: KeyedWrite::of_change(table, &bound.write.target, change)
-            .filter(|_| returning.is_none_or(|returning| returning.carried.is_empty()))
+            .filter(|_| returning.is_none_or(|returning| returning.carried.is_empty() && returning.drawn.is_empty()))
             .map(KeyedPlan::new),
         joined: change.is_joined,
         old,

@@ -1,7 +1,7 @@
 //! INSERT: its source yields every column of the table, in its order and of its type. The batches go straight to the
 //! transaction, or through `conflict`. VALUES of constants need no binder (`constants`), and a single row needs no query.
 
-use crate::assign::{RowCoercion, internal};
+use crate::assign::{RowCoercion, carried, internal};
 use crate::context::{LocalRelations, QueryPlan, Session, View};
 use crate::event::{Changes, Event, Progress};
 use crate::expressions::schema_of;
@@ -9,12 +9,14 @@ use crate::statements::conflict::{Conflict, Upsert};
 use crate::statements::constants::Constants;
 use crate::target::Target;
 use crate::writer::Writer;
-use arrow::array::RecordBatch;
+use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::datatypes::SchemaRef;
 use binder::BoundWrite;
 use datafusion::scalar::ScalarValue;
+use definitions::TableDef;
 use functions::error::to_error;
-use futures::{StreamExt, stream};
+use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt, stream};
 use gateway::ingest::ScatteredRows;
 use lowering::Evaluator;
 use planner::{PlanNode, Title};
@@ -23,7 +25,7 @@ use service::RowStream;
 use std::sync::Arc;
 use tree::signatures::Place;
 use tree::{Body, Builder, Expr, ExprKind, Query};
-use types::PgType;
+use types::{PgType, TimeContext};
 
 pub struct InsertPlan {
     pub target: Target,
@@ -84,11 +86,16 @@ pub(crate) async fn prepare(
     target: Target,
     way: Way,
 ) -> Result<InsertPlan> {
-    let row = || plain_row(&insert.rows).filter(|_| way == Way::Shortest);
+    let mut rows = insert.rows.clone();
+    if let Body::Select(select) = &mut rows.body {
+        select.outputs.extend_from_slice(bound.write.drawn());
+        rows.columns.extend(bound.write.drawn().iter().map(|number| number.column.clone()));
+    }
+    let row = || plain_row(&rows).filter(|_| way == Way::Shortest);
     let source = match session.shortcuts().attempt(Shortcut::SingleRowInserts, row) {
         Some(values) => row_source(session, values, &bound.parameters)?,
         None => {
-            let query = Arc::new(bound.query(insert.rows.clone()));
+            let query = Arc::new(bound.query(rows));
             InsertInput::Query(session.prepare(query, &LocalRelations::default()).await?)
         }
     };
@@ -133,20 +140,21 @@ pub async fn run(
 ) -> Result<()> {
     writer.begin(session, &plan.target, std::slice::from_ref(&plan.event)).await?;
     let mut stream = match constants {
-        Some(rows) => stream::iter([Ok(rows)]).boxed(),
-        None => source_rows(session, plan, params).await?,
+        Some(rows) => stream::iter([Ok(Changes::inserted(rows, Progress::Proposed))]).boxed(),
+        None => proposed_rows(session, plan, params).await?,
     };
     if let Some(conflict) = &plan.conflict {
         let incoming = Box::pin(conflict.propose(session, &plan.target.table, stream, writer)).await?;
         return Box::pin(Upsert { conflict, target: &plan.target, incoming, params }.run(session, writer)).await;
     }
     while let Some(rows) = stream.next().await.transpose()? {
-        let parts = match writer.needs_single_rows() {
-            true => (0..rows.num_rows()).map(|at| rows.slice(at, 1)).collect(),
-            false => vec![rows],
-        };
-        for rows in parts {
-            writer.write(Some(session), vec![Changes::inserted(rows, Progress::Proposed)]).await?;
+        if writer.needs_single_rows() {
+            for at in 0..rows.count() as u32 {
+                let row = rows.chosen(&UInt32Array::from(vec![at]))?;
+                writer.write(Some(session), vec![row]).await?;
+            }
+        } else {
+            writer.write(Some(session), vec![rows]).await?;
         }
     }
     Ok(())
@@ -154,13 +162,22 @@ pub async fn run(
 
 /// The rows of a plan that the binder has seen, in their stored form.
 pub async fn source_rows(session: &mut Session, plan: &InsertPlan, params: &[ScalarValue]) -> Result<RowStream> {
+    let rows = proposed_rows(session, plan, params).await?;
+    Ok(rows.map_ok(|rows| rows.new.expect("an INSERT has new rows")).boxed())
+}
+
+async fn proposed_rows(
+    session: &mut Session,
+    plan: &InsertPlan,
+    params: &[ScalarValue],
+) -> Result<BoxStream<'static, Result<Changes>>> {
     let (table, context) = (Arc::clone(&plan.target.table), session.times()?);
     let (evaluator, schema) = match &plan.source {
         InsertInput::Constants(_) => return Err(Error::internal("constants are read from their statement")),
         InsertInput::Query(query) => {
             let rows = session.query(query, params, &Vec::new(), View::Statement).await?;
             let rows = ScatteredRows::new(&table).gather(rows);
-            return Ok(rows.map(move |batch| RowCoercion::new(&table, context).fit(&batch?)).boxed());
+            return Ok(rows.map(move |batch| proposed(&table, context, batch?.columns())).boxed());
         }
         InsertInput::Row(evaluator, schema) => (evaluator, schema),
     };
@@ -168,5 +185,12 @@ pub async fn source_rows(session: &mut Session, plan: &InsertPlan, params: &[Sca
     let inputs = inputs.collect::<datafusion::common::Result<_>>().map_err(to_error)?;
     let inputs = proto::batch_of(Arc::clone(schema), inputs, 1).map_err(internal)?;
     let values = evaluator.evaluate(&inputs, &session.scope().await?.around)?;
-    Ok(stream::iter([RowCoercion::new(&table, context).fit_columns(&values)]).boxed())
+    Ok(stream::iter([proposed(&table, context, &values)]).boxed())
+}
+
+/// The columns of the table are followed by those of [`tree::Returning::drawn`].
+fn proposed(table: &TableDef, context: TimeContext, columns: &[ArrayRef]) -> Result<Changes> {
+    let rows = RowCoercion::new(table, context).fit_columns(columns)?;
+    let drawn = carried(columns[rows.num_columns()..].to_vec())?;
+    Ok(Changes { carried: drawn, ..Changes::inserted(rows, Progress::Proposed) })
 }

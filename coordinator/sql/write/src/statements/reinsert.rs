@@ -29,6 +29,7 @@ pub async fn reinsert(session: &mut Session, former: &TableDef, rows: &RecordBat
     let target = Target::of_system(Arc::clone(&table), &table.name);
     let mut writer = Writer::new(session, &table);
     writer.begin(session, &target, &[Event::INSERT]).await?;
+    let rows = Changes::inserted(rows, Progress::Proposed);
     if may_conflict && !table.keys.is_empty() {
         let arbiters = table.keys.iter().map(|key| key.oid).collect();
         let clause = tree::Conflict { arbiters, means_all: false, update: None };
@@ -39,7 +40,7 @@ pub async fn reinsert(session: &mut Session, former: &TableDef, rows: &RecordBat
         let upsert = Upsert { conflict: &conflict, target: &target, incoming, params: &[] };
         Box::pin(upsert.insert_free(session, &mut writer)).await?;
     } else {
-        writer.write(Some(session), vec![Changes::inserted(rows, Progress::Proposed)]).await?;
+        writer.write(Some(session), vec![rows]).await?;
     }
     writer.finish().await?;
     Ok(writer.rows_count)

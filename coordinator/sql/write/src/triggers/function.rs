@@ -38,6 +38,8 @@ pub trait TriggerBody: Send + Sync {
     /// Whether it still means what it was bound to.
     fn is_current<'a>(&'a self, session: &'a mut Session) -> BoxFuture<'a, bool>;
     fn needs_session(&self) -> bool;
+    /// Whether it may change what `currval` or `lastval` gives.
+    fn may_draw(&self) -> bool;
     /// Rows of the table as values of NEW or OLD.
     fn records(&self, rows: Option<&RecordBatch>) -> Result<ColumnarValue>;
     fn selected<'a>(&'a self, session: &'a mut Session, rows: &'a Records, count: usize) -> Reply<'a, Selected>;

@@ -113,6 +113,11 @@ impl Triggers {
         self.before.iter().any(|function| function.body.needs_session())
     }
 
+    /// Whether those BEFORE rows may draw numbers of sequences.
+    pub fn may_draw(&self) -> bool {
+        self.before.iter().any(|function| function.body.may_draw())
+    }
+
     /// Whether each row must be stored before the triggers of the next one run.
     pub fn see_earlier_rows(&self) -> bool {
         self.before.iter().any(RowFunction::sees_earlier_rows)

@@ -34,6 +34,6 @@ impl Binder<'_> {
         let columns = outputs.iter().map(|output| output.column.clone()).collect();
         let query = Query::new(Body::Select(Box::new(Select { from, outputs, ..Select::default() })), columns);
         self.note_query(&query);
-        Ok(Some(Returning { query, carried, table_oid: None }))
+        Ok(Some(Returning { query, drawn: Vec::new(), carried, table_oid: None }))
     }
 }

@@ -23,8 +23,6 @@ pub struct Table {
     pub name: String,
     pub columns: Vec<TableColumn>,
     pub keys: Vec<TableKey>,
-    /// A trigger may store other values than the statement gives.
-    pub may_replace_rows: bool,
 }
 
 #[derive(Debug, Clone)]

@@ -15,6 +15,7 @@ use datafusion::logical_expr::ColumnarValue;
 use datafusion::scalar::ScalarValue;
 use definitions::{TableDef, TriggerDef};
 use functions::error::to_error;
+use functions::sequences::changes_sequence;
 use futures::future::BoxFuture;
 use lowering::Surroundings;
 use lowering::routine::{Computation, Expression, Frame, Routine, held_as, null};
@@ -39,10 +40,19 @@ pub struct TriggerBody {
     routine: Option<Arc<Routine>>,
     epoch: Arc<Epoch>,
     reads_clock: bool,
+    may_draw: bool,
 }
 
 fn row_type(table: &TableDef) -> PgType {
     PgType::Composite(table.columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect())
+}
+
+fn draws(expr: &Expr) -> bool {
+    let mut found = false;
+    expr.visit(&mut |part| {
+        found |= matches!(&part.kind, ExprKind::Call(call) if changes_sequence(call.function.implementation));
+    });
+    found
 }
 
 impl TriggerBody {
@@ -90,6 +100,7 @@ impl TriggerBody {
             constants: special.into_iter().map(|(_, _, value)| value).collect(),
             condition: condition.transpose()?.map(Arc::new),
             reads_clock: program.as_ref().is_some_and(|(_, reads_clock)| *reads_clock),
+            may_draw: program.as_ref().is_none_or(|(program, _)| program.expressions.iter().any(draws)),
             routine: program.map(|(program, _)| Arc::new(Routine::new(Arc::new(program)))),
             epoch,
         })
@@ -131,6 +142,10 @@ impl write::TriggerBody for TriggerBody {
 
     fn needs_session(&self) -> bool {
         self.routine.is_none()
+    }
+
+    fn may_draw(&self) -> bool {
+        self.may_draw
     }
 
     fn records(&self, rows: Option<&RecordBatch>) -> Result<ColumnarValue> {

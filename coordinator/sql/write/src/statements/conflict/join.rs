@@ -38,7 +38,8 @@ impl<'a> Sides<'a> {
         let places = key.compared_columns().filter_map(|id| self.keyed.position(id));
         let equalities = places.map(|at| equal(self.incoming[at].read(), self.stored[at].read()));
         let condition = Some(Expr::all(equalities.collect::<Result<_>>()?));
-        let incoming = self.incoming.iter().chain([&self.number]).cloned().collect();
+        let drawn = self.bound.write.drawn().iter().map(|number| &number.column);
+        let incoming = self.incoming.iter().chain(drawn).chain([&self.number]).cloned().collect();
         let left = FromItem::relation("excluded", RelationName::INCOMING, incoming);
         let right = FromItem::relation(
             &target.alias,

@@ -15,23 +15,24 @@ mod partitions;
 mod repeats;
 mod update;
 
-use crate::assign::{internal, taken};
+use crate::assign::{carried, internal, taken};
 use crate::constraints::exclusions::Arbiter;
 use crate::context::{LocalRelations, QueryPlan, Session, View};
 use crate::event::{Changes, Event, Progress};
-use crate::expressions::{numbered, spooled};
+use crate::expressions::{NUMBER, numbered, spooled};
 use crate::statements::keyed::{KeyedPlan, KeyedStatement};
 use crate::target::Target;
 use crate::writer::Writer;
-use arrow::array::{AsArray, BooleanArray, RecordBatch};
-use arrow::compute::filter_record_batch;
-use arrow::datatypes::{Int64Type, SchemaRef};
+use arrow::array::{ArrayRef, AsArray, BooleanArray, RecordBatch, UInt32Array};
+use arrow::compute::{filter_record_batch, take};
+use arrow::datatypes::{Int64Type, Schema, SchemaRef};
 use binder::BoundWrite;
 use catalog::CatalogState;
 use datafusion::scalar::ScalarValue;
 use definitions::{IndexDef, KeyDef, TableDef};
 use exec::change::{KeyedWrite, conflict_rules};
 use futures::TryStreamExt;
+use futures::stream::BoxStream;
 use gateway::ingest;
 use gateway::ingest::{Addresses, RowSet};
 use join::{Sides, only_if};
@@ -45,6 +46,7 @@ use resources::Spool;
 use service::RowStream;
 use std::sync::Arc;
 use tree::{Column, Expr, Volatility};
+use types::PgType;
 
 /// So many different values of a column are looked for one by one; of more, their range.
 const VALUES_FEW: usize = 16;
@@ -70,7 +72,7 @@ pub struct Conflict {
     screen: Option<QueryPlan>,
     /// The table with the columns that its computed keys store.
     keyed: Arc<TableDef>,
-    /// Of the incoming rows: the columns of `keyed`, and their numbers.
+    /// Of the incoming rows: the columns of `keyed`, those of [`tree::Returning::drawn`], and their numbers.
     schema: SchemaRef,
     updates: bool,
     sets_key: bool,
@@ -95,7 +97,11 @@ impl Conflict {
     ) -> Result<Conflict> {
         let (table, update) = (&target.table, conflict.update.as_ref());
         let keyed = with_key_columns(table);
-        let schema = numbered(&RecordBatch::new_empty(keyed.schema()), 0)?.schema();
+        let mut fields = keyed.schema().fields().to_vec();
+        for at in 0..bound.write.drawn().len() {
+            fields.push(Arc::new(PgType::Int8.field(&format!("{NUMBER}{at}"), true)));
+        }
+        let schema = numbered(&RecordBatch::new_empty(Arc::new(Schema::new(fields))), 0)?.schema();
         let incoming = spooled(Arc::clone(&schema), &session.spool());
         let catalog = session.catalog().await;
         let own = own(&catalog, target, &keyed, incoming, Vec::new());
@@ -143,6 +149,7 @@ impl Conflict {
         }
         let exclusions = table.exclusions().filter(|index| conflict.arbiters.contains(&index.oid)).cloned().collect();
         let by_key = KeyedWrite::of_upsert(table, &bound.write.target, conflict).map(KeyedPlan::new);
+        let by_key = by_key.filter(|_| bound.write.drawn().is_empty());
         let always_writes = update.is_some_and(|update| update.condition.is_none());
         Ok(Conflict {
             arbiters,
@@ -195,19 +202,22 @@ impl Conflict {
         &self,
         session: &mut Session,
         to: &TableDef,
-        mut rows: RowStream,
+        mut rows: BoxStream<'static, Result<Changes>>,
         by: &Writer,
     ) -> Result<Spool> {
         let mut incoming = session.spool();
         while let Some(rows) = rows.try_next().await? {
-            let rows = by.admit(Some(session), Changes::inserted(rows, Progress::Proposed)).await?;
-            let Some(rows) = rows.new else { continue };
+            let admitted = by.admit(Some(session), rows).await?;
+            let Some(rows) = admitted.new else { continue };
             if !to.partition.is_empty() && rows.num_rows() > 0 {
                 let catalog = session.catalog().await;
                 session.cluster().router(&catalog, to)?.check(&rows)?;
             }
             let keyed = session.cluster().with_computed_keys(to, ingest::check(to, rows)?).await?;
-            let columns = numbered(&keyed, incoming.rows_count() as i64)?.columns().to_vec();
+            let mut columns = numbered(&keyed, incoming.rows_count() as i64)?.columns().to_vec();
+            if let Some(drawn) = &admitted.carried {
+                columns.splice(keyed.num_columns()..keyed.num_columns(), drawn.columns().iter().cloned());
+            }
             incoming.push(&RecordBatch::try_new(Arc::clone(&self.schema), columns).map_err(internal)?)?;
         }
         Ok(incoming)
@@ -290,7 +300,8 @@ impl Upsert<'_> {
         let (mut portions, mut first) = (self.incoming.portions(), 0_i64);
         while let Some(portion) = portions.next().await? {
             for start in (0..portion.num_rows()).step_by(rows_max) {
-                let rows = self.table_rows(&portion.slice(start, rows_max.min(portion.num_rows() - start)))?;
+                let incoming = portion.slice(start, rows_max.min(portion.num_rows() - start));
+                let rows = self.table_rows(&incoming)?;
                 let mut exclusions = Vec::new();
                 for index in &self.conflict.exclusions {
                     exclusions.push(Arbiter::new(session, &self.target.table, index, &rows).await?);
@@ -311,8 +322,10 @@ impl Upsert<'_> {
                     }
                 }
                 first += rows.num_rows() as i64;
-                let rows = taken(&rows, &wanted.into())?;
-                writer.write(Some(session), vec![Changes::inserted(rows, Progress::Admitted)]).await?;
+                let wanted = UInt32Array::from(wanted);
+                let mut added = Changes::inserted(taken(&rows, &wanted)?, Progress::Admitted);
+                added.carried = carried(self.drawn(&incoming, &wanted)?)?;
+                writer.write(Some(session), vec![added]).await?;
             }
         }
         Ok(())
@@ -330,6 +343,12 @@ impl Upsert<'_> {
     /// The table's own columns of incoming rows.
     fn table_rows(&self, incoming: &RecordBatch) -> Result<RecordBatch> {
         incoming.project(&(0..self.target.table.columns.len()).collect::<Vec<_>>()).map_err(internal)
+    }
+
+    /// The columns of [`tree::Returning::drawn`], for the incoming rows at these places.
+    fn drawn(&self, incoming: &RecordBatch, places: &UInt32Array) -> Result<Vec<ArrayRef>> {
+        let columns = &incoming.columns()[self.conflict.keyed.columns.len()..incoming.num_columns() - 1];
+        columns.iter().map(|column| take(column, places, None).map_err(internal)).collect()
     }
 
     /// What a query of the key finds for these of the incoming rows.

@@ -83,7 +83,7 @@ async fn pairs(incoming: &Spool, places: &[usize]) -> Result<Spool> {
     pairs.await
 }
 
-pub(super) fn batch_of(columns: impl IntoIterator<Item = ArrayRef>) -> Result<RecordBatch> {
+fn batch_of(columns: impl IntoIterator<Item = ArrayRef>) -> Result<RecordBatch> {
     RecordBatch::try_from_iter_with_nullable(columns.into_iter().map(|column| ("", column, true))).map_err(internal)
 }
 

@@ -1,8 +1,8 @@
 //! DO UPDATE. What the join has found is sorted by the numbers of the incoming rows, and both are then read side by side.
 
-use super::repeats::{ByNumber, Repeats, batch_of};
+use super::repeats::{ByNumber, Repeats};
 use super::{Upsert, addresses, filtered};
-use crate::assign::{RowCoercion, internal, taken};
+use crate::assign::{RowCoercion, carried, internal, taken};
 use crate::context::{QueryPlan, Session};
 use crate::event::{Changes, Progress, Writing};
 use crate::expressions::numbers;
@@ -51,7 +51,7 @@ pub(super) async fn run(session: &mut Session, upsert: &Upsert<'_>, writer: &mut
         let all = start..start + portion.num_rows() as i64;
         while start < all.end {
             let (met, end) = found.next_below(all.end).await?;
-            let rows = upsert.table_rows(&portion.slice((start - all.start) as usize, (end - start) as usize))?;
+            let rows = portion.slice((start - all.start) as usize, (end - start) as usize);
             keys.advance(start..end).await?;
             let choice = Choice::of(start..end, met.as_ref(), &skipped, &mut keys)?;
             writer.write(Some(session), choice.changes(upsert, &coercion, &rows, met.as_ref())?).await?;
@@ -141,19 +141,23 @@ impl Choice {
         Ok(choice)
     }
 
-    /// The updated rows and the inserted ones. They carry their positions among the incoming `rows`.
+    /// The updated rows and the inserted ones. They carry their drawn numbers, and last their positions among the `incoming` rows.
     fn changes(
         self,
         upsert: &Upsert<'_>,
         coercion: &RowCoercion<'_>,
-        rows: &RecordBatch,
+        incoming: &RecordBatch,
         found: Option<&RecordBatch>,
     ) -> Result<Vec<Changes>> {
         let [inserted, updated, updating] = [self.inserted, self.updated, self.updating].map(UInt32Array::from);
-        let carried =
-            |writing, at: UInt32Array| batch_of([xmax(writing, at.len()), Arc::new(at) as ArrayRef]).map(Some);
-        let mut added = Changes::inserted(taken(rows, &inserted)?, Progress::Admitted);
-        added.carried = carried(Writing::Insert, inserted)?;
+        let rows = upsert.table_rows(incoming)?;
+        let further = |writing: Writing, at: UInt32Array| -> Result<Option<RecordBatch>> {
+            let mut columns = upsert.drawn(incoming, &at)?;
+            columns.extend([xmax(writing, at.len()), Arc::new(at) as ArrayRef]);
+            carried(columns)
+        };
+        let mut added = Changes::inserted(taken(&rows, &inserted)?, Progress::Admitted);
+        added.carried = further(Writing::Insert, inserted)?;
         let Some(found) = found else { return Ok(vec![added]) };
         let (table, found) = (&upsert.target.table, taken(found, &updated)?);
         let mut removed = addresses(&found)?;
@@ -166,7 +170,7 @@ impl Choice {
             addresses: Some(removed.into_batch()),
             old: coercion.partial(&upsert.conflict.event.old_columns(table), old)?,
             new: Some(coercion.fit_columns(new)?),
-            carried: carried(Writing::Update, updating)?,
+            carried: further(Writing::Update, updating)?,
             ..Changes::of(Writing::Update)
         };
         Ok(vec![changed, added])
