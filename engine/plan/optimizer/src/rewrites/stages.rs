@@ -25,6 +25,7 @@ use super::first_rows::limit_ranks::limit_ranks;
 use super::first_rows::read_last_points::read_last_points;
 use super::first_rows::read_newest_samples::read_newest_samples;
 use super::first_rows::simplify_first_values::simplify_first_values;
+use super::groups::answer_from_statistics::answer_from_statistics;
 use super::groups::group_below_unions::group_below_unions;
 use super::groups::group_distinct_values::group_distinct_values;
 use super::joins::choose_build_sides::choose_build_sides;
@@ -69,6 +70,7 @@ use datafusion::optimizer::push_down_filter::PushDownFilter;
 use datafusion::optimizer::simplify_expressions::SimplifyExpressions;
 use datafusion::optimizer::single_distinct_to_groupby::SingleDistinctToGroupBy;
 use datafusion::optimizer::{AnalyzerRule, Optimizer, OptimizerContext, OptimizerRule};
+use datafusion::physical_optimizer::aggregate_statistics::AggregateStatistics;
 use datafusion::physical_optimizer::join_selection::JoinSelection;
 use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
 use datafusion::{optimizer, physical_optimizer};
@@ -235,7 +237,7 @@ pub fn physical(shortcuts: Shortcuts) -> Vec<PhysicalRule> {
     let rules = [
         required(rule::physical(run_unions_in_turn)),
         required(Arc::new(physical_optimizer::output_requirements::OutputRequirements::new_add_mode())),
-        optional(Arc::new(physical_optimizer::aggregate_statistics::AggregateStatistics::new())),
+        optional(instead_of(AggregateStatistics::new(), answer_from_statistics)),
         optional(Arc::new(physical_optimizer::eliminate_constant_join::EliminateConstantJoin::new())),
         required(instead_of(JoinSelection::new(), choose_build_sides)),
         optional(Arc::new(physical_optimizer::limited_distinct_aggregation::LimitedDistinctAggregation::new())),
