@@ -67,7 +67,8 @@ pub fn encode(plan: &Plan) -> proto::Result<Bytes> {
     let start = bytes.len();
     node.try_encode(&mut bytes).map_err(from_datafusion)?;
     // Protobuf decoders limit nesting; better to learn it here than on every node.
-    PhysicalPlanNode::try_decode(&bytes[start..]).map_err(from_datafusion)?;
+    PhysicalPlanNode::try_decode(&bytes[start..])
+        .map_err(|_| Error::new(SqlState::STATEMENT_TOO_COMPLEX, "the plan is nested too deeply for a data node"))?;
     Ok(bytes.into())
 }
 
