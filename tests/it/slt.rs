@@ -293,6 +293,8 @@ struct Connection {
     on_postgres: bool,
     /// Whether there are caches that a repeated query would use.
     repeats: bool,
+    /// The script's own functions that must run only once, each as its name and an opening parenthesis.
+    functions_with_effects: Vec<String>,
 }
 
 impl Connection {
@@ -307,6 +309,7 @@ impl Connection {
             session,
             on_postgres: setting.is_none(),
             repeats: setting.is_some_and(|it| it != NO_SHORTCUTS),
+            functions_with_effects: Vec::new(),
         })
     }
 }
@@ -319,7 +322,8 @@ impl AsyncDB for Connection {
     /// A query that changes nothing runs again and again: its plan is kept and used in another way each time.
     async fn run(&mut self, sql: &str) -> Result<DBOutput<DefaultColumnType>, Failure> {
         let first = self.answer(sql).await?;
-        if self.repeats && is_repeatable(sql) {
+        self.note_function(sql);
+        if self.repeats && self.is_repeatable(sql) {
             for round in 1..=4 {
                 let again = self.answer(sql).await?;
                 if let (DBOutput::Rows { rows: a, .. }, DBOutput::Rows { rows: b, .. }) = (&first, &again) {
@@ -377,12 +381,28 @@ const ONCE: &[&str] = &[
     "testfunc(",
 ];
 
-fn is_repeatable(sql: &str) -> bool {
-    let sql = sql.to_lowercase();
-    (sql.starts_with("select") || sql.starts_with("with")) && !ONCE.iter().any(|name| sql.contains(name))
-}
-
 impl Connection {
+    fn is_repeatable(&self, sql: &str) -> bool {
+        let sql = sql.to_lowercase();
+        (sql.starts_with("select") || sql.starts_with("with")) && !self.has_effects(&sql)
+    }
+
+    fn has_effects(&self, text: &str) -> bool {
+        let own = self.functions_with_effects.iter().map(String::as_str);
+        ONCE.iter().copied().chain(own).any(|word| text.contains(word))
+    }
+
+    /// Remembers the function that `sql` creates, if its body has effects.
+    fn note_function(&mut self, sql: &str) {
+        let sql = sql.to_lowercase();
+        let definition = sql.strip_prefix("create function ").or(sql.strip_prefix("create or replace function "));
+        if let Some((name, body)) = definition.and_then(|it| it.split_once('('))
+            && self.has_effects(body)
+        {
+            self.functions_with_effects.push(format!("{name}("));
+        }
+    }
+
     async fn answer(&mut self, sql: &str) -> Result<DBOutput<DefaultColumnType>, Failure> {
         let messages = self.session.client.simple_query(sql).await.map_err(|e| Failure::new(&e, self.on_postgres))?;
         let mut columns = None;
