@@ -2,7 +2,6 @@
 
 use super::effects::all_nodes;
 use crate::plans::replace_up;
-use crate::security::fenced;
 use datafusion::common::Result;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::logical_expr::logical_plan::{
@@ -32,8 +31,12 @@ impl SharedRows {
         Ok(LogicalPlan::MaterializedCte(MaterializedCtePlan::Cte(cte)))
     }
 
-    /// The same, but a single scan that runs once takes the rows as they come.
-    pub fn streamed_or_around(&self, readers: LogicalPlan) -> Result<LogicalPlan> {
+    /// The same, but a single scan that runs once takes the rows as they come. What `wrap` makes of their plan takes its place.
+    pub fn streamed_or_around(
+        &self,
+        readers: LogicalPlan,
+        wrap: fn(LogicalPlan) -> LogicalPlan,
+    ) -> Result<LogicalPlan> {
         let mut scans_count = 0;
         let is_read_once = all_nodes(&readers, |node| {
             scans_count += usize::from(is_scan_of(node, self.id));
@@ -43,7 +46,7 @@ impl SharedRows {
         if !is_read_once {
             return self.around(readers);
         }
-        replace_up(readers, |node| Ok(is_scan_of(node, self.id).then(|| fenced(LogicalPlan::clone(&self.rows)))))
+        replace_up(readers, |node| Ok(is_scan_of(node, self.id).then(|| wrap(LogicalPlan::clone(&self.rows)))))
     }
 }
 

@@ -19,6 +19,7 @@ use semantics::plans::effects::{all_nodes, plan_may};
 use semantics::plans::shared_rows::SharedRows;
 use semantics::plans::size::plan_bytes;
 use semantics::security::fenced;
+use std::convert::identity;
 use std::sync::Arc;
 use tree::{Body, Cte, Rows};
 use types::PgType;
@@ -56,7 +57,7 @@ pub(super) fn around(
     // A later query may read an earlier one, so the first is the outermost.
     shared.into_iter().rev().try_fold(body()?, |plan, (rows, is_kept)| match is_kept {
         true => rows.around(plan),
-        false => rows.streamed_or_around(plan),
+        false => rows.streamed_or_around(plan, fenced),
     })
 }
 
@@ -88,13 +89,16 @@ fn recursive(cte: &Cte, name: &str, around: Around) -> Result<LogicalPlan> {
     let first = term(&union.left, &fields, &names, around)?;
     let table = provider_as_source(Arc::new(CteWorkTable::new(name, Arc::new(Schema::new(fields.clone())))));
     let scan = LogicalPlanBuilder::scan(TableReference::bare(name), table, None)?.build()?;
-    around.statement.ctes.borrow_mut().insert(cte.id, (name.to_owned(), scan));
-    let next = term(&union.right, &fields, &names, around)?;
-    RecursiveQuery::try_new(name.to_owned(), first, next, !union.all).map(LogicalPlan::RecursiveQuery)
+    // DataFusion's work table can be read only once in a step. An inner WITH, a LATERAL join or another recursion may read it more often.
+    let work_table = SharedRows::new(name, scan);
+    around.statement.ctes.borrow_mut().insert(cte.id, (name.to_owned(), work_table.scan()));
+    let next = work_table.streamed_or_around(term(&union.right, &fields, &names, around)?, identity)?;
+    RecursiveQuery::try_new(name.to_owned(), Arc::new(first), Arc::new(next), !union.all)
+        .map(LogicalPlan::RecursiveQuery)
 }
 
 /// DataFusion requires that both terms and the work table have equal fields, metadata included.
-fn term(term: &tree::Query, fields: &[Field], names: &[String], around: Around) -> Result<Arc<LogicalPlan>> {
+fn term(term: &tree::Query, fields: &[Field], names: &[String], around: Around) -> Result<LogicalPlan> {
     let input = Input::new(clauses::query(term, around)?, []);
     let context = around.over(&input);
     let exprs = nodes::values_of(&input.plan).into_iter().zip(fields).map(|(value, field)| {
@@ -103,5 +107,5 @@ fn term(term: &tree::Query, fields: &[Field], names: &[String], around: Around) 
         Ok(values::pinned(converted.expr, field))
     });
     let exprs = exprs.collect::<Result<_>>()?;
-    nodes::renamed(input.plan, exprs, names).map(Arc::new)
+    nodes::renamed(input.plan, exprs, names)
 }

@@ -1,4 +1,4 @@
-//! Connects shared rows with the subqueries that read them by a buffer, in two cases where DataFusion cannot.
+//! Connects shared rows with the subqueries that read them by a buffer, in three cases where DataFusion cannot.
 //! ```text
 //! WITH w AS MATERIALIZED (…) SELECT (SELECT v FROM w WHERE w.t < a.t LIMIT 1) FROM a
 //! MaterializedCte w   =>   Buffered: fills the buffer with w
@@ -6,17 +6,19 @@
 //! ```
 //! It is valid when the result serves only one physical plan. DataFusion connects a scan with its rows only within one plan, and an inner
 //! plan is planned by itself. It also runs a scalar subquery that reads the rows at the same time as one that the rows need, so such rows
-//! are planned apart.
+//! are planned apart. And it runs all scalar subqueries before their plan begins. If the rows come from the work table of a recursion, their
+//! readers are therefore planned apart, and each step runs all scalar subqueries of these again.
 
 use crate::rewrites::subqueries::node::Apply;
 use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{DFSchemaRef, Result, Statistics};
+use datafusion::datasource::cte_worktable::CteWorkTable;
+use datafusion::datasource::source_as_provider;
 use datafusion::logical_expr::logical_plan::{MaterializedCteId, MaterializedCtePlan};
 use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalNodeCore};
 use datafusion::physical_plan::materialized_cte::{
     MaterializedCteBuffer, MaterializedCteExec, MaterializedCteScanExec,
 };
-use semantics::plans::effects::all_nodes;
 use semantics::plans::shared_rows::is_scan_of;
 use semantics::plans::{Plan, any_node, replace_nodes};
 use semantics::{incomparable, node_methods};
@@ -29,8 +31,8 @@ pub(super) struct Buffered {
     buffer: Arc<MaterializedCteBuffer>,
     /// It is bound once, because the buffer reserves memory for each scan that was bound to it.
     scan: Arc<MaterializedCteScanExec>,
-    /// The rows, if they are not the first input.
-    pub apart: Option<Arc<LogicalPlan>>,
+    /// The rows and their readers, as far as they are not among the inputs.
+    pub apart: [Option<Arc<LogicalPlan>>; 2],
     inputs: Vec<LogicalPlan>,
     schema: DFSchemaRef,
 }
@@ -47,23 +49,31 @@ pub fn buffer_shared_rows(plan: &LogicalPlan) -> Result<Cow<'_, LogicalPlan>> {
         let (id, schema) = (MaterializedCteId::next().as_u64(), Arc::clone(cte.cte.schema()));
         let buffer = Arc::new(MaterializedCteBuffer::new(id, &cte.name));
         let scan = MaterializedCteScanExec::new(id, &cte.name, Arc::clone(schema.inner()), 1).bind(Arc::clone(&buffer));
-        let reader = Buffered { buffer, scan: Arc::new(scan), apart: None, inputs: Vec::new(), schema };
+        let reader = Buffered { buffer, scan: Arc::new(scan), apart: [None, None], inputs: Vec::new(), schema };
         let readers = with_reader(LogicalPlan::clone(&cte.continuation), cte.id, &reader)?;
-        let (apart, inputs) = match has_subquery(&cte.cte) {
-            true => (Some(Arc::clone(&cte.cte)), vec![readers]),
-            false => (None, vec![LogicalPlan::clone(&cte.cte), readers]),
+        let mut inputs = Vec::new();
+        let mut place = |plan: Arc<LogicalPlan>, is_apart: bool| {
+            if is_apart {
+                return Some(plan);
+            }
+            inputs.push(Arc::unwrap_or_clone(plan));
+            None
         };
+        let apart = [
+            place(Arc::clone(&cte.cte), has_subquery(&cte.cte)),
+            place(Arc::new(readers), reads_work_table(&cte.cte) && has_scan_in_subquery(&cte.continuation)),
+        ];
         Ok(Transformed::yes(Buffered { apart, inputs, schema: Arc::clone(node.schema()), ..reader }.node()))
     });
     buffered.data().map(Cow::Owned)
 }
 
 fn needs_buffers(plan: &LogicalPlan) -> bool {
-    !all_nodes(plan, |node| match node {
-        LogicalPlan::MaterializedCte(MaterializedCtePlan::Cte(cte)) if has_subquery(&cte.cte) => {
-            all_nodes(&cte.continuation, |below| !matches!(below, LogicalPlan::Subquery(_)) || !has_scan(below))
+    any_node(plan, |node| match node {
+        LogicalPlan::MaterializedCte(MaterializedCtePlan::Cte(cte)) => {
+            (has_subquery(&cte.cte) || reads_work_table(&cte.cte)) && has_scan_in_subquery(&cte.continuation)
         }
-        node => Apply::of(node).is_none_or(|apply| !has_scan(&apply.inner)),
+        node => Apply::of(node).is_some_and(|apply| has_scan(&apply.inner)),
     })
 }
 
@@ -71,11 +81,32 @@ fn has_subquery(plan: &LogicalPlan) -> bool {
     any_node(plan, |node| matches!(node, LogicalPlan::Subquery(_)))
 }
 
-fn has_scan(plan: &LogicalPlan) -> bool {
-    !all_nodes(plan, |node| match Apply::of(node) {
-        Some(apply) => !has_scan(&apply.inner),
-        None => !matches!(node, LogicalPlan::MaterializedCte(MaterializedCtePlan::Scan(_))),
+/// Whether it reads the work table of a recursion around it.
+fn reads_work_table(plan: &LogicalPlan) -> bool {
+    let is_own = |name: &str| any_node(plan, |it| matches!(it, LogicalPlan::RecursiveQuery(own) if own.name == name));
+    any_node(plan, |node| {
+        let LogicalPlan::TableScan(scan) = node else { return false };
+        source_as_provider(&scan.source).is_ok_and(|table| table.downcast_ref::<CteWorkTable>().is_some())
+            && !is_own(scan.table_name.table())
     })
+}
+
+fn has_scan_in_subquery(plan: &LogicalPlan) -> bool {
+    any_node(plan, |node| matches!(node, LogicalPlan::Subquery(_)) && has_scan(node))
+}
+
+fn has_scan(plan: &LogicalPlan) -> bool {
+    has_node(plan, |node| matches!(node, LogicalPlan::MaterializedCte(MaterializedCtePlan::Scan(_))))
+}
+
+/// Whether an inner plan reads shared rows of a plan around it.
+pub(super) fn reads_buffer(plan: &LogicalPlan) -> bool {
+    has_node(plan, |node| matches!(node, LogicalPlan::Extension(own) if own.node.as_any().is::<Buffered>()))
+}
+
+/// It also looks into sealed inner plans.
+fn has_node(plan: &LogicalPlan, is_one: fn(&LogicalPlan) -> bool) -> bool {
+    any_node(plan, |node| Apply::of(node).map_or_else(|| is_one(node), |apply| has_node(&apply.inner, is_one)))
 }
 
 fn with_reader(plan: LogicalPlan, id: MaterializedCteId, reader: &Buffered) -> Result<LogicalPlan> {

@@ -1,5 +1,6 @@
 //! The operator of an `Apply`. `work` does what it stands for.
 
+use crate::rewrites::subqueries::buffer_shared_rows::reads_buffer;
 use crate::rewrites::subqueries::node::{Apply, Kind};
 use crate::rewrites::subqueries::runs::Inner;
 use crate::rewrites::subqueries::work::Work;
@@ -28,7 +29,7 @@ use std::sync::{Arc, OnceLock};
 const COUNTS: [&str; 3] = ["runs", "known", "given up"];
 
 /// What is the same for all runs.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Shape {
     pub kind: Kind,
     /// Columns of the outer plan.
@@ -41,7 +42,9 @@ pub struct Shape {
     pub reads_ahead: bool,
     why: &'static str,
     pub schema: SchemaRef,
-    /// The result of an inner plan that has no keys. Unlike the memo, it is never forgotten.
+    /// The inner plan reads shared rows, which may be others in the next step of a recursion.
+    reads_shared_rows: bool,
+    /// The result of an inner plan that has no keys. Unlike the memo, it outlasts a shortage of memory and an execution.
     pub only: OnceLock<Part>,
 }
 
@@ -87,10 +90,16 @@ impl ApplyExec {
             reads_ahead: apply.repeatable && is_outer_repeatable,
             why: apply.why,
             schema,
+            reads_shared_rows: reads_buffer(&apply.inner),
             only: OnceLock::new(),
         };
         let metrics = ExecutionPlanMetricsSet::new();
         Ok(ApplyExec { outer, shape: Arc::new(shape), inner, properties: Arc::new(properties), metrics })
+    }
+
+    fn over(&self, outer: Plan, shape: Arc<Shape>) -> Plan {
+        let (inner, properties) = (Arc::clone(&self.inner), Arc::clone(&self.properties));
+        Arc::new(ApplyExec { outer, shape, inner, properties, metrics: ExecutionPlanMetricsSet::new() })
     }
 
     /// The inner plan as it was run first.
@@ -123,13 +132,15 @@ impl ExecutionPlan for ApplyExec {
 
     fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
         assert_eq!(children.len(), 1, "an Apply has one outer plan");
-        Ok(Arc::new(ApplyExec {
-            outer: children.swap_remove(0),
-            shape: Arc::clone(&self.shape),
-            inner: Arc::clone(&self.inner),
-            properties: Arc::clone(&self.properties),
-            metrics: ExecutionPlanMetricsSet::new(),
-        }))
+        Ok(self.over(children.swap_remove(0), Arc::clone(&self.shape)))
+    }
+
+    fn reset_state(self: Arc<Self>) -> Result<Plan> {
+        let shape = match self.shape.reads_shared_rows {
+            true => Arc::new(Shape { only: OnceLock::new(), ..Shape::clone(&self.shape) }),
+            false => Arc::clone(&self.shape),
+        };
+        Ok(self.over(Arc::clone(&self.outer), shape))
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {

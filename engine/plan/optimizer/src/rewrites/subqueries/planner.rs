@@ -28,9 +28,10 @@ pub fn physical<'a>(
     Box::pin(async move {
         if let Some(buffered) = node.as_any().downcast_ref::<Buffered>() {
             let mut inputs = inputs.to_vec();
-            if let Some(rows) = &buffered.apart {
-                let rows = with_own_nodes(buffer_shared_rows(rows)?.as_ref())?.into_owned();
-                inputs.insert(0, planner.create_physical_plan(&rows, session).await?);
+            for (at, apart) in buffered.apart.iter().enumerate() {
+                let Some(plan) = apart else { continue };
+                let plan = with_own_nodes(buffer_shared_rows(plan)?.as_ref())?.into_owned();
+                inputs.insert(at, planner.create_physical_plan(&plan, session).await?);
             }
             return Ok(Some(buffered.planned(&inputs)));
         }
