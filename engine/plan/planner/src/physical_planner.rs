@@ -28,7 +28,7 @@ use proto::Shortcut;
 use semantics::as_of::{self, with_own_nodes};
 use semantics::gapfill;
 use semantics::plans::Plan;
-use semantics::plans::in_order;
+use semantics::plans::{computed_limit, in_order};
 use semantics::security::{self, without_barriers};
 use std::sync::Arc;
 
@@ -189,6 +189,7 @@ impl ExtensionPlanner for OwnNodes {
             .or_else(|| node.as_any().downcast_ref().map(first_rows))
             .or_else(|| as_of::physical(node, inputs))
             .or_else(|| in_order::physical(node, inputs))
+            .or_else(|| computed_limit::physical(node, inputs).map(Ok))
             .or_else(|| security::physical(node, inputs).map(Ok))
             .or_else(|| prometheus::physical(node, inputs, context));
         match operator {

@@ -123,7 +123,7 @@ impl Locking<'_> {
         let mut rows = std::mem::replace(query, Query::new(Body::Values(Vec::new()), Vec::new()));
         let (with, mut limit, mut offset) = (std::mem::take(&mut rows.with), None, None);
         let skips = modes.iter().any(|lock| lock.wait == LockWait::Skip);
-        // A limit that reads rows is applied by numbering all of its input, which would lock everything.
+        // A limit that reads rows does not stop the filter below it at once, which would lock too many.
         let mut reads_rows = rows.with_ties;
         for count in rows.limit.iter().chain(&rows.offset) {
             count.visit(&mut |part| reads_rows |= matches!(part.kind, ExprKind::Column(_) | ExprKind::Subquery(_)));

@@ -76,6 +76,7 @@ use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
 use datafusion::{optimizer, physical_optimizer};
 use proto::{Shortcut, Shortcuts};
 use semantics::plans::Plan;
+use semantics::plans::computed_limit::with_computed_limits;
 use std::borrow::Cow;
 use std::sync::Arc;
 
@@ -224,8 +225,10 @@ pub fn before_operators(
     plan: &LogicalPlan,
     narrow_catalog_scans: impl FnOnce(&LogicalPlan) -> Result<Option<LogicalPlan>>,
 ) -> Result<Cow<'_, LogicalPlan>> {
-    match narrow_catalog_scans(plan)? {
-        Some(narrowed) => Ok(Cow::Owned(buffer_shared_rows(&narrowed)?.into_owned())),
+    let narrowed = narrow_catalog_scans(plan)?;
+    let limited = with_computed_limits(narrowed.as_ref().unwrap_or(plan))?;
+    match limited.or(narrowed) {
+        Some(changed) => Ok(Cow::Owned(buffer_shared_rows(&changed)?.into_owned())),
         None => buffer_shared_rows(plan),
     }
 }

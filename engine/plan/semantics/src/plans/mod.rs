@@ -1,8 +1,10 @@
 //! What all rewrites and operators need of DataFusion's plans: searches and constructors here, and the `methods` that are the same in most
 //! operators. Each operator has a [`class`]. [`effects`] says what may be moved or repeated, [`in_order`] and [`union_in_turn`] keep
-//! an order, [`shared_rows`] are computed once, and [`size`] estimates the memory for planning.
+//! an order, [`shared_rows`] are computed once, a [`computed_limit`] learns its counts while it runs, and
+//! [`size`] estimates the memory for planning.
 
 pub mod class;
+pub mod computed_limit;
 pub mod effects;
 pub mod in_order;
 mod methods;

@@ -27,21 +27,18 @@ pub(crate) fn query(query: &tree::Query, around: Around) -> Result<LogicalPlan> 
 }
 
 fn limited(query: &tree::Query, around: Around) -> Result<LogicalPlan> {
-    let by_numbers = limit::needs_row_numbers(query);
     let with_keys = |plan| {
         let input = Input::new(plan, &query.columns);
         let keys = around.over(&input).sort_keys(&query.order_by)?;
         Ok(Unsorted { plan: input.plan, keys, unfinished: None })
     };
-    let Unsorted { mut plan, keys, unfinished } = match &query.body {
+    let Unsorted { plan, keys, unfinished } = match &query.body {
         Body::Select(select) => select::select(select, query, around),
         Body::Values(rows) => values::values(rows, &query.columns, around).and_then(with_keys),
         Body::SetOperation(operation) => sets::set_operation(operation, &query.columns, around).and_then(with_keys),
     }?;
-    if by_numbers {
-        plan = limit::by_row_numbers(plan, &keys, query, around)?;
-    }
-    let plan = nodes::sorted(plan, keys);
+    let mut counts = limit::Counts::of(query, &plan, around)?;
+    let plan = counts.sorted(plan, keys, query, around)?;
     let plan = match (&query.body, unfinished) {
         (Body::Select(select), Some(columns)) => {
             let shown = &select.outputs[..query.columns.len()];
@@ -49,5 +46,5 @@ fn limited(query: &tree::Query, around: Around) -> Result<LogicalPlan> {
         }
         _ => nodes::narrowed(plan, query.columns.len())?,
     };
-    if by_numbers { Ok(plan) } else { limit::by_counts(plan, query, around) }
+    Ok(counts.applied(plan))
 }

@@ -43,7 +43,7 @@ pub(super) fn select(select: &tree::Select, query: &tree::Query, around: Around)
     }
     // As in PostgreSQL, volatile calls are made in the order of the result, and only for the rows that the limit takes.
     let may_postpone =
-        select.distinct != tree::Distinct::All && (!order_by.is_empty() || limit::needs_row_numbers(query));
+        select.distinct != tree::Distinct::All && (!order_by.is_empty() || limit::takes_two_steps(query));
     let is_postponed = |output: &&Output| {
         let is_open = may_postpone && !input.columns.contains_key(&output.column.id);
         is_open && is_volatile(output) && !is_key(output, select, query) && !fills_gaps(output)

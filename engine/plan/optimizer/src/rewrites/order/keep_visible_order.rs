@@ -12,6 +12,7 @@ use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::LogicalPlan;
+use semantics::plans::computed_limit::is_computed;
 use semantics::plans::in_order::in_order;
 use std::sync::Arc;
 
@@ -25,11 +26,11 @@ pub fn keep_visible_order(plan: LogicalPlan, _: &ConfigOptions) -> Result<Logica
     if count == 0 || (count == 1 && sorted_last(&plan)) { Ok(plan) } else { seen_by(plan, Seen::Last) }
 }
 
-/// Whether the plan's own sort is its last operator but for columns and LIMIT.
+/// Whether the plan's own sort is its last operator but for columns and a constant LIMIT.
 fn sorted_last(plan: &LogicalPlan) -> bool {
     match plan {
         LogicalPlan::Sort(_) => true,
-        LogicalPlan::Limit(limit) => sorted_last(&limit.input),
+        LogicalPlan::Limit(limit) => !is_computed(limit) && sorted_last(&limit.input),
         LogicalPlan::Projection(projection) => sorted_last(&projection.input),
         _ => false,
     }

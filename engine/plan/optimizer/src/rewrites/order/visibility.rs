@@ -11,6 +11,7 @@ use datafusion::catalog::streaming::StreamingTable;
 use datafusion::datasource::source_as_provider;
 use datafusion::logical_expr::logical_plan::MaterializedCtePlan;
 use datafusion::logical_expr::{Expr, LogicalPlan};
+use semantics::plans::computed_limit::is_computed;
 use semantics::plans::in_order::is_in_order;
 
 /// Who looks at the order of an operator's rows.
@@ -21,7 +22,7 @@ pub enum Seen {
     Perhaps,
     /// Within each group or partition. That is not worth running the sides of a union in turn.
     InGroups,
-    /// The client, or a LIMIT right above: the planner keeps a sort for them by itself.
+    /// The client, or a constant LIMIT right above: the planner keeps a sort for them by itself.
     Last,
     Yes,
 }
@@ -41,7 +42,7 @@ impl Seen {
             LogicalPlan::Union(_) if passed == Seen::Yes => all(Seen::Yes),
             // This is how lowering marks a LATERAL side.
             LogicalPlan::Join(join) if matches!(*join.right, LogicalPlan::Subquery(_)) => all(passed),
-            LogicalPlan::Limit(_) => vec![Seen::Last],
+            LogicalPlan::Limit(limit) => vec![if is_computed(limit) { Seen::Yes } else { Seen::Last }],
             LogicalPlan::Aggregate(groups) if groups.aggr_expr.iter().any(|it| collects(it) && !takes_first(it)) => {
                 vec![if groups.group_expr.is_empty() { Seen::Yes } else { Seen::InGroups }]
             }

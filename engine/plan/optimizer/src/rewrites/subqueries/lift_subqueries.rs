@@ -10,7 +10,7 @@ use crate::rewrites::subqueries::columns::narrowed;
 use crate::rewrites::subqueries::expression::{Asked, Lifter, Place, has, inside};
 use crate::rewrites::subqueries::join_as_of::join_as_of;
 use crate::rewrites::subqueries::node::Kind;
-use crate::rewrites::subqueries::outer::{from_inside, from_outside, used};
+use crate::rewrites::subqueries::outer::{from_inside, from_outside, once, used};
 use crate::rewrites::subqueries::outer_order::{OuterOrder, Reader, Way};
 use crate::rewrites::subqueries::tables::Tables;
 use crate::rewrites::subqueries::unnest::{self, Reach};
@@ -20,7 +20,7 @@ use datafusion::common::{DFSchema, JoinType, Result, ScalarValue};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
-use datafusion::logical_expr::{EmptyRelation, Expr, Filter, Join, LogicalPlan, Union, Values};
+use datafusion::logical_expr::{EmptyRelation, Expr, Filter, Join, LogicalPlan, LogicalPlanBuilder, Union, Values};
 use functions::effects::Rewrite;
 use functions::internal::column_type::check_kept;
 use functions::raise;
@@ -110,6 +110,7 @@ impl Lifter<'_> {
             // It marks a LATERAL side, and not each of them.
             LogicalPlan::Subquery(lateral) => Ok(Arc::unwrap_or_clone(lateral.subquery)),
             LogicalPlan::Values(values) => self.values(values),
+            node @ LogicalPlan::Limit(_) => node.map_expressions(|count| self.count(count)).data(),
             node if !has_subqueries => Ok(node),
             node if way == Way::Sorted => self.sorted_again(node, wanted),
             LogicalPlan::Join(join) => lifter.join(join, wanted),
@@ -120,6 +121,15 @@ impl Lifter<'_> {
             }
             node => lifter.operator(node, wanted),
         }
+    }
+
+    /// A LIMIT or an OFFSET that is computed from rows becomes one sub-query, which runs before the limited rows are read.
+    fn count(&self, count: Expr) -> Result<Transformed<Expr>> {
+        if !has(&count) && !count.contains_outer() {
+            return Ok(Transformed::no(count));
+        }
+        let row = projected(LogicalPlanBuilder::empty(true).build()?, vec![count.alias(self.numbers.name())])?;
+        Ok(Transformed::yes(once(self.plan(row, Reader::EXPRESSION)?)))
     }
 
     /// For an operator whose first input must keep its order.

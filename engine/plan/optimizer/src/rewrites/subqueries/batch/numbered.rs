@@ -20,7 +20,8 @@ use datafusion::execution::SessionState;
 use datafusion::logical_expr::logical_plan::{MaterializedCteId, MaterializedCtePlan};
 use datafusion::logical_expr::utils::split_conjunction_owned;
 use datafusion::logical_expr::{
-    Expr, FetchType, Filter, LogicalPlan, SkipType, Sort, SortExpr, Union, Unnest, UserDefinedLogicalNodeCore, lit,
+    Expr, FetchType, Filter, Limit, LogicalPlan, SkipType, Sort, SortExpr, Union, Unnest, UserDefinedLogicalNodeCore,
+    cast, lit,
 };
 use datafusion::optimizer::optimize_projections::OptimizeProjections;
 use functions::effects::Rewrite;
@@ -162,7 +163,7 @@ impl<'a> Rewriter<'a> {
                     let rows = self.rows(nearest.as_ref().unwrap_or(&limit.input))?;
                     self.limited(rows, skip, fetch)
                 }
-                _ => Err(declined("a computed limit")),
+                _ => self.computed_limit(limit),
             },
             LogicalPlan::Aggregate(aggregate) => self.aggregate(aggregate),
             LogicalPlan::Window(window) => self.window(window),
@@ -259,6 +260,18 @@ impl<'a> Rewriter<'a> {
         let last = fetch.map(|fetch| place.expr.clone().lt_eq(lit(skip.saturating_add(fetch) as u64)));
         let first = (skip > 0).then(|| place.expr.clone().gt(lit(skip as u64)));
         Ok(Numbered { plan: filtered(plan, last.into_iter().chain(first).collect())?, order: vec![place], ..rows })
+    }
+
+    /// Lowering gives such a limit only one of its counts.
+    fn computed_limit(&mut self, limit: &Limit) -> Result<Numbered> {
+        let ((Some(count), None) | (None, Some(count))) = (limit.skip.as_deref(), limit.fetch.as_deref()) else {
+            return Err(declined("two computed counts"));
+        };
+        let (rows, mut counts) = self.input(&limit.input, vec![count.clone()])?;
+        let (plan, place) = self.with_places(rows.plan, Some(&rows.number), rows.order)?;
+        let (at, count) = (cast(place.expr.clone(), DataType::Int64), counts.swap_remove(0));
+        let is_left_out = if limit.skip.is_some() { at.lt_eq(count) } else { at.gt(count) };
+        Ok(Numbered { plan: filtered(plan, vec![is_left_out.is_not_true()])?, order: vec![place], ..rows })
     }
 
     /// The rows of a number come input by input.
