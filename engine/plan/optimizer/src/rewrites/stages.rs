@@ -25,6 +25,7 @@ use super::first_rows::limit_ranks::limit_ranks;
 use super::first_rows::read_last_points::read_last_points;
 use super::first_rows::read_newest_samples::read_newest_samples;
 use super::first_rows::simplify_first_values::simplify_first_values;
+use super::first_rows::stream_recursions::stream_recursions;
 use super::groups::answer_from_statistics::answer_from_statistics;
 use super::groups::group_below_unions::group_below_unions;
 use super::groups::group_distinct_values::group_distinct_values;
@@ -260,6 +261,7 @@ pub fn physical(shortcuts: Shortcuts) -> Vec<PhysicalRule> {
         optional(Arc::new(physical_optimizer::pushdown_sort::PushdownSort::new())),
         required(Arc::new(physical_optimizer::ensure_coop::EnsureCooperative::new())),
         optional(Arc::new(physical_optimizer::filter_pushdown::FilterPushdown::new_post_optimization())),
+        required(rule::physical(stream_recursions)),
         // The cut runs it once more.
         required(rule::physical(|plan, _| add_missing_sorts(plan))),
     ];

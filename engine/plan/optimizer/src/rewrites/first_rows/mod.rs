@@ -7,3 +7,4 @@ pub(super) mod limit_ranks;
 pub(super) mod read_last_points;
 pub(super) mod read_newest_samples;
 pub(super) mod simplify_first_values;
+pub(super) mod stream_recursions;

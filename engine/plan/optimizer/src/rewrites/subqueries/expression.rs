@@ -6,7 +6,7 @@ use crate::rewrites::subqueries::columns::extended;
 use crate::rewrites::subqueries::guard::{Tried, asked, both, only_where};
 use crate::rewrites::subqueries::node::{Apply, Kind, Parts};
 use crate::rewrites::subqueries::outer::{bound, from_inside, once, once_if_read, used};
-use crate::rewrites::subqueries::outer_order::Reader;
+use crate::rewrites::subqueries::outer_order::{Reader, stops_recursion};
 use crate::rewrites::subqueries::tables::Tables;
 use crate::rewrites::subqueries::unnest::{self, Asking, Numbers, has_fixed_rows};
 use arrow::datatypes::{Field, Schema};
@@ -358,7 +358,7 @@ impl<'a> Lifter<'a> {
             if !is_volatile && all_nodes(&inner, |node| !node.expressions().iter().any(calls_session)) {
                 return once_if_read(inner, self.numbers.next());
             }
-        } else if self.unnest {
+        } else if self.unnest && !stops_recursion(&inner) {
             let found = unnest::looked_up(&place.asking(self), &inner, Kind::Value)?;
             Shortcut::Unnest.note(found.is_some());
             if let Some((input, mut values)) = found {

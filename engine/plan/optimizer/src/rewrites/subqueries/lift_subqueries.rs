@@ -11,7 +11,7 @@ use crate::rewrites::subqueries::expression::{Asked, Lifter, Place, has, inside}
 use crate::rewrites::subqueries::join_as_of::join_as_of;
 use crate::rewrites::subqueries::node::Kind;
 use crate::rewrites::subqueries::outer::{from_inside, from_outside, once, used};
-use crate::rewrites::subqueries::outer_order::{OuterOrder, Reader, Way};
+use crate::rewrites::subqueries::outer_order::{OuterOrder, Reader, Way, stops_recursion};
 use crate::rewrites::subqueries::tables::Tables;
 use crate::rewrites::subqueries::unnest::{self, Reach};
 use crate::rewrites::subqueries::wanted;
@@ -336,8 +336,9 @@ impl Lifter<'_> {
         };
         let kind = Kind::Rows { left: join.join_type == JoinType::Left };
         let alone = used(&right, left.schema())?.is_empty();
+        let may_join = self.unnest && !stops_recursion(&right);
         // The first row of each key is found in one pass; a join would number all of them.
-        if self.unnest
+        if may_join
             && !alone
             && let Some((joined, values)) = unnest::looked_up(&asking, &right, kind)?
         {
@@ -346,7 +347,7 @@ impl Lifter<'_> {
             let others = others.map(|(column, value)| value.alias_qualified(column.relation, column.name));
             return projected(joined, own.chain(others).collect());
         }
-        if (self.unnest || alone)
+        if (may_join || alone)
             && let Some(joined) = unnest::join(&asking, &right, join.join_type)?
         {
             return Ok(joined);

@@ -94,6 +94,15 @@ fn may_be_endless(plan: &LogicalPlan) -> bool {
     any_node(plan, |node| matches!(node, LogicalPlan::RecursiveQuery(_)))
 }
 
+/// Whether a LIMIT may end a recursion for each outer row. A join would read all of it.
+pub fn stops_recursion(inner: &LogicalPlan) -> bool {
+    any_node(inner, |node| {
+        let LogicalPlan::Limit(limit) = node else { return false };
+        let rows = limit.input.as_ref();
+        limit.fetch.is_some() && may_be_endless(rows) && !is_sorted(rows) && !rows.all_out_ref_exprs().is_empty()
+    })
+}
+
 /// The order of an operator's input, in further columns of that input.
 pub struct OuterOrder {
     keys: Vec<SortExpr>,
