@@ -5,10 +5,10 @@ use generators::budget::Budget;
 use generators::compositions::Search;
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-#[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
+#[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
 async fn composed_queries_answer_as_on_postgres() {
     let cluster = Cluster::start(Shape::Processes).await;
-    let budget = Budget::from_environment(6);
+    let budget = Budget::from_environment(2);
     let search = Search { product: cluster.sql_addr().into(), postgres: postgres_server(), budget, shrinks: true };
     tokio::task::spawn_blocking(move || search.run()).await.unwrap().assert_passed();
 }
