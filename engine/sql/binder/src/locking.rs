@@ -6,7 +6,7 @@
 //!
 //! A barrier keeps the calls above the query's joins, sort and limit. Simple conditions of the queries around it pass the barrier,
 //! so they narrow the locked rows as they do in PostgreSQL. With SKIP LOCKED or an offset, the limit comes after the calls.
-//! With SKIP LOCKED, so does the select list: most rows that the inner query gives are only there in case others must be skipped.
+//! With SKIP LOCKED, so does the select list, and the inner query has no limit, since any number of its rows may be skipped.
 //!
 //! A sub-query or a view with groups, DISTINCT or a set operation has no addresses, and its rows are not locked.
 
@@ -19,7 +19,7 @@ use std::collections::HashSet;
 use tree::signatures::{resolve_operator, row_locking};
 use tree::{
     Body, Call, Case, Column, ColumnRef, Comparison, Computed, Constant, Expr, ExprKind, FromEntry, FromItem,
-    LockStrength, LockWait, Query, RelationName, Rows, SKIPPED_ROWS_MAX,
+    LockStrength, LockWait, Query, RelationName, Rows,
 };
 use types::PgType;
 
@@ -60,7 +60,7 @@ pub fn with_addresses(mut bound: BoundQuery, environment: &Environment) -> Resul
     Ok(bound)
 }
 
-/// How many rows a query must give for its locks: its limit, its offset, and with SKIP LOCKED the rows that may be skipped.
+/// How many rows a query must give for its locks: its limit, its offset, and a guess of the rows that are `skipped`.
 pub(crate) fn limit_before_locks(limit: Option<&Expr>, offset: Option<&Expr>, skipped: u16) -> Option<Expr> {
     let (mut known, mut unknown) = (i64::from(skipped), Vec::new());
     let is_given = |count: &&Expr| count.as_constant() != Some(&Constant::Null);
@@ -130,7 +130,7 @@ impl Locking<'_> {
         }
         if (skips || rows.offset.is_some()) && !reads_rows {
             (limit, offset) = (rows.limit.take(), rows.offset.take());
-            rows.limit = limit_before_locks(limit.as_ref(), offset.as_ref(), if skips { SKIPPED_ROWS_MAX } else { 0 });
+            rows.limit = limit_before_locks(limit.as_ref(), offset.as_ref(), 0).filter(|_| !skips);
         }
         let postponed = if skips { self.take_select_list(&mut rows, shown.len()) } else { Vec::new() };
         let read = read_columns(&rows);

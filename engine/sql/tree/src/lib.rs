@@ -35,7 +35,7 @@ mod write;
 pub use change::*;
 pub use dependencies::Dependencies;
 pub use expr::*;
-pub use locks::{LockStrength, LockWait, RowLock, SKIPPED_GUESSES, SKIPPED_ROWS_MAX};
+pub use locks::{LockStrength, LockWait, RowLock, SKIPPED_GUESSES};
 pub use program::Program;
 pub use query::*;
 pub use relation::*;

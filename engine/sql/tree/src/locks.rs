@@ -26,7 +26,5 @@ pub enum LockWait {
     Fail,
 }
 
-/// SKIP LOCKED passes over at most this many locked rows in its search for free ones.
-pub const SKIPPED_ROWS_MAX: u16 = 1000;
-/// Before it reads that many, SKIP LOCKED tries these guesses of how many rows are locked.
-pub const SKIPPED_GUESSES: [u16; 2] = [8, 64];
+/// Before it sorts all rows, SKIP LOCKED tries these guesses of how many are locked. Within another query it tries the first three.
+pub const SKIPPED_GUESSES: [u16; 5] = [8, 64, 1000, 8000, 64000];

@@ -1,4 +1,4 @@
-//! The guesses of an outermost SKIP LOCKED: its query with lower limits. The session takes the locks of such a query after its plan has
+//! The guesses of an outermost SKIP LOCKED: its query with limits. The session takes the locks of such a query after its plan has
 //! ended, so it calls `exec::widening::widen` itself: no operator could tell whether a guess was enough.
 
 use crate::query::prepare_bindable;
@@ -28,9 +28,10 @@ impl Guess {
         Guess { skipped: skipped.into(), query: bindable(bound), plan: OnceLock::new() }
     }
 
-    /// The first that skips more rows. A part of another statement gets none, because it could not release its locks to try again.
-    pub fn above<'a>(skipped: usize, guesses: &'a [Guess], session: &Session) -> Option<&'a Guess> {
-        let first = || guesses.iter().find(|guess| guess.skipped > skipped && !session.nesting.parts.rerun_together());
+    /// The first that skips more rows, or else the last. A part of another statement cannot undo its effects, so it gets none if it has any.
+    pub fn above<'a>(skipped: usize, guesses: &'a [Guess], has_effects: bool, session: &Session) -> Option<&'a Guess> {
+        let may_guess = !has_effects || !session.nesting.parts.rerun_together();
+        let first = || guesses.iter().find(|guess| guess.skipped > skipped).or(guesses.last()).filter(|_| may_guess);
         session.txn.variables.shortcuts().attempt(Shortcut::Widening, first)
     }
 

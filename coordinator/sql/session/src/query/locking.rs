@@ -33,6 +33,8 @@ use write::{Basis, LocalRelations, QueryPlan, RowKey, Target, identity_columns, 
 
 /// After so many waits for keys, a statement keeps each key that it gets, so that a stream of referring rows cannot starve it.
 const KEY_WAITS_MAX: usize = 8;
+/// A rollback does not undo all effects, so a query that has some begins with a guess that is seldom too small.
+const SKIPPED_WITH_EFFECTS_MIN: usize = 1000;
 
 pub struct LockingPlan {
     /// After the columns that were asked for come the addresses of each target's rows.
@@ -142,7 +144,7 @@ async fn prepare_for(
     let mut guesses = Vec::from_iter(guesses.into_iter().map(|guess| Guess::new(&bound, guess, bindable)));
     let own = relations(session, &targets).await?;
     let query = query::prepare_bindable(session, bindable(bound), &own).await?;
-    guesses.retain(|_| query.prepared.may_repeat());
+    guesses.retain(|guess| guess.skipped >= SKIPPED_WITH_EFFECTS_MIN || query.prepared.may_repeat());
     Ok(Some(LockingPlan {
         query,
         shown_count,
@@ -365,7 +367,7 @@ async fn attempt(
         held.retain(|row| !transaction.has_turn(*row));
     }
     let guesses = guess.and_then(|number| plan.guesses.get(number..)).unwrap_or_default();
-    let guess = Guess::above(held.len(), guesses, session);
+    let guess = Guess::above(held.len(), guesses, !plan.query.prepared.may_repeat(), session);
     let chosen = if let Some(guess) = guess { Box::pin(guess.plan(session, &own)).await? } else { &plan.query };
     let (_, stream) = query::rows_with(session, chosen, params, &own).await?;
     let rows = session.txn.spool().filled(stream).await?;
@@ -375,12 +377,21 @@ async fn attempt(
                 count_of(limit, params, "LIMIT", SqlState::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE)?.unwrap_or(u64::MAX);
             let offset =
                 count_of(offset, params, "OFFSET", SqlState::INVALID_ROW_COUNT_IN_RESULT_OFFSET_CLAUSE)?.unwrap_or(0);
+            // A part of another statement is not rolled back as a whole, so it releases the locks of a failed guess here.
+            let mut before = None;
+            if guess.is_some() && session.nesting.parts.rerun_together() {
+                before = Some(session.txn.handle().lock().await.savepoint().await?);
+            }
             let locked = free(&mut session.txn, plan, (limit, offset), &rows, &held).await?;
             let spare = (rows.rows_count() as u64).saturating_sub(limit.saturating_add(offset));
-            Ok(match guess.filter(|guess| (locked.rows_count() as u64) < limit && spare >= guess.skipped as u64) {
-                Some(guess) => Found::TooFew { is_widest: guesses.iter().all(|it| it.skipped <= guess.skipped) },
-                None => Found::Locked(locked),
-            })
+            let Some(guess) = guess.filter(|it| (locked.rows_count() as u64) < limit && spare >= it.skipped as u64)
+            else {
+                return Ok(Found::Locked(locked));
+            };
+            if let Some(before) = before {
+                session.txn.handle().lock().await.rollback_to(before).await?;
+            }
+            Ok(Found::TooFew { is_widest: guesses.iter().all(|it| it.skipped <= guess.skipped) })
         }
         Waiting::Wait | Waiting::NoWait => {
             let mut portions = rows.portions();

@@ -10,16 +10,21 @@
 
 mod first_rows;
 mod operator;
+mod remainder;
 mod search;
 
 pub use first_rows::FirstRows;
 pub use operator::{Attempt, AttemptPlanner, WideningExec};
 pub use search::{Verdict, widen};
 
+use arrow::array::RecordBatch;
 use datafusion::common::{DFSchemaRef, Result};
 use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalNodeCore};
+use futures::stream::BoxStream;
 use semantics::{incomparable, node_methods};
 use std::sync::Arc;
+
+type Rows = BoxStream<'static, Result<RecordBatch>>;
 
 /// Each guess is this many times the one before.
 pub const GROWTH: usize = 8;
@@ -33,8 +38,9 @@ pub enum Enough {
     Rows(usize),
     /// Its only row has no NULL.
     Values,
-    /// The reader asks for no further row. Each plan must begin with the rows of the one before, which are not given twice.
-    ReaderStops,
+    /// The reader asks for no further row. Each guess must begin with the rows of the one before, which are not given twice. The
+    /// last guess has at most this many rows, and the plain plan gives the `remainder`.
+    ReaderStops(usize),
     /// The first of two yields a row of further parameters for the second, which gives the result. A NULL calls for the plain plan.
     Parameters,
 }

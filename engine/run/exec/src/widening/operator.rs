@@ -1,10 +1,12 @@
 //! The operator that tries one guess after the other. It can be executed any number of times.
 
 use super::first_rows::{collected, has_all_rows};
+use super::remainder::remainder;
 use super::search::{Verdict, widen};
-use super::{Enough, Widening};
+use super::{Enough, Rows, Widening};
 use crate::fragment::answer::conformed;
 use arrow::array::{Array, RecordBatch};
+use arrow::datatypes::SchemaRef;
 use datafusion::common::stats::Precision;
 use datafusion::common::{Result, ScalarValue, Statistics};
 use datafusion::execution::TaskContext;
@@ -16,17 +18,15 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, PlanProperties, SendableRecordBatchStream, execute_stream};
 use functions::error::{from_datafusion, raise};
 use futures::future::{BoxFuture, ready};
-use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use proto::{Error, SqlState};
+use resources::Spool;
 use semantics::plans::{Plan, unordered};
 use semantics::{local_operator, operator_methods};
 use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-
-type Rows = BoxStream<'static, Result<RecordBatch>>;
 
 /// One plan of a [`Widening`]. All runs of a cached statement share it.
 #[derive(Debug)]
@@ -108,6 +108,11 @@ impl WideningExec {
         self.attempts.len() - 1
     }
 
+    /// The number of the attempt that ends the search.
+    fn last_number(&self) -> usize {
+        self.guesses_count() - usize::from(matches!(self.enough, Enough::ReaderStops(_)))
+    }
+
     /// Plans the attempt with this number, or the last one in its place. Also tells whether the plan has a guess.
     async fn planned(&self, number: usize, found: &[ScalarValue], context: &TaskContext) -> Result<(Plan, bool)> {
         let (planner, plain) = (planner(context), self.guesses_count());
@@ -128,9 +133,9 @@ impl WideningExec {
         given: usize,
         context: Arc<TaskContext>,
     ) -> Result<(Option<Rows>, Verdict<usize>)> {
-        let (plan, is_guess) = self.planned(guess.unwrap_or(self.guesses_count()), &[], &context).await?;
+        let (plan, is_guess) = self.planned(guess.unwrap_or(self.last_number()), &[], &context).await?;
         let rows = execute_stream(Arc::clone(&plan), Arc::clone(&context))?;
-        if !is_guess {
+        if !is_guess || guess.is_none() {
             return Ok((Some(after(given, rows.boxed())), Verdict::Enough));
         }
         let (batches, memory) = match collected(rows, &context).await.map_err(from_datafusion) {
@@ -144,7 +149,7 @@ impl WideningExec {
         let is_enough = match self.enough {
             Enough::Rows(wanted) => count >= wanted,
             Enough::Values => batches.iter().flat_map(RecordBatch::columns).all(|it| it.logical_null_count() == 0),
-            Enough::ReaderStops => false,
+            Enough::ReaderStops(_) => false,
             Enough::Parameters => return Ok((Some(self.with_parameters(batches, &context).await?), Verdict::Enough)),
         };
         let rows = stream::iter(batches).map(move |batch| {
@@ -155,10 +160,31 @@ impl WideningExec {
         Ok(match self.enough {
             _ if is_enough || has_all_rows(&plan) => (rows, Verdict::Enough),
             // All new rows tie, and those of the next guess probably would too.
-            Enough::ReaderStops if count <= given => (rows, Verdict::GiveUp(given)),
-            Enough::ReaderStops => (rows, Verdict::TooSmall(count)),
+            Enough::ReaderStops(_) if count <= given => (rows, Verdict::GiveUp(given)),
+            Enough::ReaderStops(_) => (rows, Verdict::TooSmall(count)),
             _ => (None, Verdict::TooSmall(given)),
         })
+    }
+
+    /// The rows of the guesses. If there are `count` and the reader wants more, the other rows of the plain plan follow.
+    fn continued(self, guessed: Rows, count: usize, context: Arc<TaskContext>) -> Rows {
+        let given = Arc::new(Mutex::new(Spool::new(&context.runtime_env())));
+        let noted = Arc::clone(&given);
+        let guessed = guessed.map(move |batch| -> Result<RecordBatch> {
+            let batch = batch?;
+            noted.lock().push(&batch).map_err(raise)?;
+            Ok(batch)
+        });
+        let rest = async move {
+            let given = Spool::take(&mut given.lock());
+            if given.rows_count() != count {
+                return Ok(stream::empty::<Result<RecordBatch>>().boxed());
+            }
+            let (plan, _) = self.planned(self.guesses_count(), &[], &context).await?;
+            let all = conforming(execute_stream(plan, Arc::clone(&context))?.boxed(), self.schema());
+            remainder(all, given, self.schema(), &context).await
+        };
+        guessed.chain(stream::once(rest).try_flatten()).boxed()
     }
 
     /// The result, given the row of the first attempt.
@@ -186,6 +212,10 @@ fn may_come_from_guess(error: &Error) -> bool {
     error.code == SqlState::OUT_OF_MEMORY || error.code.as_str().starts_with(['2', 'P'])
 }
 
+fn conforming(rows: Rows, schema: SchemaRef) -> Rows {
+    rows.map(move |batch| -> Result<RecordBatch> { conformed(batch?, &schema).map_err(raise) }).boxed()
+}
+
 fn after(mut skipped: usize, rows: Rows) -> Rows {
     let rest = rows.map_ok(move |batch| {
         let start = skipped.min(batch.num_rows());
@@ -210,14 +240,14 @@ impl ExecutionPlan for WideningExec {
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        let (own, schema, metrics) = (self.clone(), self.schema(), BaselineMetrics::new(&self.metrics, partition));
-        let runs =
-            widen(self.guesses_count(), 0, move |given, guess| own.clone().run(guess, given, Arc::clone(&context)));
-        let rows = runs.try_flatten().map(move |batch: Result<RecordBatch>| {
-            let batch = batch?;
-            metrics.record_output(batch.num_rows());
-            conformed(batch, &schema).map_err(raise)
-        });
+        let (own, shared, metrics) =
+            (self.clone(), Arc::clone(&context), BaselineMetrics::new(&self.metrics, partition));
+        let runs = widen(self.last_number(), 0, move |given, guess| own.clone().run(guess, given, Arc::clone(&shared)));
+        let mut rows = conforming(runs.try_flatten().boxed(), self.schema());
+        if let Enough::ReaderStops(count) = self.enough {
+            rows = self.clone().continued(rows, count, context);
+        }
+        let rows = rows.inspect_ok(move |batch| metrics.record_output(batch.num_rows()));
         Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), rows)))
     }
 }

@@ -11,7 +11,7 @@ use proto::{Error, Result, SqlState};
 use syntax::ast;
 use tree::{
     Body, Column, Constant, Expr, ExprKind, FromEntry, LockStrength, LockWait, Query, RelationName, Right, RowLock,
-    Rows, SKIPPED_GUESSES, SKIPPED_ROWS_MAX, Select, Target,
+    Rows, SKIPPED_GUESSES, Select, Target,
 };
 use types::PgType;
 
@@ -24,7 +24,7 @@ pub struct BoundLocking {
     pub query: BoundQuery,
     pub targets: Vec<(Target, LockStrength)>,
     pub waiting: Waiting,
-    /// For SKIP LOCKED: lower limits to try first, each with the number of rows that it allows for skipping.
+    /// For SKIP LOCKED: limits to try first, each with the number of rows that it allows for skipping.
     pub guesses: Vec<(u16, Expr)>,
 }
 
@@ -33,7 +33,7 @@ pub struct BoundLocking {
 pub enum Waiting {
     Wait,
     NoWait,
-    /// LIMIT and OFFSET count only the rows that get locked, so the session applies them. The query gives more rows.
+    /// LIMIT and OFFSET count only the rows that get locked, so the session applies them. The query gives all rows.
     Skip {
         limit: RowsCount,
         offset: RowsCount,
@@ -160,13 +160,13 @@ impl Binder<'_> {
     }
 }
 
-/// Takes the OFFSET out of the query, and raises its LIMIT. `None` if one of them is computed.
+/// Takes LIMIT and OFFSET out of the query. `None` if one of them is computed.
 fn skipping(query: &mut Query) -> Result<Option<Waiting>> {
     if query.with_ties {
         return Err(errors::syntax("SKIP LOCKED and WITH TIES options cannot be used together"));
     }
     let counts = rows_count(query.limit.as_ref()).zip(rows_count(query.offset.as_ref()));
-    query.limit = limit_before_locks(query.limit.as_ref(), query.offset.take().as_ref(), SKIPPED_ROWS_MAX);
+    (query.limit, query.offset) = (None, None);
     Ok(counts.map(|(limit, offset)| Waiting::Skip { limit, offset }))
 }
 

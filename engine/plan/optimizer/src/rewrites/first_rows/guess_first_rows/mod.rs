@@ -59,6 +59,7 @@ pub(crate) fn may_widen(plan: &LogicalPlan) -> bool {
     any_node(plan, |node| match node {
         LogicalPlan::Sort(sort) => sort.fetch.is_some(),
         LogicalPlan::Aggregate(aggregate) => aggregate.group_expr.is_empty(),
+        LogicalPlan::Filter(filter) => rows::skips_locked_rows(&filter.predicate),
         _ => matches!(node, LogicalPlan::Window(_) | LogicalPlan::Subquery(_)),
     })
 }
@@ -77,8 +78,9 @@ impl Guesser<'_> {
                 LogicalPlan::Filter(filter) if matches!(*filter.input, LogicalPlan::Window(_)) => {
                     self.first_ranks(filter)?
                 }
-                LogicalPlan::Filter(filter) if rows::skips_locked_rows(&filter.predicate) => {
-                    self.unlocked_rows(filter)?
+                LogicalPlan::Limit(limit) => {
+                    let new = self.unlocked_rows(limit)?;
+                    return Ok(new.map_or(Transformed::no(node), Transformed::yes));
                 }
                 _ => None,
             };
@@ -86,7 +88,7 @@ impl Guesser<'_> {
         })
     }
 
-    /// The condition that takes the locks stays above the guesses.
+    /// Of a condition on ranks, only the input is checked.
     fn may_repeat_input(&self, node: &LogicalPlan) -> bool {
         self.sources.may_repeat(if let LogicalPlan::Filter(filter) = node { &filter.input } else { node })
     }

@@ -7,16 +7,16 @@ use aggregates::Kind;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Column, JoinType, Result, ScalarValue};
 use datafusion::logical_expr::{
-    BinaryExpr, Expr, ExprSchemable, Filter, LogicalPlan, Operator, SkipType, Sort, SortExpr,
+    BinaryExpr, Expr, ExprSchemable, FetchType, Filter, Limit, LogicalPlan, Operator, SkipType, Sort, SortExpr,
 };
 use exec::widening::{Enough, FirstRows, GROWTH, Widening};
 use functions::effects::{Rewrite, may};
 use proto::test_mode::Threshold;
 use semantics::host::HostFunction;
-use semantics::plans::any_node;
 use semantics::plans::in_order::is_in_order;
+use semantics::plans::{any_node, has_part};
 use std::sync::Arc;
-use tree::{LockWait, SKIPPED_GUESSES, SKIPPED_ROWS_MAX};
+use tree::{LockWait, SKIPPED_GUESSES};
 
 /// A smaller side is joined sooner than a guess has been to its node and back. Tests cross the limit with few rows.
 const SIDE_ROWS_MIN: Threshold<f64> = Threshold { usual: 5_000.0, in_tests: 16.0 };
@@ -97,19 +97,29 @@ impl Guesser<'_> {
         Ok(Some(Widening { guesses, plain, enough: Enough::Rows(count) }.node()))
     }
 
-    /// A guess ends between two different keys. So the next one begins with the same rows, and no row is tried twice.
-    pub(super) fn unlocked_rows(&self, filter: &Filter) -> Result<Option<LogicalPlan>> {
-        let skipped_max = usize::from(SKIPPED_ROWS_MAX);
+    /// Each guess but the last ends between two different keys. So the next one begins with the same rows, and no row is tried twice.
+    pub(super) fn unlocked_rows(&self, limit: &Limit) -> Result<Option<LogicalPlan>> {
+        let Some((filter, above_count)) = locks_below(&limit.input) else { return Ok(None) };
+        let (SkipType::Literal(skip), FetchType::Literal(Some(fetch))) =
+            (limit.get_skip_type()?, limit.get_fetch_type()?)
+        else {
+            return Ok(None);
+        };
+        let (wanted, plain) = (skip.saturating_add(fetch), LogicalPlan::clone(&filter.input));
         let Some((sort, depth)) = sort_below(&filter.input) else { return Ok(None) };
-        let wanted =
-            sort.fetch.filter(|count| *count <= 2 * skipped_max).and_then(|count| count.checked_sub(skipped_max));
+        if wanted > ROWS_MAX || !self.sources.may_repeat(&plain) {
+            return Ok(None);
+        }
+        let [first_count, second_count, last_count, ..] = SKIPPED_GUESSES.map(|skipped| wanted + usize::from(skipped));
         let side = Side { plan: &sort.input, path: vec![0; depth], keys: sort.expr.clone(), needs_ties: true };
-        let is_fit = side.keys.iter().all(|key| is_movable(key, side.plan)) && side.can_tell_ties();
-        let Some(wanted) = wanted.filter(|_| is_fit && !any_node(side.plan, may_vary)) else { return Ok(None) };
-        let plain = LogicalPlan::clone(&filter.input);
-        let guesses = self.by_rows(&plain, &side, &SKIPPED_GUESSES.map(|skipped| wanted + usize::from(skipped)))?;
-        let widening = Widening { guesses, plain: self.everywhere(plain)?.data, enough: Enough::ReaderStops };
-        replaced(LogicalPlan::Filter(filter.clone()), &[0], &widening.node()).map(Some)
+        let is_fit = side.keys.iter().all(|key| is_movable(key, side.plan))
+            && side.can_tell_ties()
+            && !any_node(side.plan, may_vary);
+        let mut guesses = if is_fit { self.by_rows(&plain, &side, &[first_count, second_count])? } else { Vec::new() };
+        let last = LogicalPlan::Sort(Sort { fetch: Some(last_count), ..sort.clone() });
+        guesses.push(self.everywhere(replaced(plain.clone(), &side.path, &last)?)?.data);
+        let widening = Widening { guesses, plain, enough: Enough::ReaderStops(last_count) };
+        replaced(LogicalPlan::Limit(limit.clone()), &vec![0; above_count + 2], &widening.node()).map(Some)
     }
 }
 
@@ -173,8 +183,17 @@ fn origin(node: &LogicalPlan, at: usize, number: usize) -> Option<usize> {
 }
 
 pub(super) fn skips_locked_rows(condition: &Expr) -> bool {
-    let Expr::ScalarFunction(call) = condition else { return false };
-    HostFunction::of(&call.func).is_some_and(|function| function.lock_wait() == Some(LockWait::Skip))
+    has_part(condition, |part| HostFunction::called_by(part).is_some_and(|it| it.lock_wait() == Some(LockWait::Skip)))
+}
+
+/// The lowest condition that skips locked rows among those that the plan's rows have just passed, and how many nodes are above it.
+fn locks_below(plan: &LogicalPlan) -> Option<(&Filter, usize)> {
+    let input = if is_apply(plan) { plan.inputs().pop() } else { ordered_input(plan) };
+    match (input.and_then(locks_below), plan) {
+        (Some((filter, depth)), _) => Some((filter, depth + 1)),
+        (None, LogicalPlan::Filter(filter)) if skips_locked_rows(&filter.predicate) => Some((filter, 0)),
+        _ => None,
+    }
 }
 
 /// The table and the n of `rank() OVER (ORDER BY …) <= n`.
@@ -222,16 +241,21 @@ fn may_vary(node: &LogicalPlan) -> bool {
         && row_wise_input(node).is_none()
 }
 
-/// The sort whose first rows the plan gives, and how many nodes are above it.
+/// The sort without a limit whose rows the plan gives, and how many nodes are above it.
 fn sort_below(plan: &LogicalPlan) -> Option<(&Sort, usize)> {
-    let input = match plan {
-        LogicalPlan::Sort(sort) => return Some((sort, 0)),
-        LogicalPlan::Filter(_) => return None,
-        LogicalPlan::Limit(limit) if matches!(limit.get_skip_type(), Ok(SkipType::Literal(0))) => limit.input.as_ref(),
-        LogicalPlan::Extension(own) if is_in_order(own.node.as_ref()) => plan.inputs().pop()?,
-        _ => row_wise_input(plan)?,
-    };
-    sort_below(input).map(|(sort, depth)| (sort, depth + 1))
+    match plan {
+        LogicalPlan::Sort(sort) => sort.fetch.is_none().then_some((sort, 0)),
+        LogicalPlan::Filter(_) => None,
+        _ => sort_below(ordered_input(plan)?).map(|(sort, depth)| (sort, depth + 1)),
+    }
+}
+
+/// As [`row_wise_input`], and also the input of a node that only keeps an order.
+fn ordered_input(plan: &LogicalPlan) -> Option<&LogicalPlan> {
+    match plan {
+        LogicalPlan::Extension(own) if is_in_order(own.node.as_ref()) => plan.inputs().pop(),
+        _ => row_wise_input(plan),
+    }
 }
 
 /// `plan` with `new` in the place to which the path leads.
