@@ -16,6 +16,8 @@ use std::sync::{Arc, Weak};
 
 /// The identities that a watch keeps beyond one for each of its rows.
 const SPARE_IDENTITIES_MAX: usize = 100_000;
+/// The removed rows that a watch keeps apart from its own.
+const OTHER_ROWS_MAX: usize = 100_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Watched {
@@ -56,6 +58,8 @@ struct Moved {
 struct State {
     is_changed: HashMap<Watched, bool>,
     moved: HashMap<i64, Moved>,
+    /// Removed rows that are not watched. A cursor may meet them when it runs its query again.
+    other_rows: HashMap<Watched, SubTxn>,
     /// The first change of each, in their order.
     changes: Vec<(SubTxn, Watched)>,
 }
@@ -72,8 +76,11 @@ impl Watch {
     pub async fn is_removed(&self, address: (i64, i64, i64)) -> Result<bool> {
         let (node, writes) = {
             let state = self.state.lock();
-            if state.is_changed.get(&Watched::Row(address)) == Some(&true) {
-                return Ok(true);
+            match state.is_changed.get(&Watched::Row(address)) {
+                Some(true) => return Ok(true),
+                None if state.other_rows.contains_key(&Watched::Row(address)) => return Ok(true),
+                None if state.other_rows.len() >= OTHER_ROWS_MAX => return Err(unrecognized()),
+                _ => {}
             }
             let Some(moved) = state.moved.get(&address.0) else { return Ok(false) };
             (moved.node.clone(), Addresses::one(address).writes(&moved.layout, WriteKind::Lock)?)
@@ -85,8 +92,7 @@ impl Watch {
             // Without a key, the row that was removed may be a duplicate of this one.
             true if moved.has_key => Ok(true),
             false if !moved.is_incomplete => Ok(false),
-            _ => Err(Error::unsupported("fetching a locked row that its transaction may have changed after it moved")
-                .hint("Fetch the rows before you change the table, or declare the cursor without FOR UPDATE.")),
+            _ => Err(unrecognized()),
         }
     }
 
@@ -109,6 +115,11 @@ impl Watch {
     }
 }
 
+fn unrecognized() -> Error {
+    Error::unsupported("fetching a locked row that its transaction may have changed after it moved")
+        .hint("Fetch the rows before you change the table, or declare the cursor without FOR UPDATE.")
+}
+
 impl Watches {
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -118,9 +129,16 @@ impl Watches {
         for watch in self.0.iter().filter_map(Weak::upgrade) {
             let mut state = watch.state.lock();
             for watched in changed.clone() {
-                if state.is_changed.get(&watched) == Some(&false) {
-                    state.is_changed.insert(watched, true);
-                    state.changes.push((sub, watched));
+                let has_room = !watch.parts.is_empty() && state.other_rows.len() < OTHER_ROWS_MAX;
+                match (state.is_changed.get(&watched).copied(), watched) {
+                    (Some(false), _) => {
+                        state.is_changed.insert(watched, true);
+                        state.changes.push((sub, watched));
+                    }
+                    (None, Watched::Row(_)) if has_room => {
+                        state.other_rows.entry(watched).or_insert(sub);
+                    }
+                    _ => {}
                 }
             }
         }
@@ -137,6 +155,7 @@ impl Watches {
         for watch in self.0.iter().filter_map(Weak::upgrade) {
             let mut state = watch.state.lock();
             state.moved.values_mut().for_each(|moved| moved.identities.retain(|_, own| *own < sub));
+            state.other_rows.retain(|_, own| *own < sub);
             while let Some((_, watched)) = state.changes.pop_if(|(own, _)| *own >= sub) {
                 state.is_changed.insert(watched, false);
             }

@@ -11,7 +11,7 @@ mod points;
 mod replication;
 
 use crate::parse_memory::{parse_counted, reserve};
-use crate::query::endpoints;
+use crate::query::{cursor_locks, endpoints};
 use crate::session::Session;
 use crate::state::{BlockState, Freshness, ServerState, check_carried};
 use crate::statements::cache::{Cacheable, parsed_of};
@@ -200,7 +200,7 @@ impl SqlSession for Session {
             }
             self.txn.block.check_usable()?;
             let direction = FetchDirection::Forward(rows_max.unwrap_or(u64::MAX));
-            self.cursors.for_reading(&mut self.txn, &mut self.client, name).fetch(name, direction).await.map(Some)
+            cursor_locks::for_reading(self, name, direction).await?.fetch(name, direction).await.map(Some)
         })
     }
 

@@ -2,6 +2,7 @@
 //! ends, and shown then. Who meets one that another transaction holds waits, as a statement that writes does (`state::Start`).
 //!
 //! This is the way of an outermost query over tables and simple views. All other plans lock their rows through `lock_calls`.
+//! `cursor_locks` opens such a query for a cursor.
 
 use super::lock_guesses::Guess;
 use super::locked_keys::LockedKeys;
@@ -9,7 +10,7 @@ use super::row_locks::{found_addresses, lock_rows, row_is_held, unless_held};
 use crate::query;
 use crate::renewal::Renewal;
 use crate::session::Session;
-use crate::state::{Opened, Scan, Sources, Start, TransactionState};
+use crate::state::{Start, TransactionState};
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use binder::{BoundLocking, BoundQuery, Environment, RowsCount, Variables, Waiting, bind_locking, computed_outputs};
@@ -38,14 +39,16 @@ const SKIPPED_WITH_EFFECTS_MIN: usize = 1000;
 
 pub struct LockingPlan {
     /// After the columns that were asked for come the addresses of each target's rows.
-    query: QueryPlan,
+    pub(super) query: QueryPlan,
     /// How many columns come before them.
-    shown_count: usize,
-    targets: Vec<(Target, WriteKind)>,
-    waiting: Waiting,
+    pub(super) shown_count: usize,
+    pub(super) targets: Vec<(Target, WriteKind)>,
+    pub(super) waiting: Waiting,
+    /// It has a LIMIT or an OFFSET.
+    pub(super) is_limited: bool,
     guesses: Vec<Guess>,
     /// For a cursor: the columns of each target that the query gives after all addresses.
-    identities: Option<Vec<Vec<ColumnId>>>,
+    pub(super) identities: Option<Vec<Vec<ColumnId>>>,
     /// They come last in the query.
     keys: LockedKeys,
     /// The rows at which it queues.
@@ -84,7 +87,7 @@ pub async fn prepare(
     prepare_for(session, query, declared, variables, false).await
 }
 
-async fn prepare_for(
+pub(super) async fn prepare_for(
     session: &mut Session,
     query: &SelectStmt,
     declared: &[Option<PgType>],
@@ -110,6 +113,10 @@ async fn prepare_for(
     {
         return Ok(None);
     }
+    let is_limited = match waiting {
+        Waiting::Skip { limit, offset } => limit != RowsCount::Absent || offset != RowsCount::Absent,
+        Waiting::Wait | Waiting::NoWait => bound.query.limit.is_some() || bound.query.offset.is_some(),
+    };
     let catalog = session.txn.catalog().await;
     let basis = basis.with_time(bound.reads_zone, bound.reads_clock);
     let targets = targets.iter().map(|(target, strength)| {
@@ -150,6 +157,7 @@ async fn prepare_for(
         shown_count,
         targets,
         waiting,
+        is_limited,
         guesses,
         identities,
         keys,
@@ -193,49 +201,22 @@ pub async fn run(
     })
 }
 
-/// Locks all rows of a cursor's query. `None` if it locks none, or is of a kind whose rows cannot be locked.
-///
-/// # Errors
-/// As [`prepare`] and [`run`].
-pub async fn open(
-    session: &mut Session,
-    query: &SelectStmt,
-    types: Vec<PgType>,
-    variables: &Arc<Variables>,
-    params: &[ScalarValue],
-) -> Result<Option<Opened>> {
-    let declared = types.into_iter().map(Some).collect::<Vec<_>>();
-    let plan = match prepare_for(session, query, &declared, variables, true).await {
-        Ok(Some(plan)) => plan,
-        Err(error) if error.code != SqlState::FEATURE_NOT_SUPPORTED => return Err(error),
-        _ => return Ok(None),
-    };
-    let rows = locked_rows(session, query, &plan, params).await?;
-    let (mut scans, mut positions) = (Vec::new(), plan.shown_count + plan.targets.len() * ADDRESS.len()..);
-    for (number, ids) in plan.identities.iter().flatten().enumerate() {
-        let (table, address) = (plan.targets[number].0.table.id, Some(plan.shown_count + number * ADDRESS.len()));
-        scans.push(Scan {
-            table,
-            columns: ids.iter().copied().zip(&mut positions).collect(),
-            address,
-            updated_in: None,
-        });
-    }
-    let sources = Sources::of_locked(&mut session.txn, query, scans, &rows).await?;
-    Ok(Some(Opened { columns: plan.columns().into(), stream: rows.batches().into_stream(), sources }))
-}
-
-async fn locked_rows(
-    session: &mut Session,
-    query: &SelectStmt,
-    plan: &LockingPlan,
-    params: &[ScalarValue],
-) -> Result<Spool> {
+pub(super) async fn lock_tables(session: &mut Session, plan: &LockingPlan) -> Result<()> {
     let shares = plan.targets.iter().all(|(_, kind)| *kind == WriteKind::Share);
     session.txn.check_writable(if shares { "SELECT FOR SHARE" } else { "SELECT FOR UPDATE" })?;
     for (target, _) in &plan.targets {
         target.lock(session, Mode::RowShare).await?;
     }
+    Ok(())
+}
+
+pub(super) async fn locked_rows(
+    session: &mut Session,
+    query: &SelectStmt,
+    plan: &LockingPlan,
+    params: &[ScalarValue],
+) -> Result<Spool> {
+    lock_tables(session, plan).await?;
     let mut start = Start::from_here(&mut session.txn, &session.client, &session.nesting, false).await?;
     if let Some(key) = &plan.row_key {
         start.turn = key.turn(session, params).await?;
@@ -272,21 +253,9 @@ async fn try_guess<'a>(
                 continue;
             }
         };
-        let busy = match (plan.keys.try_lock(&mut session.txn, &locked).await?, plan.waiting) {
-            (None, _) | (_, Waiting::Skip { .. }) => break locked,
-            (Some(_), Waiting::NoWait) => return Err(row_is_held(&plan.targets[0].0.table)),
-            (Some(busy), Waiting::Wait) => busy,
-        };
-        start.turn = None;
-        start.roll_back(&mut session.txn, &mut session.client).await?;
-        let locks = Arc::clone(session.txn.cluster.locks());
-        locks.acquire(busy.clone(), session.txn.lock_timeout()).await?;
-        proto::mark!("retry: a row lock waited for a referring row");
-        waits_count += 1;
-        if waits_count <= KEY_WAITS_MAX {
-            locks.release(busy.owner, &busy.object, busy.mode, busy.term);
+        if lock_keys(session, &mut start, plan, &locked, &mut waits_count).await? {
+            break locked;
         }
-        session.txn.refresh().await?;
     };
     renewal.keep(current);
     if !locked.is_empty() {
@@ -295,9 +264,34 @@ async fn try_guess<'a>(
     Ok((Some(locked), Verdict::Enough))
 }
 
+/// Locks the referenced keys of the `locked` rows. `false`: it has rolled back to wait for one, and the query must run again.
+pub(super) async fn lock_keys(
+    session: &mut Session,
+    start: &mut Start,
+    plan: &LockingPlan,
+    locked: &Spool,
+    waits_count: &mut usize,
+) -> Result<bool> {
+    let busy = match (plan.keys.try_lock(&mut session.txn, locked).await?, plan.waiting) {
+        (None, _) | (_, Waiting::Skip { .. }) => return Ok(true),
+        (Some(_), Waiting::NoWait) => return Err(row_is_held(&plan.targets[0].0.table)),
+        (Some(busy), Waiting::Wait) => busy,
+    };
+    start.turn = None;
+    start.roll_back(&mut session.txn, &mut session.client).await?;
+    let locks = Arc::clone(session.txn.cluster.locks());
+    locks.acquire(busy.clone(), session.txn.lock_timeout()).await?;
+    proto::mark!("retry: a row lock waited for a referring row");
+    *waits_count += 1;
+    if *waits_count <= KEY_WAITS_MAX {
+        locks.release(busy.owner, &busy.object, busy.mode, busy.term);
+    }
+    session.txn.refresh().await.map(|()| false)
+}
+
 /// # Errors
 /// `42501`; of policies.
-async fn relations(session: &mut Session, targets: &[(Target, WriteKind)]) -> Result<LocalRelations> {
+pub(super) async fn relations(session: &mut Session, targets: &[(Target, WriteKind)]) -> Result<LocalRelations> {
     let mut own = LocalRelations::new();
     for (target, _) in targets {
         target.check_rights(session).await?;
@@ -306,14 +300,14 @@ async fn relations(session: &mut Session, targets: &[(Target, WriteKind)]) -> Re
     Ok(own)
 }
 
-async fn is_current(session: &mut Session, plan: &LockingPlan) -> Result<bool> {
+pub(super) async fn is_current(session: &mut Session, plan: &LockingPlan) -> Result<bool> {
     let catalog = session.txn.catalog().await;
     Ok(plan.targets.iter().all(|(target, _)| is_unchanged(&catalog, &target.table))
         && plan.basis.holds(session).await?)
 }
 
 /// The query planned anew, if a setting or one of its relations has changed. `kept` is the result for the last run.
-async fn renewed(
+pub(super) async fn renewed(
     session: &mut Session,
     query: &SelectStmt,
     plan: &LockingPlan,
@@ -404,7 +398,12 @@ async fn attempt(
 }
 
 /// Locks the rows of each table that the batch comes from.
-async fn lock(txn: &mut TransactionState, plan: &LockingPlan, batch: &RecordBatch, at_once: bool) -> Result<()> {
+pub(super) async fn lock(
+    txn: &mut TransactionState,
+    plan: &LockingPlan,
+    batch: &RecordBatch,
+    at_once: bool,
+) -> Result<()> {
     for (number, (target, kind)) in plan.targets.iter().enumerate() {
         lock_rows(txn, &target.table, &addresses(plan, batch, number)?, *kind, at_once).await?;
     }
@@ -478,7 +477,7 @@ async fn candidates(
 }
 
 /// Those of the rows that could be locked. They are tried together; where one of them is held, by halves.
-async fn lock_free(
+pub(super) async fn lock_free(
     txn: &mut TransactionState,
     plan: &LockingPlan,
     batch: &RecordBatch,
@@ -501,6 +500,6 @@ async fn lock_free(
     Ok(locked)
 }
 
-fn taken(batch: &RecordBatch, rows: &[u32]) -> Result<RecordBatch> {
+pub(super) fn taken(batch: &RecordBatch, rows: &[u32]) -> Result<RecordBatch> {
     take_record_batch(batch, &UInt32Array::from(rows.to_vec())).map_err(|error| Error::internal(error.to_string()))
 }

@@ -1,10 +1,12 @@
 //! SELECT: a query is prepared and run by the engine, with the relations, the snapshot and the host of its statement.
 //!
 //! `calls` answers what its plan asks of the session. `locking` and `lock_calls` are the two ways to its `row_locks`, and `locked_keys`
-//! keeps referring rows out. `endpoints` lets a client fetch the result from the nodes. `changes` reads a slot's window.
+//! keeps referring rows out. `cursor_locks` takes the locks of cursors.
+//! `endpoints` lets a client fetch the result from the nodes. `changes` reads a slot's window.
 
 pub mod calls;
 pub mod changes;
+pub mod cursor_locks;
 pub mod endpoints;
 mod lock_calls;
 mod lock_guesses;

@@ -3,7 +3,7 @@
 use super::scope::Epoch;
 use crate::audited::audit_nested;
 use crate::parse_memory::reserve;
-use crate::query::{self, locking};
+use crate::query::{self, cursor_locks};
 use crate::session::Session;
 use crate::state::{Nesting, Opened, Reading, Sources, TransactionState};
 use crate::statements::dispatch;
@@ -120,7 +120,23 @@ impl Statement {
         self.command().is_write() || binder::writes_in_with(self.command())
     }
 
-    /// Starts it for a cursor. `None` if it returns no rows.
+    /// Starts it for a cursor that locks its rows as they are fetched. `None` if it is not of that kind.
+    pub async fn open_unlocked(
+        &self,
+        session: &mut Session,
+        variables: &Arc<Variables>,
+        values: &[ScalarValue],
+    ) -> Result<Option<Opened>> {
+        let ast::Statement::Select(query) = self.command() else { return Ok(None) };
+        if query.locks.is_empty() || query.limit.is_some() || self.writes() {
+            return Ok(None);
+        }
+        begin(&mut session.txn, &mut session.nesting, &self.parsed, true).await?;
+        let types = variables.all.iter().map(|variable| variable.ty.clone()).collect();
+        Box::pin(cursor_locks::open(session, query, types, variables, values)).await.map_err(Error::without_location)
+    }
+
+    /// Starts it for any other cursor. `None` if it returns no rows.
     pub async fn open(
         &self,
         session: &mut Session,
@@ -131,7 +147,7 @@ impl Statement {
         if let Some(query) = query.filter(|query| !query.locks.is_empty()) {
             begin(&mut session.txn, &mut session.nesting, &self.parsed, true).await?;
             let types = variables.all.iter().map(|variable| variable.ty.clone()).collect();
-            let locked = Box::pin(locking::open(session, query, types, variables, &values)).await;
+            let locked = Box::pin(cursor_locks::open_locked(session, query, types, variables, &values)).await;
             if let Some(locked) = locked.map_err(Error::without_location)? {
                 return Ok(Some(locked));
             }
@@ -141,7 +157,7 @@ impl Statement {
         };
         let catalog = session.txn.catalog().await;
         let sources = query.map(|query| Sources::of_unlocked(&catalog, query, &columns)).unwrap_or_default();
-        Ok(Some(Opened { columns, stream, sources }))
+        Ok(Some(Opened { columns, stream, sources, unlocked: None }))
     }
 
     /// Its rows are still to be read.

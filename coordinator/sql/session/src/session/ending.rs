@@ -1,6 +1,7 @@
 //! How a session's transaction ends: the last checks, and then the commit or the rollback.
 
 use super::Session;
+use crate::query::cursor_locks;
 use crate::state::{BlockState, Ending, Freshness, Opener, temporary};
 use cluster::admin::Notifications;
 use proto::Result;
@@ -170,6 +171,7 @@ impl Session {
     /// `2D000` where the transaction is not the procedure's own; those of the commit.
     pub async fn end_within_procedure(&mut self, ending: Ending, chain: bool) -> Result<()> {
         self.nesting.check_may_end(&self.txn.block, ending)?;
+        cursor_locks::finish_loops(self).await?;
         self.cursors.hold(|cursor| cursor.opener == Opener::Loop, &self.txn.engine()).await?;
         let (depth, characteristics) = (self.nesting.procedures_depth, self.txn.block.characteristics);
         // Deferred triggers run now.

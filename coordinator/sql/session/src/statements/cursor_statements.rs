@@ -1,14 +1,14 @@
 //! The statements DECLARE, FETCH, MOVE and CLOSE.
 
 use crate::outcomes::done;
-use crate::query::{self, locking};
+use crate::query::{self, cursor_locks};
 use crate::session::Session;
-use crate::state::{BlockState, Client, Cursors, Declared, Opened, Opener, Sources, TransactionState};
+use crate::state::{BlockState, Cursors, Declared, Opened, Opener, Sources};
 use datafusion::scalar::ScalarValue;
 use proto::{Error, Result, SqlState};
 use service::Outcome;
 use std::sync::Arc;
-use syntax::ast::{DeclareCursorStmt, FetchDirection, Ident, SelectStmt, Statement};
+use syntax::ast::{DeclareCursorStmt, FetchDirection, Ident, Statement};
 use types::PgType;
 use write::QueryPlan;
 
@@ -36,13 +36,13 @@ pub async fn declare(
     params: &[ScalarValue],
     text: &Arc<str>,
 ) -> Result<Outcome> {
-    let (name, query, holdable) = (&declare.name, &declare.query, declare.hold);
+    let (name, holdable) = (&declare.name, declare.hold);
     if session.txn.block.state != BlockState::Open && !holdable {
         let message = "DECLARE CURSOR can only be used in transaction blocks";
         return Err(Error::new(SqlState::NO_ACTIVE_SQL_TRANSACTION, message));
     }
     session.nesting.begin_opening();
-    let opened = start(session, query, plan, params).await;
+    let opened = start(session, declare, plan, params).await;
     let (volatile_reads, mut opened) = (session.nesting.end_opening(), opened?);
     opened.sources.watch_volatile_reads(&mut session.txn, volatile_reads).await;
     let made_us = session.server.clock.now_us();
@@ -61,25 +61,31 @@ pub async fn declare(
     done("DECLARE CURSOR")
 }
 
-async fn start(session: &mut Session, query: &SelectStmt, plan: &QueryPlan, params: &[ScalarValue]) -> Result<Opened> {
-    if let Some(locked) = Box::pin(locking::open(session, query, plan.params(), &Arc::default(), params)).await? {
+async fn start(
+    session: &mut Session,
+    declare: &DeclareCursorStmt,
+    plan: &QueryPlan,
+    params: &[ScalarValue],
+) -> Result<Opened> {
+    let (query, variables) = (&declare.query, Arc::default());
+    if !declare.hold
+        && declare.scroll != Some(true)
+        && let Some(opened) = Box::pin(cursor_locks::open(session, query, plan.params(), &variables, params)).await?
+    {
+        return Ok(opened);
+    }
+    if let Some(locked) = Box::pin(cursor_locks::open_locked(session, query, plan.params(), &variables, params)).await?
+    {
         return Ok(locked);
     }
     let (columns, stream) = query::rows(session, plan, params).await?;
     let sources = Sources::of_unlocked(&*session.txn.catalog().await, query, &columns);
-    Ok(Opened { columns, stream, sources })
+    Ok(Opened { columns, stream, sources, unlocked: None })
 }
 
 /// FETCH, and MOVE, which only says how many rows it passed.
-pub async fn fetch(
-    cursors: &mut Cursors,
-    txn: &mut TransactionState,
-    client: &mut Client,
-    name: &str,
-    direction: FetchDirection,
-    moves: bool,
-) -> Result<Outcome> {
-    let cursors = cursors.for_reading(txn, client, name);
+pub async fn fetch(session: &mut Session, name: &str, direction: FetchDirection, moves: bool) -> Result<Outcome> {
+    let cursors = cursor_locks::for_reading(session, name, direction).await?;
     match moves {
         false => cursors.fetch(name, direction).await,
         true => done(format!("MOVE {}", cursors.pass(name, direction).await?)),

@@ -154,7 +154,7 @@ async fn execute_utility(session: &mut Session, statement: &Statement) -> Result
         Statement::Execute(execute) => Box::pin(prepared::execute(session, execute)).await,
         Statement::Deallocate(name) => prepared::deallocate(&mut client.statements, name.as_ref()),
         Statement::Fetch { cursor, direction, moves } => {
-            cursor_statements::fetch(cursors, txn, client, &cursor.folded(), *direction, *moves).await
+            cursor_statements::fetch(session, &cursor.folded(), *direction, *moves).await
         }
         Statement::ClosePortal(cursor) => cursor_statements::close(cursors, cursor.as_ref()),
         Statement::Explain(explain) => {

@@ -3,8 +3,10 @@
 use super::run::Run;
 use super::sql::Ready;
 use crate::plpgsql::body::Opening;
+use crate::query::cursor_locks;
+use crate::routines::statement::Statement;
 use crate::session::Session;
-use crate::state::{Cursors, Declared, Opener};
+use crate::state::{Declared, Opened, Opener};
 use datafusion::scalar::ScalarValue;
 use proto::{Error, Result, SqlState};
 use syntax::ast::FetchDirection;
@@ -32,22 +34,18 @@ impl Run<'_> {
         }
         let may_commit = std::mem::take(&mut session.nesting.may_commit);
         session.nesting.begin_opening();
-        let opened = statement.open(session, &variables, values).await;
+        let mut opened = Ok(None);
+        if opening.scrollable != Some(true) {
+            opened = statement.open_unlocked(session, &variables, &values).await;
+        }
+        if matches!(opened, Ok(None)) {
+            opened = statement.open(session, &variables, values).await;
+        }
         let volatile_reads = session.nesting.end_opening();
         session.nesting.may_commit = may_commit;
         let mut opened = opened?.ok_or_else(|| refused("a statement without rows"))?;
         opened.sources.watch_volatile_reads(&mut session.txn, volatile_reads).await;
-        let declared = Declared {
-            name: name.clone(),
-            text: statement.text(),
-            made_us: session.server.clock.now_us(),
-            columns: opened.columns.clone(),
-            generation: session.txn.block.savepoint_generation(),
-            holdable: false,
-            scrollable: opening.scrollable,
-            opener,
-        };
-        session.cursors.declare(declared, opened, &session.txn.engine())?;
+        declare(session, &name, statement, opened, opening.scrollable, opener)?;
         self.frame.set(opening.cursor, name.as_str().into());
         Ok(name)
     }
@@ -55,7 +53,7 @@ impl Run<'_> {
     /// The last three arguments are those of [`Operation::Fetch`](plpgsql::body::Operation::Fetch).
     pub async fn fetch(
         &mut self,
-        cursors: &mut Cursors,
+        session: &mut Session,
         name: &str,
         direction: FetchDirection,
         count: Option<usize>,
@@ -65,12 +63,13 @@ impl Run<'_> {
             Some(ScalarValue::Int32(Some(count))) => with_count(direction, count.into()),
             _ => direction,
         };
+        let cursors = cursor_locks::for_reading(session, name, direction).await?;
         let rows_count = match row {
             None => cursors.pass(name, direction).await? as i64,
             Some(slot) => {
-                let (columns, row) = cursors.row(name, direction).await?;
-                self.store_first(slot, &columns, row.as_ref())?;
-                i64::from(row.is_some())
+                let (columns, rows) = cursors.rows(name, direction).await?;
+                self.store_first(slot, &columns, rows.first())?;
+                i64::from(!rows.is_empty())
             }
         };
         self.frame.set(self.body.found, (rows_count > 0).into());
@@ -93,6 +92,27 @@ impl Run<'_> {
         }
         Ok(self.frame.value(slot)?.try_as_str().flatten().map(str::to_owned))
     }
+}
+
+pub fn declare(
+    session: &mut Session,
+    name: &str,
+    statement: &Statement,
+    opened: Opened,
+    scrollable: Option<bool>,
+    opener: Opener,
+) -> Result<()> {
+    let declared = Declared {
+        name: name.to_owned(),
+        text: statement.text(),
+        made_us: session.server.clock.now_us(),
+        columns: opened.columns.clone(),
+        generation: session.txn.block.savepoint_generation(),
+        holdable: false,
+        scrollable,
+        opener,
+    };
+    session.cursors.declare(declared, opened, &session.txn.engine())
 }
 
 fn with_count(direction: FetchDirection, count: i64) -> FetchDirection {

@@ -1,31 +1,30 @@
 //! Loops over the rows of a statement or a cursor, and over the elements of an array.
 
+use super::cursors::declare;
 use super::run::{Loop, Run};
 use super::sql::records_of;
-use crate::plpgsql::body::{Over, SlotType};
+use crate::plpgsql::body::{Over, SlotType, Sql};
+use crate::query::cursor_locks;
 use crate::routines::statement::Statement;
 use crate::session::Session;
-use crate::state::{Client, Cursors, Nesting, Opener, TransactionState};
+use crate::state::{Cursors, Nesting, Opener};
 use arrow::array::{Array, ArrayRef, AsArray};
 use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
 use lowering::routine::null;
 use proto::{Error, Result, SqlState};
+use std::collections::VecDeque;
 use syntax::ast::FetchDirection;
 use types::PgType;
+
+/// A loop over a query that locks fetches as many rows at a time as PostgreSQL does, since that decides which rows are locked.
+const FIRST_FETCH_ROWS: u64 = 10;
+const LATER_FETCH_ROWS: u64 = 50;
 
 impl Run<'_> {
     pub async fn begin_loop(&mut self, session: &mut Session, over: &Over) -> Result<()> {
         let this = match over {
-            Over::Query(sql) => {
-                let (answer, statements) = self.answer(session, sql, usize::MAX).await?;
-                let is_blank = answer.batches.is_empty();
-                let batches = answer.batches.iter().map(Some).chain(is_blank.then_some(None));
-                let batches = batches.map(|batch| records_of(&answer.columns, batch));
-                let (batches, writes) = (batches.collect::<Result<_>>()?, statements.iter().any(Statement::writes));
-                session.nesting.writing_loops_count += usize::from(writes);
-                Loop::Values { batches, next: 0, is_blank, writes, _memory: Some(answer.memory) }
-            }
+            Over::Query(sql) => self.loop_over_query(session, sql).await?,
             Over::Cursor(opening) => {
                 let unnamed = self.frame.value(opening.cursor)?.is_null().then_some(opening.cursor);
                 Loop::Cursor { name: self.open(session, opening, Opener::Loop).await?, unnamed }
@@ -39,23 +38,43 @@ impl Run<'_> {
                     ));
                 }
                 let batches = (!parts.is_empty()).then_some((SlotType::from(ty), parts)).into_iter().collect();
-                Loop::Values { batches, next: 0, is_blank: false, writes: false, _memory: None }
+                Loop::Values { batches, next: 0, is_blank: false, writes: false, _memory: None, cursor: None }
             }
         };
         self.loops.push(this);
         Ok(())
     }
 
+    async fn loop_over_query(&mut self, session: &mut Session, sql: &Sql) -> Result<Loop> {
+        let ready = self.ready(&session.txn, sql)?;
+        if let [statement] = &ready.statements[..]
+            && let Some(opened) = statement.open_unlocked(session, &ready.variables, &ready.values).await?
+        {
+            let (name, blank) = (session.cursors.unused_name(), records_of(&opened.columns, None)?);
+            declare(session, &name, statement, opened, Some(false), Opener::Loop)?;
+            let mut batches = fetched(session, &name, FIRST_FETCH_ROWS).await?;
+            let is_blank = batches.is_empty();
+            batches.extend(is_blank.then_some(blank));
+            return Ok(Loop::Values { batches, next: 0, is_blank, writes: false, _memory: None, cursor: Some(name) });
+        }
+        let (answer, statements) = Self::answer_ready(session, sql, ready, usize::MAX).await?;
+        let is_blank = answer.batches.is_empty();
+        let batches = answer.batches.iter().map(Some).chain(is_blank.then_some(None));
+        let batches = batches.map(|batch| records_of(&answer.columns, batch));
+        let (batches, writes) = (batches.collect::<Result<_>>()?, statements.iter().any(Statement::writes));
+        session.nesting.writing_loops_count += usize::from(writes);
+        Ok(Loop::Values { batches, next: 0, is_blank, writes, _memory: Some(answer.memory), cursor: None })
+    }
+
     /// Puts the next value of the innermost loop into a slot, and tells whether there was one.
-    pub async fn advance(
-        &mut self,
-        cursors: &mut Cursors,
-        txn: &mut TransactionState,
-        client: &mut Client,
-        slot: usize,
-    ) -> Result<bool> {
+    pub async fn advance(&mut self, session: &mut Session, slot: usize) -> Result<bool> {
         match self.loops.last_mut().expect("a loop begins before its head") {
-            Loop::Values { batches, next, .. } => {
+            Loop::Values { batches, next, cursor, .. } => {
+                if let Some(name) = cursor.as_deref()
+                    && batches.is_empty()
+                {
+                    *batches = Box::pin(fetched(session, name, LATER_FETCH_ROWS)).await?;
+                }
                 let Some((ty, values)) = batches.front() else { return Ok(false) };
                 self.frame.set(slot, ScalarValue::try_from_array(values, *next).map_err(to_error)?);
                 let other = (*ty != self.types[slot]).then(|| ty.clone());
@@ -68,9 +87,9 @@ impl Run<'_> {
                 Ok(true)
             }
             Loop::Cursor { name, .. } => {
-                let (columns, row) =
-                    cursors.for_reading(txn, client, name).row(name, FetchDirection::Forward(1)).await?;
-                self.store_first(slot, &columns, row.as_ref()).map(|()| row.is_some())
+                let next = FetchDirection::Forward(1);
+                let (columns, rows) = cursor_locks::for_reading(session, name, next).await?.rows(name, next).await?;
+                self.store_first(slot, &columns, rows.first()).map(|()| !rows.is_empty())
             }
         }
     }
@@ -79,7 +98,8 @@ impl Run<'_> {
     pub fn end_loops(&mut self, cursors: &mut Cursors, nesting: &mut Nesting, kept_count: usize) {
         for ended in self.loops.split_off(kept_count) {
             match ended {
-                Loop::Values { writes, .. } => {
+                Loop::Values { writes, cursor, .. } => {
+                    cursor.iter().for_each(|name| cursors.end_loop(name));
                     let count = &mut nesting.writing_loops_count;
                     *count = count.saturating_sub(usize::from(writes));
                 }
@@ -90,6 +110,13 @@ impl Run<'_> {
             }
         }
     }
+}
+
+/// The next rows of a loop's cursor, as records. Where the transaction may end, it fetches only one.
+async fn fetched(session: &mut Session, name: &str, count: u64) -> Result<VecDeque<(SlotType, ArrayRef)>> {
+    let direction = FetchDirection::Forward(if session.nesting.may_commit { 1 } else { count });
+    let (columns, rows) = cursor_locks::for_reading(session, name, direction).await?.rows(name, direction).await?;
+    rows.iter().map(|batch| records_of(&columns, Some(batch))).collect()
 }
 
 /// The parts of an array that have `slice` dimensions, and their type. As an extension, NULL has none.

@@ -24,7 +24,7 @@ impl Run<'_> {
         match &body.operations[number] {
             Operation::Run { sql, row, strict } => self.run_into(session, sql, *row, *strict).await?,
             Operation::BeginLoop(over) => Box::pin(self.begin_loop(session, over)).await?,
-            Operation::Next { item, has_run, end } => match self.advance(cursors, txn, client, *item).await? {
+            Operation::Next { item, has_run, end } => match self.advance(session, *item).await? {
                 true => self.frame.set(*has_run, self.loops.last().is_some_and(|it| !it.is_blank()).into()),
                 false => self.frame.at = *end,
             },
@@ -34,7 +34,7 @@ impl Run<'_> {
             }
             Operation::Fetch { cursor, direction, count, row } => {
                 let name = self.open_name(*cursor)?;
-                self.fetch(cursors.for_reading(txn, client, &name), &name, *direction, *count, *row).await?
+                self.fetch(session, &name, *direction, *count, *row).await?
             }
             Operation::Close { cursor } => cursors.close(&self.open_name(*cursor)?)?,
             Operation::EndTransaction { commits, chain } => {

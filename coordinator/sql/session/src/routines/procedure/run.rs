@@ -58,6 +58,8 @@ pub enum Loop {
         is_blank: bool,
         writes: bool,
         _memory: Option<Memory>,
+        /// The cursor that has the further rows of a query that locks.
+        cursor: Option<String>,
     },
     /// `unnamed` is the cursor's variable, if that was NULL before.
     Cursor { name: String, unnamed: Option<usize> },

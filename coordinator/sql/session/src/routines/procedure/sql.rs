@@ -34,7 +34,16 @@ impl Run<'_> {
         sql: &Sql,
         kept_count: usize,
     ) -> Result<(Answer, Arc<[Statement]>)> {
-        let Ready { statements, variables, values } = self.ready(&session.txn, sql)?;
+        let ready = self.ready(&session.txn, sql)?;
+        Self::answer_ready(session, sql, ready, kept_count).await
+    }
+
+    pub async fn answer_ready(
+        session: &mut Session,
+        sql: &Sql,
+        Ready { statements, variables, values }: Ready,
+        kept_count: usize,
+    ) -> Result<(Answer, Arc<[Statement]>)> {
         let (may_commit, mut last) = (session.nesting.may_commit, None);
         for statement in statements.iter() {
             // What EXECUTE calls cannot end the transaction.

@@ -17,7 +17,7 @@ use planner::{Engine, Memory};
 use proto::{Error, Result, SqlState, TableId};
 use scroll::{Scroll, Trail};
 use service::{Outcome, OutputColumn, RowStream, Tag};
-use sources::{Address, Identity, Opened, ROWS, Sources, invalid_state};
+use sources::{Address, Identity, Opened, ROWS, Sources, Unlocked, invalid_state};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use syntax::ast::FetchDirection;
@@ -60,6 +60,7 @@ pub enum Opener {
 struct Cursor {
     declared: Arc<Declared>,
     sources: Sources,
+    unlocked: Option<Unlocked>,
     /// Of a SCROLL cursor, whose rows are here and nowhere else.
     scroll: Option<Scroll>,
     /// What becomes its `scroll` when it is asked to go back.
@@ -96,7 +97,7 @@ impl Cursors {
     pub fn declare(
         &mut self,
         declared: Declared,
-        Opened { stream, sources, .. }: Opened,
+        Opened { stream, sources, unlocked, .. }: Opened,
         engine: &Engine,
     ) -> Result<()> {
         if self.open.contains_key(&declared.name) {
@@ -121,6 +122,7 @@ impl Cursors {
             Cursor {
                 declared,
                 sources,
+                unlocked,
                 scroll,
                 trail,
                 stream,
@@ -133,6 +135,28 @@ impl Cursors {
             },
         );
         Ok(())
+    }
+
+    /// If the cursor still has rows to lock: those, and the last position that the direction reaches. The cursor counts as failed
+    /// until [`Cursors::return_unlocked`].
+    pub fn take_unlocked(&mut self, name: &str, direction: FetchDirection) -> Option<(Unlocked, u64)> {
+        let cursor = self.open.get_mut(name).filter(|cursor| !cursor.failed)?;
+        let unlocked = cursor.unlocked.take()?;
+        cursor.failed = true;
+        let position = cursor.scroll.as_ref().map_or(cursor.position, Scroll::place);
+        let last = match direction {
+            FetchDirection::Forward(count) => position.saturating_add(count),
+            FetchDirection::Backward(_) => position,
+            FetchDirection::Relative(distance) => position.saturating_add_signed(distance),
+            FetchDirection::Absolute(place) => u64::try_from(place).unwrap_or(u64::MAX),
+        };
+        Some((unlocked, last))
+    }
+
+    pub fn return_unlocked(&mut self, name: &str, unlocked: Option<Unlocked>) {
+        if let Some(cursor) = self.open.get_mut(name) {
+            (cursor.unlocked, cursor.failed) = (unlocked, false);
+        }
     }
 
     /// A name that no cursor has.
@@ -178,18 +202,19 @@ impl Cursors {
         Ok(Outcome::Rows { columns, stream, tag: Tag::Counted("FETCH".into()) })
     }
 
-    /// The row that the direction leads to, for PL/pgSQL.
+    /// The rows that the direction leads to, for PL/pgSQL. No batch is empty.
     ///
     /// # Errors
     /// As [`Cursors::fetch`].
-    pub async fn row(
+    pub async fn rows(
         &mut self,
         name: &str,
         direction: FetchDirection,
-    ) -> Result<(Arc<[OutputColumn]>, Option<RecordBatch>)> {
+    ) -> Result<(Arc<[OutputColumn]>, Vec<RecordBatch>)> {
         let cursor = self.usable(name)?;
-        let row = cursor.reach(direction).await?.into_iter().find(|batch| batch.num_rows() > 0);
-        Ok((Arc::clone(&cursor.declared.columns), row))
+        let mut rows = cursor.reach(direction).await?;
+        rows.retain(|batch| batch.num_rows() > 0);
+        Ok((Arc::clone(&cursor.declared.columns), rows))
     }
 
     /// How many rows a FETCH would have given.

@@ -107,6 +107,10 @@ impl Scroll {
         }
     }
 
+    pub fn place(&self) -> u64 {
+        self.place
+    }
+
     /// The number of the row that it stands on, and that row.
     pub fn current(&self) -> Option<(u64, RecordBatch)> {
         Some((self.place, self.rows(self.place, self.place).ok()?.pop()?))

@@ -16,6 +16,7 @@ use planner::{Engine, Memory};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use resources::Spool;
 use service::{Notice, OutputColumn, RowStream};
+use std::any::Any;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use syntax::ast::{SelectClause, SelectStmt, TableRef};
@@ -35,7 +36,11 @@ pub struct Opened {
     pub columns: Arc<[OutputColumn]>,
     pub stream: RowStream,
     pub sources: Sources,
+    pub unlocked: Option<Unlocked>,
 }
+
+/// What locks the rows of a cursor as they are fetched, and feeds its stream. Only `query::cursor_locks` knows the type.
+pub type Unlocked = Box<dyn Any + Send>;
 
 #[derive(Default)]
 pub struct Sources {
@@ -88,7 +93,7 @@ impl Scan {
 impl Sources {
     pub async fn of_locked(
         txn: &mut TransactionState,
-        query: &SelectStmt,
+        is_limited: bool,
         scans: Vec<Scan>,
         locked: &Spool,
     ) -> Result<Sources> {
@@ -102,7 +107,6 @@ impl Sources {
             });
         }
         let locked = Some(txn.handle().lock().await.watch(addresses));
-        let is_limited = query.limit.is_some() || query.offset.is_some();
         Ok(Sources { scans, locked, is_limited, memory: Some(memory), ..Sources::default() })
     }
 
@@ -139,7 +143,7 @@ impl Sources {
     }
 
     /// Whether the transaction has updated or deleted the row.
-    async fn is_superseded(&self, rows: &RecordBatch, row: usize) -> Result<bool> {
+    pub async fn is_superseded(&self, rows: &RecordBatch, row: usize) -> Result<bool> {
         for scan in &self.scans {
             if let (Some(watch), Some(address)) = (&self.locked, scan.address(rows, row))
                 && watch.is_removed(address).await?
@@ -178,6 +182,11 @@ impl Sources {
         let message = format!("the VOLATILE functions of cursor \"{name}\" do not see writes made since it was opened");
         let hint = "Call the function after FETCH if it must see them. Otherwise declare it STABLE.";
         Some(Notice::warning(SqlState::WARNING, message).hint(hint))
+    }
+
+    /// Those of all locked tables within one row.
+    pub fn addresses(&self, rows: &RecordBatch, row: usize) -> Vec<Option<Address>> {
+        self.scans.iter().map(|scan| scan.address(rows, row)).collect()
     }
 
     /// Of the table's row within a row of the cursor, if it is locked.
