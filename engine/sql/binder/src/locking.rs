@@ -128,7 +128,8 @@ impl Locking<'_> {
         for count in rows.limit.iter().chain(&rows.offset) {
             count.visit(&mut |part| reads_rows |= matches!(part.kind, ExprKind::Column(_) | ExprKind::Subquery(_)));
         }
-        if (skips || rows.offset.is_some()) && !reads_rows {
+        // The filter of SKIP LOCKED is an exception, because it passes on each row at once.
+        if (skips && !rows.with_ties) || (rows.offset.is_some() && !reads_rows) {
             (limit, offset) = (rows.limit.take(), rows.offset.take());
             rows.limit = limit_before_locks(limit.as_ref(), offset.as_ref(), 0).filter(|_| !skips);
         }

@@ -18,6 +18,7 @@ use semantics::host::{Effects, HostFunction};
 use semantics::plans::class::{Classified, Property};
 use semantics::plans::{Plan, any_physical_expr};
 use std::sync::Arc;
+use tree::LockWait;
 
 /// # Errors
 /// None that a plan which can be executed would cause.
@@ -39,8 +40,9 @@ pub(crate) fn row_by_row(plan: Plan) -> Result<Plan> {
 /// Rewrites the pipeline that ends in `top`, if it needs that.
 fn in_row_order(top: Plan) -> Result<Transformed<Plan>> {
     let (mut effects, mut pipeline, mut length) = (Effects::default(), Vec::new(), 0);
-    // Other limits have been moved below the calls.
-    let is_limited = top.is::<FilterExec>() && top.fetch().is_some();
+    // Other limits have been moved below the calls, except for a computed one above SKIP LOCKED.
+    let is_limited = top.is::<FilterExec>()
+        && (top.fetch().is_some() || makes_call(&top, |function| function.lock_wait() == Some(LockWait::Skip)));
     let mut node = &top;
     while let ([input], true) = (&node.children()[..], is_pipelined(node)) {
         let before = effects.calls_count();
