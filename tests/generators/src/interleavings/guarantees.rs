@@ -224,8 +224,6 @@ impl<'a> Search<'a> {
         let must_fail = match statement {
             Statement::Commit => !real.is_empty() && !transaction.has_failed,
             _ if statement.writes().is_empty() && !statement.is_ddl() => false,
-            // Only a commit checks whether its writes fit a serial order.
-            _ if self.is_serial && !transaction.savepoints.is_empty() && self.is_rolled_back(position.0) => false,
             _ => seen.intersection(&real).any(|it| *it != (Table::Deferring, Constraint::Reference)),
         };
         let others = || world.others(event.step.session);
@@ -251,12 +249,6 @@ impl<'a> Search<'a> {
             changes: (!(must_fail || is_stale || is_blocked || proposes_bad_row)).then_some(changes),
             causes: causes.into_iter().filter_map(|(code, has_cause)| has_cause.then_some(code)).collect(),
         }
-    }
-
-    /// Whether a `ROLLBACK TO` follows in the event's transaction.
-    fn is_rolled_back(&self, event: usize) -> bool {
-        let mut later = self.events[event + 1..].iter().filter(|it| it.transaction == self.events[event].transaction);
-        later.any(|it| it.step.statements.contains(&Statement::RollbackTo))
     }
 
     /// A step may hold locks before it takes the snapshot of its last run.

@@ -52,10 +52,10 @@ impl Transaction {
         self.note_own_positions()?;
         self.mark_rewrites()?;
         if !self.has_changes() {
-            let snapshot = self.snapshot.seq();
+            let outcome = self.check_undone_keys().await.map(|()| self.snapshot.seq());
             // Nodes that hold nothing of it any more are to forget it.
             self.abort().await;
-            return Ok(snapshot);
+            return outcome;
         }
         if !self.changes.is_empty()
             && let Err(error) = self.check_assumptions(&self.changes, &self.cluster.catalog())

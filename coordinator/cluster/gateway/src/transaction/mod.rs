@@ -7,6 +7,7 @@
 //! `unchecked` has the rows that exclusion constraints have yet to admit, `cached_keys` and `key_locks` serve foreign keys, and
 //! `watch` follows the rows of cursors. `numbers`, `changes` and `snapshots` fetch ids, changed times and older snapshots.
 //! `rewrites` marks the tables whose rows it has only written anew, and `migration` refuses what a subscriber could not follow.
+//! `free_keys` keeps SERIALIZABLE true of inserts that are rolled back.
 
 mod assumptions;
 mod cached_keys;
@@ -14,6 +15,7 @@ mod changes;
 mod choice;
 mod chunks;
 mod commit;
+mod free_keys;
 mod holders;
 mod journal;
 mod key_locks;

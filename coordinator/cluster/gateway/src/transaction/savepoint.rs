@@ -59,6 +59,7 @@ impl Transaction {
         self.view = view;
         self.changes.truncate(savepoint.changes_count);
         self.roll_back_positions();
+        self.roll_back_keys(savepoint.sub);
         let mut released = Vec::new();
         for (_, noted) in self.journal.take_since(savepoint.sub).into_iter().rev() {
             match noted {

@@ -1,5 +1,6 @@
 //! A transaction as a session holds it: a snapshot, the catalog with its own changes, rows staged on nodes.
 
+use super::free_keys::FreeKeys;
 use super::journal::{Journal, UncheckedWrite};
 use super::migration::Effect;
 use super::rewrites::Rewrites;
@@ -78,6 +79,7 @@ pub struct Transaction {
     pub(crate) is_client_write: bool,
     /// What it has read; `None` when that may change before it commits.
     pub(crate) reads: Option<Arc<Reads>>,
+    pub(crate) free_keys: FreeKeys,
     /// Under which it happens once, however often it is tried.
     pub(crate) key: Option<String>,
     pub(crate) ended: bool,
@@ -123,6 +125,7 @@ impl Transaction {
             asynchronous: Bug::EveryCommitAsynchronous.is_on(),
             is_client_write: false,
             reads: None,
+            free_keys: FreeKeys::default(),
             key: None,
             ended: false,
             unchecked: Vec::new(),
@@ -326,7 +329,8 @@ impl Transaction {
     /// statement `commit` may find that out, too.
     pub async fn flush(&mut self) -> Result<()> {
         self.staging.end_statement().await?;
-        self.check_holders()
+        self.check_holders()?;
+        self.accept_keys().await
     }
 
     /// Nothing but `commit` comes behind the next statement, which can be repeated: what another transaction has against it,

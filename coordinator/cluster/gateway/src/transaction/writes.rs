@@ -96,11 +96,12 @@ impl Transaction {
 
     async fn send_rows(&mut self, tables: &[TableRows<'_>], ranked: bool) -> Result<()> {
         self.follow_replicas().await?;
-        let blocks = self.routed(tables, ranked).await?;
+        let blocks = self.routed(tables, ranked, false).await?;
         self.send(blocks).await
     }
 
-    async fn routed(&mut self, tables: &[TableRows<'_>], ranked: bool) -> Result<Vec<Block>> {
+    /// With `keeps_keys`, the rows take over the unique keys of rows that the transaction removes.
+    async fn routed(&mut self, tables: &[TableRows<'_>], ranked: bool, keeps_keys: bool) -> Result<Vec<Block>> {
         let mut parts = Vec::with_capacity(tables.len());
         for whole @ TableRows { table, rows, .. } in tables {
             METRICS.rows_written.add(rows.num_rows() as u64);
@@ -127,6 +128,9 @@ impl Transaction {
                 if whole.overwrite.is_some() {
                     self.note_effect(table.id, Effect::Removal);
                 }
+            }
+            if !keeps_keys && !table.keys.is_empty() {
+                self.free_keys.note(routed.iter().map(|(chunk, _)| chunk.id));
             }
             self.note_times(table, &routed)?;
             blocks.add_rows(&table.layout(), routed, whole.overwrite, ranked)?;
@@ -184,7 +188,7 @@ impl Transaction {
     /// As `remove` and `write`.
     pub async fn replace(&mut self, table: &TableDef, rows: &Addresses, new: RecordBatch) -> Result<()> {
         let mut removals = self.claims(table, rows, WriteKind::Delete).await?;
-        let blocks = self.routed(&[TableRows { table, rows: new, overwrite: None }], true).await?;
+        let blocks = self.routed(&[TableRows { table, rows: new, overwrite: None }], true, rows.keeps_keys).await?;
         let go_together = |(rank, (removal, block)): (usize, (&Block, &Block))| {
             [removal.rank, block.rank] == [rank; 2] && removal.node == block.node && block.has_room_for(&removal.writes)
         };

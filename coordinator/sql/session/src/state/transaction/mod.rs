@@ -121,6 +121,8 @@ impl TransactionState {
         let mut transaction = transaction.lock().await;
         transaction.set_lock_timeout(limit);
         transaction.set_shortcuts(self.variables.shortcuts());
+        let is_serializable = self.block.characteristics.isolation == Isolation::Serializable;
+        transaction.set_serializable_savepoint(is_serializable && self.block.has_savepoints());
         Term::Transaction(transaction.id().number)
     }
 
