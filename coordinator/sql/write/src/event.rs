@@ -88,7 +88,9 @@ impl Event {
 
     /// The positions of the columns whose old values the writer needs: all, or those of the keys that may change.
     pub fn old_columns(&self, table: &TableDef) -> Vec<usize> {
-        let (mut needs_all, mut needs_keys) = (false, false);
+        // The foreign keys of a row are checked if it moves to another partition.
+        let checks_moves = self.writing == Writing::Update && table.is_partitioned() && !table.foreign_keys.is_empty();
+        let (mut needs_all, mut needs_keys) = (checks_moves, false);
         for demand in table.demands() {
             match demand {
                 Demand::Trigger(trigger) => needs_all |= self.fires(trigger),
@@ -100,7 +102,7 @@ impl Event {
         }
         let keys = if needs_keys && !self.keeps_keys(table) { &table.keys[..] } else { &[] };
         let references = table.foreign_keys.iter().map(|key| &key.columns);
-        let references = references.filter(|ids| !table.is_partitioned() && ids.iter().any(|id| self.set.contains(id)));
+        let references = references.filter(|ids| ids.iter().any(|id| self.set.contains(id)));
         let references = references.flatten().copied().collect::<Vec<ColumnId>>();
         let is_needed = |at: &usize| {
             let id = table.columns[*at].id;

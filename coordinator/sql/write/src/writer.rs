@@ -239,14 +239,24 @@ impl Writer {
             if !event.keeps_keys && session.enforces_foreign_keys() {
                 session.state().pending_keys.lock().note_removed(&catalog, &self.table, rows, &empty)?;
             }
-            if let Some(new) = rows.new.as_ref().filter(|_| self.is_merge && self.table.is_partitioned()) {
+            // Partitions that have rules of their own see for themselves which rows come to them.
+            let checks_moves = !self.table.foreign_keys.is_empty() && !self.table.partition.has_rules_below();
+            let needs_moves = self.table.is_partitioned() && (self.is_merge || checks_moves);
+            if let Some(new) = rows.new.as_ref().filter(|_| needs_moves) {
                 let router = session.cluster().router(&catalog, &self.table)?;
                 let (from, to) = (router.leaves(old)?, router.leaves(new)?);
-                return self.events.iter().flat_map(|event| &event.rules).try_for_each(|rules| {
-                    let writing = rules.writing();
+                // A row that moves is deleted and inserted, and the others are updated.
+                let rows_of = |writing: Writing| -> Result<Changes> {
                     let own = (0..from.len()).filter(|row| (from[*row] == to[*row]) == (writing == Writing::Update));
-                    rules.note_fired(&Changes { writing, ..rows.chosen(&own.map(|row| row as u32).collect())? })
-                });
+                    Ok(Changes { writing, ..rows.chosen(&own.map(|row| row as u32).collect())? })
+                };
+                if let Some(rules) = event.rules.as_ref().filter(|_| checks_moves) {
+                    rules.note_references(&rows_of(Writing::Insert)?, false)?;
+                }
+                if self.is_merge {
+                    let mut all = self.events.iter().flat_map(|event| &event.rules);
+                    return all.try_for_each(|rules| rules.note_fired(&rows_of(rules.writing())?));
+                }
             }
         }
         event.rules.iter().try_for_each(|rules| rules.note_fired(rows))

@@ -274,8 +274,8 @@ impl RowRules {
         {
             for key in self.table.foreign_keys.iter().filter(|key| self.may_set(&key.columns)) {
                 let mut columns = columns_of(&self.table, new, &key.columns)?;
-                // A row may keep a key that refers to nothing, unless it moves to another partition.
-                if let Some(old) = old.filter(|_| !self.table.is_partitioned()) {
+                // A row may keep a key that refers to nothing. One that moves to another partition comes again as an insert.
+                if let Some(old) = old {
                     columns = new_keys(&columns_of(&self.table, old, &key.columns)?, &columns)?;
                 }
                 self.pending.lock().note(&self.table, key, KeyEvent::Referred, columns, at_commit, &self.empty)?;

@@ -19,8 +19,9 @@ pub fn conflict_rules(table: &TableDef, target: &Target, conflict: &Conflict) ->
 }
 
 /// The rules for points that have the `given` columns. `None` if they need a query, or if the table has another key.
+/// A query is needed for any foreign key, because points are checked at the commit, when it is too late to fall back.
 pub fn point_rules(table: &TableDef, given: &[ColumnId], key: &[&str]) -> Option<Vec<ColumnRule>> {
-    let own = &table.keys.first()?.columns;
+    let own = &table.keys.first().filter(|_| table.foreign_keys.is_empty())?.columns;
     table.columns.iter().all(|column| own.contains(&column.id) == key.contains(&column.name.as_str())).then_some(())?;
     let rule = |column: &ColumnDef| match given.contains(&column.id) {
         true => ColumnRule::NewUnlessNull,
@@ -54,7 +55,10 @@ fn checked(table: &TableDef, mut rules: Vec<ColumnRule>) -> Option<Vec<ColumnRul
         Demand::Constraint(Check(check)) => {
             kept().next().is_none() || check.series_key().is_some_and(|it| key.columns.contains(&it.key))
         }
-        Demand::Constraint(ForeignKey(key)) => kept().all(|column| !key.columns.contains(&column.id)),
+        // A row may keep a key that refers to nothing, so the statement must be able to fall back after a violation.
+        Demand::Constraint(ForeignKey(key)) => {
+            !key.is_deferrable() && kept().all(|column| !key.columns.contains(&column.id))
+        }
         _ => false,
     });
     // A store does not know the value of a column that was added with a default.

@@ -17,6 +17,7 @@ mod update;
 
 use crate::assign::{carried, internal, taken};
 use crate::constraints::exclusions::Arbiter;
+use crate::constraints::foreign_keys::check_pending;
 use crate::context::{LocalRelations, QueryPlan, Session, View};
 use crate::event::{Changes, Event, Progress};
 use crate::expressions::{NUMBER, numbered, spooled};
@@ -261,22 +262,28 @@ impl Upsert<'_> {
     }
 
     /// `false`: nothing is written. The nodes replace no row of this transaction, and none that is newer than its snapshot.
+    /// They do not say which rows keep their foreign keys, so all are checked, and the join judges a violation.
     async fn run_on_nodes(&self, session: &mut Session, query: &QueryPlan, writer: &mut Writer) -> Result<bool> {
         if !writer.overwrite(session, self.conflict.column_rules.clone(), Some(query)).await? {
             return Ok(false);
         }
         let transaction = session.transaction();
         let before = transaction.lock().await.savepoint().await?;
+        let outer_keys = session.state().pending_keys.lock().take_noted();
         let written = async {
             let mut portions = self.incoming.portions();
             while let Some(portion) = portions.next().await? {
                 let rows = Changes::inserted(self.table_rows(&portion)?, Progress::Admitted);
                 writer.write(Some(&mut *session), vec![rows]).await?;
             }
-            writer.finish().await
+            writer.finish().await?;
+            Box::pin(check_pending(&mut *session, false)).await
         };
-        match written.await {
-            Err(error) if error.code == SqlState::UNIQUE_VIOLATION => {
+        let written = written.await;
+        session.state().pending_keys.lock().forget_statement();
+        session.state().pending_keys.lock().put_back(outer_keys);
+        match written {
+            Err(error) if [SqlState::UNIQUE_VIOLATION, SqlState::FOREIGN_KEY_VIOLATION].contains(&error.code) => {
                 proto::mark!("retry: an overwrite runs as a join");
                 writer.rows_count = 0;
                 transaction.lock().await.rollback_to(before).await.map(|()| false)
