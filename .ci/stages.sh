@@ -100,17 +100,6 @@ lacks_root() {
     [ "$(id -u)" -ne 0 ] && grep -qxF "$1 needs root" "$scratch/ignored"
 }
 
-# seeded TEST SEED [BUDGET]: runs one round of a randomized test, or as many as a budget such as SERIATIM_SECONDS=60 allows. Sets
-# failed_seed to the seed that replays a failure. PostgreSQL must be running.
-seeded() {
-    local budget="${3:-SERIATIM_ROUNDS=1}" named=
-    local replay_with="SERIATIM_SEED=$2 $budget "
-    tests "$1 $2" 20 env SERIATIM_SEED="$2" "$budget" SERIATIM_REFERENCE="$reference" \
-        cargo test --quiet --workspace --tests -- --include-ignored --exact "$1" | tee "$scratch/seeded"
-    [ -z "${3:-}" ] || named="$(sed -n 's/.*SERIATIM_SEED=\([0-9]\+\).*/\1/p' "$scratch/seeded" | tail -n 1)"
-    failed_seed="${named:-$2}"
-}
-
 failures_count() {
     awk '{ failed += $2 } END { print failed + 0 }' "$scratch/stages"
 }

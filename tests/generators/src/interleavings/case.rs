@@ -101,7 +101,7 @@ impl Case {
     }
 }
 
-/// The interleavings in `.ci/seeds.txt` depend on the numbers of `StdRng`, which `dice::Dice` does not repeat.
+/// Some choices are weighted, which `dice::Dice` does not offer.
 struct Choices(StdRng);
 
 impl Choices {
