@@ -31,5 +31,5 @@ fn main() -> ExitCode {
         Search { servers, postgres, lanes_count: lanes, budget: Budget::from_environment(1000), shrinks: !no_shrink }
             .run();
     println!("{report}");
-    if report.failed_seeds.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if report.failed_seeds.is_empty() && !report.excuses_too_many() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

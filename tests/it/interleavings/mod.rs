@@ -71,6 +71,7 @@ async fn search(postgres: Option<Server>, seeds_count: u64) {
     if let Some(seed) = report.failed_seeds.first() {
         panic!("the interleaving of SERIATIM_SEED={seed} has failed; its script is above");
     }
+    assert!(!report.excuses_too_many(), "too many differences from PostgreSQL were excused; their counts are above");
 }
 
 /// Describes each case that fails.

@@ -36,6 +36,15 @@ use std::sync::Mutex;
 /// A difference from PostgreSQL is a failure if it shows in so many runs in a row. Otherwise the case is not deterministic.
 const COMPARISONS_MAX: usize = 3;
 
+/// The share of the compared interleavings whose difference from PostgreSQL may be excused. About 18 % are.
+const EXCUSED_SHARE_MAX: f64 = 0.25;
+/// By chance, a run exceeds that share by up to so many standard deviations.
+const DEVIATIONS_MAX: f64 = 4.0;
+
+/// The verdicts of a comparison. The second is followed by its excuse.
+const AGREES: &str = "PostgreSQL agrees";
+const DIFFERS: &str = "PostgreSQL differs: ";
+
 const EXPECTED_LINES_MAX: usize = 5;
 
 pub struct Search {
@@ -116,7 +125,7 @@ impl Lane<'_> {
         for _ in 1..COMPARISONS_MAX {
             if outcome.as_ref().is_err_and(|failure| failure.check == Check::Postgres) {
                 let again = check(case, &mut ours, theirs.as_mut());
-                outcome = again.map(|(history, _)| (history, "PostgreSQL differs: only in some runs".to_owned()));
+                outcome = again.map(|(history, _)| (history, format!("{DIFFERS}only in some runs")));
             }
         }
         if !outcome.as_ref().is_err_and(|failure| failure.check == Check::Running) {
@@ -181,8 +190,8 @@ fn check(case: &Case, ours: &mut Runner, theirs: Option<&mut Runner>) -> Result<
     if let Some(theirs) = theirs.filter(|_| is_comparable) {
         let expected = theirs.run(case)?;
         match differences::compare(&history, &expected) {
-            Comparison::Same => return Ok((history, "PostgreSQL agrees".to_owned())),
-            Comparison::Tolerated(reason) => verdict = format!("PostgreSQL differs: {reason}"),
+            Comparison::Same => return Ok((history, AGREES.to_owned())),
+            Comparison::Tolerated(reason) => verdict = format!("{DIFFERS}{reason}"),
             Comparison::Different => {
                 let text = with_difference(&history.script(case), &expected.script(case));
                 return Err(Failure { check: Check::Postgres, text: format!("PostgreSQL differs\n{text}") });
@@ -239,6 +248,19 @@ fn serial_difference(
 }
 
 impl Report {
+    /// Whether so many differences were excused that the comparison with PostgreSQL proves too little.
+    pub fn excuses_too_many(&self) -> bool {
+        let (excused, compared) = self.excused_and_compared();
+        let expected = compared as f64 * EXCUSED_SHARE_MAX;
+        excused as f64 > expected + DEVIATIONS_MAX * (expected * (1.0 - EXCUSED_SHARE_MAX)).sqrt()
+    }
+
+    fn excused_and_compared(&self) -> (usize, usize) {
+        let differing = self.counts.iter().filter(|(name, _)| name.starts_with(DIFFERS));
+        let excused = differing.map(|(_, count)| count).sum::<usize>();
+        (excused, excused + self.counts.get(AGREES).copied().unwrap_or(0))
+    }
+
     fn add(&mut self, case: &Case, history: &History, verdict: String) {
         let mut count = |name: &str, count: usize| *self.counts.entry(name.to_owned()).or_default() += count;
         count("Interleavings that passed", 1);
@@ -260,7 +282,27 @@ impl fmt::Display for Report {
         for (name, count) in &self.counts {
             writeln!(f, "{count:>9}  {name}")?;
         }
+        let (excused, compared) = self.excused_and_compared();
+        if let Some(percent) = (100 * excused).checked_div(compared) {
+            let ceiling = 100.0 * EXCUSED_SHARE_MAX;
+            writeln!(f, "{excused:>9}  Excused differences: {percent} % of {compared}, with a ceiling of {ceiling} %")?;
+        }
         write!(f, "{:>9}  Failures", self.failed_seeds.len())?;
         self.failed_seeds.iter().try_for_each(|seed| write!(f, ", SERIATIM_SEED={seed}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_ceiling_of_excuses_allows_for_chance_in_a_short_run() {
+        let exceeds = |(excused, agreed): (usize, usize)| {
+            let counts = BTreeMap::from([(format!("{DIFFERS}by chance"), excused), (AGREES.to_owned(), agreed)]);
+            Report { counts, failed_seeds: Vec::new() }.excuses_too_many()
+        };
+        assert_eq!([(0, 0), (4, 0), (20, 30), (2500, 7500)].map(exceeds), [false; 4]);
+        assert_eq!([(10, 0), (30, 20), (2800, 7200)].map(exceeds), [true; 3]);
     }
 }
