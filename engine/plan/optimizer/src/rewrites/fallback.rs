@@ -5,9 +5,8 @@ use datafusion::common::Result;
 use datafusion::error::DataFusionError;
 use functions::error::{from_datafusion, raise};
 use proto::metrics::METRICS;
-use proto::{Error, test_mode};
+use proto::{Error, SqlState, test_mode};
 
-const FAILED: &str = "a rewrite has failed";
 /// The classes of SQLSTATE for lacking resources, exceeded limits, and cancel requests or timeouts. No rewrite is at fault for these.
 const BLAMELESS_CLASSES: [&str; 3] = ["53", "54", "57"];
 
@@ -23,27 +22,46 @@ pub fn give_up(rewrite: &str, error: DataFusionError) -> Result<()> {
     }
     METRICS.rewrites_failed.add(1);
     if test_mode::is_on() {
-        return Err(raise(Error::internal(format!("{FAILED}: {rewrite}: {}", error.message))));
+        return Err(raise(Error::internal(format!("a rewrite has failed: {rewrite}: {}", error.message))));
     }
     Ok(())
 }
 
-/// Whether [`give_up`] has raised the error. Whoever tries another plan after errors must pass this one on.
-pub fn is_failure(error: &Error) -> bool {
-    error.message.starts_with(FAILED)
+/// For a rewrite that may be [`declined`], or meet values that the plain plan never computes. Only an internal error is its fault.
+///
+/// # Errors
+/// As [`give_up`].
+pub fn give_up_if_internal(rewrite: &str, error: Error) -> Result<()> {
+    if error.code == SqlState::INTERNAL_ERROR {
+        return give_up(rewrite, raise(error));
+    }
+    tracing::debug!(rewrite, %error, "a rewrite does not apply");
+    Ok(())
+}
+
+/// The error with which a rewrite says that it does not apply to this plan.
+pub fn declined(what: &str) -> DataFusionError {
+    DataFusionError::NotImplemented(format!("a rewrite of {what}"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::SqlState;
 
     #[test]
     fn a_failed_rewrite_is_counted_and_fails_a_test() {
         let before = METRICS.rewrites_failed.value();
         let error = from_datafusion(give_up("ordering", raise(Error::internal("a column is missing"))).unwrap_err());
-        assert!(is_failure(&error) && error.code == SqlState::INTERNAL_ERROR, "{error}");
+        assert_eq!(error.code, SqlState::INTERNAL_ERROR, "{error}");
         assert!(METRICS.rewrites_failed.value() > before);
+    }
+
+    #[test]
+    fn only_an_internal_error_is_the_fault_of_a_rewrite_that_may_decline() {
+        let fails = |error| give_up_if_internal("batches", from_datafusion(error)).is_err();
+        assert!(fails(DataFusionError::Plan("a column is missing".to_owned())));
+        assert!(!fails(declined("this join")));
+        assert!(!fails(raise(Error::new(SqlState::DIVISION_BY_ZERO, "division by zero"))));
     }
 
     #[test]

@@ -36,9 +36,9 @@ use exec::fragment::shuffled_rows::ShuffledRows;
 use exec::parameter::rows::RowsSlot;
 use functions::error::{from_datafusion, raise};
 use optimizer::join::Join;
-use optimizer::rewrites::fallback::give_up;
+use optimizer::rewrites::fallback::give_up_if_internal;
 use optimizer::rewrites::order::add_missing_sorts::add_missing_sorts;
-use proto::{NodeName, ReplicaId, ScanChunks, Shortcut, SqlState};
+use proto::{NodeName, ReplicaId, ScanChunks, Shortcut};
 use samples::{KEY, Mode, SeriesExec};
 use semantics::plans::in_order::without_in_order;
 use semantics::plans::{Plan, replace_operators, replace_up};
@@ -60,13 +60,10 @@ pub(crate) fn fragment(plan: Plan, scope: &Scope, options: &ConfigOptions) -> Re
     }
     // A plan that cannot be encoded in part is run with bare scans; both ways give the same rows.
     cut(plan.clone(), None, scope, options).or_else(|error| {
-        tracing::debug!(%error, "push-down given up");
         let error = from_datafusion(error);
         let bare = cut(plan, Some(format!("part of the plan cannot be sent ({})", error.message)), scope, options)?;
         // The encoder declines with "not supported", which is no failure.
-        if error.code == SqlState::INTERNAL_ERROR {
-            give_up("push-down", raise(error))?;
-        }
+        give_up_if_internal("push-down", error)?;
         Ok(bare)
     })
 }

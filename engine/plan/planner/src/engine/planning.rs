@@ -28,7 +28,7 @@ use functions::error::from_datafusion;
 use functions::options::{QueryMemory, config};
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, TryStreamExt};
-use optimizer::rewrites::fallback;
+use optimizer::rewrites::fallback::{declined, give_up_if_internal};
 use optimizer::rewrites::stages::{self, Purpose};
 use proto::{Error, Result, Shortcut, Shortcuts};
 use resources::workers::{Rows, move_to_workers};
@@ -162,18 +162,22 @@ impl Engine {
                 return self.bounded_async(context, Box::pin(self.by_generic_plan(&generic, values, &scope))).await;
             }
         }
+        let mut generic_error = None;
         if shortcuts.allows(Shortcut::PlanCache)
             && prepared.cache.missed()
             && prepared.plan_bytes <= CACHED_PLAN_BYTES_MAX
         {
-            // If the error is the statement's own, planning it with its values will tell.
             match self.bounded_async(context, Box::pin(self.newly_cached(prepared, &typed, context))).await {
                 Ok(planned) => return Ok(planned),
-                Err(error) if fallback::is_failure(&error) => return Err(error),
-                Err(error) => tracing::debug!(%error, "a statement gets no generic plan"),
+                Err(error) => generic_error = Some(error),
             }
         }
-        self.bounded_async(context, Box::pin(self.plan(prepared, params, context))).await
+        // If the error is the statement's own, the plan with its values has it too.
+        let planned = self.bounded_async(context, Box::pin(self.plan(prepared, params, context))).await?;
+        if let Some(error) = generic_error {
+            give_up_if_internal("making a generic plan", error).map_err(from_datafusion)?;
+        }
+        Ok(planned)
     }
 
     /// A plan for these values alone.
@@ -224,13 +228,13 @@ impl Engine {
         let state = state(&scope, &self.runtime);
         let Lowered { plan, dependencies, reads_clock, params: pinned } = lowered(prepared, params, &state, &scope)?;
         if reads_clock {
-            return Err(Error::internal("its plan holds the current time"));
+            return Err(from_datafusion(declined("a plan that holds the current time")));
         }
         choices::gather_statistics(&plan, &state).await;
         let evaluator = Evaluator { params, config: &|| Arc::clone(state.config_options()) };
         let generic =
             GenericPlan::new(&plan, dependencies, pinned, &evaluator, &state, &scope).map_err(from_datafusion)?;
-        let values = generic.values(&evaluator).ok_or_else(|| Error::internal("its constants change within a run"))?;
+        let values = generic.values(&evaluator).ok_or_else(|| from_datafusion(declined("constants that change")))?;
         let planned = self.by_generic_plan(&generic, values, &scope).await?;
         prepared.cache.keep(generic);
         Ok(planned)

@@ -12,18 +12,19 @@ use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::{InList, Placeholder};
 use datafusion::logical_expr::simplify::SimplifyContext;
 use datafusion::logical_expr::utils::merge_schema;
-use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, Volatility, binary_expr, cast};
+use datafusion::logical_expr::{
+    BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, Volatility, binary_expr, cast, lit,
+};
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
 use exec::parameter::placeholder::parameter;
 use functions::LARGE_BYTES;
 use functions::casts::cast::TIME_CASTS;
-use functions::error::raise;
 use functions::internal::in_set::LIST_ITEMS_MAX;
 use functions::lists::innermost;
 use functions::scalar::{Function, Overload};
 use functions::time::gapfill::BUCKET;
 use functions::types::{Class, class};
-use proto::Error;
+use optimizer::rewrites::fallback::declined;
 use std::sync::Arc;
 
 /// Functions whose constant arguments decide their result's type, or what planners can make of the call.
@@ -31,6 +32,8 @@ const DECIDED_BY_ARGUMENTS: [&str; 7] =
     ["date_trunc", "extract", "regexp_imatch", "regexp_is_match", "round", "time_bucket", "trunc"];
 /// `HELD(x, placeholder)` is `x`, but the optimizer cannot compute it, nor a call around it.
 const HELD: &str = "held for its run";
+/// The id of that placeholder.
+const UNKNOWN: &str = "?";
 
 pub(super) struct Constant {
     /// With the statement's own parameters.
@@ -125,6 +128,8 @@ fn is_limit(node: &LogicalPlan) -> bool {
 pub(super) fn released(expr: Expr) -> Result<Transformed<Expr>> {
     expr.transform_up(|part| match part {
         Expr::ScalarFunction(mut call) if call.name() == HELD => Ok(Transformed::yes(call.args.swap_remove(0))),
+        // The optimizer makes a column of one that it sees twice.
+        Expr::Placeholder(Placeholder { id, .. }) if id == UNKNOWN => Ok(Transformed::yes(lit(true))),
         part => Ok(Transformed::no(part)),
     })
 }
@@ -188,7 +193,7 @@ impl Lifter<'_> {
             return Ok(Transformed::yes(parameter.clone()));
         }
         let coerced = self.evaluator.simplifier().coerce(expr.clone(), &DFSchema::empty())?;
-        let value = self.evaluator.value(&coerced).ok_or_else(|| raise(Error::internal("a constant has no value")))?;
+        let value = self.evaluator.value(&coerced).ok_or_else(|| declined("a constant without a value"))?;
         let (ScalarAndMetadata { value, metadata }, number) = (value, self.parameters_count);
         let ty = value.data_type();
         // A NULL or a truth value removes conditions and scans, and an array becomes an IN list.
@@ -238,7 +243,7 @@ fn held(call: Expr) -> Expr {
     if let Some(argument) = call.args.iter_mut().find(|argument| !is_constant(argument)) {
         let function = Function::new(HELD, |types| Some(Overload::new(types, types[0].clone())), |call| call.array(0));
         let unknown =
-            Placeholder::new_with_field("?".to_owned(), Some(Arc::new(Field::new("", DataType::Boolean, false))));
+            Placeholder::new_with_field(UNKNOWN.to_owned(), Some(Arc::new(Field::new("", DataType::Boolean, false))));
         let function = function.field(|args| Ok(args.arg_fields.first().cloned())).udf();
         *argument = function.call(vec![std::mem::take(argument), Expr::Placeholder(unknown)]);
     }

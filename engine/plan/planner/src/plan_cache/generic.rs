@@ -13,11 +13,11 @@ use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::Optimizer;
 use definitions::{Settings, SettingsKey, Stage};
-use functions::error::raise;
+use optimizer::rewrites::fallback::declined;
 use optimizer::rewrites::stages::{self, Values};
 use optimizer::rewrites::subqueries::Apply;
 use parking_lot::Mutex;
-use proto::{Error, Shortcut};
+use proto::Shortcut;
 use semantics::host::{self, HostFunction};
 use semantics::plans::{any_expr, any_node};
 use std::sync::Arc;
@@ -58,7 +58,7 @@ impl GenericPlan {
     ) -> Result<GenericPlan> {
         // Such calls are made in the order of the statement: one may change what another reads.
         if any_part(lowered, |_, part, _| host::calls_session(part)) && any_part(lowered, is_stable_host_call) {
-            return Err(raise(Error::internal("it calls the session, and reads its settings or catalog")));
+            return Err(declined("a plan that calls the session, and reads its settings or catalog"));
         }
         let (Analyzed { plan, constants, windows, choices }, aggregates) =
             Basis::of(scope, || analyzed(lowered, evaluator, state, scope))?;

@@ -52,6 +52,18 @@ async fn a_plan_that_runs_again_answers_the_same() {
     assert!(templates > QUERIES.len() / 2, "only {templates} templates");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_select_list_with_two_stable_calls_gets_a_generic_plan() {
+    let cluster = Cluster::new(&["dn1", "dn2"]);
+    let sql =
+        "SELECT a::date, b::date FROM (VALUES ('2020-01-01'::text, 'today'::text), ('today', '2021-01-01')) v (a, b)";
+    let (prepared, expected) = (shared(&cluster, sql), text(&cluster.query(sql, true).await.unwrap(), false));
+    for _ in 0..3 {
+        assert_eq!(text(&run(&cluster, &prepared, &[], &cluster.context(true)).await, false), expected);
+    }
+    assert_eq!(cached(&prepared), (true, vec![false]));
+}
+
 /// One of `$1 …`: how it is written as a constant, and its value.
 type Draw = fn(&Dice) -> (String, ScalarValue);
 

@@ -1,6 +1,7 @@
 //! Runs of an inner plan, for one outer row or for a batch. A physical plan serves one run at a time, because its operators have state.
 //! A run for one row gives its plan back if it has read it to its end and the plan can be reset. All other plans serve once.
 
+use crate::rewrites::fallback::give_up_if_internal;
 use crate::rewrites::subqueries::batch::{self, BatchPlan};
 use crate::rewrites::subqueries::node::Apply;
 use crate::rewrites::subqueries::outer::OuterRows;
@@ -88,11 +89,15 @@ impl Inner {
         if is_allowed && !matches!(self.batch.get(), Some(None)) { self.pace.lock().rows() } else { 1 }
     }
 
-    fn batch_plan(&self, outer: &RecordBatch) -> Option<&BatchPlan> {
-        let row = (self.number, outer.schema_ref().as_ref());
-        let plan = || BatchPlan::new(&self.plan, row, self.is_scalar, &self.state, self.plans.table_of()).ok();
+    fn batch_plan(&self, outer: &RecordBatch) -> Result<Option<&BatchPlan>> {
+        let (row, mut given_up) = ((self.number, outer.schema_ref().as_ref()), Ok(()));
+        let plan = || {
+            let made = BatchPlan::new(&self.plan, row, self.is_scalar, &self.state, self.plans.table_of());
+            made.map_err(|error| given_up = give_up_if_internal("planning a batch", from_datafusion(error))).ok()
+        };
         let plan = || shortcuts(self.state.config_options()).attempt(Shortcut::SubqueryBatches, plan);
-        self.batch.get_or_init(|| tree::stack::with_large_stack(plan)).as_ref()
+        let plan = self.batch.get_or_init(|| tree::stack::with_large_stack(plan)).as_ref();
+        given_up.map(|()| plan)
     }
 }
 
@@ -137,10 +142,11 @@ impl Run<'_> {
     /// The same for several rows. With `None`, they have to be asked for again, and [`Inner::rows_wanted`] is then 1.
     ///
     /// # Errors
-    /// Only those that end the statement whatever its rows are, such as a lost node.
+    /// Only those that end the statement whatever its rows are, such as a lost node. Under test, also internal ones.
     pub async fn batch(&self, outer: &RecordBatch) -> Result<Option<Vec<Part>>> {
         let (count, pace) = (outer.num_rows(), &self.inner.pace);
-        let Some(plan) = (count >= batch::ROWS_MIN).then(|| self.inner.batch_plan(outer)).flatten() else {
+        let plan = if count >= batch::ROWS_MIN { self.inner.batch_plan(outer)? } else { None };
+        let Some(plan) = plan else {
             pace.lock().go_alone(count);
             return Ok(None);
         };
@@ -159,7 +165,8 @@ impl Run<'_> {
                 return Ok(Some(parts));
             }
             Some(Err(error)) if matches!(&error.code.as_str()[..2], "08" | "40" | "57") => return Err(raise(error)),
-            Some(Err(_)) => {
+            Some(Err(error)) => {
+                give_up_if_internal("running a batch", error)?;
                 proto::mark!("subqueries: a failed batch is repeated row by row");
                 pace.lock().failed(count);
             }

@@ -17,12 +17,13 @@ mod numbered;
 mod references;
 mod widening;
 
+use crate::rewrites::fallback::declined;
 use crate::rewrites::subqueries::runs::{Bounds, InnerPlans, Run, too_many_rows};
 use crate::rewrites::subqueries::tables::TableOf;
 use arrow::array::{ArrayRef, AsArray, Int32Array, RecordBatch, UInt64Array, new_null_array};
 use arrow::compute::{SortColumn, SortOptions, lexsort_to_indices, take, take_record_batch};
 use arrow::datatypes::{FieldRef, Int32Type, Schema};
-use datafusion::common::{DataFusionError, Result};
+use datafusion::common::Result;
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::LogicalPlan;
 use numbered::Rewriter;
@@ -171,8 +172,4 @@ impl Query {
         self.numbers(rows).iter().for_each(|number| counts[*number as usize] += 1);
         counts
     }
-}
-
-fn declined(what: &str) -> DataFusionError {
-    DataFusionError::NotImplemented(format!("a batch of outer rows for {what}"))
 }
