@@ -3,7 +3,8 @@
 //! as `transition` tables.
 //!
 //! Invariants
-//! - Triggers of one kind fire in the order of their names, each for a whole batch before the next one.
+//! - Triggers of one kind fire in the order of their names. A BEFORE trigger takes a whole batch before the next one does, unless
+//!   their effects would show that.
 //! - What a function does is not part of the statement that fires it: the statement's keys and parts are put aside meanwhile
 //!   (`RowFunction::run`).
 
@@ -128,6 +129,29 @@ impl Triggers {
     /// # Errors
     /// Of the functions and of the `domains` of what they change; `0A000` for one that needs a session if there is none.
     pub async fn before(
+        &self,
+        mut session: Option<&mut Session>,
+        rows: Changes,
+        domains: &DomainChecks,
+    ) -> Result<Changes> {
+        if rows.count() < 2 || !self.may_show_order() {
+            return self.before_batch(session, rows, domains).await;
+        }
+        let mut left = Vec::with_capacity(rows.count());
+        for at in 0..rows.count() as u32 {
+            let row = rows.chosen(&UInt32Array::from(vec![at]))?;
+            left.push(self.before_batch(session.as_deref_mut(), row, domains).await?);
+        }
+        Changes::joined(rows.writing, &left)
+    }
+
+    /// Whether one BEFORE trigger may notice what another has done for later rows.
+    fn may_show_order(&self) -> bool {
+        self.before.iter().filter(|function| function.body.needs_session() || function.body.may_draw()).count() > 1
+    }
+
+    /// Runs each BEFORE trigger for all the rows before the next one.
+    async fn before_batch(
         &self,
         mut session: Option<&mut Session>,
         mut rows: Changes,
