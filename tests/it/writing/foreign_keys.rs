@@ -21,6 +21,23 @@ async fn a_copy_that_refers_to_nothing_leaves_nothing() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_error_of_an_after_trigger_comes_with_its_copy() {
+    let server = Server::start().await;
+    let session = server.connect().await;
+    session.run(TABLES).await;
+    session.run("CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'no'; END $$").await;
+    session
+        .run("CREATE TRIGGER refuse AFTER INSERT ON readings FOR EACH ROW WHEN (NEW.v < 0) EXECUTE FUNCTION refuse()")
+        .await;
+    session.run("BEGIN; INSERT INTO readings VALUES (1, 1); SAVEPOINT s").await;
+    let error = session.copy_in("COPY readings FROM STDIN", "1\t-1\n").await.unwrap_err();
+    assert_eq!(error_of(&error).code().code(), "P0001");
+    session.run("ROLLBACK TO s").await;
+    session.run("COMMIT").await;
+    assert_eq!(session.number("SELECT count(*) FROM readings").await, 1);
+}
+
 /// Either the row goes with its device, or the device is not there any more for the row: never a row without a device.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn who_refers_and_who_deletes_do_not_miss_each_other() {

@@ -201,6 +201,10 @@ impl SqlSession for Checked {
         self.0.replication()
     }
 
+    fn end_copy(&mut self) -> BoxFuture<'_, Result<()>> {
+        self.0.end_copy()
+    }
+
     fn write_gathered(&mut self) -> BoxFuture<'_, Result<()>> {
         self.0.write_gathered()
     }

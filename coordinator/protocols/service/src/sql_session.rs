@@ -156,6 +156,15 @@ pub trait SqlSession: Send {
     /// `params` has one value per `prepared.params`, of that type.
     fn execute<'a>(&'a mut self, prepared: &'a Prepared, params: Vec<ScalarValue>) -> BoxFuture<'a, Result<Outcome>>;
 
+    /// Ends a COPY whose sink has finished: runs its AFTER triggers, and checks its constraints other than foreign keys. It may be dropped
+    /// like `execute`.
+    ///
+    /// # Errors
+    /// Of those.
+    fn end_copy(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { Ok(()) })
+    }
+
     /// Takes the row of a statement that adds one and may wait for those of the statements behind it. `None`: the statement
     /// is to be executed, or gathered again after `write_gathered`. The caller tells the client nothing of it, and calls
     /// nothing else that concerns the transaction, before `write_gathered` has returned.

@@ -33,6 +33,8 @@ impl Connection {
                 Frontend::CopyData(bytes) => interrupts.watch(&mut self.inlet, sink.write(bytes)).await??,
                 Frontend::CopyDone => {
                     let rows_count = interrupts.watch(&mut self.inlet, sink.finish()).await??;
+                    interrupts.watch(&mut self.inlet, self.sql_session.end_copy()).await??;
+                    self.feed_notices()?;
                     return Ok(format!("COPY {rows_count}"));
                 }
                 Frontend::CopyFail { message } => {

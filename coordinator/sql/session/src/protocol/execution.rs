@@ -57,11 +57,11 @@ impl Session {
     ) -> Result<Outcome> {
         if !kinds::leaves_failed_block(&parsed.statement) {
             self.txn.check_held_roles().await;
-            // The rows of a COPY are still unchecked.
+            // The rows of a load that was no COPY are still unchecked.
             self.check_staged().await?;
         }
         if !kinds::leaves_failed_block(&parsed.statement) && !self.writes.fired.lock().is_empty() {
-            // Of a COPY, which the session had no part in.
+            // Of such a load, which the session had no part in.
             Box::pin(write::run_deferred_checks(self, false)).await?;
         }
         self.protocol.direct_rows = None;

@@ -96,6 +96,16 @@ impl SqlSession for Session {
         })
     }
 
+    fn end_copy(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            // The commit does not follow a trigger's statement at once.
+            self.autocommit.forget();
+            let cluster = Arc::clone(&self.txn.cluster);
+            let ended = polled(pin!(unless_ended(&cluster, self.check_copied()))).await;
+            ended.map_err(|error| placed(&self.txn, error))
+        })
+    }
+
     fn publish_endpoints(&mut self, wanted: OfferRequest) -> BoxFuture<'_, Option<Vec<OfferedRows>>> {
         Box::pin(async move { endpoints::publish(&self.txn, self.protocol.direct_rows.take()?, wanted).await })
     }

@@ -84,6 +84,12 @@ impl Session {
         if self.txn.open.is_some() { write::check_staged(self, 0).await } else { Ok(()) }
     }
 
+    /// Checks the rows of a COPY that has ended, and runs its AFTER triggers.
+    pub async fn check_copied(&mut self) -> Result<()> {
+        self.check_staged().await?;
+        Box::pin(write::run_deferred_checks(self, false)).await
+    }
+
     /// What must be done, or can still fail, before the rows are committed. Returns what is to be sent with them.
     async fn before_commit(&mut self) -> Result<Option<Notifications>> {
         // Even if it has only read, its client may have relied on its locks.

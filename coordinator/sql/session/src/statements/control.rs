@@ -18,7 +18,7 @@ pub async fn run(session: &mut Session, statement: &TransactionStmt) -> Result<O
         TransactionStmt::Savepoint(name) => savepoint::open(txn, name).await,
         TransactionStmt::Release(name) => savepoint::release(txn, name).await,
         TransactionStmt::RollbackTo(name) => {
-            // The AFTER triggers of a COPY are still waiting if it was the last statement.
+            // The AFTER triggers of a load are still waiting if it has failed, or if no statement has followed it.
             writes.fired.lock().clear();
             savepoint::rollback_to(txn, cursors, name).await
         }

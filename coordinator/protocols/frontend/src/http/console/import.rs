@@ -90,7 +90,8 @@ impl UploadSession<'_> {
                 return Err(no_copy());
             };
             sink.write(text).await?;
-            sink.finish().await
+            let rows_count = sink.finish().await?;
+            sql_session.end_copy().await.map(|()| rows_count)
         };
         let done = watch.guard(work).await;
         self.0.end(done).await

@@ -58,10 +58,12 @@ pub async fn run(session: &mut Session, statement: &CopyStmt) -> Result<Outcome>
             Err(Error::new(SqlState::SYNTAX_ERROR, "COPY from a query is not possible"))
         }
     }?;
-    match file {
-        Some(file) => file.finish(begun).await,
-        None => Ok(begun),
+    let Some(file) = file else { return Ok(begun) };
+    let outcome = file.finish(begun).await?;
+    if *is_from {
+        Box::pin(write::run_deferred_checks(session, false)).await?;
     }
+    Ok(outcome)
 }
 
 async fn copy_out(session: &mut Session, source: &CopySource, form: CopyForm) -> Result<Outcome> {
