@@ -1,7 +1,7 @@
 //! From a view that a statement writes to, down to its table. The statement keeps the view's names, and they stand for
 //! expressions over the table's row. Each view reaches the next relation with the rights of its owner.
 
-use super::target::{Target, Writable};
+use super::target::{Generation, Target, Writable};
 use crate::scope::{NamedColumn, NamedRelation};
 use crate::{Binder, errors};
 use proto::{Error, Result, SqlState, TableId};
@@ -98,6 +98,13 @@ impl Binder<'_> {
             settable.push((column.name.clone(), position(&output.value).and_then(|at| target.settable[at].1)));
         }
         let condition = view.select.filter.as_ref().map(over_table).transpose()?;
+        // A view's column has the default of its domain, which comes before that of the table's column.
+        for at in settable.iter().filter_map(|(_, at)| *at) {
+            let column = &mut target.table.columns[at];
+            if column.generation == Generation::No && column.type_default.is_some() {
+                column.default.clone_from(&column.type_default);
+            }
+        }
 
         // Such a column shows other relations, whether or not it reads the table.
         let mut has_subquery = false;
