@@ -60,6 +60,7 @@ pub use caller::Caller;
 pub use column::column_domain::{copied_checks as domain_checks, default as domain_default};
 pub use column::query_domains::trace as domain_trace;
 pub use constraint::index::name_default_indexes;
+pub use constraint::key_rebuild::reindex;
 pub use context::{Commits, Context, ImportBuckets, Refresh, Server, UndoDrops, Upkeep};
 pub use database::schema_and_owner;
 pub use errors::{no_relation, not_changeable, unchangeable_chunk};

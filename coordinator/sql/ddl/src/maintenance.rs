@@ -1,4 +1,4 @@
-//! VACUUM, ANALYZE, CLUSTER and REINDEX have nothing to do, but check their tables and their caller.
+//! VACUUM, ANALYZE, CLUSTER and REINDEX check their tables and their caller. Only REINDEX may have work to do (`constraint::key_rebuild`).
 
 use crate::Context;
 use crate::caller::Name;

@@ -62,18 +62,13 @@ async fn key_of(session: &mut dyn Context, table: &TableDef, index: IndexDef) ->
     let expressions = key.expressions().map(|stored| (stored, "index expression"));
     let parts = expressions.chain(key.condition.iter().map(|stored| (stored, "index predicate"))).collect::<Vec<_>>();
     let types = parts.iter().map(|(stored, place)| checked_type(stored, place)).collect::<Result<Vec<_>>>()?;
-    let mut bodies = Vec::new();
-    if parts.iter().any(|(stored, _)| stored.expr().is_ok_and(Expr::needs_inlining)) {
-        let inline =
-            |environment: &Environment| parts.iter().map(|(stored, _)| inlined(table, stored, environment)).collect();
-        bodies = binding(session, inline).await?;
-    }
+    let inlined = bodies(session, table, &key).await?;
     let ids = table.columns.iter().map(|column| column.id);
     key.reads = ids.filter(|id| parts.iter().any(|(stored, _)| stored.reads(*id))).collect();
     types.iter().try_for_each(keys::check_key_type)?;
     let types = types.into_iter().map(|ty| ty.key_column().unwrap_or(ty));
     key.stored = (table.next_column.0..).map(ColumnId).zip(types).collect();
-    key.inlined = bodies;
+    key.inlined = inlined;
     key.has_simple_case = key.has_former_case() && session.catalog().await.has_simple_case();
     KeyPlan::new(table, &key)?;
     for (_, ty) in &key.stored {
@@ -127,6 +122,16 @@ pub fn checked_type(stored: &Stored, place: &str) -> Result<PgType> {
         return Err(invalid_definition(format!("functions in {place} must be marked IMMUTABLE")));
     }
     Ok(stored.expr()?.ty.external())
+}
+
+/// What [`ComputedKey::inlined`] is with the bodies that the functions have now.
+pub async fn bodies(session: &mut dyn Context, table: &TableDef, key: &ComputedKey) -> Result<Vec<Stored>> {
+    let parts = key.expressions().chain(&key.condition).collect::<Vec<_>>();
+    if !parts.iter().any(|stored| stored.expr().is_ok_and(Expr::needs_inlining)) {
+        return Ok(Vec::new());
+    }
+    let inline = |environment: &Environment| parts.iter().map(|stored| inlined(table, stored, environment)).collect();
+    binding(session, inline).await
 }
 
 /// With the bodies of users' functions in the place of their calls. Keys are computed where no session is at hand.

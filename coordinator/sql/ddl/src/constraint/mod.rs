@@ -6,4 +6,5 @@ pub mod computed_key;
 pub mod exclusion;
 pub mod foreign_keys;
 pub mod index;
+pub mod key_rebuild;
 pub mod keys;

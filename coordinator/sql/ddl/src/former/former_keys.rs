@@ -1,17 +1,17 @@
 //! Rebuilds the unique keys and generated columns whose stored values have the `upper`, `lower` or `initcap` of an earlier release.
 //! That waits until the upgrade is finalized, because all servers must compute them alike.
 
-use crate::constraint::keys;
+use crate::constraint::key_rebuild::{Rebuild, same};
 use crate::definition::depends_on_settings;
 use crate::{Context, validation};
 use binder::Violation;
-use catalog::{CatalogChange, CatalogState, temporary};
+use catalog::{CatalogState, temporary};
 use cluster::locks::Mode;
 use definitions::computed_key::{ComputedKey, use_former_case};
-use definitions::{ColumnDef, ColumnSource, KeyDef, TableDef};
+use definitions::{ColumnDef, ColumnSource, TableDef};
 use proto::{Error, Result, TableId};
 use std::collections::BTreeSet;
-use tree::{Comparison, Expr, ExprKind, Stored, StoredColumn};
+use tree::{Expr, ExprKind, Stored, StoredColumn};
 
 /// The tables that have such keys or columns, themselves or in a partition.
 pub fn tables(catalog: &CatalogState) -> BTreeSet<TableId> {
@@ -33,16 +33,12 @@ pub fn tables(catalog: &CatalogState) -> BTreeSet<TableId> {
 pub async fn rebuild(session: &mut dyn Context, id: TableId) -> Result<()> {
     let Some(root) = session.catalog().await.table_by_id(id).cloned() else { return Ok(()) };
     session.exclude_writers(&root, Mode::AccessExclusive).await?;
-    let (catalog, mut changes, mut differs) = (session.catalog().await, Vec::new(), false);
+    let (catalog, mut rebuild) = (session.catalog().await, Rebuild::default());
     let Some(root) = catalog.table_by_id(id) else { return Ok(()) };
     for table in catalog.tree(id) {
         for key in &table.keys {
             let Some(former) = key.computed.as_ref().filter(|key| key.has_former_case()) else { continue };
-            let new = ComputedKey { has_simple_case: true, ..former.clone() };
-            let violation = Violation::Check(are_alike(table, former, &new)?);
-            differs = differs || validation::find(session, table, violation).await?.is_some();
-            changes.push(CatalogChange::DropKey { table: table.id, key: key.name.clone() });
-            changes.push(CatalogChange::AddKey { table: table.id, key: KeyDef { computed: Some(new), ..key.clone() } });
+            rebuild.replace(session, table, key, ComputedKey { has_simple_case: true, ..former.clone() }).await?;
         }
     }
     let mut values = Vec::new();
@@ -53,14 +49,7 @@ pub async fn rebuild(session: &mut dyn Context, id: TableId) -> Result<()> {
             values.push((column.id, value.clone()));
         }
     }
-    if differs || !values.is_empty() {
-        keys::check_uncompressed(root)?;
-        return session.rewrite_table(root, &values, changes).await;
-    }
-    for change in changes {
-        session.change(change).await?;
-    }
-    Ok(())
+    rebuild.finish(session, root, &values).await
 }
 
 /// The expression as earlier releases computed it, if that is otherwise.
@@ -96,19 +85,4 @@ fn check_rewritable(catalog: &CatalogState, root: &TableDef, column: &ColumnDef)
 fn is_current(column: &ColumnDef, value: &Stored) -> Result<Stored> {
     let stored = Expr::new(column.ty.clone(), ExprKind::Parameter(value.columns().len()));
     Stored::new(same(stored, value.expr()?.clone()), &[value.columns(), &[StoredColumn::of(column.id)]].concat())
-}
-
-fn same(left: Expr, right: Expr) -> Expr {
-    Expr::condition(ExprKind::Compare { left: Box::new(left), op: Comparison::NotDistinct, right: Box::new(right) })
-}
-
-/// The condition that both keys store the same values for a row.
-fn are_alike(table: &TableDef, former: &ComputedKey, new: &ComputedKey) -> Result<Stored> {
-    let columns = table.columns.iter().map(|column| StoredColumn::of(column.id)).collect::<Vec<_>>();
-    let read = |column: StoredColumn| {
-        let at = columns.iter().position(|own| *own == column).expect("a key reads the columns of its table");
-        Expr::new(table.columns[at].ty.clone(), ExprKind::Parameter(at))
-    };
-    let pairs = former.values(&read)?.into_iter().zip(new.values(&read)?).map(|(left, right)| same(left, right));
-    Stored::new(Expr::all(pairs.collect()), &columns)
 }

@@ -173,9 +173,11 @@ async fn execute_utility(session: &mut Session, statement: &Statement) -> Result
         Statement::Channel(channel) => notifications::run(txn, client, channel),
         Statement::Maintenance(maintenance) => {
             let tables = ddl::maintained_tables(session, maintenance).await?;
-            lock_table::for_maintenance(&mut session.txn, &tables, maintenance.skip_locked)
-                .await
-                .and(done(maintenance.tag))
+            lock_table::for_maintenance(&mut session.txn, &tables, maintenance.skip_locked).await?;
+            if maintenance.tag == "REINDEX" {
+                Box::pin(ddl::reindex(session, &tables)).await?;
+            }
+            done(maintenance.tag)
         }
         _ => Err(Error::internal("a statement has lost its plan")),
     }
