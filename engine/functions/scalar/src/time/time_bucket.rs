@@ -2,9 +2,8 @@
 //!
 //! Buckets of days and less start from Monday 2000-01-03, of months and years from 2000-01-01, unless an origin is
 //! given. Without a zone a `timestamptz` is bucketed in UTC, whatever the session's zone; with one, on its wall clock.
-//! Where that clock changes, the rules are those of TimescaleDB 2.28: no bucket starts after its rows, and an offset is elapsed
-//! time. TimescaleDB counts the months and days of an offset in the session's zone. Here they are the same in every session: an offset
-//! with months is counted in the bucket's zone, and a day of any other offset is 24 hours, as continuous aggregates store it.
+//! Where that clock changes, the rules are those of TimescaleDB 2.28: no bucket starts after its rows, the hours of an offset are
+//! elapsed time, and its days are those of the session's zone. Unlike there, an offset with months is counted in the bucket's zone.
 
 use super::date_arithmetic::{midnight, shift};
 use crate::columns::LastParsed;
@@ -195,7 +194,7 @@ fn times(call: &Call) -> Result<ArrayRef> {
         let start = match &options.zone {
             Some(names) => {
                 let zone = *zones.get(names.as_string::<i32>().value(row), Zone::parse)?;
-                in_zone(width, times.value(row), zone, &options, row).map(Some)
+                in_zone(width, times.value(row), zone, session, &options, row).map(Some)
             }
             None => without_zone(width, times.value(row), session, &options, row),
         };
@@ -229,11 +228,11 @@ fn without_zone(width: Width, us: i64, session: Zone, options: &Options, row: us
 }
 
 /// On the wall clock of `zone`; a NULL origin or offset counts as not given.
-fn in_zone(width: Width, us: i64, zone: Zone, options: &Options, row: usize) -> Result<i64, Error> {
+fn in_zone(width: Width, us: i64, zone: Zone, session: Zone, options: &Options, row: usize) -> Result<i64, Error> {
     let origin = value_us(&options.origin, row).map(|us| zone.to_local(us));
     match value_interval(&options.offset, row) {
         Some(offset) => {
-            let calendar = if offset.months == 0 { Zone::UTC } else { zone };
+            let calendar = if offset.months == 0 { session } else { zone };
             with_offset(us, offset, calendar, |us| width.start_in(zone, us, origin))
         }
         None => width.start_in(zone, us, origin),

@@ -31,8 +31,10 @@ pub fn bucket_of<'a>(expr: &'a Expr, ty: &DataType) -> Option<(Bucket, &'a Expr)
             ScalarValue::Utf8(Some(zone)) => {
                 bucket.clock = Zone::parse(zone).ok().map(|_| WallClock::Zone(zone.clone()))?
             }
-            // For a `timestamptz` without a zone, the days of an offset are those of the session. All others have 24 hours.
-            ScalarValue::IntervalMonthDayNano(Some(by)) if by.months == 0 && (by.days == 0 || has_zone || is_local) => {
+            // For a `timestamptz`, the days of an offset are those of the session. All others have 24 hours.
+            ScalarValue::IntervalMonthDayNano(Some(by))
+                if by.months == 0 && (by.days == 0 || (is_local && !has_zone)) =>
+            {
                 bucket.offset = i64::from(by.days).checked_mul(US_PER_DAY)?.checked_add(by.nanoseconds / 1000)?;
             }
             origin => bucket.origin = bucket.zone().to_local(time_of(origin).filter(|time| is_finite(*time))?),

@@ -3,19 +3,22 @@
 use super::registered::{called, registered};
 use crate::lower::casts::common_type::alike;
 use crate::lower::context::Context;
+use crate::lower::expression::folding::constant_value;
 use crate::lower::value::Value;
+use arrow::datatypes::IntervalMonthDayNano;
 use datafusion::common::{Result, ScalarValue};
 use functions::bytea::hash::PARTITION_HASH;
 use functions::time::gapfill::{BUCKET, INTERPOLATE, LOCF};
 use functions::time::uuid_v7;
 use tree::Constant;
 use types::PgType;
+use types::calendar::US_PER_DAY;
 
 /// `None` for any other function. Arguments that were left out do not appear in the plan.
 pub(super) fn function(call: &tree::Call, args: &[Value], ty: &PgType, context: &Context) -> Result<Option<Value>> {
     let name = call.function.implementation;
     let has_zone = call.args.get(2).is_some_and(|third| third.ty.same_as(&PgType::Text));
-    let args = match name {
+    let mut args = match name {
         "time_bucket" if call.args[1].ty == PgType::Uuid => {
             let mut args = args[..given_count(call, args.len().min(3))].to_vec();
             args[1] = called(uuid_v7::TIME, vec![args[1].clone()], context)?;
@@ -46,7 +49,21 @@ pub(super) fn function(call: &tree::Call, args: &[Value], ty: &PgType, context: 
         "into_array" => vec![args[0].clone(), Value::null(ty.innermost().0)?],
         _ => return Ok(None),
     };
+    if let ("time_bucket", [_, _, _, _, offset]) = (name, &mut args[..])
+        && context.defines_aggregate()
+        && let Some(elapsed) = constant_value(&call.args[4], context)?.and_then(without_days)
+    {
+        *offset = Value::literal(elapsed);
+    }
     registered(name, args, ty, context).map(Some)
+}
+
+/// An offset with 24 hours for each of its days, because the buckets of a continuous aggregate must not depend on the session's zone.
+fn without_days(offset: ScalarValue) -> Option<ScalarValue> {
+    let ScalarValue::IntervalMonthDayNano(Some(by)) = offset else { return None };
+    let nanoseconds = i64::from(by.days).checked_mul(US_PER_DAY * 1000)?.checked_add(by.nanoseconds)?;
+    let elapsed = IntervalMonthDayNano::new(by.months, 0, nanoseconds);
+    (by.days != 0).then_some(ScalarValue::IntervalMonthDayNano(Some(elapsed)))
 }
 
 /// The number of arguments without the NULL constants at their end, but at least `required`.
