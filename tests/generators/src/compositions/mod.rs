@@ -1,5 +1,5 @@
 //! Queries from a typed grammar, in which any expression stands in any clause and any query below any other. Unlike the histories,
-//! they have few types and fixed tables. In return, inherited orders, the calls of a function that writes, and row locks are compared too.
+//! they have only seven types and fixed tables. In return, inherited orders, the calls of a function that writes, and row locks are compared too.
 //!
 //! 1. `draw` turns a seed into tables and cases, each of which has only one right answer.
 //! 2. `run` gives each case to the product and to PostgreSQL, and compares the outcomes.

@@ -1,8 +1,9 @@
-//! Draws expressions by their type. An integer or a text can be an operand without further parentheses. It is never a bare constant,
+//! Draws expressions by their type. A value can be an operand without further parentheses. It is never a bare constant,
 //! which `ORDER BY` and `GROUP BY` would take for a position.
 
 use super::query::{Column, Need};
 use super::source::Source;
+use super::types::{INTS, Type};
 use super::{Draw, Row, Scope};
 
 impl Draw<'_> {
@@ -11,17 +12,21 @@ impl Draw<'_> {
             Column::Key => scope.innermost().k.clone(),
             Column::Int => self.int(scope),
             Column::Text => self.text(scope),
+            Column::Value => self.value(scope, self.ty),
         }
     }
 
     /// An expression to sort by.
     pub(super) fn key(&self, scope: &Scope) -> String {
-        self.output(scope, self.dice.pick(&[Column::Int, Column::Int, Column::Text]))
+        self.output(scope, self.dice.pick(&[Column::Int, Column::Int, Column::Text, Column::Value]))
     }
 
     pub(super) fn int(&self, scope: &Scope) -> String {
         if self.nests(scope, 18) {
             return self.subquery(scope, Column::Int, Need::First(1));
+        }
+        if self.expands(12) {
+            return self.produce(scope, "int");
         }
         let (Row { k, n, .. }, number) = (self.row(scope), self.dice.between(2..5));
         match self.dice.below(26) {
@@ -35,13 +40,16 @@ impl Draw<'_> {
         }
     }
 
-    fn text(&self, scope: &Scope) -> String {
+    pub(super) fn text(&self, scope: &Scope) -> String {
         if self.nests(scope, 18) {
             let column = self.dice.pick(&[Column::Int, Column::Text]);
             return match self.dice.below(2) {
                 0 => self.subquery(scope, Column::Text, Need::First(1)),
                 _ => format!("ARRAY{}::text", self.subquery(scope, column, Need::Order)),
             };
+        }
+        if self.expands(45) {
+            return self.produce(scope, "text");
         }
         let s = &self.row(scope).s;
         match self.dice.below(14) {
@@ -55,6 +63,17 @@ impl Draw<'_> {
         }
     }
 
+    pub(super) fn value(&self, scope: &Scope, ty: Type) -> String {
+        if ty == self.ty && self.nests(scope, 12) {
+            return self.subquery(scope, Column::Value, Need::First(1));
+        }
+        if self.expands(30) {
+            return self.produce_with(scope, if self.dice.one_in(4) { "any" } else { ty.name }, ty, &[]);
+        }
+        let Row { k, v, .. } = self.row(scope);
+        if ty == self.ty { v.clone() } else { ty.chosen_by(&self.dice, k) }
+    }
+
     /// Any condition.
     pub(super) fn truth(&self, scope: &Scope) -> String {
         if self.nests(scope, 30) { self.semi_join(scope) } else { self.condition(scope) }
@@ -65,6 +84,9 @@ impl Draw<'_> {
         if self.nests(scope, 25) {
             let operator = self.dice.pick(&["NOT IN", "NOT IN", ">= ALL"]);
             return format!("{} {operator} {}", self.int(scope), self.subquery(scope, Column::Int, Need::Any));
+        }
+        if self.expands(50) {
+            return self.produce(scope, "condition");
         }
         let operator = self.dice.pick(&["<", "<=", ">=", "<>", "IS DISTINCT FROM"]);
         match self.dice.below(8) {
@@ -93,6 +115,7 @@ impl Draw<'_> {
             return format!("ARRAY{}", self.subquery(scope, Column::Int, Need::First(4)));
         }
         match scope.rows.last() {
+            Some(_) if self.dice.percent(30) => self.value(scope, INTS),
             Some(Row { k, n, .. }) if self.dice.percent(70) => format!("ARRAY[{n}, 3, {k}]"),
             _ => format!("'{{{}}}'::int[]", self.dice.pick(&["7,2,99,5", "3,NULL,1,3", "9,8,1,4,2"])),
         }
@@ -106,18 +129,22 @@ impl Draw<'_> {
         }
     }
 
-    /// A window call that gives an integer. Only distinct keys decide the position of each row.
-    pub(super) fn window(&self, scope: &Scope, source: &Source) -> String {
+    /// A window call that gives an integer, or a value if the source is keyed. Only distinct keys decide the position of each row.
+    pub(super) fn window(&self, scope: &Scope, source: &Source, column: Column) -> String {
         let inner = scope.over(&source.row, source.facts.is_large);
         let partition = self.maybe(50, || format!("PARTITION BY {} ", self.key(&inner)));
-        let call = match (self.dice.below(if source.facts.is_keyed { 6 } else { 3 }), scope.rows.last()) {
+        let (kinds, result) = match column {
+            Column::Value => (4..6, self.ty.sql),
+            _ => (0..if source.facts.is_keyed { 6 } else { 3 }, "int"),
+        };
+        let call = match (self.dice.between::<usize>(kinds), scope.rows.last()) {
             (0, _) => format!("{}()", self.dice.pick(&["rank", "dense_rank"])),
             (1..3, _) => format!("{}({})", self.dice.pick(&["count", "max", "min"]), self.int(&inner)),
             (3, _) => "row_number()".to_owned(),
-            (4, Some(outer)) => format!("nth_value({}, abs({}) % 2 + 1)", self.int(&inner), outer.k),
-            _ => format!("{}({})", self.dice.pick(&["lag", "lead", "first_value"]), self.int(&inner)),
+            (4, Some(outer)) => format!("nth_value({}, abs({}) % 2 + 1)", self.output(&inner, column), outer.k),
+            _ => format!("{}({})", self.dice.pick(&["lag", "lead", "first_value"]), self.output(&inner, column)),
         };
-        format!("({call} OVER ({partition}ORDER BY {}))::int", self.total_order(&inner, source))
+        format!("({call} OVER ({partition}ORDER BY {}))::{result}", self.total_order(&inner, source))
     }
 
     pub(super) fn aggregate(&self, scope: &Scope, source: &Source, column: Column) -> String {
@@ -134,9 +161,17 @@ impl Draw<'_> {
         } else {
             format!(" ORDER BY {}", self.total_order(&own, source))
         };
+        if column == Column::Value || self.expands(40) {
+            let name = format!("{} aggregate", if column == Column::Value { self.ty.name } else { "text" });
+            return self.produce_with(&own, &name, self.ty, &[("order", order.as_str()), ("where", filter.as_str())]);
+        }
         match self.dice.pick(&["string_agg", "array_agg", "json_agg", "jsonb_agg"]) {
             "string_agg" => format!("string_agg({}, ' '{order}){filter}", self.text(&own)),
-            name => format!("({name}({}{order}){filter})::text", self.key(&own)),
+            name => {
+                // `array_agg` fails on arrays of different lengths.
+                let value = self.output(&own, self.dice.pick(&[Column::Int, Column::Int, Column::Text]));
+                format!("({name}({value}{order}){filter})::text")
+            }
         }
     }
 

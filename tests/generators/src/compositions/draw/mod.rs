@@ -1,19 +1,21 @@
 //! Turns a seed into tables and cases. It talks to no server.
 //!
 //! `statement` draws a case, `query` its queries, `source` their `FROM` clauses and `expression` all other clauses. The last three call
-//! each other, so that anything can stand inside anything else.
+//! each other, so that anything can stand inside anything else. `production` expands the expressions that are listed in `productions.txt`.
 //!
 //! Invariants
-//! - Every source has the integers `k` and `n` and the text `s`, and nothing else of it is read. Rows that agree in these three are
-//!   interchangeable, so sorting by them leaves only one right answer.
+//! - Every source has the integers `k` and `n`, the text `s` and a value of the case's type, and nothing else of it is read. Rows that
+//!   agree in these four are interchangeable, so sorting by them leaves only one right answer.
 //! - `k` is never a constant that PostgreSQL's planner could put in its place. A subquery that reads it therefore stays correlated.
 //! - No expression can fail.
 
 mod expression;
+mod production;
 mod query;
 mod schema;
 mod source;
 mod statement;
+mod types;
 
 pub use schema::Definition;
 pub use statement::{Case, Step};
@@ -21,6 +23,7 @@ pub use statement::{Case, Step};
 use dice::Dice;
 use schema::Table;
 use std::cell::{Cell, RefCell};
+use types::{TYPES, Type};
 
 const CASES_COUNT: usize = 50;
 
@@ -30,8 +33,10 @@ pub fn script(seed: u64) -> (Vec<Definition>, Vec<Case>) {
     let (tables, definitions) = schema::draw(&dice);
     let case = |number| {
         let (dice, nestings_left) = (dice.split(), Cell::new(dice.between(1..5)));
+        let (ty, productions_left) = (dice.pick(&TYPES), Cell::new(dice.below(12)));
         let (names_count, definitions, parts) = Default::default();
-        Draw { dice, tables: &tables, number, nestings_left, names_count, definitions, parts }.case()
+        Draw { dice, tables: &tables, number, ty, nestings_left, productions_left, names_count, definitions, parts }
+            .case()
     };
     (definitions, (0..CASES_COUNT).map(case).collect())
 }
@@ -41,10 +46,13 @@ struct Draw<'a> {
     dice: Dice,
     tables: &'a [Table],
     number: usize,
+    /// The type of the fourth value of each source.
+    ty: Type,
     /// The limit on subqueries and joins keeps a statement readable.
     nestings_left: Cell<usize>,
+    productions_left: Cell<usize>,
     names_count: Cell<usize>,
-    /// The views and functions that the statement needs.
+    /// The search path, views, functions and trigger that the statement needs.
     definitions: RefCell<Vec<Step>>,
     /// Its queries that can run alone.
     parts: RefCell<Vec<Step>>,
@@ -63,22 +71,29 @@ impl Draw<'_> {
         nests
     }
 
+    /// The names of the columns of a source, in parentheses.
+    fn column_names(&self) -> String {
+        format!("(k, n, s, {})", self.ty.name)
+    }
+
     fn maybe(&self, chance: usize, text: impl FnOnce() -> String) -> String {
         if self.dice.percent(chance) { text() } else { String::new() }
     }
 }
 
-/// The expressions that give the three values of a source.
+/// The expressions that give the four values of a source.
 #[derive(Clone)]
 struct Row {
     k: String,
     n: String,
     s: String,
+    v: String,
 }
 
 impl Row {
-    fn of(alias: &str) -> Row {
-        Row { k: format!("{alias}.k"), n: format!("{alias}.n"), s: format!("{alias}.s") }
+    fn of(alias: &str, ty: Type) -> Row {
+        let [k, n, s, v] = ["k", "n", "s", ty.name].map(|column| format!("{alias}.{column}"));
+        Row { k, n, s, v }
     }
 }
 

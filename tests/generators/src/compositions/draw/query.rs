@@ -8,10 +8,12 @@ pub enum Column {
     Key,
     Int,
     Text,
+    /// It has the type of the case.
+    Value,
 }
 
 /// The columns of a query that is a source.
-pub const ALL: &[Column] = &[Column::Key, Column::Int, Column::Text];
+pub const ALL: &[Column] = &[Column::Key, Column::Int, Column::Text, Column::Value];
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Need {
@@ -46,10 +48,14 @@ impl Draw<'_> {
         let (inner, mut facts) = (scope.over(&source.row, source.facts.is_large), source.facts);
         let (filter, keeps_order) = self.filter(scope, &inner);
         facts.is_ordered &= keeps_order;
-        let list = list(columns, |column| match (column, self.dice.below(8)) {
+        let list = self.list(columns, |column| match (column, self.dice.below(8)) {
             (Column::Int, 0) => {
                 facts.is_ordered = false;
-                self.window(scope, &source)
+                self.window(scope, &source, column)
+            }
+            (Column::Value, 0) if source.facts.is_keyed => {
+                facts.is_ordered = false;
+                self.window(scope, &source, column)
             }
             (Column::Int, 1) => {
                 facts.is_keyed = false;
@@ -66,7 +72,7 @@ impl Draw<'_> {
             }
             3 => return self.sorted(scope, Query { sql: sql("DISTINCT ", ""), facts }, columns, need),
             4 if need == Need::Any => {
-                let distinct = self.maybe(50, || format!("DISTINCT ON ({}, {}, {}) ", row.n, row.k, row.s));
+                let distinct = self.maybe(50, || format!("DISTINCT ON ({}, {}, {}, {}) ", row.n, row.k, row.s, row.v));
                 let ties = format!(" ORDER BY {} FETCH FIRST {} ROWS WITH TIES", row.n, self.dice.between(1..4));
                 // Without `ORDER BY`, `DISTINCT ON` would choose among the rows of a set-returning function.
                 let order = if facts.is_keyed && self.dice.one_in(4) { "" } else { ties.as_str() };
@@ -99,7 +105,7 @@ impl Draw<'_> {
     /// The items of an `ORDER BY` that leaves no ties between different rows.
     pub(super) fn total_order(&self, inner: &Scope, Source { row, facts, .. }: &Source) -> String {
         let mut keys = Vec::from_iter(self.dice.one_in(2).then(|| self.key(inner)));
-        keys.extend([&row.k, &row.n, &row.s].into_iter().take(if facts.is_keyed { 1 } else { 3 }).cloned());
+        keys.extend([&row.k, &row.n, &row.s, &row.v].into_iter().take(if facts.is_keyed { 1 } else { 4 }).cloned());
         self.directed(keys)
     }
 
@@ -123,10 +129,10 @@ impl Draw<'_> {
         let mut source = self.source(scope);
         let inner = scope.over(&source.row, source.facts.is_large);
         let (filter, keeps_order) = self.filter(scope, &inner);
-        let key = self.dice.one_in(2).then(|| self.int(&inner));
+        let key = self.dice.one_in(2).then(|| if columns == ALL { self.int(&inner) } else { self.key(&inner) });
         // Grouping may sort the rows, and the sort is not stable.
         source.facts.is_ordered &= keeps_order && key.is_none();
-        let list = list(columns, |column| match column {
+        let list = self.list(columns, |column| match column {
             Column::Key => key.clone().unwrap_or_else(|| "count(*)::int".to_owned()),
             _ => self.aggregate(scope, &source, column),
         });
@@ -163,7 +169,7 @@ impl Draw<'_> {
             2 => format!(" WHERE {k} > 9 OR {}", self.truth(&inner)),
             _ => String::new(),
         };
-        let list = list(columns, |column| self.output(&inner, column));
+        let list = self.list(columns, |column| self.output(&inner, column));
         let count = if let Need::First(count) = need { count.to_string() } else { self.count(scope) };
         let with = format!("WITH RECURSIVE {name} (k) AS (SELECT 1 UNION ALL SELECT k + 1 FROM {name})");
         Query { sql: format!("{with} SELECT {list} FROM {from}{filter} LIMIT {count}"), facts }
@@ -194,14 +200,14 @@ impl Draw<'_> {
         let directions = ["", "", "", " DESC", " DESC", " NULLS FIRST", " DESC NULLS LAST"];
         keys.into_iter().map(|key| key + self.dice.pick(&directions)).collect::<Vec<_>>().join(", ")
     }
-}
 
-/// A select list. Only that of a source names its columns.
-fn list(columns: &[Column], mut output: impl FnMut(Column) -> String) -> String {
-    let outputs = columns.iter().zip(["k", "n", "s"]).map(|(column, name)| {
-        let output = output(*column);
-        let has_name = output.split_once('.').is_some_and(|(_, rest)| rest == name);
-        if has_name || columns != ALL { output } else { format!("{output} AS {name}") }
-    });
-    outputs.collect::<Vec<_>>().join(", ")
+    /// A select list. Only that of a source names its columns.
+    fn list(&self, columns: &[Column], mut output: impl FnMut(Column) -> String) -> String {
+        let outputs = columns.iter().zip(["k", "n", "s", self.ty.name]).map(|(column, name)| {
+            let output = output(*column);
+            let has_name = output.split_once('.').is_some_and(|(_, rest)| rest == name);
+            if has_name || columns != ALL { output } else { format!("{output} AS {name}") }
+        });
+        outputs.collect::<Vec<_>>().join(", ")
+    }
 }

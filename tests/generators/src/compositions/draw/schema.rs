@@ -1,5 +1,6 @@
-//! Draws the tables of a seed, each with a sorted view, and defines the functions that statements call.
+//! Draws the tables of a seed, each with a sorted view, and defines the domains and functions that statements use.
 
+use super::types::{TYPES, Type};
 use dice::Dice;
 
 /// The rows of the large table do not fit into one batch.
@@ -16,6 +17,41 @@ const ROUTINES: [&str; 7] = [
     "CREATE FUNCTION s_of_pl(x int) RETURNS text STABLE LANGUAGE plpgsql \
      AS 'DECLARE v text; BEGIN FOR v IN SELECT s FROM t0 WHERE k = x LOOP RETURN v; END LOOP; RETURN NULL; END'",
 ];
+
+/// A routine must apply the modifier of a domain to its arguments and to its result. A check would make it run row by row.
+const DOMAINS: [&str; 3] = [
+    "CREATE DOMAIN amount AS numeric(8,2)",
+    "CREATE DOMAIN code AS varchar(3)",
+    "CREATE DOMAIN instant AS timestamptz(0)",
+];
+
+/// The name, argument, result and expression of functions that exist in `sql`, and with the suffix `_pl` in `plpgsql`.
+const DOMAIN_FUNCTIONS: [[&str; 4]; 5] = [
+    ["taxed", "numeric", "amount", "$1 * 0.19"],
+    ["coded", "text", "code", "$1"],
+    ["rounded", "timestamptz", "instant", "$1"],
+    ["shown_amount", "amount", "text", "$1::text"],
+    ["shown_code", "code", "text", "$1 || '.'"],
+];
+
+/// Functions with the names of built-in ones, and two whose bodies call such a name.
+const NAMESAKES: [&str; 10] = [
+    "CREATE SCHEMA own",
+    "CREATE FUNCTION own.length(text) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT octet_length($1) + 3'",
+    "CREATE FUNCTION own.upper(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1 || 1; END'",
+    "CREATE FUNCTION own.reverse(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT $1 || 2'",
+    "CREATE FUNCTION own.round(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1 / 2'",
+    "CREATE FUNCTION own.now() RETURNS timestamptz STABLE LANGUAGE sql AS 'SELECT to_timestamp(0)'",
+    "CREATE FUNCTION reverse(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT $1 || 3'",
+    "CREATE FUNCTION substr(text, bigint) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT $1 || $2'",
+    "CREATE FUNCTION measured(text) RETURNS int STABLE LANGUAGE sql AS 'SELECT length($1)'",
+    "CREATE FUNCTION measured_own(text) RETURNS int STABLE LANGUAGE sql SET search_path = own, pg_catalog \
+     AS 'SELECT length($1)'",
+];
+
+/// A path that does not name `pg_catalog` has it first.
+pub const SEARCH_PATHS: [&str; 5] =
+    ["public", "own, public", "own, pg_catalog, public", "public, pg_catalog, own", "own, public, pg_catalog"];
 
 /// A statement of the set-up script.
 #[derive(Clone)]
@@ -35,26 +71,42 @@ pub fn draw(dice: &Dice) -> (Vec<Table>, Vec<Definition>) {
     let count = if dice.one_in(3) { 4 } else { 3 };
     let tables = (0..count).map(|index| Table { name: format!("t{index}"), is_large: index == 3 }).collect::<Vec<_>>();
     let mut definitions = tables.iter().flat_map(|table| define(dice, table)).collect::<Vec<_>>();
-    definitions.extend(ROUTINES.map(|sql| Definition { sql: sql.to_owned(), is_ours: false }));
+    let fixed = ROUTINES.into_iter().chain(DOMAINS).chain(NAMESAKES).map(str::to_owned);
+    let functions = DOMAIN_FUNCTIONS.into_iter().flat_map(|[name, argument, result, value]| {
+        let rest = format!("({argument}) RETURNS {result} IMMUTABLE LANGUAGE");
+        [
+            format!("CREATE FUNCTION {name}{rest} sql AS $$SELECT {value}$$"),
+            format!("CREATE FUNCTION {name}_pl{rest} plpgsql AS $$BEGIN RETURN {value}; END$$"),
+        ]
+    });
+    let target = format!("CREATE TABLE target (k int, {}, seen text)", other_columns());
+    definitions.extend(fixed.chain(functions).chain([target]).map(|sql| Definition { sql, is_ours: false }));
     (tables, definitions)
 }
 
-/// Rows for `VALUES`, with distinct keys in no order.
-pub fn rows(dice: &Dice, count: usize) -> Vec<String> {
+/// Rows for `VALUES`, with distinct keys in no order. After `k`, `n` and `s`, they have a value of each type.
+pub fn rows(dice: &Dice, count: usize, types: &[Type]) -> Vec<String> {
     let mut keys = (0..14).collect::<Vec<usize>>();
     dice.shuffle(&mut keys);
     let row = |k: &usize| {
         let n = dice.pick(&["0", "1", "1", "2", "2", "3", "4", "7", "NULL::int"]);
-        format!("({k}, {n}, {})", dice.pick(&["'a'", "'a'", "'b'", "'c'", "'ab'", "''", "NULL"]))
+        let s = dice.pick(&["'a'", "'a'", "'b'", "'c'", "'ab'", "''", "NULL"]);
+        let values = types.iter().map(|ty| ty.constant(dice)).collect::<Vec<_>>();
+        format!("({k}, {n}, {s}, {})", values.join(", "))
     };
     keys[..count].iter().map(row).collect()
 }
 
+/// The definitions of the columns after `k`.
+fn other_columns() -> String {
+    format!("n int, s text, {}", TYPES.map(|ty| format!("{} {}", ty.name, ty.sql)).join(", "))
+}
+
 fn define(dice: &Dice, Table { name, is_large }: &Table) -> Vec<Definition> {
     let (both, ours) = (|sql| Definition { sql, is_ours: false }, |sql| Definition { sql, is_ours: true });
-    let (is_hypertable, rows) = (dice.percent(55), rows(dice, dice.between(6..13)));
+    let (is_hypertable, rows) = (dice.percent(55), rows(dice, dice.between(6..13), &TYPES));
     let key = if name == "t0" || dice.one_in(2) { "PRIMARY KEY" } else { "NOT NULL" };
-    let mut script = vec![both(format!("CREATE TABLE {name} (k int {key}, n int, s text)"))];
+    let mut script = vec![both(format!("CREATE TABLE {name} (k int {key}, {})", other_columns()))];
     if is_hypertable {
         let width = if *is_large { 4000 } else { dice.pick(&[4, 7, 100]) };
         script.push(ours(format!("SELECT create_hypertable('{name}', 'k', chunk_time_interval => {width})")));
@@ -62,7 +114,8 @@ fn define(dice: &Dice, Table { name, is_large }: &Table) -> Vec<Definition> {
     let (late, early) = rows.split_at(2);
     script.push(both(format!("INSERT INTO {name} VALUES {}", early.join(", "))));
     if *is_large {
-        let values = "g, nullif(g * 7 % 11, 5), 'x' || g % 13";
+        let others = TYPES.map(|ty| ty.chosen_by(dice, "g")).join(", ");
+        let values = format!("g, nullif(g * 7 % 11, 5), 'x' || g % 13, {others}");
         script.push(both(format!("INSERT INTO {name} SELECT {values} FROM generate_series(20, {LARGE_ROWS_COUNT}) g")));
     }
     if is_hypertable && dice.percent(60) {

@@ -53,14 +53,15 @@ impl Draw<'_> {
 
     pub(super) fn aliased(&self, relation: &str, facts: Facts) -> Source {
         let alias = self.name("a");
-        Source { with: String::new(), from: format!("{relation} {alias}"), row: Row::of(&alias), facts }
+        Source { with: String::new(), from: format!("{relation} {alias}"), row: Row::of(&alias, self.ty), facts }
     }
 
     /// A function in `FROM`, or another relation whose only column is an integer.
     pub(super) fn numbers(&self, relation: &str, is_keyed: bool) -> Source {
         let source = self.aliased(relation, Facts { is_ordered: true, is_keyed, is_large: false });
         let k = source.row.k;
-        let row = Row { n: format!("({k} % 3)"), s: format!("({k} % 4)::text"), k };
+        let v = self.ty.chosen_by(&self.dice, &k);
+        let row = Row { n: format!("({k} % 3)"), s: format!("({k} % 4)::text"), v, k };
         Source { from: source.from + " (k)", row, ..source }
     }
 
@@ -71,9 +72,9 @@ impl Draw<'_> {
             0 => self.numbers(&format!("unnest({})", self.array(scope)), false),
             1 => self.numbers(&self.series(scope), true),
             2 => {
-                let values = format!("(VALUES {})", rows(&self.dice, self.dice.between(2..5)).join(", "));
+                let values = format!("(VALUES {})", rows(&self.dice, self.dice.between(2..5), &[self.ty]).join(", "));
                 let source = self.aliased(&values, Facts { is_large: false, ..facts });
-                Source { from: source.from + " (k, n, s)", ..source }
+                Source { from: format!("{} {}", source.from, self.column_names()), ..source }
             }
             3..7 => self.aliased(&format!("{name}_sorted"), facts),
             _ => self.aliased(name, Facts { is_ordered: false, ..facts }),
@@ -115,29 +116,38 @@ impl Draw<'_> {
     }
 
     fn mixed(&self, left: Row, right: Row) -> Row {
-        if self.dice.one_in(2) { Row { n: right.n, ..left } } else { Row { s: right.s, ..left } }
+        match self.dice.below(3) {
+            0 => Row { n: right.n, ..left },
+            1 => Row { s: right.s, ..left },
+            _ => Row { v: right.v, ..left },
+        }
     }
 
     /// A recursion that ends by itself.
     fn recursion(&self, scope: &Scope) -> Source {
-        let (below, name) = (scope.below().small(), self.name("r"));
+        let (below, name, columns) = (scope.below().small(), self.name("r"), self.column_names());
         let first = self.query(&below, ALL, Need::Any);
         let step = |relation: &str, n: Option<String>| {
             let Source { from, row, .. } = self.aliased(relation, first.facts);
             let inner = below.over(&row, false);
             let (k, n, s) = (row.k, n.unwrap_or_else(|| self.int(&inner)), self.output(&inner, Column::Text));
-            format!("SELECT {k} + 3, {n}, {s} FROM {from} WHERE {k} BETWEEN 0 AND 8")
+            // Both terms of a recursion must have the same modifier.
+            let v = format!("{}::{}", self.value(&inner, self.ty), self.ty.sql);
+            format!("SELECT {k} + 3, {n}, {s}, {v} FROM {from} WHERE {k} BETWEEN 0 AND 8")
         };
         let next = match self.dice.below(4) {
             // A subquery reads the work table again.
             0 => format!("(WITH w AS (TABLE {name}) {})", step("w", Some("(SELECT max(k) FROM w)".to_owned()))),
             // An inner `WITH` hides the name, so nothing recurs.
-            1 => format!("(WITH {name} (k, n, s) AS (VALUES (5, 1, 'a')) {})", step(&name, None)),
+            1 => {
+                let v = self.ty.constant(&self.dice);
+                format!("(WITH {name} {columns} AS (VALUES (5, 1, 'a', {v})) {})", step(&name, None))
+            }
             _ => step(&name, None),
         };
         let union = self.dice.pick(&["UNION ALL", "UNION ALL", "UNION"]);
         let facts = Facts { is_ordered: first.facts.is_ordered && union == "UNION ALL", ..Facts::default() };
-        let with = format!("WITH RECURSIVE {name} (k, n, s) AS (({}) {union} {next}) ", first.sql);
+        let with = format!("WITH RECURSIVE {name} {columns} AS (({}) {union} {next}) ", first.sql);
         Source { with, ..self.aliased(&name, facts) }
     }
 }

@@ -1,8 +1,9 @@
 //! Draws cases: a statement, with the steps that prepare it and those that show its effects and its locks.
 
 use super::query::{ALL, Need};
+use super::schema::SEARCH_PATHS;
 use super::source::{Facts, Source};
-use super::{Draw, Scope};
+use super::{Draw, Row, Scope};
 
 #[derive(Clone)]
 pub struct Step {
@@ -21,7 +22,7 @@ impl Step {
 
 pub struct Case {
     pub kind: &'static str,
-    /// They create views and functions, and can be repeated.
+    /// They set the search path and create objects, and can be repeated.
     pub definitions: Vec<Step>,
     pub steps: Vec<Step>,
     /// The queries inside the statement that can run alone, with the shortest first.
@@ -31,9 +32,11 @@ pub struct Case {
 impl Draw<'_> {
     pub(super) fn case(self) -> Case {
         let scope = Scope { depth: self.dice.between(2..4), may_be_large: self.dice.one_in(2), ..Scope::default() };
-        let (kind, steps) = match self.dice.below(10) {
-            0 => ("locks", self.locks(&scope.small())),
-            1 => ("effects", self.effects(&scope)),
+        self.prepare(&format!("SET search_path = {}", self.dice.pick(&SEARCH_PATHS)));
+        let (kind, steps) = match self.dice.below(14) {
+            0..2 => ("locks", self.locks(&scope.small())),
+            2 => ("effects", self.effects(&scope)),
+            3 => ("triggers", self.triggered(&scope.small())),
             _ => {
                 let query = self.query(&scope, ALL, Need::Any);
                 let step = Step { is_ordered: query.facts.is_ordered, ..Step::new(&query.sql) };
@@ -48,28 +51,74 @@ impl Draw<'_> {
     /// Creates a view or a function before the statement, and returns its name.
     pub(super) fn define(&self, kind: &str, rest: &str) -> String {
         let name = self.name(&format!("d{}_", self.number));
-        self.definitions.borrow_mut().push(Step::new(&format!("CREATE OR REPLACE {kind} {name}{rest}")));
+        self.prepare(&format!("CREATE OR REPLACE {kind} public.{name}{rest}"));
         name
     }
 
+    fn prepare(&self, sql: &str) {
+        self.definitions.borrow_mut().push(Step::new(sql));
+    }
+
     fn effects(&self, scope: &Scope) -> Vec<Step> {
-        let statement = self.taking(scope, &self.source(scope), "");
+        let statement = self.taking(scope, &self.source(scope), "", true);
         vec![Step::new("DELETE FROM log"), statement, Step::new("SELECT v FROM log")]
     }
 
+    /// The second session may hold some rows first. In the end, it shows which rows it can still lock.
     fn locks(&self, scope: &Scope) -> Vec<Step> {
         let table = &self.table(scope).name;
         let source = self.aliased(table, Facts { is_keyed: true, ..Facts::default() });
-        let lock = self.dice.pick(&[" FOR UPDATE SKIP LOCKED", " FOR UPDATE", " FOR UPDATE NOWAIT", " FOR SHARE"]);
-        let statement = self.taking(scope, &source, if self.dice.one_in(3) { " FOR UPDATE SKIP LOCKED" } else { lock });
-        let free = Step { session: 1, ..Step::new(&format!("SELECT k FROM {table} FOR UPDATE SKIP LOCKED")) };
-        let [clear, begin, log, end] = ["DELETE FROM log", "BEGIN", "SELECT v FROM log", "ROLLBACK"].map(Step::new);
-        vec![clear, begin, statement, log, free, end]
+        let strength = || self.dice.pick(&["UPDATE", "UPDATE", "SHARE"]);
+        let waiting = self.dice.pick(&[" SKIP LOCKED", " SKIP LOCKED", " SKIP LOCKED", "", " NOWAIT"]);
+        let lock = format!(" FOR {}{waiting}", strength());
+        let second = |sql: &str| Step { session: 1, ..Step::new(sql) };
+        let mut steps = vec![Step::new("DELETE FROM log"), Step::new("BEGIN"), second("BEGIN")];
+        let skips = waiting == " SKIP LOCKED" && self.dice.one_in(2);
+        if skips {
+            steps.push(second(&format!("SELECT k FROM {table} WHERE k % 3 <> 1 FOR {}", strength())));
+        }
+        if self.dice.one_in(3) {
+            steps.extend(self.fetching(&source, &lock));
+        } else {
+            // PostgreSQL computes the select list for the rows that it skips, too.
+            steps.push(self.taking(scope, &source, &lock, !skips && self.dice.one_in(2)));
+        }
+        let free = second(&format!("SELECT k FROM {table} FOR {} SKIP LOCKED", strength()));
+        steps.extend([Step::new("SELECT v FROM log"), free, second("ROLLBACK"), Step::new("ROLLBACK")]);
+        steps
+    }
+
+    /// A cursor, and the steps that advance it. PostgreSQL locks only the rows that it has passed. The query has no `LIMIT` and calls no
+    /// function, because the manual says that such a cursor may lock all its rows at once.
+    fn fetching(&self, Source { from, row, .. }: &Source, lock: &str) -> Vec<Step> {
+        let Row { k, n, s, v } = row;
+        let filter = self.maybe(40, || format!(" WHERE {} IS NOT NULL", self.dice.pick(&[n, s, v])));
+        let order = format!("{}{}, {k}", self.dice.pick(&[k, n, s, v]), self.dice.pick(&["", " DESC"]));
+        let query = format!("SELECT {k}, {v} FROM {from}{filter} ORDER BY {order}{lock}");
+        let mut steps = vec![Step::new(&format!("DECLARE c CURSOR FOR {query}"))];
+        for _ in 0..self.dice.below::<usize>(3) {
+            let sql = self.dice.pick(&["FETCH c", "FETCH c", "FETCH 2 FROM c", "MOVE 2 IN c"]);
+            steps.push(Step { is_ordered: true, ..Step::new(sql) });
+        }
+        steps
+    }
+
+    /// An `INSERT` whose trigger computes a column. To its expressions, the trigger's arguments are the `n` and the `s` of an outer row.
+    fn triggered(&self, scope: &Scope) -> Vec<Step> {
+        let (n, s) = (self.produce(scope, "argument int"), self.produce(scope, "argument text"));
+        let body = self.produce(&scope.over(&Row { n, s, ..Row::of("NEW", self.ty) }, false), "trigger");
+        let rest = format!("() RETURNS trigger LANGUAGE plpgsql AS $$DECLARE x text; BEGIN {body}; RETURN NEW; END$$");
+        let call = format!("{}({})", self.define("FUNCTION", &rest), self.dice.pick(&["'a'", "b, 7", "'c', '', 'a'"]));
+        self.prepare(&format!(
+            "CREATE OR REPLACE TRIGGER g BEFORE INSERT ON target FOR EACH ROW EXECUTE FUNCTION {call}"
+        ));
+        let query = self.query(scope, ALL, Need::Any).sql;
+        vec![Step::new(&format!("INSERT INTO target {} {query} RETURNING *", self.column_names()))]
     }
 
     /// A statement that takes the first rows of a source. PostgreSQL writes to the log and locks for exactly these rows, which would
     /// not hold with `OFFSET` or `WITH TIES`.
-    fn taking(&self, scope: &Scope, source: &Source, lock: &str) -> Step {
+    fn taking(&self, scope: &Scope, source: &Source, lock: &str, writes: bool) -> Step {
         let Source { with, from, row, facts } = source;
         let inner = scope.over(row, facts.is_large);
         let (filter, keeps_order) = self.filter(scope, &inner);
@@ -81,9 +130,9 @@ impl Draw<'_> {
         let limit = self.maybe(if facts.is_large { 100 } else { 70 }, || format!(" LIMIT {}", self.count(scope)));
         let function = self.dice.pick(&["noted", "noted_pl"]);
         let output = match self.dice.below(4) {
+            _ if !writes => self.int(&inner),
             // Only a `LIMIT` makes PostgreSQL put off a subquery until the rows are sorted.
             0 if !limit.is_empty() => format!("(SELECT {function}({}))", row.k),
-            1..3 if !lock.is_empty() => self.int(&inner),
             _ => format!("{function}({})", self.int(&inner)),
         };
         let (head, rest) = (format!("{with}SELECT {distinct}{output}"), format!("FROM {from}{filter}{order}"));
