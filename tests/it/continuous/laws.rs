@@ -7,6 +7,7 @@
 //! - A query of the hypertable, which aggregates may answer, equals the same over the twin's unmarked rows.
 //!
 //! At the end, after a refresh of everything, the partials alone give the same, and a second refresh finds nothing to do.
+//! A change of the joined table then changes no view, until that is a real-time one again.
 
 use crate::cluster::{Cluster, Session, Shape};
 use dice::Dice;
@@ -322,6 +323,16 @@ impl Life {
             self.session.take_notices();
             self.run(&refresh).await;
             assert!(self.session.take_notices().iter().any(|notice| notice.message().ends_with("already up-to-date")));
+            self.run(&format!("CREATE TABLE {name}_stored AS {over_twin}")).await;
+        }
+        self.run("UPDATE rooms SET room = 'moved' WHERE device = 1").await;
+        // Buckets without raw rows keep their finished rows.
+        let recent = format!("WHERE bucket >= {}", at(self.dropped_until));
+        for (name, over_twin) in &self.views {
+            self.same(&format!("TABLE {name}"), &format!("TABLE {name}_stored")).await;
+            self.run(&format!("ALTER MATERIALIZED VIEW {name} SET (timescaledb.materialized_only = false)")).await;
+            self.same(&format!("SELECT * FROM {name} {recent}"), &format!("SELECT * FROM ({over_twin}) v {recent}"))
+                .await;
         }
     }
 

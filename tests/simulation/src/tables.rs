@@ -134,6 +134,7 @@ pub fn aggregate(table: TableId, refreshed: CommitSeq) -> ContinuousDef {
         lower_buckets: Vec::new(),
         bucket_column: None,
         materialized_only: false,
+        finished: None,
         reading: None,
         coverage: Coverage { refreshed, ..Coverage::default() },
         layout: Default::default(),

@@ -70,6 +70,9 @@ pub trait Context: Send + 'static {
     /// Runs a query that is already bound.
     fn rows(&mut self, query: Arc<dyn Bindable>) -> BoxFuture<'_, Result<RowStream>>;
 
+    /// As `rows`. The functions that it calls run as the role `owner`.
+    fn rows_as<'a>(&'a mut self, query: Arc<dyn Bindable>, owner: &'a str) -> BoxFuture<'a, Result<RowStream>>;
+
     /// The columns of a query as it was written, and `with_data` its rows. It may write and return them.
     fn select<'a>(&'a mut self, query: &'a Statement, with_data: bool) -> BoxFuture<'a, Result<Selected>>;
 

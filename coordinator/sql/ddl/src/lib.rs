@@ -77,5 +77,6 @@ pub use routine::routines;
 pub use statement::run;
 pub use type_names::{base_type, declared_domain};
 pub use user_types::range::{add_multirange, without_multirange};
+pub use view::finished;
 pub use view::imported::import_buckets;
 pub use view::partials::Partials;

@@ -2,6 +2,7 @@
 
 use binder::{BoundQuery, Environment, bind_query};
 use datafusion::logical_expr::LogicalPlan;
+use definitions::continuous::Finishing;
 use proto::{Error, Result};
 use std::sync::Arc;
 use syntax::ast::Statement;
@@ -24,6 +25,11 @@ pub trait Bindable: Send + Sync {
     /// Whether its rows go to a client, which gets records and objects as texts. Otherwise values keep their types.
     fn is_for_client(&self) -> bool {
         false
+    }
+
+    /// Set if it is the query of a continuous aggregate, and a refresh is going to store its rows.
+    fn finishing(&self) -> Option<Finishing> {
+        None
     }
 }
 

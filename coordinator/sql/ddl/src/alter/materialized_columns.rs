@@ -5,8 +5,8 @@ use crate::errors::{no_relation, not_allowed, wrong_object};
 use crate::lookup::skip_or;
 use crate::names::checked_name;
 use crate::type_names::declared_domain;
-use crate::view::continuous::{Former, Options, make};
-use crate::view::plain_view;
+use crate::view::continuous::{self, Former, Options, make};
+use crate::view::{finished, plain_view};
 use crate::{Context, Refresh, Upkeep, definition};
 use catalog::{CatalogChange, Relation, ViewDef, errors};
 use definitions::view::ViewQuery;
@@ -30,6 +30,9 @@ pub async fn alter(session: &mut dyn Context, alter: &AlterTableStmt) -> Result<
         return alter_table::alter(session, alter).await.map(drop);
     }
     let commits = session.commits().await;
+    // New states would need a refresh of all buckets, which would change their finished rows.
+    continuous::locked(session, &catalog, found).await?;
+    Box::pin(finished::drop_states(session, found.id())).await?;
     let former = Former::of(session, &catalog, found).await?;
     let locked = session.catalog().await;
     let Some(Relation::View(before)) = locked.relation_by_id(found.id()) else { return Err(no_relation(&name)) };
@@ -48,7 +51,8 @@ pub async fn alter(session: &mut dyn Context, alter: &AlterTableStmt) -> Result<
     make(session, before.id, &Options::default(), Some(former)).await?;
     // Otherwise the stored groups would lack the new states, and no policy might reach back far enough to compute them.
     let is_outdated = session.catalog().await.aggregate(before.id)?.coverage.refreshed == CommitSeq::ZERO;
-    if is_outdated && locked.aggregate(before.id)?.coverage.partials_count > 0 {
+    let aggregate = locked.aggregate(before.id)?;
+    if is_outdated && aggregate.has_states() && aggregate.coverage.partials_count > 0 {
         let refresh = Refresh { view: before.id, window: TimeRanges::all(), force: false };
         session.keep_up(Upkeep::Refresh(refresh), commits).await?;
     }

@@ -1,7 +1,7 @@
 //! CREATE AGGREGATE.
 
 use super::derived::{Options, argument_types, completed, declared};
-use super::function::{check_determined, check_replaceable, found_as};
+use super::function::{check_determined, check_replaceable, found_as, keep_aggregates};
 use super::function_signature::{invalid, type_of};
 use crate::access::type_usage;
 use crate::errors::{not_allowed, syntax_error, wrong_object};
@@ -95,6 +95,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateAggregateStmt) -> 
         }
     }
     check_replaceable(&catalog, &old, &def)?;
+    Box::pin(keep_aggregates(session, &old, &def)).await?;
     session.change(CatalogChange::AlterFunction(def)).await.map(|()| TAG)
 }
 

@@ -8,7 +8,7 @@ use crate::lookup::{checked_owner, skip_or};
 use crate::names::{checked_name, new_name};
 use crate::removal::dependents;
 use crate::type_names::{bare_name, declared_domain};
-use crate::{Context, definition};
+use crate::{Context, definition, finished};
 use binder::{DefinedTable, Definition};
 use catalog::{CatalogChange, CatalogState, FunctionDef, Tag, temporary};
 use proto::{Error, Result, SqlState};
@@ -112,7 +112,10 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunctionStmt) -> R
     type_usage::check_result(&catalog, session.current_user(), &def)?;
     set_options(session, &mut def, &create.options).await?;
     check_determined(&def)?;
-    replaced.iter().try_for_each(|replaced| check_replaceable(&catalog, replaced, &def))?;
+    if let Some(replaced) = &replaced {
+        check_replaceable(&catalog, replaced, &def)?;
+        Box::pin(keep_aggregates(session, replaced, &def)).await?;
+    }
     let change = if replaced.is_some() { CatalogChange::AlterFunction } else { CatalogChange::CreateFunction };
     session.change(change(def.clone())).await?;
     Box::pin(check(session, &def, create.body_location)).await?;
@@ -193,11 +196,12 @@ pub(super) fn check_replaceable(catalog: &CatalogState, old: &FunctionDef, new: 
     {
         return refuse("cannot change the domains that an existing function takes or returns");
     }
-    check_not_aggregated(catalog, old, new)
+    Ok(())
 }
 
-/// The stored rows of a continuous aggregate answer queries, so they must not be of another function than those call.
-fn check_not_aggregated(catalog: &CatalogState, def: &FunctionDef, new: &FunctionDef) -> Result<()> {
+/// The continuous aggregates that call the function keep what they have computed with it.
+pub(super) async fn keep_aggregates(session: &mut dyn Context, def: &FunctionDef, new: &FunctionDef) -> Result<()> {
+    let catalog = session.catalog().await;
     let behavior = |own: &FunctionDef| (own.strict, own.volatility, own.is_definer);
     if (behavior(def), &def.body, &def.settings, &def.derived)
         == (behavior(new), &new.body, &new.settings, &new.derived)
@@ -208,16 +212,11 @@ fn check_not_aggregated(catalog: &CatalogState, def: &FunctionDef, new: &Functio
     let (mut seen, mut callers) = (BTreeSet::from([def.oid]), vec![def]);
     while let Some(caller) = callers.pop() {
         callers.extend(catalog.possible_callers(caller).into_iter().map(|it| &**it).filter(|it| seen.insert(it.oid)));
-        if let Some(view) =
-            catalog.views_with(Tag::Uses(caller.oid)).find(|it| catalog.aggregates().contains_key(&it.id))
-        {
-            let what = format!(
-                "changing function {}, which the continuous aggregate \"{}\" calls,",
-                def.signature(),
-                view.name
-            );
-            return Err(Error::unsupported(what).hint("Drop the continuous aggregate first."));
-        }
+    }
+    let views = seen.iter().flat_map(|oid| catalog.views_with(Tag::Uses(*oid))).map(|view| view.id);
+    let views = views.filter(|view| catalog.aggregates().contains_key(view)).collect::<BTreeSet<_>>();
+    for view in views {
+        finished::keep_rows(session, view, &seen, &format!("function {}", def.signature())).await?;
     }
     Ok(())
 }
@@ -313,7 +312,7 @@ pub async fn alter(
         None if def.derived.is_some() => return Err(is_aggregate(&def)),
         None => set_options(session, &mut def, options).await?,
     }
-    check_not_aggregated(&catalog, &old, &def)?;
+    Box::pin(keep_aggregates(session, &old, &def)).await?;
     session.change(CatalogChange::AlterFunction(def)).await
 }
 

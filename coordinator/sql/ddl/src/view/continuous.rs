@@ -1,5 +1,7 @@
 //! CREATE and ALTER of continuous aggregates: a view is made as any other, and then gets a table for its partials.
 
+use super::calls::Calls;
+use super::finished::{self, FINISHED_VERSION};
 use super::materialized::Definition;
 use super::plain_view;
 use crate::caller::Name;
@@ -10,7 +12,8 @@ use crate::new_relation::{id_at, new_table};
 use crate::{Context, Partials, Refresh, Upkeep};
 use arrow::array::new_null_array;
 use catalog::{CatalogChange, CatalogState, ChunkKey, Relation, Tag, ViewDef, temporary};
-use definitions::continuous::{ContinuousDef, Coverage, Imported};
+use definitions::continuous::{ContinuousDef, Coverage, Finished, Imported, Shape};
+use definitions::view::ViewQuery;
 use definitions::{ColumnDef, Compression, DateParsingContext, Hypertable, Ordering, SpaceDimension, TableDef};
 use futures::TryStreamExt;
 use planner::{Layout, Maintenance};
@@ -100,6 +103,12 @@ pub async fn create(session: &mut dyn Context, create: &ViewStmt, options: &Opti
     // The view has locked the hypertable, whose previous holder may have replaced its chunks.
     session.look_anew().await?;
     make(session, view, options, former).await?;
+    let now = session.catalog().await;
+    let aggregate = now.aggregate(view)?;
+    if aggregate.finished.is_some() && query_of(&catalog, view).is_some_and(|old| Some(old) != query_of(&now, view)) {
+        let coverage = Coverage { refreshed: CommitSeq::ZERO, ..aggregate.coverage.clone() };
+        session.change(CatalogChange::SetCoverage { view, coverage }).await?;
+    }
     if create.with_data {
         let hint = "Use WITH NO DATA if you do not want to refresh the continuous aggregate on creation.";
         let catalog = session.catalog().await;
@@ -109,6 +118,10 @@ pub async fn create(session: &mut dyn Context, create: &ViewStmt, options: &Opti
         session.keep_up(Upkeep::Refresh(Refresh { view, window: TimeRanges::all(), force: false }), commits).await?;
     }
     Ok(())
+}
+
+fn query_of(catalog: &CatalogState, view: TableId) -> Option<&ViewQuery> {
+    if let Relation::View(view) = catalog.relation_by_id(view)? { Some(&view.query) } else { None }
 }
 
 /// Of a view that a dump has made. The dump of an earlier release says how the times in the text of that view are to be read.
@@ -172,6 +185,26 @@ impl Former {
                 .hint("Drop the continuous aggregate, and create it again."));
         }
         aggregate.coverage = Coverage { version: coverage.version + 1, ..coverage.clone() };
+        let bucket_column = |aggregate: &ContinuousDef| aggregate.finished.map(|finished| finished.bucket_column);
+        let moves_bucket = former.finished.is_some() && bucket_column(former) != bucket_column(&aggregate);
+        let has_other_states = former.has_states() != aggregate.has_states();
+        if moves_bucket || has_other_states || (!former.has_states() && former.bucket != aggregate.bucket) {
+            if !coverage.irreplaceable().is_empty() {
+                let text = "cannot change the form of a continuous aggregate that has history";
+                return Err(wrong_state(text).detail("The new query could not use what is stored of dropped rows."));
+            }
+            let kept_from = coverage.kept_from.and_then(|_| first_bucket(layout, coverage));
+            aggregate.coverage = Coverage { version: coverage.version + 1, kept_from, ..Coverage::default() };
+            session.change(CatalogChange::Truncate(table.id)).await?;
+            return put(session, aggregate, table).await;
+        }
+        if !former.has_states() {
+            // The columns of partials that it once had stay, and its chunks may be placed by one of them.
+            let space = self.partials.table.hypertable.as_ref().and_then(|own| own.space.clone());
+            table.hypertable.iter_mut().for_each(|own| own.space.clone_from(&space));
+            table.columns.clone_from(&self.partials.table.columns);
+            return put(session, aggregate, table).await;
+        }
         let (kept, imported) = self.partials.table.columns.split_at(self.layout.columns.len());
         table = with_imported_columns(table, imported.iter().cloned());
         let columns = layout.columns_in(&self.layout);
@@ -199,9 +232,7 @@ impl Former {
             aggregate.coverage.refreshed = CommitSeq::ZERO;
             return put(session, aggregate, table).await;
         }
-        let kept_from = coverage
-            .kept_from
-            .and_then(|_| layout.bucket.buckets_within(&coverage.kept()).iter().next().map(|kept| kept.start()));
+        let kept_from = coverage.kept_from.and_then(|_| first_bucket(layout, coverage));
         let (refreshed, stale) = (CommitSeq::ZERO, TimeRanges::default());
         aggregate.coverage =
             Coverage { refreshed, stale, kept_from, rows_count: 0, partials_count: 0, ..aggregate.coverage };
@@ -220,13 +251,22 @@ impl Former {
     }
 }
 
+/// The start of the layout's first bucket that the aggregate's own retention has left whole.
+fn first_bucket(layout: &Layout, coverage: &Coverage) -> Option<i64> {
+    layout.bucket.buckets_within(&coverage.kept()).iter().next().map(|kept| kept.start())
+}
+
 /// The catalog once nobody else changes the relation, which must be an aggregate of the session's.
-async fn locked(session: &mut dyn Context, catalog: &CatalogState, found: Relation<'_>) -> Result<Arc<CatalogState>> {
+pub(crate) async fn locked(
+    session: &mut dyn Context,
+    catalog: &CatalogState,
+    found: Relation<'_>,
+) -> Result<Arc<CatalogState>> {
     if !catalog.aggregates().contains_key(&found.id()) {
         return Err(wrong_object(format!("\"{}\" is not a continuous aggregate", found.name())));
     }
     session.check_owner_of("continuous aggregate", found.name(), found.owner()).await?;
-    Partials::lock(session, &[found.id()]).await
+    Partials::lock(session, &finished::views_to_lock(catalog, found.id())).await
 }
 
 pub(crate) async fn make(
@@ -237,7 +277,6 @@ pub(crate) async fn make(
 ) -> Result<()> {
     let catalog = session.catalog().await;
     let (source, definition) = source_of(&catalog, view)?;
-    check_functions(&catalog, definition)?;
     if former.is_none() && matches!(source, Relation::Table(table) if table.security.is_enabled) {
         return Err(not_allowed("cannot create continuous aggregate on hypertable with row security")
             .hint("Disable row-level security on the hypertable, or use an ordinary view."));
@@ -251,7 +290,7 @@ pub(crate) async fn make(
             source.owner(),
         )
         .await?;
-    let layout = Layout::of_view(view, source.id(), &session.query_context().await?)?;
+    let (layout, finished) = stored_form(session, &catalog, definition, source.id()).await?;
     let hypertable =
         catalog.table_by_id(lower.map_or(source.id(), |lower| lower.hypertable)).expect("a view keeps what it reads");
     let mut table = partials_table(session, &layout, hypertable, former.as_ref().map(|former| &*former.partials.table));
@@ -268,11 +307,12 @@ pub(crate) async fn make(
             .flat_map(|lower| lower.lower_buckets.iter().chain([&lower.bucket]))
             .cloned()
             .collect(),
-        bucket_column: layout.bucket_column,
+        bucket_column: layout.bucket_column.filter(|_| finished.is_none_or(|it| it.count_column.is_some())),
         materialized_only: options
             .materialized_only
             .or(former.as_ref().map(|former| former.partials.aggregate.materialized_only))
             .unwrap_or(false),
+        finished,
         reading: None,
         coverage: Coverage::default(),
         layout: Default::default(),
@@ -281,9 +321,17 @@ pub(crate) async fn make(
         Some(former) => former.give_way(session, aggregate, &layout, table).await?,
         None => put(session, aggregate, table).await?,
     }
+    if let Some(Finished { bucket_column, .. }) = finished {
+        let now = session.catalog().await;
+        let mut aggregate = ContinuousDef::clone(now.aggregate(view)?);
+        let table = with_value_columns(TableDef::clone(now.partials_of(&aggregate)), definition, bucket_column);
+        aggregate.coverage.version += 1;
+        put(session, aggregate, table).await?;
+    }
     // What no reader could plan is refused now.
     let all = Arc::new(Definition { view, query: definition.query.clone() });
-    session.check_query(all, true).await
+    session.check_query(all, true).await?;
+    Box::pin(finished::follow_definition(session, view)).await
 }
 
 /// With the view itself.
@@ -313,15 +361,38 @@ fn source_of(catalog: &CatalogState, view: TableId) -> Result<(Relation<'_>, &Vi
     }
 }
 
-/// Partials would not equal the aggregate of their rows if a function could give another result later.
-fn check_functions(catalog: &CatalogState, view: &ViewDef) -> Result<()> {
-    let named = view.query.dependencies().routines.iter().filter_map(|oid| catalog.function(*oid));
-    let called = named.flat_map(|own| own.derived_from().routines.into_iter().chain([own.oid]));
-    let mut called = called.filter_map(|oid| catalog.function(oid));
-    let Some(function) = called.find(|function| function.volatility != 'i') else { return Ok(()) };
-    Err(not_allowed("only immutable functions supported in continuous aggregate view")
-        .hint("Declare the function IMMUTABLE if it is, or call it in a view on top of the aggregate.")
-        .detail(format!("The function {} is not declared IMMUTABLE.", function.name)))
+/// The layout, and the finished rows if the aggregate has had such or can have no partials. Partials would not equal the aggregate
+/// of their rows if a function could give another result later.
+async fn stored_form(
+    session: &mut dyn Context,
+    catalog: &CatalogState,
+    view: &ViewDef,
+    source: TableId,
+) -> Result<(Layout, Option<Finished>)> {
+    let (context, calls) = (session.query_context().await?, Calls::of(catalog, view)?);
+    let Some(shape) = Shape::of(view.query.bound()?, source) else {
+        if calls.has_mutable_routine {
+            return Err(not_allowed("only immutable functions supported in continuous aggregate view").hint(
+                "Write one SELECT without window functions, DISTINCT and LIMIT, whose rows can be stored, and put a view on top of it.",
+            ));
+        }
+        return Ok((Layout::of_view(view.id, source, &context)?, None));
+    };
+    let (former, bucket_column) = (catalog.aggregates().get(&view.id), shape.bucket_column);
+    if former.is_none_or(|former| former.has_states()) && !Calls::per_row(catalog, &shape).is_mutable() {
+        let may_differ = calls.is_mutable() || calls.may_follow_zone || !calls.routines.is_empty();
+        match Layout::of_view(view.id, source, &context) {
+            Ok(layout) => {
+                let finished = Finished { bucket_column, count_column: Some(layout.first_state()) };
+                return Ok((layout, former.and_then(|former| former.finished).and(Some(finished))));
+            }
+            Err(error) if error.code == SqlState::FEATURE_NOT_SUPPORTED && may_differ => {}
+            Err(error) => return Err(error),
+        }
+    }
+    let layout = Layout::of_buckets(view.id, source, &context)?;
+    catalog.check_version(FINISHED_VERSION, "a continuous aggregate with functions that are not immutable")?;
+    Ok((layout, Some(Finished { bucket_column, count_column: None })))
 }
 
 pub(super) async fn put(session: &mut dyn Context, aggregate: ContinuousDef, partials: TableDef) -> Result<()> {
@@ -366,8 +437,15 @@ fn partials_table(session: &dyn Context, layout: &Layout, source: &TableDef, for
     TableDef { next_column: ColumnId(columns.len() as u32 + 1), columns, ..table }
 }
 
-/// The table of partials with these columns for imported buckets, in the place of any that it had.
-pub(super) fn with_imported_columns(mut table: TableDef, columns: impl Iterator<Item = ColumnDef>) -> TableDef {
+/// The table of partials with a column for each of the view's, other than its bucket.
+pub(super) fn with_value_columns(table: TableDef, view: &ViewDef, bucket_column: Option<usize>) -> TableDef {
+    let columns = view.columns.iter().enumerate().filter(|(at, _)| Some(*at) != bucket_column);
+    let columns = columns.map(|(at, column)| ColumnDef::new(Imported::column_id(at), &column.name, column.ty.clone()));
+    with_imported_columns(table, columns)
+}
+
+/// The table of partials with these columns for imported and finished rows, in the place of any that it had.
+fn with_imported_columns(mut table: TableDef, columns: impl Iterator<Item = ColumnDef>) -> TableDef {
     table.columns.retain(|column| Imported::position_of(column.id).is_none());
     for column in columns {
         let mut name = format!("imported_{}", column.id);
@@ -406,5 +484,9 @@ pub async fn alter(session: &mut dyn Context, name: &Name, if_exists: bool, opti
     session.change(CatalogChange::SetCompression { table: table.id, compression }).await?;
     aggregate.materialized_only = options.materialized_only.unwrap_or(aggregate.materialized_only);
     aggregate.coverage.version += 1;
-    put(session, aggregate, table).await
+    put(session, aggregate, table).await?;
+    if options.materialized_only.is_some() {
+        Box::pin(finished::follow_definition(session, found.id())).await?;
+    }
+    Ok(())
 }

@@ -1,6 +1,6 @@
 //! Gives a continuous aggregate finished rows for some of its buckets (`definitions::continuous::Imported`).
 
-use super::continuous::{put, with_imported_columns};
+use super::continuous::{put, with_value_columns};
 use crate::context::ImportBuckets;
 use crate::errors::{not_allowed, wrong_state};
 use crate::{Context, Partials};
@@ -45,19 +45,21 @@ pub async fn import_buckets(session: &mut dyn Context, import: ImportBuckets) ->
     partials.clear_imported(session, &buckets).await?;
     partials.close(session).await?;
 
-    let columns = view.columns.iter().enumerate().filter(|(at, _)| *at != bucket_column);
-    let columns = columns.map(|(at, column)| ColumnDef::new(Imported::column_id(at), &column.name, column.ty.clone()));
-    let table = with_imported_columns(TableDef::clone(catalog.partials_of(&aggregate)), columns);
+    let table = with_value_columns(TableDef::clone(catalog.partials_of(&aggregate)), view, Some(bucket_column));
     aggregate.coverage.clone_from(&session.catalog().await.aggregate(view.id)?.coverage);
     aggregate.coverage.version += 1;
     put(session, aggregate, table).await?;
 
     let mut partials = Partials::open(session, view.id).await?;
     partials.clear(session, &buckets, &TimeRanges::default()).await?;
+    partials.remove_rows(session, &buckets).await?;
     partials.set_imported(partials.coverage.imported.buckets.union(&buckets))?;
     partials.coverage.imported.bucket_column = bucket_column;
     let (table, added) = (Arc::clone(&partials.table), Imported { buckets, bucket_column });
-    let batches = session.rows(Arc::new(all_rows(rows))).await?.map(move |batch| stored(&batch?, &added, &table));
+    let batches = session
+        .rows(Arc::new(all_rows(rows)))
+        .await?
+        .map(move |batch| stored(&within(&batch?, &added)?, bucket_column, &table));
     session.insert(&partials.table, batches.boxed()).await?;
     partials.close(session).await
 }
@@ -90,20 +92,23 @@ fn all_rows(table: &TableDef) -> BoundQuery {
     BoundQuery::of(builder.select(values, Some(FromItem::relation(&table.name, name, row)), None))
 }
 
-/// Those rows of the view that are in the `added` buckets, as rows of the table of partials.
-fn stored(rows: &RecordBatch, added: &Imported, table: &TableDef) -> Result<RecordBatch> {
-    let internal = |error: arrow::error::ArrowError| Error::internal(error.to_string());
+/// Those rows of the view that are in the `added` buckets.
+fn within(rows: &RecordBatch, added: &Imported) -> Result<RecordBatch> {
     let starts = times_of(rows.column(added.bucket_column).as_ref())?;
     let is_added = BooleanArray::from_unary(&starts, |start| added.buckets.contains(start));
-    let rows = filter_record_batch(rows, &is_added).map_err(internal)?;
+    filter_record_batch(rows, &is_added).map_err(|error| Error::internal(error.to_string()))
+}
+
+/// Rows that begin with the view's columns, as rows of the table of partials.
+pub(super) fn stored(rows: &RecordBatch, bucket_column: usize, table: &TableDef) -> Result<RecordBatch> {
     let columns = table.columns.iter().enumerate().map(|(at, column)| {
         let values: ArrayRef = match (at, Imported::position_of(column.id)) {
-            (Layout::START, _) => Arc::clone(rows.column(added.bucket_column)),
+            (Layout::START, _) => Arc::clone(rows.column(bucket_column)),
             (Layout::LATE, _) => Arc::new(BooleanArray::from(vec![false; rows.num_rows()])),
             (_, Some(position)) => Arc::clone(rows.column(position)),
             (_, None) => new_null_array(&column.ty.arrow(), rows.num_rows()),
         };
         (&column.name, values, true)
     });
-    RecordBatch::try_from_iter_with_nullable(columns).map_err(internal)
+    RecordBatch::try_from_iter_with_nullable(columns).map_err(|error| Error::internal(error.to_string()))
 }

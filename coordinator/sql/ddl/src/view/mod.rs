@@ -1,6 +1,9 @@
-//! Views, materialized views and continuous aggregates. `partials`, `series_refresh` and `imported` write the stored state of the last.
+//! Views, materialized views and continuous aggregates. `partials`, `series_refresh`, `finished` and `imported` write the stored state of
+//! the last, and `calls` finds what decides its form.
 
+mod calls;
 pub mod continuous;
+pub mod finished;
 pub mod imported;
 pub mod materialized;
 pub mod partials;

@@ -13,7 +13,7 @@ use gateway::ingest::Addresses;
 use planner::{Layout, Maintenance};
 use proto::failpoint::Bug;
 use proto::{Error, Result, SqlState, TableId, TimeRange, TimeRanges};
-use service::RowStream;
+use service::{Notice, RowStream};
 use std::sync::Arc;
 
 pub struct Partials {
@@ -51,6 +51,13 @@ impl Partials {
     /// As `open`, but it needs no node of the source. The caller must not add partials.
     pub async fn open_coverage(session: &mut dyn Context, view: TableId) -> Result<Partials> {
         Partials::open_with(session, view, false).await
+    }
+
+    /// For a caller that leaves the partials and the refresh point as they are, and does not `close`.
+    pub(super) fn unchanged(catalog: &CatalogState, view: TableId) -> Result<Partials> {
+        let aggregate = Arc::clone(catalog.aggregate(view)?);
+        let (table, coverage) = (Arc::clone(catalog.partials_of(&aggregate)), aggregate.coverage.clone());
+        Ok(Partials { aggregate, table, coverage, changed: Vec::new(), own: TimeRanges::default() })
     }
 
     async fn open_with(session: &mut dyn Context, view: TableId, reads_source: bool) -> Result<Partials> {
@@ -114,7 +121,9 @@ impl Partials {
 
     /// Removes the live partials of `spans`, and the history of those among them that `history` has. The caller adds new partials.
     pub async fn clear(&mut self, session: &mut dyn Context, spans: &TimeRanges, history: &TimeRanges) -> Result<()> {
-        self.remove(session, Maintenance::Locate { live: spans.clone(), history: history.clone() }).await?;
+        if self.aggregate.has_states() {
+            self.remove(session, Maintenance::Locate { live: spans.clone(), history: history.clone() }).await?;
+        }
         self.coverage.archived = self.coverage.archived.without(history);
         self.coverage.split = self.coverage.split.without(history);
         self.coverage.stale = self.coverage.stale.without(spans);
@@ -134,7 +143,28 @@ impl Partials {
         }
         self.coverage.stale = self.coverage.stale.union(&cleared);
         self.set_imported(left)?;
-        self.remove(session, Maintenance::Locate { live: cleared, history: TimeRanges::default() }).await
+        self.remove_rows(session, &cleared).await
+    }
+
+    /// Removes the imported and the finished rows of these buckets.
+    pub async fn remove_rows(&self, session: &mut dyn Context, buckets: &TimeRanges) -> Result<()> {
+        self.remove(session, Maintenance::LocateRows(buckets.clone())).await
+    }
+
+    /// For an aggregate without partials, whose buckets are final once they have `history`: warns if one may still be filling.
+    pub fn warn_of_open_bucket(&self, session: &mut dyn Context, catalog: &CatalogState, history: &TimeRanges) {
+        let extent = catalog.extent(&self.aggregate).union(history);
+        let Some(newest) = extent.iter().next_back() else { return };
+        let whole = history.without(&self.coverage.split);
+        if self.aggregate.bucket.buckets_around(history).without(&whole).has_any_of(newest.end() - 1, i64::MAX) {
+            let name = catalog.shown_name(&self.table);
+            let text = format!("the newest bucket of continuous aggregate \"{name}\" will not count further rows");
+            session.notice(
+                Notice::warning(SqlState::WARNING, text)
+                    .detail("Some of its rows have been dropped, and the aggregate stores only finished values.")
+                    .hint("Keep the raw rows for longer than one bucket."),
+            );
+        }
     }
 
     pub(crate) fn set_imported(&mut self, buckets: TimeRanges) -> Result<()> {
@@ -148,7 +178,7 @@ impl Partials {
         Ok(())
     }
 
-    /// Removes what a `Maintenance::Locate` finds.
+    /// Removes what a `Maintenance::Locate` or `LocateRows` finds.
     pub(crate) async fn remove(&self, session: &mut dyn Context, locate: Maintenance) -> Result<()> {
         let mut rows = self.query(session, locate).await?;
         let transaction = session.transaction();
@@ -160,6 +190,9 @@ impl Partials {
 
     /// Adds what a `Maintenance::Compute` gives.
     pub async fn add(&mut self, session: &mut dyn Context, compute: Maintenance) -> Result<()> {
+        if !self.aggregate.has_states() {
+            return Ok(());
+        }
         let mut rows = self.query(session, compute).await?;
         while let Some(batch) = rows.try_next().await? {
             let (counts, columns) = batch.columns().split_last().expect("partials come with their counts");

@@ -68,6 +68,7 @@ impl Partials {
         let (catalog, aggregate) = (session.catalog().await, &*self.aggregate);
         let after = aggregate.coverage.refreshed;
         let is_possible = !spans.is_empty()
+            && aggregate.has_states()
             && after != CommitSeq::ZERO
             && after >= catalog.rewound()
             && !aggregate.has_untracked_source(catalog.aggregates())

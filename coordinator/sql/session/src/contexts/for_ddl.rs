@@ -122,6 +122,16 @@ impl Context for Session {
         Box::pin(query::rows_of_bindable(self, query, &[]))
     }
 
+    fn rows_as<'a>(&'a mut self, query: Arc<dyn Bindable>, owner: &'a str) -> BoxFuture<'a, Result<RowStream>> {
+        Box::pin(async move {
+            let invoker = self.nesting.enter_owner(&mut self.txn, owner).await?;
+            // A plan has made all its calls of the session when its stream is returned.
+            let rows = query::rows_of_bindable(self, query, &[]).await;
+            self.nesting.leave_owner(&mut self.txn, invoker);
+            rows
+        })
+    }
+
     fn select<'a>(
         &'a mut self,
         query: &'a Statement,

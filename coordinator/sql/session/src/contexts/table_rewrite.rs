@@ -27,7 +27,7 @@ pub async fn refill(
     let catalog = session.txn.catalog().await;
     management::check_untiered(&catalog, catalog.chunks_in(table.id), "rewrite the table")?;
     let would_lose = |aggregate: &Arc<definitions::continuous::ContinuousDef>| {
-        (aggregate.materialized_only && catalog.has_chunks(aggregate.partials))
+        ((aggregate.materialized_only || aggregate.finished.is_some()) && catalog.has_chunks(aggregate.partials))
             || !aggregate.coverage.irreplaceable().is_empty()
             || aggregate.coverage.kept_from.is_some()
     };

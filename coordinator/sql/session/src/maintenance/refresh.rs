@@ -1,10 +1,10 @@
-//! A refresh: the dirty spans of a window get new partials, in steps, the newest first.
+//! A refresh: the dirty spans of a window get new partials and finished rows, in steps, the newest first.
 
 use crate::scope::nodes::{FAILOVERS_MAX, may_fail_over};
 use crate::session::Session;
 use crate::state::{Isolation, Start};
 use cluster::locks::Mode;
-use ddl::{Commits, Partials, Refresh};
+use ddl::{Commits, Partials, Refresh, finished};
 use definitions::continuous::RANGES_MAX;
 use planner::Maintenance;
 use proto::{Error, Result, SqlState, TimeRanges};
@@ -47,7 +47,8 @@ impl Session {
             self.txn.block.characteristics.isolation = Isolation::ReadCommitted;
         }
         while !refresh.window.is_empty() {
-            let catalog = Partials::lock(self, &[refresh.view]).await?;
+            let views = finished::views_to_lock(&*self.txn.catalog().await, refresh.view);
+            let catalog = Partials::lock(self, &views).await?;
             self.txn.lock_for_rows(catalog.partials_of(catalog.aggregate(refresh.view)?), Mode::RowExclusive).await?;
             let mut start = Start::from_here(&mut self.txn, &self.client, &self.nesting, false).await?;
             let mut failovers_count = 0;
@@ -87,8 +88,9 @@ impl Session {
         Ok(())
     }
 
-    /// Takes the newest of what is due, and leaves the rest as the window. Returns how many partials it made; `None`: nothing was due.
+    /// Takes the newest of what is due, and leaves the rest as the window. Returns how many rows it stored; `None`: nothing was due.
     async fn refresh_step(&mut self, refresh: &mut Refresh, replaced: Replaced, slices: u64) -> Result<Option<u64>> {
+        Box::pin(finished::begin_if_needed(self, refresh.view)).await?;
         let (mut partials, catalog) = (Partials::open(self, refresh.view).await?, self.txn.catalog().await);
         let aggregate = Arc::clone(&partials.aggregate);
         if replaced == Replaced::Everything {
@@ -103,6 +105,7 @@ impl Session {
         if due.is_empty() {
             return Ok(None);
         }
+        let (all_due, changed) = (due.clone(), partials.coverage.stale.intersection(&catalog.extent(&aggregate)));
         if !refresh.force {
             Box::pin(partials.refresh_series(self, &due)).await?;
             due = due.intersection(&partials.coverage.stale);
@@ -134,13 +137,16 @@ impl Session {
                 .hint("Refresh one window with a start, which replaces all history in it."));
         }
         partials.coverage.split = partials.coverage.split.union(&with_rows.intersection(&late));
+        // History that has got no late rows keeps its finished rows.
+        let done = all_due.without(&left).without(&late.without(&changed));
         if !spans.is_empty() {
             partials.clear(self, &spans, &history).await?;
             partials.add(self, Maintenance::Compute { times: spans, chunks: None, late }).await?;
         }
         let added = partials.coverage.partials_count - aggregate.coverage.partials_count;
         partials.close(self).await?;
+        let finished_count = Box::pin(finished::refresh(self, refresh.view, &done, false)).await?;
         refresh.window = left;
-        Ok(Some(added))
+        Ok(Some(added + finished_count))
     }
 }

@@ -5,7 +5,7 @@ use super::restricted::Restricted;
 use super::scope::{Answer, Scope};
 use arrow::datatypes::SchemaRef;
 use definitions::TableDef;
-use definitions::continuous::Imported;
+use definitions::continuous::StoredRows;
 use definitions::view::ViewQuery;
 use proto::TableId;
 use std::sync::Arc;
@@ -83,7 +83,7 @@ enum Used {
     Table(Arc<TableDef>),
     Target(Arc<TableDef>),
     Changed(SchemaRef),
-    View(TableId, ViewQuery, Option<Imported>),
+    View(TableId, ViewQuery, Option<StoredRows>),
     Restricted(Arc<Restricted>),
     Rows(SchemaRef),
     Catalog(SchemaRef),
@@ -95,7 +95,7 @@ fn used((name, relation): (RelationName, Relation), scope: &Scope) -> (RelationN
         Relation::Table { def, .. } | Relation::Past { def, .. } | Relation::Window { def, .. } => Used::Table(def),
         Relation::Target { def, .. } => Used::Target(def),
         Relation::Changed { schema, .. } => Used::Changed(schema),
-        Relation::View { id, query } => Used::View(id, query, scope.imported(id).map(|(_, imported)| imported.clone())),
+        Relation::View { id, query } => Used::View(id, query, scope.stored_rows(id)),
         Relation::Restricted(part) => Used::Restricted(part),
         Relation::Catalog(table) => Used::Catalog(table.schema()),
         Relation::Query(text) => Used::Query(text),
@@ -119,8 +119,8 @@ fn is_unchanged((name, before): &(RelationName, Used), scope: &Scope) -> bool {
         (Used::Table(a), Some(Relation::Window { def: b, .. }))
         | (Used::Target(a), Some(Relation::Target { def: b, .. })) => same_table(a, &b),
         (Used::Changed(a), Some(Relation::Changed { schema: b, .. })) => *a == b,
-        (Used::View(view, a, imported), Some(Relation::View { id, query: b })) => {
-            *view == id && *a == b && imported.as_ref() == scope.imported(id).map(|(_, now)| now)
+        (Used::View(view, a, rows), Some(Relation::View { id, query: b })) => {
+            *view == id && *a == b && *rows == scope.stored_rows(id)
         }
         (Used::Restricted(a), Some(Relation::Restricted(b))) => *a == b,
         (Used::Catalog(a), Some(Relation::Catalog(b))) => Arc::ptr_eq(a, &b.schema()),

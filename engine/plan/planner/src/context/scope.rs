@@ -3,7 +3,7 @@
 use super::relations::{QueryContext, Relation};
 use super::restricted::Restricted;
 use datafusion::common::ScalarValue;
-use definitions::continuous::Imported;
+use definitions::continuous::{Finishing, StoredRows};
 use optimizer::cost::{StatisticsCache, TableStatistics};
 use parking_lot::Mutex;
 use proto::{Shortcuts, TableId};
@@ -33,6 +33,8 @@ pub(crate) struct Scope {
     pub meter: OnceLock<Arc<Meter>>,
     /// Of the parameters of its template, if parts of that are planned while it runs.
     pub values: OnceLock<Vec<ScalarValue>>,
+    /// As `Bindable::finishing`.
+    pub finishing: Option<Finishing>,
     next_scan: AtomicU32,
     /// What EXPLAIN says of continuous aggregates.
     notes: Mutex<Vec<String>>,
@@ -50,6 +52,7 @@ impl Scope {
             takes_dictionaries: AtomicBool::new(false),
             meter: OnceLock::new(),
             values: OnceLock::new(),
+            finishing: None,
             next_scan: AtomicU32::new(0),
             notes: Mutex::default(),
         }
@@ -85,10 +88,9 @@ impl Scope {
         found.or_insert_with(look_up).clone()
     }
 
-    /// The imported buckets of a view that has any, and the table that holds their rows.
-    pub fn imported(&self, view: TableId) -> Option<(TableId, &Imported)> {
-        let aggregate = self.context.relations.aggregates()?.all().get(&view)?;
-        Some((aggregate.partials, &aggregate.coverage.imported)).filter(|(_, imported)| !imported.is_empty())
+    /// Of a view that is a continuous aggregate with imported or finished rows.
+    pub fn stored_rows(&self, view: TableId) -> Option<StoredRows> {
+        self.context.relations.aggregates()?.all().get(&view)?.stored_rows()
     }
 
     /// A relation that the planner itself has named.

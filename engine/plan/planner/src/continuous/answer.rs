@@ -103,9 +103,11 @@ impl Answer<'_> {
 
     fn partials(&self, rewriter: &Rewriter<'_>, times: &TimeRanges) -> Result<LogicalPlan> {
         let (live, history) = (self.live.intersection(times), self.history.intersection(times));
+        let mut conditions = self.found.filters.clone();
+        conditions.extend(self.aggregate.finished.map(|_| self.layout.is_partial()));
         filtered(
             rewriter.partials(self.aggregate, &self.layout, (&live, &history), HypertableProvider::new)?,
-            self.found.filters.clone(),
+            conditions,
         )
     }
 
@@ -154,12 +156,15 @@ impl Rewriter<'_> {
     ) -> Result<LogicalPlan> {
         let (def, chunks) = table(self.aggregates.unchecked(&RelationName::unchecked(aggregate.partials)))?;
         let own = def.columns.iter().filter(|column| Imported::position_of(column.id).is_none());
-        if !own.map(|column| column.ty.arrow()).eq(layout.columns.iter().map(|(_, ty)| ty.arrow())) {
+        if aggregate.has_states()
+            && !own.map(|column| column.ty.arrow()).eq(layout.columns.iter().map(|(_, ty)| ty.arrow()))
+        {
             return Err(self.unanswerable(aggregate, "its partials have other columns than its definition needs"));
         }
         let scan = self.scan(def, chunks, provider)?;
         let columns = scan.schema().columns().into_iter().enumerate().map(|(at, column)| {
-            let name = layout.columns.get(at).map_or(&column.name, |(name, _)| name).clone();
+            let own = layout.columns.get(at).filter(|_| aggregate.has_states());
+            let name = own.map_or(&column.name, |(name, _)| name).clone();
             Expr::Column(column).alias(name)
         });
         let (start, late) = (|| ident(&layout.columns[Layout::START].0), || ident(&layout.columns[Layout::LATE].0));

@@ -8,23 +8,24 @@
 
 use super::answer::Answer;
 use super::basis::{Window, candidates};
-use super::grouping::{Grouping, invalid};
+use super::grouping::{Grouping, invalid, replaced};
 use super::layout::Layout;
 use super::matching::{self, Match};
 use crate::context::{Aggregates, Relation, Scope};
 use crate::scans::references::{name_of, reference};
 use crate::state::unsealed;
-use datafusion::common::tree_node::{Transformed, TransformedResult};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::execution::SessionState;
-use datafusion::logical_expr::{Aggregate, LogicalPlan};
+use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan};
 use definitions::AggregateUse;
 use definitions::continuous::ContinuousDef;
 use functions::error::raise;
 use hyperfunctions::Accuracy;
 use optimizer::rewrites::stages;
 use proto::{Error, Shortcut, TableId, TimeRanges};
-use semantics::plans::any_node;
+use semantics::continuous::in_ranges;
+use semantics::plans::{any_node, filtered};
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use tree::{Reader, RelationName};
@@ -66,7 +67,7 @@ pub(crate) fn answer_from_aggregates(
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Freshness {
     AsDeclared,
-    /// Also of views that are `materialized_only`: as an aggregate reads the one below it.
+    /// Also of views that are `materialized_only`: as an aggregate reads the one below it. Finished rows are read as they are.
     RealTime,
 }
 
@@ -75,6 +76,8 @@ pub(super) struct Rewriter<'a> {
     pub scope: &'a Scope,
     pub aggregates: &'a dyn Aggregates,
     reads_view: Cell<bool>,
+    /// The plan computes partials. It cannot call the session, and reads only the finished rows of a lower aggregate that has such.
+    is_refresh: bool,
     values: &'a [ScalarValue],
     windows: RefCell<Vec<Window>>,
 }
@@ -89,19 +92,30 @@ impl<'a> Rewriter<'a> {
             scope,
             aggregates,
             reads_view: Cell::new(false),
+            is_refresh: false,
             values: &[],
             windows: RefCell::default(),
         })
     }
 
+    pub fn for_refresh(state: &'a SessionState, scope: &'a Scope) -> Result<Rewriter<'a>> {
+        Ok(Rewriter { is_refresh: true, ..Rewriter::new(state, scope)? })
+    }
+
     pub fn rewritten(&self, plan: LogicalPlan, freshness: Freshness) -> Result<LogicalPlan> {
         plan.transform_down_with_subqueries(|node| {
-            // Without partials its history would be missing.
             if let Some(aggregate) = self.reader_of(&node) {
+                if !aggregate.has_states() {
+                    let rows = self.covered_rows(aggregate, node, freshness)?;
+                    return Ok(Transformed::new(rows, true, TreeNodeRecursion::Jump));
+                }
+                // Without partials its history would be missing.
                 return Err(self.unanswerable(aggregate, "it reads its source outside of its GROUP BY"));
             }
             let LogicalPlan::Aggregate(groups) = &node else { return Ok(Transformed::no(node)) };
-            let answer = match Grouping::of(groups, self.state, &|node| self.reader_of(node).is_some()) {
+            let answer = match Grouping::of(groups, self.state, &|node| {
+                self.reader_of(node).is_some_and(ContinuousDef::has_states)
+            }) {
                 Some(grouping) => Some(self.of_view(&grouping, freshness)?),
                 None => {
                     self.scope.shortcuts().try_attempt(Shortcut::ContinuousAggregates, || self.of_hypertable(groups))?
@@ -147,14 +161,44 @@ impl<'a> Rewriter<'a> {
             return Err(self.unanswerable(aggregate, "it reads its source with different conditions"));
         }
         self.reads_view.set(true);
-        let computed = aggregate.coverage.computed();
-        let dirty = match aggregate.materialized_only && freshness == Freshness::AsDeclared {
-            true => TimeRanges::default(),
-            false => self.aggregates.dirty(aggregate),
-        };
+        let (computed, reads_source) = self.covered(aggregate, freshness);
+        let dirty = if reads_source { self.aggregates.dirty(aggregate) } else { TimeRanges::default() };
         let raw = dirty.union(&self.outdated(aggregate, &layout)).intersection(&computed);
         let (live, history) = (computed.without(&raw), computed.intersection(&aggregate.coverage.archived));
         self.answered(Answer { aggregate, layout, grouping, found, live, history, raw })
+    }
+
+    /// The buckets in which the view's query is computed, and whether its dirty spans are read from the source.
+    fn covered(&self, aggregate: &ContinuousDef, freshness: Freshness) -> (TimeRanges, bool) {
+        let computed = aggregate.coverage.computed();
+        if let Some(finishing) = self.scope.finishing.as_ref().filter(|it| it.view == aggregate.view) {
+            return (computed.intersection(&finishing.buckets), finishing.reads_source);
+        }
+        match aggregate.finished {
+            None => (computed, !aggregate.materialized_only || freshness == Freshness::RealTime),
+            Some(_) if aggregate.materialized_only || self.is_refresh => (TimeRanges::default(), false),
+            Some(_) => {
+                let later = TimeRanges::between(aggregate.coverage.watermark.unwrap_or(i64::MIN), i64::MAX);
+                (computed.intersection(&later), true)
+            }
+        }
+    }
+
+    /// The rows of `source` that the view of an aggregate without partials groups.
+    fn covered_rows(
+        &self,
+        aggregate: &ContinuousDef,
+        source: LogicalPlan,
+        freshness: Freshness,
+    ) -> Result<LogicalPlan> {
+        self.reads_view.set(true);
+        let columns = source.schema().columns();
+        let time = replaced(self.layout(aggregate, &source)?.time.clone(), |part| {
+            let name = &part.try_as_col()?.name;
+            columns.iter().find(|column| column.name == *name).cloned().map(Expr::Column)
+        });
+        let source = source.map_children(|lower| self.rewritten(lower, Freshness::RealTime).map(Transformed::yes))?;
+        filtered(source.data, vec![in_ranges(time, &self.covered(aggregate, freshness).0)])
     }
 
     /// Automatic use.
@@ -188,7 +232,7 @@ impl<'a> Rewriter<'a> {
 
     /// Those over the table that this node scans, if it has any, and the times of its chunks.
     fn aggregates_of(&self, node: &LogicalPlan) -> Option<(Vec<&'a ContinuousDef>, TimeRanges)> {
-        let LogicalPlan::TableScan(scan) = node else { return None };
+        let (LogicalPlan::TableScan(scan), None) = (node, self.reader_of(node)) else { return None };
         let name = Some(name_of(&scan.table_name))
             .filter(|name| !matches!(name, RelationName::Chunks(_) | RelationName::ListedChunks(..)))?;
         let Relation::Table { def, chunks } = self.scope.relation(&name)? else { return None };
@@ -197,7 +241,7 @@ impl<'a> Rewriter<'a> {
             .using(def.id)
             .into_iter()
             .map(Arc::as_ref)
-            .filter(|aggregate| aggregate.source == def.id)
+            .filter(|aggregate| aggregate.source == def.id && aggregate.has_states())
             .collect::<Vec<_>>();
         (!aggregates.is_empty()).then(|| (aggregates, chunks.times()))
     }

@@ -14,7 +14,8 @@ use datafusion::common::{DFSchema, Result};
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use definitions::Settings;
-use definitions::continuous::ContinuousDef;
+use definitions::continuous::{ContinuousDef, Shape};
+use definitions::view::ViewQuery;
 use functions::error::{from_datafusion, raise};
 use functions::options::QueryMemory;
 use proto::{Error, SqlState, TableId, TimeRanges};
@@ -29,8 +30,20 @@ impl Layout {
     /// # Errors
     /// TimescaleDB's for a query that cannot be one.
     pub fn of_view(view: TableId, source: TableId, context: &QueryContext) -> proto::Result<Layout> {
+        Layout::checked(view, source, false, context)
+    }
+
+    /// As `of_view`, for an aggregate that is going to have no partials.
+    ///
+    /// # Errors
+    /// TimescaleDB's for a bucket that is not valid.
+    pub fn of_buckets(view: TableId, source: TableId, context: &QueryContext) -> proto::Result<Layout> {
+        Layout::checked(view, source, true, context)
+    }
+
+    fn checked(view: TableId, source: TableId, only_buckets: bool, context: &QueryContext) -> proto::Result<Layout> {
         let derived = |settings: Settings| {
-            with_large_stack(|| derive(view, source, &QueryContext { settings, ..context.clone() }))
+            with_large_stack(|| derive(view, source, only_buckets, &QueryContext { settings, ..context.clone() }))
                 .map_err(from_datafusion)
         };
         let (layout, _) = derived(context.settings.clone())?;
@@ -60,7 +73,7 @@ impl Rewriter<'_> {
     /// As `derive`, with the precision of decimals and the element type of arrays that the partials have. Another release may have
     /// chosen different ones for the same values.
     pub(super) fn stored_layout(&self, aggregate: &ContinuousDef) -> Result<(Layout, LogicalPlan)> {
-        let (mut layout, source) = derive(aggregate.view, aggregate.source, &self.scope.context)?;
+        let (mut layout, source) = derive(aggregate.view, aggregate.source, false, &self.scope.context)?;
         let partials = self.aggregates.unchecked(&RelationName::unchecked(aggregate.partials));
         let stored = partials.iter().filter_map(Relation::table).flat_map(|table| &table.columns);
         for ((_, ty), stored) in layout.columns.iter_mut().zip(stored) {
@@ -90,23 +103,32 @@ impl Rewriter<'_> {
     }
 }
 
-/// The layout, and the source as the view reads it.
-fn derive(view: TableId, source: TableId, context: &QueryContext) -> Result<(Layout, LogicalPlan)> {
+/// The layout, and the source as the view reads it. `only_buckets` is implied for an aggregate that has no partials.
+fn derive(view: TableId, source: TableId, only_buckets: bool, context: &QueryContext) -> Result<(Layout, LogicalPlan)> {
     let scope =
         Scope::new(&QueryContext { relations: Arc::new(Unchecked(Arc::clone(&context.relations))), ..context.clone() });
-    derive_in(view, source, &session_state(&context.settings, QueryMemory::default()), &scope)
+    derive_in(view, source, only_buckets, &session_state(&context.settings, QueryMemory::default()), &scope)
 }
 
 /// As `derive`, with the privileges and policies of `scope`.
 pub(super) fn derive_in(
     view: TableId,
     source: TableId,
+    only_buckets: bool,
     state: &SessionState,
     scope: &Scope,
 ) -> Result<(Layout, LogicalPlan)> {
     let rewriter = Rewriter::new(state, scope)?;
     let Some(Relation::View { query, .. }) = scope.relation(&RelationName::unchecked(view)) else {
         return Err(invalid("Its view is gone."));
+    };
+    let known = rewriter.aggregates.all().get(&view);
+    let query = match only_buckets || known.is_some_and(|known| !known.has_states()) {
+        true => {
+            let shape = Shape::of(query.bound().map_err(raise)?, source);
+            ViewQuery::new(shape.ok_or_else(|| invalid("Its rows cannot be stored bucket by bucket."))?.buckets())
+        }
+        false => query,
     };
     let plan = Planner::new(state, scope).and_then(|planner| planner.view(view, &query));
     let plan = unsealed(plan.map_err(raise)?, state, Vec::new(), None)?;
@@ -132,8 +154,9 @@ pub(super) fn derive_in(
         (LogicalPlan::TableScan(scan), _) => {
             scope.relation(&name_of(&scan.table_name)).and_then(|relation| Some(relation.table()?.time_column()?.0))
         }
+        (_, Some(lower)) if lower.finished.is_some() => lower.finished.and_then(|finished| finished.bucket_column),
         (_, Some(lower)) if lower.bucket_column.is_none() => {
-            derive_in(lower.view, lower.source, state, scope)?.0.shown_bucket
+            derive_in(lower.view, lower.source, false, state, scope)?.0.shown_bucket
         }
         (_, lower) => lower.and_then(|lower| lower.bucket_column),
     };
@@ -145,6 +168,9 @@ pub(super) fn derive_in(
     let mut layout = Layout::of(&grouping, time_in(grouping.schema.field(time)))?;
     if let Some((at, is_tracked)) = bucket_column(&plan, &grouping, &layout.bucket_key) {
         (layout.shown_bucket, layout.bucket_column) = (Some(at), is_tracked.then_some(at));
+    }
+    if let Some(finished) = known.and_then(|known| known.finished) {
+        layout.shown_bucket = finished.bucket_column;
     }
     Ok((layout, grouping.source))
 }

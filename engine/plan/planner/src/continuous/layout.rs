@@ -4,14 +4,14 @@
 //! ```text
 //! bucket | late | keys, in the order of GROUP BY and then of the joins | count(*) | states, in the order of the calls
 //! ```
-//! The table may have further columns for imported buckets.
+//! The table may have further columns for imported and finished rows. The layout of an aggregate without partials only tells its bucket.
 
 use super::calls::{StoredCall, stored_type};
 use super::grouping::{Grouping, is_of_source};
 use super::immutable::is_immutable;
 use arrow::datatypes::{DataType, Fields};
 use datafusion::common::{DataFusionError, Result};
-use datafusion::logical_expr::{Expr, ExprSchemable};
+use datafusion::logical_expr::{Expr, ExprSchemable, ident};
 use definitions::continuous::{Bucket, ContinuousDef};
 use functions::error::raise;
 use proto::{Error, SqlState, TimeRanges};
@@ -48,6 +48,11 @@ impl Layout {
     /// The position of `count(*)`.
     pub fn first_state(&self) -> usize {
         Layout::FIRST_KEY + self.keys.len()
+    }
+
+    /// The condition that a row of the table is a partial, and no imported or finished row.
+    pub(super) fn is_partial(&self) -> Expr {
+        ident(&self.columns[self.first_state()].0).is_not_null()
     }
 
     /// Whether the partials of one are those of the other.
@@ -154,5 +159,5 @@ impl Layout {
 pub(super) fn mutable() -> DataFusionError {
     let error =
         Error::new(SqlState::FEATURE_NOT_SUPPORTED, "only immutable functions supported in continuous aggregate view");
-    raise(error.hint("Keys, conditions and arguments must not depend on the current time, nor on the session's time zone: name one with AT TIME ZONE."))
+    raise(error.hint("Name a time zone with AT TIME ZONE, or write one SELECT without window functions, DISTINCT and LIMIT, whose rows can be stored."))
 }

@@ -10,7 +10,7 @@ use crate::scans::provider::HypertableProvider;
 use crate::target::ADDRESS;
 use datafusion::common::{Result, internal_err};
 use datafusion::execution::SessionState;
-use datafusion::logical_expr::{LogicalPlan, ident};
+use datafusion::logical_expr::{LogicalPlan, ident, lit, not};
 use definitions::continuous::ContinuousDef;
 use functions::scalar::cast_to;
 use optimizer::rewrites::stages;
@@ -29,8 +29,12 @@ pub enum Maintenance {
         /// Where `late` is set.
         late: TimeRanges,
     },
-    /// The addresses of the live partials or imported rows in some spans, and of the history in some.
+    /// The addresses of the live partials in some spans, and of the history in some.
     Locate { live: TimeRanges, history: TimeRanges },
+    /// The addresses of the imported and finished rows of these buckets.
+    LocateRows(TimeRanges),
+    /// The bucket of each such row.
+    Rows(TimeRanges),
     /// All columns of all history and of all imported buckets.
     History,
     /// All columns of all partials in these spans.
@@ -42,12 +46,14 @@ pub enum Maintenance {
 impl Maintenance {
     /// Analyzed.
     pub(crate) fn plan(&self, aggregate: &ContinuousDef, state: &SessionState, scope: &Scope) -> Result<LogicalPlan> {
-        let (rewriter, none) = (Rewriter::new(state, scope)?, TimeRanges::default());
+        let (rewriter, none) = (Rewriter::for_refresh(state, scope)?, TimeRanges::default());
         let (layout, source) = rewriter.stored_layout(aggregate)?;
         let (query, series) = match self {
             Maintenance::Only(series, query) => (&**query, Some(series)),
             query => (query, None),
         };
+        let addresses = || ADDRESS.iter().map(|(name, _)| ident(*name)).collect::<Vec<_>>();
+        let is_partial = || if aggregate.has_states() { layout.is_partial() } else { lit(false) };
         match query {
             Maintenance::Compute { times, chunks, late } => {
                 let mut conditions = [vec![in_ranges(layout.time.clone(), times)], layout.filters.clone()].concat();
@@ -56,23 +62,33 @@ impl Maintenance {
                 }
                 // Joined tables are read as a query of the view would read them.
                 let source = match aggregate.has_untracked_source(rewriter.aggregates.all()) {
-                    true => derive_in(aggregate.view, aggregate.source, state, scope)?.1,
+                    true => derive_in(aggregate.view, aggregate.source, false, state, scope)?.1,
                     false => source,
                 };
                 let rows = filtered(rewriter.source(&source, chunks.as_ref())?, conditions)?;
                 stages::after_analysis(computed(rows, &layout, late)?, state.config_options())
             }
             Maintenance::Locate { live, history } => {
-                let mut partials =
-                    rewriter.partials(aggregate, &layout, (live, history), HypertableProvider::with_addresses)?;
+                let all = rewriter.partials(aggregate, &layout, (live, history), HypertableProvider::with_addresses)?;
+                let mut partials = filtered(all, vec![is_partial()])?;
                 if let Some(series) = series {
                     let key = ident(&layout.columns[Layout::FIRST_KEY + series.key.position].0);
                     partials = filtered(partials, vec![series.condition(key, &layout)?])?;
                 }
-                projected(partials, ADDRESS.iter().map(|(name, _)| ident(*name)).collect())
+                projected(partials, addresses())
+            }
+            Maintenance::LocateRows(buckets) => {
+                let all =
+                    rewriter.partials(aggregate, &layout, (buckets, buckets), HypertableProvider::with_addresses)?;
+                projected(filtered(all, vec![not(is_partial())])?, addresses())
+            }
+            Maintenance::Rows(buckets) => {
+                let all = rewriter.partials(aggregate, &layout, (buckets, buckets), HypertableProvider::new)?;
+                projected(filtered(all, vec![not(is_partial())])?, vec![ident(&layout.columns[Layout::START].0)])
             }
             Maintenance::Stored(spans) => {
-                rewriter.partials(aggregate, &layout, (spans, spans), HypertableProvider::new)
+                let all = rewriter.partials(aggregate, &layout, (spans, spans), HypertableProvider::new)?;
+                filtered(all, vec![is_partial()])
             }
             Maintenance::Only(..) => internal_err!("a query of a refresh is limited twice"),
             Maintenance::History => rewriter.partials(

@@ -92,6 +92,7 @@ impl Prepared {
             self.fresh.as_ref().filter(same).map_or_else(|| Scope::new(context), |fresh| fresh.continued(context));
         // It decides the types of columns, which the client has been told.
         scope.context.settings.decimal_extract = self.settings.settings().decimal_extract;
+        scope.finishing = self.query.finishing();
         Arc::new(scope)
     }
 

@@ -1,5 +1,5 @@
-//! The view of a continuous aggregate with imported buckets: its query UNION ALL the imported rows. The query has no rows in those
-//! buckets, because the rewriter answers its GROUP BY only within `Coverage::computed`.
+//! The view of a continuous aggregate with imported or finished rows: its query UNION ALL those rows. The query has no rows in their
+//! buckets, because the rewriter answers it only within `Rewriter::covered`.
 
 use super::planner::Planner;
 use crate::context::Relation;
@@ -7,21 +7,21 @@ use crate::continuous::Layout;
 use binder::BoundQuery;
 use datafusion::common::Result;
 use datafusion::logical_expr::{Expr, LogicalPlan, Sort, Union};
-use definitions::continuous::Imported;
+use definitions::continuous::{Imported, StoredRows};
 use functions::error::raise;
 use functions::scalar::cast_to;
 use proto::{Error, TableId};
 use semantics::continuous::in_ranges;
 use semantics::plans::{filtered, projected, replace_columns};
 use std::sync::Arc;
-use tree::{Builder, Coercion, ExprKind, FromItem, RelationName};
+use tree::{Builder, Coercion, ExprKind, FromItem, RelationName, Test};
 use types::PgType;
 
 impl Planner<'_> {
     /// `query` is the plan of any view. Its names and Arrow types stay, since the partials of other aggregates depend on them.
     pub(super) fn with_imported(&self, view: TableId, query: LogicalPlan) -> Result<LogicalPlan> {
-        let Some((partials, imported)) = self.scope.imported(view) else { return Ok(query) };
-        let (rows, schema) = (self.imported_rows(partials, imported, &query)?, Arc::clone(query.schema()));
+        let Some(stored) = self.scope.stored_rows(view) else { return Ok(query) };
+        let (rows, schema) = (self.imported_rows(&stored, &query)?, Arc::clone(query.schema()));
         let (query, mut order) = match query {
             LogicalPlan::Sort(Sort { expr, input, fetch: None }) => (Arc::unwrap_or_clone(input), expr),
             unsorted => (unsorted, Vec::new()),
@@ -43,19 +43,19 @@ impl Planner<'_> {
         Ok(LogicalPlan::Sort(Sort { expr: order, input: Arc::new(union), fetch: None }))
     }
 
-    /// With the columns of `query`. One that was added after the import is NULL.
-    fn imported_rows(&self, partials: TableId, imported: &Imported, query: &LogicalPlan) -> Result<LogicalPlan> {
-        let (name, mut builder) = (RelationName::unchecked(partials), Builder::default());
+    /// With the columns of `query`, and then the bucket. A column that was added after a row was stored is NULL.
+    fn imported_rows(&self, stored: &StoredRows, query: &LogicalPlan) -> Result<LogicalPlan> {
+        let (name, mut builder) = (RelationName::unchecked(stored.partials), Builder::default());
         let Some(Relation::Table { def, .. }) = self.scope.relation(&name) else {
             return Err(raise(Error::internal("a continuous aggregate has lost its table")));
         };
         let row = def.columns.iter().map(|column| builder.column(&column.name, column.ty.clone())).collect::<Vec<_>>();
         let values = query.schema().fields().iter().enumerate().map(|(at, field)| {
-            let stored = match at == imported.bucket_column {
+            let position = match Some(at) == stored.columns.bucket_column {
                 true => Some(Layout::START),
                 false => def.columns.iter().position(|column| column.id == Imported::column_id(at)),
             };
-            match (stored.map(|stored| row[stored].read()), PgType::from_field(field)) {
+            match (position.map(|position| row[position].read()), PgType::from_field(field)) {
                 (Some(value), Some(ty)) if value.ty != ty => {
                     tree::Expr::new(ty, ExprKind::Cast(Box::new(value), Coercion::Assignment))
                 }
@@ -63,10 +63,13 @@ impl Planner<'_> {
                 (None, ty) => tree::Expr::null(ty.unwrap_or(PgType::Unknown)),
             }
         });
-        let values = values.collect();
-        let select = builder.select(values, Some(FromItem::relation(&def.name, name, row)), None);
+        let values = values.chain([row[Layout::START].read()]).collect();
+        let is_no_partial = stored.columns.count_column.map(|count| {
+            tree::Expr::condition(ExprKind::Is { value: Box::new(row[count].read()), test: Test::Null, negated: false })
+        });
+        let select = builder.select(values, Some(FromItem::relation(&def.name, name, row)), is_no_partial);
         let rows = self.lowered(&BoundQuery::of(select)).map_err(raise)?;
-        let condition = in_ranges(column_of(&rows, imported.bucket_column), &imported.buckets);
+        let condition = in_ranges(column_of(&rows, query.schema().fields().len()), &stored.buckets);
         filtered(rows, vec![condition])
     }
 }

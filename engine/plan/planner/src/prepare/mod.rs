@@ -1,7 +1,7 @@
 //! Binding and lowering.
 //!
 //! The `planner` calls both, and answers the binder's `lookups`. `promql` finds the table of samples, and `output` describes the result.
-//! `nesting` refuses a plan whose subqueries are too deep. `imported` adds the imported buckets to the view of a continuous aggregate.
+//! `nesting` refuses a plan whose subqueries are too deep. `imported` adds the imported and finished rows to the view of a continuous aggregate.
 
 mod imported;
 mod lookups;

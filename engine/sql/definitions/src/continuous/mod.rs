@@ -10,10 +10,13 @@
 //! - Partials of rows that retention has dropped are *history*: those in `archived` spans whose column `late` is false. Only a forced
 //!   refresh changes them: it removes them. Live partials in these spans have `late` set.
 //! - [`Imported`] buckets have no partials, are never dirty, and answer no query of the hypertable.
+//! - An aggregate with [`Finished`] rows shows those, and not its partials, up to its watermark.
 
 mod bucket;
+mod shape;
 
 pub use bucket::{Bucket, WallClock};
+pub use shape::Shape;
 
 use crate::{DateParsingContext, SharedMap};
 use arrow::array::{Array, AsArray, Int64Array};
@@ -43,12 +46,42 @@ pub struct ContinuousDef {
     /// tables, or it does not show the bucket.
     pub bucket_column: Option<usize>,
     pub materialized_only: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub finished: Option<Finished>,
     /// How the times in its view are read, where an earlier release stored that as text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reading: Option<DateParsingContext>,
     pub coverage: Coverage,
     #[serde(skip)]
     pub layout: KnownLayout,
+}
+
+/// An aggregate whose rows could come out differently later stores them as each refresh computes them. They have the form of
+/// [`Imported`] rows, and lie beside the partials of their buckets. Its query has a [`Shape`].
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub struct Finished {
+    /// Which column of the view is the bucket, if one is.
+    pub bucket_column: Option<usize>,
+    /// Where the table has the `count(*)` of a partial, which is NULL in a finished row. `None`: the aggregate has no partials, since
+    /// they could come out differently too. Its rows are then computed from the source, and are final in buckets that have history.
+    pub count_column: Option<usize>,
+}
+
+/// The buckets in which a query of an aggregate's definition computes its finished rows.
+#[derive(Clone)]
+pub struct Finishing {
+    pub view: TableId,
+    pub buckets: TimeRanges,
+    /// Whether dirty spans are computed from the source. An aggregate without partials always reads it.
+    pub reads_source: bool,
+}
+
+/// The imported and the finished rows that a view shows.
+#[derive(Clone, PartialEq)]
+pub struct StoredRows {
+    pub partials: TableId,
+    pub buckets: TimeRanges,
+    pub columns: Finished,
 }
 
 /// The layout of the partials, as the planner last derived it. Versions of one definition share it. Its type is the planner's.
@@ -89,6 +122,9 @@ pub struct Coverage {
     pub split: TimeRanges,
     #[serde(default, skip_serializing_if = "Imported::is_empty")]
     pub imported: Imported,
+    /// The end of the last bucket that has [`Finished`] rows. A real-time view computes only later ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub watermark: Option<i64>,
     /// Retention on the aggregate itself: what is before is neither shown nor refreshed.
     pub kept_from: Option<i64>,
     /// Rows that refreshes have aggregated, and partials that they have made of them.
@@ -129,10 +165,29 @@ impl Imported {
 }
 
 impl ContinuousDef {
-    /// Whether its source can change without a change of the hypertable, because a lower aggregate has a join. Real-time readers
-    /// then take all live partials as dirty. A refresh does not: it follows the hypertable alone.
+    /// Whether its source can change without a change of the hypertable, because a lower aggregate has a join or finished rows.
+    /// Real-time readers then take all live partials as dirty. A refresh does not: it follows the hypertable and the lower refreshes.
     pub fn has_untracked_source(&self, all: &SharedMap<TableId, Arc<ContinuousDef>>) -> bool {
-        all.get(&self.source).is_some_and(|lower| lower.bucket_column.is_none() || lower.has_untracked_source(all))
+        all.get(&self.source).is_some_and(|lower| {
+            lower.bucket_column.is_none() || lower.finished.is_some() || lower.has_untracked_source(all)
+        })
+    }
+
+    /// Whether it stores partials.
+    pub fn has_states(&self) -> bool {
+        self.finished.is_none_or(|finished| finished.count_column.is_some())
+    }
+
+    pub fn stored_rows(&self) -> Option<StoredRows> {
+        let imported = &self.coverage.imported;
+        let (buckets, columns) = match self.finished {
+            Some(finished) => (self.coverage.kept(), finished),
+            None if imported.is_empty() => return None,
+            None => {
+                (imported.buckets.clone(), Finished { bucket_column: Some(imported.bucket_column), count_column: None })
+            }
+        };
+        Some(StoredRows { partials: self.partials, buckets, columns })
     }
 
     /// The spans that rows of the hypertable at these times count in.

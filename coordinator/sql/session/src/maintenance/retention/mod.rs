@@ -13,7 +13,7 @@ mod loss;
 use crate::session::Session;
 use catalog::{CatalogChange, CatalogState, Tag};
 use cluster::locks::Mode;
-use ddl::{Commits, Context, Partials, Refresh};
+use ddl::{Commits, Context, Partials, Refresh, finished};
 use definitions::{ChunkDef, ChunkIndex};
 use gateway::Savepoint;
 use loss::{Unread, with_remedy};
@@ -185,6 +185,16 @@ impl Session {
                 Rows { going: kept.intersection(&old), staying: kept.without(&old), chunks: None }
             }
         };
+        let reads_all = matches!(unread, Unread::Lost(lost) if lost.is_empty());
+        for &view in views {
+            let aggregate = catalog.aggregate(view)?;
+            if reads_all && aggregate.source == source && aggregate.finished.is_some() {
+                let stale = Partials::open(self, view).await?.coverage.stale;
+                let due = stale.intersection(&aggregate.bucket.buckets_around(&rows.going));
+                self.ask_for_reserve().await;
+                Box::pin(finished::refresh(self, view, &due, true)).await?;
+            }
+        }
         let (mut changed, mut incomplete) = (Vec::new(), TimeRanges::default());
         for &view in views {
             let mut partials = match unread {
@@ -199,6 +209,9 @@ impl Session {
                 };
                 let covered = partials.coverage.archived.union(&partials.coverage.stale);
                 assert!(spans.all.without(&covered).is_empty(), "a span that loses rows becomes history or stale");
+                if !partials.aggregate.has_states() {
+                    partials.warn_of_open_bucket(self, &catalog, &partials.coverage.archived);
+                }
                 self.warn_of_loss(&catalog, &partials.aggregate, &unknown, &spans.split);
                 incomplete = incomplete.union(&unknown);
             } else if view == source {

@@ -74,6 +74,7 @@ impl Run {
             let mut partials = Partials::open(session, repair.view).await?;
             if !repair.cleared.is_empty() {
                 partials.clear(session, &repair.cleared, &repair.cleared).await?;
+                partials.remove_rows(session, &repair.cleared).await?;
             }
             repair.amend(&mut partials.coverage);
             partials.close(session).await?;

@@ -1,0 +1,274 @@
+//! The finished rows of a continuous aggregate (`definitions::continuous::Finished`): when it begins and ceases to store them, and
+//! how a refresh writes them. The caller has locked [`views_to_lock`], unless a function says otherwise.
+
+use super::calls::Calls;
+use super::continuous::{put, with_value_columns};
+use super::imported::stored;
+use crate::{Context, Partials};
+use binder::{BoundQuery, Environment};
+use catalog::{CatalogChange, CatalogState, Relation, ViewDef, errors};
+use definitions::TableDef;
+use definitions::continuous::{ContinuousDef, Coverage, Finished, Finishing, Shape};
+use definitions::view::ViewQuery;
+use futures::StreamExt;
+use planner::{Bindable, Layout, Maintenance};
+use proto::{Error, Result, TableId, TimeRanges};
+use service::Notice;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use tree::{Body, Builder, Computed, Reader};
+
+/// The first cluster version whose servers all tell finished rows from partials.
+pub(super) const FINISHED_VERSION: u32 = 25;
+
+/// The aggregate, and those that its finished rows can outdate.
+pub fn views_to_lock(catalog: &CatalogState, view: TableId) -> Vec<TableId> {
+    let mut views = vec![view];
+    if let Some(own) = catalog.aggregates().get(&view).filter(|own| own.finished.is_some()) {
+        for upper in catalog.aggregates_over(own.hypertable) {
+            if views.contains(&upper.source) {
+                views.push(upper.view);
+            }
+        }
+    }
+    views
+}
+
+/// Makes the aggregate store finished rows if it needs them and has none yet. One of an earlier release is converted so.
+///
+/// # Errors
+/// Of its query.
+pub async fn begin_if_needed(session: &mut dyn Context, view: TableId) -> Result<()> {
+    let catalog = session.catalog().await;
+    let aggregate = catalog.aggregate(view)?;
+    if aggregate.finished.is_none() && catalog.cluster_version() >= FINISHED_VERSION && is_needed(&catalog, aggregate)?
+    {
+        begin(session, view).await?;
+    }
+    Ok(())
+}
+
+/// After its query or its option `materialized_only` has been set.
+pub(super) async fn follow_definition(session: &mut dyn Context, view: TableId) -> Result<()> {
+    let catalog = session.catalog().await;
+    let aggregate = catalog.aggregate(view)?;
+    if aggregate.finished.is_some() && aggregate.has_states() && !is_needed(&catalog, aggregate)? {
+        cease(session, view).await?;
+    }
+    begin_if_needed(session, view).await?;
+    let definition = view_of(&catalog, view)?;
+    if session.catalog().await.aggregate(view)?.finished.is_none() && definition.query.reads().len() > 1 {
+        let text = format!("continuous aggregate \"{}\" reads its joined tables at query time", definition.name);
+        let notice = Notice::notice(text).detail("A change of those tables also changes its old buckets.");
+        session.notice(match aggregate.materialized_only {
+            true => notice,
+            false => notice.hint("Set timescaledb.materialized_only to keep the values of each refresh."),
+        });
+    }
+    Ok(())
+}
+
+/// Where the rest of the query depends on nothing but the states, these give the same rows at any time.
+fn is_needed(catalog: &CatalogState, aggregate: &ContinuousDef) -> Result<bool> {
+    let view = view_of(catalog, aggregate.view)?;
+    if view.query.bound().ok().and_then(|query| Shape::of(query, aggregate.source)).is_none() {
+        return Ok(false);
+    }
+    let (calls, reads_more) = (Calls::of(catalog, view)?, aggregate.bucket_column.is_none());
+    Ok(calls.is_mutable()
+        || (reads_more && calls.may_follow_zone)
+        || (aggregate.materialized_only && (reads_more || !calls.routines.is_empty())))
+}
+
+/// Stores what the view shows now.
+async fn begin(session: &mut dyn Context, view: TableId) -> Result<()> {
+    let catalog = session.catalog().await;
+    let (mut aggregate, definition) = (ContinuousDef::clone(catalog.aggregate(view)?), view_of(&catalog, view)?);
+    let layout = Layout::of_view(view, aggregate.source, &session.query_context().await?)?;
+    let bucket_column = match aggregate.coverage.imported.is_empty() {
+        true => shape_of(definition, aggregate.source)?.bucket_column,
+        false => Some(aggregate.coverage.imported.bucket_column),
+    };
+    let table = with_value_columns(TableDef::clone(catalog.partials_of(&aggregate)), definition, bucket_column);
+    let (has_partials, reads_source) = (catalog.has_chunks(table.id), !aggregate.materialized_only);
+    aggregate.finished = Some(Finished { bucket_column, count_column: Some(layout.first_state()) });
+    aggregate.layout = Default::default();
+    aggregate.coverage.version += 1;
+    put(session, aggregate, table).await?;
+    if has_partials {
+        write(session, Finishing { view, buckets: TimeRanges::all(), reads_source }).await?;
+    }
+    Ok(())
+}
+
+/// The buckets whose raw rows are all gone keep their values, as imported ones.
+async fn cease(session: &mut dyn Context, view: TableId) -> Result<()> {
+    let (mut partials, catalog) = (Partials::open_coverage(session, view).await?, session.catalog().await);
+    let former = Arc::clone(&partials.aggregate);
+    if let Some(bucket_column) = former.finished.and_then(|finished| finished.bucket_column) {
+        let with_rows = former.bucket.buckets_around(&catalog.extent(&former));
+        let history = former.bucket.buckets_around(&former.coverage.archived).without(&with_rows);
+        partials.clear(session, &history, &history).await?;
+        partials.set_imported(former.coverage.imported.buckets.union(&history))?;
+        partials.coverage.imported.bucket_column = bucket_column;
+    }
+    let computed = partials.coverage.computed();
+    partials.remove_rows(session, &computed).await?;
+    partials.coverage.watermark = None;
+    partials.close(session).await?;
+    outdate_upper(session, view, computed).await?;
+    redefine(session, view, None).await
+}
+
+/// Keeps what the aggregate has stored, before a routine is changed. `changed` has it and all that may call it. This function takes
+/// the locks itself.
+///
+/// # Errors
+/// `0A000` for an aggregate that cannot store finished rows, `55000` before the upgrade is finalized.
+pub(crate) async fn keep_rows(
+    session: &mut dyn Context,
+    view: TableId,
+    changed: &BTreeSet<u32>,
+    what: &str,
+) -> Result<()> {
+    let catalog = Partials::lock(session, &[view]).await?;
+    let (aggregate, definition) = (catalog.aggregate(view)?, view_of(&catalog, view)?);
+    let what = format!("changing {what}, which the continuous aggregate \"{}\" calls,", definition.name);
+    let Some(shape) = Shape::of(definition.query.bound()?, aggregate.source) else {
+        return Err(Error::unsupported(what).hint(
+            "Create a function with another name. Dropping the aggregate would also drop the history that it keeps.",
+        ));
+    };
+    catalog.check_version(FINISHED_VERSION, &what)?;
+    let changes_states = !Calls::per_row(&catalog, &shape).routines.is_disjoint(changed);
+    if aggregate.finished.is_none() {
+        begin(session, view).await?;
+        let text = format!("continuous aggregate \"{}\" now keeps the values of each refresh", definition.name);
+        session.notice(Notice::notice(text).hint("A forced refresh computes the buckets of its window again."));
+    }
+    if changes_states { drop_states(session, view).await } else { Ok(()) }
+}
+
+/// Leaves only the finished rows, if the aggregate has such.
+pub(crate) async fn drop_states(session: &mut dyn Context, view: TableId) -> Result<()> {
+    let catalog = session.catalog().await;
+    let Some(finished) = catalog.aggregate(view)?.finished.filter(|it| it.count_column.is_some()) else {
+        return Ok(());
+    };
+    let partials = Partials::open_coverage(session, view).await?;
+    partials.remove(session, Maintenance::Locate { live: TimeRanges::all(), history: TimeRanges::all() }).await?;
+    partials.warn_of_open_bucket(session, &catalog, &partials.coverage.archived);
+    partials.close(session).await?;
+    redefine(session, view, Some(Finished { count_column: None, ..finished })).await
+}
+
+async fn redefine(session: &mut dyn Context, view: TableId, finished: Option<Finished>) -> Result<()> {
+    let catalog = session.catalog().await;
+    let mut aggregate =
+        ContinuousDef { finished, layout: Default::default(), ..ContinuousDef::clone(catalog.aggregate(view)?) };
+    let table = TableDef::clone(catalog.partials_of(&aggregate));
+    aggregate.coverage.version += 1;
+    put(session, aggregate, table).await
+}
+
+/// Computes the finished rows of the buckets around these spans again, if the aggregate has such, and returns their number.
+/// Without `reads_source` its partials must be up to date there.
+///
+/// # Errors
+/// Of its query.
+pub async fn refresh(session: &mut dyn Context, view: TableId, spans: &TimeRanges, reads_source: bool) -> Result<u64> {
+    let catalog = session.catalog().await;
+    let aggregate = catalog.aggregate(view)?;
+    let mut buckets = aggregate.bucket.buckets_around(spans).intersection(&aggregate.coverage.computed());
+    if !aggregate.has_states() {
+        buckets = buckets.without(&aggregate.bucket.buckets_around(&aggregate.coverage.archived));
+    }
+    if aggregate.finished.is_none() || buckets.is_empty() {
+        return Ok(0);
+    }
+    let rows_count = write(session, Finishing { view, buckets: buckets.clone(), reads_source }).await?;
+    outdate_upper(session, view, buckets).await?;
+    Ok(rows_count)
+}
+
+async fn write(session: &mut dyn Context, finishing: Finishing) -> Result<u64> {
+    let (view, catalog) = (finishing.view, session.catalog().await);
+    let (definition, partials) = (view_of(&catalog, view)?, Partials::unchanged(&catalog, view)?);
+    let (aggregate, computed) = (&partials.aggregate, partials.coverage.computed());
+    partials.remove_rows(session, &finishing.buckets.intersection(&computed)).await?;
+    let bucket_key = shape_of(definition, aggregate.source)?.bucket_key;
+    let query = Arc::new(FinishedRows { query: definition.query.clone(), bucket_key, finishing });
+    let (table, bucket_column) = (Arc::clone(&partials.table), definition.columns.len());
+    let rows = session.rows_as(query, &definition.owner).await?;
+    let batches = rows.map(move |batch| stored(&batch?, bucket_column, &table));
+    let rows_count = session.insert(&partials.table, batches.boxed()).await?;
+    session.transaction().lock().await.flush().await?;
+
+    // The bucket that was the last one usually still has rows, which saves reading the earlier ones.
+    let last = partials.coverage.watermark.map_or(i64::MIN, |end| end.saturating_sub(1));
+    let recent = aggregate.bucket.buckets_around(&TimeRanges::between(last, i64::MAX)).intersection(&computed);
+    let mut spans = partials.spans_in(session, Maintenance::Rows(recent)).await?;
+    if spans.is_empty() {
+        spans = partials.spans_in(session, Maintenance::Rows(computed)).await?;
+    }
+    let watermark = aggregate.bucket.buckets_around(&spans.latest(1)).iter().next_back().map(|bucket| bucket.end());
+    let coverage = Coverage { watermark, ..session.catalog().await.aggregate(view)?.coverage.clone() };
+    session.change(CatalogChange::SetCoverage { view, coverage }).await?;
+    Ok(rows_count)
+}
+
+/// No change of a chunk tells the aggregates that are built on this one that its rows have changed in these buckets.
+async fn outdate_upper(session: &mut dyn Context, view: TableId, buckets: TimeRanges) -> Result<()> {
+    let (catalog, mut changed) = (session.catalog().await, BTreeMap::from([(view, buckets)]));
+    for upper in views_to_lock(&catalog, view).into_iter().skip(1) {
+        let upper = catalog.aggregate(upper)?;
+        let times = catalog.aggregate(upper.source)?.bucket.starts_of(&changed[&upper.source]);
+        let spans = upper.bucket.spans_around(&times);
+        let coverage = Coverage { stale: upper.coverage.stale.union(&spans), ..upper.coverage.clone() };
+        session.change(CatalogChange::SetCoverage { view: upper.view, coverage }).await?;
+        changed.insert(upper.view, spans);
+    }
+    Ok(())
+}
+
+/// The view's query in some buckets, with the bucket as a further column.
+struct FinishedRows {
+    query: ViewQuery,
+    bucket_key: usize,
+    finishing: Finishing,
+}
+
+impl Bindable for FinishedRows {
+    fn bind(&self, environment: &Environment) -> Result<BoundQuery> {
+        let mut bound = binder::bind_stored(self.query.bound()?, Reader::OwnerOf(self.finishing.view), environment)?;
+        let query = &mut bound.query;
+        let Body::Select(select) = &mut query.body else { return Err(without_shape()) };
+        let value = select.grouping.as_ref().ok_or_else(without_shape)?.keys[self.bucket_key].column.read();
+        let column = Builder::after(&query.columns).column("finished_bucket", value.ty.clone());
+        query.order_by.clear();
+        select.outputs.truncate(query.columns.len());
+        select.outputs.push(Computed { column: column.clone(), value });
+        query.columns.push(column);
+        bound.origins.push(None);
+        Ok(bound)
+    }
+
+    fn finishing(&self) -> Option<Finishing> {
+        Some(self.finishing.clone())
+    }
+}
+
+fn view_of(catalog: &CatalogState, view: TableId) -> Result<&ViewDef> {
+    let Some(Relation::View(view)) = catalog.relation_by_id(view) else {
+        return Err(errors::changed_meanwhile("the continuous aggregate"));
+    };
+    Ok(view)
+}
+
+fn shape_of(view: &ViewDef, source: TableId) -> Result<Shape<'_>> {
+    Shape::of(view.query.bound()?, source).ok_or_else(without_shape)
+}
+
+fn without_shape() -> Error {
+    Error::internal("an aggregate with finished rows does not group its source by one bucket")
+}
