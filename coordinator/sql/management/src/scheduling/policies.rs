@@ -276,12 +276,12 @@ fn is_integer(table: &TableDef, hypertable: &Hypertable) -> bool {
     time.ty.is_integer()
 }
 
-/// Chunks become old one interval after the other; half of it is soon enough to compress them.
+/// Chunks become old one interval after the other; half of it, but at most 12 hours, is soon enough to compress them.
 fn default_interval(kind: Kind, table: &TableDef, hypertable: &Hypertable) -> Span {
     match kind {
         Kind::Retention => Span { days: 1, ..Span::default() },
         Kind::Compression if is_integer(table, hypertable) => Span { days: 1, ..Span::default() },
-        Kind::Compression => Span::of_micros(hypertable.slicing.width() / 2),
+        Kind::Compression => Span::of_micros(hypertable.slicing.width().min(US_PER_DAY) / 2),
         Kind::Tiering => Span::of_micros(60 * MINUTE_US),
     }
 }

@@ -159,7 +159,7 @@ fn grouped(aggregate: Aggregate) -> Result<Transformed<LogicalPlan>> {
     let position = aggregate.group_expr.iter().position(|expr| bucket_call(expr).is_some());
     let Some(time) = position else {
         return Err(raise(
-            unsupported("no top level time_bucket_gapfill in group by clause")
+            Error::new(SqlState::INVALID_PARAMETER_VALUE, "no top level time_bucket_gapfill in group by clause")
                 .hint("Group by the call itself, and compute with its result in a query around this one."),
         ));
     };
@@ -312,7 +312,7 @@ fn column_for(call: &ScalarFunction, input: &LogicalPlan, wanted: &mut Vec<Wante
         Some(flag) if is_null(flag) => false,
         Some(_) => {
             let message = "invalid locf argument: treat_null_as_missing must be a BOOL literal";
-            return Err(raise(Error::new(SqlState::INVALID_PARAMETER_VALUE, message)));
+            return Err(raise(unsupported(message).hint("Write true or false.")));
         }
     };
     let Some(prev) = options.first().filter(|prev| !is_null(prev)) else {
