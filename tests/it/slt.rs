@@ -2,7 +2,7 @@
 //! groups also run without push-down, and those with joins with shuffles between the nodes, through a coordinator that does not lead.
 //! All also run without any shortcut, and with every chunk tiered. A statement must answer the same in each mode. Expected values come from
 //! PostgreSQL 15 or from TimescaleDB, as the head of each script says; `ts_*.slt` are about what PostgreSQL does not
-//! have and never run there.
+//! have, and run on TimescaleDB instead, unless they are about Seriatim alone.
 //!
 //! A failing record does not end its script: all failures of all scripts are shown together.
 
@@ -21,6 +21,9 @@ const SCRIPTS_AT_ONCE: usize = 3;
 /// The scripts that the gate also runs on three processes. They send the main kinds of plans and writes over the wire.
 const SAMPLE: [&str; 8] =
     ["aggregates", "alter", "joins", "transactions", "ts_hypertables", "ts_last_point", "upsert", "window"];
+
+/// A script with this comment does not run on TimescaleDB. The reason follows it.
+const ONLY_OURS: &str = "# Only on Seriatim: ";
 
 /// The setting of each mode. A connection starts with it, so that RESET keeps it.
 const PUSH_DOWN: &str = "enable_partitionwise_aggregate=on";
@@ -119,13 +122,47 @@ async fn scripts_on_postgres() {
     for script in scripts().into_iter().filter(|script| !is_timescale(script)) {
         let scratch = crate::cluster::scratch_database(&config).await;
         let database = Database { config: scratch, setting: None };
-        if std::env::var("SERIATIM_RECORD").is_ok_and(|v| v == "1") {
+        if is_recording() {
             record(&script, database).await;
         } else {
             failures.extend(run(&script, database).await);
         }
     }
     report(failures);
+}
+
+/// Checks that the expected values of `ts_*.slt` are TimescaleDB's own, except in the records marked `skipif timescaledb`.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs TimescaleDB: set SERIATIM_REFERENCE"]
+async fn scripts_on_timescaledb() {
+    let server = postgres();
+    let mut failures = Vec::new();
+    for script in scripts().into_iter().filter(|script| is_timescale(script)) {
+        let text = std::fs::read_to_string(&script).unwrap();
+        if text.contains(ONLY_OURS) {
+            continue;
+        }
+        let mut config = crate::cluster::scratch_database(&server).await;
+        // TimescaleDB fills an infinite range with rows until the client has no memory left.
+        config.options("-c statement_timeout=20s");
+        let name = config.get_dbname().unwrap().to_owned();
+        connect(&config).await.unwrap().run(include_str!("../slt/timescaledb.sql")).await;
+        let mut runner = Database { config, setting: None }.runner();
+        runner.add_label("timescaledb");
+        failures.extend(run_with(&script, runner).await);
+
+        // Each database occupies one of the server's few background workers, and the next script may create the same roles.
+        let session = connect(&server).await.unwrap();
+        session.run(&format!("DROP DATABASE {name} WITH (FORCE)")).await;
+        for role in text.split("CREATE ROLE ").skip(1).filter_map(|rest| rest.split([' ', ';', '\n']).next()) {
+            session.run(&format!("DROP ROLE IF EXISTS {role}")).await;
+        }
+    }
+    report(failures);
+}
+
+fn is_recording() -> bool {
+    std::env::var("SERIATIM_RECORD").is_ok_and(|v| v == "1")
 }
 
 /// The scripts that have one of these phrases. The others say little about a way of planning them.
@@ -211,7 +248,7 @@ pub(crate) fn is_timescale(script: &Path) -> bool {
     stem(script).starts_with("ts_")
 }
 
-/// Where a script runs. `setting` is `None` on PostgreSQL.
+/// Where a script runs. `setting` is `None` on PostgreSQL and on TimescaleDB.
 #[derive(Clone)]
 struct Database {
     config: Config,
@@ -350,7 +387,6 @@ impl AsyncDB for Connection {
 
 /// Functions whose answer is another each time, or which do something.
 const ONCE: &[&str] = &[
-    "upsert_log",
     "insert ",
     "update ",
     "delete ",
@@ -404,7 +440,8 @@ impl Connection {
     }
 
     async fn answer(&mut self, sql: &str) -> Result<DBOutput<DefaultColumnType>, Failure> {
-        let messages = self.session.client.simple_query(sql).await.map_err(|e| Failure::new(&e, self.on_postgres))?;
+        let brief = self.on_postgres && is_recording();
+        let messages = self.session.client.simple_query(sql).await.map_err(|e| Failure::new(&e, brief))?;
         let mut columns = None;
         let mut rows = Vec::new();
         let mut affected = 0;
