@@ -12,8 +12,9 @@ use std::path::Path;
 use tokio_postgres::Client;
 
 pub const SIDES: [&str; 2] = ["baseline", "this build"];
-/// The load gets as much time as so many queries.
-const LOAD_SHARE: f64 = 20.0;
+/// The timing of a load decides where its segments end, and that alone can change a query's cost by a third. So a workload is loaded
+/// so many times, and each load is one round of the comparison.
+const LOADS: u32 = 5;
 
 /// A cluster for each side of a comparison.
 pub struct Pair {
@@ -41,6 +42,12 @@ impl Pair {
 
     /// Prints a row of the table. One run consists of all `timed` statements.
     pub async fn compare(&self, name: &str, timed: &[String], checked: &str, seconds: f64) -> Result<Comparison> {
+        let comparison = self.measure(timed, checked, seconds).await.with_context(|| name.to_owned())?;
+        println!("| {name} | {comparison} |");
+        Ok(comparison)
+    }
+
+    async fn measure(&self, timed: &[String], checked: &str, seconds: f64) -> Result<Comparison> {
         let work = async |run: Run| {
             let client = &self.clients[run.side];
             for statement in timed {
@@ -48,25 +55,32 @@ impl Pair {
             }
             if run.is_checked { answer(client, checked).await } else { Ok(Vec::new()) }
         };
-        let comparison = paired::compare(&self.ids, seconds, u32::MAX, work).await.with_context(|| name.to_owned())?;
-        println!("| {name} | {comparison} |");
-        Ok(comparison)
+        paired::compare(&self.ids, seconds, u32::MAX, work).await
     }
 }
 
 /// Compares the load and the queries of a generated workload.
 pub async fn run(args: &ComparisonArgs, baseline: &Path, workload: &Workload) -> Result<()> {
     let pair = Pair::start([baseline, &args.run.place.binary()?], &args.run.place.scratch, args.mode(), &[]).await?;
-    let load_again = async |run: Run| {
+    let mut load_again = async |run: Run| {
         let url = pair.clusters[run.side].url();
         load(&url, Dialect::Timescale, workload, args.run.clients).await?;
         finish_load(&url, Dialect::Timescale, workload).await.map(|_| Vec::new())
     };
+    let kinds = (workload.kinds)(Dialect::Timescale);
+    let (mut loads, mut queries) = (Vec::new(), kinds.iter().map(|_| Vec::new()).collect::<Vec<_>>());
+    for number in 0..LOADS {
+        loads.push(paired::round(&pair.ids, &mut [number; 2], &mut load_again).await?);
+        for (kind, rounds) in kinds.iter().zip(&mut queries) {
+            let measured = pair.measure(&kind.statements, &kind.statements[0], args.seconds / f64::from(LOADS)).await;
+            rounds.push(measured.context(kind.name)?.means());
+        }
+    }
     paired::print_header(SIDES);
-    println!("| load | {} |", paired::compare(&pair.ids, LOAD_SHARE * args.seconds, u32::MAX, load_again).await?);
-    let mut all = Vec::new();
-    for kind in (workload.kinds)(Dialect::Timescale) {
-        all.push(pair.compare(kind.name, &kind.statements, &kind.statements[0], args.seconds).await?);
+    println!("| load | {} |", Comparison::of(&loads));
+    let all = queries.iter().map(|rounds| Comparison::of(rounds)).collect::<Vec<_>>();
+    for (kind, comparison) in kinds.iter().zip(&all) {
+        println!("| {} | {comparison} |", kind.name);
     }
     paired::print_mean(&all);
     Ok(())

@@ -24,6 +24,12 @@ pub struct Run {
     pub is_checked: bool,
 }
 
+/// The times of one run on each side.
+pub struct Round {
+    processor_ms: [f64; 2],
+    elapsed_ms: [f64; 2],
+}
+
 pub struct Comparison {
     pub processor: Ratio,
     pub elapsed: Ratio,
@@ -54,26 +60,37 @@ pub async fn compare(
         }
         number += 1;
     }
-    let (started, mut numbers, mut processor, mut elapsed) = (Instant::now(), [number; 2], Vec::new(), Vec::new());
-    while elapsed.len() < ROUNDS_MIN
+    let (started, mut numbers, mut rounds) = (Instant::now(), [number; 2], Vec::new());
+    while rounds.len() < ROUNDS_MIN
         || started.elapsed().as_secs_f64() < seconds && numbers[0].max(numbers[1]) < runs_max
     {
-        let (mut processor_ms, mut elapsed_ms) = ([0.0; 2], [0.0; 2]);
-        // Every turn follows one of the other side, and so finds the processor's caches equally cold.
-        for side in [0, 1] {
-            let (before, turn, mut count) = (used_ms(&ids[side])?, Instant::now(), 0);
-            while count == 0 || turn.elapsed() < TURN {
-                work(Run { side, number: numbers[side] + count, is_checked: false }).await?;
-                count += 1;
-            }
-            elapsed_ms[side] = turn.elapsed().as_secs_f64() * 1e3 / f64::from(count);
-            processor_ms[side] = (used_ms(&ids[side])? - before) / f64::from(count);
-            numbers[side] += count;
-        }
-        processor.push(processor_ms);
-        elapsed.push(elapsed_ms);
+        rounds.push(round(ids, &mut numbers, &mut work).await?);
     }
-    Ok(Comparison { processor: Ratio::of(&processor), elapsed: Ratio::of(&elapsed) })
+    Ok(Comparison::of(&rounds))
+}
+
+/// Gives each side one turn. `numbers` count their runs.
+///
+/// # Errors
+/// When `work` fails.
+pub async fn round(
+    ids: &[Vec<u32>; 2],
+    numbers: &mut [u32; 2],
+    work: &mut impl AsyncFnMut(Run) -> Result<Vec<Row>>,
+) -> Result<Round> {
+    let mut round = Round { processor_ms: [0.0; 2], elapsed_ms: [0.0; 2] };
+    // Every turn follows one of the other side, and so finds the processor's caches equally cold.
+    for side in [0, 1] {
+        let (before, turn, mut count) = (used_ms(&ids[side])?, Instant::now(), 0);
+        while count == 0 || turn.elapsed() < TURN {
+            work(Run { side, number: numbers[side] + count, is_checked: false }).await?;
+            count += 1;
+        }
+        round.elapsed_ms[side] = turn.elapsed().as_secs_f64() * 1e3 / f64::from(count);
+        round.processor_ms[side] = (used_ms(&ids[side])? - before) / f64::from(count);
+        numbers[side] += count;
+    }
+    Ok(round)
 }
 
 pub fn print_header([first, second]: [&str; 2]) {
@@ -85,6 +102,18 @@ pub fn print_mean(all: &[Comparison]) {
     let mean = |of: fn(&Comparison) -> f64| (all.iter().map(|one| of(one).ln()).sum::<f64>() / all.len() as f64).exp();
     let (processor, elapsed) = (mean(|one| one.processor.median), mean(|one| one.elapsed.median));
     println!("| geometric mean of {} | | | {processor:.3} | | | {elapsed:.3} |", all.len());
+}
+
+impl Comparison {
+    pub fn of(rounds: &[Round]) -> Comparison {
+        let ratio = |times: fn(&Round) -> [f64; 2]| Ratio::of(&rounds.iter().map(times).collect::<Vec<_>>());
+        Comparison { processor: ratio(|round| round.processor_ms), elapsed: ratio(|round| round.elapsed_ms) }
+    }
+
+    /// The mean times, as one round of a larger comparison.
+    pub fn means(&self) -> Round {
+        Round { processor_ms: self.processor.means_ms, elapsed_ms: self.elapsed.means_ms }
+    }
 }
 
 impl Ratio {
