@@ -3,7 +3,7 @@
 //! Buckets of days and less start from Monday 2000-01-03, of months and years from 2000-01-01, unless an origin is
 //! given. Without a zone a `timestamptz` is bucketed in UTC, whatever the session's zone; with one, on its wall clock.
 //! Where that clock changes, the rules are those of TimescaleDB 2.28: no bucket starts after its rows, the hours of an offset are
-//! elapsed time, and its days are those of the session's zone. Unlike there, an offset with months is counted in the bucket's zone.
+//! elapsed time, and its days and months are those of the session's zone.
 
 use super::date_arithmetic::{midnight, shift};
 use crate::columns::LastParsed;
@@ -231,10 +231,7 @@ fn without_zone(width: Width, us: i64, session: Zone, options: &Options, row: us
 fn in_zone(width: Width, us: i64, zone: Zone, session: Zone, options: &Options, row: usize) -> Result<i64, Error> {
     let origin = value_us(&options.origin, row).map(|us| zone.to_local(us));
     match value_interval(&options.offset, row) {
-        Some(offset) => {
-            let calendar = if offset.months == 0 { session } else { zone };
-            with_offset(us, offset, calendar, |us| width.start_in(zone, us, origin))
-        }
+        Some(offset) => with_offset(us, offset, session, |us| width.start_in(zone, us, origin)),
         None => width.start_in(zone, us, origin),
     }
 }
