@@ -6,7 +6,7 @@
 //! has a row for keys that no row has (`value`).
 
 use super::choice::{Sorted, prefers_join};
-use super::{Asking, Numbers, Pulled, Reach, Wanted, pulled};
+use super::{Asking, Numbers, Pulled, Reach, Wanted, exchanged, pulled};
 use crate::rewrites::subqueries::outer::{from_outside, has_nested_use};
 use crate::rewrites::subqueries::tables::is_stored_time;
 use aggregates::Kind;
@@ -151,7 +151,7 @@ pub(super) fn grouped(aggregate: Aggregate, asking: &Asking) -> Result<Option<Pu
     let all = asking.reaching(Reach::All);
     let asking = if gap_filling_bucket(&aggregate.group_expr).is_some() { &all } else { asking };
     let below = pulled(Arc::unwrap_or_clone(aggregate.input), asking, Wanted::Rows)?;
-    let Some(Pulled { plan, conditions }) = below else { return Ok(None) };
+    let Some(Pulled { plan, mut conditions }) = below else { return Ok(None) };
     let Some(keys) = keys(&conditions, asking.schema(), plan.schema())? else { return Ok(None) };
     let mut groups = aggregate.group_expr;
     if let Some(bucket) = gap_filling_bucket(&groups) {
@@ -161,10 +161,18 @@ pub(super) fn grouped(aggregate: Aggregate, asking: &Asking) -> Result<Option<Pu
             return Ok(None);
         }
     }
-    for (key, _) in &keys {
-        let key = Expr::Column(key.clone());
-        if !groups.contains(&key) {
-            groups.push(key);
+    for ((key, _), condition) in keys.iter().zip(&mut conditions) {
+        let own = Expr::Column(key.clone());
+        if groups.contains(&own) {
+            continue;
+        }
+        // A computed group may have the name of any column: a sub-query has that of its result.
+        if aggregate.schema.has_column_with_unqualified_name(&key.name) {
+            let name = asking.numbers.name();
+            *condition = exchanged(std::mem::take(condition), |_| Ok(Column::new_unqualified(&name)))?;
+            groups.push(own.alias(name));
+        } else {
+            groups.push(own);
         }
     }
     let plan = LogicalPlan::Aggregate(Aggregate::try_new(Arc::new(plan), groups, aggregate.aggr_expr)?);
