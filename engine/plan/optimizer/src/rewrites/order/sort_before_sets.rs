@@ -2,17 +2,17 @@
 //! ```text
 //! SELECT x, generate_series(1, 3) FROM t ORDER BY x
 //! Sort x     =>   Unnest
-//!   Unnest          InOrder (Sort x)
+//!   Unnest          Sort x
 //! ```
-//! It is valid when no sort key is volatile or reads the rows that the function returns.
+//! It is valid when no sort key is volatile or reads the rows that the function returns. `keep_visible_order` keeps the sort there.
 
-use datafusion::common::Result;
+use crate::rewrites::subqueries::used;
+use datafusion::common::{Column, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, Sort, SortExpr, SubqueryAlias, Unnest};
 use proto::budget::allowance;
-use semantics::plans::in_order::in_order;
 use semantics::plans::size::expr_bytes;
-use semantics::plans::{any_node, replace_columns, replace_nodes};
+use semantics::plans::{any_expr, any_node, replace_columns, replace_nodes};
 use std::sync::Arc;
 
 pub fn sort_before_sets(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
@@ -29,22 +29,32 @@ pub fn sort_before_sets(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalP
 fn below(sort: &Sort) -> Result<Option<LogicalPlan>> {
     let (mut keys, mut above, mut input) = (sort.expr.clone(), Vec::new(), &sort.input);
     let unnest = loop {
+        let nested = used(&alone(&keys), input.schema())?;
         match input.as_ref() {
             LogicalPlan::Projection(Projection { input: below, .. })
             | LogicalPlan::SubqueryAlias(SubqueryAlias { input: below, .. }) => {
-                keys = keys.into_iter().map(|key| through(key, input)).collect::<Result<_>>()?;
+                // The columns that the subqueries of a key read must keep their names.
+                for column in nested.into_iter().map(Expr::Column) {
+                    if through(column.clone(), input)? != column {
+                        return Ok(None);
+                    }
+                }
+                for key in &mut keys {
+                    key.expr = through(std::mem::take(&mut key.expr), input)?;
+                }
                 above.push(input);
                 input = below;
             }
-            LogicalPlan::Unnest(unnest) => break unnest,
+            LogicalPlan::Unnest(unnest) if nested.iter().all(|column| is_plain(column, unnest)) => break unnest,
             _ => return Ok(None),
         }
     };
-    if keys.iter().any(|key| key.expr.is_volatile() || !is_plain(&key.expr, unnest)) {
+    let reads_sets = keys.iter().flat_map(|key| key.expr.column_refs()).any(|column| !is_plain(column, unnest));
+    if reads_sets || any_node(&alone(&keys), |node| any_expr(node, Expr::is_volatile)) {
         return Ok(None);
     }
-    let sorted = LogicalPlan::Sort(Sort { expr: keys, input: Arc::clone(&unnest.input), fetch: None });
-    let input = Arc::new(in_order(sorted));
+    let sorted = Sort { expr: keys, input: Arc::clone(&unnest.input), fetch: None };
+    let input = Arc::new(below(&sorted)?.unwrap_or(LogicalPlan::Sort(sorted)));
     let sets = Unnest::try_new(input, unnest.exec_columns.clone(), unnest.options.clone())?;
     let rebuilt = above.into_iter().rev().try_fold(LogicalPlan::Unnest(sets), |input, node| match node.as_ref() {
         LogicalPlan::SubqueryAlias(named) => {
@@ -58,9 +68,14 @@ fn below(sort: &Sort) -> Result<Option<LogicalPlan>> {
     Ok(Some(rebuilt))
 }
 
+/// A plan that has nothing but the keys and their subqueries.
+fn alone(keys: &[SortExpr]) -> LogicalPlan {
+    LogicalPlan::Sort(Sort { expr: keys.to_vec(), input: Arc::default(), fetch: None })
+}
+
 /// The key as it reads below the operator.
-fn through(key: SortExpr, node: &LogicalPlan) -> Result<SortExpr> {
-    let computed = replace_columns(key.expr, |column| {
+fn through(key: Expr, node: &LogicalPlan) -> Result<Expr> {
+    replace_columns(key, |column| {
         let place = node.schema().index_of_column(column)?;
         Ok(match node {
             LogicalPlan::Projection(projection) => {
@@ -69,18 +84,12 @@ fn through(key: SortExpr, node: &LogicalPlan) -> Result<SortExpr> {
             }
             node => Expr::Column(node.inputs()[0].schema().columns().swap_remove(place)),
         })
-    });
-    Ok(SortExpr { expr: computed?, ..key })
+    })
 }
 
-/// Whether all its columns are there before the sets are made.
-fn is_plain(expr: &Expr, unnest: &Unnest) -> bool {
-    let schema = unnest.input.schema();
-    expr.column_refs().into_iter().all(|column| match schema.maybe_index_of_column(column) {
-        Some(place) => {
-            !unnest.struct_type_columns.contains(&place)
-                && !unnest.list_type_columns.iter().any(|(list, _)| *list == place)
-        }
-        None => false,
+/// Whether the column is there before the sets are made.
+fn is_plain(column: &Column, unnest: &Unnest) -> bool {
+    unnest.input.schema().maybe_index_of_column(column).is_some_and(|place| {
+        !unnest.struct_type_columns.contains(&place) && !unnest.list_type_columns.iter().any(|(list, _)| *list == place)
     })
 }

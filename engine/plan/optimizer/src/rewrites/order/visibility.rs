@@ -8,9 +8,11 @@
 use crate::rewrites::subqueries::Apply;
 use aggregates::{Kind, Property};
 use datafusion::catalog::streaming::StreamingTable;
+use datafusion::common::tree_node::TreeNode;
+use datafusion::datasource::cte_worktable::CteWorkTable;
 use datafusion::datasource::source_as_provider;
 use datafusion::logical_expr::logical_plan::MaterializedCtePlan;
-use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::logical_expr::{Expr, LogicalPlan, RecursiveQuery};
 use semantics::plans::computed_limit::is_computed;
 use semantics::plans::in_order::is_in_order;
 
@@ -42,6 +44,9 @@ impl Seen {
             LogicalPlan::Union(_) if passed == Seen::Yes => all(Seen::Yes),
             // This is how lowering marks a LATERAL side.
             LogicalPlan::Join(join) if matches!(*join.right, LogicalPlan::Subquery(_)) => all(passed),
+            LogicalPlan::RecursiveQuery(query) => {
+                vec![passed, if has_ordered_steps(query) { passed } else { Seen::No }]
+            }
             LogicalPlan::Limit(limit) => vec![if is_computed(limit) { Seen::Yes } else { Seen::Last }],
             LogicalPlan::Aggregate(groups) if groups.aggr_expr.iter().any(|it| collects(it) && !takes_first(it)) => {
                 vec![if groups.group_expr.is_empty() { Seen::Yes } else { Seen::InGroups }]
@@ -55,7 +60,6 @@ impl Seen {
             | LogicalPlan::Join(_)
             | LogicalPlan::AsOfJoin(_)
             | LogicalPlan::Union(_)
-            | LogicalPlan::RecursiveQuery(_)
             | LogicalPlan::Repartition(_) => all(Seen::No),
             LogicalPlan::MaterializedCte(MaterializedCtePlan::Cte(_)) => vec![Seen::Perhaps, self],
             LogicalPlan::Extension(node) if is_in_order(node.node.as_ref()) => vec![Seen::Last],
@@ -69,10 +73,10 @@ pub fn has_order(plan: &LogicalPlan) -> bool {
     let is_settled = |input: &LogicalPlan| has_one_row(input) || has_order(input);
     let is_ordered = match plan {
         LogicalPlan::Sort(_) | LogicalPlan::Values(_) | LogicalPlan::RecursiveQuery(_) => true,
-        // It is `generate_series`.
-        LogicalPlan::TableScan(scan) => {
-            source_as_provider(&scan.source).is_ok_and(|table| table.downcast_ref::<StreamingTable>().is_some())
-        }
+        // It is `generate_series`, or the last step of a recursion.
+        LogicalPlan::TableScan(scan) => source_as_provider(&scan.source).is_ok_and(|table| {
+            table.downcast_ref::<StreamingTable>().is_some() || table.downcast_ref::<CteWorkTable>().is_some()
+        }),
         // A part of an order is not worth bringing the rows of a table to the coordinator.
         LogicalPlan::Unnest(_) | LogicalPlan::Union(_) => plan.inputs().into_iter().all(is_settled),
         LogicalPlan::MaterializedCte(MaterializedCtePlan::Cte(shared)) => has_order(&shared.continuation),
@@ -88,6 +92,12 @@ pub fn has_order(plan: &LogicalPlan) -> bool {
         _ => false,
     };
     is_ordered && !has_one_row(plan)
+}
+
+/// Whether the rows within a step may have an order. A walk that starts from one row or from an unsorted table pays nothing for it.
+fn has_ordered_steps(query: &RecursiveQuery) -> bool {
+    let adds_rows = |node: &LogicalPlan| Ok(matches!(node, LogicalPlan::Unnest(_) | LogicalPlan::Union(_)));
+    has_order(&query.static_term) || query.recursive_term.exists(adds_rows).expect("looking does not fail")
 }
 
 pub fn has_one_row(plan: &LogicalPlan) -> bool {

@@ -6,6 +6,7 @@
 //! ```
 //! It is valid when the join provably has the same rows, errors and volatile calls, which `unnest` decides. An `Apply` is always valid.
 
+use crate::rewrites::order::sort_before_sets::sort_before_sets;
 use crate::rewrites::subqueries::columns::narrowed;
 use crate::rewrites::subqueries::expression::{Asked, Lifter, Place, has, inside};
 use crate::rewrites::subqueries::join_as_of::join_as_of;
@@ -39,6 +40,8 @@ pub fn lift_subqueries(plan: LogicalPlan, config: &ConfigOptions, tables: &Table
     if !concerned(&plan)? {
         return Ok(plan);
     }
+    // No sort could pass the joins later. The sets that are made of LATERAL sides get their turn after this rule.
+    let plan = sort_before_sets(plan, config)?;
     let lifted = Lifter::new(config, tables).plan(plan, Reader::CLIENT)?;
     let mut left = None;
     lifted.apply_with_subqueries(|node| {

@@ -46,6 +46,7 @@ mod work;
 
 pub use exec::ApplyExec;
 pub use node::Apply;
+pub(super) use outer::used;
 pub use outer::{OuterRowExec, outer_row_number};
 pub use planner::physical;
 pub use runs::InnerPlans;

@@ -43,6 +43,8 @@ impl Reader {
         let may_stop = match node {
             LogicalPlan::Limit(limit) => self.may_stop || limit.fetch.is_some(),
             LogicalPlan::Sort(_) | LogicalPlan::Aggregate(_) | LogicalPlan::Distinct(_) => false,
+            // It stops between its steps.
+            LogicalPlan::RecursiveQuery(_) => false,
             _ => self.may_stop,
         };
         let reader = |seen: Seen| Reader { seen, may_stop: may_stop && seen.is_certain() };
@@ -86,7 +88,7 @@ impl Reader {
     }
 
     fn needs_order_of(self, input: &LogicalPlan) -> bool {
-        has_order(input) && (self.seen.is_certain() || is_sorted(input))
+        has_order(input) && (self.seen.is_certain() || follows_sort(input))
     }
 }
 
@@ -142,6 +144,17 @@ fn is_sorted(plan: &LogicalPlan) -> bool {
             is_sorted(plan.inputs()[0])
         }
         _ => false,
+    }
+}
+
+/// Whether its rows, or those that its sets are made of, come from a sort.
+fn follows_sort(plan: &LogicalPlan) -> bool {
+    match plan {
+        LogicalPlan::Projection(_)
+        | LogicalPlan::SubqueryAlias(_)
+        | LogicalPlan::Filter(_)
+        | LogicalPlan::Unnest(_) => follows_sort(plan.inputs()[0]),
+        _ => is_sorted(plan),
     }
 }
 
