@@ -6,6 +6,7 @@ use crate::whole_rows::{self, CurrentColumns};
 use crate::{Binder, BoundQuery, Catalog, Environment, Relation, errors};
 use proto::{Error, Result};
 use std::collections::{HashMap, HashSet};
+use tree::row_types::holds_rows;
 use tree::{
     Column, ColumnRef, CteRef, Expr, ExprKind, FromEntry, Query, Reader, RelationName, Rows, Stored, StoredColumn,
     StoredQuery, StoredRelation, Subquery, SubqueryKind, Volatility,
@@ -94,12 +95,11 @@ impl Binder<'_> {
             }
             Ok(false)
         })?;
-        whole_rows::renew(expr, &current);
-        Ok(())
+        self.renew_rows(expr, current)
     }
 
     /// The id for a column of a query within the innermost one, which the checks of that one's clauses pass over.
-    fn inner_column(&mut self) -> ColumnRef {
+    pub(crate) fn inner_column(&mut self) -> ColumnRef {
         let facts = ColumnFacts { level: self.depth() + 1, role: Role::Output, label: String::new(), origin: None };
         self.columns.push(facts);
         ColumnRef(self.columns.len() as u32 - 1)
@@ -128,6 +128,8 @@ impl Binder<'_> {
         for (position, mut own) in relation.columns.into_iter().enumerate() {
             let id = match read.get(&position) {
                 Some(column) if column.ty.same_as(&own.ty) => column.id,
+                // A view's column that holds whole rows follows their table.
+                Some(column) if holds_rows(&column.ty) && holds_rows(&own.ty) => column.id,
                 // In the system views of earlier releases, a position was a text. Both types are stored alike.
                 Some(column) if column.ty == PgType::Text && own.ty == PgType::Lsn => {
                     own.ty = PgType::Text;

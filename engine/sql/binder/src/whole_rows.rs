@@ -1,56 +1,85 @@
-//! Whole rows in a stored definition. The tree lists the fields that a row had when it was bound, but `to_json(t)` must show the
-//! columns that `t` has today. A row is renewed only where no other type depends on its fields, or where it is cast to a row
-//! type that has grown with it.
+//! Whole rows in a stored definition. The tree lists the fields that a row had when it was bound, but `t` must have the columns
+//! that its relation has today. [`tree::row_types`] then derives the types that depend on it.
 
-use std::collections::HashMap;
-use tree::{Body, Column, ColumnRef, Expr, ExprKind, FromItem, Function, Query};
+use crate::Binder;
+use proto::Result;
+use std::collections::{HashMap, HashSet};
+use tree::{Body, Column, ColumnRef, Computed, Expr, ExprKind, FromItem, Function, Grouping, Query, row_types};
 use types::PgType;
 
 /// Today's columns of the relations that a definition reads, by the columns that it has stored of each.
 pub(crate) type CurrentColumns = HashMap<Vec<ColumnRef>, Vec<Column>>;
 
-pub(crate) fn renew(expr: &mut Expr, current: &CurrentColumns) {
-    if current.is_empty() {
-        return;
+impl Binder<'_> {
+    pub(crate) fn renew_rows(&mut self, expr: &mut Expr, mut current: CurrentColumns) -> Result<()> {
+        let mut rows = HashSet::new();
+        expr.visit(&mut |part| rows.extend(columns_of(part)));
+        if !rows.is_empty() {
+            expr.visit_queries_mut(&mut |query| {
+                if let Body::Select(select) = &mut query.body
+                    && let Some(grouping) = &mut select.grouping
+                {
+                    self.renew_keys(grouping, &rows, &mut current);
+                }
+            });
+            expr.visit_mut(&mut |part| {
+                if let Some(columns) = columns_of(part).and_then(|read| current.get(&read)) {
+                    renew(part, columns.iter().map(|column| (column.name.clone(), column.read())).collect());
+                }
+            });
+        }
+        let catalog = self.environment.catalog;
+        row_types::follow_rows(expr, &|function: &Function, args: &[Expr]| {
+            let routine = catalog.routine(function.routine()?.oid).ok()?.called_with(args).ok()?;
+            Some(if let [only] = &routine.column_types()[..] { only.clone() } else { routine.result.clone() })
+        })
     }
-    let is_flat = |ty: &PgType| matches!(ty, PgType::Json | PgType::Jsonb | PgType::Text);
-    expr.visit_mut(&mut |part| match &mut part.kind {
-        ExprKind::Cast(value, _) if matches!(part.ty, PgType::Row(_)) => {
-            let mut renewed = Expr::clone(value);
-            renew_row(&mut renewed, current);
-            if !value.ty.same_as(&renewed.ty) && renewed.ty.same_as(&part.ty.unpacked()) {
-                **value = renewed;
+
+    /// Where a table is grouped by its primary key, its row is made of keys. Each column that it has gained becomes one more.
+    fn renew_keys(&mut self, grouping: &mut Grouping, rows: &HashSet<Vec<ColumnRef>>, current: &mut CurrentColumns) {
+        let keys = grouping.keys.iter().filter_map(|key| Some((key.column.id, key.value.as_column()?)));
+        let keys = keys.collect::<HashMap<_, _>>();
+        let below = |row: &[ColumnRef]| row.iter().map(|id| keys.get(id).copied()).collect::<Option<Vec<_>>>();
+        let mut grouped = rows.iter().filter_map(|row| Some((row, below(row)?))).collect::<Vec<_>>();
+        grouped.sort();
+        for (row, read) in grouped {
+            let Some(mut columns) = current.get(&read).cloned() else { continue };
+            for column in &mut columns {
+                let value = column.read();
+                if let Some(at) = read.iter().position(|id| *id == column.id) {
+                    column.id = row[at];
+                    continue;
+                }
+                column.id = self.inner_column();
+                grouping.sets.iter_mut().flatten().for_each(|set| set.push(grouping.keys.len()));
+                grouping.keys.push(Computed { column: column.clone(), value });
+                grouping.implied_count += 1;
             }
+            current.insert(row.clone(), columns);
         }
-        _ if !is_flat(&part.ty) => {}
-        ExprKind::Cast(value, _) => renew_row(value, current),
-        ExprKind::Call(call) if matches!(call.function, Function::Builtin(_)) => {
-            call.args.iter_mut().for_each(|value| renew_row(value, current));
-        }
-        _ => {}
-    });
-    expr.visit_queries_mut(&mut |query| {
-        let Body::Select(select) = &mut query.body else { return };
-        let aggregates = select.grouping.iter_mut().flat_map(|grouping| &mut grouping.aggregates);
-        for aggregate in aggregates
-            .filter(|it| is_flat(&it.column.ty) && !it.value.distinct && it.value.function.routine().is_none())
-        {
-            aggregate.value.args.iter_mut().for_each(|value| renew_row(value, current));
-        }
-    });
+    }
 }
 
-fn renew_row(row: &mut Expr, current: &CurrentColumns) {
-    let ExprKind::Row { fields, presence: Some(_) } = &mut row.kind else { return };
+/// What `find` gives for each field, if `row` is a whole row and it finds them all.
+pub(crate) fn found_fields<T>(row: &Expr, find: impl Fn(&Expr) -> Option<T>) -> Option<Vec<T>> {
+    let ExprKind::Row { fields, presence: Some(_) } = &row.kind else { return None };
     // A cast to a row type has a cast for each `numeric`.
-    let column = |field: &Expr| match &field.kind {
-        ExprKind::Cast(value, _) if value.ty == field.ty => value.as_column(),
-        _ => field.as_column(),
-    };
-    let read = fields.iter().map(column).collect::<Option<Vec<_>>>();
-    if let Some(columns) = read.filter(|read| !read.is_empty()).and_then(|read| current.get(&read)) {
-        *fields = columns.iter().map(Column::read).collect();
-        row.ty = PgType::Composite(columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect());
+    let found = fields.iter().map(|field| match &field.kind {
+        ExprKind::Cast(value, _) if value.ty == field.ty => find(value),
+        _ => find(field),
+    });
+    found.collect::<Option<Vec<_>>>().filter(|found| !found.is_empty())
+}
+
+fn columns_of(row: &Expr) -> Option<Vec<ColumnRef>> {
+    found_fields(row, Expr::as_column)
+}
+
+/// Gives a whole row these names and values, unless it has the names already.
+pub(crate) fn renew(row: &mut Expr, now: Vec<(String, Expr)>) {
+    let (PgType::Composite(types), ExprKind::Row { fields, .. }) = (&mut row.ty, &mut row.kind) else { return };
+    if !types.iter().map(|(name, _)| name).eq(now.iter().map(|(name, _)| name)) {
+        (*types, *fields) = now.into_iter().map(|(name, value)| ((name, value.ty.clone()), value)).unzip();
     }
 }
 

@@ -3,6 +3,7 @@
 //! `expr` has the expressions, `query` the queries, and `walk` visits both. `signatures` is the one table of functions,
 //! operators and casts, with PostgreSQL's rules for choosing among them. `stored` is an expression of a definition,
 //! with its `dependencies`, and `json` is its form in the catalog. `stack` gives room to whoever descends into a deep tree.
+//! `row_types` lets the types of a stored tree follow the columns of its tables.
 //!
 //! It knows no SQL text and no DataFusion: the `binder` crate makes trees, and `lowering` makes plans of them.
 //!
@@ -24,6 +25,7 @@ pub mod program;
 mod query;
 mod relation;
 mod renumbering;
+pub mod row_types;
 pub mod signatures;
 mod spelling;
 pub mod stack;

@@ -4,6 +4,7 @@
 //! It is bound once, when it is defined, and names every object by its id. It reads the columns of its own table as parameters:
 //! `Parameter(i)` is the `i`-th of [`Stored::columns`]. So its sub-queries' columns cannot be taken for the table's.
 
+use crate::row_types::follow_rows;
 use crate::{Dependencies, Expr, ExprKind, Volatility, json};
 use proto::{ColumnId, Error, Result, SqlState};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -143,9 +144,12 @@ impl Stored {
     /// need the binder, which gives their columns new ids.
     ///
     /// # Errors
-    /// As [`Stored::expr`].
+    /// As [`Stored::expr`] and [`follow_rows`].
     pub fn over(&self, column: &dyn Fn(StoredColumn) -> Expr) -> Result<Expr> {
         let mut expr = self.expr()?.clone();
+        if self.reads_whole_row() {
+            follow_rows(&mut expr, &|_, _| None)?;
+        }
         change_parts(&mut expr, |part| {
             let ExprKind::Parameter(at) = part.kind else { return true };
             *part = column(self.columns()[at]);

@@ -272,6 +272,9 @@ impl<'a> Inliner<'a> {
             Some(known) => Rc::clone(known),
             None => self.load(oid, &call.args)?,
         };
+        for (parameter, arg) in template.routine.parameters.iter().zip(&call.args) {
+            tree::row_types::check_fit(&arg.ty, &parameter.ty)?;
+        }
         call.function = named(&template.routine, None);
         Ok(Some(template))
     }

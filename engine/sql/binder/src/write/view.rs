@@ -3,6 +3,7 @@
 
 use super::target::{Generation, Target, Writable};
 use crate::scope::{NamedColumn, NamedRelation};
+use crate::whole_rows;
 use crate::{Binder, errors};
 use proto::{Error, Result, SqlState, TableId};
 use std::rc::Rc;
@@ -78,6 +79,14 @@ impl Binder<'_> {
         let mut over_table = |stored: &Expr| {
             let mut expr = stored.clone();
             expr.rewrite(&mut |part| {
+                if whole_rows::found_fields(part, position).is_some() {
+                    let shown = below.iter().enumerate().filter(|(_, own)| !own.hidden);
+                    let fields = shown.map(|(at, own)| {
+                        copied_count += sizes[at];
+                        (own.field_name.clone(), Expr::new(own.value.ty.clone(), ExprKind::Parameter(at)))
+                    });
+                    whole_rows::renew(part, fields.collect());
+                }
                 if let Some(at) = position(part) {
                     (part.kind, copied_count) = (ExprKind::Parameter(at), copied_count + sizes[at]);
                 }
