@@ -220,11 +220,11 @@ async fn definitions_keep_their_meaning_and_caches_keep_the_modes_apart() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn a_view_that_cannot_follow_a_new_column_is_refused() {
+async fn a_view_that_casts_a_whole_row_follows_a_new_column() {
     let (_cluster, session, _) = started().await;
     let view =
         "CREATE TABLE t AS SELECT 1 AS a; CREATE VIEW packed AS SELECT r::t AS whole FROM (SELECT t AS r FROM t) s";
     session.run(view).await;
     session.run("ALTER TABLE t ADD b integer").await;
-    assert_eq!(session.code("SELECT whole FROM packed").await, "0A000");
+    assert_eq!(session.value("SELECT whole FROM packed").await, "(1,)");
 }

@@ -51,6 +51,10 @@ pub trait Catalog {
         false
     }
 
+    fn is_continuous_aggregate(&self, _view: proto::TableId) -> bool {
+        false
+    }
+
     /// A type with the name, the labels and the fields that it has now.
     fn type_by_oid(&self, _oid: u32) -> Option<types::UserType> {
         None

@@ -95,6 +95,11 @@ impl Binder<'_> {
             }
             Ok(false)
         })?;
+        // Its stored states have the fields that its rows had when it was defined.
+        if matches!(reader, Reader::OwnerOf(view) if whole_rows::has_row_states(expr) && catalog.is_continuous_aggregate(view))
+        {
+            return Ok(());
+        }
         self.renew_rows(expr, current)
     }
 

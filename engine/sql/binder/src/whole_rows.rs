@@ -83,6 +83,22 @@ pub(crate) fn renew(row: &mut Expr, now: Vec<(String, Expr)>) {
     }
 }
 
+/// Whether a key of a group, or the state of an aggregate, may hold rows.
+pub(crate) fn has_row_states(expr: &Expr) -> bool {
+    let is_row = |value: &Expr| row_types::holds_rows(&value.ty);
+    let mut found = false;
+    expr.visit_queries(&mut |query| {
+        let Body::Select(select) = &query.body else { return };
+        let Some(grouping) = &select.grouping else { return };
+        found |= grouping.keys.iter().any(|key| is_row(&key.value));
+        for Computed { column, value } in &grouping.aggregates {
+            let is_json = matches!(column.ty, PgType::Json | PgType::Jsonb) && value.function.routine().is_none();
+            found |= (value.distinct || !is_json) && value.expressions().into_iter().any(is_row);
+        }
+    });
+    found
+}
+
 /// The row of a named join may have the same fields as that of a relation, and must not be taken for it.
 pub(crate) fn names_join(query: &Query) -> bool {
     fn is_named(from: &FromItem) -> bool {

@@ -148,6 +148,10 @@ impl Catalog for Planner<'_> {
         self.session().is_chunk(name)
     }
 
+    fn is_continuous_aggregate(&self, view: proto::TableId) -> bool {
+        self.scope.context.relations.aggregates().is_some_and(|known| known.all().contains_key(&view))
+    }
+
     fn stored_relation(&self, name: &RelationName) -> Option<StoredRelation> {
         self.session().stored_relation(name)
     }
