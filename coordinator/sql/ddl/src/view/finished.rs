@@ -80,7 +80,7 @@ fn is_needed(catalog: &CatalogState, aggregate: &ContinuousDef) -> Result<bool> 
         || (aggregate.materialized_only && (reads_more || !calls.routines.is_empty())))
 }
 
-/// Stores what the view shows now.
+/// Stores what the view shows now, up to the last bucket that has been refreshed. A real-time view goes on computing later ones.
 async fn begin(session: &mut dyn Context, view: TableId) -> Result<()> {
     let catalog = session.catalog().await;
     let (mut aggregate, definition) = (ContinuousDef::clone(catalog.aggregate(view)?), view_of(&catalog, view)?);
@@ -95,8 +95,15 @@ async fn begin(session: &mut dyn Context, view: TableId) -> Result<()> {
     aggregate.layout = Default::default();
     aggregate.coverage.version += 1;
     put(session, aggregate, table).await?;
-    if has_partials {
-        write(session, Finishing { view, buckets: TimeRanges::all(), reads_source }).await?;
+    if !has_partials {
+        return Ok(());
+    }
+    let catalog = session.catalog().await;
+    let partials = Partials::unchanged(&catalog, view)?;
+    let spans = partials.spans_in(session, Maintenance::Stored(partials.coverage.computed())).await?;
+    let end = partials.aggregate.bucket.buckets_around(&spans.latest(1)).iter().next_back().map(|last| last.end());
+    if let Some(end) = end {
+        write(session, Finishing { view, buckets: TimeRanges::between(i64::MIN, end), reads_source }).await?;
     }
     Ok(())
 }
