@@ -2,6 +2,7 @@
 //! release, and from the binary of the previous release to this build.
 
 use crate::cluster::{Machines, Process, Session, binary_path, command_of, connect, required};
+use crate::continuous::finished::{check_bills, make_bills, refresh_bills};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -104,6 +105,56 @@ async fn chunks_that_the_previous_release_dropped_return_with_a_warning() {
         since = session.value("SELECT now()").await;
         session.run(drop_all).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs the previous release: set SERIATIM_PREVIOUS_BINARY"]
+async fn aggregates_of_the_previous_release_keep_their_history_when_they_begin_to_keep_their_values() {
+    let (mut machines, session) = three_servers(&Release::previous()).await;
+    make_bills(&session).await;
+    restart(&mut machines, 0, &Release::this()).await;
+    let session = machines.until(0, "SELECT true").await;
+    let mutable = "CREATE MATERIALIZED VIEW recent WITH (timescaledb.continuous) AS
+        SELECT time_bucket('1 day', t), sum(kwh) FROM meter WHERE t < now() GROUP BY 1";
+    let needs_finalizing = ["ALTER FUNCTION cost STABLE", mutable];
+    for statement in needs_finalizing {
+        assert_eq!(session.code(statement).await, "55000", "{statement}");
+    }
+    refresh_bills(&session).await;
+    session.run("UPDATE tariff SET price = 3").await;
+    check_bills(&session, ["30", "60", "90"]).await;
+    check_bills(&machines.until(1, "SELECT true").await, ["30", "60", "90"]).await;
+
+    for machine in 1..3 {
+        restart(&mut machines, machine, &Release::this()).await;
+    }
+    let session = machines.until(0, &format!("{FINALIZE} > 0")).await;
+    // In a block, a drop makes no refresh of its own, so these rows become history before the conversion.
+    session.run("BEGIN; SELECT drop_chunks('meter', older_than => timestamptz '2025-01-08 00:00Z'); COMMIT").await;
+    let unrefreshed = "INSERT INTO meter VALUES ('2025-01-09 10:00Z', 'oven', 1)";
+    session.run(unrefreshed).await;
+    refresh_bills(&session).await;
+    session.run(&format!("UPDATE tariff SET price = 5; {unrefreshed}")).await;
+    refresh_bills(&session).await;
+    check_bills(&session, ["30", "60", "90"]).await;
+    let days = session.lines("SELECT sum, computed < now() FROM stamped ORDER BY day").await;
+    assert_eq!(days, ["10|t", "20|t", "30|t", "2|f"]);
+    for statement in needs_finalizing {
+        session.run(statement).await;
+    }
+    check_bills(&session, ["30", "60", "90"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs the previous release: set SERIATIM_PREVIOUS_BINARY"]
+async fn nodes_of_the_previous_release_need_no_new_function() {
+    let (mut machines, _) = three_servers(&Release::previous()).await;
+    restart(&mut machines, 0, &Release::this()).await;
+    let session = machines.until(0, "SELECT true").await;
+    session.run("SELECT create_distributed_hypertable('log', 'time', 'n', replication_factor => 1)").await;
+    session.run("INSERT INTO log (n) SELECT n / 2 FROM generate_series(0, 19) n").await;
+    session.run("PREPARE lowest (bigint) AS SELECT n FROM log ORDER BY n FETCH FIRST $1 ROWS WITH TIES").await;
+    assert_eq!(session.lines("EXECUTE lowest (3)").await, ["0", "0", "1", "1"]);
 }
 
 async fn three_servers(release: &Release) -> (Machines, Session) {
