@@ -57,3 +57,24 @@ async fn finished_rows_survive_a_restart_and_a_restore() {
     refresh_bills(&restored).await;
     check_bills(&restored, ["20", "100", "150"]).await;
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_path_of_another_role_does_not_choose_what_a_refresh_reads() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    for statement in [
+        "CREATE TABLE meter (t timestamptz NOT NULL, kwh integer) WITH (tsdb.hypertable)",
+        "CREATE TABLE tariff AS SELECT 2 AS price",
+        "CREATE FUNCTION cost(kwh bigint) RETURNS bigint LANGUAGE sql STABLE AS 'SELECT kwh * price FROM tariff'",
+        "CREATE MATERIALIZED VIEW bills WITH (timescaledb.continuous) AS
+         SELECT time_bucket('1 day', t), cost(sum(kwh)) FROM meter GROUP BY 1",
+        "INSERT INTO meter VALUES ('2025-01-06 10:00Z', 10)",
+        "CREATE ROLE reader; ALTER TABLE meter OWNER TO reader; CREATE SCHEMA own AUTHORIZATION reader",
+        "SET ROLE reader; SET search_path = own, public",
+        "CREATE TABLE own.tariff AS SELECT 3 AS price; CREATE TEMPORARY TABLE tariff AS SELECT 4 AS price",
+        "SELECT drop_chunks('meter', older_than => timestamptz '2026-01-01 00:00Z')",
+    ] {
+        session.run(statement).await;
+    }
+    assert_eq!(cluster.connect().await.lines("SELECT cost FROM bills").await, ["20"]);
+}

@@ -125,8 +125,16 @@ impl Context for Session {
     fn rows_as<'a>(&'a mut self, query: Arc<dyn Bindable>, owner: &'a str) -> BoxFuture<'a, Result<RowStream>> {
         Box::pin(async move {
             let invoker = self.nesting.enter_owner(&mut self.txn, owner).await?;
-            // A plan has made all its calls of the session when its stream is returned.
-            let rows = query::rows_of_bindable(self, query, &[]).await;
+            let is_foreign = invoker.is_some();
+            let rows = async {
+                // Another role's path or temporary tables must not choose what the owner's functions call.
+                if is_foreign {
+                    self.txn.variables.set("search_path", "\"$user\", public, pg_temp")?;
+                }
+                // A plan has made all its calls of the session when its stream is returned.
+                query::rows_of_bindable(self, query, &[]).await
+            };
+            let rows = rows.await;
             self.nesting.leave_owner(&mut self.txn, invoker);
             rows
         })
