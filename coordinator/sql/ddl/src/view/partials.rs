@@ -45,7 +45,10 @@ impl Partials {
     /// # Errors
     /// Of nodes that have changed chunks.
     pub async fn open(session: &mut dyn Context, view: TableId) -> Result<Partials> {
-        Partials::open_with(session, view, true).await
+        let mut partials = Partials::open_with(session, view, true).await?;
+        let catalog = session.catalog().await;
+        Box::pin(partials.narrow_stale(session, &catalog)).await?;
+        Ok(partials)
     }
 
     /// As `open`, but it needs no node of the source. The caller must not add partials.

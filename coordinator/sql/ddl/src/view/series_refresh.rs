@@ -4,14 +4,16 @@
 //! whose partials were right at that point, so spans that were stale then are left to the ordinary refresh.
 
 use crate::{Context, Partials};
-use definitions::ChunkDef;
+use catalog::CatalogState;
 use definitions::continuous::{ContinuousDef, RANGES_MAX};
+use definitions::{ChunkDef, TableDef};
 use futures::future::join_all;
 use planner::{Maintenance, Series, SeriesKey};
 use proto::failpoint::Bug;
-use proto::statistics::{ChangedSeries, ChangesRequest};
-use proto::{CommitSeq, NodeChunks, Result, Scalar, TimeRange, TimeRanges};
+use proto::statistics::{ChangedSeries, ChangesRequest, ScalarKind};
+use proto::{ColumnId, CommitSeq, NodeChunks, Result, Scalar, TimeRange, TimeRanges};
 use std::cmp::Ordering;
+use std::sync::Arc;
 use types::PgType;
 use types::calendar::US_PER_DAY;
 
@@ -77,15 +79,52 @@ impl Partials {
             catalog.table_by_id(aggregate.hypertable).filter(|table| is_possible && table.stored_time().is_some());
         let Some(table) = table else { return Ok(None) };
         let Some(key) = SeriesKey::of(aggregate, table, &session.query_context().await?)? else { return Ok(None) };
-        let has_dates = table.time_column().is_some_and(|(_, time)| time.ty.arrow() == PgType::Date.arrow());
         let mut chunks = self.changed.clone();
         chunks.retain(|chunk| !aggregate.spans_of(&chunk.time.into()).intersection(spans).is_empty());
+        Ok(Some((key, Changes::ask(session, table, &chunks, key.column, after).await?)))
+    }
+
+    /// After a failover, the leader counts a chunk as changed throughout, which would give all its finished rows today's values.
+    /// The nodes know better, so the spans in which they find no change cease to be stale.
+    pub(super) async fn narrow_stale(&mut self, session: &mut dyn Context, catalog: &CatalogState) -> Result<()> {
+        let (aggregate, coverage) = (&*self.aggregate, &self.coverage);
+        let table = catalog.table_by_id(aggregate.hypertable).filter(|_| aggregate.keeps_refresh_point());
+        let Some((table, time)) = table.and_then(|table| Some((table, table.stored_time()?))) else { return Ok(()) };
+        let is_whole = |chunk: &Arc<ChunkDef>| {
+            let spans = aggregate.spans_of(&chunk.time.into()).intersection(&coverage.computed());
+            spans.without(&coverage.stale).is_empty()
+        };
+        let (whole, others): (Vec<_>, Vec<_>) = self.changed.iter().cloned().partition(is_whole);
+        if whole.is_empty() {
+            return Ok(());
+        }
+        let changes =
+            Changes::ask(session, table, &whole, (time, ScalarKind::Int), aggregate.coverage.refreshed).await?;
+        let found = changes.known.iter().map(|(time, _)| *time).chain(changes.unknown.iter().copied());
+        let times: TimeRanges = found.chain(others.iter().map(|chunk| chunk.time)).collect();
+        let doubtful = aggregate.spans_of(&times).union(&aggregate.coverage.stale).union(&self.own);
+        let stale = coverage.stale.intersection(&doubtful.union(&coverage.former_rule).coarsened(RANGES_MAX));
+        self.coverage.stale = stale;
+        Ok(())
+    }
+}
+
+impl Changes {
+    /// What has changed in these chunks of the hypertable after a commit.
+    async fn ask(
+        session: &mut dyn Context,
+        table: &TableDef,
+        chunks: &[Arc<ChunkDef>],
+        series: (ColumnId, ScalarKind),
+        after: CommitSeq,
+    ) -> Result<Changes> {
+        let has_dates = table.time_column().is_some_and(|(_, time)| time.ty.arrow() == PgType::Date.arrow());
         let mut changes = Changes::default();
         for chunks in chunks.chunks(CALLS_AT_ONCE) {
             let mut calls = Vec::new();
             for chunk in chunks {
                 let link = session.cluster().nodes().link(&chunk.preferred().node)?;
-                let request = ChangesRequest { chunk: chunk.preferred().id, series: key.column, after };
+                let request = ChangesRequest { chunk: chunk.preferred().id, series, after };
                 calls.push(async move { link.changed_series(request).await });
             }
             let answers = join_all(calls).await;
@@ -95,11 +134,9 @@ impl Partials {
                 changes.add(chunk, cells, if has_dates { US_PER_DAY } else { 1 });
             }
         }
-        Ok(Some((key, changes)))
+        Ok(changes)
     }
-}
 
-impl Changes {
     /// One `unit` of the time column is this many of the chunk's range.
     fn add(&mut self, chunk: &ChunkDef, cells: Vec<ChangedSeries>, unit: i64) {
         let within = |time: i64| time.saturating_mul(unit).clamp(chunk.time.start(), chunk.time.end() - 1);
