@@ -47,15 +47,44 @@ async fn finished_rows_survive_a_restart_and_a_restore() {
     refresh_bills(&session).await;
     check_bills(&session, ["20", "40", "60"]).await;
 
+    session.run("INSERT INTO meter VALUES ('2025-01-08 12:00Z', 'oven', 1)").await;
     let dir = scratch_dir();
     let place = dir.path().to_str().unwrap();
     run(&cluster, &[], &["backup", place]).unwrap();
     run(&cluster, &[], &["restore", place, "--only-database", "postgres", "--as", "restored"]).unwrap();
-    let restored = connect(&cluster.config("restored")).await.unwrap();
-    check_bills(&restored, ["20", "40", "60"]).await;
-    // A restore cannot tell which raw rows have changed since the last refresh, so only history keeps its price.
-    refresh_bills(&restored).await;
-    check_bills(&restored, ["20", "100", "150"]).await;
+    let other = Cluster::start(Shape::Embedded).await;
+    run(&other, &[], &["restore", place]).unwrap();
+    for restored in [connect(&cluster.config("restored")).await.unwrap(), other.connect().await] {
+        check_bills(&restored, ["20", "40", "60"]).await;
+        refresh_bills(&restored).await;
+        // Only the day with the late row gets today's price.
+        for query in ["SELECT sum FROM joined ORDER BY day", "SELECT cost FROM priced ORDER BY day"] {
+            assert_eq!(restored.lines(query).await, ["20", "40", "155"]);
+        }
+        assert_eq!(restored.lines("SELECT sum FROM stamped ORDER BY day").await, ["10", "20", "31"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_restart_does_not_outdate_the_other_buckets_of_a_changed_chunk() {
+    let mut cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    for statement in [
+        "CREATE TABLE meter (t timestamptz NOT NULL, kwh integer) WITH (tsdb.hypertable)",
+        "INSERT INTO meter VALUES ('2025-01-06 10:00Z', 10), ('2025-01-07 10:00Z', 20)",
+        "CREATE TABLE tariff AS SELECT 2 AS price",
+        "CREATE FUNCTION cost(kwh bigint) RETURNS bigint LANGUAGE sql STABLE AS 'SELECT kwh * price FROM public.tariff'",
+        "CREATE MATERIALIZED VIEW bills WITH (timescaledb.continuous) AS
+         SELECT time_bucket('1 day', t) AS day, cost(sum(kwh)) FROM meter GROUP BY 1",
+        "UPDATE tariff SET price = 5",
+        "INSERT INTO meter VALUES ('2025-01-07 12:00Z', 1)",
+    ] {
+        session.run(statement).await;
+    }
+    cluster.kill_and_restart(Member::Coordinator(0));
+    let session = cluster.connect_after_recovery().await;
+    session.run("CALL refresh_continuous_aggregate('bills', NULL, NULL)").await;
+    assert_eq!(session.lines("SELECT cost FROM bills ORDER BY day").await, ["20", "105"]);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

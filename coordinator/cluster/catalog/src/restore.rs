@@ -175,6 +175,13 @@ impl CatalogState {
         factor.max(self.default_replication_factor()).min(nodes.len() as u16)
     }
 
+    pub(crate) fn end_restore(&mut self) -> Result<()> {
+        self.check_restoring()?;
+        self.restoring = false;
+        self.renew_refresh_points(self.aggregates.keys().copied().collect());
+        Ok(())
+    }
+
     /// A restore that was cut short gives way to the next.
     pub(crate) fn begin_restore(&mut self, backup: &CatalogState) -> Result<()> {
         let new = CatalogState::new(self.cluster);

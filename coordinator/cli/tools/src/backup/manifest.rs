@@ -38,6 +38,11 @@ impl Manifest {
         Ok(CatalogBackup::decode(self.catalog.as_bytes())?)
     }
 
+    /// The snapshot with which the chunk's last layer ends, as its name says. The chunk has no later commit in this backup.
+    pub fn unchanged_after(&self, chunk: ChunkId) -> Option<CommitSeq> {
+        self.layers.get(&chunk)?.last()?.rsplit('-').nth(1)?.parse().ok().map(CommitSeq)
+    }
+
     /// Of the chunk's layers together. An unknown size counts as the largest.
     pub fn bytes_of(&self, chunk: ChunkId) -> u64 {
         let bytes = |layer: &String| self.digests.get(layer).map_or(u64::MAX, |digest| digest.bytes);

@@ -7,7 +7,10 @@ use anyhow::{Context, bail};
 use catalog::temporary::is_temporary;
 use catalog::{CatalogState, Period};
 use definitions::ChunkDef;
-use proto::{CommitSeq, Lsn};
+use definitions::continuous::RANGES_MAX;
+use gateway::CatalogBackup;
+use proto::{CommitSeq, Lsn, TableId, TimeRanges};
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::sync::Arc;
 
@@ -132,10 +135,22 @@ impl Moment {
         snapshot: CommitSeq,
         time_us: i64,
     ) -> anyhow::Result<Moment> {
-        let then = manifest.decoded()?.earlier(period, snapshot, time_us);
-        let then = then.with_context(|| format!("cannot rebuild the definitions of {}", shown(time_us)))?;
+        let backup = manifest.decoded()?;
+        let then = backup.earlier(period, snapshot, time_us);
+        let mut then = then.with_context(|| format!("cannot rebuild the definitions of {}", shown(time_us)))?;
+        then.dirty = dirty_spans(&then.catalog, &backup, &manifest);
         let (encoded, snapshot, catalog) = (String::from_utf8(then.encode())?, then.snapshot, then.catalog);
         Ok(Moment { time_us, snapshot, catalog, encoded, entry: entry.clone(), manifest, shortfall: None })
+    }
+
+    /// `encoded` for a restore that may leave chunks out, after which no aggregate can rely on its partials.
+    pub fn encoded_as_all_dirty(&self) -> anyhow::Result<String> {
+        let mut backup = CatalogBackup::decode(self.encoded.as_bytes())?;
+        if backup.dirty.is_empty() {
+            return Ok(self.encoded.clone());
+        }
+        backup.dirty.clear();
+        Ok(String::from_utf8(backup.encode())?)
     }
 
     /// The layers that have the chunk's rows, or why there are none.
@@ -151,6 +166,23 @@ impl Moment {
             None => Err(Damaged("it was unavailable when the backup was made".to_owned())),
         }
     }
+}
+
+/// `CatalogBackup::dirty` for a catalog in the past of the backup. If an aggregate was refreshed in between, only the layers tell
+/// which chunks may have changed.
+fn dirty_spans(then: &CatalogState, backup: &CatalogBackup, manifest: &Manifest) -> BTreeMap<TableId, TimeRanges> {
+    let mut dirty = BTreeMap::new();
+    for aggregate in then.aggregates().values().filter(|aggregate| aggregate.keeps_refresh_point()) {
+        let (view, refreshed) = (aggregate.view, aggregate.coverage.refreshed);
+        let is_same = backup.catalog.aggregates().get(&view).is_some_and(|later| later.coverage.refreshed == refreshed);
+        let spans = backup.dirty.get(&view).filter(|_| is_same).cloned().unwrap_or_else(|| {
+            let chunks = then.chunks(aggregate.hypertable).iter();
+            let changed = chunks.filter(|chunk| manifest.unchanged_after(chunk.id).is_none_or(|seq| seq > refreshed));
+            aggregate.spans_of(&changed.map(|chunk| chunk.time).collect()).coarsened(RANGES_MAX)
+        });
+        dirty.insert(view, spans);
+    }
+    dirty
 }
 
 /// The latest backup up to `at_us` by its time, if that is not the chosen one.

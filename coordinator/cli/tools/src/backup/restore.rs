@@ -99,14 +99,14 @@ async fn restore(args: &Restore, repository: &Repository, moment: &Moment) -> an
     let keeps_tiers = tiering::is_due(&client, &chunks).await?;
     let scope = if selection.is_some() { Scope::Part } else { Scope::Cluster };
     let target = Target { client, scope, moves_chunks: keeps_tiers && selection.is_none() };
+    let encoded = if args.skip_damaged { moment.encoded_as_all_dirty()? } else { moment.encoded.clone() };
     match selection {
         Some(selection) => {
-            let request =
-                serde_json::to_vec(&PartialRestore { selection, catalog: moment.encoded.clone(), keeps_tiers })?;
+            let request = serde_json::to_vec(&PartialRestore { selection, catalog: encoded, keeps_tiers })?;
             target.client.batch_execute("BEGIN ISOLATION LEVEL READ COMMITTED").await?;
             target.send("RESTORE PART", request.into()).await?
         }
-        None => target.send("RESTORE CATALOG", moment.encoded.clone().into()).await?,
+        None => target.send("RESTORE CATALOG", encoded.into()).await?,
     };
     let mut reader = Reader::new(repository, moment, scratch, args.skip_damaged, chunks.len());
     for table in &tables {

@@ -145,7 +145,7 @@ impl CatalogState {
             }
             C::BeginRestore(backup) => self.begin_restore(backup),
             C::ContinueRestore(restorer) => self.check_restorer(*restorer),
-            C::EndRestore => self.check_restoring().map(|()| self.restoring = false),
+            C::EndRestore => self.end_restore(),
             C::AddRestored(restored) => self.add_restored(restored),
             C::PutAggregate { aggregate, partials, chunks } => self.put_aggregate(aggregate, partials, chunks),
             C::SetCoverage { view, coverage } => self.set_coverage(*view, coverage),

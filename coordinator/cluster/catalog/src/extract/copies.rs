@@ -6,11 +6,11 @@ use crate::{
     Action, Call, CatalogChange, CommentTarget, DomainDef, FunctionDef, Job, KEY_CONSTRAINT_BITS, Publication,
     PublicationChange, Restored, RuleGroup, Securable, SequenceDef, TypeDef, ViewDef,
 };
-use definitions::continuous::{ContinuousDef, Coverage};
+use definitions::continuous::ContinuousDef;
 use definitions::partition::{Partition, Scheme};
 use definitions::view::{UnboundQuery, ViewQuery};
 use definitions::{ColumnDef, ColumnDomain, ReplicaIdentity, TableDef};
-use proto::{CommitSeq, Result, TableId};
+use proto::{Result, TableId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -246,14 +246,13 @@ impl Extraction<'_> {
         })
     }
 
-    /// The rows come in a new commit, so the next refresh computes everything but the history again.
     fn aggregate(&self, former: &ContinuousDef) -> ContinuousDef {
         ContinuousDef {
             view: self.new.relation(former.view),
             source: self.new.relation(former.source),
             hypertable: self.new.relation(former.hypertable),
             partials: self.new.relation(former.partials),
-            coverage: Coverage { refreshed: CommitSeq::ZERO, ..former.coverage.clone() },
+            coverage: former.restored_coverage(),
             layout: Default::default(),
             ..former.clone()
         }

@@ -3,7 +3,7 @@
 use crate::{CatalogChange, CatalogState, ChunkMove, ReplicaChange};
 use definitions::{ChunkDef, Replica, ReplicaState};
 use proto::{NodeName, ReplicaId};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The incarnation of a member or data node whose directory was given up. Only an empty one can take its place.
@@ -66,5 +66,6 @@ impl CatalogState {
         self.next_replica += ID_MARGIN;
         self.next_oid += ID_MARGIN;
         self.rewound = self.seq;
+        self.outdate_finished(&BTreeMap::new());
     }
 }

@@ -175,7 +175,7 @@ impl CatalogState {
                     ..replicas.remove(at)
                 };
                 gone = std::mem::replace(&mut replicas, vec![only]);
-                self.rewound = self.seq;
+                self.follow_rewound_chunk(&chunk);
             }
             _ => return Err(changed()),
         }

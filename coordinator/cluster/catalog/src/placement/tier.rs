@@ -94,7 +94,7 @@ impl CatalogState {
                 let others = chunk.replicas.iter().filter(|other| other.id != *replica);
                 self.add_garbage(&others.cloned().collect::<Vec<_>>());
                 self.replica_ids_taken(&revived.replicas);
-                self.rewound = self.seq;
+                self.follow_rewound_chunk(&revived);
                 // The only set of a chunk at rest is the one that was adopted.
                 self.replace_chunk(if chunk.is_moving() { self.with_goal_renewed(revived) } else { revived });
                 return Ok(());

@@ -115,7 +115,13 @@ impl CatalogState {
             return Err(errors::changed_meanwhile("the continuous aggregate or its hypertable"));
         }
         self.tables.insert(partials.id, Arc::new(partials.clone()));
-        self.aggregates.insert(aggregate.view, Arc::new(aggregate.clone()));
+        let mut aggregate = aggregate.clone();
+        // Earlier rewinds have marked no spans in an aggregate that only now gets finished rows.
+        let had_finished = self.aggregates.get(&aggregate.view).is_some_and(|former| former.finished.is_some());
+        if aggregate.finished.is_some() && !had_finished && aggregate.coverage.refreshed < self.rewound {
+            aggregate.coverage.refreshed = CommitSeq::ZERO;
+        }
+        self.aggregates.insert(aggregate.view, Arc::new(aggregate));
         self.oid_taken(partials.id.0);
         self.next_hypertable = partials.hypertable.iter().fold(self.next_hypertable, |next, own| next.max(own.id + 1));
         Ok(())
@@ -173,12 +179,39 @@ impl CatalogState {
         });
     }
 
-    /// Commits of another cluster mean nothing here: all is computed again, but for history.
-    pub(crate) fn forget_refresh_points(&mut self) {
-        self.edit_coverages(Vec::from_iter(self.aggregates.keys().copied()), |aggregate| Coverage {
-            refreshed: CommitSeq::ZERO,
-            ..aggregate.coverage.clone()
+    /// The chunk may have lost commits. That outdates finished rows only at its times, and the partials of other aggregates everywhere.
+    pub(crate) fn follow_rewound_chunk(&mut self, chunk: &ChunkDef) {
+        self.rewound = self.seq;
+        let concerned = self.aggregates_over(chunk.table).chain(self.aggregate_in(chunk.table));
+        let views = concerned.filter(|it| it.finished.is_some()).map(|it| it.view).collect::<Vec<_>>();
+        let times = TimeRanges::from(chunk.time);
+        self.edit_coverages(views, |aggregate| {
+            let is_own = aggregate.partials == chunk.table;
+            let spans = if is_own { aggregate.bucket.spans_around(&times) } else { aggregate.spans_of(&times) };
+            Coverage { stale: aggregate.coverage.stale.union(&spans), ..aggregate.coverage.clone() }
         });
+    }
+
+    /// Prepares the catalog of a backup for a restore. `dirty` has the dirty spans of those aggregates with finished rows for which
+    /// they are known. Any other such aggregate is computed again, but for its history.
+    pub fn outdate_finished(&mut self, dirty: &BTreeMap<TableId, TimeRanges>) {
+        let views = self.aggregates.values().filter(|it| it.finished.is_some()).map(|it| it.view).collect::<Vec<_>>();
+        self.edit_coverages(views, |aggregate| match dirty.get(&aggregate.view) {
+            Some(spans) => Coverage { stale: aggregate.coverage.stale.union(spans), ..aggregate.coverage.clone() },
+            None => Coverage { refreshed: CommitSeq::ZERO, ..aggregate.coverage.clone() },
+        });
+    }
+
+    /// Commits of another cluster mean nothing here: all is computed again, but for history and for what `outdate_finished` has left.
+    pub(crate) fn forget_refresh_points(&mut self) {
+        self.edit_coverages(Vec::from_iter(self.aggregates.keys().copied()), ContinuousDef::restored_coverage);
+    }
+
+    /// With this commit, these aggregates and their hypertables have all their restored rows, which do not count as changes.
+    pub(crate) fn renew_refresh_points(&mut self, mut views: Vec<TableId>) {
+        views.retain(|view| self.aggregates.get(view).is_some_and(|it| it.keeps_refresh_point()));
+        let refreshed = self.seq;
+        self.edit_coverages(views, |aggregate| Coverage { refreshed, ..aggregate.coverage.clone() });
     }
 
     pub(crate) fn forget_aggregate(&mut self, view: TableId) {

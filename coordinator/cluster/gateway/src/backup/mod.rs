@@ -16,6 +16,7 @@ use proto::failpoint::Bug;
 use proto::tier::SetAccess;
 use proto::{
     ChunkId, CommitSeq, Error, FrameStream, NodeChunks, NodeName, NodeReplicas, ReplicaId, Result, SqlState, TableId,
+    TimeRanges,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -34,6 +35,9 @@ pub struct CatalogBackup {
     /// The backups that the cluster knew when this one was made. With `AS OF`, some may be younger than `snapshot`.
     #[serde(default)]
     pub known: Vec<BackupId>,
+    /// The dirty spans of the aggregates that have finished rows, by their views. Of one that is missing, all spans count as dirty.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub dirty: BTreeMap<TableId, TimeRanges>,
 }
 
 impl CatalogBackup {
@@ -63,7 +67,14 @@ impl CatalogBackup {
     /// When this release refuses a change that an earlier one has made.
     pub fn earlier(&self, period: &Period, snapshot: CommitSeq, time_us: i64) -> Result<CatalogBackup> {
         let catalog = Arc::new(period.catalog_at(snapshot)?);
-        Ok(CatalogBackup { format: self.format, time_us, snapshot, catalog, known: Vec::new() })
+        Ok(CatalogBackup { format: self.format, time_us, snapshot, catalog, known: Vec::new(), dirty: BTreeMap::new() })
+    }
+
+    /// The catalog for a restore that brings back all rows of the tables that it takes.
+    pub fn into_restored(self) -> CatalogState {
+        let mut catalog = Arc::unwrap_or_clone(self.catalog);
+        catalog.outdate_finished(&self.dirty);
+        catalog
     }
 }
 
@@ -71,12 +82,20 @@ impl Transaction {
     /// # Errors
     /// 55000 unless it has gone back to a moment, which may be now: only then are its catalog and its snapshot of one.
     pub fn catalog_backup(&self) -> Result<CatalogBackup> {
+        let (backup, changes) = (self.backup_moment()?, self.change_view());
+        let finished = self.base.aggregates().values().filter(|aggregate| aggregate.finished.is_some());
+        let dirty = finished.map(|aggregate| (aggregate.view, changes.dirty(&self.base, aggregate))).collect();
+        Ok(CatalogBackup { dirty, ..backup })
+    }
+
+    /// As `catalog_backup`, without the dirty spans, for which the leader must be asked.
+    fn backup_moment(&self) -> Result<CatalogBackup> {
         let text = "a backup needs a transaction AS OF SYSTEM TIME, of a cluster that is not being restored";
         let time_us = self.as_of_us.filter(|_| !self.base.is_restoring());
         let time_us = time_us.ok_or_else(|| refused(text))?;
         let (catalog, known) = (Arc::clone(&self.base), self.cluster.catalog().backups().to_vec());
         let format = FORMAT.at(self.cluster.catalog().cluster_version());
-        Ok(CatalogBackup { format, time_us, snapshot: self.snapshot().seq(), catalog, known })
+        Ok(CatalogBackup { format, time_us, snapshot: self.snapshot().seq(), catalog, known, dirty: BTreeMap::new() })
     }
 
     /// The ids of the chunks that have no commit after an earlier backup's snapshot, as a JSON array. It takes one call to each
@@ -85,7 +104,7 @@ impl Transaction {
     /// # Errors
     /// As `catalog_backup`.
     pub async fn unchanged_chunks(&mut self, after: CommitSeq) -> Result<Vec<u8>> {
-        let CatalogBackup { snapshot, catalog, .. } = self.catalog_backup()?;
+        let CatalogBackup { snapshot, catalog, .. } = self.backup_moment()?;
         let choice = self.replica_choice().await?;
         let mut by_node = BTreeMap::<NodeName, (Vec<ChunkId>, Vec<ReplicaId>)>::new();
         if (self.followed.rewound()..=snapshot).contains(&after) {
@@ -107,7 +126,7 @@ impl Transaction {
     /// # Errors
     /// Here or among the frames: 40001 when its node fails and another attempt may succeed, 08006 when no replica is left.
     pub async fn chunk_backup(&mut self, table: TableId, chunk: ChunkId, after: CommitSeq) -> Result<FrameStream> {
-        let CatalogBackup { snapshot, catalog, .. } = self.catalog_backup()?;
+        let CatalogBackup { snapshot, catalog, .. } = self.backup_moment()?;
         let chunk = catalog.chunks(table).get(chunk).ok_or_else(|| errors::changed_meanwhile("the chunk"))?;
         let chosen = self.replica_choice().await?.of(chunk);
         let after = if (self.followed.rewound()..=snapshot).contains(&after) { after } else { CommitSeq::ZERO };
@@ -193,8 +212,7 @@ impl Cluster {
     /// # Errors
     /// 55000 unless this cluster is new, or was left in the middle of a restore.
     pub async fn begin_restore(self: &Arc<Self>, backup: CatalogBackup, restorer: Restorer) -> Result<()> {
-        let (fitted, chunks) =
-            self.catalog().fitted(Arc::unwrap_or_clone(backup.catalog), restorer, || self.new_replica_id())?;
+        let (fitted, chunks) = self.catalog().fitted(backup.into_restored(), restorer, || self.new_replica_id())?;
         self.change(vec![CatalogChange::BeginRestore(Box::new(fitted))]).await?;
         for chunks in chunks.chunks(RESTORED_CHUNKS_MAX) {
             let added = chunks.iter().cloned().map(CatalogChange::AddChunk);

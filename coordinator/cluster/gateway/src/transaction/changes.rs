@@ -23,7 +23,8 @@ impl ChangeView {
     /// The spans whose partials may not be those of the rows that the transaction sees now.
     pub fn dirty(&self, catalog: &CatalogState, aggregate: &ContinuousDef) -> TimeRanges {
         let coverage = &aggregate.coverage;
-        if coverage.refreshed == CommitSeq::ZERO || coverage.refreshed < catalog.rewound() {
+        let is_rewound = coverage.refreshed < catalog.rewound() && !aggregate.keeps_refresh_point();
+        if coverage.refreshed == CommitSeq::ZERO || is_rewound {
             return catalog.extent(aggregate).union(&coverage.stale);
         }
         let committed = wait(self.cluster.changed(catalog, aggregate));

@@ -161,7 +161,7 @@ impl CopySink for Sink {
                 }
                 Target::Part(server, transaction, database) => {
                     let PartialRestore { selection, catalog, keeps_tiers } = PartialRestore::decode(&self.bytes)?;
-                    let backup = CatalogBackup::decode(catalog.as_bytes())?.catalog;
+                    let backup = Arc::new(CatalogBackup::decode(catalog.as_bytes())?.into_restored());
                     let backup = bind_backup(&server, &self.cluster, &database, backup, &selection.database).await?;
                     transaction.lock().await.begin_partial_restore(&backup, &selection, keeps_tiers).map(|()| 0)
                 }

@@ -178,6 +178,17 @@ impl ContinuousDef {
         self.finished.is_none_or(|finished| finished.count_column.is_some())
     }
 
+    /// Whether a restore or a rewind outdates only the spans that it makes stale. Computing others again could change their values.
+    pub fn keeps_refresh_point(&self) -> bool {
+        self.finished.is_some() && self.coverage.refreshed != CommitSeq::ZERO
+    }
+
+    /// Its coverage as a restore begins. The last commit of the restore replaces a refresh point that is kept.
+    pub fn restored_coverage(&self) -> Coverage {
+        let refreshed = if self.keeps_refresh_point() { self.coverage.refreshed } else { CommitSeq::ZERO };
+        Coverage { refreshed, ..self.coverage.clone() }
+    }
+
     pub fn stored_rows(&self) -> Option<StoredRows> {
         let imported = &self.coverage.imported;
         let (buckets, columns) = match self.finished {
