@@ -44,7 +44,7 @@ pub mod types;
 pub mod upstream;
 
 pub use error::raise;
-pub use internal::raise_error::{RAISE_ERROR, RECORD_INPUT, unreadable_record};
+pub use internal::raise_error::{RECORD_INPUT, unreadable_record};
 pub use registry::{call, exists};
 pub use scalar::output::LARGE_BYTES;
 pub use text::catalog_forms::{size_pretty, split_ident};

@@ -10,7 +10,7 @@ use proto::{Error, SqlState};
 use std::sync::Arc;
 
 /// `(SQLSTATE, message)`: fails for any row that asks for its value.
-pub const RAISE_ERROR: &str = "raise_error_of_function";
+const RAISE_ERROR: &str = "raise_error_of_function";
 /// `(text)`: gives NULL for NULL, and refuses any other text.
 pub const RECORD_INPUT: &str = "input_of_record";
 

@@ -134,7 +134,9 @@ impl Binder<'_> {
         if query.with_ties && query.order_by.is_empty() {
             return Err(errors::syntax("WITH TIES cannot be specified without ORDER BY clause"));
         }
-        if query.with_ties && query.limit.as_ref().and_then(Expr::as_constant) == Some(&Constant::Null) {
+        // Only the bare word is an error. A count that is computed as NULL means all rows.
+        let is_null = |limit: &ast::Expr| matches!(limit.kind, ast::ExprKind::Const(ast::Const::Null));
+        if query.with_ties && written.limit.as_ref().is_some_and(is_null) {
             let message = "row count cannot be null in FETCH FIRST ... WITH TIES clause";
             return Err(Error::new(SqlState::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE, message));
         }

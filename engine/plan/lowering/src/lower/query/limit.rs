@@ -10,8 +10,8 @@ use arrow::datatypes::DataType;
 use datafusion::common::{Column, Result, ScalarValue};
 use datafusion::logical_expr::{Expr, Limit, LogicalPlan, SortExpr, cast, lit, when};
 use functions::internal::rows_needed::{ROWS_NEEDED, rows_needed};
-use functions::{RAISE_ERROR, call, raise};
-use proto::{Error, SqlState};
+use functions::{call, raise};
+use proto::Error;
 use std::sync::Arc;
 use tree::{ExprKind, Volatility};
 
@@ -61,7 +61,7 @@ impl Counts {
         let tie_keys = keys[..keys.len().min(query.order_by.len())].to_vec();
         let ranked = nodes::numbered(plan, Kind::Rank, Vec::new(), tie_keys, &name)?;
         let rank = cast(Expr::Column(Column::new_unqualified(name)), DataType::Int64);
-        let is_needed = when(limit.is_null(), null_with_ties()).otherwise(rank.lt_eq(needed))?;
+        let is_needed = when(limit.is_null(), lit(true)).otherwise(rank.lt_eq(needed))?;
         Ok(nodes::sorted(nodes::filtered(ranked, is_needed)?, keys))
     }
 
@@ -88,11 +88,4 @@ fn count(count: &tree::Expr, context: &Context) -> Result<Expr> {
 
 fn constant(count: Option<&Expr>) -> Option<i64> {
     if let Some(Expr::Literal(ScalarValue::Int64(value), _)) = count { *value } else { None }
-}
-
-/// A condition that fails for any row that asks it.
-fn null_with_ties() -> Expr {
-    let code = SqlState::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE;
-    let message = "row count cannot be null in FETCH FIRST ... WITH TIES clause";
-    call(RAISE_ERROR, vec![lit(code.as_str()), lit(message)]).is_null()
 }
