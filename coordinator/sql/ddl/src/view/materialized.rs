@@ -104,6 +104,11 @@ pub async fn refresh(
 /// Runs its query as its owner, whoever asks. Returns the number of rows it has now.
 async fn fill(session: &mut dyn Context, view: &TableDef) -> Result<u64> {
     let query = view.query.as_ref().ok_or_else(|| Error::internal("a materialized view has a query"))?;
+    // Stored as a `record`, such a row would be sorted as a text.
+    if let Some(column) = query.query.bound()?.query.columns.iter().find(|column| column.ty.has_fields()) {
+        let what = format!("a row without a named type in column \"{}\" of a materialized view", column.name);
+        return Err(Error::unsupported(what).hint("Cast it to a composite type or to its table's type, as in t::t."));
+    }
     let query = Arc::new(Definition { view: view.id, query: query.query.clone() });
     let changes = vec![CatalogChange::MarkPopulated { table: view.id, is_populated: true }];
     session.refill_table(view, query, changes, Some(&view.owner)).await
