@@ -56,7 +56,7 @@ struct Moved {
 
 #[derive(Default)]
 struct State {
-    is_changed: HashMap<Watched, bool>,
+    changed_in: HashMap<Watched, Option<SubTxn>>,
     moved: HashMap<i64, Moved>,
     /// Removed rows that are not watched. A cursor may meet them when it runs its query again.
     other_rows: HashMap<Watched, SubTxn>,
@@ -69,31 +69,56 @@ struct State {
 pub(crate) struct Watches(Vec<Weak<Watch>>);
 
 impl Watch {
-    /// Whether the transaction has updated or deleted the row that had this address.
+    /// The subtransaction that has updated or deleted the row that had this address.
     ///
     /// # Errors
     /// `0A000` or `40001` if the row may have moved and cannot be recognized.
-    pub async fn is_removed(&self, address: (i64, i64, i64)) -> Result<bool> {
+    pub async fn removed_in(&self, address: (i64, i64, i64)) -> Result<Option<SubTxn>> {
         let (node, writes) = {
-            let state = self.state.lock();
-            match state.is_changed.get(&Watched::Row(address)) {
-                Some(true) => return Ok(true),
-                None if state.other_rows.contains_key(&Watched::Row(address)) => return Ok(true),
-                None if state.other_rows.len() >= OTHER_ROWS_MAX => return Err(unrecognized()),
+            let (state, row) = (self.state.lock(), Watched::Row(address));
+            match (state.changed_in.get(&row).copied(), state.other_rows.get(&row).copied()) {
+                (Some(Some(sub)), _) | (None, Some(sub)) => return Ok(Some(sub)),
+                (None, None) if state.other_rows.len() >= OTHER_ROWS_MAX => return Err(unrecognized()),
                 _ => {}
             }
-            let Some(moved) = state.moved.get(&address.0) else { return Ok(false) };
+            let Some(moved) = state.moved.get(&address.0) else { return Ok(None) };
             (moved.node.clone(), Addresses::one(address).writes(&moved.layout, WriteKind::Lock)?)
         };
         let own = self.identities(&node, writes).await?;
         let state = self.state.lock();
         let moved = &state.moved[&address.0];
-        match own.iter().any(|identity| moved.identities.contains_key(identity)) {
+        match own.iter().find_map(|identity| moved.identities.get(identity).copied()) {
             // Without a key, the row that was removed may be a duplicate of this one.
-            true if moved.has_key => Ok(true),
-            false if !moved.is_incomplete => Ok(false),
+            Some(sub) if moved.has_key => Ok(Some(sub)),
+            None if !moved.is_incomplete => Ok(None),
             _ => Err(unrecognized()),
         }
+    }
+
+    /// A new watch takes over the removals of its rows from an `earlier` one, so that a rollback can still undo them.
+    ///
+    /// # Errors
+    /// As [`Watch::removed_in`].
+    pub async fn inherit(&self, earlier: &Watch) -> Result<()> {
+        let all = self.state.lock().changed_in.keys().copied().collect::<Vec<_>>();
+        let mut changes = Vec::new();
+        for watched in all {
+            if let Watched::Row(address) = watched
+                && let Some(sub) = earlier.removed_in(address).await?
+            {
+                changes.push((sub, watched));
+            }
+        }
+        changes.sort_unstable_by_key(|(sub, _)| *sub);
+        let mut state = self.state.lock();
+        assert!(state.changes.is_empty(), "the watch is new");
+        state.changed_in.extend(changes.iter().map(|(sub, watched)| (*watched, Some(*sub))));
+        state.changes = changes;
+        Ok(())
+    }
+
+    pub fn contains(&self, watched: Watched) -> bool {
+        self.state.lock().changed_in.contains_key(&watched)
     }
 
     pub fn has_changes(&self) -> bool {
@@ -130,9 +155,9 @@ impl Watches {
             let mut state = watch.state.lock();
             for watched in changed.clone() {
                 let has_room = !watch.parts.is_empty() && state.other_rows.len() < OTHER_ROWS_MAX;
-                match (state.is_changed.get(&watched).copied(), watched) {
-                    (Some(false), _) => {
-                        state.is_changed.insert(watched, true);
+                match (state.changed_in.get(&watched).copied(), watched) {
+                    (Some(None), _) => {
+                        state.changed_in.insert(watched, Some(sub));
                         state.changes.push((sub, watched));
                     }
                     (None, Watched::Row(_)) if has_room => {
@@ -157,7 +182,7 @@ impl Watches {
             state.moved.values_mut().for_each(|moved| moved.identities.retain(|_, own| *own < sub));
             state.other_rows.retain(|_, own| *own < sub);
             while let Some((_, watched)) = state.changes.pop_if(|(own, _)| *own >= sub) {
-                state.is_changed.insert(watched, false);
+                state.changed_in.insert(watched, None);
             }
         }
     }
@@ -172,8 +197,8 @@ impl Transaction {
                 parts.entry(replica).or_default().insert(part);
             }
         }
-        let is_changed = all.into_iter().map(|watched| (watched, false)).collect();
-        let state = Mutex::new(State { is_changed, ..State::default() });
+        let changed_in = all.into_iter().map(|watched| (watched, None)).collect();
+        let state = Mutex::new(State { changed_in, ..State::default() });
         let watch = Arc::new(Watch { cluster: Arc::clone(&self.cluster), txn: self.id, parts, state });
         self.watches.0.retain(|other| other.strong_count() > 0);
         self.watches.0.push(Arc::downgrade(&watch));
@@ -196,7 +221,7 @@ impl Transaction {
                 let identities = watch.identities(read_at, vec![write]).await?;
                 let mut state = watch.state.lock();
                 let kept_count = state.moved.values().map(|moved| moved.identities.len()).sum::<usize>();
-                let fits = kept_count + identities.len() <= state.is_changed.len() + SPARE_IDENTITIES_MAX;
+                let fits = kept_count + identities.len() <= state.changed_in.len() + SPARE_IDENTITIES_MAX;
                 let moved = state.moved.entry(i64::from(replica.id.0)).or_insert_with(|| Moved {
                     node: replica.node.clone(),
                     layout: table.layout(),

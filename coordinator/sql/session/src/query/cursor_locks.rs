@@ -9,7 +9,9 @@
 use super::locking::{self, LockingPlan, taken};
 use crate::query;
 use crate::session::Session;
-use crate::state::{Cursors, Opened, Opener, Reading, Scan, Sources, Start, TransactionState, Unlocked, values_at};
+use crate::state::{
+    Address, Cursors, Locker, Opened, Opener, Reading, Scan, Sources, Start, TransactionState, Unlocked, values_at,
+};
 use arrow::array::RecordBatch;
 use binder::{Variables, Waiting};
 use datafusion::scalar::ScalarValue;
@@ -19,6 +21,7 @@ use proto::{Error, OwnChanges, Result, SqlState};
 use resources::Spool;
 use resources::spool::Reader;
 use service::RowStream;
+use std::any::Any;
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
@@ -43,6 +46,10 @@ struct Pending {
     /// To the cursor's stream.
     sender: Sender<RowStream>,
     sent_count: u64,
+    /// The savepoint generation of the last fetch.
+    locked_in: Option<u64>,
+    /// A rollback has released rows that were returned, so others may have changed them.
+    has_released: bool,
 }
 
 /// The result of one run of the query.
@@ -87,8 +94,18 @@ pub async fn open(
     let ((sender, receiver), passed) = (channel(), session.txn.spool());
     let sources = Sources::of_locked(&mut session.txn, false, scans(&plan), &passed).await?;
     let (columns, user) = (plan.columns().into(), session.txn.current_user().to_owned());
-    let pending: Unlocked =
-        Box::new(Pending { plan, params: params.to_vec(), user, own, run, passed, sender, sent_count: 0 });
+    let pending: Unlocked = Box::new(Pending {
+        plan,
+        params: params.to_vec(),
+        user,
+        own,
+        run,
+        passed,
+        sender,
+        sent_count: 0,
+        locked_in: None,
+        has_released: false,
+    });
     Ok(Some(Opened { columns, stream: received(receiver), sources, unlocked: Some(pending) }))
 }
 
@@ -137,12 +154,19 @@ pub async fn finish_loops(session: &mut Session) -> Result<()> {
 
 async fn lock_ahead(session: &mut Session, name: &str, direction: FetchDirection) -> Result<()> {
     let Some((unlocked, position)) = session.cursors.take_unlocked(name, direction) else { return Ok(()) };
+    let unlocked: Box<dyn Any + Send> = unlocked;
     let mut pending = unlocked.downcast::<Pending>().expect("only `open` makes one");
     let count = usize::try_from(position.saturating_sub(pending.sent_count)).unwrap_or(usize::MAX);
     let has_ended = count > 0 && Box::pin(pending.send(session, count)).await? < count;
     let unlocked: Unlocked = pending;
     session.cursors.return_unlocked(name, (!has_ended).then_some(unlocked));
     Ok(())
+}
+
+impl Locker for Pending {
+    fn keep(&mut self, is_alive: &dyn Fn(u64) -> bool) {
+        self.has_released |= self.locked_in.is_some_and(|generation| !is_alive(generation));
+    }
 }
 
 impl Pending {
@@ -156,6 +180,7 @@ impl Pending {
             match self.run.lock_next(&mut session.txn, &self.plan, count).await {
                 Ok((locked, passed_count)) => {
                     if locking::lock_keys(session, &mut start, &self.plan, &locked, &mut waits_count).await? {
+                        self.locked_in = Some(session.txn.block.savepoint_generation());
                         self.run.passed_count += passed_count;
                         self.sent_count += locked.rows_count() as u64;
                         let sent = self.sender.send(locked.batches().into_stream()).is_ok();
@@ -175,32 +200,47 @@ impl Pending {
 
     async fn run_again(&mut self, session: &mut Session) -> Result<()> {
         if session.txn.current_user() != self.user || !locking::is_current(session, &self.plan).await? {
-            return Err(Error::new(
-                SqlState::SERIALIZATION_FAILURE,
-                "could not serialize access due to concurrent update",
-            )
-            .detail("The cursor cannot read the row again, because the role, a setting or a definition has changed."));
+            return Err(cannot_read_again("the role, a setting or a definition has changed"));
         }
-        let (mut batches, mut number) = (self.run.rows.batches(), 0);
+        let (mut batches, mut number, mut superseded) = (self.run.rows.batches(), 0, self.passed.new_empty());
         while let Some(batch) = batches.next().await? {
-            let mut passed = Vec::new();
+            let (mut passed_rows, mut superseded_rows) = (Vec::new(), Vec::new());
             for row in 0..batch.num_rows() {
-                if number + row < self.run.passed_count || self.run.sources.is_superseded(&batch, row).await? {
-                    passed.push(row as u32);
+                if number + row < self.run.passed_count {
+                    passed_rows.push(row as u32);
+                } else if self.run.sources.is_superseded(&batch, row).await? {
+                    superseded_rows.push(row as u32);
                 }
             }
             number += batch.num_rows();
-            self.passed.push(&taken(&batch, &passed)?)?;
+            self.passed.push(&taken(&batch, &passed_rows)?)?;
+            superseded.push(&taken(&batch, &superseded_rows)?)?;
         }
         let reading = std::mem::replace(&mut session.nesting.reading, Reading::AsOf(self.own));
         let rows = read(session, &self.plan, &self.params).await;
         session.nesting.reading = reading;
-        let memory = session.txn.engine().memory("rows of a cursor");
-        memory.grow(ENTRY_BYTES * self.passed.rows_count() + self.passed.bytes())?;
-        let rows = without_passed(&rows?, &mut self.passed, &self.run.sources, identity_positions(&self.plan)).await?;
-        self.run = QueryRun::new(&mut session.txn, &self.plan, rows).await?;
+        let (rows, memory) = (rows?, session.txn.engine().memory("rows of a cursor"));
+        for kept in [&self.passed, &superseded] {
+            memory.grow(ENTRY_BYTES * kept.rows_count() + kept.bytes())?;
+        }
+        // A superseded row stays in its place, because a rollback may revive it. One that has moved is known only by its identity.
+        let mut moved = absent(&superseded, &rows, &self.run.sources).await?.batches();
+        while let Some(batch) = moved.next().await? {
+            self.passed.push(&batch)?;
+        }
+        let lacks_key = self.plan.targets.iter().any(|(target, _)| target.table.primary_key().is_none());
+        let (identity, may_lose_identity) = (identity_positions(&self.plan), self.has_released && lacks_key);
+        let rows = without_passed(&rows, &self.passed, &self.run.sources, identity, may_lose_identity).await?;
+        let run = QueryRun::new(&mut session.txn, &self.plan, rows).await?;
+        run.sources.inherit(&self.run.sources).await?;
+        self.run = run;
         Ok(())
     }
+}
+
+fn cannot_read_again(cause: &str) -> Error {
+    Error::new(SqlState::SERIALIZATION_FAILURE, "could not serialize access due to concurrent update")
+        .detail(format!("The cursor cannot read the row again, because {cause}."))
 }
 
 impl QueryRun {
@@ -249,47 +289,79 @@ impl QueryRun {
     }
 }
 
-/// A passed row is recognized by its addresses, or by its identity if it has moved or was changed. The rows that the transaction
-/// itself has changed are added to those `passed`.
+/// A passed row is recognized by its addresses, or by its identity if it has moved or was changed. `sources` are of the last run.
+///
+/// # Errors
+/// `40001` if a returned row `may_lose_identity`, and one of the rows could be its new version.
 #[allow(clippy::mutable_key_type, reason = "the arrays in a value never change")]
-async fn without_passed(rows: &Spool, passed: &mut Spool, sources: &Sources, identity: Range<usize>) -> Result<Spool> {
+async fn without_passed(
+    rows: &Spool,
+    passed: &Spool,
+    sources: &Sources,
+    identity: Range<usize>,
+    may_lose_identity: bool,
+) -> Result<Spool> {
     let identity_at = |batch: &RecordBatch, row: usize| values_at(&batch.slice(row, 1), identity.clone());
-    let mut is_present = HashMap::new();
-    each_row(passed, |batch, row| {
-        is_present.insert(sources.addresses(batch, row), false);
+    let (gone, mut missing) = (absent(passed, rows, sources).await?, HashMap::<Vec<ScalarValue>, usize>::new());
+    each_row(&gone, |batch, row| {
+        *missing.entry(identity_at(batch, row)?).or_default() += 1;
         Ok(())
     })
     .await?;
-    each_row(rows, |batch, row| {
-        is_present.entry(sources.addresses(batch, row)).and_modify(|it| *it = true);
-        Ok(())
-    })
-    .await?;
-    let mut missing = HashMap::<Vec<ScalarValue>, usize>::new();
-    each_row(passed, |batch, row| {
-        if !is_present[&sources.addresses(batch, row)] {
-            *missing.entry(identity_at(batch, row)?).or_default() += 1;
+    let (addresses, mut has_unknown) = (addresses_of(passed, sources).await?, false);
+    let left = filtered(rows, |batch, row| {
+        if addresses.contains(&sources.addresses(batch, row)) {
+            return Ok(false);
         }
+        // A row that has kept its address is no other, even if it is the duplicate of a missing one.
+        if missing.is_empty() || sources.has_read(batch, row) {
+            return Ok(true);
+        }
+        if let Some(count) = missing.get_mut(&identity_at(batch, row)?).filter(|count| **count > 0) {
+            *count -= 1;
+            return Ok(false);
+        }
+        has_unknown = true;
+        Ok(true)
+    })
+    .await?;
+    if may_lose_identity && has_unknown && missing.values().any(|count| *count > 0) {
+        let error = cannot_read_again("a row that a rollback has released may have changed since it was fetched");
+        return Err(error.hint("Give the table a primary key, or fetch before the savepoint."));
+    }
+    Ok(left)
+}
+
+/// Those of the `wanted` rows whose addresses are not among the `rows`.
+async fn absent(wanted: &Spool, rows: &Spool, sources: &Sources) -> Result<Spool> {
+    let mut addresses = addresses_of(wanted, sources).await?;
+    each_row(rows, |batch, row| {
+        addresses.remove(&sources.addresses(batch, row));
         Ok(())
     })
     .await?;
+    filtered(wanted, |batch, row| Ok(addresses.contains(&sources.addresses(batch, row)))).await
+}
+
+async fn addresses_of(rows: &Spool, sources: &Sources) -> Result<HashSet<Vec<Option<Address>>>> {
+    let mut addresses = HashSet::new();
+    each_row(rows, |batch, row| {
+        addresses.insert(sources.addresses(batch, row));
+        Ok(())
+    })
+    .await?;
+    Ok(addresses)
+}
+
+async fn filtered(rows: &Spool, mut keeps: impl FnMut(&RecordBatch, usize) -> Result<bool> + Send) -> Result<Spool> {
     let (mut left, mut batches) = (rows.new_empty(), rows.batches());
     while let Some(batch) = batches.next().await? {
-        let (mut kept, mut superseded) = (Vec::new(), Vec::new());
+        let mut kept = Vec::new();
         for row in 0..batch.num_rows() {
-            if is_present.contains_key(&sources.addresses(&batch, row)) {
-                continue;
+            if keeps(&batch, row)? {
+                kept.push(row as u32);
             }
-            if !missing.is_empty()
-                && let Some(count) = missing.get_mut(&identity_at(&batch, row)?)
-                && *count > 0
-            {
-                *count -= 1;
-                continue;
-            }
-            if sources.is_superseded(&batch, row).await? { superseded.push(row as u32) } else { kept.push(row as u32) }
         }
-        passed.push(&taken(&batch, &superseded)?)?;
         left.push(&taken(&batch, &kept)?)?;
     }
     Ok(left)

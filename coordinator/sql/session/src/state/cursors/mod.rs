@@ -307,7 +307,12 @@ impl Cursors {
     /// Closes those declared in other generations.
     pub fn keep(&mut self, is_alive: impl Fn(u64) -> bool) {
         self.open.retain(|_, cursor| cursor.held || is_alive(cursor.declared.generation));
-        self.open.values_mut().for_each(|cursor| cursor.sources.keep(&is_alive));
+        for cursor in self.open.values_mut() {
+            cursor.sources.keep(&is_alive);
+            if let Some(unlocked) = &mut cursor.unlocked {
+                unlocked.keep(&is_alive);
+            }
+        }
     }
 
     /// The transaction is about to end: those that outlive it read the rest of their rows.

@@ -40,7 +40,12 @@ pub struct Opened {
 }
 
 /// What locks the rows of a cursor as they are fetched, and feeds its stream. Only `query::cursor_locks` knows the type.
-pub type Unlocked = Box<dyn Any + Send>;
+pub trait Locker: Any {
+    /// Notes what was rolled back to a savepoint.
+    fn keep(&mut self, is_alive: &dyn Fn(u64) -> bool);
+}
+
+pub type Unlocked = Box<dyn Locker + Send>;
 
 #[derive(Default)]
 pub struct Sources {
@@ -146,12 +151,26 @@ impl Sources {
     pub async fn is_superseded(&self, rows: &RecordBatch, row: usize) -> Result<bool> {
         for scan in &self.scans {
             if let (Some(watch), Some(address)) = (&self.locked, scan.address(rows, row))
-                && watch.is_removed(address).await?
+                && watch.removed_in(address).await?.is_some()
             {
                 return Ok(true);
             }
         }
         Ok(false)
+    }
+
+    /// The rows that are superseded for an `earlier` run of the query are so for this new one.
+    pub async fn inherit(&self, earlier: &Sources) -> Result<()> {
+        match (&self.locked, &earlier.locked) {
+            (Some(watch), Some(earlier)) => watch.inherit(earlier).await,
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether the cursor has read the row's locked tables at these very addresses.
+    pub fn has_read(&self, rows: &RecordBatch, row: usize) -> bool {
+        let mut addresses = self.scans.iter().filter_map(|scan| scan.address(rows, row));
+        self.locked.as_ref().is_some_and(|watch| addresses.all(|address| watch.contains(Watched::Row(address))))
     }
 
     /// Whether the first of the rows is to be skipped, because it is superseded.
