@@ -84,24 +84,19 @@ impl Partials {
         Ok(Some((key, Changes::ask(session, table, &chunks, key.column, after).await?)))
     }
 
-    /// After a failover, the leader counts a chunk as changed throughout, which would give all its finished rows today's values.
+    /// The leader knows changes only by cell, and after a failover by chunk, which would give neighbouring buckets today's values.
     /// The nodes know better, so the spans in which they find no change cease to be stale.
     pub(super) async fn narrow_stale(&mut self, session: &mut dyn Context, catalog: &CatalogState) -> Result<()> {
         let (aggregate, coverage) = (&*self.aggregate, &self.coverage);
         let table = catalog.table_by_id(aggregate.hypertable).filter(|_| aggregate.keeps_refresh_point());
         let Some((table, time)) = table.and_then(|table| Some((table, table.stored_time()?))) else { return Ok(()) };
-        let is_whole = |chunk: &Arc<ChunkDef>| {
-            let spans = aggregate.spans_of(&chunk.time.into()).intersection(&coverage.computed());
-            spans.without(&coverage.stale).is_empty()
-        };
-        let (whole, others): (Vec<_>, Vec<_>) = self.changed.iter().cloned().partition(is_whole);
-        if whole.is_empty() {
+        if self.changed.is_empty() {
             return Ok(());
         }
-        let changes =
-            Changes::ask(session, table, &whole, (time, ScalarKind::Int), aggregate.coverage.refreshed).await?;
-        let found = changes.known.iter().map(|(time, _)| *time).chain(changes.unknown.iter().copied());
-        let times: TimeRanges = found.chain(others.iter().map(|chunk| chunk.time)).collect();
+        let after = aggregate.coverage.refreshed;
+        let changes = Changes::ask(session, table, &self.changed, (time, ScalarKind::Int), after).await?;
+        let times: TimeRanges =
+            changes.known.iter().map(|(time, _)| *time).chain(changes.unknown.iter().copied()).collect();
         let doubtful = aggregate.spans_of(&times).union(&aggregate.coverage.stale).union(&self.own);
         let stale = coverage.stale.intersection(&doubtful.union(&coverage.former_rule).coarsened(RANGES_MAX));
         self.coverage.stale = stale;
