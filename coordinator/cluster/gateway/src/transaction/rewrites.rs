@@ -35,10 +35,13 @@ impl Transaction {
         if self.rewrites.running.contains(&table) {
             return;
         }
-        let is_fill = self.rewrites.filling.is_some_and(|filled| self.view.is_within(table, filled));
-        let effect = if is_fill { Effect::Fill } else { effect };
+        let effect = if self.is_filling(table) { Effect::Fill } else { effect };
         let write = Write { changes_count: self.changes.len(), table, effect };
         self.rewrites.writes.entry(write).or_insert(self.staging.sub());
+    }
+
+    pub(super) fn is_filling(&self, table: TableId) -> bool {
+        self.rewrites.filling.is_some_and(|filled| self.view.is_within(table, filled))
     }
 
     /// Until this is set to `None`, what it writes to the table only fills a new column.
