@@ -8,8 +8,8 @@ use crate::value::boundary;
 use binder::BoundQuery;
 use catalog::CatalogChange;
 use cluster::locks::Mode;
-use ddl::Context;
 use ddl::errors::{invalid_value, not_allowed};
+use ddl::{Context, Partials};
 use definitions::continuous::times_of;
 use definitions::{ChunkDef, TableDef};
 use futures::StreamExt;
@@ -83,6 +83,10 @@ impl Rechunking {
     /// A range that gets no row gets no chunk.
     pub(crate) async fn run(self, session: &mut dyn Context) -> Result<()> {
         let Rechunking { table, old, mut new } = self;
+        let catalog = session.catalog().await;
+        let views: Vec<_> =
+            catalog.aggregates_over(table.id).filter(|it| it.finished.is_some()).map(|it| it.view).collect();
+        Partials::lock(session, &views).await?;
         session.exclude_writers(&table, Mode::AccessExclusive).await?;
         let catalog = session.catalog().await;
         let are_there = old.iter().all(|chunk| catalog.chunks(table.id).contains(chunk));
@@ -95,6 +99,11 @@ impl Rechunking {
         let youngest = old.iter().max_by_key(|chunk| chunk.created_us).expect("there is a chunk");
         let former = ChunkDef { compressed: old.iter().any(|chunk| chunk.compressed), ..ChunkDef::clone(youngest) };
 
+        // Retiring a chunk makes its times stale, which would give finished rows today's values. They get their coverage back.
+        let mut kept = Vec::new();
+        for view in views {
+            kept.push(Box::pin(Partials::open(session, view)).await?);
+        }
         let mut rows = session.rows(Arc::new(rows_of(table, &old))).await?;
         for chunk in &old {
             session.change(CatalogChange::RetireChunk { table: table.id, chunk: chunk.id }).await?;
@@ -109,7 +118,11 @@ impl Rechunking {
             }
             session.insert(table, futures::stream::iter([Ok(batch)]).boxed()).await?;
         }
-        transaction.lock().await.end_rewrite().await
+        transaction.lock().await.end_rewrite().await?;
+        for partials in kept {
+            Box::pin(partials.close(session)).await?;
+        }
+        Ok(())
     }
 }
 

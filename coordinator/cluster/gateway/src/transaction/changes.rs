@@ -55,9 +55,13 @@ impl Transaction {
         ChangeView { cluster: Arc::clone(&self.cluster), own: Arc::clone(&self.written) }
     }
 
-    /// Rows of the chunk come or go at these times; `None`: at any. Filling a new column changes nothing that an aggregate reads.
+    /// Rows of the chunk come or go at these times; `None`: at any.
+    ///
+    /// Filling a new column changes nothing that an aggregate reads. Nor does moving rows to a successor, whose times the catalog
+    /// has made stale when it retired the former chunk.
     pub(crate) fn note_written(&mut self, chunk: &ChunkDef, times: Option<&[i64]>) {
-        let times = if self.is_filling(chunk.table) { Some(&[][..]) } else { times };
+        let keeps_values = self.is_filling(chunk.table) || self.rewrites.successors.contains(&chunk.id);
+        let times = if keeps_values { Some(&[][..]) } else { times };
         let written = Arc::make_mut(&mut self.written);
         let Some(times) = times else { return drop(written.insert(chunk.id, Cells::All)) };
         let Cells::Some(words) = written.entry(chunk.id).or_insert_with(|| Cells::Some(Box::default())) else { return };

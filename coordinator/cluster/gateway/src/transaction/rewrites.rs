@@ -7,7 +7,7 @@
 use super::migration::{Effect, Migration, Write, unsent_values};
 use super::state::Transaction;
 use catalog::{CatalogChange, CatalogState, Tag};
-use proto::{Result, SubTxn, TableId};
+use proto::{ChunkId, Result, SubTxn, TableId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Each rewrite and write comes with the first sub-transaction that has made it.
@@ -17,6 +17,8 @@ pub(crate) struct Rewrites {
     running: BTreeSet<TableId>,
     /// The table whose new column is being filled now.
     filling: Option<TableId>,
+    /// The chunks that are taking over the rows of merged or split ones now.
+    pub(super) successors: BTreeSet<ChunkId>,
     rewritten: BTreeMap<TableId, SubTxn>,
     writes: BTreeMap<Write, SubTxn>,
 }
@@ -24,6 +26,7 @@ pub(crate) struct Rewrites {
 impl Rewrites {
     pub(super) fn rollback_to(&mut self, sub: SubTxn) {
         self.running.clear();
+        self.successors.clear();
         self.filling = None;
         self.rewritten.retain(|_, first| *first < sub);
         self.writes.retain(|_, first| *first < sub);
@@ -64,6 +67,7 @@ impl Transaction {
     /// As `flush`, which it includes.
     pub async fn end_rewrite(&mut self) -> Result<()> {
         self.rewrites.running.clear();
+        self.rewrites.successors.clear();
         self.flush().await
     }
 

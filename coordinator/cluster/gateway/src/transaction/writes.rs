@@ -346,6 +346,7 @@ impl Transaction {
         self.follow_replicas().await?;
         let placed = self.private_chunk(table, (time.start(), proto::slots::NULL_SLOT), former.created_us)?;
         let chunk = Arc::new(ChunkDef { time, compressed: former.compressed, ..placed });
+        self.rewrites.successors.insert(chunk.id);
         self.touch(&chunk)?;
         self.change(CatalogChange::AddChunk(chunk))
     }
