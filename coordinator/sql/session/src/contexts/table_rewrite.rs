@@ -33,7 +33,7 @@ pub async fn refill(
     };
     if catalog.aggregates_over(table.id).any(would_lose) {
         return Err(Error::unsupported(
-            "rewriting a hypertable whose continuous aggregates have seen retention or are materialized only",
+            "rewriting a hypertable whose continuous aggregates have history or keep the values of each refresh",
         )
         .hint("Create a new hypertable with the definition that you need, and fill it with INSERT … SELECT."));
     }
