@@ -7,6 +7,7 @@
 //! twice, or lacks the identities of its rows.
 
 use super::locking::{self, LockingPlan, taken};
+use super::skip_locked::lock_free;
 use crate::query;
 use crate::session::Session;
 use crate::state::{
@@ -268,7 +269,7 @@ impl QueryRun {
             }
             if matches!(plan.waiting, Waiting::Skip { .. }) {
                 let candidates = rows.iter().map(|row| (*row, None)).collect();
-                rows = locking::lock_free(txn, plan, &batch, candidates).await?;
+                rows = lock_free(txn, plan, &batch, candidates).await?;
             } else if !rows.is_empty() {
                 locking::lock(txn, plan, &taken(&batch, &rows)?, plan.waiting == Waiting::NoWait).await?;
             }
