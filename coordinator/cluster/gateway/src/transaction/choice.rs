@@ -139,11 +139,38 @@ impl ReplicaChoice {
         self.has_alternatives.store(true, Ordering::Relaxed);
         let (nodes, is_left_out) = (&self.cluster.nodes, |replica: &Replica| self.left_out.contains(&replica.node));
         let mut candidates = candidates.in_sync().filter(|replica| held.is_none() || !is_left_out(replica));
-        let stored = candidates.clone().filter(|replica| !self.catalog.is_lost_garbage(replica));
+        let newest = self.cluster.catalog();
+        let stored = candidates.clone().filter(|replica| !self.is_lost(&newest, listed.id, replica));
         let mut sound = stored.clone().filter(|replica| nodes.is_sound(replica) && !is_left_out(replica));
         let best = sound.clone().find(|replica| !nodes.is_avoided(&replica.node)).or_else(|| sound.next());
         let up = || stored.clone().min_by_key(|replica| !nodes.is_up(&replica.node));
         best.or_else(up).or_else(|| candidates.next()).expect("a chunk has a replica in sync, and a holder")
+    }
+
+    /// A snapshot keeps a replica on its node, unless the node is renewed. It is then up again without the replica, perhaps
+    /// while the statement runs.
+    fn is_lost(&self, newest: &CatalogState, chunk: ChunkId, replica: &Replica) -> bool {
+        let is_kept = |catalog: &CatalogState| {
+            is_listed(catalog, chunk, replica) || (catalog.is_garbage(replica) && !catalog.is_lost_garbage(replica))
+        };
+        self.catalog.is_lost_garbage(replica)
+            || (!std::ptr::eq(newest, &*self.catalog) && is_kept(&self.catalog) && !is_kept(newest))
+    }
+
+    /// Whether a node may have dropped a replica since the statement began. Choosing again avoids that replica.
+    ///
+    /// # Errors
+    /// The lease has ended.
+    pub async fn is_outdated(&self) -> Result<bool> {
+        self.cluster.sync().await?;
+        let newest = self.cluster.catalog();
+        let is_gone = |chunk: ChunkId, replica: &Replica| {
+            // A node stays down while it is renewed, and the catalog has its replicas as garbage until they are dropped.
+            let is_going = !self.cluster.nodes.is_up(&replica.node) && newest.is_garbage(replica);
+            is_going || self.is_lost(&newest, chunk, replica)
+        };
+        let mut former = newest.changed_chunks(&self.catalog).into_iter().filter_map(|(former, _)| former);
+        Ok(former.any(|chunk| chunk.in_sync().any(|replica| is_gone(chunk.id, replica))))
     }
 
     /// Whether it is certain that neither a commit after the snapshot nor the statement's own transaction has changed these chunks.
@@ -175,4 +202,8 @@ impl ReplicaChoice {
     pub fn has_alternatives(&self) -> bool {
         self.has_alternatives.load(Ordering::Relaxed)
     }
+}
+
+fn is_listed(catalog: &CatalogState, chunk: ChunkId, replica: &Replica) -> bool {
+    catalog.chunk_by_id(chunk).is_some_and(|chunk| chunk.replica(replica.id).is_some())
 }

@@ -195,7 +195,15 @@ pub async fn rows_at(
     let context = QueryContext { snapshot: snapshot.seq(), txn, ..context };
     let mut stream = session.server.engine.run(&plan.prepared, params, &context).await?.stream;
     if relations.replicas.has_alternatives() {
-        stream = with_failover(stream, &session.server, &session.txn.cluster, &plan.prepared, params, context);
+        stream = with_failover(
+            stream,
+            &session.server,
+            &session.txn.cluster,
+            &relations.replicas,
+            &plan.prepared,
+            params,
+            context,
+        );
     }
     let stream = stream.inspect(move |_| {
         let _kept = &snapshot;
@@ -259,7 +267,15 @@ async fn start_once(
     }
     let direct = result.direct.map(|direct| DirectRows { direct, snapshot: Arc::clone(&snapshot) });
     let mut stream = match relations.replicas.has_alternatives() {
-        true => with_failover(result.stream, &session.server, &session.txn.cluster, &plan.prepared, params, context),
+        true => with_failover(
+            result.stream,
+            &session.server,
+            &session.txn.cluster,
+            &relations.replicas,
+            &plan.prepared,
+            params,
+            context,
+        ),
         false => result.stream,
     };
     if result.calls_session {

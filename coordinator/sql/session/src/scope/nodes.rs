@@ -6,14 +6,14 @@ use cluster::Reads;
 use cluster::errors::is_node_failure;
 use datafusion::scalar::ScalarValue;
 use futures::{StreamExt, TryStreamExt, stream};
-use gateway::{Cluster, StatementLinks};
+use gateway::{Cluster, ReplicaChoice, StatementLinks};
 use planner::{Nodes, Prepared, QueryContext};
 use proto::{Error, NodeAddress, NodeIdentity, NodeName, NodeQueries, QueryId, Result, SqlState};
 use service::RowStream;
 use service::statistics::SessionWait;
 use std::sync::Arc;
 
-/// Each finds at least one more node down, or one more replica damaged.
+/// Each finds at least one more node down, or one more replica damaged or dropped.
 pub const FAILOVERS_MAX: usize = 4;
 
 /// The nodes as the engine asks for them.
@@ -67,24 +67,30 @@ impl Nodes for ClusterNodes {
     }
 }
 
-/// The query's rows. When a node fails before the first of them, it is planned again at the same snapshot, and reads other
-/// replicas. Later it is too late: rows have gone out.
+/// The query's rows. When a node fails or has dropped a replica before the first of them, it is planned again at the same
+/// snapshot, and reads other replicas. Later it is too late: rows have gone out.
 pub fn with_failover(
     mut rows: RowStream,
     server: &Arc<ServerState>,
     cluster: &Arc<Cluster>,
+    replicas: &Arc<ReplicaChoice>,
     prepared: &Prepared,
     params: &[ScalarValue],
     mut context: QueryContext,
 ) -> RowStream {
-    let (server, cluster) = (Arc::clone(server), Arc::clone(cluster));
+    let (server, cluster, replicas) = (Arc::clone(server), Arc::clone(cluster), Arc::clone(replicas));
     let (prepared, params) = (prepared.clone(), params.to_vec());
     let begun = async move {
         for _ in 0..FAILOVERS_MAX {
-            match rows.next().await {
-                None => return Ok(stream::empty().boxed()),
-                Some(Err(error)) if may_fail_over(&error) => tracing::debug!(%error, "a query runs again"),
-                Some(first) => return Ok(stream::iter([first]).chain(rows).boxed()),
+            let Some(first) = rows.next().await else { return Ok(stream::empty().boxed()) };
+            let runs_again = match &first {
+                Ok(_) => false,
+                Err(error) if may_fail_over(error) => true,
+                Err(error) => error.code == SqlState::SERIALIZATION_FAILURE && replicas.is_outdated().await?,
+            };
+            match first {
+                Err(error) if runs_again => tracing::debug!(%error, "a query runs again"),
+                first => return Ok(stream::iter([first]).chain(rows).boxed()),
             }
             drop(rows);
             proto::mark!("retry: a query lost its node");

@@ -1,6 +1,8 @@
-//! Nodes that return with less than they acknowledged. Every chunk has one replica here.
+//! Nodes that return with less than they acknowledged.
 
-use crate::lease::testing::{World, begin_insert, insert};
+use crate::lease::testing::{World, add, begin_insert, insert};
+use catalog::CatalogChange;
+use catalog::testing::conditions;
 use cluster::testing::{DEVICES, Death, FakeNode, NEW_YEAR_US, devices_of, rows};
 use gateway::Cluster;
 use proto::{NodeName, SqlState};
@@ -98,4 +100,32 @@ async fn an_asynchronous_commit_may_be_lost_only_until_a_marker_follows_it() {
         assert_eq!(stale(&cluster).len(), usize::from(is_marked));
         assert_eq!(cluster.nodes().counts().0, 2 - usize::from(is_marked));
     }
+}
+
+#[tokio::test]
+async fn a_statement_that_began_before_a_node_was_renewed_reads_the_other_replica() {
+    let world = World::new(5);
+    let cluster = world.open().await;
+    add(&cluster, "dn1", 7001).await.unwrap();
+    add(&cluster, "dn2", 7002).await.unwrap();
+    let mut table = conditions(cluster.new_oid(), &NAMES);
+    table.hypertable.as_mut().unwrap().replication_factor = 2;
+    let mut txn = cluster.begin();
+    txn.change(CatalogChange::CreateTable(table.clone())).unwrap();
+    txn.commit().await.unwrap();
+    let copies = nodes(&world).map(FakeNode::copy_disk);
+    insert(&cluster, &table, &DEVICES).await.1.unwrap();
+
+    let (mut reader, catalog) = (cluster.begin(), cluster.catalog());
+    let choice = reader.replica_choice().await.unwrap();
+    let chunk = catalog.all_chunks().next().unwrap();
+    let first = choice.of(chunk).preferred().clone();
+    assert!(!choice.is_outdated().await.unwrap());
+
+    let at = NAMES.iter().position(|name| *name == first.node.as_str()).unwrap();
+    nodes(&world)[at].put_back(&copies[at]);
+    world.sequencer().check_nodes().await;
+    assert!(cluster.node_up(&first.node) && nodes(&world)[at].dropped().contains(&first.id));
+    assert_ne!(choice.of(chunk).preferred().node, first.node);
+    assert!(choice.is_outdated().await.unwrap());
 }
