@@ -56,7 +56,7 @@ impl Rebuild {
 /// Gives the keys of these tables, and of their trees of partitions, the bodies that their functions have now.
 ///
 /// # Errors
-/// As [`Rebuild::finish`]; `0A000` for a body that no key can have.
+/// `23505` for rows that would be equal; `0A000` for a table that cannot be rewritten, or a body that no key can have.
 pub async fn reindex(session: &mut dyn Context, tables: &[TableId]) -> Result<()> {
     for id in tables {
         let catalog = session.catalog().await;
