@@ -35,7 +35,7 @@ impl<'a> Parser<'a> {
             let name = self.choose([("BOTH", "btrim"), ("LEADING", "ltrim"), ("TRAILING", "rtrim")]);
             (name.unwrap_or("btrim"), self.trim_arguments()?)
         } else if let Some(name) = self.substring_name() {
-            (name, self.substring_arguments()?)
+            return self.substring(name, location).map(Some);
         } else if self.sees("XMLPARSE (") {
             return self.stop();
         } else {
@@ -65,29 +65,38 @@ impl<'a> Parser<'a> {
         Ok(self.expr_after("FROM")?.into_iter().chain([first]).chain(self.list_after(",", Self::expr)?).collect())
     }
 
-    /// Reads the start of a call of the built-in `substring` or `substr`, which have up to three arguments without names.
-    /// Without a keyword between them it is an ordinary call, which may mean a user's function.
+    /// Reads the start of a call of `substring` or `substr` that may have keywords between its arguments, of which there are
+    /// up to three without names.
     fn substring_name(&mut self) -> Option<&'static str> {
         let count = |wanted| self.argument_tokens().filter(|token| token.is_any(wanted)).count();
-        let is_builtin =
+        let has_keyword =
             self.sees_any(&["SUBSTRING (", "SUBSTR ("]) && count(&["FROM", "FOR", "SIMILAR", "ESCAPE"]) > 0;
-        (is_builtin && count(&["=>", ":="]) == 0 && count(&[","]) < 3).then_some(())?;
+        (has_keyword && count(&["=>", ":="]) == 0 && count(&[","]) < 3).then_some(())?;
         self.choose([("SUBSTRING (", "substring"), ("SUBSTR (", "substr")])
     }
 
-    fn substring_arguments(&mut self) -> Result<Vec<Expr>> {
-        let (text, mut start, mut length) = (self.expr()?, None, None);
-        loop {
+    /// The rest of that call. A keyword may belong to an argument, as in `IS DISTINCT FROM`. With only commas between the
+    /// arguments it is an ordinary call, which may mean a user's function.
+    fn substring(&mut self, name: &str, location: Location) -> Result<ExprKind> {
+        let (text, mut start, mut length, mut is_builtin) = (self.expr()?, None, None, false);
+        while !self.sees(")") {
+            is_builtin |= !self.sees(",");
             if start.is_none() && self.eat_any(&[",", "FROM", "SIMILAR"]) {
                 start = Some(self.expr()?);
             } else if length.is_none() && self.eat_any(&[",", "FOR", "ESCAPE"]) {
                 length = Some(self.expr()?);
             } else {
-                let one = |length: &Expr| Expr::new(ExprKind::Const(Const::Number("1".to_owned())), length.location);
-                let start = start.or_else(|| length.as_ref().map(one));
-                return Ok([text].into_iter().chain(start).chain(length).collect());
+                break;
             }
         }
+        self.require(")")?;
+        let one = |length: &Expr| Expr::new(ExprKind::Const(Const::Number("1".to_owned())), length.location);
+        let start = start.or_else(|| length.as_ref().map(one));
+        let args = [text].into_iter().chain(start).chain(length).collect();
+        Ok(match is_builtin {
+            true => builtin_call(name, args, location),
+            false => Expr::call(QualifiedName([Ident { location, ..Ident::new(name) }].into()), args).kind,
+        })
     }
 
     /// `name(arguments)`, with the clauses of aggregates and window functions.
