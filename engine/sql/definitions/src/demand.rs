@@ -38,6 +38,8 @@ impl TableDef {
             referenced_by,
             security,
             partition,
+            // It only takes work away, which the writer sees to.
+            disabled_keys: _,
             // The transaction routes all rows to their chunks, and no statement writes to a materialized view.
             hypertable: _,
             query: _,

@@ -328,6 +328,9 @@ pub struct TableDef {
     /// The tables whose foreign keys refer to this one.
     #[serde(default)]
     pub referenced_by: BTreeSet<TableId>,
+    /// The oids of the foreign keys, from it or to it, that `DISABLE TRIGGER ALL` has turned off for writes to this table.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub disabled_keys: BTreeSet<u32>,
     /// `None` unless it is a materialized view.
     #[serde(default)]
     pub query: Option<crate::view::Materialized>,
@@ -377,6 +380,7 @@ impl TableDef {
             indexes: Vec::new(),
             foreign_keys: Vec::new(),
             referenced_by: Default::default(),
+            disabled_keys: Default::default(),
             query: None,
             comment: None,
             security: Default::default(),

@@ -83,6 +83,10 @@ impl CatalogState {
                 self.edit_table(*table)?.triggers.retain(|other| other.name != *trigger);
                 Ok(())
             }
+            C::SetDisabledKeys { table, keys } => {
+                self.edit_table(*table)?.disabled_keys = keys.iter().copied().collect();
+                Ok(())
+            }
             C::DropCheck { table, check } => {
                 self.edit_table(*table)?.checks.retain(|other| other.name != *check);
                 Ok(())

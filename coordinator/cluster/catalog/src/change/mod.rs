@@ -194,6 +194,11 @@ pub enum CatalogChange {
         table: TableId,
         trigger: String,
     },
+    /// Replaces [`TableDef::disabled_keys`].
+    SetDisabledKeys {
+        table: TableId,
+        keys: Vec<u32>,
+    },
     SetColumnSource {
         table: TableId,
         column: ColumnId,

@@ -162,6 +162,7 @@ impl Extraction<'_> {
         table.foreign_keys.iter_mut().for_each(|key| key.references = new.relation(key.references));
         table.referenced_by = table.referenced_by.iter().map(|id| new.relation(*id)).collect();
         table.referenced_by.remove(&TableId(0));
+        table.disabled_keys = table.disabled_keys.iter().filter_map(|oid| new.oids.get(oid).copied()).collect();
         if let Some(materialized) = &mut table.query {
             materialized.query = self.query(&materialized.query)?;
         }

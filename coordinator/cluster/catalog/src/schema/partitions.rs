@@ -313,6 +313,7 @@ impl CatalogState {
             | C::DropForeignKey { table, .. }
             | C::AddTrigger { table, .. }
             | C::DropTrigger { table, .. }
+            | C::SetDisabledKeys { table, .. }
                 if self.table_by_id(*table).is_some() =>
             {
                 self.update_ancestors(*table)
@@ -338,7 +339,10 @@ pub fn inherited_column(column: &ColumnDef) -> ColumnDef {
 /// Whether a row that is written through the parent must pass more than the parent's rules.
 fn has_own_rules(table: &TableDef) -> bool {
     table.demands().any(|demand| match demand {
-        Demand::Constraint(constraint) => !table.partition.inherited.contains_key(&constraint.oid()),
+        Demand::Constraint(constraint) => {
+            !table.partition.inherited.contains_key(&constraint.oid())
+                || table.disabled_keys.contains(&constraint.oid())
+        }
         Demand::Trigger(trigger) => !trigger.each_statement,
         Demand::RulesOfPartitions => true,
         Demand::GeneratedColumn(_)

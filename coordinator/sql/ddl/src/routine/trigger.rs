@@ -17,6 +17,9 @@ use syntax::ast::{
     TriggerTransition,
 };
 
+/// The first cluster version that records disabled foreign keys.
+const DISABLED_KEYS_VERSION: u32 = 25;
+
 pub async fn create(session: &mut dyn Context, create: &CreateTrigStmt) -> Result<&'static str> {
     // Dumps of TimescaleDB have it, but hypertables need none.
     if create.name.value == "ts_insert_blocker" && !create.name.is_quoted && !create.or_replace {
@@ -156,15 +159,43 @@ pub async fn switch(session: &mut dyn Context, table: &TableDef, written: &Ident
     if triggers.is_empty() && !is_all {
         return Err(undefined_object(format!("trigger \"{name}\" for table \"{}\" does not exist", table.name)));
     }
-    let has_keys = !table.foreign_keys.is_empty() || !table.referenced_by.is_empty();
-    if is_all && name == "all" && firing == Firing::Disabled && has_keys {
-        let text = format!("the foreign keys of table \"{}\" stay in force", table.name);
-        session.notice(Notice::warning(SqlState::WARNING, text));
+    if is_all && name == "all" {
+        switch_foreign_keys(session, table, firing == Firing::Disabled).await?;
     }
     for trigger in triggers {
         session
             .change(CatalogChange::AddTrigger { table: table.id, trigger: TriggerDef { firing, ..trigger.clone() } })
             .await?;
+    }
+    Ok(())
+}
+
+/// In PostgreSQL, a foreign key is a set of triggers: those of the referring table check, and those of the referenced one act.
+/// Only a superuser may disable them. Rails tries it in any role, so the others get a warning instead of an error.
+async fn switch_foreign_keys(session: &mut dyn Context, table: &TableDef, disables: bool) -> Result<()> {
+    let catalog = session.catalog().await;
+    let referring = catalog.keys_referring_to(table.id).map(|(_, key)| key.oid).collect::<Vec<u32>>();
+    let has_keys = !table.foreign_keys.is_empty() || !referring.is_empty();
+    let obstacle = match session.is_superuser().await {
+        false => Some("only a superuser can disable them"),
+        true if catalog.cluster_version() < DISABLED_KEYS_VERSION => Some("the upgrade is not finalized"),
+        true => None,
+    };
+    if let Some(obstacle) = obstacle.filter(|_| disables) {
+        if has_keys {
+            let text = format!("the foreign keys of table \"{}\" stay in force, because {obstacle}", table.name);
+            session.notice(Notice::warning(SqlState::WARNING, text));
+        }
+        return Ok(());
+    }
+    for table in catalog.tree(table.id) {
+        let keys: Vec<u32> = match disables {
+            true => table.foreign_keys.iter().map(|key| key.oid).chain(referring.iter().copied()).collect(),
+            false => Vec::new(),
+        };
+        if !keys.is_empty() || !table.disabled_keys.is_empty() {
+            session.change(CatalogChange::SetDisabledKeys { table: table.id, keys }).await?;
+        }
     }
     Ok(())
 }

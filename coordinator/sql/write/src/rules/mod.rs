@@ -272,7 +272,8 @@ impl RowRules {
         } else if self.enforces_foreign_keys
             && let [old, Some(new)] = rows.seen()
         {
-            for key in self.table.foreign_keys.iter().filter(|key| self.may_set(&key.columns)) {
+            let keys = self.table.foreign_keys.iter().filter(|key| !self.table.disabled_keys.contains(&key.oid));
+            for key in keys.filter(|key| self.may_set(&key.columns)) {
                 let mut columns = columns_of(&self.table, new, &key.columns)?;
                 // A row may keep a key that refers to nothing. One that moves to another partition comes again as an insert.
                 if let Some(old) = old {

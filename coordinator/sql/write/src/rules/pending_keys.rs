@@ -141,7 +141,7 @@ impl PendingKeys {
         empty: &Spool,
     ) -> Result<()> {
         let Some(old) = &rows.old else { return Ok(()) };
-        for (other, key) in all.keys_referring_to(of.id) {
+        for (other, key) in all.keys_referring_to(of.id).filter(|(_, key)| !of.disabled_keys.contains(&key.oid)) {
             let (mut event, mut columns) = (KeyEvent::Deleted, columns_of(of, old, &key.referenced)?);
             if let Some(new) = &rows.new {
                 event = KeyEvent::Updated;
