@@ -12,8 +12,8 @@ pub struct Variables {
     /// Those of the parameters, by position. Missing entries mean none. A prepared statement may have some without any variables.
     pub domains: Vec<Domains>,
     pub conflict: Conflict,
-    /// The position of an array whose subscripts begin at 0, as those of `TG_ARGV` do.
-    pub zero_based: Option<usize>,
+    /// The positions of the arrays whose subscripts begin at 0, as those of `TG_ARGV` do.
+    pub zero_based: Vec<usize>,
     /// How many of them `$1 …` may name, if not all.
     pub numbered_count: Option<usize>,
     /// The position of each alias, and that of the variable which it stands for.
@@ -58,7 +58,7 @@ impl Variables {
         all: Vec::new(),
         domains: Vec::new(),
         conflict: Conflict::UseColumn,
-        zero_based: None,
+        zero_based: Vec::new(),
         numbered_count: None,
         aliases: Vec::new(),
         tables: Vec::new(),

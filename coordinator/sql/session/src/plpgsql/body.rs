@@ -1,8 +1,8 @@
 //! A compiled body.
 
-use crate::plpgsql::site::Site;
+use crate::plpgsql::site::{Operand, Site};
 use binder::{Conflict, Domains, Variable, Variables};
-use syntax::ast::FetchDirection;
+use syntax::ast::{ExprKind, FetchDirection};
 use tree::RelationName;
 use tree::program::{Raise, Step};
 use types::{DomainRef, PgType};
@@ -25,10 +25,11 @@ pub struct Body {
     pub column_domains: Vec<Option<DomainRef>>,
     /// Where the result is at the end, and at a RETURN NEXT without a value.
     pub output: Output,
-    /// The slots of FOUND, ROW_COUNT and TG_ARGV.
+    /// The slots of FOUND and ROW_COUNT.
     pub found: usize,
     pub row_count: usize,
-    pub trigger_arguments: Option<usize>,
+    /// The slots of TG_ARGV and its copies, whose subscripts begin at 0.
+    pub zero_based: Vec<usize>,
     pub conflict: Conflict,
     /// The transition tables of its trigger.
     pub tables: Vec<(String, RelationName)>,
@@ -182,6 +183,35 @@ impl Body {
         Some(self.slots[slot].alias_of.unwrap_or(slot))
     }
 
+    /// The slot `original`, and the later ones to which nothing but it or such a copy is ever assigned.
+    pub fn with_copies(&self, original: usize) -> Vec<usize> {
+        // For each slot, the variable that each assignment copies, or `None` if it assigns something else.
+        let mut sources: Vec<Vec<Option<usize>>> = vec![Vec::new(); self.slots.len()];
+        for step in &self.steps {
+            let Step::Assign { target, value } = step else { continue };
+            let site = &self.sites[*value];
+            let source = match &site.source {
+                Operand::Null => continue,
+                Operand::Written(Ok(written)) if target.field.is_none() => match &written.kind {
+                    ExprKind::ColumnRef(name) => {
+                        let (qualifier, name) = name.schema_and_name();
+                        self.find(site.visible, qualifier.as_ref(), &name)
+                    }
+                    _ => None,
+                },
+                _ => None,
+            };
+            sources[target.slot].push(source);
+        }
+        let mut all = vec![original];
+        for (slot, own) in sources.iter().enumerate().skip(original + 1) {
+            if !own.is_empty() && own.iter().all(|source| source.is_some_and(|source| all.contains(&source))) {
+                all.push(slot);
+            }
+        }
+        all
+    }
+
     /// The slots as the binder sees them. `held` gives the base type in which a visible one is passed; the others are nameless booleans.
     pub fn variables(&self, visible: Visible, types: &[SlotType], held: impl Fn(&PgType) -> PgType) -> Variables {
         let hidden = Variable { qualifier: None, name: String::new(), ty: PgType::Bool };
@@ -201,7 +231,7 @@ impl Body {
             conflict: self.conflict,
             aliases: self.visible(visible).filter_map(|slot| Some((slot, self.slots[slot].alias_of?))).collect(),
             tables: self.tables.clone(),
-            zero_based: self.trigger_arguments,
+            zero_based: self.zero_based.clone(),
             numbered_count: Some(self.numbered_count),
         }
     }

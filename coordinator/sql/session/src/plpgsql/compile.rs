@@ -75,10 +75,11 @@ pub fn trigger(def: &FunctionDef, inputs: Vec<(&str, PgType)>, row: &PgType, dom
         .iter_mut()
         .take(2)
         .for_each(|slot| slot.ty.domains = Domains { have_fields_passed: true, ..domains.clone() });
-    compiler.body.trigger_arguments = trigger_arguments;
     compiler.body.output = Output::Slots(vec![compiler.slot(row.clone())]);
     compiler.returns = Returns::Value;
-    Ok(compiler.finish(&parse_block(&def.body)?, "trigger procedure"))
+    let mut body = compiler.finish(&parse_block(&def.body)?, "trigger procedure");
+    body.zero_based = trigger_arguments.map(|slot| body.with_copies(slot)).unwrap_or_default();
+    Ok(body)
 }
 
 impl Compiler {

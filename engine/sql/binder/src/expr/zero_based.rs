@@ -1,5 +1,5 @@
 //! `TG_ARGV`, whose subscripts begin at 0. No array holds its lower bound, so subscripts are shifted where the variable is read.
-//! A copy of it, and an array that is computed from it, begin at 1.
+//! The same holds for a variable that only gets copies of it. An array that is computed from it begins at 1.
 
 use super::calls::{BoundCall, Called};
 use crate::Binder;
@@ -13,7 +13,7 @@ fn integer(value: i64) -> Expr {
 
 impl Binder<'_> {
     fn is_zero_based(&self, array: &Expr) -> bool {
-        self.environment.variables.zero_based.is_some_and(|at| array.kind == ExprKind::Parameter(at))
+        matches!(&array.kind, ExprKind::Parameter(at) if self.environment.variables.zero_based.contains(at))
     }
 
     /// A subscript of `array` as one that counts from 1.

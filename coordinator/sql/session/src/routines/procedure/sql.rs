@@ -74,6 +74,8 @@ impl Run<'_> {
                 let mut variables =
                     nameless(using.iter().map(|slot| parameter_type(&self.types[*slot].base)).collect());
                 variables.domains = using.iter().map(|slot| self.types[*slot].domains.clone()).collect();
+                variables.zero_based =
+                    (0..using.len()).filter(|at| self.body.zero_based.contains(&using[*at])).collect();
                 variables.tables.clone_from(&self.body.tables);
                 let values =
                     using.iter().zip(&variables.all).map(|(slot, variable)| self.parameter(*slot, &variable.ty));

@@ -201,12 +201,16 @@ fn special_variables(
         ("tg_relname", &table.name),
         ("tg_table_schema", &table.schema),
     ];
+    let list = PgType::Array(Box::new(PgType::Text));
     let arguments = trigger.arguments.iter().map(|argument| ScalarValue::from(argument.as_str()));
-    let arguments = ScalarValue::List(ScalarValue::new_list_from_iter(arguments, &DataType::Utf8, true));
+    let arguments = match trigger.arguments.is_empty() {
+        true => null(&list),
+        false => ScalarValue::List(ScalarValue::new_list_from_iter(arguments, &DataType::Utf8, true)),
+    };
     let others = [
         ("tg_relid", PgType::Oid, ScalarValue::from(table.id.0)),
         ("tg_nargs", PgType::Int4, ScalarValue::from(trigger.arguments.len() as i32)),
-        ("tg_argv", PgType::Array(Box::new(PgType::Text)), arguments),
+        ("tg_argv", list, arguments),
     ];
     texts.into_iter().map(|(name, text)| (name, PgType::Text, ScalarValue::from(text))).chain(others).collect()
 }
