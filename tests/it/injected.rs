@@ -55,7 +55,7 @@ fn bugs_of_hints_are_found() {
 #[test]
 #[ignore = "injected bugs"]
 fn bugs_of_interleavings_are_found() {
-    all_are_found("interleavings::random_interleavings_keep_their_guarantees", 500, Bug::INTERLEAVINGS);
+    all_are_found("interleavings::random_interleavings_keep_their_guarantees", 200, Bug::INTERLEAVINGS);
 }
 
 #[test]

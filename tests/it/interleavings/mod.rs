@@ -27,7 +27,7 @@ async fn random_interleavings_keep_their_guarantees() {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
 async fn random_interleavings_answer_as_on_postgres() {
-    search(Some(postgres_server()), 63).await;
+    search(Some(postgres_server()), 95).await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
@@ -64,9 +64,10 @@ async fn on_three_servers<T>(work: impl FnOnce(Vec<Server>) -> T) -> T {
 
 async fn search(postgres: Option<Server>, seeds_count: u64) {
     let budget = Budget::from_environment(seeds_count);
+    // Shrinking would take longer than finding an injected bug.
+    let shrinks = std::env::var_os("SERIATIM_BUG").is_none();
     let report =
-        on_three_servers(|servers| Search { servers, postgres, lanes_count: LANES_COUNT, budget, shrinks: true }.run())
-            .await;
+        on_three_servers(|servers| Search { servers, postgres, lanes_count: LANES_COUNT, budget, shrinks }.run()).await;
     println!("{report}");
     if let Some(seed) = report.failed_seeds.first() {
         panic!("the interleaving of SERIATIM_SEED={seed} has failed; its script is above");

@@ -2,6 +2,9 @@
 //!
 //! Each case uses only a few kinds of statement, as in Groce's swarm testing. A fault that needs the same rare kind twice is then
 //! far more likely than if all kinds competed in every case.
+//!
+//! Two changes of one object still meet too rarely that way. So some cases have *twins*: two sessions that send the same statement at
+//! the same time, as two copies of a program do. They go through all kinds of statement, or through all lines of one family.
 
 use super::family::{Family, Kind};
 use super::statement::{
@@ -14,8 +17,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 pub const SESSIONS_MAX: usize = 4;
-/// Of every 16 seeds, the last three have DDL.
+/// Of every 16 seeds, the last three have DDL, unless they have twins.
 const DDL_SEEDS: Range<u64> = 13..16;
+/// One of so many seeds has twins. Every second of these has DDL, from each family in turn.
+const TWINS_EVERY: u64 = 3;
 const KEY_MAX: i64 = 4;
 const LEVELS: [Level; 4] = [Level::ReadCommitted, Level::ReadCommitted, Level::RepeatableRead, Level::Serializable];
 
@@ -29,6 +34,7 @@ pub struct Case {
     pub steps: Vec<Step>,
     pub protocol: Protocol,
     pub has_ddl: bool,
+    pub has_twins: bool,
     /// The lines of its family that run before the steps, and after them.
     pub setup: Vec<String>,
     pub shows: Vec<String>,
@@ -72,15 +78,17 @@ impl Step {
 impl Case {
     pub fn new(seed: u64) -> Case {
         let mut dice = Choices(StdRng::seed_from_u64(seed));
-        let (has_ddl, tables) = (DDL_SEEDS.contains(&(seed % DDL_SEEDS.end)), dice.tables());
+        let (has_twins, tables) = (seed % TWINS_EVERY == 1, dice.tables());
+        let has_ddl = if has_twins { seed.is_multiple_of(2) } else { DDL_SEEDS.contains(&(seed % DDL_SEEDS.end)) };
         let unprepared = dice.pick(&[Protocol::Simple, Protocol::Simple, Protocol::Unnamed]);
         // Planning costs more than all the rest, and only tables without DDL keep their plans from case to case.
         let protocol = if dice.chance(if has_ddl { 0.3 } else { 0.7 }) { Protocol::Prepared } else { unprepared };
         let topics = (0..dice.pick(&[2, 3, 4, 6])).map(|_| dice.pick(&TOPICS)).collect();
         let level = dice.chance(0.8).then(|| dice.pick(&LEVELS));
-        let (hot_key, case) = (dice.0.random_range(1..=KEY_MAX), Case { tables, protocol, has_ddl, ..Case::default() });
-        let hot_share = dice.pick(&[0.3, 0.9]);
-        Generator { dice, case, topics, level, hot_key, hot_share, lines: Vec::new(), lone_lines: Vec::new() }.case()
+        let (hot_key, hot_share) = (dice.0.random_range(1..=KEY_MAX), dice.pick(&[0.3, 0.9]));
+        let case = Case { tables, protocol, has_ddl, has_twins, ..Case::default() };
+        Generator { dice, case, topics, level, hot_key, hot_share, lines: Vec::new(), lone_lines: Vec::new() }
+            .case(seed)
     }
 
     pub fn definitions(&self) -> Vec<String> {
@@ -158,8 +166,11 @@ struct Generator {
 }
 
 impl Generator {
-    fn case(mut self) -> Case {
-        if self.case.has_ddl {
+    fn case(mut self, seed: u64) -> Case {
+        if self.case.has_ddl && self.case.has_twins {
+            let families = Family::all();
+            self.add_family(&families[(seed / (2 * TWINS_EVERY)) as usize % families.len()]);
+        } else if self.case.has_ddl {
             self.add_ddl();
         }
         let mut keys = (1..=KEY_MAX).collect::<Vec<_>>();
@@ -171,6 +182,15 @@ impl Generator {
         let mut sessions = (0..SESSIONS_MAX).collect::<Vec<_>>();
         sessions.shuffle(&mut self.dice.0);
         sessions.truncate(self.dice.pick(&[2, 2, 2, 3, 3, 4]));
+        if self.case.has_twins {
+            self.add_twins(sessions);
+        } else {
+            self.add_steps(sessions);
+        }
+        self.case
+    }
+
+    fn add_steps(&mut self, sessions: Vec<usize>) {
         let [has_races, has_keys, has_savepoints, has_table_locks] =
             [0.12, 0.06, 0.25, 0.12].map(|it| self.dice.chance(it));
         let mut queues = Vec::new();
@@ -195,7 +215,42 @@ impl Generator {
             self.case.steps.extend(queue.pop_front().map(|step| Step { races, ..step }));
             queues.retain(|queue| !queue.is_empty());
         }
-        self.case
+    }
+
+    /// The second twin sends each statement while the transaction of the first is open.
+    fn add_twins(&mut self, mut sessions: Vec<usize>) {
+        // At higher levels, a second twin that has waited mostly just fails.
+        if self.dice.chance(0.5) {
+            self.level = Some(Level::ReadCommitted);
+        }
+        for session in &sessions {
+            let level = self.level();
+            self.case.levels.insert(*session, level);
+        }
+        let mut statements = Vec::new();
+        if self.case.has_ddl {
+            statements.extend(std::mem::take(&mut self.lines).into_iter().map(|line| self.numbered(line)));
+        } else {
+            for topic in TOPICS {
+                let table = self.table();
+                statements.push(topic(self, table));
+            }
+        }
+        statements.shuffle(&mut self.dice.0);
+        for statement in statements {
+            sessions.shuffle(&mut self.dice.0);
+            let mut ends = Vec::new();
+            for (session, is_block) in [(sessions[0], true), (sessions[1], self.dice.chance(0.5))] {
+                let mut step = Step::new(session, vec![statement.clone()]);
+                if is_block {
+                    step.statements.insert(0, Statement::Begin(self.level()));
+                    ends.push(Step::new(session, vec![self.end()]));
+                }
+                self.case.steps.push(step);
+            }
+            ends.shuffle(&mut self.dice.0);
+            self.case.steps.extend(ends);
+        }
     }
 
     fn add_ddl(&mut self) {
@@ -209,6 +264,18 @@ impl Generator {
         }
         let families = Family::all();
         let family = families.choose(&mut self.dice.0).expect("there are families");
+        self.add_family(family);
+        // As with the topics, a few lines meet each other more often than many would.
+        self.lines.shuffle(&mut self.dice.0);
+        self.lines.truncate(self.dice.pick(&[2, 4, usize::MAX]));
+        let line: Topic = |it, _| {
+            let line = it.dice.pick(&it.lines);
+            it.numbered(line)
+        };
+        self.topics.extend(vec![line; self.dice.pick(&[2, 10])]);
+    }
+
+    fn add_family(&mut self, family: &Family) {
         let table = family.table.unwrap_or(self.case.tables[0]);
         self.case.tables = vec![table];
         self.case.needs_timescaledb = family.table == Some(Table::Hyper);
@@ -221,14 +288,6 @@ impl Generator {
                 _ => self.lines.push((*kind, sql)),
             }
         }
-        // As with the topics, a few lines meet each other more often than many would.
-        self.lines.shuffle(&mut self.dice.0);
-        self.lines.truncate(self.dice.pick(&[2, 4, usize::MAX]));
-        let line: Topic = |it, _| {
-            let line = it.dice.pick(&it.lines);
-            it.numbered(line)
-        };
-        self.topics.extend(vec![line; self.dice.pick(&[2, 10])]);
     }
 
     fn block(&mut self, session: usize, has_savepoints: bool, has_table_locks: bool) -> Vec<Step> {
@@ -250,8 +309,12 @@ impl Generator {
             true => steps.insert(0, step(begin)),
             false => steps[0].statements.insert(0, begin),
         }
-        steps.push(step(if self.dice.chance(0.85) { Statement::Commit } else { Statement::Rollback }));
+        steps.push(step(self.end()));
         steps
+    }
+
+    fn end(&mut self) -> Statement {
+        if self.dice.chance(0.85) { Statement::Commit } else { Statement::Rollback }
     }
 
     /// A transaction with an idempotency key.

@@ -50,6 +50,7 @@ const EXPECTED_LINES_MAX: usize = 5;
 pub struct Search {
     /// The sessions `a` to `d` go to these in turn.
     pub servers: Vec<Server>,
+    /// With it, the seeds that have twins are left out.
     pub postgres: Option<Server>,
     pub lanes_count: usize,
     pub budget: Budget,
@@ -73,6 +74,10 @@ impl Search {
             let goes_on = |_: &u64| lock().1.failed_seeds.len() < self.budget.failures_max;
             for seed in std::iter::from_fn(|| lock().0.next()).take_while(goes_on) {
                 let case = Case::new(seed);
+                // A comparison ends at its first excused difference, which twins reach after a few of their many steps.
+                if case.has_twins && self.postgres.is_some() {
+                    continue;
+                }
                 match lane.check(&case) {
                     Ok((history, verdict)) => lock().1.add(&case, &history, verdict),
                     Err(failure) => {
