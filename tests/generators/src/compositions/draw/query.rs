@@ -80,7 +80,10 @@ impl Draw<'_> {
             }
             _ if facts.is_ordered && self.dice.percent(90) => sql("", ""),
             _ if need == Need::Any && self.dice.one_in(2) => return Query { sql: sql("", ""), facts },
-            _ => sql("", &format!(" ORDER BY {}", self.total_order(&inner, &source))),
+            _ => {
+                let window = self.maybe(10, || format!("{}, ", self.window(scope, &source, Column::Int)));
+                sql("", &format!(" ORDER BY {window}{}", self.total_order(&inner, &source)))
+            }
         };
         self.limited(scope, Query { sql, facts }, need)
     }
@@ -136,14 +139,18 @@ impl Draw<'_> {
             Column::Key => key.clone().unwrap_or_else(|| "count(*)::int".to_owned()),
             _ => self.aggregate(scope, &source, column),
         });
-        let Source { with, from, facts, .. } = source;
+        let Source { with, from, facts, .. } = &source;
         let sql = format!("{with}SELECT {list} FROM {from}{filter}");
         let Some(key) = key else {
             return Query { sql, facts: Facts { is_ordered: true, is_keyed: true, is_large: false } };
         };
         let key = if columns == ALL { "1" } else { key.as_str() };
-        let having = self.maybe(25, || format!(" HAVING count(*) <= {}", self.count(scope)));
-        let query = Query { sql: format!("{sql} GROUP BY {key}{having}"), facts: Facts { is_keyed: true, ..facts } };
+        let having = self.maybe(25, || {
+            let value =
+                if self.dice.one_in(2) { self.aggregate(scope, &source, Column::Int) } else { "count(*)".to_owned() };
+            format!(" HAVING {value} <= {}", self.count(scope))
+        });
+        let query = Query { sql: format!("{sql} GROUP BY {key}{having}"), facts: Facts { is_keyed: true, ..*facts } };
         self.sorted(scope, query, columns, need)
     }
 

@@ -108,7 +108,8 @@ fn define(dice: &Dice, Table { name, is_large }: &Table) -> Vec<Definition> {
     let key = if name == "t0" || dice.one_in(2) { "PRIMARY KEY" } else { "NOT NULL" };
     let mut script = vec![both(format!("CREATE TABLE {name} (k int {key}, {})", other_columns()))];
     if is_hypertable {
-        let width = if *is_large { 4000 } else { dice.pick(&[4, 7, 100]) };
+        // Some plans are chosen only from 128 chunks on.
+        let width = dice.pick(if *is_large { &[80, 4000, 4000] } else { &[4, 7, 100] });
         script.push(ours(format!("SELECT create_hypertable('{name}', 'k', chunk_time_interval => {width})")));
     }
     let (late, early) = rows.split_at(2);

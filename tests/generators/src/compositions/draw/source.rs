@@ -35,7 +35,7 @@ impl Draw<'_> {
                 let (Query { sql, facts }, name) = (self.query(&scope.below(), ALL, Need::Any), self.name("w"));
                 let how = self.dice.pick(&["", "MATERIALIZED ", "NOT MATERIALIZED "]);
                 let source = Source { with: format!("WITH {name} AS {how}({sql}) "), ..self.aliased(&name, facts) };
-                let is_read_twice = !facts.is_large && self.dice.one_in(3);
+                let is_read_twice = (facts.is_keyed || !facts.is_large) && self.dice.one_in(3);
                 if is_read_twice { self.join(scope, source, self.aliased(&name, facts)) } else { source }
             }
             6 => {
