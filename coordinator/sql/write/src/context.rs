@@ -39,6 +39,8 @@ pub trait Context: ddl::Context + Any {
     /// Its memory counts against the role's limit.
     fn engine(&self) -> Engine;
     fn hidden_keys(&mut self) -> &mut HiddenKeys;
+    /// How many triggers are running, one within the other. As in PostgreSQL, the action of a foreign key counts as one.
+    fn triggers_depth(&mut self) -> &mut u32;
 
     /// Takes a new snapshot at READ COMMITTED.
     fn refresh(&mut self) -> Reply<'_, ()>;

@@ -53,6 +53,7 @@ pub async fn call(
         "pg_listening_channels" => {
             return Ok(Some(client.subscription.listening().map(|name| vec![Value::text(name)]).collect()));
         }
+        "pg_trigger_depth" => vec![Value::Int(i64::from(nesting.triggers_depth))],
         "advisory_lock" => advisory_lock(txn, client, args).await?,
         _ => return Ok(None),
     };

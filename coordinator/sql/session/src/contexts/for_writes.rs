@@ -38,6 +38,10 @@ impl Context for Session {
         &mut self.txn.block.hidden_keys
     }
 
+    fn triggers_depth(&mut self) -> &mut u32 {
+        &mut self.nesting.triggers_depth
+    }
+
     fn refresh(&mut self) -> Reply<'_, ()> {
         Box::pin(self.txn.refresh())
     }

@@ -62,7 +62,13 @@ pub async fn check_pending(session: &mut Session, at_commit: bool) -> Result<()>
         match keys.event {
             KeyEvent::Referred => Box::pin(check_referred(session, &keys, at_commit)).await?,
             KeyEvent::Deleted | KeyEvent::Updated => {
-                Box::pin(react(session, &keys, at_commit)).await?;
+                let depth = *session.triggers_depth();
+                *session.triggers_depth() = depth + 1;
+                session.state().fired.lock().is_in_action = true;
+                let reacted = Box::pin(react(session, &keys, at_commit)).await;
+                session.state().fired.lock().is_in_action = false;
+                *session.triggers_depth() = depth;
+                reacted?;
                 if !at_commit && let Some(newest) = Box::pin(newest_tables(session, &keys)).await? {
                     Box::pin(check_new_references(session, &keys, newest)).await?;
                 }

@@ -20,6 +20,8 @@ pub struct Fired {
     pub(crate) begun: BTreeSet<(u32, &'static str)>,
     /// The statement has rows behind their BEFORE triggers that no query sees yet.
     pub has_unstored_rows: bool,
+    /// The action of a foreign key is writing.
+    pub(crate) is_in_action: bool,
 }
 
 impl Fired {
@@ -34,6 +36,7 @@ impl Fired {
 
     pub fn put_back(&mut self, earlier: Fired) {
         self.has_unstored_rows = earlier.has_unstored_rows;
+        self.is_in_action = earlier.is_in_action;
         self.begun = earlier.begun;
         self.rows.splice(0..0, earlier.rows);
         self.statements.splice(0..0, earlier.statements);
@@ -42,8 +45,8 @@ impl Fired {
     /// # Errors
     /// Of spooling the rows, in a spool like `empty`.
     pub(crate) fn note_rows(&mut self, rules: &Arc<RowRules>, rows: &Changes, empty: &Spool) -> Result<()> {
-        if self.rows.is_empty() {
-            self.rows.push(Queue::new(empty.new_empty()));
+        if self.rows.last().is_none_or(|queue| queue.is_of_action != self.is_in_action) {
+            self.rows.push(Queue::new(empty.new_empty(), self.is_in_action));
         }
         self.rows.last_mut().expect("it has a queue").push(rules, rows)
     }
@@ -81,7 +84,7 @@ async fn run(session: &mut Session, queues: &[Queue], statements: &[Arc<RowRules
             && let Some(batch) = batches.next().await?
         {
             for (rules, rows) in queue.rows_of(&batch)? {
-                run_for_each(session, &rules.triggers().after, &rows, &mut transitions).await?;
+                run_for_each(session, &rules.triggers().after, &rows, queue.is_of_action, &mut transitions).await?;
             }
         }
     }
@@ -102,12 +105,18 @@ async fn run_for_each(
     session: &mut Session,
     functions: &[RowFunction],
     rows: &Changes,
+    is_of_action: bool,
     transitions: &mut Transitions<'_>,
 ) -> Result<()> {
     let Some(first) = functions.first() else { return Ok(()) };
     let (records, mut selected) = (first.records(rows)?, Vec::with_capacity(functions.len()));
+    let depth = *session.triggers_depth();
     for function in functions {
-        selected.push(function.body.selected(session, &records, rows.count()).await?);
+        // PostgreSQL computes WHEN as the row is written, which may be within the action of a foreign key.
+        *session.triggers_depth() = depth + u32::from(is_of_action);
+        let own = function.body.selected(session, &records, rows.count()).await;
+        *session.triggers_depth() = depth;
+        selected.push(own?);
     }
     for row in 0..rows.count() {
         for (function, selected) in functions.iter().zip(&selected) {

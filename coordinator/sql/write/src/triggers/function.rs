@@ -101,7 +101,10 @@ impl RowFunction {
     pub async fn run(&self, session: &mut Session, records: &Records, row: usize) -> Result<ArrayRef> {
         let keys = session.state().pending_keys.lock().take_noted();
         let fired = std::mem::take(&mut *session.state().fired.lock());
+        let depth = *session.triggers_depth();
+        *session.triggers_depth() = depth + 1;
         let returned = self.body.run(session, records, row).await;
+        *session.triggers_depth() = depth;
         session.state().pending_keys.lock().put_back(keys);
         session.state().fired.lock().put_back(fired);
         returned.map_err(|error| error.context(format!("PL/pgSQL function {}", self.function.signature())))

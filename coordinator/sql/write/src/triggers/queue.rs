@@ -16,14 +16,16 @@ use std::sync::Arc;
 pub(super) struct Queue {
     sources: Vec<QueuedRules>,
     pub spool: Spool,
+    /// Actions of foreign keys have written its rows.
+    pub is_of_action: bool,
 }
 
 /// Rules, with the schemas of their old and new rows.
 type QueuedRules = (Arc<RowRules>, [Option<SchemaRef>; 2]);
 
 impl Queue {
-    pub fn new(spool: Spool) -> Queue {
-        Queue { sources: Vec::new(), spool }
+    pub fn new(spool: Spool, is_of_action: bool) -> Queue {
+        Queue { sources: Vec::new(), spool, is_of_action }
     }
 
     pub fn push(&mut self, rules: &Arc<RowRules>, rows: &Changes) -> Result<()> {

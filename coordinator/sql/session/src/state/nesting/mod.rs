@@ -38,6 +38,8 @@ pub struct Nesting {
     pub parts: WithParts,
     /// How many statements of procedures, functions and triggers are under way, one within the other.
     pub procedures_depth: u32,
+    /// The value of `pg_trigger_depth()`.
+    pub triggers_depth: u32,
     pub reading: Reading,
     /// How many statements of routines were more than a query.
     pub writes_count: u64,
@@ -69,7 +71,7 @@ impl Nesting {
         (self.written, self.reading, self.may_commit) = (None, Reading::Latest, false);
         self.incomplete.clear();
         self.openings.clear();
-        (self.writing_loops_count, self.passed) = (0, None);
+        (self.writing_loops_count, self.triggers_depth, self.passed) = (0, 0, None);
     }
 
     /// # Errors
