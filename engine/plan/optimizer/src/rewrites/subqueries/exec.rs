@@ -1,5 +1,6 @@
 //! The operator of an `Apply`. `work` does what it stands for.
 
+use crate::rewrites::effects::keep_effects::has_effects;
 use crate::rewrites::subqueries::buffer_shared_rows::reads_buffer;
 use crate::rewrites::subqueries::node::{Apply, Kind};
 use crate::rewrites::subqueries::runs::Inner;
@@ -38,6 +39,8 @@ pub struct Shape {
     pub row: SchemaRef,
     pub guard: Option<usize>,
     pub repeatable: bool,
+    /// Others can notice a run, so none is made before its rows are asked for.
+    pub has_effects: bool,
     /// Nobody can tell if further outer rows are read to fill a batch.
     pub reads_ahead: bool,
     why: &'static str,
@@ -87,6 +90,7 @@ impl ApplyExec {
             row: Arc::clone(&apply.row),
             guard: apply.guard.as_ref().map(index).transpose()?,
             repeatable: apply.repeatable,
+            has_effects: has_effects(&apply.inner),
             reads_ahead: apply.repeatable && is_outer_repeatable,
             why: apply.why,
             schema,

@@ -111,6 +111,7 @@ impl Work {
     async fn piece(&mut self) -> Result<Piece> {
         let new_max = match (self.shape.repeatable, self.shape.kind) {
             (true, _) => self.inner.rows_wanted(),
+            (false, Kind::Rows { .. }) if self.shape.has_effects => 1,
             (false, Kind::Rows { .. }) => LATERAL_ROWS,
             (false, _) => usize::MAX,
         };
