@@ -3,7 +3,7 @@
 //! It has no file formats, no table factories and no object stores: no statement can reach a file or an address.
 
 use crate::physical_planner::OperatorPlanner;
-use crate::scans::provider::scanned_table;
+use crate::scans::provider::{reads_written_rows, scanned_table};
 use aggregates::Kind;
 use chrono::DateTime;
 use datafusion::common::{Result, TableReference};
@@ -63,7 +63,13 @@ pub fn unsealed(
 }
 
 fn tables(aggregated: Vec<TableReference>, join_is_cheaper: Option<JoinIsCheaper>) -> Tables {
-    Tables { table_of: scanned_table, is_promql: crate::prometheus::is_own, aggregated, join_is_cheaper }
+    Tables {
+        table_of: scanned_table,
+        reads_written_rows,
+        is_promql: crate::prometheus::is_own,
+        aggregated,
+        join_is_cheaper,
+    }
 }
 
 fn base(shortcuts: Shortcuts) -> SessionState {

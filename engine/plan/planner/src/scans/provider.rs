@@ -63,6 +63,13 @@ pub(crate) fn scanned_relation(scan: &TableScan) -> Option<RelationName> {
     provider.downcast_ref::<HypertableProvider>().map(|own| own.name.clone())
 }
 
+/// Whether `scan` reads the rows of RETURNING, of a write in WITH, or of a transition table.
+pub(crate) fn reads_written_rows(scan: &TableScan) -> bool {
+    let is_written =
+        |own: &RowsProvider| matches!(own.name, RelationName::Rows(_)) && own.name != RelationName::INCOMING;
+    source_as_provider(&scan.source).is_ok_and(|provider| provider.downcast_ref().is_some_and(is_written))
+}
+
 /// Whether `scan` reads only the columns of a stored table, and all its slices.
 pub(crate) fn is_plain_scan(scan: &TableScan) -> bool {
     let is_plain = |own: &HypertableProvider| own.system_columns.is_empty() && own.slices.is_none();

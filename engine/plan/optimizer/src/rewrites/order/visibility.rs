@@ -2,17 +2,18 @@
 //! people rely on it.
 //!
 //! A sort, `VALUES`, a set-returning function, a recursion and UNION ALL give rows an order. Filters, select lists, their subqueries and
-//! LATERAL pass it on. Other joins, groups, sorts and set operations hide it. It is seen by the client, LIMIT, aggregates that collect,
-//! DISTINCT ON, and windows without an ORDER BY.
+//! LATERAL pass it on. Other joins, groups, sorts and set operations hide it, but `lift_subqueries` has put a sort above each join that
+//! keeps it. It is seen by the client, LIMIT, aggregates that collect, DISTINCT ON, and windows without an ORDER BY.
 
 use crate::rewrites::subqueries::Apply;
 use aggregates::{Kind, Property};
 use datafusion::catalog::streaming::StreamingTable;
+use datafusion::common::JoinType;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::datasource::cte_worktable::CteWorkTable;
 use datafusion::datasource::source_as_provider;
 use datafusion::logical_expr::logical_plan::MaterializedCtePlan;
-use datafusion::logical_expr::{Expr, LogicalPlan, RecursiveQuery};
+use datafusion::logical_expr::{Expr, LogicalPlan, RecursiveQuery, Sort};
 use semantics::plans::computed_limit::is_computed;
 use semantics::plans::in_order::is_in_order;
 
@@ -69,9 +70,12 @@ impl Seen {
 }
 
 /// Whether the plan may have several rows, and gives them an order.
-pub fn has_order(plan: &LogicalPlan) -> bool {
+/// `is_kept_in_order` answers for the scans of rows that were made elsewhere.
+pub fn has_order(plan: &LogicalPlan, is_kept_in_order: &dyn Fn(&LogicalPlan) -> bool) -> bool {
+    let has_order = |input: &LogicalPlan| self::has_order(input, is_kept_in_order);
     let is_settled = |input: &LogicalPlan| has_one_row(input) || has_order(input);
     let is_ordered = match plan {
+        _ if is_kept_in_order(plan) => true,
         LogicalPlan::Sort(_) | LogicalPlan::Values(_) | LogicalPlan::RecursiveQuery(_) => true,
         // It is `generate_series`, or the last step of a recursion.
         LogicalPlan::TableScan(scan) => source_as_provider(&scan.source).is_ok_and(|table| {
@@ -97,11 +101,21 @@ pub fn has_order(plan: &LogicalPlan) -> bool {
 /// Whether the rows within a step may have an order. A walk that starts from one row or from an unsorted table pays nothing for it.
 fn has_ordered_steps(query: &RecursiveQuery) -> bool {
     let adds_rows = |node: &LogicalPlan| Ok(matches!(node, LogicalPlan::Unnest(_) | LogicalPlan::Union(_)));
-    has_order(&query.static_term) || query.recursive_term.exists(adds_rows).expect("looking does not fail")
+    has_order(&query.static_term, &|_| false) || query.recursive_term.exists(adds_rows).expect("looking does not fail")
 }
 
 pub fn has_one_row(plan: &LogicalPlan) -> bool {
-    plan.max_rows().is_some_and(|count| count <= 1)
+    match plan {
+        // `max_rows` would multiply the counts of the sides, which overflows in a chain of joins.
+        LogicalPlan::Join(join) if matches!(join.join_type, JoinType::Inner | JoinType::Left | JoinType::Right) => {
+            has_one_row(&join.left) && has_one_row(&join.right)
+        }
+        LogicalPlan::Projection(_)
+        | LogicalPlan::SubqueryAlias(_)
+        | LogicalPlan::Window(_)
+        | LogicalPlan::Sort(Sort { fetch: None, .. }) => has_one_row(plan.inputs()[0]),
+        _ => plan.max_rows().is_some_and(|count| count <= 1),
+    }
 }
 
 /// Whether the result of an aggregate has the order of its rows.

@@ -5,6 +5,7 @@ use crate::rewrites::subqueries::answer::Question;
 use crate::rewrites::subqueries::columns::extended;
 use crate::rewrites::subqueries::guard::{Tried, asked, both, only_where};
 use crate::rewrites::subqueries::node::{Apply, Kind, Parts};
+use crate::rewrites::subqueries::orders::Orders;
 use crate::rewrites::subqueries::outer::{bound, from_inside, once, once_if_read, used};
 use crate::rewrites::subqueries::outer_order::{Reader, stops_recursion};
 use crate::rewrites::subqueries::tables::Tables;
@@ -37,6 +38,7 @@ pub struct Lifter<'a> {
     config: &'a ConfigOptions,
     pub numbers: Rc<Numbers>,
     pub tables: &'a Tables,
+    pub orders: &'a Orders<'a>,
     /// Whether sub-queries may become joins.
     pub unnest: bool,
     /// The sub-queries of the current operator must take its rows as they come.
@@ -105,9 +107,9 @@ pub fn inside(condition: Expr, left: &DFSchema, right: &DFSchema) -> Result<Expr
 }
 
 impl<'a> Lifter<'a> {
-    pub fn new(config: &'a ConfigOptions, tables: &'a Tables) -> Lifter<'a> {
+    pub fn new(config: &'a ConfigOptions, tables: &'a Tables, orders: &'a Orders<'a>) -> Lifter<'a> {
         let unnest = shortcuts(config).allows(Shortcut::Unnest);
-        Lifter { config, tables, numbers: Rc::default(), unnest, is_in_turn: false }
+        Lifter { config, tables, orders, numbers: Rc::default(), unnest, is_in_turn: false }
     }
 
     pub fn in_turn(&self, is_in_turn: bool) -> Lifter<'a> {

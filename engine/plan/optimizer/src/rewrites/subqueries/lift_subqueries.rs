@@ -5,14 +5,16 @@
 //!   Scan a                   Scan a, Scan b
 //! ```
 //! It is valid when the join provably has the same rows, errors and volatile calls, which `unnest` decides. An `Apply` is always valid.
+//! The same walk restores the order of rows after their join with a lookup table.
 
 use crate::rewrites::order::sort_before_sets::sort_before_sets;
 use crate::rewrites::subqueries::columns::narrowed;
 use crate::rewrites::subqueries::expression::{Asked, Lifter, Place, has, inside};
 use crate::rewrites::subqueries::join_as_of::join_as_of;
 use crate::rewrites::subqueries::node::Kind;
+use crate::rewrites::subqueries::orders::{LookupJoin, Orders};
 use crate::rewrites::subqueries::outer::{from_inside, from_outside, once, used};
-use crate::rewrites::subqueries::outer_order::{OuterOrder, Reader, Way, stops_recursion};
+use crate::rewrites::subqueries::outer_order::{OuterOrder, Reader, Way, ordered_side, stops_recursion};
 use crate::rewrites::subqueries::tables::Tables;
 use crate::rewrites::subqueries::unnest::{self, Reach};
 use crate::rewrites::subqueries::wanted;
@@ -37,12 +39,13 @@ use std::sync::Arc;
 use tree::stack::with_large_stack;
 
 pub fn lift_subqueries(plan: LogicalPlan, config: &ConfigOptions, tables: &Tables) -> Result<LogicalPlan> {
-    if !concerned(&plan)? {
+    let orders = Orders::of(&plan, tables);
+    if !concerned(&plan, &orders)? {
         return Ok(plan);
     }
     // No sort could pass the joins later. The sets that are made of LATERAL sides get their turn after this rule.
     let plan = sort_before_sets(plan, config)?;
-    let lifted = Lifter::new(config, tables).plan(plan, Reader::CLIENT)?;
+    let lifted = Lifter::new(config, tables, &orders).plan(plan, Reader::CLIENT)?;
     let mut left = None;
     lifted.apply_with_subqueries(|node| {
         node.apply_expressions(|expr| {
@@ -65,11 +68,20 @@ pub fn lift_subqueries(plan: LogicalPlan, config: &ConfigOptions, tables: &Table
     }
 }
 
-fn concerned(plan: &LogicalPlan) -> Result<bool> {
+fn concerned(plan: &LogicalPlan, orders: &Orders<'_>) -> Result<bool> {
     plan.exists(|node| {
-        let is_as_of = matches!(node, LogicalPlan::Join(join) if as_of::is_marked(join));
-        Ok(is_as_of || matches!(node, LogicalPlan::Subquery(_)) || any_expr(node, has))
+        let may_change =
+            |join: &Join| as_of::is_marked(join) || orders.has_order(&join.left) || orders.has_order(&join.right);
+        Ok(matches!(node, LogicalPlan::Join(join) if may_change(join))
+            || matches!(node, LogicalPlan::Subquery(_))
+            || any_expr(node, has))
     })
+}
+
+fn with_input(node: LogicalPlan, at: usize, mut input: LogicalPlan) -> Result<LogicalPlan> {
+    let mut places = 0..;
+    let exchange = |own| Ok(Transformed::yes(if places.next() == Some(at) { std::mem::take(&mut input) } else { own }));
+    node.map_children(exchange).data()?.recompute_schema()
 }
 
 /// What a WHERE still asks after its joins.
@@ -90,14 +102,29 @@ impl Lifter<'_> {
     /// The same, where rows that fail a condition of `wanted` are dropped later.
     fn wanted_rows(&self, plan: LogicalPlan, wanted: &[Expr], reader: Reader) -> Result<LogicalPlan> {
         let of_inputs = (0..plan.inputs().len()).map(|at| wanted::of_input(&plan, wanted, at)).collect::<Vec<_>>();
-        let (readers, before) = (reader.below(&plan), Arc::clone(plan.schema()));
+        let (mut readers, before) = (reader.below(&plan), Arc::clone(plan.schema()));
         let first = readers.first().copied().unwrap_or(Reader::EXPRESSION);
+        let lookup = reader.through_join().and_then(|passed| {
+            let lookup = LookupJoin::of(&plan, wanted, self.orders)?;
+            for at in &lookup.sides {
+                readers[*at] = passed;
+            }
+            Some(lookup)
+        });
         let mut of_inputs = of_inputs.into_iter().zip(readers);
         let node = plan.map_children(|input| {
             let (wanted, reader) = of_inputs.next().unwrap_or((Vec::new(), Reader::EXPRESSION));
             with_large_stack(|| self.wanted_rows(input, &wanted, reader)).map(Transformed::yes)
         });
-        let lifted = self.node(node.data()?, wanted, first)?;
+        let node = node.data()?;
+        let lifted = match lookup.and_then(|lookup| ordered_side(&node, &lookup, self.orders)) {
+            Some(at) => {
+                // No condition could pass the numbering of the rows later.
+                let side = filtered(node.inputs()[at].clone(), wanted::of_input(&node, wanted, at))?;
+                self.sorted_again(with_input(node, at, side)?, at, wanted)?
+            }
+            None => self.node(node, wanted, first)?,
+        };
         check_kept("lift_subqueries", &before, lifted.schema())?;
         Ok(lifted)
     }
@@ -107,7 +134,7 @@ impl Lifter<'_> {
         // What is below may have other columns that can be NULL.
         let node = if node.inputs().is_empty() { node } else { node.recompute_schema()? };
         let has_subqueries = matches!(node, LogicalPlan::Join(_)) || any_expr(&node, has);
-        let way = if has_subqueries { reader.way(&node) } else { Way::Any };
+        let way = if has_subqueries { reader.way(&node, self.orders) } else { Way::Any };
         let lifter = self.in_turn(way == Way::InTurn);
         match node {
             // It marks a LATERAL side, and not each of them.
@@ -115,7 +142,7 @@ impl Lifter<'_> {
             LogicalPlan::Values(values) => self.values(values),
             node @ LogicalPlan::Limit(_) => node.map_expressions(|count| self.count(count)).data(),
             node if !has_subqueries => Ok(node),
-            node if way == Way::Sorted => self.sorted_again(node, wanted),
+            node if way == Way::Sorted => self.sorted_again(node, 0, wanted),
             LogicalPlan::Join(join) => lifter.join(join, wanted),
             LogicalPlan::Filter(filter) => lifter.filter(filter, wanted),
             node @ LogicalPlan::Sort(_) => {
@@ -135,20 +162,19 @@ impl Lifter<'_> {
         Ok(Transformed::yes(once(self.plan(row, Reader::EXPRESSION)?)))
     }
 
-    /// For an operator whose first input must keep its order.
-    fn sorted_again(&self, mut node: LogicalPlan, wanted: &[Expr]) -> Result<LogicalPlan> {
+    /// For an operator whose input number `at` must keep its order.
+    fn sorted_again(&self, mut node: LogicalPlan, at: usize, wanted: &[Expr]) -> Result<LogicalPlan> {
         // No condition could pass the numbering of the rows later.
         if let LogicalPlan::Filter(filter) = node {
             let (nested, plain) = split_conjunction_owned(filter.predicate).into_iter().partition(has);
             node = filtered(filtered(Arc::unwrap_or_clone(filter.input), plain)?, nested)?;
         }
-        let (columns, (rows, order)) = (node.schema().columns(), OuterOrder::of(&node, &self.numbers)?);
-        let mut rows = Some(rows);
-        let node = node.map_children(|input| Ok(Transformed::yes(rows.take().unwrap_or(input))))?.data;
-        match node.recompute_schema()? {
-            LogicalPlan::Filter(filter) => narrowed(order.restored(self.filter(filter, wanted)?), columns),
-            LogicalPlan::Join(join) => narrowed(order.restored(self.join(join, wanted)?), columns),
-            node => self.operator(node, wanted)?.map_children(|rows| Ok(Transformed::yes(order.restored(rows)))).data(),
+        let (columns, (rows, order)) = (node.schema().columns(), OuterOrder::of(&node, at, &self.numbers)?);
+        let restored = |rows: LogicalPlan| order.restored(rows, self.orders);
+        match with_input(node, at, rows)? {
+            LogicalPlan::Filter(filter) => narrowed(restored(self.filter(filter, wanted)?), columns),
+            LogicalPlan::Join(join) => narrowed(restored(self.join(join, wanted)?), columns),
+            node => self.operator(node, wanted)?.map_children(|rows| Ok(Transformed::yes(restored(rows)))).data(),
         }
     }
 

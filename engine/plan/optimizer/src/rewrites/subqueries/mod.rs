@@ -6,6 +6,7 @@
 //! - Without columns of the query around it, it becomes a scalar sub-query that DataFusion runs once (`answer` makes one
 //!   value of EXISTS, IN, ANY and ALL).
 //! - `unnest` makes an ordinary join of it where both are provably the same. `outer_order` keeps the order of its outer rows.
+//!   It does the same for the joins with lookup tables that `orders` finds.
 //! - All others become an [`Apply`] below the operator that asks, and a column of it. After analysis,
 //!   `seal_subqueries` hides its inner plan from the optimizer, [`physical`] plans that by itself, and [`ApplyExec`] (`exec`)
 //!   finds the distinct outer values (`work`, `resources::memo`). It `runs` the plan for one of them or for a `batch`, as `pace`
@@ -33,6 +34,7 @@ mod guard;
 mod join_as_of;
 pub(super) mod lift_subqueries;
 mod node;
+mod orders;
 mod outer;
 mod outer_order;
 mod pace;

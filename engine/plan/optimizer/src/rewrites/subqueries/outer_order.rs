@@ -3,8 +3,9 @@
 //! LIMIT usually stays an `Apply`, which stops with its reader.
 
 use crate::rewrites::effects::keep_effects::has_effects;
-use crate::rewrites::order::visibility::{Seen, has_one_row, has_order};
+use crate::rewrites::order::visibility::{Seen, has_one_row};
 use crate::rewrites::subqueries::columns::extended;
+use crate::rewrites::subqueries::orders::{LookupJoin, Orders, is_recursive};
 use crate::rewrites::subqueries::unnest::Numbers;
 use aggregates::Kind;
 use datafusion::common::Result;
@@ -51,45 +52,64 @@ impl Reader {
         self.seen.below(node).into_iter().map(reader).collect()
     }
 
+    /// The reader of a side whose order is restored after its join. `None`: nobody is known to see that order.
+    pub fn through_join(self) -> Option<Reader> {
+        self.seen.is_certain().then_some(Reader { seen: self.seen, may_stop: false })
+    }
+
     /// EXISTS stops at the first row, as a recursion without an end needs it.
     pub fn of_exists(plan: &LogicalPlan) -> Reader {
         if may_be_endless(plan) { Reader { seen: Seen::Last, may_stop: true } } else { Reader::EXPRESSION }
     }
 
     /// This is the reader of the first input of `node`, which has sub-queries or is a join.
-    pub fn way(self, node: &LogicalPlan) -> Way {
+    pub fn way(self, node: &LogicalPlan, orders: &Orders<'_>) -> Way {
         let Some(input) = node.inputs().into_iter().next().filter(|_| self.seen != Seen::No) else { return Way::Any };
         if let LogicalPlan::Join(join) = node {
-            return self.way_of_lateral(input, &join.right);
+            return self.way_of_lateral(input, &join.right, orders);
         }
         if self.may_stop && has_effects(if let LogicalPlan::Projection(_) = node { node } else { input }) {
             return Way::InTurn;
-        }
-        if !self.needs_order_of(input) {
-            return Way::Any;
         }
         // An `Apply` would compare each value with all rows of its IN, and a filter above a sort would have all rows sorted.
         let needs_join = || {
             let is_in = |part: &Expr| matches!(part, Expr::InSubquery(_) | Expr::SetComparison(_));
             any_expr(node, |expr| has_part(expr, is_in)) || (matches!(node, LogicalPlan::Filter(_)) && is_sorted(input))
         };
+        if !self.needs_order_of(input, orders) {
+            // The sides of a union come in turn even if their rows have no order. That costs little for the few rows of a LIMIT.
+            let takes_first_side = self.may_stop && matches!(node, LogicalPlan::Projection(_)) && follows_union(input);
+            return if takes_first_side && !needs_join() { Way::InTurn } else { Way::Any };
+        }
         if !self.may_stop || (needs_join() && !may_be_endless(input)) { Way::Sorted } else { Way::InTurn }
     }
 
-    fn way_of_lateral(self, left: &LogicalPlan, right: &LogicalPlan) -> Way {
+    fn way_of_lateral(self, left: &LogicalPlan, right: &LogicalPlan, orders: &Orders<'_>) -> Way {
         // PostgreSQL makes an ordinary join of a side that only filters.
-        let runs_for_each_row = any_node(right, |it| matches!(it, LogicalPlan::Limit(_) | LogicalPlan::Aggregate(_)));
-        match (runs_for_each_row, self.needs_order_of(left)) {
+        let runs_for_each_row =
+            is_sorted(right) || any_node(right, |it| matches!(it, LogicalPlan::Limit(_) | LogicalPlan::Aggregate(_)));
+        match (runs_for_each_row, self.needs_order_of(left, orders)) {
             (true, true) if !self.may_stop && has_one_row(right) => Way::Sorted,
             (true, true) => Way::InTurn,
             (true, false) if self.seen.is_certain() && is_sorted(right) => Way::InTurn,
+            (false, true) if orders.is_lookup(right) && !is_recursive(left) => Way::Sorted,
             _ => Way::Any,
         }
     }
 
-    fn needs_order_of(self, input: &LogicalPlan) -> bool {
-        has_order(input) && (self.seen.is_certain() || follows_sort(input))
+    fn needs_order_of(self, input: &LogicalPlan, orders: &Orders<'_>) -> bool {
+        orders.has_order(input) && (self.seen.is_certain() || follows_sort(input))
     }
+}
+
+/// The position of the input whose order `join` keeps. The subqueries of its inputs have been lifted.
+pub fn ordered_side(join: &LogicalPlan, lookup: &LookupJoin, orders: &Orders<'_>) -> Option<usize> {
+    lookup.sides.iter().copied().find(|at| {
+        let side = join.inputs()[*at];
+        // A list on the right, as in `UPDATE … FROM unnest(…)`, only names rows. A series beside one row must not wait for a sort.
+        let is_meant = || if lookup.has_equation { *at == 0 || is_sorted(side) } else { orders.is_arranged(side) };
+        orders.has_order(side) && is_meant() && !is_recursive(side)
+    })
 }
 
 fn may_be_endless(plan: &LogicalPlan) -> bool {
@@ -113,9 +133,9 @@ pub struct OuterOrder {
 }
 
 impl OuterOrder {
-    /// Returns the first input of `node` with those columns.
-    pub fn of(node: &LogicalPlan, numbers: &Numbers) -> Result<(LogicalPlan, OuterOrder)> {
-        let input = node.inputs()[0];
+    /// Returns the input number `at` of `node` with those columns.
+    pub fn of(node: &LogicalPlan, at: usize, numbers: &Numbers) -> Result<(LogicalPlan, OuterOrder)> {
+        let input = node.inputs()[at];
         if is_sorted(input) && plan_may(Rewrite::Drop, node) {
             let (rows, keys) = without_sort(input, numbers)?;
             return Ok((rows, OuterOrder { keys, is_unsorted: true }));
@@ -128,8 +148,8 @@ impl OuterOrder {
     }
 
     /// `rows` are that input with the values of its sub-queries.
-    pub fn restored(&self, rows: LogicalPlan) -> LogicalPlan {
-        if !self.is_unsorted && has_order(&rows) {
+    pub fn restored(&self, rows: LogicalPlan, orders: &Orders<'_>) -> LogicalPlan {
+        if !self.is_unsorted && orders.has_order(&rows) {
             return rows;
         }
         LogicalPlan::Sort(Sort { expr: self.keys.clone(), input: Arc::new(rows), fetch: None })
@@ -155,6 +175,15 @@ fn follows_sort(plan: &LogicalPlan) -> bool {
         | LogicalPlan::Filter(_)
         | LogicalPlan::Unnest(_) => follows_sort(plan.inputs()[0]),
         _ => is_sorted(plan),
+    }
+}
+
+fn follows_union(plan: &LogicalPlan) -> bool {
+    match plan {
+        LogicalPlan::Projection(_) | LogicalPlan::SubqueryAlias(_) | LogicalPlan::Filter(_) => {
+            follows_union(plan.inputs()[0])
+        }
+        _ => matches!(plan, LogicalPlan::Union(_)),
     }
 }
 

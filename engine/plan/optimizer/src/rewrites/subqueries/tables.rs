@@ -15,6 +15,8 @@ pub type JoinIsCheaper = Box<dyn Fn([LogicalPlan; 2]) -> Option<bool> + Send + S
 
 pub struct Tables {
     pub table_of: TableOf,
+    /// Whether a scan reads the rows that a write has changed or returned. They come in the order of that write.
+    pub reads_written_rows: fn(&TableScan) -> bool,
     /// Whether a node evaluates PromQL, which EXPLAIN may give as the reason for an `Apply`.
     pub is_promql: fn(&LogicalPlan) -> bool,
     pub join_is_cheaper: Option<JoinIsCheaper>,

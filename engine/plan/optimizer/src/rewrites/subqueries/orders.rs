@@ -1,0 +1,124 @@
+//! Which plans of a statement have an order, and which joins keep it.
+//!
+//! PostgreSQL joins rows with a lookup table one after the other, so they stay in their order. Our joins mix them, and `outer_order`
+//! sorts them again. That would be too costly for a join with a hypertable, or for one that pairs all rows.
+
+use crate::rewrites::order::visibility::{has_one_row, has_order};
+use crate::rewrites::subqueries::tables::Tables;
+use crate::rewrites::subqueries::wanted::reads_only;
+use datafusion::common::JoinType;
+use datafusion::datasource::cte_worktable::CteWorkTable;
+use datafusion::datasource::source_as_provider;
+use datafusion::logical_expr::logical_plan::{MaterializedCteId, MaterializedCtePlan};
+use datafusion::logical_expr::utils::split_conjunction;
+use datafusion::logical_expr::{BinaryExpr, Expr, Join, LogicalPlan, Operator};
+use semantics::as_of;
+use semantics::plans::any_node;
+use semantics::security::is_barrier;
+
+pub struct Orders<'a> {
+    tables: &'a Tables,
+    /// The WITH queries that are computed once, and have an order.
+    shared: Vec<MaterializedCteId>,
+}
+
+impl<'a> Orders<'a> {
+    pub fn of(statement: &LogicalPlan, tables: &'a Tables) -> Orders<'a> {
+        let mut orders = Orders { tables, shared: Vec::new() };
+        any_node(statement, |node| {
+            if let LogicalPlan::MaterializedCte(MaterializedCtePlan::Cte(query)) = node
+                && orders.has_order(&query.cte)
+                && !is_recursive(&query.cte)
+            {
+                orders.shared.push(query.id);
+            }
+            false
+        });
+        orders
+    }
+
+    pub fn has_order(&self, plan: &LogicalPlan) -> bool {
+        has_order(plan, &|node| self.is_kept_in_order(node))
+    }
+
+    fn is_kept_in_order(&self, node: &LogicalPlan) -> bool {
+        match node {
+            LogicalPlan::MaterializedCte(MaterializedCtePlan::Scan(scan)) => self.shared.contains(&scan.id),
+            LogicalPlan::TableScan(scan) => (self.tables.reads_written_rows)(scan),
+            _ => false,
+        }
+    }
+
+    /// Whether its rows are those of plain tables, or are listed, grouped or limited.
+    pub fn is_lookup(&self, plan: &LogicalPlan) -> bool {
+        match plan {
+            LogicalPlan::TableScan(scan) => (self.tables.table_of)(scan).is_some_and(|it| it.hypertable.is_none()),
+            LogicalPlan::Values(_)
+            | LogicalPlan::Aggregate(_)
+            | LogicalPlan::Distinct(_)
+            | LogicalPlan::Limit(_)
+            | LogicalPlan::MaterializedCte(MaterializedCtePlan::Scan(_)) => true,
+            LogicalPlan::Extension(own) if !is_barrier(own.node.as_ref()) => false,
+            LogicalPlan::Projection(_)
+            | LogicalPlan::SubqueryAlias(_)
+            | LogicalPlan::Filter(_)
+            | LogicalPlan::Sort(_)
+            | LogicalPlan::Window(_)
+            | LogicalPlan::Join(_)
+            | LogicalPlan::Union(_)
+            | LogicalPlan::Extension(_) => plan.inputs().into_iter().all(|input| self.is_lookup(input)),
+            _ => false,
+        }
+    }
+
+    /// Whether a sort or a write has given its rows their order, as opposed to a list or a series.
+    pub fn is_arranged(&self, plan: &LogicalPlan) -> bool {
+        any_node(plan, |node| matches!(node, LogicalPlan::Sort(_)) || self.is_kept_in_order(node))
+    }
+}
+
+/// A join that is not LATERAL, and finds few rows for each row of one side.
+pub struct LookupJoin {
+    /// The positions of the inputs for which that is true.
+    pub sides: Vec<usize>,
+    /// If not, the other side has one row.
+    pub has_equation: bool,
+}
+
+impl LookupJoin {
+    /// The subqueries of `node` have not been lifted. Its rows are dropped later unless they pass `wanted`.
+    pub fn of(node: &LogicalPlan, wanted: &[Expr], orders: &Orders<'_>) -> Option<LookupJoin> {
+        let LogicalPlan::Join(join) = node else { return None };
+        let (mut sides, wanted) = match join.join_type {
+            _ if as_of::is_marked(join) || matches!(*join.right, LogicalPlan::Subquery(_)) => return None,
+            JoinType::Inner => (vec![0, 1], wanted),
+            JoinType::Left => (vec![0], &[][..]),
+            JoinType::Right => (vec![1], &[][..]),
+            _ => return None,
+        };
+        let mut conditions = join.filter.iter().flat_map(split_conjunction).chain(wanted);
+        let has_equation = !join.on.is_empty() || conditions.any(|condition| equates_sides(condition, join));
+        sides.retain(|at| {
+            let other = node.inputs()[1 - *at];
+            has_one_row(other) || (has_equation && orders.is_lookup(other))
+        });
+        Some(LookupJoin { sides, has_equation })
+    }
+}
+
+fn equates_sides(condition: &Expr, join: &Join) -> bool {
+    let Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) = condition else { return false };
+    let reads =
+        |one: &Expr, other: &Expr| reads_only(one, join.left.schema()) && reads_only(other, join.right.schema());
+    reads(left, right) || reads(right, left)
+}
+
+/// Whether it has a recursion, or reads the last step of one.
+pub fn is_recursive(plan: &LogicalPlan) -> bool {
+    any_node(plan, |node| match node {
+        LogicalPlan::TableScan(scan) => {
+            source_as_provider(&scan.source).is_ok_and(|table| table.downcast_ref::<CteWorkTable>().is_some())
+        }
+        _ => matches!(node, LogicalPlan::RecursiveQuery(_)),
+    })
+}
