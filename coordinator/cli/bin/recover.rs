@@ -5,7 +5,7 @@ use crate::serve::World;
 use anyhow::{Context, bail};
 use leader::membership::{RecoveryPlan, SurvivingStore, Survivor};
 use leader::sequencer::describe_chunks;
-use proto::{ClusterId, NodeName, NodeStatus, ReplicaId};
+use proto::{ClusterId, CommitSeq, NodeName, NodeStatus, ReplicaId};
 use std::io::{self, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::path::PathBuf;
@@ -143,6 +143,10 @@ impl SurvivingStore for LocalStore {
 
     fn is_dropped(&self, replica: ReplicaId) -> bool {
         self.0.is_dropped(replica)
+    }
+
+    fn last_commits(&self, replicas: &[ReplicaId]) -> proto::Result<Vec<CommitSeq>> {
+        Ok(self.0.last_commits(replicas)?)
     }
 
     fn close_fenced(self, cluster: ClusterId, epoch: u64) -> proto::Result<()> {

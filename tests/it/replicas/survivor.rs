@@ -4,6 +4,7 @@ use super::servers::whole;
 use super::*;
 use crate::backups::backup;
 use crate::cluster::{Machines, Member, binary, outcome_of, scratch_dir, until_true};
+use crate::continuous::finished::{check_refreshed_costs, make_bills};
 
 const COUNT: &str = "SELECT count(*) FROM t";
 
@@ -134,4 +135,40 @@ async fn a_backup_brings_back_lost_chunks_and_the_lost_history_of_their_aggregat
         backup::run(&cluster, &[], &["restore", place, "--table", "t", "--chunks"]).unwrap();
         assert_eq!(session.lines(&format!("{COUNT}; SELECT count FROM monthly")).await, ["72", "108"]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_recovery_keeps_the_finished_rows_of_unchanged_buckets() {
+    let mut machines = Machines::on_loopback(&BRISK);
+    let session = machines.start_founders().await;
+    session.run("SELECT seriatim.set_default_replication_factor(3)").await;
+    make_bills(&session).await;
+    session.run("INSERT INTO meter VALUES ('2025-01-08 12:00Z', 'oven', 1)").await;
+    until_whole(&session).await;
+    machines.take(2).kill();
+    // With the third gone, this commit and all before it are in the survivor's log.
+    machines.until(0, "CREATE TABLE IF NOT EXISTS later (n integer); SELECT true").await;
+    (0..2).for_each(|machine| machines.take(machine).kill());
+    let (has_recovered, text) = recover(&machines, &["--accept-data-loss"]);
+    assert!(has_recovered && text.contains("0 outdated, 0 lost"), "{text}");
+    machines.start(0);
+    let session = machines.until(0, "UPDATE tariff SET price = 5; SELECT count(*) > 0 FROM meter").await;
+    check_refreshed_costs(&session, &["20", "40", "155"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_rewind_outdates_only_the_finished_rows_of_its_chunk() {
+    let (mut cluster, session) = replicated(2, &[]).await;
+    make_bills(&session).await;
+    session.run("UPDATE tariff SET price = 5").await;
+    cluster.kill(Member::Node(0));
+    session.run("INSERT INTO meter VALUES ('2025-01-08 12:00Z', 'oven', 1)").await;
+    cluster.kill(Member::Node(1));
+    std::fs::remove_dir_all(cluster.data_dir(Member::Node(1))).unwrap();
+    (0..2).for_each(|node| cluster.restart(Member::Node(node)));
+    until(&session, "SELECT ping_data_node('dn1')", &["t"]).await;
+    let restore = "SELECT seriatim.restore_stale_node('dn2', accept_data_loss => true)";
+    until_true("the restored node", async || session.code(restore).await.is_empty()).await;
+    until_whole(&session).await;
+    check_refreshed_costs(&session, &["20", "40", "150"]).await;
 }

@@ -329,6 +329,7 @@ impl Claims {
             | C::SetReplicationFactor { table: None, .. }
             | C::MoveSequence { .. }
             | C::SetCoverage { .. }
+            | C::RenewRefreshPoint { .. }
             | C::RecordRuns { .. }
             | C::EndRun { .. }
             | C::RaiseClusterVersion(_)

@@ -178,7 +178,7 @@ impl CatalogState {
     pub(crate) fn end_restore(&mut self) -> Result<()> {
         self.check_restoring()?;
         self.restoring = false;
-        self.renew_refresh_points(self.aggregates.keys().copied().collect());
+        self.renew_refresh_points(self.aggregates.keys().copied().collect(), &proto::TimeRanges::default());
         Ok(())
     }
 

@@ -9,7 +9,7 @@ use binder::BoundQuery;
 use catalog::CatalogChange;
 use cluster::locks::Mode;
 use ddl::errors::{invalid_value, not_allowed};
-use ddl::{Context, Partials};
+use ddl::{Context, Partials, finished};
 use definitions::continuous::times_of;
 use definitions::{ChunkDef, TableDef};
 use futures::StreamExt;
@@ -83,10 +83,7 @@ impl Rechunking {
     /// A range that gets no row gets no chunk.
     pub(crate) async fn run(self, session: &mut dyn Context) -> Result<()> {
         let Rechunking { table, old, mut new } = self;
-        let catalog = session.catalog().await;
-        let views: Vec<_> =
-            catalog.aggregates_over(table.id).filter(|it| it.finished.is_some()).map(|it| it.view).collect();
-        Partials::lock(session, &views).await?;
+        let views = finished::lock_over(session, table.id).await?;
         session.exclude_writers(&table, Mode::AccessExclusive).await?;
         let catalog = session.catalog().await;
         let are_there = old.iter().all(|chunk| catalog.chunks(table.id).contains(chunk));
@@ -120,7 +117,7 @@ impl Rechunking {
         }
         transaction.lock().await.end_rewrite().await?;
         for partials in kept {
-            Box::pin(partials.close(session)).await?;
+            Box::pin(partials.close_for_rewrite(session)).await?;
         }
         Ok(())
     }

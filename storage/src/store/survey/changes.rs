@@ -9,9 +9,9 @@ use crate::error::{Result, StorageError};
 use crate::store::Store;
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::Int64Type;
-use proto::Scalar;
 use proto::failpoint::Bug;
 use proto::statistics::{ChangedSeries, ChangesRequest, ScalarKind};
+use proto::{CommitSeq, Scalar};
 use roaring::RoaringBitmap;
 use segment::SEQ;
 use std::collections::BTreeMap;
@@ -28,12 +28,24 @@ impl Store {
     /// # Errors
     /// As [`Store::scan`].
     pub fn changed_series(&self, request: &ChangesRequest) -> Result<Vec<ChangedSeries>, StorageError> {
+        self.changed_series_until(request, CommitSeq::MAX)
+    }
+
+    /// Leaves out the commits after `until`.
+    ///
+    /// # Errors
+    /// As [`Store::scan`].
+    pub fn changed_series_until(
+        &self,
+        request: &ChangesRequest,
+        until: CommitSeq,
+    ) -> Result<Vec<ChangedSeries>, StorageError> {
         self.core.check()?;
-        Ok(self.changed_cells(request)?.map_or_else(ChangedSeries::unknown, Cells::finish))
+        Ok(self.changed_cells(request, until)?.map_or_else(ChangedSeries::unknown, Cells::finish))
     }
 
     /// `None` when the store cannot tell.
-    fn changed_cells(&self, request: &ChangesRequest) -> Result<Option<Cells>> {
+    fn changed_cells(&self, request: &ChangesRequest, until: CommitSeq) -> Result<Option<Cells>> {
         let (time, all) = {
             let state = self.core.state.lock();
             state.check_readable(request.chunk, None)?;
@@ -45,7 +57,7 @@ impl Store {
         let Some((time, bounds)) = time.zip(hull(all.iter().map(Stored::time))) else { return Ok(None) };
         let mut changed = Vec::new();
         for stored in all {
-            let Some(positions) = self.changed_positions(&stored, request)? else { return Ok(None) };
+            let Some(positions) = self.changed_positions(&stored, request, until)? else { return Ok(None) };
             changed.push((stored, positions));
         }
         let mut cells = Cells::new(bounds);
@@ -64,18 +76,26 @@ impl Store {
         Ok(Some(cells))
     }
 
-    /// The rows that later commits have added or removed. `None` if the segment is gone.
-    fn changed_positions(&self, stored: &Stored, request: &ChangesRequest) -> Result<Option<RoaringBitmap>> {
+    /// The rows that later commits up to `until` have added or removed. `None` if the segment is gone.
+    fn changed_positions(
+        &self,
+        stored: &Stored,
+        request: &ChangesRequest,
+        until: CommitSeq,
+    ) -> Result<Option<RoaringBitmap>> {
+        let counts = |seq: u64| request.after.0 < seq && seq <= until.0;
         let (mut all, mut changed) = (RoaringBitmap::new(), RoaringBitmap::new());
         all.insert_range(0..stored.rows_count());
         match stored {
             Stored::Segment(segment, _) if segment.record.seq_max <= request.after.0 => {}
-            Stored::Segment(segment, _) if segment.record.seq_min > request.after.0 => changed = all,
+            Stored::Segment(segment, _) if counts(segment.record.seq_min) && counts(segment.record.seq_max) => {
+                changed = all
+            }
             Stored::Segment(..) => {
                 let mut start = 0_u32;
                 let note = |rows: &RecordBatch| {
                     let seqs = rows.column(0).as_primitive::<Int64Type>().values().iter().zip(start..);
-                    changed.extend(seqs.filter(|(seq, _)| seq.cast_unsigned() > request.after.0).map(|(_, at)| at));
+                    changed.extend(seqs.filter(|(seq, _)| counts(seq.cast_unsigned())).map(|(_, at)| at));
                     start += rows.num_rows() as u32;
                 };
                 if !stored.read((&*self.core, request.chunk), &all, &projection_of(&[(SEQ, ScalarKind::Int)]), note)? {
@@ -83,13 +103,13 @@ impl Store {
                 }
             }
             Stored::Block(block) => {
-                for (_, (_, rows)) in block.writes().zip(block.parts()).filter(|(write, _)| write.seq > request.after) {
+                for (_, (_, rows)) in block.writes().zip(block.parts()).filter(|(write, _)| counts(write.seq.0)) {
                     changed.insert_range(rows);
                 }
             }
         }
         for (seq, rows) in stored.deletes().into_iter().flat_map(|deletes| deletes.within(request.after..)) {
-            if seq > request.after && !Bug::SeriesOfRemovalsMissed.is_on() {
+            if counts(seq.0) && !Bug::SeriesOfRemovalsMissed.is_on() {
                 changed |= rows.as_ref();
             }
         }

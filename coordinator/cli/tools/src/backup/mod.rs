@@ -10,7 +10,8 @@
 //! `command` and `scheduled` make a backup for the command line and for a job · `source` is the cluster as both read it · `base` is
 //! the backup that a new one builds on · `key` encrypts · `selection` names one table or database · `gaps` describes missing rows ·
 //! `groups` says which files are handled at once · `tiering` sends restored chunks back to the tier ·
-//! `clusters` tells apart the backups of several clusters · `chunks` asks for those that an existing table lacks.
+//! `clusters` tells apart the backups of several clusters · `chunks` asks for those that an existing table lacks ·
+//! `stale` finds the finished rows of aggregates that are out of date.
 //!
 //! Invariants
 //! - A backup builds only on one that the cluster knows as part of its own history, and only on layers that it has checked.
@@ -36,6 +37,7 @@ mod scheduled;
 mod scratch;
 mod selection;
 mod source;
+mod stale;
 mod tiering;
 mod verify;
 mod write;

@@ -21,8 +21,10 @@ pub struct Moment {
     /// The rows are read at this one.
     pub snapshot: CommitSeq,
     pub catalog: Arc<CatalogState>,
-    /// An encoded `CatalogBackup` with that catalog.
+    /// An encoded `CatalogBackup` with that catalog, in which nothing is dirty.
     pub encoded: String,
+    /// As `CatalogBackup::dirty`. `stale` finds those spans among them that have really changed.
+    pub dirty: BTreeMap<TableId, TimeRanges>,
     /// The backup that has its rows.
     pub entry: Entry,
     pub manifest: Manifest,
@@ -68,8 +70,11 @@ impl Moment {
             )?;
         }
         let manifest = repository.manifest(entry).await?;
-        let (catalog, encoded, time_us) = (manifest.decoded()?.catalog, manifest.catalog.clone(), entry.time_us);
-        Ok(Moment { time_us, snapshot: CommitSeq::MAX, catalog, encoded, entry: entry.clone(), manifest, shortfall })
+        let mut backup = manifest.decoded()?;
+        let dirty = take_dirty(&mut backup);
+        let encoded = if dirty.is_empty() { manifest.catalog.clone() } else { String::from_utf8(backup.encode())? };
+        let (catalog, time_us, snapshot) = (backup.catalog, entry.time_us, CommitSeq::MAX);
+        Ok(Moment { time_us, snapshot, catalog, encoded, dirty, entry: entry.clone(), manifest, shortfall })
     }
 
     /// The moment in the past of this backup, or why that lacks it.
@@ -139,18 +144,9 @@ impl Moment {
         let then = backup.earlier(period, snapshot, time_us);
         let mut then = then.with_context(|| format!("cannot rebuild the definitions of {}", shown(time_us)))?;
         then.dirty = dirty_spans(&then.catalog, &backup, &manifest);
+        let dirty = take_dirty(&mut then);
         let (encoded, snapshot, catalog) = (String::from_utf8(then.encode())?, then.snapshot, then.catalog);
-        Ok(Moment { time_us, snapshot, catalog, encoded, entry: entry.clone(), manifest, shortfall: None })
-    }
-
-    /// `encoded` for a restore that may leave chunks out, after which no aggregate can rely on its partials.
-    pub fn encoded_as_all_dirty(&self) -> anyhow::Result<String> {
-        let mut backup = CatalogBackup::decode(self.encoded.as_bytes())?;
-        if backup.dirty.is_empty() {
-            return Ok(self.encoded.clone());
-        }
-        backup.dirty.clear();
-        Ok(String::from_utf8(backup.encode())?)
+        Ok(Moment { time_us, snapshot, catalog, encoded, dirty, entry: entry.clone(), manifest, shortfall: None })
     }
 
     /// The layers that have the chunk's rows, or why there are none.
@@ -166,6 +162,11 @@ impl Moment {
             None => Err(Damaged("it was unavailable when the backup was made".to_owned())),
         }
     }
+}
+
+/// Leaves the views in the backup, each without spans.
+fn take_dirty(backup: &mut CatalogBackup) -> BTreeMap<TableId, TimeRanges> {
+    backup.dirty.iter_mut().map(|(view, spans)| (*view, std::mem::take(spans))).collect()
 }
 
 /// `CatalogBackup::dirty` for a catalog in the past of the backup. If an aggregate was refreshed in between, only the layers tell

@@ -12,6 +12,7 @@ use super::moment::Moment;
 use super::repository::Repository;
 use super::scratch::Scratch;
 use super::source::copied;
+use super::stale::StaleSpans;
 use super::tiering;
 use crate::status;
 use crate::terminal::escaped;
@@ -99,7 +100,7 @@ async fn restore(args: &Restore, repository: &Repository, moment: &Moment) -> an
     let keeps_tiers = tiering::is_due(&client, &chunks).await?;
     let scope = if selection.is_some() { Scope::Part } else { Scope::Cluster };
     let target = Target { client, scope, moves_chunks: keeps_tiers && selection.is_none() };
-    let encoded = if args.skip_damaged { moment.encoded_as_all_dirty()? } else { moment.encoded.clone() };
+    let encoded = moment.encoded.clone();
     match selection {
         Some(selection) => {
             let request = serde_json::to_vec(&PartialRestore { selection, catalog: encoded, keeps_tiers })?;
@@ -111,6 +112,11 @@ async fn restore(args: &Restore, repository: &Repository, moment: &Moment) -> an
     let mut reader = Reader::new(repository, moment, scratch, args.skip_damaged, chunks.len());
     for table in &tables {
         reader.send_table(&target, table, &catalog.chunks(table.id).iter().collect::<Vec<_>>()).await?;
+    }
+    for table in &tables {
+        if let Some(spans) = catalog.aggregate_in(table.id).and_then(|aggregate| reader.stale.of(aggregate.view)) {
+            target.send(&format!("RESTORE STALE OF {}", table.id), serde_json::to_vec(spans)?.into()).await?;
+        }
     }
     let (rows, skipped) = (reader.rows_count, reader.skipped_count);
     for note in target.end(catalog).await?.iter().chain(&moment.shortfall) {
@@ -162,6 +168,7 @@ struct Reader<'a> {
     repository: &'a Repository,
     moment: &'a Moment,
     scratch: Scratch,
+    stale: StaleSpans,
     skips_damaged: bool,
     chunks_count: usize,
     done_count: usize,
@@ -181,6 +188,7 @@ impl<'a> Reader<'a> {
             repository,
             moment,
             scratch,
+            stale: StaleSpans::default(),
             skips_damaged,
             chunks_count,
             done_count: 0,
@@ -208,9 +216,13 @@ impl<'a> Reader<'a> {
             let mut scans = Vec::new();
             for ((chunk, id), assembled) in group.iter().zip(&ids).zip(assembled) {
                 match assembled {
-                    Ok(()) => scans.push(scan(&self.scratch.store, *id, table, moment.snapshot)?),
+                    Ok(()) => {
+                        self.stale.add_changes(moment, table, chunk, &self.scratch.store, *id)?;
+                        scans.push(scan(&self.scratch.store, *id, table, moment.snapshot)?);
+                    }
                     Err(damage) if self.skips_damaged => {
                         self.skipped_count += 1;
+                        self.stale.add_left_out(moment, chunk);
                         writeln!(std::io::stdout(), "left out {}: {damage}", described(catalog, chunk))?;
                     }
                     Err(damage) => bail!("cannot restore {}: {damage}; {hint}", described(catalog, chunk)),

@@ -149,6 +149,10 @@ impl CatalogState {
             C::AddRestored(restored) => self.add_restored(restored),
             C::PutAggregate { aggregate, partials, chunks } => self.put_aggregate(aggregate, partials, chunks),
             C::SetCoverage { view, coverage } => self.set_coverage(*view, coverage),
+            C::RenewRefreshPoint { view, stale } => {
+                self.renew_refresh_points(vec![*view], stale);
+                Ok(())
+            }
             C::SetIntegerNow { table, function } => {
                 self.edit_hypertable(*table).map(|own| own.integer_now = Some(function.clone()))
             }

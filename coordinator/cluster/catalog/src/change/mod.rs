@@ -376,6 +376,12 @@ pub enum CatalogChange {
         view: TableId,
         coverage: Coverage,
     },
+    /// Makes this commit the refresh point of an aggregate with finished rows, so that the rows which it has only rewritten or restored
+    /// count as no change. Any span that has changed must be stale already, or be among these.
+    RenewRefreshPoint {
+        view: TableId,
+        stale: proto::TimeRanges,
+    },
     SetIntegerNow {
         table: TableId,
         function: (String, String),

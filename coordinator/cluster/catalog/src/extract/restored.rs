@@ -41,7 +41,8 @@ impl CatalogState {
             }
         }
         restored.aggregates.iter().for_each(|it| next.aggregates.insert(it.view, Arc::new(it.clone())));
-        next.renew_refresh_points(restored.aggregates.iter().map(|it| it.view).collect());
+        let views = restored.aggregates.iter().map(|it| it.view).collect();
+        next.renew_refresh_points(views, &proto::TimeRanges::default());
         restored.grants.iter().for_each(|(id, it)| next.grants.insert(*id, Arc::new(it.clone())));
         for (oid, grants) in &restored.type_grants {
             next.set_type_grants(*oid, grants.clone());

@@ -3,7 +3,7 @@
 use crate::{CatalogChange, CatalogState, ChunkMove, ReplicaChange};
 use definitions::{ChunkDef, Replica, ReplicaState};
 use proto::{NodeName, ReplicaId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The incarnation of a member or data node whose directory was given up. Only an empty one can take its place.
@@ -51,8 +51,8 @@ impl CatalogState {
     }
 
     /// For a catalog whose log may have lost its end. Data nodes and backups may then know commits and ids that it does not.
-    /// `held` are the replicas that `node` has files of.
-    pub fn follow_lost_log(&mut self, node: &NodeName, held: &[ReplicaId]) {
+    /// `held` are the replicas that `node` has files of, and `untouched` those of them that have no commit from the lost end.
+    pub fn follow_lost_log(&mut self, node: &NodeName, held: &[ReplicaId], untouched: &BTreeSet<ReplicaId>) {
         let listed = self.all_chunks().filter_map(|chunk| Some(chunk.replica_on(node)?.id)).collect::<BTreeSet<_>>();
         // A lost commit may have ended them.
         self.end_hints(|_, _| true);
@@ -66,6 +66,10 @@ impl CatalogState {
         self.next_replica += ID_MARGIN;
         self.next_oid += ID_MARGIN;
         self.rewound = self.seq;
-        self.outdate_finished(&BTreeMap::new());
+        // Raw rows tell by their commits that they are newer than a refresh. A lost refresh may have counted rows that are lost too.
+        let is_touched = |replica: &Replica| replica.node != *node || !untouched.contains(&replica.id);
+        let stored = self.aggregates.values().flat_map(|aggregate| self.chunks(aggregate.partials).iter());
+        let doubtful = stored.filter(|chunk| chunk.in_sync().any(is_touched)).cloned().collect::<Vec<_>>();
+        doubtful.iter().for_each(|chunk| self.follow_lost_rows(chunk));
     }
 }

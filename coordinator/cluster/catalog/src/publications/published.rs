@@ -124,7 +124,10 @@ impl CatalogChange {
                 | C::ForgetGarbage { .. }
                 | C::Tier(_)
         );
-        let is_of_jobs = matches!(self, C::RecordRuns { .. } | C::EndRun { .. } | C::SetCoverage { .. });
+        let is_of_jobs = matches!(
+            self,
+            C::RecordRuns { .. } | C::EndRun { .. } | C::SetCoverage { .. } | C::RenewRefreshPoint { .. }
+        );
         !(is_of_chunks || is_of_jobs || matches!(self, C::MoveSequence { .. } | C::Assume(_)))
     }
 }

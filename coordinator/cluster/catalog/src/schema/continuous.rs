@@ -182,14 +182,27 @@ impl CatalogState {
     /// The chunk may have lost commits. That outdates finished rows only at its times, and the partials of other aggregates everywhere.
     pub(crate) fn follow_rewound_chunk(&mut self, chunk: &ChunkDef) {
         self.rewound = self.seq;
-        let concerned = self.aggregates_over(chunk.table).chain(self.aggregate_in(chunk.table));
-        let views = concerned.filter(|it| it.finished.is_some()).map(|it| it.view).collect::<Vec<_>>();
-        let times = TimeRanges::from(chunk.time);
-        self.edit_coverages(views, |aggregate| {
-            let is_own = aggregate.partials == chunk.table;
-            let spans = if is_own { aggregate.bucket.spans_around(&times) } else { aggregate.spans_of(&times) };
-            Coverage { stale: aggregate.coverage.stale.union(&spans), ..aggregate.coverage.clone() }
+        self.follow_lost_rows(chunk);
+    }
+
+    /// Rows of the chunk may have come or gone without a commit that tells of it.
+    pub(crate) fn follow_lost_rows(&mut self, chunk: &ChunkDef) {
+        let spans = self.finished_spans(chunk.table, &chunk.time.into());
+        self.edit_coverages(spans.keys().copied(), |aggregate| Coverage {
+            stale: aggregate.coverage.stale.union(&spans[&aggregate.view]),
+            ..aggregate.coverage.clone()
         });
+    }
+
+    /// The spans that depend on the table's rows at these times, by the views of the aggregates with finished rows. The table is a
+    /// hypertable or a table of partials.
+    pub fn finished_spans(&self, table: TableId, times: &TimeRanges) -> BTreeMap<TableId, TimeRanges> {
+        let concerned = self.aggregates_over(table).chain(self.aggregate_in(table));
+        let spans = concerned.filter(|it| it.finished.is_some()).map(|it| match it.partials == table {
+            true => (it.view, it.bucket.spans_around(times)),
+            false => (it.view, it.spans_of(times)),
+        });
+        spans.collect()
     }
 
     /// Prepares the catalog of a backup for a restore. `dirty` has the dirty spans of those aggregates with finished rows for which
@@ -207,11 +220,16 @@ impl CatalogState {
         self.edit_coverages(Vec::from_iter(self.aggregates.keys().copied()), ContinuousDef::restored_coverage);
     }
 
-    /// With this commit, these aggregates and their hypertables have all their restored rows, which do not count as changes.
-    pub(crate) fn renew_refresh_points(&mut self, mut views: Vec<TableId>) {
+    /// What has been written to the hypertables of these aggregates up to this commit counts as a change only in their stale spans,
+    /// to which `stale` is added.
+    pub(crate) fn renew_refresh_points(&mut self, mut views: Vec<TableId>, stale: &TimeRanges) {
         views.retain(|view| self.aggregates.get(view).is_some_and(|it| it.keeps_refresh_point()));
         let refreshed = self.seq;
-        self.edit_coverages(views, |aggregate| Coverage { refreshed, ..aggregate.coverage.clone() });
+        self.edit_coverages(views, |aggregate| Coverage {
+            refreshed,
+            stale: aggregate.coverage.stale.union(stale),
+            ..aggregate.coverage.clone()
+        });
     }
 
     pub(crate) fn forget_aggregate(&mut self, view: TableId) {

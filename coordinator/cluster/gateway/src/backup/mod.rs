@@ -70,7 +70,7 @@ impl CatalogBackup {
         Ok(CatalogBackup { format: self.format, time_us, snapshot, catalog, known: Vec::new(), dirty: BTreeMap::new() })
     }
 
-    /// The catalog for a restore that brings back all rows of the tables that it takes.
+    /// The catalog for a restore. One that leaves chunks out must then call `Transaction::note_stale`.
     pub fn into_restored(self) -> CatalogState {
         let mut catalog = Arc::unwrap_or_clone(self.catalog);
         catalog.outdate_finished(&self.dirty);

@@ -120,6 +120,17 @@ impl Transaction {
         id.and_then(|id| self.view.table_by_id(id)).cloned().ok_or_else(|| errors::changed_meanwhile("the table"))
     }
 
+    /// Makes spans stale in the aggregate whose table of partials has this id in the backup. They are `TimeRanges` in JSON.
+    ///
+    /// # Errors
+    /// 22023 for other bytes.
+    pub fn note_stale(&mut self, former: TableId, spans: &[u8]) -> Result<()> {
+        let stale: TimeRanges = serde_json::from_slice(spans).map_err(unreadable)?;
+        let aggregate = self.view.aggregate_in(self.restored_table(former)?.id);
+        let view = aggregate.ok_or_else(|| errors::changed_meanwhile("the continuous aggregate"))?.view;
+        self.change(CatalogChange::RenewRefreshPoint { view, stale })
+    }
+
     /// Writes rows of the table that has this id in the backup, with all its columns as they are stored.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! What a transaction notes of its writes for streams of changes.
+//! What a transaction notes of its writes for streams of changes, and for aggregates with finished rows.
 //!
 //! A commit that writes a table's rows anew gets a mark, by which streams leave those rows out. They cannot tell the transaction's
 //! other writes from them, so the mark says whether there are any, and a published table then refuses it. `migration` judges the
@@ -7,6 +7,7 @@
 use super::migration::{Effect, Migration, Write, unsent_values};
 use super::state::Transaction;
 use catalog::{CatalogChange, CatalogState, Tag};
+use definitions::continuous::RANGES_MAX;
 use proto::{ChunkId, Result, SubTxn, TableId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,6 +21,8 @@ pub(crate) struct Rewrites {
     /// The chunks that are taking over the rows of merged or split ones now.
     pub(super) successors: BTreeSet<ChunkId>,
     rewritten: BTreeMap<TableId, SubTxn>,
+    /// The views of the aggregates whose refresh point the commit becomes.
+    renewed: BTreeMap<TableId, SubTxn>,
     writes: BTreeMap<Write, SubTxn>,
 }
 
@@ -29,6 +32,7 @@ impl Rewrites {
         self.successors.clear();
         self.filling = None;
         self.rewritten.retain(|_, first| *first < sub);
+        self.renewed.retain(|_, first| *first < sub);
         self.writes.retain(|_, first| *first < sub);
     }
 }
@@ -71,10 +75,22 @@ impl Transaction {
         self.flush().await
     }
 
+    /// Makes the commit the refresh point of an aggregate with finished rows. Only the leader knows that rewritten rows are no change,
+    /// and only until it fails. The caller has locked the aggregate, has excluded other writers of its hypertable, and has then
+    /// recorded all of its dirty spans as stale.
+    pub fn renew_refresh_point(&mut self, view: TableId) {
+        self.rewrites.renewed.entry(view).or_insert(self.staging.sub());
+    }
+
     /// # Errors
     /// 0A000 if a subscriber could not follow the commit.
     pub(super) fn mark_rewrites(&mut self) -> Result<()> {
-        let Rewrites { rewritten, writes, .. } = std::mem::take(&mut self.rewrites);
+        let Rewrites { rewritten, renewed, writes, .. } = std::mem::take(&mut self.rewrites);
+        for view in renewed.into_keys() {
+            let Some(aggregate) = self.view.aggregates().get(&view) else { continue };
+            let stale = aggregate.spans_of(&self.change_view().own_times(&self.view, aggregate)).coarsened(RANGES_MAX);
+            self.change(CatalogChange::RenewRefreshPoint { view, stale })?;
+        }
         if rewritten.is_empty() && !self.changes.iter().any(CatalogChange::may_alter_published) {
             return Ok(());
         }

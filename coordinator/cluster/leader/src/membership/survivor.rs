@@ -23,6 +23,8 @@ pub trait SurvivingStore {
     fn status(&self) -> NodeStatus;
     fn replicas(&self) -> Vec<ReplicaId>;
     fn is_dropped(&self, replica: ReplicaId) -> bool;
+    /// For each replica, a commit after which none has changed it.
+    fn last_commits(&self, replicas: &[ReplicaId]) -> Result<Vec<CommitSeq>>;
     /// Shuts out the leaders of earlier epochs, and closes the store. Durable on return.
     fn close_fenced(self, cluster: ClusterId, epoch: u64) -> Result<()>;
 }
@@ -152,10 +154,20 @@ impl<S: SurvivingStore> Survivor<S> {
         let Survivor { log, mut machine, store, node } = self;
         let (store, status) = store.unzip();
         let term = log.term().max(status.as_ref().map_or(0, |status| status.epoch_max)) + TERM_MARGIN;
+        let (mut held, mut untouched) = (Vec::new(), BTreeSet::new());
+        if let Some(store) = &store {
+            held = store.replicas();
+            let lasts = held.iter().zip(store.last_commits(&held)?);
+            untouched.extend(lasts.filter(|(_, last)| *last <= plan.catalog.seq()).map(|(id, _)| *id));
+        }
         machine.seq = CommitSeq::before(term);
         let catalog = Arc::make_mut(&mut machine.catalog);
         catalog.apply_commit(machine.seq, &plan.loss.changes)?;
-        catalog.follow_lost_log(&node, &store.as_ref().map(S::replicas).unwrap_or_default());
+        catalog.follow_lost_log(&node, &held, &untouched);
+        if plan.is_stale {
+            // Any chunk may lack rows that a refresh has counted.
+            catalog.outdate_finished(&BTreeMap::new());
+        }
         // Whatever the survivor has is the truth from now on. It is only told the outcomes that it is waiting for.
         machine.acknowledged.retain(|name, _| *name != node && !plan.lost_nodes.contains(name));
         for (txn, decision) in &mut machine.undone {

@@ -10,7 +10,7 @@ use crate::lookup::{column_of, skip_or};
 use crate::names::checked_name;
 use crate::removal::dependents;
 use crate::sequence::{self, Numbered};
-use crate::{Context, validation};
+use crate::{Context, Partials, finished, validation};
 use catalog::{CatalogChange, ColumnAlteration};
 use cluster::locks::Mode;
 use definitions::{ColumnDef, ColumnSource, TableDef};
@@ -64,7 +64,12 @@ pub async fn add_column(
     }
 
     if filling == Filling::Each {
+        let views = finished::lock_over(session, table.id).await?;
         session.exclude_writers(table, Mode::AccessExclusive).await?;
+        for view in views {
+            let partials = Box::pin(Partials::open(session, view)).await?;
+            Box::pin(partials.close_for_rewrite(session)).await?;
+        }
         session.fill_column(&with_column, id).await?;
         if is_required {
             let alteration = ColumnAlteration { nullable: Some(false), ..ColumnAlteration::default() };

@@ -12,7 +12,7 @@ use definitions::continuous::{ContinuousDef, Coverage, Finished, Finishing, Shap
 use definitions::view::ViewQuery;
 use futures::StreamExt;
 use planner::{Bindable, Layout, Maintenance};
-use proto::{Error, Result, TableId, TimeRanges};
+use proto::{Error, Result, SqlState, TableId, TimeRanges};
 use service::Notice;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -32,6 +32,19 @@ pub fn views_to_lock(catalog: &CatalogState, view: TableId) -> Vec<TableId> {
         }
     }
     views
+}
+
+/// Locks the aggregates with finished rows over a hypertable, and returns their views.
+///
+/// # Errors
+/// Of locks.
+pub async fn lock_over(session: &mut dyn Context, table: TableId) -> Result<Vec<TableId>> {
+    let catalog = session.catalog().await;
+    let views: Vec<_> = catalog.aggregates_over(table).filter(|it| it.finished.is_some()).map(|it| it.view).collect();
+    if !views.is_empty() {
+        Partials::lock(session, &views).await?;
+    }
+    Ok(views)
 }
 
 /// Makes the aggregate store finished rows if it needs them and has none yet. One of an earlier release is converted so.
@@ -112,6 +125,12 @@ async fn begin(session: &mut dyn Context, view: TableId) -> Result<()> {
 async fn cease(session: &mut dyn Context, view: TableId) -> Result<()> {
     let (mut partials, catalog) = (Partials::open_coverage(session, view).await?, session.catalog().await);
     let former = Arc::clone(&partials.aggregate);
+    if former.coverage.watermark.is_some() {
+        let name = catalog.shown_name(&partials.table);
+        let text = format!("continuous aggregate \"{name}\" no longer keeps the values of each refresh");
+        let detail = "The buckets that have raw rows now follow today's joined rows and functions.";
+        session.notice(Notice::warning(SqlState::WARNING, text).detail(detail));
+    }
     if let Some(bucket_column) = former.finished.and_then(|finished| finished.bucket_column) {
         let with_rows = former.bucket.buckets_around(&catalog.extent(&former));
         let history = former.bucket.buckets_around(&former.coverage.archived).without(&with_rows);
@@ -162,7 +181,9 @@ pub(crate) async fn drop_states(session: &mut dyn Context, view: TableId) -> Res
     let Some(finished) = catalog.aggregate(view)?.finished.filter(|it| it.count_column.is_some()) else {
         return Ok(());
     };
-    let partials = Partials::open_coverage(session, view).await?;
+    let mut partials = Partials::open_coverage(session, view).await?;
+    // The refresh point stays, so that the next refresh can still ask the nodes what has changed.
+    partials.coverage = partials.aggregate.coverage.clone();
     partials.remove(session, Maintenance::Locate { live: TimeRanges::all(), history: TimeRanges::all() }).await?;
     partials.warn_of_open_bucket(session, &catalog, &partials.coverage.archived);
     partials.close(session).await?;

@@ -215,6 +215,13 @@ impl Partials {
         session.transaction().lock().await.write(table, batch).await.map(drop)
     }
 
+    /// As `close`, for a transaction that writes rows of the hypertable again without changing what the aggregate reads of them. It
+    /// has excluded other writers before `open`.
+    pub async fn close_for_rewrite(self, session: &mut dyn Context) -> Result<()> {
+        session.transaction().lock().await.renew_refresh_point(self.aggregate.view);
+        self.close(session).await
+    }
+
     /// Records the coverage, in the place of what this transaction's drops of chunks have made of it.
     pub async fn close(mut self, session: &mut dyn Context) -> Result<()> {
         // The partials count rows that this transaction may yet remove, and no node would then report their series as changed.

@@ -5,17 +5,15 @@
 
 use crate::{Context, Partials};
 use catalog::CatalogState;
-use definitions::continuous::{ContinuousDef, RANGES_MAX};
+use definitions::continuous::{ContinuousDef, RANGES_MAX, range_of};
 use definitions::{ChunkDef, TableDef};
 use futures::future::join_all;
 use planner::{Maintenance, Series, SeriesKey};
 use proto::failpoint::Bug;
 use proto::statistics::{ChangedSeries, ChangesRequest, ScalarKind};
-use proto::{ColumnId, CommitSeq, NodeChunks, Result, Scalar, TimeRange, TimeRanges};
+use proto::{ColumnId, CommitSeq, NodeChunks, Result, Scalar, SqlState, TimeRange, TimeRanges};
 use std::cmp::Ordering;
 use std::sync::Arc;
-use types::PgType;
-use types::calendar::US_PER_DAY;
 
 /// Spans are refreshed together if about as many series have changed in them: more than the first of these numbers, more than the
 /// second, and so on. A month of one device is thus not computed for all devices that have written in the last hour.
@@ -81,7 +79,7 @@ impl Partials {
         let Some(key) = SeriesKey::of(aggregate, table, &session.query_context().await?)? else { return Ok(None) };
         let mut chunks = self.changed.clone();
         chunks.retain(|chunk| !aggregate.spans_of(&chunk.time.into()).intersection(spans).is_empty());
-        Ok(Some((key, Changes::ask(session, table, &chunks, key.column, after).await?)))
+        Ok(Some((key, Changes::ask(session, aggregate, table, &chunks, key.column).await?)))
     }
 
     /// The leader knows changes only by cell, and after a failover by chunk, which would give neighbouring buckets today's values.
@@ -90,11 +88,7 @@ impl Partials {
         let (aggregate, coverage) = (&*self.aggregate, &self.coverage);
         let table = catalog.table_by_id(aggregate.hypertable).filter(|_| aggregate.keeps_refresh_point());
         let Some((table, time)) = table.and_then(|table| Some((table, table.stored_time()?))) else { return Ok(()) };
-        if self.changed.is_empty() {
-            return Ok(());
-        }
-        let after = aggregate.coverage.refreshed;
-        let changes = Changes::ask(session, table, &self.changed, (time, ScalarKind::Int), after).await?;
+        let changes = Changes::ask(session, aggregate, table, &self.changed, (time, ScalarKind::Int)).await?;
         let times: TimeRanges =
             changes.known.iter().map(|(time, _)| *time).chain(changes.unknown.iter().copied()).collect();
         let doubtful = aggregate.spans_of(&times).union(&aggregate.coverage.stale).union(&self.own);
@@ -105,16 +99,15 @@ impl Partials {
 }
 
 impl Changes {
-    /// What has changed in these chunks of the hypertable after a commit.
+    /// What has changed in these chunks of the hypertable since the aggregate's refresh point.
     async fn ask(
         session: &mut dyn Context,
+        aggregate: &ContinuousDef,
         table: &TableDef,
         chunks: &[Arc<ChunkDef>],
         series: (ColumnId, ScalarKind),
-        after: CommitSeq,
     ) -> Result<Changes> {
-        let has_dates = table.time_column().is_some_and(|(_, time)| time.ty.arrow() == PgType::Date.arrow());
-        let mut changes = Changes::default();
+        let (mut changes, after) = (Changes::default(), aggregate.coverage.refreshed);
         for chunks in chunks.chunks(CALLS_AT_ONCE) {
             let mut calls = Vec::new();
             for chunk in chunks {
@@ -124,21 +117,26 @@ impl Changes {
             }
             let answers = join_all(calls).await;
             for (chunk, answer) in chunks.iter().zip(answers) {
-                // The ordinary refresh meets the same fault, and knows what to do about it.
-                let cells = answer.unwrap_or_else(|_| ChangedSeries::unknown());
-                changes.add(chunk, cells, if has_dates { US_PER_DAY } else { 1 });
+                let cells = match answer {
+                    Ok(cells) => cells,
+                    // A fault that passes must not give finished rows today's values.
+                    Err(error) if aggregate.finished.is_some() && error.code != SqlState::DATA_CORRUPTED => {
+                        return Err(error);
+                    }
+                    // The ordinary refresh meets the same fault, and knows what to do about it.
+                    Err(_) => ChangedSeries::unknown(),
+                };
+                changes.add(table, chunk, cells);
             }
         }
         Ok(changes)
     }
 
-    /// One `unit` of the time column is this many of the chunk's range.
-    fn add(&mut self, chunk: &ChunkDef, cells: Vec<ChangedSeries>, unit: i64) {
-        let within = |time: i64| time.saturating_mul(unit).clamp(chunk.time.start(), chunk.time.end() - 1);
+    fn add(&mut self, table: &TableDef, chunk: &ChunkDef, cells: Vec<ChangedSeries>) {
         let bytes_of =
             |value: &Scalar| size_of::<Scalar>() + if let Scalar::Text(text) = value { text.len() } else { 0 };
         for ChangedSeries { time, series } in cells {
-            let time = TimeRange::new(within(time.0), within(time.1) + 1).unwrap_or(chunk.time);
+            let time = range_of(table, chunk, time);
             self.bytes += series.iter().flatten().map(bytes_of).sum::<usize>();
             match series.filter(|_| self.bytes <= CHANGES_BYTES_MAX) {
                 Some(series) => self.known.push((time, series)),

@@ -31,8 +31,14 @@ pub async fn run(session: &mut Session, command: &BackupStmt) -> Result<Outcome>
     session.txn.failover.is_repeatable = false;
     let sink =
         |target| Ok(Outcome::CopyIn(Box::new(Sink { cluster: Arc::clone(&cluster), target, bytes: BytesMut::new() })));
-    if matches!(command, BackupStmt::BeginRestore | BackupStmt::Rows(_) | BackupStmt::Tier(_) | BackupStmt::EndRestore)
-    {
+    if matches!(
+        command,
+        BackupStmt::BeginRestore
+            | BackupStmt::Rows(_)
+            | BackupStmt::Stale(_)
+            | BackupStmt::Tier(_)
+            | BackupStmt::EndRestore
+    ) {
         session.txn.check_not_read_only("RESTORE")?;
     }
     match command {
@@ -58,11 +64,14 @@ pub async fn run(session: &mut Session, command: &BackupStmt) -> Result<Outcome>
             let notes = transaction.lock().await.restored().map(|restored| restored.notes.join("\n"));
             Ok(message(notes.unwrap_or_default().into_bytes()))
         }
-        BackupStmt::Rows(table) => {
+        BackupStmt::Rows(table) | BackupStmt::Stale(table) => {
             if transaction.lock().await.restored().is_none() {
                 session.txn.change(CatalogChange::ContinueRestore(restorer)).await?;
             }
-            sink(Target::Rows(transaction, *table))
+            sink(match command {
+                BackupStmt::Stale(_) => Target::Stale(transaction, *table),
+                _ => Target::Rows(transaction, *table),
+            })
         }
         BackupStmt::Input => sink(Target::Input(Arc::clone(&session.protocol.upload.input))),
         BackupStmt::BeginChunks => Box::pin(from_backup::begin(session)).await.map(message),
@@ -126,6 +135,8 @@ enum Target {
     Catalog(Arc<ServerState>, Restorer),
     /// They are an Arrow IPC body with all columns of the table, as they are stored. No trigger fires.
     Rows(SharedTransaction, TableId),
+    /// They are `TimeRanges` in JSON.
+    Stale(SharedTransaction, TableId),
     /// They are a `PartialRestore`. The name is that of the session's database.
     Part(Arc<ServerState>, SharedTransaction, String),
     /// They are kept for the next statement, which needs the session for them.
@@ -168,6 +179,9 @@ impl CopySink for Sink {
                 Target::Input(input) => {
                     *input.lock() = self.bytes.freeze();
                     Ok(0)
+                }
+                Target::Stale(transaction, table) => {
+                    transaction.lock().await.note_stale(table, &self.bytes).map(|()| 0)
                 }
                 Target::Rows(transaction, table) => {
                     transaction.lock().await.write_restored(table, proto::ipc::decode_body(self.bytes.freeze())?).await

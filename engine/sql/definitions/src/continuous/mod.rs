@@ -18,12 +18,12 @@ mod shape;
 pub use bucket::{Bucket, WallClock};
 pub use shape::Shape;
 
-use crate::{DateParsingContext, SharedMap};
+use crate::{ChunkDef, DateParsingContext, SharedMap, TableDef};
 use arrow::array::{Array, AsArray, Int64Array};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Date32Type, Int64Type, TimeUnit};
 use parking_lot::Mutex;
-use proto::{ColumnId, CommitSeq, Error, Result, TableId, TimeRanges};
+use proto::{ColumnId, CommitSeq, Error, Result, TableId, TimeRange, TimeRanges};
 use serde::{Deserialize, Serialize};
 use std::any::Any;
 use std::sync::Arc;
@@ -243,6 +243,14 @@ pub fn times_of(column: &dyn Array) -> Result<Int64Array> {
         other => Err(Error::unsupported(format!("a time column of type {other}"))
             .hint("Use a timestamp, date, integer or UUIDv7 column.")),
     }
+}
+
+/// The part of a chunk's range between two values of the time column as a node stores them. Both are included.
+pub fn range_of(table: &TableDef, chunk: &ChunkDef, (least, greatest): (i64, i64)) -> TimeRange {
+    let has_dates = table.time_column().is_some_and(|(_, time)| time.ty.arrow() == DataType::Date32);
+    let unit = if has_dates { US_PER_DAY } else { 1 };
+    let within = |time: i64| time.saturating_mul(unit).clamp(chunk.time.start(), chunk.time.end() - 1);
+    TimeRange::new(within(least), within(greatest) + 1).unwrap_or(chunk.time)
 }
 
 fn time_of_uuid(uuid: &str) -> Result<i64> {

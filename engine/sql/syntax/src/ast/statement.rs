@@ -269,6 +269,8 @@ pub enum BackupStmt {
     BeginRestore,
     /// `RESTORE ROWS OF 16384`.
     Rows(TableId),
+    /// `RESTORE STALE OF 16384` takes the spans in which the finished rows in this table of partials are out of date.
+    Stale(TableId),
     /// `RESTORE TIER OF CHUNK 7` queues a chunk that has all its rows for the tier.
     Tier(ChunkId),
     /// `RESTORE END`.

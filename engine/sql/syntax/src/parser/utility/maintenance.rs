@@ -53,6 +53,7 @@ impl Parser<'_> {
             },
             () if self.eat("RESTORE CATALOG") => BackupStmt::BeginRestore,
             () if self.eat("RESTORE ROWS OF") => BackupStmt::Rows(TableId(self.integer()?)),
+            () if self.eat("RESTORE STALE OF") => BackupStmt::Stale(TableId(self.integer()?)),
             () if self.eat("RESTORE TIER OF CHUNK") => BackupStmt::Tier(ChunkId(self.integer()?)),
             () if self.eat("RESTORE PART") => BackupStmt::Part,
             () if self.eat("RESTORE NOTES") => BackupStmt::Notes,
