@@ -340,3 +340,17 @@ SELECT set_config('compat.before_drop', now()::text, false);
 SELECT drop_chunks('gapped', older_than => timestamptz '2024-01-03 00:00+00');
 CALL seriatim.restore_chunks('gapped', current_setting('compat.before_drop')::timestamptz, newer_than => timestamptz '2024-01-02 00:00+00');
 SELECT seriatim.pause_job(add_retention_policy('gapped', interval '500 years'), 'a test');
+-- Finished rows with and without partials, of which some are history. The merge renews their refresh points.
+-- > SELECT day::date, cents, per_row FROM heat_bills JOIN heat_rows USING (day) ORDER BY 1
+CREATE TABLE heat (time timestamptz NOT NULL, kwh int);
+SELECT create_hypertable('heat', 'time', chunk_time_interval => interval '1 day');
+INSERT INTO heat SELECT timestamptz '2024-01-01 10:00+00' + n * interval '1 day', n + 1 FROM generate_series(0, 2) n;
+CREATE TABLE heat_price AS SELECT 2 AS cents;
+CREATE FUNCTION heat_cents() RETURNS int LANGUAGE sql STABLE AS 'SELECT cents FROM public.heat_price';
+CREATE MATERIALIZED VIEW heat_bills WITH (timescaledb.continuous, timescaledb.materialized_only) AS
+    SELECT time_bucket('1 day', time) AS day, sum(kwh) * heat_cents() AS cents FROM heat GROUP BY 1;
+CREATE MATERIALIZED VIEW heat_rows WITH (timescaledb.continuous) AS
+    SELECT time_bucket('1 day', time) AS day, sum(kwh * heat_cents()) AS per_row FROM heat GROUP BY 1;
+SELECT drop_chunks('heat', older_than => timestamptz '2024-01-02 00:00+00');
+DO $$ DECLARE chunks regclass[] := ARRAY(SELECT show_chunks('heat')); BEGIN CALL merge_chunks(chunks); END $$;
+UPDATE heat_price SET cents = 5;
