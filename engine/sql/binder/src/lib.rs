@@ -56,7 +56,7 @@ pub use definition::{DefinedTable, Definition, bind_definition};
 pub use domains::{bind_domain_check, constrain, relation_domains, unconstrained};
 pub use locking::{computed_outputs, with_addresses, with_lock_calls};
 pub use policies::bind_policies;
-pub use query::{add_grouped_column, are_fields};
+pub use query::{add_grouped_column, are_fields, bind_to_store};
 pub use routines::{
     FoundSupport, Routine, RoutineBody, RoutineKind, RoutineParameter, bind_body, bind_call_with, bind_default,
     bind_procedure_call, check_initial, find_support, inline, inline_expression, with_user_cast,

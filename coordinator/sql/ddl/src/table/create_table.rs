@@ -16,10 +16,11 @@ use crate::type_names::column_type;
 use crate::{Context, partition, sequence};
 use catalog::{CatalogChange, CatalogState, SequenceDef, temporary};
 use definitions::{ColumnDef, TableDef};
-use proto::{ColumnId, Error, Result, TableId};
+use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::{Notice, Outcome};
 use syntax::ast::{CreateStmt, OnCommitAction, QualifiedName, Statement, TableElement};
 use tree::DomainRef;
+use types::PgType;
 
 pub async fn create(session: &mut dyn Context, create: &CreateStmt) -> Result<Outcome> {
     session.check_writable("CREATE TABLE")?;
@@ -69,6 +70,12 @@ pub async fn create(session: &mut dyn Context, create: &CreateStmt) -> Result<Ou
         (columns, filling) = (columns_of_query(create, &output)?, rows);
         for column in &mut columns {
             column.domain = column_domain::recorded(&catalog, None, false);
+            if matches!(column.ty.innermost().0, PgType::Record) {
+                let text =
+                    format!("column \"{}\" stores rows as texts, and sorts and compares them as texts", column.name);
+                let hint = "Cast them to a composite type or to their table's type, as in t::t.";
+                session.notice(Notice::warning(SqlState::WARNING, text).hint(hint));
+            }
         }
         // Only the session can bind a query that writes, or that reads the variables of a routine.
         let traced = traced.unwrap_or_else(|| output.iter().map(|column| stored_domain(&catalog, column)).collect());

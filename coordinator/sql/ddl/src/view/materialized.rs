@@ -42,7 +42,7 @@ pub async fn create(session: &mut dyn Context, create: &ViewStmt) -> Result<Outc
         session.notice(Notice::notice(format!("relation \"{name}\" already exists, skipping")));
         return Ok(Outcome::Done { tag: "CREATE MATERIALIZED VIEW".to_owned() });
     }
-    let (query, columns) = plain_view::bound(session, create).await?;
+    let (query, columns) = plain_view::bound(session, create, true).await?;
     if plain_view::reads_temporary(&catalog, &query) {
         let text = "materialized views must not use temporary tables or views";
         return Err(not_allowed(text).hint("Use CREATE TEMPORARY TABLE … AS instead."));

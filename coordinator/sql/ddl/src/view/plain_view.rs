@@ -29,7 +29,7 @@ pub async fn create(session: &mut dyn Context, create: &ViewStmt) -> Result<&'st
 pub async fn define(session: &mut dyn Context, create: &ViewStmt) -> Result<TableId> {
     let (schema, name) = create.name.schema_and_name();
     let name = checked_name(name)?;
-    let (query, columns) = bound(session, create).await?;
+    let (query, columns) = bound(session, create, false).await?;
     let asked = create.temporary || temporary::is_named(schema.as_deref());
     let is_temporary = asked || reads_temporary(&*session.catalog().await, &query);
     if is_temporary && !asked {
@@ -155,10 +155,17 @@ pub fn rename_column(view: &mut ViewDef, old: &str, new: &str) -> Result<()> {
 ///
 /// # Errors
 /// Of the query, and of more names than it has columns.
-pub async fn bound(session: &mut dyn Context, create: &ViewStmt) -> Result<(ViewQuery, Vec<ColumnDef>)> {
+pub async fn bound(
+    session: &mut dyn Context,
+    create: &ViewStmt,
+    stores_rows: bool,
+) -> Result<(ViewQuery, Vec<ColumnDef>)> {
     let context = session.query_context().await?;
     let (bound, mut stored) = session.server().engine.bind(&context, |environment| {
-        let bound = binder::bind_query(&create.query, &[], environment)?;
+        let bound = match stores_rows {
+            true => binder::bind_to_store(&create.query, environment)?,
+            false => binder::bind_query(&create.query, &[], environment)?,
+        };
         let stored = binder::store_query(bound.query.clone(), environment.catalog)?;
         Ok((bound, stored))
     })?;

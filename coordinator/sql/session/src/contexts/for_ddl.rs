@@ -2,11 +2,12 @@
 
 use super::table_rewrite::{self, store_rows};
 use crate::query;
-use crate::routines::statement::{InRoutine, rows_of_any};
+use crate::routines::statement::rows_of_any;
 use crate::session::Session;
 use crate::state::{SharedTransaction, temporary};
 use crate::statements::restore_chunks;
 use crate::statements::upgrade::complete_upgrade;
+use binder::{BoundQuery, Environment, Variables};
 use catalog::CatalogChange;
 use cluster::locks::{Mode, Object, Wanted};
 use ddl::{Caller, Commits, Context, NewHypertable, Server, Upkeep};
@@ -17,8 +18,20 @@ use proto::failpoint::Bug;
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::{Notice, OutputColumn, RowStream};
 use std::sync::Arc;
-use syntax::ast::{OnCommitAction, Statement};
+use syntax::ast::{OnCommitAction, SelectStmt, Statement};
 use types::PgType;
+
+/// The query of CREATE TABLE AS.
+struct ToStore {
+    query: SelectStmt,
+    variables: Arc<Variables>,
+}
+
+impl Bindable for ToStore {
+    fn bind(&self, environment: &Environment) -> Result<BoundQuery> {
+        binder::bind_to_store(&self.query, &Environment { variables: &self.variables, ..*environment })
+    }
+}
 
 impl Context for Session {
     fn caller(&self) -> Caller<'_> {
@@ -147,18 +160,19 @@ impl Context for Session {
     ) -> BoxFuture<'a, Result<(Arc<[OutputColumn]>, Option<RowStream>)>> {
         Box::pin(async move {
             let (mut passed, writes) = (self.nesting.passed.take(), binder::writes_in_with(query));
-            // A query for a client gives the names of objects, and a table stores their oids.
+            // A query for a client gives the names of objects and the texts of rows. A table stores oids, and rows of named types.
+            let is_text = |ty: &PgType| ty.is_object() || matches!(ty, PgType::Record);
             if passed.is_none()
                 && !writes
                 && let Ok(plan) = query::prepare(self, query, &[]).await
-                && plan.columns().iter().any(|column| column.ty.innermost().0.is_object())
+                && plan.columns().iter().any(|column| is_text(column.ty.innermost().0))
             {
                 passed = Some(Default::default());
             }
             if let (Some((variables, values)), Statement::Select(query), false) = (passed, query, writes) {
-                let query = Arc::new(InRoutine { query: (**query).clone(), variables, declared: Vec::new() });
+                let query = Arc::new(ToStore { query: (**query).clone(), variables });
                 let plan = query::prepare_bindable(self, query, &Vec::new()).await?;
-                // Row values are stored as the texts that only a query for a client makes of them.
+                // Rows without a named type are stored as the texts that only a query for a client makes of them.
                 if !plan.columns().iter().any(|column| column.ty.has_fields()) {
                     let rows = if with_data { Some(query::rows(self, &plan, &values).await?.1) } else { None };
                     let pairs = plan.columns().into_iter().zip(plan.prepared.columns());

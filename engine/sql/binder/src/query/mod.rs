@@ -1,6 +1,7 @@
 //! Queries. This file has their bodies, VALUES and limits. `select` has the clauses of a SELECT, with `from`, `functions`
 //! (in FROM), `grouping` and `ordering`; `sets` has set operations, and `with` the named queries, with SEARCH and
 //! CYCLE in `traversal`. `locks` has FOR UPDATE and FOR SHARE, and `equal_rows` serves TABLESAMPLE.
+//! `stored_rows` gives whole rows the types under which a new table stores them.
 
 mod added_column;
 mod equal_rows;
@@ -14,6 +15,7 @@ mod quoted_label;
 mod returned;
 mod select;
 mod sets;
+mod stored_rows;
 mod traversal;
 mod with;
 
@@ -29,6 +31,7 @@ pub use added_column::add_grouped_column;
 pub(crate) use from::Item;
 pub(crate) use locks::{row_locks, unlockable};
 pub use returned::are_fields;
+pub use stored_rows::bind_to_store;
 pub(crate) use with::{NamedQuery, mentions};
 
 impl Binder<'_> {
