@@ -77,10 +77,10 @@ impl Binder<'_> {
             renumber_ctes(query, &mut ctes, &mut self.ctes_count);
             query.introduced_mut().into_iter().for_each(|column| refresh(&mut column.ty, catalog));
             if result.is_ok() {
-                let mut own = CurrentColumns::new();
-                result = query.sources_mut().into_iter().try_for_each(|source| self.open(source, reader, &mut own));
-                if !whole_rows::names_join(query) {
-                    current.extend(own);
+                let kept = whole_rows::like_named_joins(query);
+                result = query.sources_mut().into_iter().try_for_each(|source| self.open(source, reader, &mut current));
+                for columns in &kept {
+                    current.remove(columns);
                 }
             }
         });

@@ -99,13 +99,28 @@ pub(crate) fn has_row_states(expr: &Expr) -> bool {
     found
 }
 
-/// The row of a named join may have the same fields as that of a relation, and must not be taken for it.
-pub(crate) fn names_join(query: &Query) -> bool {
-    fn is_named(from: &FromItem) -> bool {
-        let FromItem::Join(join) = from else { return false };
-        join.spelling.as_ref().is_some_and(|own| own.alias.is_some() || own.using_alias.is_some())
-            || is_named(&join.left)
-            || is_named(&join.right)
+/// The stored columns of each source whose row must stay as it is, because that of a named join around it may have the same fields.
+pub(crate) fn like_named_joins(query: &Query) -> Vec<Vec<ColumnRef>> {
+    /// Returns how many fields the item's row has, if all its columns are read.
+    fn width(from: &FromItem, found: &mut Vec<Vec<ColumnRef>>) -> usize {
+        let join = match from {
+            FromItem::Source(source) => return source.columns.len().max(1),
+            FromItem::Join(join) => join,
+        };
+        let both = width(&join.left, found) + width(&join.right, found);
+        let Some(own) = &join.spelling else { return both };
+        let shown = both.saturating_sub(own.using.len());
+        let widths = [own.alias.is_some().then_some(shown), own.using_alias.is_some().then_some(own.using.len())];
+        for source in from.sources().into_iter().filter(|source| widths.contains(&Some(source.columns.len()))) {
+            found.push(source.columns.iter().map(|column| column.id).collect());
+        }
+        shown
     }
-    matches!(&query.body, Body::Select(select) if select.from.as_ref().is_some_and(is_named))
+    let mut found = Vec::new();
+    if let Body::Select(select) = &query.body
+        && let Some(from) = &select.from
+    {
+        width(from, &mut found);
+    }
+    found
 }

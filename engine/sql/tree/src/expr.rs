@@ -15,6 +15,7 @@ pub struct ColumnRef(pub u32);
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Expr {
     pub ty: PgType,
+    #[serde(deserialize_with = "noting_additions")]
     pub kind: ExprKind,
     /// Only copies count. The other expressions are in proportion to the text of their statement.
     #[serde(skip)]
@@ -111,7 +112,7 @@ pub enum Test {
     Null,
     True,
     False,
-    /// All fields of a [`PgType::Row`] are NULL. Negated, none is.
+    /// All fields of a row are NULL. Negated, none is.
     NullFields,
 }
 
@@ -176,6 +177,15 @@ impl Comparison {
             Comparison::GtEq => ">=",
         }
     }
+}
+
+/// The previous release would test a row without a named type as one value.
+fn noting_additions<'de, D: serde::Deserializer<'de>>(from: D) -> Result<ExprKind, D::Error> {
+    ExprKind::deserialize(from).inspect(|kind| {
+        if matches!(kind, ExprKind::Is { value, test: Test::NullFields, .. } if value.ty.has_fields()) {
+            proto::version::note_addition(format_args!("IS NULL on a whole row"));
+        }
+    })
 }
 
 /// Whichever construct copies an operand, the copy counts against the statement's allowance for as long as it exists.

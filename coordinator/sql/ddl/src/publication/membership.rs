@@ -8,7 +8,7 @@ use binder::Definition;
 use catalog::Publication;
 use definitions::{ColumnSource, Membership, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
-use syntax::ast::{Expr, ExprKind, Ident, Node, PublicationTable};
+use syntax::ast::{Expr, Ident, PublicationTable};
 use tree::{Dependencies, Stored, Volatility};
 
 pub const LISTS_OR_SCHEMAS: &str = "A publication cannot have both column lists and TABLES IN SCHEMA.";
@@ -45,25 +45,11 @@ async fn row_filter(session: &mut dyn Context, table: &TableDef, condition: &Exp
     let is_built_in = *filter.dependencies() == Dependencies::default()
         && table.columns.iter().all(|column| column.domain.get().is_none() || !filter.reads(column.id));
     let is_immutable = filter.expr()?.volatility() == Volatility::Immutable && !depends_on_settings(&filter);
-    let has_whole_row = filter.reads_whole_row() || tests_whole_row(table, condition);
-    if is_built_in && is_immutable && !filter.has_subquery() && !has_whole_row {
+    if is_built_in && is_immutable && !filter.has_subquery() && !filter.reads_whole_row() {
         return Ok(filter);
     }
     let hint = "Use only columns and constants of built-in types, and immutable built-in functions and operators.";
     Err(condition.location.mark(not_allowed("invalid publication WHERE expression").hint(hint)))
-}
-
-/// `t IS NULL` is bound as a test of each column, and so would not see a column that is added later.
-fn tests_whole_row(table: &TableDef, condition: &Expr) -> bool {
-    let is_row = |value: &Expr| match &value.kind {
-        ExprKind::ColumnRef(name) => table.column(&name.last().folded()).is_none(),
-        other => matches!(other, ExprKind::Star(_)),
-    };
-    let found = Node::Expr(condition).find_map(|node| match node {
-        Node::Expr(Expr { kind: ExprKind::NullTest { arg, .. }, .. }) => is_row(arg).then_some(()),
-        _ => None,
-    });
-    found.is_some()
 }
 
 fn column_list(table: &TableDef, names: &[Ident]) -> Result<Vec<ColumnId>> {

@@ -4,7 +4,7 @@ use crate::Binder;
 use crate::errors::{self, type_name};
 use proto::Result;
 use syntax::ast::{self, Expr as Written, ExprKind as Form, Selector};
-use tree::{Comparison, Expr, ExprKind, Test, Volatility};
+use tree::{Expr, ExprKind, Test, Volatility};
 use types::PgType;
 
 /// A row with the fields `f1`, `f2` and so on.
@@ -104,17 +104,9 @@ impl Binder<'_> {
         // As an extension, a later use may give a parameter its type: `$1 IS NULL OR id = $1`.
         let value = self.expression(written)?;
         let value = if matches!(value.kind, ExprKind::Parameter(_)) { value } else { self.typed(value)? };
-        if let PgType::Row(_) = value.ty {
+        // In a stored definition, any row but a constructor may gain fields.
+        if value.ty.row_fields().is_some() && !is_constructor(&value) {
             return Ok(value.is(Test::NullFields, negated));
-        }
-        // A test of each field would compute the row once for each.
-        if let PgType::Composite(fields) = &value.ty
-            && !matches!(value.kind, ExprKind::Row { .. })
-            && value.volatility() == Volatility::Volatile
-        {
-            let wanted = Expr::integer(PgType::Int4, if negated { 0 } else { fields.len() as i64 });
-            let count = self.builtin_call("null_fields_count", vec![value])?;
-            return self.compare(Expr::new(count.ty, ExprKind::Call(count.call)), Comparison::Eq, wanted);
         }
         Ok(Expr::all(fields_of(value).into_iter().map(|field| field.is(Test::Null, negated)).collect()))
     }

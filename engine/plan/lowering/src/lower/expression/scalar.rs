@@ -79,11 +79,7 @@ fn lowered(expr: &tree::Expr, context: &Context) -> Result<Value> {
         ExprKind::And(conditions) => Ok(joined(once::kept_apart(expressions(conditions, context)?), Operator::And)),
         ExprKind::Or(conditions) => Ok(joined(expressions(conditions, context)?, Operator::Or)),
         ExprKind::Not(condition) => Ok(Value::condition(!expression(condition, context)?.expr)),
-        ExprKind::Is { value, test: Test::NullFields, negated } if let PgType::Row(own) = &value.ty => {
-            let count =
-                Value::call("null_fields_count", vec![rows::unpacked(expression(value, context)?, &value.ty)?])?;
-            Ok(Value::condition(count.expr.eq(lit(if *negated { 0 } else { own.attributes().len() as i32 }))))
-        }
+        ExprKind::Is { value, test: Test::NullFields, negated } => null_fields(value, *negated, context),
         ExprKind::Checked(..) => {
             Err(raise(proto::Error::unsupported("a cast to a domain in this place").hint("Cast to its base type.")))
         }
@@ -124,6 +120,19 @@ pub(super) fn called(call: &tree::Call, mut args: Vec<Value>, ty: &PgType, conte
         _ => dispatch::function(call, args, ty, context)?,
     };
     Ok(value.typed(ty))
+}
+
+/// Whether all fields of the row are NULL, or with `negated` none is.
+fn null_fields(row: &tree::Expr, negated: bool, context: &Context) -> Result<Value> {
+    // Tests of columns can reach a scan.
+    if let ExprKind::Row { fields, .. } = &row.kind {
+        let tests = fields.iter().map(|field| field.clone().is(Test::Null, negated));
+        return expression(&tree::Expr::all(tests.collect()), context);
+    }
+    let value = expression(row, context)?;
+    let value = if row.ty.has_fields() { value } else { rows::unpacked(value, &row.ty)? };
+    let wanted = if negated { 0 } else { row.ty.row_fields().unwrap_or_default().len() as i32 };
+    Ok(Value::condition(Value::call("null_fields_count", vec![value])?.expr.eq(lit(wanted))))
 }
 
 fn tested(value: Value, test: Test, negated: bool) -> Value {
