@@ -2,7 +2,7 @@
 
 use crate::arguments::{Arguments, void};
 use crate::host::Host;
-use crate::value::boundary;
+use crate::value::{boundary, point_in_time};
 use catalog::CatalogChange;
 use ddl::errors::invalid_value;
 use ddl::{UndoDrops, Upkeep};
@@ -136,7 +136,7 @@ pub fn restore(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
 
 /// An interval counts back from now whatever its sign: `drop_chunks` takes a positive one, and `FOR SYSTEM_TIME` a negative one.
 fn dropped_since(args: &Arguments, context: &TimeContext) -> Result<i64> {
-    let time_us = boundary(args.argument("dropped_since"), &PgType::Timestamptz, context)?;
+    let time_us = point_in_time(args.argument("dropped_since"), &PgType::Timestamptz, context)?;
     let time_us = time_us.ok_or_else(|| invalid_value("dropped_since cannot be NULL"))?;
     let is_interval = match args.value("dropped_since") {
         Value::Text(text) => text.starts_with('-') || text.ends_with("ago"),

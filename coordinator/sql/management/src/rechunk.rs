@@ -4,7 +4,7 @@
 use crate::arguments::{Arguments, void};
 use crate::host::{Host, Rechunking};
 use crate::tiers::check_untiered;
-use crate::value::boundary;
+use crate::value::point_in_time;
 use binder::BoundQuery;
 use catalog::CatalogChange;
 use cluster::locks::Mode;
@@ -53,7 +53,7 @@ pub fn split(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let (table, chunk) = own_chunk(host, args.value("chunk"), "split")?;
     let (_, time) = table.time_column().expect("a hypertable keeps its time column");
     let (start, end) = (chunk.time.start(), chunk.time.end());
-    let at = boundary(args.argument("split_at"), &time.ty, &host.session.times()?)?.unwrap_or(start.midpoint(end));
+    let at = point_in_time(args.argument("split_at"), &time.ty, &host.session.times()?)?.unwrap_or(start.midpoint(end));
     let (Some(before), Some(after)) = (TimeRange::new(start, at), TimeRange::new(at, end)) else {
         return Err(invalid_value("cannot split a chunk at a time that is not inside it"));
     };

@@ -66,11 +66,20 @@ pub fn instant(argument: Option<&Argument>, context: &TimeContext) -> Result<Opt
     })
 }
 
-/// `older_than` and its kind: a point in time, or an interval before now, in the units of the time column.
+/// An end of a range of chunks or buckets, such as `older_than`. As in TimescaleDB, a `timestamp` or a `date` is in UTC.
+///
+/// # Errors
+/// As [`point_in_time`].
+pub fn boundary(argument: Option<&Argument>, ty: &PgType, context: &TimeContext) -> Result<Option<i64>> {
+    let lacks_zone = argument.is_some_and(|own| matches!(own.ty.unlimited(), PgType::Timestamp | PgType::Date));
+    point_in_time(argument, ty, if lacks_zone { &TimeContext::UTC } else { context })
+}
+
+/// A point in time, or an interval before now, in the units of the time column.
 ///
 /// # Errors
 /// A kind of value that the column's type cannot be compared with.
-pub fn boundary(argument: Option<&Argument>, ty: &PgType, context: &TimeContext) -> Result<Option<i64>> {
+pub fn point_in_time(argument: Option<&Argument>, ty: &PgType, context: &TimeContext) -> Result<Option<i64>> {
     let Some(argument) = argument.filter(|argument| !argument.value.is_null()) else { return Ok(None) };
     let ty = if *ty == PgType::Uuid { &PgType::Timestamptz } else { ty.unlimited() };
     let is_integer = ty.is_integer();

@@ -154,12 +154,15 @@ fn job_id(args: &Arguments) -> Result<i64> {
     args.int("job_id")?.ok_or_else(missing)
 }
 
+/// The columns that `alter_job` returns.
+const SETTINGS_COUNT: usize = 12;
+
 pub fn alter(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let if_exists = args.bool("if_exists", false);
     let id = if if_exists { args.int("job_id")?.unwrap_or_default() } else { job_id(args)? };
     if if_exists && find(host, id).is_none() {
         host.notice(Notice::notice(format!("job {id} not found, skipping")));
-        return Ok(Vec::new());
+        return Ok(vec![vec![Value::Null; SETTINGS_COUNT]]);
     }
     let Found { job, table, .. } = owned(host, id, "alter")?;
     let hypertable = table.as_ref().and_then(|table| Some(table.hypertable.as_ref()?.id)).unwrap_or(0);
