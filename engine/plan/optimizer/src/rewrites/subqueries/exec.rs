@@ -2,6 +2,7 @@
 
 use crate::rewrites::effects::keep_effects::has_effects;
 use crate::rewrites::subqueries::buffer_shared_rows::reads_buffer;
+use crate::rewrites::subqueries::endless::may_be_endless;
 use crate::rewrites::subqueries::node::{Apply, Kind};
 use crate::rewrites::subqueries::runs::Inner;
 use crate::rewrites::subqueries::work::Work;
@@ -43,6 +44,8 @@ pub struct Shape {
     pub has_effects: bool,
     /// Nobody can tell if further outer rows are read to fill a batch.
     pub reads_ahead: bool,
+    /// The outer plan has a recursion, so it may neither end nor yield a further row.
+    pub may_be_endless: bool,
     why: &'static str,
     pub schema: SchemaRef,
     /// The inner plan reads shared rows, which may be others in the next step of a recursion.
@@ -92,6 +95,7 @@ impl ApplyExec {
             repeatable: apply.repeatable,
             has_effects: has_effects(&apply.inner),
             reads_ahead: apply.repeatable && is_outer_repeatable,
+            may_be_endless: may_be_endless(&apply.outer),
             why: apply.why,
             schema,
             reads_shared_rows: reads_buffer(&apply.inner),

@@ -116,6 +116,10 @@ impl<'a> Lifter<'a> {
         Lifter { is_in_turn, ..self.clone() }
     }
 
+    pub fn without_joins(&self) -> Lifter<'a> {
+        Lifter { unnest: false, ..self.in_turn(true) }
+    }
+
     pub fn asking<'b>(&'b self, rows: &'b LogicalPlan, guard: Option<&'b Expr>, wanted: &'b [Expr]) -> Asking<'b> {
         Asking::new(rows, guard, wanted, &self.numbers, self.tables, !self.is_in_turn)
     }
@@ -383,7 +387,7 @@ impl<'a> Lifter<'a> {
         let (number, repeatable) = (self.numbers.next(), plan_may(Rewrite::Repeat, &inner));
         let why = match self.unnest {
             _ if keys.is_empty() => "the sub-query runs once, when a row needs it",
-            true if self.is_in_turn => "a join would not take the outer rows in their order",
+            _ if self.is_in_turn => "a join would not take the outer rows in their order",
             true => unnest::obstacle(&inner, outer.schema(), self.tables)?,
             false => "unnesting is off",
         };

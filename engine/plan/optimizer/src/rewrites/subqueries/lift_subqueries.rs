@@ -9,6 +9,7 @@
 
 use crate::rewrites::order::sort_before_sets::sort_before_sets;
 use crate::rewrites::subqueries::columns::narrowed;
+use crate::rewrites::subqueries::endless::{led_by_recursion, limits_joined_recursion};
 use crate::rewrites::subqueries::expression::{Asked, Lifter, Place, has, inside};
 use crate::rewrites::subqueries::join_as_of::join_as_of;
 use crate::rewrites::subqueries::node::Kind;
@@ -74,7 +75,8 @@ fn concerned(plan: &LogicalPlan, orders: &Orders<'_>) -> Result<bool> {
             |join: &Join| as_of::is_marked(join) || orders.has_order(&join.left) || orders.has_order(&join.right);
         Ok(matches!(node, LogicalPlan::Join(join) if may_change(join))
             || matches!(node, LogicalPlan::Subquery(_))
-            || any_expr(node, has))
+            || any_expr(node, has)
+            || limits_joined_recursion(node))
     })
 }
 
@@ -104,7 +106,7 @@ impl Lifter<'_> {
         let of_inputs = (0..plan.inputs().len()).map(|at| wanted::of_input(&plan, wanted, at)).collect::<Vec<_>>();
         let (mut readers, before) = (reader.below(&plan), Arc::clone(plan.schema()));
         let first = readers.first().copied().unwrap_or(Reader::EXPRESSION);
-        let lookup = reader.through_join().and_then(|passed| {
+        let lookup = reader.through_join(&plan).and_then(|passed| {
             let lookup = LookupJoin::of(&plan, wanted, self.orders)?;
             for at in &lookup.sides {
                 readers[*at] = passed;
@@ -123,16 +125,23 @@ impl Lifter<'_> {
                 let side = filtered(node.inputs()[at].clone(), wanted::of_input(&node, wanted, at))?;
                 self.sorted_again(with_input(node, at, side)?, at, wanted)?
             }
-            None => self.node(node, wanted, first)?,
+            None => self.node(node, wanted, first, reader.may_stop)?,
         };
         check_kept("lift_subqueries", &before, lifted.schema())?;
         Ok(lifted)
     }
 
-    /// `reader` is that of the node's first input.
-    fn node(&self, node: LogicalPlan, wanted: &[Expr], reader: Reader) -> Result<LogicalPlan> {
+    /// `reader` is that of the node's first input. With `may_stop`, a LIMIT may end the reading of the node itself.
+    fn node(&self, node: LogicalPlan, wanted: &[Expr], reader: Reader, may_stop: bool) -> Result<LogicalPlan> {
         // What is below may have other columns that can be NULL.
         let node = if node.inputs().is_empty() { node } else { node.recompute_schema()? };
+        if let LogicalPlan::Join(join) = &node
+            && may_stop
+            && let Some(led) = led_by_recursion(join, wanted)?
+        {
+            let columns = join.schema.columns().into_iter().map(Expr::Column).collect();
+            return projected(self.without_joins().lateral(led, wanted)?, columns);
+        }
         let has_subqueries = matches!(node, LogicalPlan::Join(_)) || any_expr(&node, has);
         let way = if has_subqueries { reader.way(&node, self.orders) } else { Way::Any };
         let lifter = self.in_turn(way == Way::InTurn);

@@ -12,6 +12,8 @@
 //!   finds the distinct outer values (`work`, `resources::memo`). It `runs` the plan for one of them or for a `batch`, as `pace`
 //!   says, and adds what was `found` to the outer rows. `buffer_shared_rows` lets the plan read a WITH query.
 //!
+//! An ordinary join becomes an `Apply` too, if a LIMIT must be able to stop its `endless` recursion.
+//!
 //! Inside an inner plan an outer column is a scalar sub-query over a relation of one row (`outer`): expressions, fragments
 //! and scans know such values already.
 //!
@@ -27,6 +29,7 @@ mod answer;
 mod batch;
 pub(super) mod buffer_shared_rows;
 mod columns;
+mod endless;
 mod exec;
 mod expression;
 mod found;

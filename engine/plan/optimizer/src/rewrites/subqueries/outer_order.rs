@@ -5,6 +5,7 @@
 use crate::rewrites::effects::keep_effects::has_effects;
 use crate::rewrites::order::visibility::{Seen, has_one_row};
 use crate::rewrites::subqueries::columns::extended;
+use crate::rewrites::subqueries::endless::{leading_side, may_be_endless};
 use crate::rewrites::subqueries::orders::{LookupJoin, Orders, is_recursive};
 use crate::rewrites::subqueries::unnest::Numbers;
 use aggregates::Kind;
@@ -21,7 +22,7 @@ use std::sync::Arc;
 pub struct Reader {
     seen: Seen,
     /// A LIMIT may end the reading early.
-    may_stop: bool,
+    pub may_stop: bool,
 }
 
 /// How the sub-queries of an operator are lifted.
@@ -49,12 +50,21 @@ impl Reader {
             _ => self.may_stop,
         };
         let reader = |seen: Seen| Reader { seen, may_stop: may_stop && seen.is_certain() };
-        self.seen.below(node).into_iter().map(reader).collect()
+        let mut seen = self.seen.below(node);
+        if let LogicalPlan::Join(join) = node
+            && may_stop
+            && let Some(side) = leading_side(join)
+        {
+            seen[side] = Seen::Yes;
+        }
+        seen.into_iter().map(reader).collect()
     }
 
-    /// The reader of a side whose order is restored after its join. `None`: nobody is known to see that order.
-    pub fn through_join(self) -> Option<Reader> {
-        self.seen.is_certain().then_some(Reader { seen: self.seen, may_stop: false })
+    /// The reader of a side whose order is restored after the join `node`. `None`: nobody is known to see that order, or a LIMIT
+    /// must stop a recursion, for which a sort would wait.
+    pub fn through_join(self, node: &LogicalPlan) -> Option<Reader> {
+        let stops_side = self.may_stop && matches!(node, LogicalPlan::Join(join) if leading_side(join).is_some());
+        (self.seen.is_certain() && !stops_side).then_some(Reader { seen: self.seen, may_stop: false })
     }
 
     /// EXISTS stops at the first row, as a recursion without an end needs it.
@@ -110,10 +120,6 @@ pub fn ordered_side(join: &LogicalPlan, lookup: &LookupJoin, orders: &Orders<'_>
         let is_meant = || if lookup.has_equation { *at == 0 || is_sorted(side) } else { orders.is_arranged(side) };
         orders.has_order(side) && is_meant() && !is_recursive(side)
     })
-}
-
-fn may_be_endless(plan: &LogicalPlan) -> bool {
-    any_node(plan, |node| matches!(node, LogicalPlan::RecursiveQuery(_)))
 }
 
 /// Whether a LIMIT may end a recursion for each outer row. A join would read all of it.

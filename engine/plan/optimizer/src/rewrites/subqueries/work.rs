@@ -20,18 +20,24 @@ use futures::stream::Fuse;
 use proto::Shortcut;
 use resources::memo::{Key, Memo, Part};
 use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 
 /// Outer rows of a volatile LATERAL join whose inner rows are in memory together.
 const LATERAL_ROWS: usize = 64;
 /// No more outer rows are read ahead. It is below the bytes that a join sends to the nodes.
 const OUTER_BYTES_MAX: usize = 4 << 20;
+/// While it fills a batch, it waits at least so often for outer rows that may never come.
+const WAITS_MIN: usize = 4;
 
 pub struct Work {
     shape: Arc<Shape>,
     inner: Arc<Inner>,
     context: Arc<TaskContext>,
     outer: Fuse<SendableRecordBatchStream>,
+    /// How often the outer plan had no rows ready. That measures its work, because a busy plan yields at intervals.
+    waits_count: usize,
     /// Outer rows that have been read, and the error that came after them.
     waiting: VecDeque<Waiting>,
     error: Option<DataFusionError>,
@@ -77,6 +83,7 @@ impl Work {
         let shortcuts = shortcuts(context.session_config().options());
         Ok(Work {
             outer: outer.fuse(),
+            waits_count: 0,
             waiting: VecDeque::new(),
             error: None,
             found: Found::default(),
@@ -116,7 +123,9 @@ impl Work {
             (false, _) => usize::MAX,
         };
         let (mut piece, mut batch) = (Piece::default(), 0);
-        while batch < self.waiting.len() || self.read().await? {
+        // The rows at hand may be all that a LIMIT needs. Batches still grow, and what is read in vain is in proportion to the rest.
+        let waits_max = if self.shape.may_be_endless { 2 * self.waits_count + WAITS_MIN } else { usize::MAX };
+        while batch < self.waiting.len() || self.read(if batch == 0 { usize::MAX } else { waits_max }).await? {
             self.look_up(batch, new_max, &mut piece)?;
             let bytes = proto::footprint::bytes_of(&self.waiting[batch].rows);
             let wants_more = self.shape.reads_ahead && !piece.new.is_empty() && piece.of.len() < new_max;
@@ -128,10 +137,19 @@ impl Work {
         Ok(piece)
     }
 
-    /// Whether there were further outer rows.
-    async fn read(&mut self) -> Result<bool> {
+    /// Whether further outer rows came before `waits_count` reached `waits_max`.
+    async fn read(&mut self, waits_max: usize) -> Result<bool> {
         while self.error.is_none() {
-            match self.outer.next().await {
+            let next = poll_fn(|context| match self.outer.poll_next_unpin(context) {
+                Poll::Pending if self.waits_count >= waits_max => Poll::Ready(None),
+                Poll::Pending => {
+                    self.waits_count += 1;
+                    Poll::Pending
+                }
+                ready => ready,
+            })
+            .await;
+            match next {
                 Some(Ok(rows)) if rows.num_rows() == 0 => {}
                 Some(Ok(rows)) => {
                     let keys = self.shape.keys.iter().map(|key| Arc::clone(rows.column(*key))).collect::<Vec<_>>();
