@@ -46,5 +46,5 @@ fn limited(query: &tree::Query, around: Around) -> Result<LogicalPlan> {
         }
         _ => nodes::narrowed(plan, query.columns.len())?,
     };
-    Ok(counts.applied(plan))
+    counts.applied(plan)
 }

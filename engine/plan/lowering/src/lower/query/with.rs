@@ -1,6 +1,6 @@
 //! WITH. A query is planned in each place that reads it, unless it must be computed once.
 
-use super::{clauses, values};
+use super::{clauses, limit, values};
 use crate::lower::casts::cast;
 use crate::lower::context::{Around, Input};
 use crate::lower::names::{Names, numbered_name};
@@ -93,6 +93,7 @@ fn recursive(cte: &Cte, name: &str, around: Around) -> Result<LogicalPlan> {
     let work_table = SharedRows::new(name, scan);
     around.statement.ctes.borrow_mut().insert(cte.id, (name.to_owned(), work_table.scan()));
     let next = work_table.streamed_or_around(term(&union.right, &fields, &names, around)?, identity)?;
+    limit::check_recursive_term(&next)?;
     RecursiveQuery::try_new(name.to_owned(), Arc::new(first), Arc::new(next), !union.all)
         .map(LogicalPlan::RecursiveQuery)
 }
