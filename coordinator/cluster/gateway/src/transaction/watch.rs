@@ -19,14 +19,17 @@ const SPARE_IDENTITIES_MAX: usize = 100_000;
 /// The removed rows that a watch keeps apart from its own.
 const OTHER_ROWS_MAX: usize = 100_000;
 
+/// The replica, the part and the number of a row.
+type Address = (i64, i64, i64);
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Watched {
     /// Any row that is written through this table.
     Table(TableId),
     /// The same, or through a partition below it.
     Tree(TableId),
-    /// By its address: replica, part and row.
-    Row((i64, i64, i64)),
+    /// By its address.
+    Row(Address),
 }
 
 impl Watched {
@@ -73,7 +76,7 @@ impl Watch {
     ///
     /// # Errors
     /// `0A000` or `40001` if the row may have moved and cannot be recognized.
-    pub async fn removed_in(&self, address: (i64, i64, i64)) -> Result<Option<SubTxn>> {
+    pub async fn removed_in(&self, address: Address) -> Result<Option<SubTxn>> {
         let (node, writes) = {
             let (state, row) = (self.state.lock(), Watched::Row(address));
             match (state.changed_in.get(&row).copied(), state.other_rows.get(&row).copied()) {
@@ -95,19 +98,26 @@ impl Watch {
         }
     }
 
-    /// A new watch takes over the removals of its rows from an `earlier` one, so that a rollback can still undo them.
+    /// The same for a watched row, if it still had this address then.
+    pub fn removed_in_place(&self, address: Address) -> Option<SubTxn> {
+        self.state.lock().changed_in.get(&Watched::Row(address)).copied().flatten()
+    }
+
+    /// A new watch takes over the removals of its rows from an `earlier` one, so that a rollback can still undo them. `formerly`
+    /// has the earlier addresses of rows that have moved since their removal.
     ///
     /// # Errors
     /// As [`Watch::removed_in`].
-    pub async fn inherit(&self, earlier: &Watch) -> Result<()> {
+    pub async fn inherit(&self, earlier: &Watch, formerly: &HashMap<Address, Address>) -> Result<()> {
         let all = self.state.lock().changed_in.keys().copied().collect::<Vec<_>>();
         let mut changes = Vec::new();
         for watched in all {
-            if let Watched::Row(address) = watched
-                && let Some(sub) = earlier.removed_in(address).await?
-            {
-                changes.push((sub, watched));
-            }
+            let Watched::Row(address) = watched else { continue };
+            let sub = match formerly.get(&address).and_then(|former| earlier.removed_in_place(*former)) {
+                None => earlier.removed_in(address).await?,
+                sub => sub,
+            };
+            changes.extend(sub.map(|sub| (sub, watched)));
         }
         changes.sort_unstable_by_key(|(sub, _)| *sub);
         let mut state = self.state.lock();
@@ -127,7 +137,7 @@ impl Watch {
     }
 
     /// Whether a watched row may have got this address. Within a replica, rows move only into segments, whose parts are positive.
-    fn may_be_moved(&self, (replica, part, _): (i64, i64, i64)) -> bool {
+    fn may_be_moved(&self, (replica, part, _): Address) -> bool {
         self.parts.get(&replica).map_or(!self.parts.is_empty(), |parts| part > 0 && !parts.contains(&part))
     }
 

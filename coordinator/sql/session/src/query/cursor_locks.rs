@@ -6,13 +6,12 @@
 //! A cursor locks all its rows when it opens if it could not go on in this way: its query has effects or a limit, shows a locked row
 //! twice, or lacks the identities of its rows.
 
+use super::known_rows::{KnownRows, cannot_read_again, has_duplicates};
 use super::locking::{self, LockingPlan, taken};
 use super::skip_locked::lock_free;
 use crate::query;
 use crate::session::Session;
-use crate::state::{
-    Address, Cursors, Locker, Opened, Opener, Reading, Scan, Sources, Start, TransactionState, Unlocked, values_at,
-};
+use crate::state::{Cursors, Locker, Opened, Opener, Reading, Scan, Sources, Start, TransactionState, Unlocked};
 use arrow::array::RecordBatch;
 use binder::{Variables, Waiting};
 use datafusion::scalar::ScalarValue;
@@ -23,16 +22,11 @@ use resources::Spool;
 use resources::spool::Reader;
 use service::RowStream;
 use std::any::Any;
-use std::collections::{HashMap, HashSet};
-use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 use syntax::ast::{FetchDirection, SelectStmt};
 use types::PgType;
-
-/// About what a passed row takes in the maps that recognize it, apart from its values.
-const ENTRY_BYTES: usize = 256;
 
 /// The rows that a cursor has not locked yet.
 struct Pending {
@@ -42,8 +36,7 @@ struct Pending {
     user: String,
     own: Option<OwnChanges>,
     run: QueryRun,
-    /// The rows that were returned or skipped in earlier runs.
-    passed: Spool,
+    known: KnownRows,
     /// To the cursor's stream.
     sender: Sender<RowStream>,
     sent_count: u64,
@@ -92,16 +85,16 @@ pub async fn open(
     if has_duplicates(&run.rows, &run.sources).await? {
         return Ok(None);
     }
-    let ((sender, receiver), passed) = (channel(), session.txn.spool());
-    let sources = Sources::of_locked(&mut session.txn, false, scans(&plan), &passed).await?;
+    let ((sender, receiver), none) = (channel(), session.txn.spool());
+    let sources = Sources::of_locked(&mut session.txn, false, scans(&plan), &none).await?;
     let (columns, user) = (plan.columns().into(), session.txn.current_user().to_owned());
     let pending: Unlocked = Box::new(Pending {
+        known: KnownRows::new(identity_positions(&plan)),
         plan,
         params: params.to_vec(),
         user,
         own,
         run,
-        passed,
         sender,
         sent_count: 0,
         locked_in: None,
@@ -203,45 +196,18 @@ impl Pending {
         if session.txn.current_user() != self.user || !locking::is_current(session, &self.plan).await? {
             return Err(cannot_read_again("the role, a setting or a definition has changed"));
         }
-        let (mut batches, mut number, mut superseded) = (self.run.rows.batches(), 0, self.passed.new_empty());
-        while let Some(batch) = batches.next().await? {
-            let (mut passed_rows, mut superseded_rows) = (Vec::new(), Vec::new());
-            for row in 0..batch.num_rows() {
-                if number + row < self.run.passed_count {
-                    passed_rows.push(row as u32);
-                } else if self.run.sources.is_superseded(&batch, row).await? {
-                    superseded_rows.push(row as u32);
-                }
-            }
-            number += batch.num_rows();
-            self.passed.push(&taken(&batch, &passed_rows)?)?;
-            superseded.push(&taken(&batch, &superseded_rows)?)?;
-        }
+        let (last, engine) = (&self.run.sources, session.txn.engine());
+        self.known.note(&self.run.rows, self.run.passed_count, last, &engine).await?;
         let reading = std::mem::replace(&mut session.nesting.reading, Reading::AsOf(self.own));
         let rows = read(session, &self.plan, &self.params).await;
         session.nesting.reading = reading;
-        let (rows, memory) = (rows?, session.txn.engine().memory("rows of a cursor"));
-        for kept in [&self.passed, &superseded] {
-            memory.grow(ENTRY_BYTES * kept.rows_count() + kept.bytes())?;
-        }
-        // A superseded row stays in its place, because a rollback may revive it. One that has moved is known only by its identity.
-        let mut moved = absent(&superseded, &rows, &self.run.sources).await?.batches();
-        while let Some(batch) = moved.next().await? {
-            self.passed.push(&batch)?;
-        }
         let lacks_key = self.plan.targets.iter().any(|(target, _)| target.table.primary_key().is_none());
-        let (identity, may_lose_identity) = (identity_positions(&self.plan), self.has_released && lacks_key);
-        let rows = without_passed(&rows, &self.passed, &self.run.sources, identity, may_lose_identity).await?;
+        let (rows, formerly) = self.known.recognize(&rows?, last, self.has_released && lacks_key).await?;
         let run = QueryRun::new(&mut session.txn, &self.plan, rows).await?;
-        run.sources.inherit(&self.run.sources).await?;
+        run.sources.inherit(last, &formerly).await?;
         self.run = run;
         Ok(())
     }
-}
-
-fn cannot_read_again(cause: &str) -> Error {
-    Error::new(SqlState::SERIALIZATION_FAILURE, "could not serialize access due to concurrent update")
-        .detail(format!("The cursor cannot read the row again, because {cause}."))
 }
 
 impl QueryRun {
@@ -288,103 +254,6 @@ impl QueryRun {
         self.rest = (count < batch.num_rows()).then(|| batch.slice(count, batch.num_rows() - count));
         Ok(Some(batch.slice(0, count)))
     }
-}
-
-/// A passed row is recognized by its addresses, or by its identity if it has moved or was changed. `sources` are of the last run.
-///
-/// # Errors
-/// `40001` if a returned row `may_lose_identity`, and one of the rows could be its new version.
-#[allow(clippy::mutable_key_type, reason = "the arrays in a value never change")]
-async fn without_passed(
-    rows: &Spool,
-    passed: &Spool,
-    sources: &Sources,
-    identity: Range<usize>,
-    may_lose_identity: bool,
-) -> Result<Spool> {
-    let identity_at = |batch: &RecordBatch, row: usize| values_at(&batch.slice(row, 1), identity.clone());
-    let (gone, mut missing) = (absent(passed, rows, sources).await?, HashMap::<Vec<ScalarValue>, usize>::new());
-    each_row(&gone, |batch, row| {
-        *missing.entry(identity_at(batch, row)?).or_default() += 1;
-        Ok(())
-    })
-    .await?;
-    let (addresses, mut has_unknown) = (addresses_of(passed, sources).await?, false);
-    let left = filtered(rows, |batch, row| {
-        if addresses.contains(&sources.addresses(batch, row)) {
-            return Ok(false);
-        }
-        // A row that has kept its address is no other, even if it is the duplicate of a missing one.
-        if missing.is_empty() || sources.has_read(batch, row) {
-            return Ok(true);
-        }
-        if let Some(count) = missing.get_mut(&identity_at(batch, row)?).filter(|count| **count > 0) {
-            *count -= 1;
-            return Ok(false);
-        }
-        has_unknown = true;
-        Ok(true)
-    })
-    .await?;
-    if may_lose_identity && has_unknown && missing.values().any(|count| *count > 0) {
-        let error = cannot_read_again("a row that a rollback has released may have changed since it was fetched");
-        return Err(error.hint("Give the table a primary key, or fetch before the savepoint."));
-    }
-    Ok(left)
-}
-
-/// Those of the `wanted` rows whose addresses are not among the `rows`.
-async fn absent(wanted: &Spool, rows: &Spool, sources: &Sources) -> Result<Spool> {
-    let mut addresses = addresses_of(wanted, sources).await?;
-    each_row(rows, |batch, row| {
-        addresses.remove(&sources.addresses(batch, row));
-        Ok(())
-    })
-    .await?;
-    filtered(wanted, |batch, row| Ok(addresses.contains(&sources.addresses(batch, row)))).await
-}
-
-async fn addresses_of(rows: &Spool, sources: &Sources) -> Result<HashSet<Vec<Option<Address>>>> {
-    let mut addresses = HashSet::new();
-    each_row(rows, |batch, row| {
-        addresses.insert(sources.addresses(batch, row));
-        Ok(())
-    })
-    .await?;
-    Ok(addresses)
-}
-
-async fn filtered(rows: &Spool, mut keeps: impl FnMut(&RecordBatch, usize) -> Result<bool> + Send) -> Result<Spool> {
-    let (mut left, mut batches) = (rows.new_empty(), rows.batches());
-    while let Some(batch) = batches.next().await? {
-        let mut kept = Vec::new();
-        for row in 0..batch.num_rows() {
-            if keeps(&batch, row)? {
-                kept.push(row as u32);
-            }
-        }
-        left.push(&taken(&batch, &kept)?)?;
-    }
-    Ok(left)
-}
-
-/// Whether two rows may have the same addresses.
-async fn has_duplicates(rows: &Spool, sources: &Sources) -> Result<bool> {
-    let (hasher, mut hashes) = (RandomState::new(), HashSet::new());
-    each_row(rows, |batch, row| {
-        hashes.insert(hasher.hash_one(sources.addresses(batch, row)));
-        Ok(())
-    })
-    .await?;
-    Ok(hashes.len() < rows.rows_count())
-}
-
-async fn each_row(rows: &Spool, mut see: impl FnMut(&RecordBatch, usize) -> Result<()> + Send) -> Result<()> {
-    let mut batches = rows.batches();
-    while let Some(batch) = batches.next().await? {
-        (0..batch.num_rows()).try_for_each(|row| see(&batch, row))?;
-    }
-    Ok(())
 }
 
 async fn prepare(

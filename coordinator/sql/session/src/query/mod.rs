@@ -8,6 +8,7 @@ pub mod calls;
 pub mod changes;
 pub mod cursor_locks;
 pub mod endpoints;
+mod known_rows;
 mod lock_calls;
 mod lock_guesses;
 mod locked_keys;

@@ -23,7 +23,7 @@ use syntax::ast::{SelectClause, SelectStmt, TableRef};
 use write::identity_columns;
 
 /// What the memory of cursors is called in errors.
-pub(crate) const ROWS: &str = "rows of a cursor";
+pub const ROWS: &str = "rows of a cursor";
 
 /// The values of an identity; `None` for a row that is gone.
 pub type Identity = Option<Vec<ScalarValue>>;
@@ -159,10 +159,16 @@ impl Sources {
         Ok(false)
     }
 
-    /// The rows that are superseded for an `earlier` run of the query are so for this new one.
-    pub async fn inherit(&self, earlier: &Sources) -> Result<()> {
+    /// Whether it has done so at the address that the cursor has read. This asks no node.
+    pub fn is_removed_in_place(&self, rows: &RecordBatch, row: usize) -> bool {
+        let mut addresses = self.scans.iter().filter_map(|scan| scan.address(rows, row));
+        self.locked.as_ref().is_some_and(|watch| addresses.any(|address| watch.removed_in_place(address).is_some()))
+    }
+
+    /// The rows that are superseded for an `earlier` run of the query are so for this new one. See [`Watch::inherit`].
+    pub async fn inherit(&self, earlier: &Sources, formerly: &HashMap<Address, Address>) -> Result<()> {
         match (&self.locked, &earlier.locked) {
-            (Some(watch), Some(earlier)) => watch.inherit(earlier).await,
+            (Some(watch), Some(earlier)) => watch.inherit(earlier, formerly).await,
             _ => Ok(()),
         }
     }
