@@ -316,6 +316,11 @@ impl NodeTransactions for Node {
         self.stored_by(self.way_of(&rows), move |store| store.check_unremoved(txn, &rows)).await
     }
 
+    async fn held(&self, txn: TxnId, locks: Vec<ChunkWrite>) -> Result<Vec<(i64, i64, i64)>> {
+        METRICS.node_calls.add(1);
+        self.stored_by(self.way_of(&locks), move |store| store.held(txn, &locks)).await
+    }
+
     async fn staged(&self, txn: TxnId, replicas: Vec<ReplicaId>) -> Result<WriteStream> {
         METRICS.node_calls.add(1);
         let groups = streamed(in_groups(staged(Arc::clone(&self.store), txn, replicas)));

@@ -9,7 +9,8 @@ use std::cell::RefCell;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Version 24 is that of release 0.4.0. From 25 on, chunks can be put back, and a drop may use the reserve of a full disk.
+/// Version 24 is that of release 0.4.0. From 25 on, chunks can be put back, a drop may use the reserve of a full disk,
+/// and a node tells which rows are held.
 pub const WIRE: Window = Window { previous: 24, current: 25 };
 
 static BUILD: OnceLock<&str> = OnceLock::new();

@@ -103,6 +103,10 @@ pub trait NodeTransactions: Send + Sync + 'static {
     /// As `stage` of their removal, except that locks are ignored. An open remover is reported before a row that has changed.
     async fn check_unremoved(&self, txn: TxnId, rows: Vec<ChunkWrite>) -> Result<()>;
 
+    /// The replica, part and row of those addresses for which `stage` would refuse these locks because of an open transaction.
+    /// It takes nothing, and does not start the transaction. It may miss rows, and a node of version 24 names none.
+    async fn held(&self, txn: TxnId, locks: Vec<ChunkWrite>) -> Result<Vec<(i64, i64, i64)>>;
+
     /// What an open transaction has done to these replicas so far, as writes that do the same to others, in their order.
     async fn staged(&self, txn: TxnId, replicas: Vec<ReplicaId>) -> Result<WriteStream>;
 

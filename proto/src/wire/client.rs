@@ -165,18 +165,22 @@ fn retry(status: Status) -> Error {
     error::from_status(status, Reaction::Retry)
 }
 
+fn identify_to(txn: TxnId, claims: Vec<ChunkWrite>, only_checks: bool) -> v1::IdentifyRequest {
+    let claims = claims.into_iter().map(convert::write_to).collect();
+    v1::IdentifyRequest { txn: Some(convert::txn_to(txn)), claims, only_checks, wants_held: false }
+}
+
 impl GrpcNode {
-    async fn call_identify(&self, txn: TxnId, claims: Vec<ChunkWrite>, only_checks: bool) -> Result<Vec<Bytes>> {
-        let claims = claims.into_iter().map(convert::write_to).collect();
-        let request = checked(v1::IdentifyRequest { txn: Some(convert::txn_to(txn)), claims, only_checks })?;
+    async fn call_identify(&self, request: v1::IdentifyRequest) -> Result<v1::IdentifyReply> {
+        let request = checked(request)?;
         if request.encoded_len() <= FEW_ADDRESSES_BYTES {
             let answer = self.small_calls.call(Request::Identify(request)).await;
             return match answer.map_err(|failed| failed.into_error(Reaction::Retry))? {
-                Some(Answer::Identified(reply)) => Ok(reply.bodies),
+                Some(Answer::Identified(reply)) => Ok(reply),
                 _ => Err(Error::internal("a data node answered without the identities of rows")),
             };
         }
-        Ok(self.client().identify(request).await.map_err(retry)?.into_inner().bodies)
+        Ok(self.client().identify(request).await.map_err(retry)?.into_inner())
     }
 }
 
@@ -259,11 +263,17 @@ impl NodeTransactions for GrpcNode {
     }
 
     async fn identify(&self, txn: TxnId, claims: Vec<ChunkWrite>) -> Result<Vec<Bytes>> {
-        self.call_identify(txn, claims, false).await
+        Ok(self.call_identify(identify_to(txn, claims, false)).await?.bodies)
     }
 
     async fn check_unremoved(&self, txn: TxnId, rows: Vec<ChunkWrite>) -> Result<()> {
-        self.call_identify(txn, rows, true).await.map(drop)
+        self.call_identify(identify_to(txn, rows, true)).await.map(drop)
+    }
+
+    async fn held(&self, txn: TxnId, locks: Vec<ChunkWrite>) -> Result<Vec<(i64, i64, i64)>> {
+        let reply =
+            self.call_identify(v1::IdentifyRequest { wants_held: true, ..identify_to(txn, locks, true) }).await?;
+        Ok(reply.held.into_iter().map(|it| (it.replica, it.part, it.row)).collect())
     }
 
     async fn staged(&self, txn: TxnId, replicas: Vec<ReplicaId>) -> Result<WriteStream> {

@@ -83,11 +83,16 @@ type Reply<T> = Result<Response<T>, Status>;
 pub(super) async fn identify(node: &dyn DataNode, request: v1::IdentifyRequest) -> crate::Result<v1::IdentifyReply> {
     let txn = convert::txn_from(request.txn)?;
     let claims = request.claims.into_iter().map(convert::write_from).collect::<crate::Result<Vec<_>>>()?;
-    let bodies = match request.only_checks {
-        true => node.check_unremoved(txn, claims).await.map(|()| Vec::new())?,
-        false => node.identify(txn, claims).await?,
-    };
-    Ok(v1::IdentifyReply { bodies })
+    let mut reply = v1::IdentifyReply::default();
+    if request.wants_held {
+        let held = node.held(txn, claims).await?;
+        reply.held.extend(held.into_iter().map(|(replica, part, row)| v1::RowAddress { replica, part, row }));
+    } else if request.only_checks {
+        node.check_unremoved(txn, claims).await?;
+    } else {
+        reply.bodies = node.identify(txn, claims).await?;
+    }
+    Ok(reply)
 }
 
 fn empty(result: Result<(), Error>) -> Reply<v1::Empty> {

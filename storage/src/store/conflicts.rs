@@ -6,12 +6,12 @@
 //! A commit frees its rows and keys here before snapshots show it, and a store does not learn when they do. So it names that
 //! commit to the next holder, whose gateway waits until it is visible.
 
-use super::state::{RowLock, StagedWrite, State};
+use super::state::{RowLock, StagedWrite, State, Txn};
 use super::{Core, Store};
 use crate::error::{Result, StorageError};
 use crate::redo::Removal;
 use parking_lot::MutexGuard;
-use proto::{ChunkWrite, CommitSeq, ReplicaId, SubTxn, TxnId, in_place};
+use proto::{ChunkWrite, CommitSeq, ReplicaId, SubTxn, TxnId, WriteKind, in_place};
 use roaring::RoaringBitmap;
 use segment::address::Part;
 use std::sync::Arc;
@@ -93,6 +93,26 @@ impl Store {
         }
         changed.map_or(Ok(()), |id| Err(StorageError::Conflict(id)))
     }
+
+    /// The addresses among those of the `locks` that other open transactions hold. A row that has moved is not among them.
+    ///
+    /// # Errors
+    /// `BadWrite` for a body without addresses.
+    pub fn held(&self, txn: TxnId, locks: &[ChunkWrite]) -> Result<Vec<(i64, i64, i64)>, StorageError> {
+        self.core.check()?;
+        let mut held = Vec::new();
+        for lock in locks {
+            let (id, wanted, shared) = (lock.chunk, Removal::decode(&lock.body)?, lock.kind == WriteKind::Share);
+            let state = self.core.state.lock();
+            for (part, rows) in &wanted.parts {
+                let others = state.txns.near_rows(id, *part, rows).into_iter().filter(|(other, _)| *other != txn);
+                let claims = others.flat_map(|(_, entry)| claimed(entry, id, *part, shared));
+                let found = claims.fold(RoaringBitmap::new(), |found, other| found | (other & rows));
+                held.extend(found.iter().map(|row| (i64::from(id.0), part.0, i64::from(row))));
+            }
+        }
+        Ok(held)
+    }
 }
 
 /// Why a change cannot be registered yet.
@@ -164,11 +184,14 @@ impl Core {
 
 /// Another open transaction that removes or locks one of the rows.
 fn claimant(state: &State, txn: TxnId, id: ReplicaId, part: Part, rows: &RoaringBitmap, shared: bool) -> Option<TxnId> {
-    let others = state.txns.near_rows(id, part, rows).into_iter().filter(|(other, _)| *other != txn);
-    let mut claiming = others.filter(|(_, entry)| {
-        let removed = entry.staged.get(&id).and_then(|staged| staged.removed().get(&part));
-        let locked = entry.locks.iter().filter(|lock| lock.chunk == id && !(shared && lock.shared));
-        removed.into_iter().chain(locked.filter_map(|lock| lock.rows.of(part))).any(|other| !other.is_disjoint(rows))
-    });
-    claiming.next().map(|(other, _)| other)
+    let mut others = state.txns.near_rows(id, part, rows).into_iter().filter(|(other, _)| *other != txn);
+    let found = others.find(|(_, entry)| claimed(entry, id, part, shared).any(|other| !other.is_disjoint(rows)));
+    found.map(|(other, _)| other)
+}
+
+/// The rows of the part that the transaction removes or locks. A `shared` lock meets no other shared lock.
+fn claimed(entry: &Txn, id: ReplicaId, part: Part, shared: bool) -> impl Iterator<Item = &RoaringBitmap> {
+    let removed = entry.staged.get(&id).and_then(|staged| staged.removed().get(&part));
+    let locked = entry.locks.iter().filter(move |lock| lock.chunk == id && !(shared && lock.shared));
+    removed.into_iter().chain(locked.filter_map(move |lock| lock.rows.of(part)))
 }

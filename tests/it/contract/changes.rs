@@ -8,6 +8,7 @@ contract! {
     a_row_that_is_held_is_refused_with_its_holder,
     the_next_holder_is_told_of_the_previous_holders_commit,
     a_check_of_rows_meets_removers_and_no_locks,
+    a_node_tells_which_rows_others_hold,
     addresses_of_nothing_are_refused,
     a_key_is_there_once,
     a_discarded_part_leaves_nothing,
@@ -102,6 +103,25 @@ async fn a_check_of_rows_meets_removers_and_no_locks(over_grpc: bool) {
     subject.node.commit(txn(2), CommitSeq(2), CommitMode::OnePhase).await.unwrap();
     assert_code(check().await, SqlState::SERIALIZATION_FAILURE);
     assert_eq!(subject.node.outcome(txn(3)).await.unwrap(), TxnOutcome::Unknown);
+}
+
+async fn a_node_tells_which_rows_others_hold(over_grpc: bool) {
+    let subject = sealed(over_grpc).await;
+    let claim = |kind: WriteKind, rows: &[i64]| vec![ChunkWrite { kind, ..removal(1, rows) }];
+    for (number, kind) in [(2, WriteKind::Delete), (3, WriteKind::Lock), (4, WriteKind::Share)] {
+        subject
+            .node
+            .stage(txn(number), SubTxn::FIRST, false, claim(kind, &[number as i64, number as i64 + 5]))
+            .await
+            .unwrap();
+    }
+    let cases =
+        [(9, WriteKind::Lock, vec![2, 3, 4]), (9, WriteKind::Share, vec![2, 3]), (3, WriteKind::Lock, vec![2, 4])];
+    for (number, kind, expected) in cases {
+        let held = subject.node.held(txn(number), claim(kind, &[1, 2, 3, 4, 5])).await.unwrap();
+        assert_eq!(held, expected.into_iter().map(|row| (1, 1, row)).collect::<Vec<(i64, i64, i64)>>());
+    }
+    assert_eq!(subject.node.outcome(txn(9)).await.unwrap(), TxnOutcome::Unknown);
 }
 
 async fn addresses_of_nothing_are_refused(over_grpc: bool) {

@@ -248,6 +248,7 @@ calls! {
         Abort change(txn: TxnId, sub: SubTxn, continues: bool, write: ChunkWrite) -> Option<proto::Changed>;
         Retry identify(txn: TxnId, claims: Vec<ChunkWrite>) -> Vec<Bytes>;
         Retry check_unremoved(txn: TxnId, rows: Vec<ChunkWrite>) -> ();
+        Retry held(txn: TxnId, locks: Vec<ChunkWrite>) -> Vec<(i64, i64, i64)>;
         Abort discard(txn: TxnId, subs: Range<SubTxn>) -> ();
         Abort prepare(txn: TxnId) -> ();
         Abort stage_and_prepare(txn: TxnId, sub: SubTxn, writes: Vec<ChunkWrite>) -> ();

@@ -288,6 +288,10 @@ impl NodeTransactions for Connection {
         self.call(Reaction::Retry, move |node| node.store.check_unremoved(txn, &rows)).await
     }
 
+    async fn held(&self, txn: TxnId, locks: Vec<ChunkWrite>) -> Result<Vec<(i64, i64, i64)>> {
+        self.call(Reaction::Retry, move |node| node.store.held(txn, &locks)).await
+    }
+
     async fn staged(&self, txn: TxnId, replicas: Vec<ReplicaId>) -> Result<WriteStream> {
         let writes: Vec<ChunkWrite> = self
             .call(Reaction::Retry, move |node| {

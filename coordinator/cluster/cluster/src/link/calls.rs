@@ -85,6 +85,10 @@ impl NodeTransactions for Link {
         self.call(limit, Reaction::Retry, |node| async move { node.check_unremoved(txn, rows).await }).await
     }
 
+    async fn held(&self, txn: TxnId, locks: Vec<ChunkWrite>) -> Result<Vec<(i64, i64, i64)>> {
+        self.call(self.timeouts().stage, Reaction::Retry, |node| async move { node.held(txn, locks).await }).await
+    }
+
     async fn staged(&self, txn: TxnId, replicas: Vec<ReplicaId>) -> Result<WriteStream> {
         self.stream(|node| async move { node.staged(txn, replicas).await }).await
     }

@@ -341,6 +341,10 @@ impl NodeTransactions for FakeNode {
         Ok(())
     }
 
+    async fn held(&self, _: TxnId, _: Vec<ChunkWrite>) -> Result<Vec<(i64, i64, i64)>> {
+        Ok(Vec::new())
+    }
+
     async fn staged(&self, _: TxnId, _: Vec<ReplicaId>) -> Result<WriteStream> {
         Err(not_modelled())
     }

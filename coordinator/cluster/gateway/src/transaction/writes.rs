@@ -255,6 +255,28 @@ impl Transaction {
         Ok(are_unchanged)
     }
 
+    /// The addresses of those rows that others hold against a lock of this kind, as the replicas that were read know it. It may
+    /// miss some. So it ignores a node that fails, which the attempt to lock the rows reports.
+    ///
+    /// # Errors
+    /// The rows are too many for one message.
+    pub async fn held(&mut self, table: &TableDef, rows: &Addresses, kind: WriteKind) -> Result<Vec<(i64, i64, i64)>> {
+        let mut writes = rows.writes(&table.layout(), kind)?;
+        self.staging.attach_shortcuts(&mut writes);
+        let (mut read, mut by_node) = (self.chunks_of(table, &writes), BTreeMap::<NodeName, Vec<ChunkWrite>>::new());
+        for write in writes {
+            if let Some((_, node)) = read.remove(&write.chunk) {
+                by_node.entry(node).or_default().push(write);
+            }
+        }
+        let mut held = Vec::new();
+        for (node, writes) in by_node {
+            let Ok(link) = self.cluster.nodes.link(&node) else { continue };
+            held.extend(link.held(self.id, writes).await.unwrap_or_default());
+        }
+        Ok(held)
+    }
+
     /// An address means something only to the replica that was read. The others get what that one says of the row.
     async fn claims(&mut self, table: &TableDef, rows: &Addresses, kind: WriteKind) -> Result<Vec<Block>> {
         // A successor would lack the values of columns that the statement does not know.
