@@ -151,7 +151,7 @@ shortcuts! {
     CombinedWrites = "combined_writes",
     /// The series keys that the server has made for an agent's points are not computed again.
     TrustedSeriesKeys = "trusted_series_keys",
-    /// Statements that want the same row queue for it.
+    /// Statements that want the same row queue for it. `SKIP LOCKED` does not try each row that is held.
     RowQueues = "row_queues",
     /// A data node stages a small write on the thread that receives it.
     InPlaceWrites = "in_place_writes",

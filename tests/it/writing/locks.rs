@@ -258,3 +258,21 @@ async fn a_rollback_gives_a_cursor_back_a_row_that_was_sealed_meanwhile() {
     a.run("ROLLBACK TO s").await;
     assert_eq!(a.lines("FETCH ALL c").await, ["2|0", "3|0", "5|0"]);
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn skip_locked_does_not_try_each_held_row() {
+    let (cluster, holder, port) = crate::http::started().await;
+    holder.run("CREATE TABLE jobs AS SELECT generate_series(1, 1600)::bigint AS id").await;
+    let (take, mut workers) = ("SELECT id FROM jobs ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED", Vec::new());
+    let calls = || port.metric("seriatim_node_calls_total");
+    for id in 1..=8 {
+        let (worker, before) = (cluster.connect().await, calls());
+        assert_eq!(worker.number(&format!("BEGIN; {take}")).await, id);
+        assert_eq!(calls() - before, 2, "a scan and a lock");
+        workers.push(worker);
+    }
+    holder.run("BEGIN; SELECT FROM jobs WHERE id BETWEEN 9 AND 1500 FOR UPDATE").await;
+    let (worker, before) = (cluster.connect().await, calls());
+    assert_eq!(worker.number(take).await, 1501);
+    assert!(calls() - before <= 20, "{} calls", calls() - before);
+}

@@ -1,11 +1,12 @@
-//! The guesses of an outermost SKIP LOCKED: its query with limits. The session takes the locks of such a query after its plan has
-//! ended, so it calls `exec::widening::widen` itself: no operator could tell whether a guess was enough.
+//! The guesses of an outermost SKIP LOCKED or of a locking cursor: its query with limits. The session takes the locks of such a query
+//! after its plan has ended, so it widens them itself: no operator could tell whether a guess was enough.
 
 use crate::query::prepare_bindable;
 use crate::session::Session;
 use binder::BoundQuery;
 use planner::Bindable;
 use proto::{Result, Shortcut};
+use resources::Spool;
 use std::sync::{Arc, OnceLock};
 use tree::Expr;
 use write::{LocalRelations, QueryPlan};
@@ -33,6 +34,11 @@ impl Guess {
         let may_guess = !has_effects || !session.nesting.parts.rerun_together();
         let first = || guesses.iter().find(|guess| guess.skipped > skipped).or(guesses.last()).filter(|_| may_guess);
         session.txn.variables.shortcuts().attempt(Shortcut::Widening, first)
+    }
+
+    /// Whether the query may have more than the `rows` that it gave. `count` is the sum of its limit and its offset.
+    pub fn has_cut(&self, rows: &Spool, count: u64) -> bool {
+        rows.rows_count() as u64 >= count.saturating_add(self.skipped as u64)
     }
 
     pub async fn plan(&self, session: &mut Session, own: &LocalRelations) -> Result<&QueryPlan> {

@@ -4,17 +4,17 @@
 //! This is the way of an outermost query over tables and simple views. All other plans lock their rows through `lock_calls`.
 //! `cursor_locks` opens such a query for a cursor.
 
+use super::candidates::{Candidates, after_offset};
 use super::lock_guesses::Guess;
 use super::locked_keys::LockedKeys;
 use super::row_locks::{found_addresses, lock_rows, row_is_held};
-use super::skip_locked::free;
 use crate::query;
 use crate::renewal::Renewal;
 use crate::session::Session;
-use crate::state::{Start, TransactionState};
+use crate::state::{Sources, Start, TransactionState};
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
-use binder::{BoundLocking, BoundQuery, Environment, RowsCount, Variables, Waiting, bind_locking, computed_outputs};
+use binder::{BoundLocking, BoundQuery, Environment, RowsCount, Variables, bind_locking, computed_outputs};
 use cluster::locks::Mode;
 use datafusion::scalar::ScalarValue;
 use exec::widening::{Verdict, widen};
@@ -28,7 +28,7 @@ use service::{Outcome, OutputColumn, Tag};
 use std::collections::HashSet;
 use std::sync::Arc;
 use syntax::ast::{LockClauseStrength, SelectStmt};
-use tree::{LockStrength, SKIPPED_GUESSES};
+use tree::{LockStrength, LockWait, SKIPPED_GUESSES};
 use types::PgType;
 use write::{Basis, LocalRelations, QueryPlan, RowKey, Target, identity_columns, is_unchanged};
 
@@ -37,16 +37,29 @@ const KEY_WAITS_MAX: usize = 8;
 /// A rollback does not undo all effects, so a query that has some begins with a guess that is seldom too small.
 const SKIPPED_WITH_EFFECTS_MIN: usize = 1000;
 
+/// What a query is planned for.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Purpose {
+    Statement,
+    /// A cursor that locks all its rows when it opens.
+    Cursor,
+    /// A cursor that locks its rows as they are fetched.
+    Fetches,
+}
+
 pub struct LockingPlan {
     /// After the columns that were asked for come the addresses of each target's rows.
     pub(super) query: QueryPlan,
     /// How many columns come before them.
     pub(super) shown_count: usize,
     pub(super) targets: Vec<(Target, WriteKind)>,
-    pub(super) waiting: Waiting,
+    purpose: Purpose,
+    pub(super) wait: LockWait,
+    /// The LIMIT and the OFFSET, unless the query applies them.
+    counts: (RowsCount, RowsCount),
     /// It has a LIMIT or an OFFSET.
     pub(super) is_limited: bool,
-    guesses: Vec<Guess>,
+    pub(super) guesses: Vec<Guess>,
     /// For a cursor: the columns of each target that the query gives after all addresses.
     pub(super) identities: Option<Vec<Vec<ColumnId>>>,
     /// They come last in the query.
@@ -66,7 +79,23 @@ impl LockingPlan {
     /// Whether it skips rows at which another statement has the turn, without asking their nodes.
     pub(super) fn skips_by_turns(&self, txn: &TransactionState) -> bool {
         txn.variables.shortcuts().allows(Shortcut::RowQueues)
-            && matches!((self.waiting, &self.targets[..]), (Waiting::Skip { .. }, [(_, WriteKind::Lock)]))
+            && matches!((self.wait, &self.targets[..]), (LockWait::Skip, [(_, WriteKind::Lock)]))
+    }
+
+    /// Where the query's rows have the address of a target's row.
+    pub(super) fn address_position(&self, target: usize) -> usize {
+        self.shown_count + target * ADDRESS.len()
+    }
+
+    /// The limit and the offset that the session applies.
+    ///
+    /// # Errors
+    /// `2201W` and `2201X` if one is negative.
+    pub(super) fn counts(&self, params: &[ScalarValue]) -> Result<(u64, u64)> {
+        let (limit, offset) = self.counts;
+        let limit = count_of(limit, params, "LIMIT", SqlState::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE)?;
+        let offset = count_of(offset, params, "OFFSET", SqlState::INVALID_ROW_COUNT_IN_RESULT_OFFSET_CLAUSE)?;
+        Ok((limit.unwrap_or(u64::MAX), offset.filter(|_| limit != Some(0)).unwrap_or(0)))
     }
 
     pub fn columns(&self) -> Vec<OutputColumn> {
@@ -84,7 +113,7 @@ pub async fn prepare(
     declared: &[Option<PgType>],
     variables: &Arc<Variables>,
 ) -> Result<Option<LockingPlan>> {
-    prepare_for(session, query, declared, variables, false).await
+    prepare_for(session, query, declared, variables, Purpose::Statement).await
 }
 
 pub(super) async fn prepare_for(
@@ -92,13 +121,16 @@ pub(super) async fn prepare_for(
     query: &SelectStmt,
     declared: &[Option<PgType>],
     variables: &Arc<Variables>,
-    is_cursor: bool,
+    purpose: Purpose,
 ) -> Result<Option<LockingPlan>> {
     if query.locks.is_empty() {
         return Ok(None);
     }
-    let bind = |environment: &Environment| bind_locking(query, declared, &Environment { variables, ..*environment });
-    let (Some(BoundLocking { query: mut bound, targets, waiting, guesses }), basis) =
+    let (is_cursor, is_fetched) = (purpose != Purpose::Statement, purpose == Purpose::Fetches);
+    let bind = |environment: &Environment| {
+        bind_locking(query, declared, &Environment { variables, ..*environment }, is_fetched)
+    };
+    let (Some(BoundLocking { query: mut bound, targets, wait, counts, guesses }), basis) =
         Box::pin(write::bound(session, bind)).await?
     else {
         return Ok(None);
@@ -109,14 +141,15 @@ pub(super) async fn prepare_for(
     }
     let shown_count = bound.query.columns.len() - ADDRESS.len() * targets.len();
     // The query would compute its select list for rows that are then skipped, or not needed.
-    if matches!(waiting, Waiting::Skip { .. }) && !is_cursor && !computed_outputs(&bound.query, shown_count).is_empty()
-    {
+    if wait == LockWait::Skip && !is_cursor && !computed_outputs(&bound.query, shown_count).is_empty() {
         return Ok(None);
     }
-    let is_limited = match waiting {
-        Waiting::Skip { limit, offset } => limit != RowsCount::Absent || offset != RowsCount::Absent,
-        Waiting::Wait | Waiting::NoWait => bound.query.limit.is_some() || bound.query.offset.is_some(),
-    };
+    // A join with rows that are not locked may show a locked row twice, and a guess would not tell.
+    if is_fetched && !guesses.is_empty() && bound.query.sources().len() > targets.len() {
+        return Ok(None);
+    }
+    let is_limited =
+        counts != (RowsCount::Absent, RowsCount::Absent) || bound.query.limit.is_some() || bound.query.offset.is_some();
     let catalog = session.txn.catalog().await;
     let basis = basis.with_time(bound.reads_zone, bound.reads_clock);
     let targets = targets.iter().map(|(target, strength)| {
@@ -134,8 +167,8 @@ pub(super) async fn prepare_for(
         });
         identities.collect()
     });
-    let row_key = match (&targets[..], waiting) {
-        ([(target, WriteKind::Lock)], Waiting::Wait) if target.reader() == tree::Reader::Session => {
+    let row_key = match (&targets[..], wait) {
+        ([(target, WriteKind::Lock)], LockWait::Wait) if target.reader() == tree::Reader::Session => {
             RowKey::of_query(&target.table, &target.columns, &bound.query)
         }
         _ => None,
@@ -156,7 +189,9 @@ pub(super) async fn prepare_for(
         query,
         shown_count,
         targets,
-        waiting,
+        purpose,
+        wait,
+        counts,
         is_limited,
         guesses,
         identities,
@@ -272,10 +307,10 @@ pub(super) async fn lock_keys(
     locked: &Spool,
     waits_count: &mut usize,
 ) -> Result<bool> {
-    let busy = match (plan.keys.try_lock(&mut session.txn, locked).await?, plan.waiting) {
-        (None, _) | (_, Waiting::Skip { .. }) => return Ok(true),
-        (Some(_), Waiting::NoWait) => return Err(row_is_held(&plan.targets[0].0.table)),
-        (Some(busy), Waiting::Wait) => busy,
+    let busy = match (plan.keys.try_lock(&mut session.txn, locked).await?, plan.wait) {
+        (None, _) | (_, LockWait::Skip) => return Ok(true),
+        (Some(_), LockWait::Fail) => return Err(row_is_held(&plan.targets[0].0.table)),
+        (Some(busy), LockWait::Wait) => busy,
     };
     start.turn = None;
     start.roll_back(&mut session.txn, &mut session.client).await?;
@@ -319,7 +354,7 @@ pub(super) async fn renewed(
     let declared = plan.params().into_iter().map(Some).collect::<Vec<_>>();
     let renewed = match kept {
         Some(kept) if is_current(session, &kept).await? => Some(kept),
-        _ => Box::pin(prepare_for(session, query, &declared, &plan.variables, plan.identities.is_some())).await?,
+        _ => Box::pin(prepare_for(session, query, &declared, &plan.variables, plan.purpose)).await?,
     };
     match renewed {
         Some(renewed)
@@ -350,6 +385,7 @@ async fn attempt(
     params: &[ScalarValue],
     guess: Option<usize>,
 ) -> Result<Found> {
+    let (limit, offset) = plan.counts(params)?;
     let own = relations(session, &plan.targets).await?;
     // These may be changed by the time they are tried, and would make the statement begin again.
     let mut held = HashSet::new();
@@ -365,36 +401,27 @@ async fn attempt(
     let chosen = if let Some(guess) = guess { Box::pin(guess.plan(session, &own)).await? } else { &plan.query };
     let (_, stream) = query::rows_with(session, chosen, params, &own).await?;
     let rows = session.txn.spool().filled(stream).await?;
-    match plan.waiting {
-        Waiting::Skip { limit, offset } => {
-            let limit =
-                count_of(limit, params, "LIMIT", SqlState::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE)?.unwrap_or(u64::MAX);
-            let offset =
-                count_of(offset, params, "OFFSET", SqlState::INVALID_ROW_COUNT_IN_RESULT_OFFSET_CLAUSE)?.unwrap_or(0);
-            // A part of another statement is not rolled back as a whole, so it releases the locks of a failed guess here.
-            let mut before = None;
-            if guess.is_some() && session.nesting.parts.rerun_together() {
-                before = Some(session.txn.handle().lock().await.savepoint().await?);
-            }
-            let locked = free(&mut session.txn, plan, (limit, offset), &rows, &held).await?;
-            let spare = (rows.rows_count() as u64).saturating_sub(limit.saturating_add(offset));
-            let Some(guess) = guess.filter(|it| (locked.rows_count() as u64) < limit && spare >= it.skipped as u64)
-            else {
-                return Ok(Found::Locked(locked));
-            };
-            if let Some(before) = before {
-                session.txn.handle().lock().await.rollback_to(before).await?;
-            }
-            Ok(Found::TooFew { is_widest: guesses.iter().all(|it| it.skipped <= guess.skipped) })
+    if plan.wait != LockWait::Skip {
+        let mut portions = rows.portions();
+        while let Some(portion) = portions.next().await? {
+            lock(&mut session.txn, plan, &portion, plan.wait == LockWait::Fail).await?;
         }
-        Waiting::Wait | Waiting::NoWait => {
-            let mut portions = rows.portions();
-            while let Some(portion) = portions.next().await? {
-                lock(&mut session.txn, plan, &portion, plan.waiting == Waiting::NoWait).await?;
-            }
-            Ok(Found::Locked(rows))
-        }
+        return Ok(Found::Locked(rows));
     }
+    // A part of another statement is not rolled back as a whole, so it releases the locks of a failed guess here.
+    let mut before = None;
+    if guess.is_some() && session.nesting.parts.rerun_together() {
+        before = Some(session.txn.handle().lock().await.savepoint().await?);
+    }
+    let (mut candidates, count) = (Candidates::new(&rows), limit.saturating_add(offset));
+    let locked = candidates.lock_next(&mut session.txn, plan, count, &held, &Sources::default()).await?;
+    let Some(guess) = guess.filter(|it| (locked.rows_count() as u64) < count && it.has_cut(&rows, count)) else {
+        return after_offset(locked, offset).await.map(Found::Locked);
+    };
+    if let Some(before) = before {
+        session.txn.handle().lock().await.rollback_to(before).await?;
+    }
+    Ok(Found::TooFew { is_widest: guesses.iter().all(|it| it.skipped <= guess.skipped) })
 }
 
 /// Locks the rows of each table that the batch comes from.
@@ -411,7 +438,7 @@ pub(super) async fn lock(
 }
 
 pub(super) fn addresses(plan: &LockingPlan, batch: &RecordBatch, target: usize) -> Result<Addresses> {
-    found_addresses(&batch.columns()[plan.shown_count + target * ADDRESS.len()..])
+    found_addresses(&batch.columns()[plan.address_position(target)..])
 }
 
 pub(super) fn taken(batch: &RecordBatch, rows: &[u32]) -> Result<RecordBatch> {

@@ -1,10 +1,12 @@
 //! SELECT: a query is prepared and run by the engine, with the relations, the snapshot and the host of its statement.
 //!
 //! `calls` answers what its plan asks of the session. `locking` and `lock_calls` are the two ways to its `row_locks`, and `locked_keys`
-//! keeps referring rows out. `cursor_locks` takes the locks of cursors, and `skip_locked` passes over the rows that others hold.
+//! keeps referring rows out. `cursor_locks` takes the locks of cursors, whose `known_rows` survive another run of the query.
+//! `candidates` locks as many rows as they or SKIP LOCKED want.
 //! `endpoints` lets a client fetch the result from the nodes. `changes` reads a slot's window.
 
 pub mod calls;
+mod candidates;
 pub mod changes;
 pub mod cursor_locks;
 pub mod endpoints;
@@ -14,7 +16,6 @@ mod lock_guesses;
 mod locked_keys;
 pub mod locking;
 mod row_locks;
-mod skip_locked;
 
 use crate::scope::host::StatementHost;
 use crate::scope::nodes::{ClusterNodes, with_failover};

@@ -120,15 +120,17 @@ impl Statement {
         self.command().is_write() || binder::writes_in_with(self.command())
     }
 
-    /// Starts it for a cursor that locks its rows as they are fetched. `None` if it is not of that kind.
+    /// Starts it for a cursor that locks its rows as they are fetched. `None` if it is not of that kind, or if a first fetch of
+    /// `first_count` rows would take all.
     pub async fn open_unlocked(
         &self,
         session: &mut Session,
         variables: &Arc<Variables>,
         values: &[ScalarValue],
+        first_count: u64,
     ) -> Result<Option<Opened>> {
         let ast::Statement::Select(query) = self.command() else { return Ok(None) };
-        if query.locks.is_empty() || query.limit.is_some() || self.writes() {
+        if query.locks.is_empty() || cursor_locks::is_limited_to(query, first_count) || self.writes() {
             return Ok(None);
         }
         begin(&mut session.txn, &mut session.nesting, &self.parsed, true).await?;

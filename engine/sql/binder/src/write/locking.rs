@@ -23,21 +23,11 @@ pub struct BoundLocking {
     /// Behind the columns that were asked for come three for each target: the address of its row.
     pub query: BoundQuery,
     pub targets: Vec<(Target, LockStrength)>,
-    pub waiting: Waiting,
-    /// For SKIP LOCKED: limits to try first, each with the number of rows that it allows for skipping.
+    pub wait: LockWait,
+    /// The LIMIT and the OFFSET, if they count only the rows that get locked. The session then applies them instead of the query.
+    pub counts: (RowsCount, RowsCount),
+    /// For such a LIMIT: limits to try first, each with the number of rows that it allows for skipping.
     pub guesses: Vec<(u16, Expr)>,
-}
-
-/// What happens at a row that another transaction holds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Waiting {
-    Wait,
-    NoWait,
-    /// LIMIT and OFFSET count only the rows that get locked, so the session applies them. The query gives all rows.
-    Skip {
-        limit: RowsCount,
-        offset: RowsCount,
-    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,7 +37,8 @@ pub enum RowsCount {
     Parameter(usize),
 }
 
-/// `None`: it is not of the usual kind, and is to be bound as any other query.
+/// `None`: it is not of the usual kind, and is to be bound as any other query. If it `is_fetched`, its rows are locked a few at
+/// a time, and any of them may be skipped as with SKIP LOCKED.
 ///
 /// # Errors
 /// `0A000` for a query whose rows are not rows of tables; those of [`bind_query`](crate::bind_query).
@@ -55,6 +46,7 @@ pub fn bind_locking(
     written: &ast::SelectStmt,
     parameters: &[Option<PgType>],
     environment: &Environment,
+    is_fetched: bool,
 ) -> Result<Option<BoundLocking>> {
     let mut binder = Binder::new(environment, parameters);
     let mut query = binder.query(written)?;
@@ -70,15 +62,15 @@ pub fn bind_locking(
     if query.locks() != locks {
         return Ok(None);
     }
+    if wait == LockWait::Skip && query.with_ties {
+        return Err(errors::syntax("SKIP LOCKED and WITH TIES options cannot be used together"));
+    }
+    let may_skip = is_fetched || wait == LockWait::Skip;
     let guess = |skipped| Some((skipped, limit_before_locks(query.limit.as_ref(), query.offset.as_ref(), skipped)?));
-    let guesses = SKIPPED_GUESSES.into_iter().filter(|_| wait == LockWait::Skip).filter_map(guess).collect();
-    let waiting = match wait {
-        LockWait::Wait => Some(Waiting::Wait),
-        LockWait::Fail => Some(Waiting::NoWait),
-        LockWait::Skip => skipping(&mut query)?,
-    };
-    let (Some(waiting), Some(targets)) = (waiting, binder.locked_tables(&mut query, &locks)?) else { return Ok(None) };
-    Ok(Some(BoundLocking { query: binder.finish(query, parameters.len())?, targets, waiting, guesses }))
+    let guesses = SKIPPED_GUESSES.into_iter().filter(|_| may_skip).filter_map(guess).collect();
+    let counts = if may_skip { take_counts(&mut query) } else { Some((RowsCount::Absent, RowsCount::Absent)) };
+    let (Some(counts), Some(targets)) = (counts, binder.locked_tables(&mut query, &locks)?) else { return Ok(None) };
+    Ok(Some(BoundLocking { query: binder.finish(query, parameters.len())?, targets, wait, counts, guesses }))
 }
 
 fn has_only_aggregates(query: &Query) -> bool {
@@ -160,14 +152,10 @@ impl Binder<'_> {
     }
 }
 
-/// Takes LIMIT and OFFSET out of the query. `None` if one of them is computed.
-fn skipping(query: &mut Query) -> Result<Option<Waiting>> {
-    if query.with_ties {
-        return Err(errors::syntax("SKIP LOCKED and WITH TIES options cannot be used together"));
-    }
-    let counts = rows_count(query.limit.as_ref()).zip(rows_count(query.offset.as_ref()));
-    (query.limit, query.offset) = (None, None);
-    Ok(counts.map(|(limit, offset)| Waiting::Skip { limit, offset }))
+/// Takes LIMIT and OFFSET out of the query. `None` if one of them is computed, or with ties.
+fn take_counts(query: &mut Query) -> Option<(RowsCount, RowsCount)> {
+    let (limit, offset) = (query.limit.take(), query.offset.take());
+    rows_count(limit.as_ref()).zip(rows_count(offset.as_ref())).filter(|_| !query.with_ties)
 }
 
 fn rows_count(expr: Option<&Expr>) -> Option<RowsCount> {

@@ -21,7 +21,7 @@ mod with;
 
 pub use assign::is_default;
 pub use copy::bind_copy_condition;
-pub use locking::{BoundLocking, RowsCount, Waiting, bind_locking};
+pub use locking::{BoundLocking, RowsCount, bind_locking};
 pub use set::bind_assignment;
 pub use target::{Generation, Table, TableColumn, TableKey, Writable, column_positions};
 pub use view::View;

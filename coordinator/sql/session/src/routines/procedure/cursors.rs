@@ -36,7 +36,7 @@ impl Run<'_> {
         session.nesting.begin_opening();
         let mut opened = Ok(None);
         if opening.scrollable != Some(true) {
-            opened = statement.open_unlocked(session, &variables, &values).await;
+            opened = statement.open_unlocked(session, &variables, &values, 0).await;
         }
         if matches!(opened, Ok(None)) {
             opened = statement.open(session, &variables, values).await;

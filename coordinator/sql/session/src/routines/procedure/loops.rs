@@ -47,8 +47,9 @@ impl Run<'_> {
 
     async fn loop_over_query(&mut self, session: &mut Session, sql: &Sql) -> Result<Loop> {
         let ready = self.ready(&session.txn, sql)?;
+        let first_count = fetch_count(session, FIRST_FETCH_ROWS);
         if let [statement] = &ready.statements[..]
-            && let Some(opened) = statement.open_unlocked(session, &ready.variables, &ready.values).await?
+            && let Some(opened) = statement.open_unlocked(session, &ready.variables, &ready.values, first_count).await?
         {
             let (name, blank) = (session.cursors.unused_name(), records_of(&opened.columns, None)?);
             declare(session, &name, statement, opened, Some(false), Opener::Loop)?;
@@ -112,9 +113,14 @@ impl Run<'_> {
     }
 }
 
-/// The next rows of a loop's cursor, as records. Where the transaction may end, it fetches only one.
+/// Where the transaction may end, a loop fetches only one row.
+fn fetch_count(session: &Session, count: u64) -> u64 {
+    if session.nesting.may_commit { 1 } else { count }
+}
+
+/// The next rows of a loop's cursor, as records.
 async fn fetched(session: &mut Session, name: &str, count: u64) -> Result<VecDeque<(SlotType, ArrayRef)>> {
-    let direction = FetchDirection::Forward(if session.nesting.may_commit { 1 } else { count });
+    let direction = FetchDirection::Forward(fetch_count(session, count));
     let (columns, rows) = cursor_locks::for_reading(session, name, direction).await?.rows(name, direction).await?;
     rows.iter().map(|batch| records_of(&columns, Some(batch))).collect()
 }

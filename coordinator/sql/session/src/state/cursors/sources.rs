@@ -84,14 +84,18 @@ pub fn invalid_state(cursor: &str, state: &str) -> Error {
     Error::new(SqlState::INVALID_CURSOR_STATE, format!("cursor \"{cursor}\" {state}"))
 }
 
+/// The address in the three columns from `position` on. `None` for a row that an outer join has made up.
+pub fn address_at(rows: &RecordBatch, position: usize, row: usize) -> Option<Address> {
+    let part = |at: usize| {
+        let values = rows.column(position + at).as_primitive_opt::<Int64Type>()?;
+        values.is_valid(row).then(|| values.value(row))
+    };
+    Some((part(0)?, part(1)?, part(2)?))
+}
+
 impl Scan {
-    /// `None` also for a row that an outer join has made up.
     fn address(&self, rows: &RecordBatch, row: usize) -> Option<Address> {
-        let part = |at: usize| {
-            let values = rows.column(self.address? + at).as_primitive_opt::<Int64Type>()?;
-            values.is_valid(row).then(|| values.value(row))
-        };
-        Some((part(0)?, part(1)?, part(2)?))
+        address_at(rows, self.address?, row)
     }
 }
 
@@ -182,7 +186,11 @@ impl Sources {
     /// Whether the first of the rows is to be skipped, because it is superseded.
     pub async fn skips_first(&self, rows: &RecordBatch) -> Result<bool> {
         let is_superseded = self.is_superseded(rows, 0).await?;
-        if is_superseded && self.is_limited { Err(cannot_skip("has LIMIT or OFFSET")) } else { Ok(is_superseded) }
+        if is_superseded && self.is_limited {
+            Err(cannot_skip("has locked all rows of its LIMIT or OFFSET"))
+        } else {
+            Ok(is_superseded)
+        }
     }
 
     /// A cursor that scrolls has numbered its rows, so it can skip none.
