@@ -224,6 +224,7 @@ impl Cursors {
     pub async fn pass(&mut self, name: &str, direction: FetchDirection) -> Result<u64> {
         let cursor = self.usable(name)?;
         match direction {
+            FetchDirection::Forward(0) | FetchDirection::Relative(0) => Ok(cursor.current_row().is_some().into()),
             FetchDirection::Forward(count @ 1..) if cursor.scroll.is_none() => cursor.skip(count).await,
             direction => Ok(cursor.reach(direction).await?.iter().map(|batch| batch.num_rows() as u64).sum()),
         }
@@ -363,6 +364,13 @@ impl Cursor {
             return self.sources.check_unchanged(&rows).await.map(|()| rows).inspect_err(|_| self.failed = true);
         }
         match direction {
+            // PostgreSQL steps back to fetch a row again, which it cannot do with locks.
+            FetchDirection::Forward(0) | FetchDirection::Relative(0)
+                if self.current.is_some() && self.sources.locks_rows() =>
+            {
+                self.failed = true;
+                Err(only_forward())
+            }
             FetchDirection::Forward(0) | FetchDirection::Relative(0) => Ok(self.current.iter().cloned().collect()),
             FetchDirection::Forward(count) => self.take(count).await,
             FetchDirection::Relative(count @ 1..) => {
@@ -383,8 +391,7 @@ impl Cursor {
                 let Some((passed, memory)) =
                     self.trail.take().and_then(|(trail, memory)| Some((trail.take()?, memory)))
                 else {
-                    return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "cursor can only scan forward")
-                        .hint("Declare it with SCROLL option to enable backward scan."));
+                    return Err(only_forward());
                 };
                 let place = if self.has_ended { u64::MAX } else { self.position };
                 self.rest = None;
@@ -446,6 +453,11 @@ impl Cursor {
         (self.current, self.position, self.has_ended) = (None, u64::MAX, true);
         futures::stream::iter(self.rest.take().map(Ok)).chain(stream).boxed()
     }
+}
+
+fn only_forward() -> Error {
+    Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "cursor can only scan forward")
+        .hint("Declare it with SCROLL option to enable backward scan.")
 }
 
 fn no_cursor(name: &str) -> Error {

@@ -146,6 +146,10 @@ impl Sources {
         }
     }
 
+    pub fn locks_rows(&self) -> bool {
+        self.locked.is_some()
+    }
+
     /// Whether later writes may concern the rows that have not been fetched.
     pub fn is_affected(&self) -> bool {
         self.locked.iter().any(|watch| watch.has_changes())
