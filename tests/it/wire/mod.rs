@@ -5,6 +5,7 @@ mod composites;
 mod extended;
 mod notifications;
 mod npgsql;
+mod portal_locks;
 mod positions;
 mod savepoints;
 mod settings;

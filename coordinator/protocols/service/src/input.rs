@@ -7,7 +7,7 @@
 use super::{
     BatchSink, Connector, Gathered, Inbox, KnownPoints, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn,
     OwnSettings, PointTables, Points, Prepared, RowStream, SeriesQuery, SqlSession, Startup, Statement, Statements,
-    TcpSettings, TransactionStatus,
+    TcpSettings, TransactionStatus, Unlocked,
 };
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::DataType;
@@ -275,6 +275,18 @@ impl SqlSession for Checked {
 
     fn statements(&mut self) -> &mut Statements {
         self.0.statements()
+    }
+
+    fn announce_rows_max(&mut self, statement: &Statement, rows_max: u64) {
+        self.0.announce_rows_max(statement, rows_max);
+    }
+
+    fn take_unlocked(&mut self) -> Option<Unlocked> {
+        self.0.take_unlocked()
+    }
+
+    fn lock_until(&mut self, unlocked: Unlocked, position: u64) -> BoxFuture<'_, Result<Option<Unlocked>>> {
+        self.0.lock_until(unlocked, position)
     }
 
     fn cursor_columns(&self, name: &str) -> Option<Vec<OutputColumn>> {

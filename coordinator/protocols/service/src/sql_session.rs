@@ -11,6 +11,7 @@ use datafusion::scalar::ScalarValue;
 use futures::future::BoxFuture;
 use proto::tls::Origin;
 use proto::{Error, Result, Shortcuts};
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -121,6 +122,14 @@ pub enum Author {
     /// The statement is bound as with `seriatim.builtins_only`, so no user's overload runs in the place of a built-in one.
     Product,
 }
+
+/// What locks the rows of a cursor or a portal as they are fetched, and feeds its stream. Only the session knows the type.
+pub trait Locker: Any {
+    /// Notes what was rolled back to a savepoint.
+    fn keep(&mut self, is_alive: &dyn Fn(u64) -> bool);
+}
+
+pub type Unlocked = Box<dyn Locker + Send>;
 
 /// One per connection.
 ///
@@ -287,6 +296,26 @@ pub trait SqlSession: Send {
 
     /// The statements prepared by name, shared by Parse messages and SQL's PREPARE, EXECUTE and DEALLOCATE.
     fn statements(&mut self) -> &mut Statements;
+
+    /// The statement is executed next, and only `rows_max` of its rows are read at first. So a query need not lock the others
+    /// yet. `take_unlocked` must follow the execution, whatever its outcome.
+    fn announce_rows_max(&mut self, statement: &Statement, rows_max: u64) {
+        let _ = (statement, rows_max);
+    }
+
+    /// `Some` if the result of the announced statement may have further rows, which must not be read before `lock_until`.
+    fn take_unlocked(&mut self) -> Option<Unlocked> {
+        None
+    }
+
+    /// Lets that result be read up to this many rows in all. `None` if it has fewer. It may be dropped like `execute`.
+    ///
+    /// # Errors
+    /// As those of a FETCH.
+    fn lock_until(&mut self, unlocked: Unlocked, position: u64) -> BoxFuture<'_, Result<Option<Unlocked>>> {
+        let _ = position;
+        Box::pin(async move { Ok(Some(unlocked)) })
+    }
 
     /// The columns of a cursor made by SQL's DECLARE, for clients that describe it as a portal.
     fn cursor_columns(&self, name: &str) -> Option<Vec<OutputColumn>>;

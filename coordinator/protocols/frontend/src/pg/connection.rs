@@ -322,12 +322,14 @@ impl Connection {
         interrupts: &mut Interrupts,
     ) -> Result<Outcome, Failure> {
         let generation = self.sql_session.savepoint_generation();
+        let was_in_block = self.sql_session.transaction_status() != TransactionStatus::Idle;
         let execution = self.sql_session.execute(prepared, params);
         let outcome = match prepared.statement.interruptible {
             true => interrupts.watch(&mut self.inlet, execution).await??,
             false => execution.await?,
         };
-        if self.sql_session.savepoint_generation() != generation {
+        let has_ended_block = was_in_block && self.sql_session.transaction_status() == TransactionStatus::Idle;
+        if has_ended_block || self.sql_session.savepoint_generation() != generation {
             self.close_dead_portals();
         }
         self.follow_tcp_settings()?;

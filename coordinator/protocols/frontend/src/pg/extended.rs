@@ -67,6 +67,11 @@ impl Portals {
     /// Closes those of other generations.
     pub(super) fn keep(&mut self, is_alive: impl Fn(u64) -> bool) {
         self.0.retain(|_, portal| is_alive(portal.generation));
+        for portal in self.0.values_mut() {
+            if let State::Suspended(RowSource { unlocked: Some(unlocked), .. }) = &mut portal.state {
+                unlocked.keep(&is_alive);
+            }
+        }
     }
 
     /// Inside a transaction block portals stay.
@@ -239,14 +244,26 @@ impl Connection {
         }
         let status_before = self.sql_session.transaction_status();
         let outcome = match state {
-            State::Bound(params) => match self.run_portal(&prepared, params, &mut interrupts, alone).await? {
-                Outcome::Rows { columns, stream, tag } => {
-                    check_plan_kept(&prepared, &columns)?;
-                    Ok(RowSource::new(columns, stream, tag))
+            State::Bound(params) => {
+                if let Some(rows_max) = rows_max {
+                    self.sql_session.announce_rows_max(&prepared.statement, rows_max);
                 }
-                other => Err(self.finish_without_rows(other, &mut interrupts).await?),
-            },
-            State::Suspended(source) => Ok(source),
+                let outcome = self.run_portal(&prepared, params, &mut interrupts, alone).await;
+                let unlocked = self.sql_session.take_unlocked();
+                match outcome? {
+                    Outcome::Rows { columns, stream, tag } => {
+                        check_plan_kept(&prepared, &columns)?;
+                        let mut source = RowSource::new(columns, stream, tag);
+                        source.unlocked = unlocked;
+                        Ok(source)
+                    }
+                    other => Err(self.finish_without_rows(other, &mut interrupts).await?),
+                }
+            }
+            State::Suspended(mut source) => {
+                self.lock_rows(&mut source, rows_max, &mut interrupts).await?;
+                Ok(source)
+            }
             State::Finished(Some(tag)) => Err(tag),
             State::Finished(None) => {
                 let message = format!("portal \"{name}\" cannot be run");

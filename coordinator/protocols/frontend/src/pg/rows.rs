@@ -9,7 +9,7 @@ use super::interrupts::Interrupts;
 use arrow::array::RecordBatch;
 use futures::StreamExt;
 use proto::{Error, Result, serving};
-use service::{OutputColumn, RowStream, Tag};
+use service::{OutputColumn, RowStream, Tag, Unlocked};
 use std::sync::Arc;
 use types::TimeContext;
 
@@ -17,6 +17,8 @@ use types::TimeContext;
 pub(super) struct RowSource {
     pub(super) columns: Arc<[OutputColumn]>,
     stream: RowStream,
+    /// `Some` while the session has yet to lock rows of the stream.
+    pub(super) unlocked: Option<Unlocked>,
     tag: Tag,
     /// A batch of which the rows from the given one on are still to be sent.
     rest: Option<(RecordBatch, usize)>,
@@ -34,7 +36,7 @@ pub(super) enum Progress {
 
 impl RowSource {
     pub(super) fn new(columns: Arc<[OutputColumn]>, stream: RowStream, tag: Tag) -> RowSource {
-        RowSource { columns, stream, tag, rest: None, sent_count: 0, sent_in_all_count: 0 }
+        RowSource { columns, stream, unlocked: None, tag, rest: None, sent_count: 0, sent_in_all_count: 0 }
     }
 
     /// Rows sent by the current Execute.
@@ -55,6 +57,20 @@ impl RowSource {
 }
 
 impl Connection {
+    /// Has the session lock the rows that the next Execute of a suspended portal sends.
+    pub(super) async fn lock_rows(
+        &mut self,
+        source: &mut RowSource,
+        rows_max: Option<u64>,
+        interrupts: &mut Interrupts,
+    ) -> Result<(), Failure> {
+        let Some(unlocked) = source.unlocked.take() else { return Ok(()) };
+        self.release().await?;
+        let position = source.sent_in_all_count.saturating_add(rows_max.unwrap_or(u64::MAX));
+        source.unlocked = interrupts.watch(&mut self.inlet, self.sql_session.lock_until(unlocked, position)).await??;
+        Ok(())
+    }
+
     pub(super) async fn send_rows(
         &mut self,
         source: &mut RowSource,

@@ -3,6 +3,7 @@
 use super::measure::Measure;
 use crate::audited::audit_statement;
 use crate::kinds;
+use crate::query::portal_locks;
 use crate::renewal::Renewal;
 use crate::session::Session;
 use crate::state::{BlockState, Ending, TransactionState};
@@ -85,6 +86,9 @@ impl Session {
             && lacks_constants(&prepared.statement)
         {
             // It was planned by itself, for its shape was not valid any more: then its values are its own, too.
+            own = parsed_anew(&prepared.statement, &own)?;
+        }
+        if lacks_constants(&prepared.statement) && portal_locks::rows_max(self, prepared).is_some() {
             own = parsed_anew(&prepared.statement, &own)?;
         }
         let execution = self.client.start_command(&self.txn, &own.statement, prepared);

@@ -11,6 +11,7 @@ mod points;
 mod replication;
 
 use crate::parse_memory::{parse_counted, reserve};
+use crate::query::portal_locks::LimitedPortal;
 use crate::query::{cursor_locks, endpoints};
 use crate::session::Session;
 use crate::state::{BlockState, Freshness, ServerState, check_carried};
@@ -26,12 +27,12 @@ use proto::{Result, Shortcuts, SqlState};
 use registry::failover::{explained, is_lease_lost, unless_ended};
 use service::{
     BatchSink, Gathered, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn, OwnSettings, Prepared,
-    SqlSession, Statement, Statements, TcpSettings, TransactionStatus,
+    SqlSession, Statement, Statements, TcpSettings, TransactionStatus, Unlocked,
 };
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use syntax::ast::FetchDirection;
+use syntax::ast::{self, FetchDirection};
 use tokio_util::sync::CancellationToken;
 use types::{PgType, TimeContext};
 
@@ -197,6 +198,26 @@ impl SqlSession for Session {
 
     fn statements(&mut self) -> &mut Statements {
         &mut self.client.statements
+    }
+
+    fn announce_rows_max(&mut self, statement: &Statement, rows_max: u64) {
+        let locks = parsed_of(statement).is_some_and(
+            |parsed| matches!(&parsed.statement, ast::Statement::Select(query) if !query.locks.is_empty()),
+        );
+        self.protocol.limited_portal = locks.then(|| LimitedPortal::new(statement, rows_max));
+    }
+
+    fn take_unlocked(&mut self) -> Option<Unlocked> {
+        self.protocol.limited_portal = None;
+        self.protocol.unlocked.take()
+    }
+
+    fn lock_until(&mut self, unlocked: Unlocked, position: u64) -> BoxFuture<'_, Result<Option<Unlocked>>> {
+        Box::pin(async move {
+            self.txn.block.check_usable()?;
+            let cluster = Arc::clone(&self.txn.cluster);
+            polled(pin!(unless_ended(&cluster, cursor_locks::lock_until(self, unlocked, position)))).await
+        })
     }
 
     fn execute_cursor<'a>(

@@ -24,7 +24,7 @@ use planner::target::ADDRESS;
 use planner::{Bindable, ForClient};
 use proto::{ColumnId, Error, Result, Shortcut, SqlState, WriteKind};
 use resources::Spool;
-use service::{Outcome, OutputColumn, Tag};
+use service::{Outcome, OutputColumn, RowStream, Tag};
 use std::collections::HashSet;
 use std::sync::Arc;
 use syntax::ast::{LockClauseStrength, SelectStmt};
@@ -226,14 +226,15 @@ pub async fn run(
     params: &[ScalarValue],
 ) -> Result<Outcome> {
     let rows = locked_rows(session, query, plan, params).await?;
-    let places = (0..plan.shown_count).collect::<Vec<_>>();
+    Ok(shown(plan.columns().into(), rows.batches().into_stream()))
+}
+
+/// The result for a client, without what the query's rows have after these columns.
+pub(super) fn shown(columns: Arc<[OutputColumn]>, rows: RowStream) -> Outcome {
+    let places = (0..columns.len()).collect::<Vec<_>>();
     let shown =
         move |batch: Result<RecordBatch>| batch?.project(&places).map_err(|error| Error::internal(error.to_string()));
-    Ok(Outcome::Rows {
-        columns: plan.columns().into(),
-        stream: rows.batches().into_stream().map(shown).boxed(),
-        tag: Tag::Counted("SELECT".into()),
-    })
+    Outcome::Rows { columns, stream: rows.map(shown).boxed(), tag: Tag::Counted("SELECT".into()) }
 }
 
 pub(super) async fn lock_tables(session: &mut Session, plan: &LockingPlan) -> Result<()> {
@@ -251,16 +252,31 @@ pub(super) async fn locked_rows(
     plan: &LockingPlan,
     params: &[ScalarValue],
 ) -> Result<Spool> {
+    let rows = locked_within(session, query, plan, params, u64::MAX).await?;
+    Ok(rows.expect("no result has more rows"))
+}
+
+/// `None` if there may be more than `rows_max` rows. It has then locked none of them.
+pub(super) async fn locked_within(
+    session: &mut Session,
+    query: &SelectStmt,
+    plan: &LockingPlan,
+    params: &[ScalarValue],
+    rows_max: u64,
+) -> Result<Option<Spool>> {
     lock_tables(session, plan).await?;
     let mut start = Start::from_here(&mut session.txn, &session.client, &session.nesting, false).await?;
     if let Some(key) = &plan.row_key {
         start.turn = key.turn(session, params).await?;
     }
     let mut locked = widen(SKIPPED_GUESSES.len(), (session, start), move |(session, start), guess| {
-        try_guess(session, start, query, plan, params, guess)
+        try_guess(session, start, query, plan, params, guess, rows_max)
     });
     locked.next().await.expect("the attempt without a guess gives rows or an error")
 }
+
+/// What one guess hands to the next.
+type Search<'a> = (&'a mut Session, Start);
 
 /// Runs the query until no other transaction makes it begin again. Only SKIP LOCKED makes use of the guess.
 async fn try_guess<'a>(
@@ -270,13 +286,18 @@ async fn try_guess<'a>(
     plan: &LockingPlan,
     params: &[ScalarValue],
     guess: Option<usize>,
-) -> Result<(Option<Spool>, Verdict<(&'a mut Session, Start)>)> {
+    rows_max: u64,
+) -> Result<(Option<Option<Spool>>, Verdict<Search<'a>>)> {
     let (renewal, mut current, mut waits_count) = (&plan.renewal, plan.renewal.take(), 0);
     let locked = loop {
         current = renewed(session, query, plan, current).await?;
         let plan = current.as_ref().unwrap_or(plan);
-        let locked = match attempt(session, plan, params, guess).await {
+        let locked = match attempt(session, plan, params, guess, rows_max).await {
             Ok(Found::Locked(locked)) => locked,
+            Ok(Found::TooMany) => {
+                renewal.keep(current);
+                return Ok((Some(None), Verdict::Enough));
+            }
             Ok(Found::TooFew { is_widest }) => {
                 start.roll_back(&mut session.txn, &mut session.client).await?;
                 renewal.keep(current);
@@ -296,7 +317,7 @@ async fn try_guess<'a>(
     if !locked.is_empty() {
         start.keep_turn(&mut session.txn).await;
     }
-    Ok((Some(locked), Verdict::Enough))
+    Ok((Some(Some(locked)), Verdict::Enough))
 }
 
 /// Locks the referenced keys of the `locked` rows. `false`: it has rolled back to wait for one, and the query must run again.
@@ -372,6 +393,8 @@ pub(super) async fn renewed(
 
 enum Found {
     Locked(Spool),
+    /// More rows than are wanted now.
+    TooMany,
     /// Others hold more rows than a guess has allowed for.
     TooFew {
         is_widest: bool,
@@ -384,6 +407,7 @@ async fn attempt(
     plan: &LockingPlan,
     params: &[ScalarValue],
     guess: Option<usize>,
+    rows_max: u64,
 ) -> Result<Found> {
     let (limit, offset) = plan.counts(params)?;
     let own = relations(session, &plan.targets).await?;
@@ -401,6 +425,9 @@ async fn attempt(
     let chosen = if let Some(guess) = guess { Box::pin(guess.plan(session, &own)).await? } else { &plan.query };
     let (_, stream) = query::rows_with(session, chosen, params, &own).await?;
     let rows = session.txn.spool().filled(stream).await?;
+    if limit.min(rows.rows_count() as u64) > rows_max {
+        return Ok(Found::TooMany);
+    }
     if plan.wait != LockWait::Skip {
         let mut portions = rows.portions();
         while let Some(portion) = portions.next().await? {

@@ -2,7 +2,7 @@
 //!
 //! `calls` answers what its plan asks of the session. `locking` and `lock_calls` are the two ways to its `row_locks`, and `locked_keys`
 //! keeps referring rows out. `cursor_locks` takes the locks of cursors, whose `known_rows` survive another run of the query.
-//! `candidates` locks as many rows as they or SKIP LOCKED want.
+//! `portal_locks` uses them for a row limit of the protocol. `candidates` locks as many rows as they or SKIP LOCKED want.
 //! `endpoints` lets a client fetch the result from the nodes. `changes` reads a slot's window.
 
 pub mod calls;
@@ -15,6 +15,7 @@ mod lock_calls;
 mod lock_guesses;
 mod locked_keys;
 pub mod locking;
+pub mod portal_locks;
 mod row_locks;
 
 use crate::scope::host::StatementHost;

@@ -5,6 +5,7 @@ mod ending;
 
 use crate::dml::insert_batching::Group;
 use crate::query::endpoints::DirectRows;
+use crate::query::portal_locks::LimitedPortal;
 use crate::routines::bodies::Bodies;
 use crate::state::{Autocommit, Client, Cursors, Nesting, ServerState, TransactionState, log_in};
 use crate::statements::cache::StatementCache;
@@ -13,7 +14,7 @@ use gateway::Cluster;
 use planner::TextForm;
 use proto::Result;
 use registry::OpenSession;
-use service::{Startup, audit};
+use service::{Startup, Unlocked, audit};
 use settings::Variables;
 use std::any::Any;
 use std::sync::Arc;
@@ -45,6 +46,9 @@ pub struct ProtocolState {
     /// Exports the snapshot of a new slot until the next query string.
     pub slot_exporter: Option<Box<gateway::Transaction>>,
     pub upload: Upload,
+    /// During an Execute with a row limit: its query, and then what locks the rest of its rows.
+    pub limited_portal: Option<LimitedPortal>,
+    pub unlocked: Option<Unlocked>,
 }
 
 impl Session {
@@ -58,7 +62,18 @@ impl Session {
     ) -> Result<Session> {
         let (client, txn) = log_in(server, cluster, startup)?;
         let (texts, (told, group, direct_rows, slot_exporter, upload)) = (TextForm::Plain, Default::default());
-        let protocol = ProtocolState { statement_cache, texts, told, group, direct_rows, slot_exporter, upload };
+        let (limited_portal, unlocked) = (None, None);
+        let protocol = ProtocolState {
+            statement_cache,
+            texts,
+            told,
+            group,
+            direct_rows,
+            slot_exporter,
+            upload,
+            limited_portal,
+            unlocked,
+        };
         let (autocommit, cursors, nesting, writes, bodies) = Default::default();
         Ok(Session { server: Arc::clone(server), client, txn, autocommit, cursors, nesting, writes, bodies, protocol })
     }

@@ -7,7 +7,7 @@ use crate::commands::{lock_table, notifications, setting_statements};
 use crate::dml;
 use crate::kinds::{changes_session, stays_in_session};
 use crate::outcomes::done;
-use crate::query::{self, locking};
+use crate::query::{self, locking, portal_locks};
 use crate::renewal::Renewal;
 use crate::routines::statement::InRoutine;
 use crate::routines::{self, procedure};
@@ -98,6 +98,14 @@ pub async fn execute(
         let text = format!("cross-database references are not implemented: \"{other}\" is not the current database");
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text)
             .hint("Connect to the other database, or keep the tables in two schemas of one database."));
+    }
+    if let (Statement::Select(query), Some(rows_max)) = (&parsed.statement, portal_locks::rows_max(session, prepared)) {
+        let locking = if let Some(Plan::Locking(plan)) = plan { Some(&**plan) } else { None };
+        let started = Box::pin(portal_locks::run(session, query, locking, prepared, &params, rows_max)).await?;
+        if let Some((outcome, unlocked)) = started {
+            session.protocol.unlocked = unlocked;
+            return Ok(outcome);
+        }
     }
     match (&parsed.statement, plan) {
         (_, Some(Plan::Query(plan))) => query::run(session, plan, &params, prepared.columns.clone(), texts).await,

@@ -15,8 +15,7 @@ use gateway::{Watch, Watched};
 use planner::{Engine, Memory};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use resources::Spool;
-use service::{Notice, OutputColumn, RowStream};
-use std::any::Any;
+use service::{Notice, OutputColumn, RowStream, Unlocked};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use syntax::ast::{SelectClause, SelectStmt, TableRef};
@@ -38,14 +37,6 @@ pub struct Opened {
     pub sources: Sources,
     pub unlocked: Option<Unlocked>,
 }
-
-/// What locks the rows of a cursor as they are fetched, and feeds its stream. Only `query::cursor_locks` knows the type.
-pub trait Locker: Any {
-    /// Notes what was rolled back to a savepoint.
-    fn keep(&mut self, is_alive: &dyn Fn(u64) -> bool);
-}
-
-pub type Unlocked = Box<dyn Locker + Send>;
 
 #[derive(Default)]
 pub struct Sources {
