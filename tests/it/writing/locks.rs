@@ -239,6 +239,28 @@ async fn a_row_that_was_not_changed_or_was_given_back_is_free() {
 }
 
 /// Only a shortage of write memory seals a row that an open transaction has removed.
+async fn seal_third_row(session: &Session) {
+    let place = "SELECT ctid::text FROM t WHERE id = 3";
+    let (before, mut loads) = (session.value(place).await, 1..100);
+    while session.value(place).await == before {
+        let first = 1000 * loads.next().expect("the row is sealed");
+        let ids = format!("generate_series({first}, {first} + 99) AS id");
+        session.run(&format!("INSERT INTO t SELECT id, 0, repeat('x', 10000) FROM {ids}")).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_limited_cursor_skips_changed_rows_that_were_sealed_before_it_read_them() {
+    let cluster = Cluster::start_with(Shape::Embedded, &["--write-memory-mib", "16"]).await;
+    let (a, b) = (cluster.connect().await, cluster.connect().await);
+    a.run("CREATE TABLE t (id int PRIMARY KEY, n int, note text); INSERT INTO t SELECT generate_series(1, 99), 0")
+        .await;
+    a.run("BEGIN; DECLARE c CURSOR FOR SELECT id FROM t ORDER BY id LIMIT 2 FOR UPDATE").await;
+    a.run("DELETE FROM t WHERE id BETWEEN 2 AND 90").await;
+    seal_third_row(&b).await;
+    assert_eq!(a.lines("FETCH ALL c").await, ["1", "91"]);
+}
+
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_rollback_gives_a_cursor_back_a_row_that_was_sealed_meanwhile() {
     let cluster = Cluster::start_with(Shape::Embedded, &["--write-memory-mib", "16"]).await;
@@ -246,13 +268,7 @@ async fn a_rollback_gives_a_cursor_back_a_row_that_was_sealed_meanwhile() {
     a.run("CREATE TABLE t (id int PRIMARY KEY, n int, note text); INSERT INTO t SELECT generate_series(1, 5), 0").await;
     a.run("BEGIN; DECLARE c CURSOR FOR SELECT id, n FROM t WHERE id <= 5 ORDER BY id FOR UPDATE").await;
     a.run("DELETE FROM t WHERE id = 4; SAVEPOINT s; UPDATE t SET n = 1 WHERE id = 3").await;
-    let place = "SELECT ctid::text FROM t WHERE id = 3";
-    let (before, mut loads) = (b.value(place).await, 1..100);
-    while b.value(place).await == before {
-        let first = 1000 * loads.next().expect("the row is sealed");
-        let ids = format!("generate_series({first}, {first} + 99) AS id");
-        b.run(&format!("INSERT INTO t SELECT id, 0, repeat('x', 10000) FROM {ids}")).await;
-    }
+    seal_third_row(&b).await;
     b.run("UPDATE t SET n = 2 WHERE id = 1").await;
     assert_eq!(a.lines("FETCH c").await, ["1|2"]);
     a.run("ROLLBACK TO s").await;

@@ -2,6 +2,9 @@
 //!
 //! Rows are watched by address. But a row may have moved into a new segment, or be read from another replica, before it is removed.
 //! So a removal from a part that the cursor has not seen is noted by its replica identity, which the cursor's rows are compared with.
+//!
+//! A cursor that has read only its first rows watches their tables too. It may meet any other row of those later, and by then that
+//! row may have moved. So its removal is noted in the same way.
 
 use super::state::Transaction;
 use crate::Cluster;
@@ -104,13 +107,13 @@ impl Watch {
     }
 
     /// A new watch takes over the removals of its rows from an `earlier` one, so that a rollback can still undo them. `formerly`
-    /// has the earlier addresses of rows that have moved since their removal.
+    /// has the earlier addresses of rows that have moved since their removal. The earlier watch is empty afterwards.
     ///
     /// # Errors
     /// As [`Watch::removed_in`].
     pub async fn inherit(&self, earlier: &Watch, formerly: &HashMap<Address, Address>) -> Result<()> {
         let all = self.state.lock().changed_in.keys().copied().collect::<Vec<_>>();
-        let mut changes = Vec::new();
+        let (is_partial, mut changes) = (all.iter().any(|watched| !matches!(watched, Watched::Row(_))), Vec::new());
         for watched in all {
             let Watched::Row(address) = watched else { continue };
             let sub = match formerly.get(&address).and_then(|former| earlier.removed_in_place(*former)) {
@@ -120,8 +123,15 @@ impl Watch {
             changes.extend(sub.map(|sub| (sub, watched)));
         }
         changes.sort_unstable_by_key(|(sub, _)| *sub);
+        let State { moved, other_rows, changes: earlier_changes, .. } = std::mem::take(&mut *earlier.state.lock());
         let mut state = self.state.lock();
         assert!(state.changes.is_empty(), "the watch is new");
+        // A later run may meet removed rows that this one lacks.
+        state.other_rows = other_rows;
+        if is_partial {
+            state.other_rows.extend(earlier_changes.into_iter().map(|(sub, watched)| (watched, sub)));
+            state.moved = moved;
+        }
         state.changed_in.extend(changes.iter().map(|(sub, watched)| (*watched, Some(*sub))));
         state.changes = changes;
         Ok(())
@@ -219,15 +229,22 @@ impl Transaction {
     pub(crate) async fn note_moved(&mut self, table: &TableDef, removed: &Addresses) -> Result<()> {
         let watches = self.watches.0.iter().filter_map(Weak::upgrade).collect::<Vec<_>>();
         for watch in watches {
+            let is_partial = !watch.parts.is_empty()
+                && (watch.contains(Watched::Table(table.id))
+                    || self.view.ancestors(table.id).any(|above| watch.contains(Watched::Tree(above.id))));
             let unknown = (0..removed.len() as u32)
-                .filter(|row| watch.may_be_moved(removed.get(*row as usize)))
+                .filter(|row| {
+                    let address = removed.get(*row as usize);
+                    watch.may_be_moved(address)
+                        || (is_partial && address.1 <= 0 && !watch.contains(Watched::Row(address)))
+                })
                 .collect::<Vec<_>>();
             let writes = removed.chosen(&UInt32Array::from(unknown))?.writes(&table.layout(), WriteKind::Delete)?;
             let read = self.chunks_of(table, &writes);
             for write in writes {
                 let Some((chunk, read_at)) = read.get(&write.chunk) else { continue };
                 let watched = chunk.replicas.iter().find(|replica| watch.parts.contains_key(&i64::from(replica.id.0)));
-                let Some(replica) = watched else { continue };
+                let Some(replica) = watched.or(chunk.replica(write.chunk).filter(|_| is_partial)) else { continue };
                 let identities = watch.identities(read_at, vec![write]).await?;
                 let mut state = watch.state.lock();
                 let kept_count = state.moved.values().map(|moved| moved.identities.len()).sum::<usize>();

@@ -13,7 +13,7 @@ use super::lock_guesses::Guess;
 use super::locking::{self, LockingPlan, Purpose};
 use crate::query;
 use crate::session::Session;
-use crate::state::{Cursors, Opened, Opener, Reading, Scan, Sources, Start, TransactionState};
+use crate::state::{Cursors, Extent, Opened, Opener, Reading, Scan, Sources, Start, TransactionState};
 use arrow::array::RecordBatch;
 use binder::Variables;
 use datafusion::scalar::ScalarValue;
@@ -97,7 +97,7 @@ pub async fn open(
         return Ok(None);
     }
     let ((sender, receiver), none) = (channel(), session.txn.spool());
-    let sources = Sources::of_locked(&mut session.txn, false, scans(&plan), &none).await?;
+    let sources = Sources::of_locked(&mut session.txn, Extent::All, scans(&plan), &none).await?;
     let (columns, user) = (plan.columns().into(), session.txn.current_user().to_owned());
     let pending: Unlocked = Box::new(Pending {
         known: KnownRows::new(identity_positions(&plan)),
@@ -128,7 +128,8 @@ pub async fn open_locked(
 ) -> Result<Option<Opened>> {
     let Some(plan) = prepare(session, query, types, variables, Purpose::Cursor).await? else { return Ok(None) };
     let rows = locking::locked_rows(session, query, &plan, params).await?;
-    let sources = Sources::of_locked(&mut session.txn, plan.is_limited, scans(&plan), &rows).await?;
+    let extent = if plan.is_limited { Extent::Limited } else { Extent::All };
+    let sources = Sources::of_locked(&mut session.txn, extent, scans(&plan), &rows).await?;
     Ok(Some(Opened { columns: plan.columns().into(), stream: rows.batches().into_stream(), sources, unlocked: None }))
 }
 
@@ -247,7 +248,8 @@ impl Pending {
 
 impl QueryRun {
     async fn new(txn: &mut TransactionState, plan: &LockingPlan, rows: Spool, is_cut: bool) -> Result<QueryRun> {
-        let sources = Sources::of_locked(txn, false, scans(plan), &rows).await?;
+        let extent = if is_cut { Extent::First } else { Extent::All };
+        let sources = Sources::of_locked(txn, extent, scans(plan), &rows).await?;
         Ok(QueryRun { candidates: Candidates::new(&rows), rows, is_cut, sources, passed_count: 0 })
     }
 }

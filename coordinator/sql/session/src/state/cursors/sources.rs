@@ -38,6 +38,16 @@ pub struct Opened {
     pub unlocked: Option<Unlocked>,
 }
 
+/// Which of its query's rows a locking cursor has read.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Extent {
+    All,
+    /// Those of its LIMIT and OFFSET, and it will read no others.
+    Limited,
+    /// The first ones, and it may read more.
+    First,
+}
+
 #[derive(Default)]
 pub struct Sources {
     scans: Vec<Scan>,
@@ -93,7 +103,7 @@ impl Scan {
 impl Sources {
     pub async fn of_locked(
         txn: &mut TransactionState,
-        is_limited: bool,
+        extent: Extent,
         scans: Vec<Scan>,
         locked: &Spool,
     ) -> Result<Sources> {
@@ -106,7 +116,11 @@ impl Sources {
                 addresses.extend((0..rows.num_rows()).filter_map(|row| scan.address(&rows, row)).map(Watched::Row))
             });
         }
-        let locked = Some(txn.handle().lock().await.watch(addresses));
+        if extent == Extent::First {
+            let catalog = txn.catalog().await;
+            addresses.extend(scans.iter().flat_map(|scan| Watched::of_read(&catalog, scan.table)));
+        }
+        let (locked, is_limited) = (Some(txn.handle().lock().await.watch(addresses)), extent == Extent::Limited);
         Ok(Sources { scans, locked, is_limited, memory: Some(memory), ..Sources::default() })
     }
 
