@@ -102,8 +102,9 @@ pub async fn execute(
     if let (Statement::Select(query), Some(rows_max)) = (&parsed.statement, portal_locks::rows_max(session, prepared)) {
         let locking = if let Some(Plan::Locking(plan)) = plan { Some(&**plan) } else { None };
         let started = Box::pin(portal_locks::run(session, query, locking, prepared, &params, rows_max)).await?;
-        if let Some((outcome, unlocked)) = started {
-            session.protocol.unlocked = unlocked;
+        let (outcome, unlocked) = started.unzip();
+        session.protocol.unlocked = unlocked.flatten();
+        if let Some(outcome) = outcome {
             return Ok(outcome);
         }
     }
