@@ -13,7 +13,8 @@ use types::PgType;
 pub fn of_table(table: &TableDef) -> DefinedTable<'_> {
     let columns = table.columns.iter().map(|column| (column.id, column.name.as_str(), &column.ty));
     let domains = table.columns.iter().map(|column| column.domain.get()).collect();
-    DefinedTable { schema: &table.schema, name: &table.name, columns: columns.collect(), domains }
+    let collations = table.columns.iter().map(|column| column.collation).collect();
+    DefinedTable { schema: &table.schema, name: &table.name, columns: columns.collect(), domains, collations }
 }
 
 pub fn of_domain(ty: &PgType) -> DefinedTable<'_> {

@@ -33,7 +33,7 @@ const TOTAL: &[&str] = &[
 #[rustfmt::skip]
 const TOTAL_IN: &[(&str, usize)] = &[
     ("time_bucket", 1), ("time_bucket_gapfill", 1), ("date_bin", 1), ("date_trunc", 1), ("date_part", 1),
-    ("regexp_is_match", 0), ("regexp_imatch", 0),
+    ("regexp_is_match", 0), ("regexp_imatch", 0), (tree::COLLATION_KEY, 0), (tree::COLLATION_TEXT, 0),
 ];
 
 /// What a rule wants to do with an expression.

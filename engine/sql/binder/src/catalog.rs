@@ -4,13 +4,18 @@ use crate::{Domains, Environment, Routine, RoutineBody};
 use proto::{Error, Result};
 use std::sync::Arc;
 use tree::{Column, ColumnRef, DomainRef, Expr, FromEntry, Query, RelationName};
-use types::PgType;
+use types::{Collation, PgType};
 
 /// One snapshot of the catalog, as one session sees it.
 pub trait Catalog {
     /// # Errors
     /// When the relation exists and cannot be read.
     fn relation(&self, name: &RelationName) -> Result<Option<Relation>>;
+
+    /// Those of the columns of a relation that exists, in their order. `None` and missing entries mean the default.
+    fn collations(&self, _: &RelationName) -> Vec<Option<Collation>> {
+        Vec::new()
+    }
 
     /// A user-defined type. It is not asked for under the name of a built-in one. A domain is its base type.
     ///
@@ -178,6 +183,7 @@ pub struct Domain {
     pub elements: Option<DomainRef>,
     pub name: String,
     pub ty: PgType,
+    pub collation: Option<Collation>,
     pub nullable: bool,
     /// Names and conditions, in the order in which they are tested.
     pub checks: Vec<(String, tree::Stored)>,

@@ -7,7 +7,7 @@ use proto::{ColumnId, Error, Result, SqlState};
 use std::rc::Rc;
 use syntax::ast;
 use tree::{DomainRef, Expr, ExprKind, Stored, StoredColumn};
-use types::PgType;
+use types::{Collation, PgType};
 
 /// Where an expression stands. Those with a column are converted to its type.
 #[derive(Debug, Clone, Copy)]
@@ -49,6 +49,8 @@ pub struct DefinedTable<'a> {
     pub columns: Vec<(ColumnId, &'a str, &'a PgType)>,
     /// Those of the `columns`. Missing entries mean none.
     pub domains: Vec<Option<DomainRef>>,
+    /// As `domains`.
+    pub collations: Vec<Option<Collation>>,
 }
 
 impl Definition<'_> {
@@ -110,6 +112,7 @@ pub fn bind_definition(
         return Err(Error::new(SqlState::UNDEFINED_PARAMETER, message));
     }
 
+    binder.collate_expression(&mut expr)?;
     binder.store_expression(&mut expr)?;
     // The table's columns were the first that the binder made.
     expr.rewrite::<Error>(&mut |part| {
@@ -143,6 +146,7 @@ impl Binder<'_> {
     fn defined_row(&mut self, table: &DefinedTable, name: &str) -> Namespace {
         let columns = table.columns.iter().enumerate().map(|(at, (_, name, ty))| {
             let column = self.new_column(*name, (*ty).clone(), Role::Input);
+            self.collations.note(std::slice::from_ref(&column), table.collations.get(at..).unwrap_or_default());
             if let (Some(trace), Some(Some(domain))) = (&mut self.trace, table.domains.get(at)) {
                 trace.get_mut().note_column(column.id, *domain);
             }

@@ -125,7 +125,10 @@ impl Binder<'_> {
     pub(crate) fn constrained(&mut self, value: Expr, ty: Option<&DomainType>) -> Result<Expr> {
         match ty {
             None => Ok(value),
-            Some(ty) => Ok(value.checked(Some(ty.reference()))),
+            Some(ty) => {
+                self.collations.are_used |= ty.domain.collation.is_some();
+                Ok(value.checked(Some(ty.reference())))
+            }
         }
     }
 

@@ -6,6 +6,7 @@
 //!    `coerce` inserts the casts, reads each untyped literal, and gives each parameter its type.
 //! 3. Aggregates, window functions and set-returning functions become columns of the level that they belong to.
 //! 4. `query::grouping` replaces grouped expressions by their keys, and refuses the columns that are left.
+//! 5. `collation` adds sort keys wherever texts are ordered otherwise than by their bytes.
 //!
 //! Before a query is lowered, `routines` puts the bodies of users' functions in the places of their calls, and `locking` adds the calls
 //! that lock rows.
@@ -19,6 +20,7 @@
 
 mod catalog;
 mod coerce;
+mod collation;
 mod definition;
 mod domains;
 mod errors;
@@ -49,9 +51,10 @@ use scope::{ColumnFacts, Level};
 use std::collections::{HashMap, HashSet};
 use syntax::ast;
 use tree::{ColumnRef, DomainRef, Expr, Query, RelationName};
-use types::{PgType, TimeContext};
+use types::{Collation, PgType, TimeContext};
 
 pub use catalog::{Catalog, Domain, DomainTrace, PassedColumns, Relation, RelationColumn};
+pub use collation::bind_collation;
 pub use definition::{DefinedTable, Definition, bind_definition};
 pub use domains::{bind_domain_check, constrain, relation_domains, unconstrained};
 pub use locking::{computed_outputs, with_addresses, with_lock_calls};
@@ -89,6 +92,8 @@ pub struct BoundQuery {
     pub origins: Vec<Option<Origin>>,
     /// Those of the columns of the result. Missing entries mean none.
     pub domains: Vec<Option<DomainRef>>,
+    /// As `domains`. `None` is the default collation.
+    pub collations: Vec<Option<Collation>>,
     pub warnings: Vec<Error>,
     /// A constant was `'now'`, `'today'` or the like.
     pub reads_clock: bool,
@@ -173,6 +178,7 @@ struct Binder<'a> {
     ctes: Vec<query::NamedQuery>,
     ctes_count: u32,
     trace: Option<std::cell::RefCell<Box<dyn DomainTrace + 'a>>>,
+    collations: collation::Collations,
     /// By [`ColumnRef`].
     columns: Vec<ColumnFacts>,
     /// The presence columns that some whole row reads.
@@ -204,6 +210,7 @@ impl<'a> Binder<'a> {
             ctes: Vec::new(),
             ctes_count: 0,
             trace: trace.map(std::cell::RefCell::new),
+            collations: collation::Collations::default(),
             columns: Vec::new(),
             presences: HashSet::new(),
             ctids: HashMap::new(),
@@ -221,12 +228,14 @@ impl<'a> Binder<'a> {
     }
 
     /// `announced_count` is how many parameters the client has announced.
-    fn finish(&self, query: Query, announced_count: usize) -> Result<BoundQuery> {
+    fn finish(&mut self, mut query: Query, announced_count: usize) -> Result<BoundQuery> {
+        self.collate_query(&mut query)?;
         let origins = query.columns.iter().map(|column| self.facts(column.id).origin.clone()).collect();
         let parameters = self.parameter_types(announced_count)?;
         let Binder { reads_clock, reads_zone, .. } = *self;
         Ok(BoundQuery {
             domains: self.domains_of_columns(&query),
+            collations: self.collations.of_columns(&query.columns),
             query,
             parameters,
             origins,

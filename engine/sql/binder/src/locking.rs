@@ -91,7 +91,7 @@ pub fn computed_outputs(query: &Query, count: usize) -> Vec<usize> {
     let is_computed = |at: &usize| {
         let Computed { column, value } = &select.outputs[*at];
         !matches!(value.kind, ExprKind::Column(_) | ExprKind::Constant(_) | ExprKind::Parameter(_))
-            && query.order_by.iter().all(|key| key.expr.as_column() != Some(column.id))
+            && query.order_by.iter().all(|key| key.expr.uncollated().as_column() != Some(column.id))
     };
     (0..count).filter(is_computed).collect()
 }

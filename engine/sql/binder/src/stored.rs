@@ -150,6 +150,7 @@ impl Binder<'_> {
             shown.extend((!own.hidden).then(|| column.clone()));
             columns.push(column);
         }
+        self.collations.note(&columns, &self.environment.catalog.collations(&name));
         current.insert(source.columns.iter().map(|column| column.id).collect(), shown);
         (source.rows, source.columns) = (Rows::Relation(name), columns);
         Ok(())

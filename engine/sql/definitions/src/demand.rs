@@ -72,8 +72,18 @@ impl TableDef {
 }
 
 fn of_column(column: &ColumnDef) -> Option<Demand<'_>> {
-    let ColumnDef { source, id: _, name: _, ty: _, nullable: _, default: _, missing: _, comment: _, domain: _ } =
-        column;
+    let ColumnDef {
+        source,
+        id: _,
+        name: _,
+        ty: _,
+        nullable: _,
+        default: _,
+        missing: _,
+        comment: _,
+        domain: _,
+        collation: _,
+    } = column;
     match source {
         ColumnSource::Given | ColumnSource::Identity { always: _ } => None,
         ColumnSource::Computed(value) => Some(Demand::GeneratedColumn(value)),

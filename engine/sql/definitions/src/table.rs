@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use tree::Stored;
-use types::{ColumnBuilder, PgType, TimeContext};
+use types::{Collation, ColumnBuilder, PgType, TimeContext};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ColumnDef {
@@ -28,6 +28,9 @@ pub struct ColumnDef {
     pub source: ColumnSource,
     #[serde(default, skip_serializing_if = "ColumnDomain::is_unrecorded")]
     pub domain: ColumnDomain,
+    /// `None` is the default. A column of a domain has a copy of the domain's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub collation: Option<Collation>,
 }
 
 /// Who says what is in a column.
@@ -65,6 +68,7 @@ impl ColumnDef {
             comment: None,
             source: ColumnSource::Given,
             domain: Default::default(),
+            collation: None,
         }
     }
 

@@ -3,7 +3,7 @@
 //! `expr` has the expressions, `query` the queries, and `walk` visits both. `signatures` is the one table of functions,
 //! operators and casts, with PostgreSQL's rules for choosing among them. `stored` is an expression of a definition,
 //! with its `dependencies`, and `json` is its form in the catalog. `stack` gives room to whoever descends into a deep tree.
-//! `row_types` lets the types of a stored tree follow the columns of its tables.
+//! `row_types` lets the types of a stored tree follow the columns of its tables. `collation` has COLLATE and its keys.
 //!
 //! It knows no SQL text and no DataFusion: the `binder` crate makes trees, and `lowering` makes plans of them.
 //!
@@ -14,6 +14,7 @@
 //! - A constant means the same in every session.
 
 mod change;
+mod collation;
 mod dependencies;
 pub mod derived;
 mod expr;
@@ -35,6 +36,7 @@ mod walk;
 mod write;
 
 pub use change::*;
+pub use collation::{COLLATE, COLLATION_KEY, COLLATION_TEXT};
 pub use dependencies::Dependencies;
 pub use expr::*;
 pub use locks::{LockStrength, LockWait, RowLock, SKIPPED_GUESSES};

@@ -27,7 +27,8 @@ pub struct Query {
     pub body: Body,
     /// The result. For a [`Select`], these are the first of its outputs; the body of any other query introduces them.
     pub columns: Vec<Column>,
-    /// Over the columns of the body. For a [`Select`], each key is one of its outputs.
+    /// Over the columns of the body. For a [`Select`], each key is one of its outputs, perhaps in a collation: see
+    /// [`Expr::uncollated`].
     pub order_by: Vec<SortKey>,
     /// A `bigint` that reads no column of this query; NULL is no offset.
     pub offset: Option<Expr>,

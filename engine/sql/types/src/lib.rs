@@ -7,6 +7,7 @@
 //! layouts; `cells` makes those forms for many rows at once. In: `ColumnBuilder` (`builder`). Below them, one module per family of
 //! types: `plain`, `float`, `decimal` and `numeric`, `datetime` (with `calendar` and `zone`), `interval`, `json`, `range`, `array_text`.
 //! `session_zone` is a zone together with the styles of a session, and `bucket` has the arithmetic of `time_bucket`.
+//! `collation` has the orders of texts.
 //!
 //! It knows no expressions, no DataFusion and no catalog: names behind `regclass` and the like are resolved elsewhere.
 //!
@@ -20,6 +21,7 @@ pub mod bucket;
 mod builder;
 pub mod calendar;
 mod cells;
+mod collation;
 pub mod datetime;
 mod decimal;
 mod digits;
@@ -42,6 +44,7 @@ pub use array_text::{DIMENSIONS_MAX, dimensions_of, other_dimensions, split_arra
 pub use binary::{ColumnBinary, write_binary};
 pub use builder::{ColumnBuilder, Datum};
 pub use cells::{Cells, Span};
+pub use collation::{Collation, Collator};
 pub use datetime::{DateOrder, DateStyle, Formatter, IntervalStyle, Styles, TimeContext};
 pub use decimal::{DecimalLimits, parse_decimal, write_decimal};
 pub use float::{parse_float4, parse_float8, write_float4, write_float8};

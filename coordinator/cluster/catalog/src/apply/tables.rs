@@ -316,7 +316,7 @@ impl CatalogState {
             column.default.clone_from(default);
         }
         if let Some(ty) = &alteration.ty {
-            column.ty = ty.clone();
+            (column.ty, column.collation) = (ty.clone(), alteration.collation);
             // All rows are written again.
             if !has_rows {
                 column.missing = None;

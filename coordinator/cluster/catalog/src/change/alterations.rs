@@ -8,7 +8,7 @@ use proto::{ColumnId, NodeName, ReplicaId, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use tree::Stored;
-use types::{PgType, UserType};
+use types::{Collation, PgType, UserType};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum SettingScope {
@@ -58,6 +58,9 @@ pub struct ColumnAlteration {
     #[serde(default, with = "present")]
     pub default: Option<Option<Stored>>,
     pub ty: Option<PgType>,
+    /// That of the new type, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub collation: Option<Collation>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub domain: Option<ColumnDomain>,
 }

@@ -28,6 +28,9 @@ pub struct DomainDef {
     /// The domain that it is declared over. Before format 21, it has copies of that one's constraints instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base: Option<DomainRef>,
+    /// `None` is the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub collation: Option<types::Collation>,
     pub nullable: bool,
     pub default: Option<Stored>,
     /// Over [`tree::StoredColumn::VALUE`].

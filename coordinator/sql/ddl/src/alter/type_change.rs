@@ -1,6 +1,7 @@
 //! `ALTER COLUMN … TYPE`. The rows are written again, unless their values stay as they are.
 
 use super::identity;
+use crate::column::collation;
 use crate::column::column_domain::{self, Values};
 use crate::constraint::any_kind::validate_constraint;
 use crate::constraint::{computed_key, foreign_keys, keys};
@@ -18,13 +19,14 @@ use proto::{Error, Result, SqlState};
 use syntax::ast::{self, SeqOptElem, TypeName};
 use tree::signatures::cast_context;
 use tree::{Coercion, DomainRef, Expr, ExprKind, Stored, StoredColumn};
-use types::PgType;
+use types::{Collation, PgType};
 
 /// `ALTER COLUMN column TYPE ty USING using`.
 pub struct TypeChange<'a> {
     column: &'a ColumnDef,
     ty: PgType,
     domain: Option<DomainRef>,
+    collation: Option<Collation>,
     /// The new value, unless it is the old one.
     using: Option<Stored>,
 }
@@ -41,7 +43,8 @@ impl<'a> TypeChange<'a> {
     ) -> Result<TypeChange<'a>> {
         let catalog = session.catalog().await;
         let (ty, domain) = usable_type(session, &catalog, wanted)?;
-        let mut change = TypeChange { column, ty, domain, using: None };
+        let collation = collation::declared(session, &catalog, wanted, &ty)?;
+        let mut change = TypeChange { column, ty, domain, collation, using: None };
         if let Some(using) = using {
             let definition = Definition::Transform { column: &column.name, ty: &change.ty };
             let using = bind(session, of_table(table), using, definition).await?;
@@ -108,7 +111,9 @@ async fn change_base_types(
     mut changes: Vec<TypeChange<'_>>,
 ) -> Result<()> {
     let tree = with_partitions(session, table.id).await;
-    changes.retain(|change| change.ty != change.column.ty || change.using.is_some());
+    changes.retain(|change| {
+        change.ty != change.column.ty || change.collation != change.column.collation || change.using.is_some()
+    });
     if changes.is_empty() {
         return Ok(());
     }
@@ -175,9 +180,10 @@ async fn follow_types(session: &mut dyn Context, table: &TableDef, changes: &[Ty
 async fn change_rows(session: &mut dyn Context, table: &TableDef, changes: &[TypeChange<'_>]) -> Result<()> {
     let mut alterations = Vec::new();
     let (has_rows, mut rewrites) = (session.catalog().await.has_chunks(table.id), false);
-    for TypeChange { column, ty, using, .. } in changes {
+    for TypeChange { column, ty, collation, using, .. } in changes {
         rewrites = rewrites || has_rows && (using.is_some() || !stays(session, table, column, ty).await?);
-        let alteration = ColumnAlteration { ty: Some(ty.clone()), ..ColumnAlteration::default() };
+        let alteration =
+            ColumnAlteration { ty: Some(ty.clone()), collation: *collation, ..ColumnAlteration::default() };
         alterations.push(CatalogChange::AlterColumn { table: table.id, column: column.id, alteration });
     }
     if !rewrites {
@@ -338,7 +344,7 @@ fn check_readers(catalog: &CatalogState, table: &TableDef, column: &ColumnDef) -
 /// Whether the stored values are those of the new type, too: texts that are not too long for it.
 async fn stays(session: &mut dyn Context, table: &TableDef, column: &ColumnDef, ty: &PgType) -> Result<bool> {
     if !matches!(column.ty, PgType::Text | PgType::Varchar(_)) {
-        return Ok(false);
+        return Ok(column.ty == *ty);
     }
     match (ty, &column.ty) {
         (PgType::Text | PgType::Varchar(None), _) => Ok(true),

@@ -1,6 +1,6 @@
 //! Column definitions out of `CREATE TABLE` and `ALTER TABLE`.
 
-use super::column_domain;
+use super::{collation, column_domain};
 use crate::Context;
 use crate::definition::{bind, is_mutable, of_table};
 use crate::errors::{invalid_definition, syntax_error};
@@ -26,6 +26,7 @@ pub fn column(session: &dyn Context, catalog: &CatalogState, ast: &ast::ColumnDe
     let ty = ty.map_or_else(|| base_type(session, catalog, &ast.type_name), Ok);
     let mut column = ColumnDef::new(id, &name, ty.map_err(|error| ast.type_name.name.location().mark(error))?);
     column.domain = column_domain::recorded(catalog, declared_domain(session, catalog, &ast.type_name), true);
+    column.collation = collation::declared(session, catalog, &ast.type_name, &column.ty).unwrap_or_default();
     column.default = domain.and_then(|domain| column_domain::copied_default(domain, column.domain));
     for constraint in &ast.constraints {
         match &constraint.kind {
@@ -51,6 +52,7 @@ pub async fn bind_values(session: &mut dyn Context, table: &mut TableDef, writte
     for ast in written {
         let name = ast.name.folded();
         let place = table.columns.iter().rposition(|column| column.name == name).expect("the table has the column");
+        collation::warn_if_ignored(session, &ast.type_name, &table.columns[place].ty);
         for constraint in &ast.constraints {
             let ColumnDef { name, ty, .. } = &table.columns[place];
             match &constraint.kind {

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use syntax::ast::{self, Expr, ForValues, PartitionBoundSpec, PartitionRangeDatum, PartitionSpec};
 use tree::ExprKind;
-use types::PgType;
+use types::{Collation, PgType};
 
 /// Makes a new table a partitioned one.
 pub async fn divide(session: &mut dyn Context, table: &mut TableDef, written: &PartitionSpec) -> Result<()> {
@@ -33,8 +33,21 @@ pub async fn divide(session: &mut dyn Context, table: &mut TableDef, written: &P
     }
     let mut key = Vec::new();
     for written in &written.keys {
-        let item = key_item(session, table, written).await.map_err(|error| written.location.mark(error))?;
+        let (bare, collation) = written.split_collation();
+        let collation = collation.map(binder::bind_collation).transpose()?;
+        let mut item = key_item(session, table, bare).await.map_err(|error| written.location.mark(error))?;
         let ty = item.ty(table);
+        if strategy == Strategy::Range && ty.is_collatable() {
+            let is_inherited = has_linguistic_part(table, &item)?;
+            if collation.map_or(is_inherited, |own| own.is_linguistic()) {
+                return Err(Error::unsupported("range partitioning by a text in the collation of a language")
+                    .hint("Write COLLATE \"C\" after the key, so that the bounds are compared by their bytes."));
+            }
+            // A dump must repeat the clause.
+            if is_inherited {
+                item = key_item(session, table, written).await?;
+            }
+        }
         if ty == PgType::Json {
             keys::check_type(&ty)?;
         }
@@ -51,6 +64,20 @@ pub async fn divide(session: &mut dyn Context, table: &mut TableDef, written: &P
     }
     table.partition.scheme = Some(Arc::new(scheme));
     Ok(())
+}
+
+/// Whether the key reads a column with the collation of a language, or names such a collation.
+fn has_linguistic_part(table: &TableDef, item: &KeyItem) -> Result<bool> {
+    let mut columns = table.columns.iter().filter(|column| column.collation.is_some_and(Collation::is_linguistic));
+    let KeyItem::Expression(stored) = item else {
+        return Ok(columns.any(|column| *item == KeyItem::Column(column.id)));
+    };
+    let mut found = columns.any(|column| stored.reads(column.id));
+    stored.expr()?.visit(&mut |part| {
+        let named = part.as_collation_call(tree::COLLATE).and_then(|(_, name)| Collation::named(name));
+        found |= named.is_some_and(Collation::is_linguistic);
+    });
+    Ok(found)
 }
 
 async fn key_item(session: &mut dyn Context, table: &TableDef, written: &Expr) -> Result<KeyItem> {

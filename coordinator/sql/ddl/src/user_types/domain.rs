@@ -2,6 +2,7 @@
 
 use crate::Context;
 use crate::caller::Name;
+use crate::column::collation;
 use crate::column::declaration::bind_default;
 use crate::constraint::checks;
 use crate::definition::of_domain;
@@ -28,6 +29,8 @@ pub async fn create(session: &mut dyn Context, create: &CreateDomainStmt) -> Res
     // It may be made of another domain.
     let base = domain_of(session, &catalog, &create.type_name);
     let (ty, declared) = usable_type(session, &catalog, &create.type_name)?;
+    collation::warn_if_ignored(session, &create.type_name, &ty);
+    let collation = collation::declared(session, &catalog, &create.type_name, &ty).unwrap_or_default();
     let (mut nullable, mut default) = (true, base.and_then(|base| base.default.clone()));
     for constraint in &create.constraints {
         match &constraint.kind {
@@ -50,6 +53,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateDomainStmt) -> Res
         owner: session.current_user().to_owned(),
         ty,
         base: declared,
+        collation,
         nullable,
         default,
         checks: Vec::new(),
@@ -67,7 +71,11 @@ pub(super) async fn new_check(
     def: &DomainDef,
     wanted: checks::Wanted<'_>,
 ) -> Result<CheckDef> {
-    let condition = wanted.bound(session, of_domain(&def.ty)).await?;
+    // As in PostgreSQL, VALUE has the collation of the base type, and not the domain's own.
+    let catalog = session.catalog().await;
+    let collations = vec![def.base.and_then(|base| catalog.domain(base.oid)?.collation)];
+    let value = DefinedTable { collations, ..of_domain(&def.ty) };
+    let condition = wanted.bound(session, value).await?;
     Ok(CheckDef { name: check_name(def, wanted.name)?, oid: session.new_oid(), condition, is_unvalidated: false })
 }
 

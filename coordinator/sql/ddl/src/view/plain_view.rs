@@ -175,6 +175,7 @@ pub async fn bound(
     if create.columns.len() > stored.query.columns.len() {
         return Err(syntax_error("CREATE VIEW specifies more column names than columns"));
     }
+    let collations = bound.collations.clone();
     // What cannot be planned, or may not be read, is refused now.
     session.check_query(Arc::new(bound), false).await?;
     for (at, given) in create.columns.iter().enumerate() {
@@ -184,7 +185,8 @@ pub async fn bound(
     for (column, domain) in columns.iter_mut().zip(query_domains::of_query(session, &create.query).await?) {
         column.domain = column_domain::recorded(&catalog, domain, false);
     }
-    for column in &columns {
+    for (column, collation) in columns.iter_mut().zip(collations) {
+        column.collation = collation;
         catalog.check_type_usage(session.current_user(), &column.ty, column.domain.get())?;
     }
     Ok((ViewQuery::new(stored), columns))
@@ -218,6 +220,12 @@ fn check_replacement(catalog: &CatalogState, before: &[ColumnDef], after: &[Colu
                 |column: &ColumnDef| domain(column).map_or_else(|| column.ty.to_string(), |own| own.name.clone());
             let (column, from, to) = (&old.name, name(old), name(new));
             return refused(format!("cannot change data type of view column \"{column}\" from {from} to {to}"));
+        }
+        let orders = [old, new].map(|column| column.collation.filter(|own| own.is_linguistic()));
+        if orders[0] != orders[1] {
+            let [from, to] = [old, new].map(|column| column.collation.map_or("default", |own| own.name()));
+            let column = &old.name;
+            return refused(format!("cannot change collation of view column \"{column}\" from \"{from}\" to \"{to}\""));
         }
     }
     Ok(())

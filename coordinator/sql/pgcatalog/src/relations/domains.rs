@@ -19,6 +19,9 @@ pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog, others: &[Row]) 
             let mut row = all.find(|row| row[column_of("pg_type", "oid")] == int(base))?.clone();
             fill.set(&mut row, "typnamespace", Value::Int(schema_oid(catalog, &own.schema)));
             fill.set(&mut row, "typowner", Value::Int(role_oid(catalog, &own.owner)));
+            if let Some(collation) = own.collation {
+                fill.set(&mut row, "typcollation", int(collation.oid()));
+            }
             values.into_iter().for_each(|(name, value)| fill.set(&mut row, name, value));
             Some(row)
         };
@@ -85,7 +88,8 @@ pub(super) fn standard(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 ("dtd_identifier", Value::text("1")),
             ]
             .into_iter()
-            .chain(described(&own.ty)),
+            .chain(described(&own.ty))
+            .chain(super::collations::named(catalog, own.collation)),
         )
     });
     rows.collect()

@@ -6,6 +6,7 @@
 mod attached;
 mod cells;
 mod cluster;
+mod collations;
 mod constraints;
 mod continuous;
 mod dependencies;
@@ -77,14 +78,10 @@ pub(super) fn constant_maker(def: &RelationDef) -> Option<ConstantMaker> {
         "pg_class" => objects::system_classes,
         "pg_attribute" => objects::system_attributes,
         "pg_proc" => |fill, _| functions::built_in(fill),
-        "pg_am"
-        | "pg_collation"
-        | "pg_language"
-        | "pg_opclass"
-        | "pg_range"
-        | "pg_tablespace"
-        | "pg_timezone_abbrevs"
-        | "pg_type" => |fill, _| recorded(fill.def),
+        "pg_collation" => |fill, _| collations::rows(fill),
+        "pg_am" | "pg_language" | "pg_opclass" | "pg_range" | "pg_tablespace" | "pg_timezone_abbrevs" | "pg_type" => {
+            |fill, _| recorded(fill.def)
+        }
         _ => return None,
     })
 }

@@ -162,6 +162,7 @@ struct Attribute<'a> {
     name: &'a str,
     ty: &'a PgType,
     domain: Option<types::DomainRef>,
+    collation: Option<types::Collation>,
     not_null: bool,
     has_default: bool,
     inherited: bool,
@@ -180,6 +181,7 @@ pub(super) fn system_attributes(fill: &Filler, timescaledb: bool) -> Vec<Row> {
             let attribute = Attribute {
                 name: &column.name,
                 ty: &column.ty,
+                collation: None,
                 not_null: column.not_null,
                 has_default: false,
                 domain: None,
@@ -202,6 +204,7 @@ fn attributes(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             not_null,
             has_default: false,
             domain: None,
+            collation: None,
             inherited: false,
             identity: "",
             computed: false,
@@ -238,6 +241,7 @@ fn of_column(column: &ColumnDef, inherited: bool) -> Attribute<'_> {
         name: &column.name,
         ty: &column.ty,
         domain: column.domain.get(),
+        collation: column.collation,
         not_null: !column.nullable,
         has_default: column.default.is_some() && identity.is_empty() && !column.inherits_default() || computed,
         inherited,
@@ -291,7 +295,7 @@ fn attribute_row(fill: &Filler, relation: u32, at: usize, attribute: &Attribute)
         ("attgenerated", Value::text(if attribute.computed { "s" } else { "" })),
         ("attislocal", Value::Bool(!attribute.inherited)),
         ("attinhcount", int(attribute.inherited as i32)),
-        ("attcollation", int(collation)),
+        ("attcollation", int(attribute.collation.map_or(collation, types::Collation::oid))),
     ])
 }
 

@@ -19,6 +19,7 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         "schemata" => schemata,
         "tables" => tables,
         "columns" => columns,
+        "collations" => super::collations::standard,
         "views" => views,
         "domains" => super::domains::standard,
         "domain_constraints" => super::domains::standard_constraints,
@@ -130,6 +131,7 @@ struct Column {
     name: String,
     ty: PgType,
     domain: Option<types::DomainRef>,
+    collation: Option<types::Collation>,
     nullable: bool,
     /// Its default, or what generates it.
     expression: Option<String>,
@@ -151,6 +153,7 @@ fn columns(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                     name: column.name.clone(),
                     ty: column.ty.clone(),
                     domain: column.domain.get(),
+                    collation: column.collation,
                     nullable: column.nullable,
                     expression: shown_expression(catalog, table, column),
                     source: column.source.clone(),
@@ -161,7 +164,8 @@ fn columns(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             }
             What::View(columns) => {
                 let updatable = catalog.updatable_columns(TableId(class.oid));
-                let shown = columns.iter().map(|definitions::ColumnDef { name, ty, domain, .. }| Column {
+                let shown = columns.iter().map(|definitions::ColumnDef { name, ty, domain, collation, .. }| Column {
+                    collation: *collation,
                     domain: domain.get(),
                     name: name.clone(),
                     ty: ty.clone(),
@@ -226,7 +230,8 @@ fn column_row(fill: &Filler, catalog: &dyn SystemCatalog, class: &Class, at: usi
         ("generation_expression", Value::opt_text(computed)),
         ("is_updatable", yes_or_no(column.updatable)),
     ];
-    let mut row = fill.row(values.into_iter().chain(described(&column.ty)));
+    let collation = super::collations::named(catalog, column.collation);
+    let mut row = fill.row(values.into_iter().chain(described(&column.ty)).chain(collation));
     if let Some(values) = named_domain(catalog, domain.map_or(column.domain, |def| def.base)) {
         for (name, value) in ["data_type", "udt_schema", "udt_name"].into_iter().zip(values) {
             fill.set(&mut row, name, value);

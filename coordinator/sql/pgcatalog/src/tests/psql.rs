@@ -18,7 +18,7 @@ const ONLY_NAMES: &[(&str, &str)] = &[
     (r"\dC", "casts are not listed"),
     (r"\dc", "conversions are not listed"),
     (r"\dL", "languages have no recorded comments"),
-    (r"\dO", "only three collations are listed"),
+    (r"\dO", "the collations differ from one system to the next"),
     (r"\dconfig", "settings are the session's"),
 ];
 

@@ -8,7 +8,7 @@ use pgcatalog::SystemCatalog;
 use proto::{ColumnId, Result};
 use std::sync::Arc;
 use tree::{RelationName, StoredRelation};
-use types::{PgType, UserType};
+use types::{Collation, PgType, UserType};
 
 /// `last_value`, `log_cnt` and `is_called`.
 const SEQUENCE_COLUMNS_COUNT: u32 = 3;
@@ -16,6 +16,16 @@ const SEQUENCE_COLUMNS_COUNT: u32 = 3;
 impl binder::Catalog for StatementRelations {
     fn relation(&self, _: &RelationName) -> Result<Option<binder::Relation>> {
         Ok(None)
+    }
+
+    fn collations(&self, name: &RelationName) -> Vec<Option<Collation>> {
+        let found =
+            if let RelationName::Target(id) = name { self.catalog.relation_by_id(*id) } else { self.find(name) };
+        match found {
+            Some(Relation::Table(table)) => table.columns.iter().map(|column| column.collation).collect(),
+            Some(Relation::View(view)) => view.columns.iter().map(|column| column.collation).collect(),
+            Some(Relation::Sequence(_)) | None => Vec::new(),
+        }
     }
 
     fn user_type(&self, schema: Option<&str>, name: &str) -> Result<Option<PgType>> {
@@ -49,6 +59,7 @@ impl binder::Catalog for StatementRelations {
             elements: chain.last()?.base,
             name: domain.name.clone(),
             ty: domain.ty.clone(),
+            collation: domain.collation,
             nullable: chain.iter().all(|def| def.nullable),
             checks,
         })

@@ -1,7 +1,8 @@
 //! The keys by which values are compared. `comparison` names the key of each type. Most keys are computed beside the other
-//! functions of their type.
+//! functions of their type. `collated` has the keys of collations, which the binder asks for.
 
 pub mod canonical;
+pub mod collated;
 pub mod comparison;
 mod enumeration;
 pub mod nested_keys;
@@ -14,7 +15,8 @@ use types::pg_type::cube::{CUBE_KEY, Cube};
 use types::pg_type::tid;
 
 pub(crate) fn functions() -> Vec<Function> {
-    [vec![canonical::function(), cube_key(), tid_key()], enumeration::functions(), nested_keys::functions()].concat()
+    let own = vec![canonical::function(), cube_key(), tid_key()];
+    [own, collated::functions(), enumeration::functions(), nested_keys::functions()].concat()
 }
 
 fn cube_key() -> Function {

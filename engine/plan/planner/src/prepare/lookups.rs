@@ -7,7 +7,7 @@ use proto::Result;
 use resources::interrupt;
 use std::sync::Arc;
 use tree::{RelationName, StoredRelation};
-use types::{PgType, UserType};
+use types::{Collation, PgType, UserType};
 
 impl Planner<'_> {
     fn session(&self) -> &dyn Catalog {
@@ -60,6 +60,15 @@ impl Catalog for Planner<'_> {
             _ => table.schema.clone(),
         });
         Ok(Some(binder::Relation { schema, columns, primary_key: primary_key.unwrap_or_default(), has_ctid }))
+    }
+
+    /// The plan depends on the definition of a table already, and the columns of a view keep their order when it is replaced.
+    fn collations(&self, name: &RelationName) -> Vec<Option<Collation>> {
+        let relation = if matches!(name, RelationName::Target(_)) { None } else { self.scope.relation(name) };
+        match relation.as_ref().and_then(|relation| relation.table()) {
+            Some(table) => table.columns.iter().map(|column| column.collation).collect(),
+            None => self.session().collations(name),
+        }
     }
 
     fn user_type(&self, schema: Option<&str>, name: &str) -> Result<Option<PgType>> {

@@ -7,7 +7,7 @@ use crate::{Binder, errors};
 use proto::{Error, Result, SqlState};
 use syntax::ast::{self, NullTreatment};
 use tree::signatures::{CallForm, Kind, Unresolved, functions};
-use tree::{Aggregate, Call, Comparison, Computed, Expr, ExprKind, SortKey, Test, Volatility};
+use tree::{Aggregate, Call, Comparison, Computed, Expr, SortKey, Test, Volatility};
 use types::PgType;
 
 /// PostgreSQL's limit: the result of GROUPING is an `integer`.
@@ -148,7 +148,7 @@ impl Binder<'_> {
                 Role::Input | Role::Output => {}
             }
         }
-        let is_argument = |key: &SortKey| call.args.iter().any(|arg| *arg == key.expr || is_cast_of(arg, &key.expr));
+        let is_argument = |key: &SortKey| call.args.iter().any(|arg| key.is_argument(arg));
         if call.distinct && !call.order_by.iter().all(is_argument) {
             let message = "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
             return Err(errors::bad_reference(message));
@@ -258,10 +258,6 @@ impl Binder<'_> {
             Ok(Expr::any(vec![by_value, by_null, Expr::all(vec![equal, rest])]))
         })
     }
-}
-
-fn is_cast_of(expr: &Expr, inner: &Expr) -> bool {
-    matches!(&expr.kind, ExprKind::Cast(own, tree::Coercion::Implicit) if **own == *inner)
 }
 
 fn not_an_aggregate(name: &str, call: &Aggregate, function: &ast::FuncCall) -> Error {

@@ -16,7 +16,7 @@ mod windows;
 mod zero_based;
 
 use crate::Binder;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result};
 use syntax::ast::{self, BoolOp, CastForm, Expr as Written, ExprKind as Form, SubLinkKind, Truth};
 use tree::{Case, Comparison, Expr, ExprKind, SortKey, Test};
 use types::PgType;
@@ -82,7 +82,9 @@ impl Binder<'_> {
             Form::Overlaps { left, right } => self.overlaps(left, right),
             Form::TypeCast { arg, type_name, form: CastForm::Try } => self.try_cast(arg, type_name),
             Form::TypeCast { arg, type_name, .. } => self.written_cast(arg, type_name),
-            Form::CollateClause { arg, collation } => check_collation(collation).and_then(|()| self.expression(arg)),
+            Form::CollateClause { arg, collation } => {
+                self.expression(arg).and_then(|value| self.collated(value, collation))
+            }
             Form::CaseExpr { arg, whens, otherwise } => self.case(arg.as_deref(), whens, otherwise.as_deref()),
             Form::ArrayExpr(elements) => self.array(elements, None),
             Form::RowExpr { .. } => self.operand(written).and_then(|row| self.typed_row(row)),
@@ -207,17 +209,4 @@ pub(crate) fn sort_key(expr: Expr, written: &ast::SortBy) -> Result<SortKey> {
         },
     };
     Ok(SortKey { expr, descending, nulls_first: written.nulls_first.unwrap_or(descending) })
-}
-
-/// Text is always sorted by its bytes.
-fn check_collation(collation: &ast::QualifiedName) -> Result<()> {
-    let name = &collation.last().value;
-    match name.to_ascii_lowercase().as_str() {
-        "c" | "posix" | "ucs_basic" | "default" | "c.utf-8" | "c.utf8" => Ok(()),
-        _ => {
-            let message = format!("collation \"{name}\" for encoding \"UTF8\" does not exist");
-            Err(Error::new(SqlState::UNDEFINED_OBJECT, message)
-                .hint("Text is sorted by its bytes, as with COLLATE \"C\"."))
-        }
-    }
 }

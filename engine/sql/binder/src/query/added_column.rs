@@ -26,6 +26,9 @@ pub fn add_grouped_column(
     if !binder.parameters.is_empty() {
         return Err(Error::new(proto::SqlState::UNDEFINED_PARAMETER, "there is no parameter $1"));
     }
+    // The stored query may have COLLATE clauses.
+    binder.collations.are_used = true;
+    binder.collate_query(&mut query)?;
     let mut extended = store_query(query, environment.catalog)?;
     // A relation that is named by its id does not tell whether it was written with an alias.
     for (source, former) in extended.query.sources_mut().into_iter().zip(stored.query.sources()) {

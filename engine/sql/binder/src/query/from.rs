@@ -284,7 +284,11 @@ impl Binder<'_> {
         };
         relation.schema = relation.schema.or(schema);
         let origins = (0..relation.columns.len()).map(|at| Some((name.clone(), at))).collect();
+        let collations = self.environment.catalog.collations(&name);
         let item = self.source(own_name, Rows::Relation(name), relation, origins, alias)?;
+        if let FromItem::Source(source) = &item.from {
+            self.collations.note(&source.columns, &collations);
+        }
         if let (Some(trace), FromItem::Source(source)) = (&mut self.trace, &item.from) {
             trace.get_mut().note_source(source, &[]);
         }

@@ -121,6 +121,10 @@ impl Binder<'_> {
         if let Some(at) = outputs.all.iter().position(|output| output.value == value) {
             return self.key_of_output(groups, outputs, at);
         }
+        // Equality is the same in all collations.
+        if let Form::CollateClause { arg, .. } = &written.kind {
+            return self.key(groups, outputs, arg);
+        }
         self.check_key(&value)?;
         Ok(groups.position(Key { value, output: None }))
     }

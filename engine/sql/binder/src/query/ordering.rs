@@ -14,12 +14,33 @@ impl Binder<'_> {
     pub(super) fn order_by(&mut self, outputs: &mut Outputs, written: &[ast::SortBy]) -> Result<Vec<SortKey>> {
         let mut keys: Vec<SortKey> = Vec::new();
         for key in written {
-            let column = self.output_for("ORDER BY", outputs, &key.expr)?.read();
-            if keys.iter().all(|before| before.expr != column) {
+            let column = self.key_for("ORDER BY", outputs, &key.expr)?;
+            if keys.iter().all(|before| before.expr.uncollated() != column.uncollated()) {
                 keys.push(sort_key(column, key)?);
             }
         }
         Ok(keys)
+    }
+
+    /// Reads the output that a key means. As an extension, a COLLATE may follow a position, or an output of SELECT DISTINCT.
+    fn key_for(&mut self, clause: &str, outputs: &mut Outputs, written: &ast::Expr) -> Result<Expr> {
+        if let ast::ExprKind::CollateClause { arg, collation } = &written.kind
+            && !outputs.written.contains(&Some(written))
+        {
+            let at = match &arg.kind {
+                _ if whole_number(arg).is_some() => output_named(clause, outputs.shown(), arg)?,
+                ast::ExprKind::ColumnRef(_) => {
+                    let value = self.value(arg)?;
+                    outputs.shown().iter().position(|output| output.value == value)
+                }
+                _ => outputs.written.iter().position(|own| *own == Some(&**arg)),
+            };
+            if let Some(at) = at {
+                self.type_output(&mut outputs.all[at])?;
+                return self.collated(outputs.all[at].column.read(), collation);
+            }
+        }
+        Ok(self.output_for(clause, outputs, written)?.read())
     }
 
     /// The output that a key means. It is added if the select list does not have it.
@@ -69,7 +90,7 @@ impl Binder<'_> {
         self.unrepeatable_count += 1;
         let mut keys: Vec<Expr> = Vec::new();
         for key in written {
-            let key = self.output_for("DISTINCT ON", outputs, key)?.read();
+            let key = self.key_for("DISTINCT ON", outputs, key)?.uncollated().clone();
             if !keys.contains(&key) {
                 keys.push(key);
             }
@@ -77,15 +98,15 @@ impl Binder<'_> {
         if order_by.is_empty() {
             return Ok(Distinct::On(keys.iter().filter_map(Expr::as_column).collect()));
         }
-        let unsorted = keys.iter().filter(|key| order_by.iter().all(|sorted| sorted.expr != **key));
+        let unsorted = keys.iter().filter(|key| order_by.iter().all(|sorted| sorted.expr.uncollated() != *key));
         let unsorted = unsorted.map(|key| SortKey { expr: key.clone(), descending: false, nulls_first: false });
         let all = order_by.iter().cloned().chain(unsorted).collect::<Vec<_>>();
-        if !all[..keys.len()].iter().all(|sorted| keys.contains(&sorted.expr)) {
+        if !all[..keys.len()].iter().all(|sorted| keys.contains(sorted.expr.uncollated())) {
             return Err(errors::bad_reference(
                 "SELECT DISTINCT ON expressions must match initial ORDER BY expressions",
             ));
         }
-        let on = all[..keys.len()].iter().filter_map(|key| key.expr.as_column()).collect();
+        let on = all[..keys.len()].iter().filter_map(|key| key.expr.uncollated().as_column()).collect();
         if !with_ties {
             *order_by = all;
         }
@@ -99,11 +120,12 @@ impl Binder<'_> {
         let shown = query.columns.iter().map(|column| Computed { column: column.clone(), value: column.read() });
         let shown = shown.collect::<Vec<_>>();
         for key in written {
-            let value =
-                match output_named("ORDER BY", &shown, &key.expr).map_err(|error| self.located(error, &key.expr))? {
-                    Some(at) => shown[at].value.clone(),
-                    None => self.value(&key.expr)?,
-                };
+            let (bare, collation) = key.expr.split_collation();
+            let value = match output_named("ORDER BY", &shown, bare).map_err(|error| self.located(error, bare))? {
+                Some(at) => shown[at].value.clone(),
+                None => self.value(bare)?,
+            };
+            let value = collation.into_iter().try_fold(value, |value, name| self.collated(value, name))?;
             query.order_by.push(sort_key(value, key)?);
         }
         Ok(())

@@ -141,8 +141,13 @@ fn conjuncts(condition: Expr) -> Vec<Expr> {
     }
 }
 
-/// Without what tells equal expressions apart: casts between kinds of text or from a domain, and comparisons with a boolean.
+/// Without what tells equal expressions apart: collations, casts between kinds of text or from a domain, and comparisons with a
+/// boolean.
 fn canonical(mut expr: Expr) -> Expr {
+    let mut collations = [tree::COLLATE, tree::COLLATION_KEY, tree::COLLATION_TEXT].into_iter();
+    if let Some((value, _)) = collations.find_map(|function| expr.as_collation_call(function)) {
+        return canonical(value.clone());
+    }
     if let ExprKind::Cast(value, tree::Coercion::Implicit) = &expr.kind
         && value.ty == expr.ty
     {

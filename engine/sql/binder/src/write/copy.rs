@@ -17,11 +17,13 @@ pub fn bind_copy_condition(
     environment: &Environment,
 ) -> Result<(Expr, Vec<Column>)> {
     let mut binder = Binder::new(environment, &[]);
-    let (condition, columns) = binder.in_level(Level { clause: Clause::CopyWhere, ..Level::default() }, |binder| {
-        let (columns, names) = binder.row_of_table(table, &table.name);
-        binder.level().namespace = Namespace::of(names);
-        Ok((binder.condition("WHERE", written)?, columns))
-    })?;
+    let (mut condition, columns) =
+        binder.in_level(Level { clause: Clause::CopyWhere, ..Level::default() }, |binder| {
+            let (columns, names) = binder.row_of_table(table, &table.name);
+            binder.level().namespace = Namespace::of(names);
+            Ok((binder.condition("WHERE", written)?, columns))
+        })?;
+    binder.collate_expression(&mut condition)?;
     let mut refusal = None;
     condition.visit(&mut |part| match part.kind {
         ExprKind::Subquery(_) => {

@@ -78,6 +78,7 @@ impl BoundQuery {
             parameters: Vec::new(),
             origins,
             domains: Vec::new(),
+            collations: Vec::new(),
             warnings: Vec::new(),
             reads_clock: false,
             reads_zone: false,
@@ -130,7 +131,8 @@ impl Binder<'_> {
     }
 
     /// `announced_count` is how many parameters the client has announced.
-    pub(crate) fn finish_write(&self, write: Write, announced_count: usize) -> Result<BoundWrite> {
+    pub(crate) fn finish_write(&mut self, mut write: Write, announced_count: usize) -> Result<BoundWrite> {
+        self.collate_write(&mut write)?;
         let origin = |column: &tree::Column| {
             let mut origin = self.facts(column.id).origin.clone()?;
             if let Some((name @ RelationName::Target(_), _)) = &mut origin.stored {

@@ -216,6 +216,7 @@ impl Binder<'_> {
             self.facts_mut(column.id).label = format!("{alias}.{}", stored.name);
             columns.push(column);
         }
+        self.collations.note(&columns, &self.environment.catalog.collations(&RelationName::Target(table.id)));
         if let Some(trace) = &mut self.trace {
             let rows = tree::Rows::Relation(RelationName::Target(table.id));
             trace.get_mut().note_source(

@@ -57,6 +57,8 @@ impl Binder<'_> {
             is_cascaded |= view.check_option == Some(CheckOption::Cascaded);
             layers.push(Layer { id, name, is_checked: is_cascaded || view.check_option.is_some(), view });
         }
+        // The columns of a view may have COLLATE clauses.
+        self.collations.are_used = true;
         let mut target = self.found_target(found, alias, command)?;
         for layer in layers.into_iter().rev() {
             self.seen_through(&mut target, layer, command)?;

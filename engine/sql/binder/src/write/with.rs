@@ -38,11 +38,12 @@ pub fn bind_parts(
     environment: &Environment,
 ) -> Result<Vec<Part>> {
     let mut binder = Binder::new(environment, parameters);
-    let finished = |binder: &Binder, part| match part {
+    let finished = |binder: &mut Binder, part| match part {
         Unfinished::Write(write) => binder.finish_write(*write, parameters.len()).map(|it| Part::Write(Box::new(it))),
         Unfinished::Query(query) => binder.finish(*query, parameters.len()).map(|it| Part::Query(Box::new(it))),
     };
-    binder.parts(statement)?.into_iter().map(|part| finished(&binder, part)).collect()
+    let parts = binder.parts(statement)?;
+    parts.into_iter().map(|part| finished(&mut binder, part)).collect()
 }
 
 impl Binder<'_> {
@@ -96,6 +97,7 @@ impl Binder<'_> {
                 }
             };
             let query = self.all_of(&name, Rows::Relation(RelationName::Rows(parts.len() as u32)), &columns)?;
+            self.collations.note_copies(&query.columns, &columns);
             earlier.push(Cte { id, name, query, recursive: false, shared: false, spelling: Default::default() });
             parts.push(part);
         }

@@ -11,6 +11,14 @@ pub struct Expr {
 }
 
 impl Expr {
+    /// The expression without a COLLATE clause at its end, and the name in that.
+    pub fn split_collation(&self) -> (&Expr, Option<&QualifiedName>) {
+        match &self.kind {
+            ExprKind::CollateClause { arg, collation } => (&**arg, Some(collation)),
+            _ => (self, None),
+        }
+    }
+
     pub fn new(kind: ExprKind, location: Location) -> Expr {
         Expr { kind, location, is_parenthesized: false }
     }

@@ -96,11 +96,13 @@ pub struct TypeName {
     pub interval_fields: Option<IntervalFields>,
     /// The number of `[]` after it.
     pub dimensions: usize,
+    /// Only the definitions of columns and domains have one.
+    pub collation: Option<QualifiedName>,
 }
 
 impl TypeName {
     pub fn named(name: QualifiedName) -> TypeName {
-        TypeName { name, modifiers: Vec::new(), interval_fields: None, dimensions: 0 }
+        TypeName { name, modifiers: Vec::new(), interval_fields: None, dimensions: 0, collation: None }
     }
 
     /// Its name, if that is one word without quotes. `char` and `"char"` are different types.

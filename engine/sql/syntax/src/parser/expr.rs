@@ -105,7 +105,6 @@ impl Parser<'_> {
         self.nested(|parser| {
             let mut left = parser.prefixed()?;
             loop {
-                parser.skip_bytewise_collation();
                 let Some(precedence) = parser.next_precedence().filter(|next| continues(parser, *next)) else {
                     return Ok(left);
                 };
@@ -183,7 +182,7 @@ impl Parser<'_> {
         }
         let (arg, location) = (Box::new(left), self.location());
         Ok(if self.eat("::") {
-            ExprKind::TypeCast { arg, type_name: Box::new(self.type_name()?), form: CastForm::Cast }
+            ExprKind::TypeCast { arg, type_name: Box::new(self.bare_type_name()?), form: CastForm::Cast }
         } else if self.eat("COLLATE") {
             ExprKind::CollateClause { arg, collation: self.qualified_name()? }
         } else if self.eat("AT TIME ZONE") {

@@ -79,7 +79,7 @@ impl Parser<'_> {
         Ok((schema, self.operator()?))
     }
 
-    /// Skips `COLLATE "C"` and its synonyms. They change nothing, because all text is sorted by its bytes.
+    /// Skips `COLLATE "C"` and its synonyms, in a place that has no collation and so sorts by bytes.
     pub fn skip_bytewise_collation(&mut self) {
         while self.eat("COLLATE") {
             let length = self.name_length();
@@ -93,6 +93,13 @@ impl Parser<'_> {
     }
 
     pub fn type_name(&mut self) -> Result<TypeName> {
+        let type_name = self.bare_type_name()?;
+        self.skip_bytewise_collation();
+        Ok(type_name)
+    }
+
+    /// Leaves a COLLATE that follows it.
+    pub(super) fn bare_type_name(&mut self) -> Result<TypeName> {
         // `ARRAY<integer>` is an extension.
         let mut open_count = std::iter::from_fn(|| self.eat("ARRAY <").then_some(())).count();
         let mut type_name = TypeName { dimensions: open_count, ..self.simple_type_name()? };
@@ -110,7 +117,6 @@ impl Parser<'_> {
                 _ => return self.stop(),
             }
         }
-        self.skip_bytewise_collation();
         if type_name.dimensions > DEPTH_MAX { Err(too_deep()) } else { Ok(type_name) }
     }
 

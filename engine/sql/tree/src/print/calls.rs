@@ -26,6 +26,10 @@ impl Printer<'_> {
             return self.operator(&self.symbol(function.extension, function.name), &call.args);
         }
         match (function.name, &call.args[..]) {
+            (crate::COLLATION_KEY | crate::COLLATION_TEXT, [value, _]) => self.text(value),
+            (crate::COLLATE, [value, Expr { kind: ExprKind::Constant(Constant::Text(name)), .. }]) => {
+                Text::value(self.collated(value, name))
+            }
             ("current_user" | "current_role" | "session_user" | "user" | "current_schema", []) => {
                 Text::value(function.name.to_ascii_uppercase())
             }
@@ -61,6 +65,10 @@ impl Printer<'_> {
                 Text::value(format!("{name}({})", self.arguments(args, call.variadic)))
             }
         }
+    }
+
+    pub(super) fn collated(&mut self, value: &Expr, collation: &str) -> String {
+        format!("({} COLLATE {})", self.operand(value, Precedence::Value), quote_ident(collation))
     }
 
     fn routine_name(&self, routine: &Routine) -> String {
@@ -114,7 +122,7 @@ impl Printer<'_> {
                     format!("{}{}", if *distinct { "DISTINCT " } else { "" }, self.arguments(args, true))
                 }
                 // The keys of ORDER BY must be among the arguments as these are written.
-                _ if *distinct => format!("DISTINCT {}", self.list(args.iter().map(as_written))),
+                _ if *distinct => format!("DISTINCT {}", self.list(args.iter().map(|arg| as_written(arg.unkeyed())))),
                 _ => self.list(args),
             };
             sql.extend((!keys.is_empty()).then(|| format!(" ORDER BY {keys}")));

@@ -231,6 +231,13 @@ impl Printer<'_> {
     }
 
     fn sort_key(&mut self, query: &Query, key: &Expr) -> String {
+        let key = key.unkeyed();
+        if let Body::Select(select) = &query.body
+            && let Some((value, collation)) = key.as_collation_call(crate::COLLATE)
+            && let Some(output) = select.outputs.iter().find(|output| value.as_column() == Some(output.column.id))
+        {
+            return self.collated(&output.value, collation);
+        }
         let is_key = |column: &Column| key.as_column() == Some(column.id);
         if let Body::Select(select) = &query.body
             && let Some(output) = select.outputs.iter().find(|output| is_key(&output.column))

@@ -21,7 +21,10 @@ SELECT format('type %s', t.oid::regtype), NULL, ARRAY[CASE typtype
     WHEN 'c' THEN format('CREATE TYPE %s AS (%s)', t.oid::regtype,
         (SELECT string_agg(format('%I %s%s', attname, format_type(atttypid, atttypmod), repeat('[]', attndims - 1)), ', ' ORDER BY attnum)
          FROM pg_attribute WHERE attrelid = typrelid AND NOT attisdropped))
-    ELSE format('CREATE DOMAIN %s AS %s%s', t.oid::regtype, format_type(typbasetype, typtypmod), CASE WHEN typnotnull THEN ' NOT NULL' END) END,
+    ELSE format('CREATE DOMAIN %s AS %s%s%s', t.oid::regtype, format_type(typbasetype, typtypmod),
+        (SELECT format(' COLLATE %s.%I', collnamespace::regnamespace, collname) FROM pg_collation l, pg_type b
+         WHERE l.oid = t.typcollation AND b.oid = t.typbasetype AND b.typcollation <> l.oid),
+        CASE WHEN typnotnull THEN ' NOT NULL' END) END,
     format('REVOKE ALL ON TYPE %s FROM ', t.oid::regtype)],
     NULL
 FROM types t ORDER BY t.oid;
@@ -41,7 +44,7 @@ WHERE NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND
 -- step: tables, vital
 SELECT format('table %s', c.name), c.name, ARRAY[format('CREATE TABLE %s (%s)', c.name, concat_ws(', ',
     (SELECT string_agg(format('%I %s%s%s%s%s', attname, format_type(atttypid, atttypmod), repeat('[]', attndims - 1),
-        CASE WHEN attcollation <> t.typcollation THEN ' COLLATE ' || attcollation::regcollation END,
+        (SELECT format(' COLLATE %s.%I', collnamespace::regnamespace, collname) FROM pg_collation l WHERE l.oid = nullif(attcollation, t.typcollation)),
         CASE WHEN attgenerated <> '' THEN format(' GENERATED ALWAYS AS (%s) STORED', pg_get_expr(adbin, adrelid)) END,
         CASE WHEN attnotnull THEN ' NOT NULL' END), ', ' ORDER BY attnum)
      FROM pg_attribute JOIN pg_type t ON t.oid = atttypid LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum

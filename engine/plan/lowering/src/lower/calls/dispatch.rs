@@ -11,7 +11,7 @@ use datafusion::common::{Result, ScalarValue};
 use functions::arrays::variadic;
 use functions::raise;
 use functions::text::escapes::{LIKE_ESCAPE, SIMILAR, like_text};
-use functions::types::{NUMERIC, TIME, TIMESTAMP};
+use functions::types::{NUMERIC, TIME, TIMESTAMP, described};
 use proto::Error;
 use types::PgType;
 
@@ -29,6 +29,12 @@ pub(crate) fn function(call: &tree::Call, mut args: Vec<Value>, ty: &PgType, con
         return with_variadic_array(name, args, &types, ty, context);
     }
     match (name, types.as_slice()) {
+        (tree::COLLATE, _) => return Ok(args.swap_remove(0)),
+        (tree::COLLATION_KEY | tree::COLLATION_TEXT, _) => {
+            args.push(Value::literal(described(ty)));
+            args.extend((name == tree::COLLATION_TEXT).then(|| Value::literal("")));
+            return Value::call(name, args);
+        }
         ("coalesce", _) => return conditionals::coalesce(args, ty, context),
         ("greatest" | "least", _) => return conditionals::extreme(name, args, ty, context),
         ("enum_first" | "enum_last" | "enum_range", [own @ PgType::Enum(enumeration)]) => {

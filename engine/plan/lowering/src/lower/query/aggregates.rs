@@ -16,6 +16,7 @@ use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::expr::{AggregateFunction, NullTreatment, Sort};
 use datafusion::logical_expr::{AggregateUDF, Expr, TypeSignature};
 use functions::arrays::collected::{JOINED_ROWS, Order, OrderKey, SORTED_BY_KEY};
+use functions::keys::collated::KEY_SEPARATOR;
 use functions::keys::comparison::{Key, has_equality_key};
 use functions::numbers::money;
 use functions::raise;
@@ -75,17 +76,23 @@ pub(super) fn accumulation(
     // An ordered-set aggregate takes the ordered value first.
     let ordered =
         call.order_by.iter().filter(|_| call.function.kind == signatures::Kind::OrderedSet).map(|key| &key.expr);
-    let given = objects::printed_arguments(&call.function, &call.args);
-    let types: Vec<&PgType> = ordered.clone().chain(given.iter()).map(|arg| &arg.ty).collect();
-    let mut args = expressions(ordered.chain(given.iter()), context)?;
     let name = call.function.implementation;
     let written = Kind::named(name);
+    let first = ordered.clone().chain(&call.args).next();
+    let collations = first.and_then(|first| first.as_collation_call(tree::COLLATION_KEY)).map(|(_, names)| names);
+    // JSON is made of the values themselves, and their keys are only compared.
+    let unkeyed = (written.has(Property::Json) && call.args.iter().any(tree::Expr::is_collation_key))
+        .then(|| call.args.iter().map(|arg| arg.unkeyed().clone()).collect::<Vec<_>>());
+    let given = objects::printed_arguments(&call.function, unkeyed.as_deref().unwrap_or(&call.args[..]));
+    let types: Vec<&PgType> = ordered.clone().chain(given.iter()).map(|arg| &arg.ty).collect();
+    let mut args = expressions(ordered.chain(given.iter()), context)?;
     let (kind, finish) = match written {
         _ if written.has(Property::Json) => {
             let element = if args.len() == 1 { "json_element" } else { "json_pair" };
             if call.distinct && !is_window {
                 // An argument that is cast to be printed is compared as it was before.
-                let compared: &[tree::Expr] = if matches!(given, Cow::Owned(_)) { &call.args } else { &[] };
+                let differs = unkeyed.is_some() || matches!(given, Cow::Owned(_));
+                let compared: &[tree::Expr] = if differs { &call.args } else { &[] };
                 let fields = compared.iter().chain(given.iter()).zip(1..);
                 let row = PgType::Composite(fields.map(|(field, at)| (format!("f{at}"), field.ty.clone())).collect());
                 let value = rows::row([expressions(compared, context)?, args].concat(), None, &row)?;
@@ -163,6 +170,14 @@ pub(super) fn accumulation(
     if matches!(kind, Kind::StringAgg | Kind::NthValue) {
         require_constants(kind.name(), &args[1..])?;
     }
+    let finish = match collations.filter(|_| unkeyed.is_none()) {
+        Some(names) if kind == Kind::StringAgg => {
+            let separator = std::mem::replace(&mut args[1], Value::literal(KEY_SEPARATOR));
+            texts_of_keys(finish, names, separator, ty)
+        }
+        Some(names) => texts_of_keys(finish, names, Value::literal(""), ty),
+        None => finish,
+    };
     if function.signature().type_signature == TypeSignature::UserDefined {
         let given = args.iter().map(|arg| arg.data_type().clone()).collect::<Vec<_>>();
         let wanted = function.coerce_types(&given)?;
@@ -239,7 +254,7 @@ fn needs_key(value: &Value, ty: &PgType) -> bool {
 }
 
 fn is_sorted_by(arg: &tree::Expr, key: &SortKey) -> bool {
-    *arg == key.expr || matches!(&arg.kind, ExprKind::Cast(inner, _) if **inner == key.expr)
+    key.is_argument(arg) || matches!(&arg.kind, ExprKind::Cast(inner, _) if **inner == key.expr)
 }
 
 /// PostgreSQL sorts distinct rows by ORDER BY, and then by the other arguments. `field` finds an argument in a value of `ty`.
@@ -259,6 +274,15 @@ pub(super) fn distinct_order(call: &tree::Aggregate, ty: &PgType, field: fn(usiz
 /// Calls `function` with the column and `constants`, and finishes its result.
 fn after(function: &'static str, constants: Vec<Value>, finish: Finish) -> Finish {
     Box::new(move |column, context| finish(Value::call(function, [vec![column], constants.clone()].concat())?, context))
+}
+
+/// For an aggregate that was given the keys of the collations `names`, and so returns keys.
+fn texts_of_keys(finish: Finish, names: &str, separator: Value, ty: &PgType) -> Finish {
+    let (constants, ty) = (vec![Value::literal(names), Value::literal(described(ty)), separator], ty.clone());
+    Box::new(move |column, context| {
+        let args = [vec![finish(column, context)?], constants.clone()].concat();
+        Ok(Value::call(tree::COLLATION_TEXT, args)?.typed(&ty))
+    })
 }
 
 /// Arrow holds lists of any lengths, but only arrays of one shape make an array.

@@ -64,6 +64,10 @@ impl Moved {
 
     /// It shares the column of an equal operand, if that has at least the position `shared`.
     fn take(&mut self, operand: &mut Expr, filter: Option<&Expr>, shared: usize) {
+        // An aggregate must still see that it gets the key of a collation.
+        if operand.is_collation_key() {
+            return self.take(operand.children_mut().swap_remove(0), filter, shared);
+        }
         if !(self.is_wanted)(operand) || has(operand, fills_gaps) {
             return;
         }

@@ -15,7 +15,7 @@ pub(super) type Output = Computed<tree::Expr>;
 /// Whether ORDER BY or DISTINCT ON reads it.
 pub(super) fn is_key(output: &Output, select: &Select, query: &Query) -> bool {
     matches!(&select.distinct, Distinct::On(on) if on.contains(&output.column.id))
-        || query.order_by.iter().any(|key| key.expr.as_column() == Some(output.column.id))
+        || query.order_by.iter().any(|key| key.expr.uncollated().as_column() == Some(output.column.id))
 }
 
 pub(super) fn is_volatile(output: &Output) -> bool {

@@ -2,21 +2,25 @@
 
 use crate::ast::{
     ConstrType, Constraint, ConstraintAttributes, Exclusion, ExprKind, ForeignKey, Ident, KeyAction, KeyMatch,
+    QualifiedName,
 };
 use crate::parser::{Parser, ignored};
 use proto::{Error, Result};
 
 impl Parser<'_> {
-    pub(super) fn column_constraints(&mut self, column: &Ident) -> Result<Vec<Constraint>> {
+    /// A COLLATE may stand among them, and is put into `collation`.
+    pub(super) fn column_constraints(
+        &mut self,
+        column: &Ident,
+        collation: &mut Option<QualifiedName>,
+    ) -> Result<Vec<Constraint>> {
         let mut constraints = Vec::new();
         loop {
-            self.skip_bytewise_collation();
             self.eat_any(&["COMPRESSION pglz", "COMPRESSION lz4", "COMPRESSION DEFAULT"]);
             self.skip_key_storage()?;
             let (location, name) = (self.location(), self.after("CONSTRAINT", Self::ident)?);
-            self.skip_bytewise_collation();
-            if self.skip_ignored("COLLATE") {
-                self.qualified_name()?;
+            if self.eat("COLLATE") {
+                *collation = Some(self.qualified_name()?);
             } else if let Some(kind) = self.column_constraint(column)? {
                 let attributes = self.attributes_of(&kind)?;
                 if attributes.not_valid {

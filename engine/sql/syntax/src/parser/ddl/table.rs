@@ -52,7 +52,9 @@ impl Parser<'_> {
         } else if is_partition {
             let name = self.ident()?;
             self.eat("WITH OPTIONS");
-            table.elements.push(TableElement::ColumnOptions { constraints: self.column_constraints(&name)?, name });
+            table
+                .elements
+                .push(TableElement::ColumnOptions { constraints: self.column_constraints(&name, &mut None)?, name });
         } else if self.eat("LIKE") {
             table.elements.push(TableElement::Like(self.table_like()?));
         } else {
@@ -62,8 +64,9 @@ impl Parser<'_> {
     }
 
     pub(super) fn column_def(&mut self) -> Result<ColumnDef> {
-        let (name, type_name) = (self.ident()?, self.type_name()?);
-        Ok(ColumnDef { constraints: self.column_constraints(&name)?, name, type_name })
+        let (name, mut type_name) = (self.ident()?, self.bare_type_name()?);
+        let constraints = self.column_constraints(&name, &mut type_name.collation)?;
+        Ok(ColumnDef { name, type_name, constraints })
     }
 
     fn table_like(&mut self) -> Result<TableLikeClause> {
@@ -186,7 +189,16 @@ impl Parser<'_> {
 
     /// The options of the class are skipped.
     fn element_with_class(&mut self) -> Result<(SortBy, Option<crate::ast::QualifiedName>)> {
-        let expr = self.expr()?;
+        let written = self.expr()?;
+        // No index has an order, so an element with these collations is still a plain column.
+        let expr = match written.split_collation() {
+            (bare, Some(name))
+                if matches!(name.last().value.as_str(), "C" | "POSIX" | "default" | "c" | "posix" | "ucs_basic") =>
+            {
+                bare.clone()
+            }
+            _ => written.clone(),
+        };
         let has_class = self.peek().is_name() && !self.sees_any(&["ASC", "DESC", "NULLS", "WITH"]);
         let class = has_class.then(|| self.qualified_name()).transpose()?;
         if has_class && self.sees("(") {

@@ -96,10 +96,11 @@ impl Parser<'_> {
     pub(super) fn create_domain(&mut self) -> Result<DdlStmt> {
         let name = self.object_name()?;
         self.eat("AS");
-        let (type_name, mut constraints) = (self.type_name()?, self.column_constraints(name.last())?);
+        let mut type_name = self.bare_type_name()?;
+        let mut constraints = self.column_constraints(name.last(), &mut type_name.collation)?;
         // As an extension, commas may separate the constraints.
         while self.eat(",") {
-            constraints.extend(self.column_constraints(name.last())?);
+            constraints.extend(self.column_constraints(name.last(), &mut type_name.collation)?);
         }
         Ok(DdlStmt::CreateDomain(CreateDomainStmt { name, type_name, constraints }))
     }

@@ -1,0 +1,106 @@
+//! PostgreSQL's rules for the collation of an expression whose operands have several.
+//!
+//! As an extension, two collations that both sort by bytes do not conflict, and implicit ones conflict only where order matters.
+
+use proto::{Error, Result, SqlState};
+use types::{Collation, PgType};
+
+#[derive(Debug, Clone, Default)]
+pub(super) enum Derivation {
+    /// The default collation, or none at all.
+    #[default]
+    None,
+    /// That of a column or a domain.
+    Implicit(Collation),
+    /// Two implicit ones.
+    Conflict(Collation, Collation),
+    /// That of a COLLATE clause.
+    Explicit(Collation),
+    /// Those of the fields of a row, or of an array's rows.
+    Fields(Vec<Derivation>),
+}
+
+impl Derivation {
+    /// That of a value of the type `ty` which is made of these operands.
+    ///
+    /// # Errors
+    /// `42P21` for different explicit collations.
+    pub fn common(operands: impl IntoIterator<Item = Derivation>, ty: &PgType) -> Result<Derivation> {
+        let mut alike = operands.into_iter().filter(|own| matches!(own, Derivation::Fields(_)) == ty.has_fields());
+        let common = alike.try_fold(Derivation::None, Derivation::with)?;
+        Ok(if ty.is_collatable() || ty.has_fields() { common } else { Derivation::None })
+    }
+
+    fn with(self, other: Derivation) -> Result<Derivation> {
+        use Derivation::{Conflict, Explicit, Fields, Implicit};
+        let differ = |a: Collation, b: Collation| a != b && (a.is_linguistic() || b.is_linguistic());
+        Ok(match (self, other) {
+            (Derivation::None, only) | (only, Derivation::None) => only,
+            (Fields(own), Fields(others)) => {
+                Fields(own.into_iter().zip(others).map(|(a, b)| a.with(b)).collect::<Result<Vec<_>>>()?)
+            }
+            (Explicit(a), Explicit(b)) if differ(a, b) => return Err(mismatch("explicit", a, b)),
+            (Explicit(stronger), _) | (_, Explicit(stronger)) => Explicit(stronger),
+            (Conflict(a, b), _) | (_, Conflict(a, b)) => Conflict(a, b),
+            (Implicit(a), Implicit(b)) if differ(a, b) => Conflict(a, b),
+            (first, _) => first,
+        })
+    }
+
+    /// As a query around the expression's own sees it.
+    pub fn implicit(self) -> Derivation {
+        match self {
+            Derivation::Explicit(collation) if collation.is_default() => Derivation::None,
+            Derivation::Explicit(collation) => Derivation::Implicit(collation),
+            other => other,
+        }
+    }
+
+    /// What a column of a table or a view stores.
+    pub fn stored(self) -> Option<Collation> {
+        if let Derivation::Implicit(collation) = self.implicit() { Some(collation) } else { None }
+    }
+
+    /// As [`Derivation::names`], for a key of ORDER BY.
+    pub fn names_for_sort(&self) -> Result<Option<String>> {
+        match self {
+            Derivation::Conflict(a, b) => Err(mismatch("implicit", *a, *b)),
+            other => other.names(),
+        }
+    }
+
+    /// The argument of [`tree::COLLATION_KEY`]. `None` if the bytes have the right order.
+    ///
+    /// # Errors
+    /// `42P22` for a conflict.
+    pub fn names(&self) -> Result<Option<String>> {
+        match self {
+            Derivation::None => Ok(None),
+            Derivation::Implicit(own) | Derivation::Explicit(own) => {
+                Ok(own.is_linguistic().then(|| own.name().to_owned()))
+            }
+            Derivation::Conflict(..) => {
+                let message = "could not determine which collation to use for string comparison";
+                Err(Error::new(SqlState::INDETERMINATE_COLLATION, message)
+                    .hint("Use the COLLATE clause to set the collation explicitly."))
+            }
+            Derivation::Fields(fields) => {
+                let mut all = Vec::new();
+                for field in fields {
+                    let names = field.names()?;
+                    if names.is_some() && matches!(field, Derivation::Fields(_)) {
+                        return Err(Error::unsupported("ordering by a collation within nested rows")
+                            .hint("Put all fields into one row."));
+                    }
+                    all.push(names.unwrap_or_default());
+                }
+                Ok(all.iter().any(|name| !name.is_empty()).then(|| all.join(",")))
+            }
+        }
+    }
+}
+
+fn mismatch(kind: &str, a: Collation, b: Collation) -> Error {
+    let message = format!("collation mismatch between {kind} collations \"{}\" and \"{}\"", a.name(), b.name());
+    Error::new(SqlState::COLLATION_MISMATCH, message)
+}
