@@ -97,7 +97,11 @@ impl Event {
                 Demand::RulesOfPartitions => needs_all = true,
                 Demand::ReferencedBy(_) => needs_keys = true,
                 Demand::Partitioning(partition) => needs_keys |= partition.of.is_some(),
-                Demand::Constraint(_) | Demand::GeneratedColumn(_) | Demand::Domain(_) | Demand::Policies(_) => {}
+                Demand::Constraint(_)
+                | Demand::GeneratedColumn(_)
+                | Demand::Domain(_)
+                | Demand::DisabledKey(_)
+                | Demand::Policies(_) => {}
             }
         }
         let keys = if needs_keys && !self.keeps_keys(table) { &table.keys[..] } else { &[] };

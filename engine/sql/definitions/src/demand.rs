@@ -18,6 +18,8 @@ pub enum Demand<'a> {
     Trigger(&'a TriggerDef),
     /// A foreign key of that table refers to this one.
     ReferencedBy(TableId),
+    /// The foreign key with this oid is not enforced for writes to this table.
+    DisabledKey(u32),
     Policies(&'a RowSecurity),
     /// Rows are routed to partitions, or must stay within a bound. A foreign key that refers to the root refers to them too.
     Partitioning(&'a PartitionDef),
@@ -38,8 +40,7 @@ impl TableDef {
             referenced_by,
             security,
             partition,
-            // It only takes work away, which the writer sees to.
-            disabled_keys: _,
+            disabled_keys,
             // The transaction routes all rows to their chunks, and no statement writes to a materialized view.
             hypertable: _,
             query: _,
@@ -65,6 +66,7 @@ impl TableDef {
             )
             .chain(triggers.iter().map(Demand::Trigger))
             .chain(referenced_by.iter().copied().map(Demand::ReferencedBy))
+            .chain(disabled_keys.iter().copied().map(Demand::DisabledKey))
             .chain(security.is_enabled.then_some(Demand::Policies(security)))
             .chain((!partition.is_empty()).then_some(Demand::Partitioning(partition)))
             .chain(partition.has_rules_below().then_some(Demand::RulesOfPartitions))

@@ -339,10 +339,8 @@ pub fn inherited_column(column: &ColumnDef) -> ColumnDef {
 /// Whether a row that is written through the parent must pass more than the parent's rules.
 fn has_own_rules(table: &TableDef) -> bool {
     table.demands().any(|demand| match demand {
-        Demand::Constraint(constraint) => {
-            !table.partition.inherited.contains_key(&constraint.oid())
-                || table.disabled_keys.contains(&constraint.oid())
-        }
+        Demand::Constraint(constraint) => !table.partition.inherited.contains_key(&constraint.oid()),
+        Demand::DisabledKey(oid) => table.foreign_keys.iter().any(|key| key.oid == oid),
         Demand::Trigger(trigger) => !trigger.each_statement,
         Demand::RulesOfPartitions => true,
         Demand::GeneratedColumn(_)

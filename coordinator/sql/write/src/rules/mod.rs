@@ -72,6 +72,7 @@ impl RowRules {
             // The writer, the transaction and the nodes see to these.
             Demand::Constraint(Constraint::Key(_))
             | Demand::ReferencedBy(_)
+            | Demand::DisabledKey(_)
             | Demand::Policies(_)
             | Demand::Partitioning(_) => false,
             Demand::Constraint(other) => !other.is_checked_after_staging(),
