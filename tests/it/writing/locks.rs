@@ -262,6 +262,18 @@ async fn a_limited_cursor_skips_changed_rows_that_were_sealed_before_it_read_the
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_cursor_skips_a_changed_row_that_another_had_updated_and_that_was_sealed() {
+    let cluster = Cluster::start_with(Shape::Embedded, &["--write-memory-mib", "16"]).await;
+    let (a, b) = (cluster.connect().await, cluster.connect().await);
+    a.run("CREATE TABLE t (id int PRIMARY KEY, n int, note text); INSERT INTO t SELECT generate_series(1, 5), 0").await;
+    a.run("BEGIN; DECLARE c CURSOR FOR SELECT id, n FROM t WHERE id <= 5 ORDER BY id FOR UPDATE").await;
+    b.run("UPDATE t SET n = 1 WHERE id BETWEEN 2 AND 4").await;
+    a.run("DELETE FROM t WHERE id = 3; SAVEPOINT s; DELETE FROM t WHERE id = 4; ROLLBACK TO s").await;
+    seal_third_row(&b).await;
+    assert_eq!(a.lines("FETCH ALL c").await, ["1|0", "2|1", "4|1", "5|0"]);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_rollback_gives_a_cursor_back_a_row_that_was_sealed_meanwhile() {
     let cluster = Cluster::start_with(Shape::Embedded, &["--write-memory-mib", "16"]).await;
     let (a, b) = (cluster.connect().await, cluster.connect().await);

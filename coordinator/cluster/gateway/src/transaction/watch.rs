@@ -3,7 +3,7 @@
 //! Rows are watched by address. But a row may have moved into a new segment, or be read from another replica, before it is removed.
 //! So a removal from a part that the cursor has not seen is noted by its replica identity, which the cursor's rows are compared with.
 //!
-//! A cursor that has read only its first rows watches their tables too. It may meet any other row of those later, and by then that
+//! A cursor that may run its query again watches its tables too. It may meet any other row of those later, and by then that
 //! row may have moved. So its removal is noted in the same way.
 
 use super::state::Transaction;
@@ -56,6 +56,8 @@ struct Moved {
     layout: ChunkLayout,
     has_key: bool,
     identities: HashMap<u128, SubTxn>,
+    /// Otherwise all were in memory and not watched, so only a later run can meet them, and only in a segment.
+    may_be_watched: bool,
     /// There were too many to keep.
     is_incomplete: bool,
 }
@@ -87,7 +89,9 @@ impl Watch {
                 (None, None) if state.other_rows.len() >= OTHER_ROWS_MAX => return Err(unrecognized()),
                 _ => {}
             }
-            let Some(moved) = state.moved.get(&address.0) else { return Ok(None) };
+            let is_new_in_segment = address.1 > 0 && !state.changed_in.contains_key(&row);
+            let moved = state.moved.get(&address.0).filter(|moved| moved.may_be_watched || is_new_in_segment);
+            let Some(moved) = moved else { return Ok(None) };
             (moved.node.clone(), Addresses::one(address).writes(&moved.layout, WriteKind::Lock)?)
         };
         let own = self.identities(&node, writes).await?;
@@ -107,13 +111,14 @@ impl Watch {
     }
 
     /// A new watch takes over the removals of its rows from an `earlier` one, so that a rollback can still undo them. `formerly`
-    /// has the earlier addresses of rows that have moved since their removal. The earlier watch is empty afterwards.
+    /// has the earlier addresses of rows that have moved since their removal. The new watch `is_partial` if a limit may have
+    /// left rows out. The earlier watch is empty afterwards.
     ///
     /// # Errors
     /// As [`Watch::removed_in`].
-    pub async fn inherit(&self, earlier: &Watch, formerly: &HashMap<Address, Address>) -> Result<()> {
+    pub async fn inherit(&self, earlier: &Watch, formerly: &HashMap<Address, Address>, is_partial: bool) -> Result<()> {
         let all = self.state.lock().changed_in.keys().copied().collect::<Vec<_>>();
-        let (is_partial, mut changes) = (all.iter().any(|watched| !matches!(watched, Watched::Row(_))), Vec::new());
+        let mut changes = Vec::new();
         for watched in all {
             let Watched::Row(address) = watched else { continue };
             let sub = match formerly.get(&address).and_then(|former| earlier.removed_in_place(*former)) {
@@ -229,22 +234,23 @@ impl Transaction {
     pub(crate) async fn note_moved(&mut self, table: &TableDef, removed: &Addresses) -> Result<()> {
         let watches = self.watches.0.iter().filter_map(Weak::upgrade).collect::<Vec<_>>();
         for watch in watches {
-            let is_partial = !watch.parts.is_empty()
+            let watches_table = !watch.parts.is_empty()
                 && (watch.contains(Watched::Table(table.id))
                     || self.view.ancestors(table.id).any(|above| watch.contains(Watched::Tree(above.id))));
             let unknown = (0..removed.len() as u32)
                 .filter(|row| {
                     let address = removed.get(*row as usize);
                     watch.may_be_moved(address)
-                        || (is_partial && address.1 <= 0 && !watch.contains(Watched::Row(address)))
+                        || (watches_table && address.1 <= 0 && !watch.contains(Watched::Row(address)))
                 })
                 .collect::<Vec<_>>();
+            let may_be_watched = unknown.iter().any(|row| watch.may_be_moved(removed.get(*row as usize)));
             let writes = removed.chosen(&UInt32Array::from(unknown))?.writes(&table.layout(), WriteKind::Delete)?;
             let read = self.chunks_of(table, &writes);
             for write in writes {
                 let Some((chunk, read_at)) = read.get(&write.chunk) else { continue };
                 let watched = chunk.replicas.iter().find(|replica| watch.parts.contains_key(&i64::from(replica.id.0)));
-                let Some(replica) = watched.or(chunk.replica(write.chunk).filter(|_| is_partial)) else { continue };
+                let Some(replica) = watched.or(chunk.replica(write.chunk).filter(|_| watches_table)) else { continue };
                 let identities = watch.identities(read_at, vec![write]).await?;
                 let mut state = watch.state.lock();
                 let kept_count = state.moved.values().map(|moved| moved.identities.len()).sum::<usize>();
@@ -254,8 +260,10 @@ impl Transaction {
                     layout: table.layout(),
                     has_key: table.primary_key().is_some(),
                     identities: HashMap::new(),
+                    may_be_watched: false,
                     is_incomplete: false,
                 });
+                moved.may_be_watched |= may_be_watched;
                 moved.is_incomplete |= !fits;
                 for identity in identities.into_iter().filter(|_| fits) {
                     moved.identities.entry(identity).or_insert(self.staging.sub());

@@ -240,7 +240,7 @@ impl Pending {
         let lacks_key = self.plan.targets.iter().any(|(target, _)| target.table.primary_key().is_none());
         let (rows, formerly) = self.known.recognize(&rows, last, self.has_released && lacks_key).await?;
         let run = QueryRun::new(&mut session.txn, &self.plan, rows, is_cut).await?;
-        run.sources.inherit(last, &formerly).await?;
+        run.sources.inherit(last, &formerly, is_cut).await?;
         self.run = run;
         Ok(())
     }
@@ -248,8 +248,7 @@ impl Pending {
 
 impl QueryRun {
     async fn new(txn: &mut TransactionState, plan: &LockingPlan, rows: Spool, is_cut: bool) -> Result<QueryRun> {
-        let extent = if is_cut { Extent::First } else { Extent::All };
-        let sources = Sources::of_locked(txn, extent, scans(plan), &rows).await?;
+        let sources = Sources::of_locked(txn, Extent::Provisional, scans(plan), &rows).await?;
         Ok(QueryRun { candidates: Candidates::new(&rows), rows, is_cut, sources, passed_count: 0 })
     }
 }

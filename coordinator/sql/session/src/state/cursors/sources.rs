@@ -44,8 +44,8 @@ pub enum Extent {
     All,
     /// Those of its LIMIT and OFFSET, and it will read no others.
     Limited,
-    /// The first ones, and it may read more.
-    First,
+    /// Those of one run. It may meet others when it runs its query again.
+    Provisional,
 }
 
 #[derive(Default)]
@@ -116,7 +116,7 @@ impl Sources {
                 addresses.extend((0..rows.num_rows()).filter_map(|row| scan.address(&rows, row)).map(Watched::Row))
             });
         }
-        if extent == Extent::First {
+        if extent == Extent::Provisional {
             let catalog = txn.catalog().await;
             addresses.extend(scans.iter().flat_map(|scan| Watched::of_read(&catalog, scan.table)));
         }
@@ -179,9 +179,14 @@ impl Sources {
     }
 
     /// The rows that are superseded for an `earlier` run of the query are so for this new one. See [`Watch::inherit`].
-    pub async fn inherit(&self, earlier: &Sources, formerly: &HashMap<Address, Address>) -> Result<()> {
+    pub async fn inherit(
+        &self,
+        earlier: &Sources,
+        formerly: &HashMap<Address, Address>,
+        is_partial: bool,
+    ) -> Result<()> {
         match (&self.locked, &earlier.locked) {
-            (Some(watch), Some(earlier)) => watch.inherit(earlier, formerly).await,
+            (Some(watch), Some(earlier)) => watch.inherit(earlier, formerly, is_partial).await,
             _ => Ok(()),
         }
     }
