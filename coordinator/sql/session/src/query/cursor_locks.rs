@@ -5,7 +5,7 @@
 //! when a query with a limit has run out of the rows of its guess.
 //!
 //! A cursor locks all its rows when it opens if it could not go on in this way: its query has effects or a computed limit, may show
-//! a locked row twice, or lacks the identities of its rows.
+//! a locked row twice, lacks the identities of its rows, or fails on a value within its guess.
 
 use super::candidates::{Candidates, after_offset};
 use super::known_rows::{KnownRows, cannot_read_again, has_duplicates};
@@ -91,7 +91,11 @@ pub async fn open(
         return Ok(None);
     }
     let (_, own) = session.nesting.snapshot(&mut session.txn).await?;
-    let (rows, is_cut) = read(session, &plan, params, 0).await?;
+    let (rows, is_cut) = match read(session, &plan, params, 0).await {
+        // The row that has failed may lie beyond the limit.
+        Err(error) if !plan.guesses.is_empty() && error.code.class() == "22" => return Ok(None),
+        found => found?,
+    };
     let run = QueryRun::new(&mut session.txn, &plan, rows, is_cut).await?;
     if has_duplicates(&run.rows, &run.sources).await? {
         return Ok(None);
