@@ -8,13 +8,15 @@ use crate::row_checks::RowChecks;
 use crate::rules::RowRules;
 use crate::target::Target;
 use arrow::array::RecordBatch;
+use catalog::CatalogState;
 use catalog::row_security::Clause;
 use definitions::policy::PolicyCommand;
 use definitions::{Constraint, Demand, TableDef};
 use gateway::Transaction;
 use proto::upsert::{ColumnRule, Overwrite};
-use proto::{Result, Shortcut};
+use proto::{Result, Shortcut, TableId};
 use service::RowStream;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::sync::Mutex;
 
@@ -237,7 +239,18 @@ impl Writer {
         if let (Some(session), Some(old)) = (session, &rows.old) {
             let (catalog, empty) = (session.catalog().await, session.spool());
             if !event.keeps_keys && session.enforces_foreign_keys() {
-                session.state().pending_keys.lock().note_removed(&catalog, &self.table, rows, &empty)?;
+                let pending = Arc::clone(&session.state().pending_keys);
+                let note = |disabled: &BTreeSet<u32>, rows: &Changes| {
+                    pending.lock().note_removed(&catalog, &self.table, disabled, rows, &empty)
+                };
+                if self.table.partition.has_rules_below() && catalog.keys_referring_to(self.table.id).next().is_some() {
+                    let leaves = session.cluster().router(&catalog, &self.table)?.leaves(old)?;
+                    for (disabled, own) in by_disabled_keys(&catalog, &leaves) {
+                        note(disabled, &rows.chosen(&own.into_iter().collect())?)?;
+                    }
+                } else {
+                    note(&self.table.disabled_keys, rows)?;
+                }
             }
             // Partitions that have rules of their own see for themselves which rows come to them.
             let checks_moves = !self.table.foreign_keys.is_empty() && !self.table.partition.has_rules_below();
@@ -287,4 +300,14 @@ impl Writer {
     fn event(&self, writing: Writing) -> Option<&EventRules> {
         self.events.iter().find(|event| event.writing == writing)
     }
+}
+
+/// Groups the numbers of rows by the foreign keys that their partitions have disabled. `leaves` has the partition of each row.
+fn by_disabled_keys<'a>(catalog: &'a CatalogState, leaves: &[TableId]) -> BTreeMap<&'a BTreeSet<u32>, Vec<u32>> {
+    let mut groups = BTreeMap::<&BTreeSet<u32>, Vec<u32>>::new();
+    for (row, leaf) in leaves.iter().enumerate() {
+        let leaf = catalog.table_by_id(*leaf).expect("the router has found it in this catalog");
+        groups.entry(&leaf.disabled_keys).or_default().push(row as u32);
+    }
+    groups
 }

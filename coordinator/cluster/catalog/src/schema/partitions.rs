@@ -115,7 +115,10 @@ impl CatalogState {
                 self.edit_table(id)?.partition.of = Some((*parent, bound.clone()));
                 self.raise_next_column(id, self.existing_table(*parent)?.next_column)?;
             }
-            PartitionChange::Detach => self.detach(id)?,
+            PartitionChange::Detach => {
+                self.detach(id)?;
+                self.forget_disabled_actions(id)?;
+            }
             PartitionChange::Renumber { like } => self.renumber(id, *like)?,
             PartitionChange::Inherit { own, original } => {
                 let inherited = &mut self.edit_table(id)?.partition.inherited;
@@ -165,6 +168,18 @@ impl CatalogState {
         own.inherited.clear();
         self.set_entry(parent, &bound, None)?;
         self.update_ancestors(parent)
+    }
+
+    /// The keys that referred to a detached table's root are in force if it is attached again.
+    fn forget_disabled_actions(&mut self, id: TableId) -> Result<()> {
+        for below in self.tree_ids(id) {
+            if !self.existing_table(below)?.disabled_keys.is_empty() {
+                let TableDef { disabled_keys, foreign_keys, .. } = self.edit_table(below)?;
+                disabled_keys.retain(|oid| foreign_keys.iter().any(|key| key.oid == *oid));
+                self.update_ancestors(below)?;
+            }
+        }
+        Ok(())
     }
 
     /// Before a table is forgotten, it leaves its parent, and its partitions are forgotten.
@@ -340,9 +355,8 @@ pub fn inherited_column(column: &ColumnDef) -> ColumnDef {
 fn has_own_rules(table: &TableDef) -> bool {
     table.demands().any(|demand| match demand {
         Demand::Constraint(constraint) => !table.partition.inherited.contains_key(&constraint.oid()),
-        Demand::DisabledKey(oid) => table.foreign_keys.iter().any(|key| key.oid == oid),
         Demand::Trigger(trigger) => !trigger.each_statement,
-        Demand::RulesOfPartitions => true,
+        Demand::DisabledKey(_) | Demand::RulesOfPartitions => true,
         Demand::GeneratedColumn(_)
         | Demand::Domain(_)
         | Demand::ReferencedBy(_)

@@ -188,7 +188,8 @@ async fn switch_foreign_keys(session: &mut dyn Context, table: &TableDef, disabl
         }
         return Ok(());
     }
-    for table in catalog.tree(table.id) {
+    // Only the setting of the table that stores a row counts.
+    for table in catalog.tree(table.id).into_iter().filter(|table| !table.is_partitioned()) {
         let keys: Vec<u32> = match disables {
             true => table.foreign_keys.iter().map(|key| key.oid).chain(referring.iter().copied()).collect(),
             false => Vec::new(),

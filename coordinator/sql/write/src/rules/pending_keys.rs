@@ -13,7 +13,7 @@ use definitions::partition::Scheme;
 use definitions::{ForeignKeyDef, ReferenceAction, TableDef};
 use proto::{ColumnId, Error, Result, TableId};
 use resources::Spool;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 /// What a remembered key costs beyond its bytes.
@@ -132,16 +132,17 @@ impl PendingKeys {
         self.add(at, columns)
     }
 
-    /// Notes the keys that others refer to, of rows that are removed or replaced.
+    /// Notes the keys that others refer to, of rows that are removed or replaced. It leaves out the `disabled` foreign keys.
     pub(crate) fn note_removed(
         &mut self,
         all: &CatalogState,
         of: &TableDef,
+        disabled: &BTreeSet<u32>,
         rows: &Changes,
         empty: &Spool,
     ) -> Result<()> {
         let Some(old) = &rows.old else { return Ok(()) };
-        for (other, key) in all.keys_referring_to(of.id).filter(|(_, key)| !of.disabled_keys.contains(&key.oid)) {
+        for (other, key) in all.keys_referring_to(of.id).filter(|(_, key)| !disabled.contains(&key.oid)) {
             let (mut event, mut columns) = (KeyEvent::Deleted, columns_of(of, old, &key.referenced)?);
             if let Some(new) = &rows.new {
                 event = KeyEvent::Updated;
