@@ -354,3 +354,13 @@ CREATE MATERIALIZED VIEW heat_rows WITH (timescaledb.continuous) AS
 SELECT drop_chunks('heat', older_than => timestamptz '2024-01-02 00:00+00');
 DO $$ DECLARE chunks regclass[] := ARRAY(SELECT show_chunks('heat')); BEGIN CALL merge_chunks(chunks); END $$;
 UPDATE heat_price SET cents = 5;
+-- A foreign key that is disabled on both sides. The function rolls back its writes, and returns the rows that they left.
+-- > SELECT lax_writes()
+CREATE TABLE lax_owners (id int PRIMARY KEY);
+CREATE TABLE lax_pets (owner int REFERENCES lax_owners ON DELETE CASCADE);
+INSERT INTO lax_owners VALUES (1);
+INSERT INTO lax_pets VALUES (1);
+ALTER TABLE lax_owners DISABLE TRIGGER ALL;
+ALTER TABLE lax_pets DISABLE TRIGGER ALL;
+CREATE FUNCTION lax_writes() RETURNS text LANGUAGE plpgsql AS $$ BEGIN DELETE FROM public.lax_owners; INSERT INTO public.lax_pets VALUES (2);
+    RAISE '%', ARRAY(SELECT owner FROM public.lax_pets ORDER BY 1); EXCEPTION WHEN raise_exception THEN RETURN SQLERRM; END $$;
