@@ -157,6 +157,38 @@ async fn nodes_of_the_previous_release_need_no_new_function() {
     assert_eq!(session.lines("EXECUTE lowest (3)").await, ["0", "0", "1", "1"]);
 }
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs the previous release: set SERIATIM_PREVIOUS_BINARY"]
+async fn collate_clauses_of_the_previous_release_work_before_the_upgrade_is_finalized() {
+    let (mut machines, _) = three_servers(&Release::previous()).await;
+    restart(&mut machines, 0, &Release::this()).await;
+    let session = machines.until(0, "SELECT true").await;
+    let bytewise = r#"CREATE DOMAIN code AS text COLLATE "POSIX";
+        CREATE TABLE words (w text COLLATE "C" CHECK (w COLLATE "default" > 'A'), c code);
+        ALTER TABLE words ALTER w TYPE varchar COLLATE "C";
+        CREATE UNIQUE INDEX ON words (lower(w COLLATE "C"));
+        CREATE INDEX ON words (w COLLATE "en-x-icu");
+        CREATE VIEW sorted AS SELECT w COLLATE "C" AS w FROM words ORDER BY c COLLATE "POSIX";
+        CREATE TABLE copied AS SELECT w COLLATE "C" AS w FROM words"#;
+    session.run(bytewise).await;
+    session.take_notices();
+    session.run(r#"ALTER TABLE words ADD en text COLLATE "en-x-icu""#).await;
+    let notices = session.take_notices();
+    assert!(notices.iter().any(|it| it.message().contains("the upgrade is not finalized")), "{notices:?}");
+    session.run("INSERT INTO words VALUES ('a', 'a', 'a'), ('B', 'B', 'B')").await;
+    let lowest = "SELECT min(en), (SELECT min(w) FROM sorted) FROM words";
+    assert_eq!(machines.until(1, "SELECT true").await.value(lowest).await, "B|B");
+    let linguistic = r#"ALTER TABLE words ALTER en TYPE text COLLATE "en-x-icu""#;
+    assert_eq!(session.code(linguistic).await, "55000");
+
+    for machine in 1..3 {
+        restart(&mut machines, machine, &Release::this()).await;
+    }
+    let session = machines.until(0, &format!("{FINALIZE} > 0")).await;
+    session.run(linguistic).await;
+    assert_eq!(session.value(lowest).await, "a|B");
+}
+
 async fn three_servers(release: &Release) -> (Machines, Session) {
     let mut machines = Machines::on_loopback(&["--node-check-interval", "200ms", "--stop-timeout", "25s"]);
     (0..3).for_each(|machine| release.start(&mut machines, machine));

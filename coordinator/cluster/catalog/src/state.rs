@@ -277,6 +277,12 @@ impl CatalogState {
             .hint("Call seriatim.finalize_upgrade()."))
     }
 
+    /// Whether definitions can hold collations, which the previous release lacks.
+    pub fn stores_collations(&self) -> bool {
+        const COLLATIONS_VERSION: u32 = 25;
+        self.cluster_version() >= COLLATIONS_VERSION
+    }
+
     /// # Errors
     /// 55000 if the previous release may still come back, and lacks a type or a function that the change would store.
     pub fn check_readable(&self, change: &crate::CatalogChange) -> Result<()> {

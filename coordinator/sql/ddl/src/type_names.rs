@@ -79,7 +79,6 @@ fn type_of(ast: &TypeName, user_type: &impl Fn(Option<&str>, &str) -> Result<Opt
     {
         return Ok(own);
     }
-    let written = TypeName { collation: None, ..ast.clone() }.to_string();
     let ty = match ast.keyword() {
         // Their modifiers are checked there.
         Some("numeric" | "decimal" | "dec" | "bit" | "varbit") => return binder::builtin_type(ast),
@@ -88,9 +87,9 @@ fn type_of(ast: &TypeName, user_type: &impl Fn(Option<&str>, &str) -> Result<Opt
         None if PgType::named(&ast.name.last().value).is_some() && ast.name.last().is_quoted => {
             binder::builtin_type(ast).ok()
         }
-        _ => spelled(&written),
+        _ => spelled(&ast.to_string()),
     };
-    let ty = ty.ok_or_else(|| binder::no_type(&written.to_lowercase()))?;
+    let ty = ty.ok_or_else(|| binder::no_type(&ast.to_string().to_lowercase()))?;
     match ty {
         PgType::Void | PgType::Record | PgType::Polymorphic(_) | PgType::Unknown => {
             Err(invalid_table(format!("column has pseudo-type {ty}")))

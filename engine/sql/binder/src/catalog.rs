@@ -17,6 +17,16 @@ pub trait Catalog {
         Vec::new()
     }
 
+    /// As [`Catalog::collations`], for the row type of a relation, which the statement need not read.
+    fn field_collations(&self, _relation: proto::TableId) -> Vec<Option<Collation>> {
+        Vec::new()
+    }
+
+    /// False until the upgrade from a release without collations is finalized. Definitions then leave out those that sort by bytes.
+    fn stores_collations(&self) -> bool {
+        true
+    }
+
     /// A user-defined type. It is not asked for under the name of a built-in one. A domain is its base type.
     ///
     /// # Errors

@@ -54,7 +54,7 @@ use tree::{ColumnRef, DomainRef, Expr, Query, RelationName};
 use types::{Collation, PgType, TimeContext};
 
 pub use catalog::{Catalog, Domain, DomainTrace, PassedColumns, Relation, RelationColumn};
-pub use collation::bind_collation;
+pub use collation::{bind_collation, bind_collation_of};
 pub use definition::{DefinedTable, Definition, bind_definition};
 pub use domains::{bind_domain_check, constrain, relation_domains, unconstrained};
 pub use locking::{computed_outputs, with_addresses, with_lock_calls};
@@ -210,7 +210,7 @@ impl<'a> Binder<'a> {
             ctes: Vec::new(),
             ctes_count: 0,
             trace: trace.map(std::cell::RefCell::new),
-            collations: collation::Collations::default(),
+            collations: collation::Collations::new(environment.variables),
             columns: Vec::new(),
             presences: HashSet::new(),
             ctids: HashMap::new(),
@@ -235,7 +235,7 @@ impl<'a> Binder<'a> {
         let Binder { reads_clock, reads_zone, .. } = *self;
         Ok(BoundQuery {
             domains: self.domains_of_columns(&query),
-            collations: self.collations.of_columns(&query.columns),
+            collations: self.collations_of_columns(&query.columns),
             query,
             parameters,
             origins,

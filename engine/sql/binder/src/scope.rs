@@ -206,6 +206,7 @@ impl Binder<'_> {
 
     /// A new column of the innermost level.
     pub(crate) fn new_column(&mut self, name: impl Into<String>, ty: PgType, role: Role) -> Column {
+        self.collations.note_type(&ty);
         let (id, name) = (ColumnRef(self.columns.len() as u32), name.into());
         self.columns.push(ColumnFacts { level: self.depth(), role, label: name.clone(), origin: None });
         Column { id, name, ty }

@@ -3,7 +3,7 @@
 use crate::{Binder, errors};
 use proto::{Error, Result, SqlState};
 use tree::{Expr, ExprKind, RelationName};
-use types::{DomainRef, PgType};
+use types::{Collation, DomainRef, PgType};
 
 /// Names for the parameters of a statement: the variable at position `i` is `Parameter(i)`. A later one hides an earlier one.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -32,7 +32,7 @@ pub struct Variable {
     pub ty: PgType,
 }
 
-/// The domains that a variable, an argument or a result is declared with.
+/// The domains and collations that a variable, an argument or a result is declared with.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Domains {
     pub whole: Option<DomainRef>,
@@ -40,6 +40,8 @@ pub struct Domains {
     pub fields: Vec<Option<DomainRef>>,
     /// The fields are certain to have passed their constraints, as those of NEW and OLD are.
     pub have_fields_passed: bool,
+    /// One for a text, or one for each field of a [`PgType::Composite`]. It is empty if there is none but that of `whole`.
+    pub collations: Vec<Option<Collation>>,
 }
 
 /// What a name means that both a column and a variable have.
@@ -103,12 +105,17 @@ impl Domains {
         Domains { fields: if has_any { fields.collect() } else { Vec::new() }, ..Domains::default() }
     }
 
+    pub fn with_collations(self, all: impl IntoIterator<Item = Option<Collation>>) -> Domains {
+        let all = all.into_iter().collect::<Vec<_>>();
+        Domains { collations: if all.iter().any(Option::is_some) { all } else { Vec::new() }, ..self }
+    }
+
     pub fn field(&self, position: usize) -> Option<DomainRef> {
         self.fields.get(position).copied().flatten()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.whole.is_none() && self.fields.is_empty()
+        self.whole.is_none() && self.fields.is_empty() && self.collations.is_empty()
     }
 
     /// What is left to check in a value that has the domains `given`. A field that has its domain already passes, even if an outer

@@ -185,8 +185,9 @@ pub async fn change_column(
             }
             column_domain::requiring(&catalog, table, column, true)
         }
-        ColumnChange::SetType { type_name, using } => {
-            let change = TypeChange::new(session, table, column, type_name, using.as_ref()).await?;
+        ColumnChange::SetType { type_name, collation, using } => {
+            let change =
+                TypeChange::new(session, table, column, (type_name, collation.as_ref()), using.as_ref()).await?;
             return change_types(session, table, vec![change]).await;
         }
         ColumnChange::AddIdentity { always, options } => {

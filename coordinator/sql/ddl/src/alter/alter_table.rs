@@ -4,6 +4,7 @@ use super::alter_column::{add_column, change_column, drop_column, rename_column}
 use super::table_options;
 use super::type_change::{TypeChange, change_types};
 use crate::caller::Name;
+use crate::column::collation::Declared;
 use crate::constraint::any_kind::{add_constraint, renamed_part, validate_constraint};
 use crate::constraint::foreign_keys;
 use crate::errors::{undefined_object, wrong_object};
@@ -16,9 +17,7 @@ use crate::{Context, Partials, partition, publication, tablespace};
 use catalog::{CatalogChange, Relation};
 use definitions::{Constraint, ForeignKeyDef, KeyKind, TableDef};
 use proto::{Error, Result, TableId};
-use syntax::ast::{
-    AlterTableCmd, AlterTableStmt, ColumnChange, ConstraintAttributes, Expr, Ident, ObjectChange, TypeName,
-};
+use syntax::ast::{AlterTableCmd, AlterTableStmt, ColumnChange, ConstraintAttributes, Expr, Ident, ObjectChange};
 
 pub async fn alter(session: &mut dyn Context, alter: &AlterTableStmt) -> Result<&'static str> {
     session.check_writable("ALTER TABLE")?;
@@ -45,10 +44,10 @@ pub async fn alter(session: &mut dyn Context, alter: &AlterTableStmt) -> Result<
 }
 
 /// The column, its new type and the USING of an `ALTER COLUMN … TYPE`.
-fn type_change(command: &AlterTableCmd) -> Option<(&Ident, &TypeName, Option<&Expr>)> {
+fn type_change(command: &AlterTableCmd) -> Option<(&Ident, Declared<'_>, Option<&Expr>)> {
     match command {
-        AlterTableCmd::AlterColumn { name, change: ColumnChange::SetType { type_name, using } } => {
-            Some((name, type_name, using.as_ref()))
+        AlterTableCmd::AlterColumn { name, change: ColumnChange::SetType { type_name, collation, using } } => {
+            Some((name, (type_name, collation.as_ref()), using.as_ref()))
         }
         _ => None,
     }

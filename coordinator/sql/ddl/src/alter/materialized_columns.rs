@@ -11,7 +11,7 @@ use crate::{Context, Refresh, Upkeep, definition};
 use catalog::{CatalogChange, Relation, ViewDef, errors};
 use definitions::view::ViewQuery;
 use proto::{CommitSeq, Error, Result, TimeRanges};
-use syntax::ast::{AlterTableCmd, AlterTableStmt, ColumnDef, ConstrType, Constraint};
+use syntax::ast::{AlterTableCmd, AlterTableStmt, ColumnDef, ConstrType, Constraint, Expr, ExprKind};
 use tree::Reader;
 
 /// # Errors
@@ -74,14 +74,18 @@ async fn add_column(
         return skip_or(session, if_not_exists, errors::column_exists(&name, &view.name));
     }
     let (stored, reader) = (view.query.bound()?, Reader::OwnerOf(view.id));
-    let extended = definition::binding(session, |environment| {
-        binder::add_grouped_column(stored, reader, (&name, &column.type_name), written, environment)
+    let written = column.collation.iter().fold(Expr::clone(written), |value, name| {
+        let location = value.location;
+        Expr::new(ExprKind::CollateClause { arg: Box::new(value), collation: name.clone() }, location)
+    });
+    let (extended, collation) = definition::binding(session, |environment| {
+        binder::add_grouped_column(stored, reader, (&name, &column.type_name), &written, environment)
     })
     .await?;
     let (catalog, added) = (session.catalog().await, plain_view::columns_of(&extended).pop());
     let domain = declared_domain(session, &catalog, &column.type_name);
     added.iter().try_for_each(|added| catalog.check_type_usage(session.current_user(), &added.ty, domain))?;
-    view.columns.extend(added);
+    view.columns.extend(added.map(|added| definitions::ColumnDef { collation, ..added }));
     view.query = ViewQuery::new(extended);
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! `ALTER COLUMN … TYPE`. The rows are written again, unless their values stay as they are.
 
 use super::identity;
-use crate::column::collation;
+use crate::column::collation::{self, Declared};
 use crate::column::column_domain::{self, Values};
 use crate::constraint::any_kind::validate_constraint;
 use crate::constraint::{computed_key, foreign_keys, keys};
@@ -16,7 +16,7 @@ use cluster::locks::Mode;
 use definitions::{ColumnDef, ColumnSource, Constraint, KeyDef, TableDef};
 use pgcatalog::deparse::text_to_rebind;
 use proto::{Error, Result, SqlState};
-use syntax::ast::{self, SeqOptElem, TypeName};
+use syntax::ast::{self, SeqOptElem};
 use tree::signatures::cast_context;
 use tree::{Coercion, DomainRef, Expr, ExprKind, Stored, StoredColumn};
 use types::{Collation, PgType};
@@ -38,11 +38,11 @@ impl<'a> TypeChange<'a> {
         session: &mut dyn Context,
         table: &TableDef,
         column: &'a ColumnDef,
-        wanted: &TypeName,
+        wanted: Declared<'_>,
         using: Option<&ast::Expr>,
     ) -> Result<TypeChange<'a>> {
         let catalog = session.catalog().await;
-        let (ty, domain) = usable_type(session, &catalog, wanted)?;
+        let (ty, domain) = usable_type(session, &catalog, wanted.0)?;
         let collation = collation::declared(session, &catalog, wanted, &ty)?;
         let mut change = TypeChange { column, ty, domain, collation, using: None };
         if let Some(using) = using {

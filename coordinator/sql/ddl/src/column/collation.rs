@@ -3,11 +3,15 @@
 use crate::Context;
 use crate::definition::binding;
 use crate::type_names::declared_domain;
+use binder::Part;
 use catalog::CatalogState;
 use proto::{Result, SqlState};
 use service::Notice;
-use syntax::ast::{Statement, TypeName};
+use syntax::ast::{QualifiedName, Statement, TypeName};
 use types::{Collation, PgType};
+
+/// A type as it is written, and the name in its COLLATE clause.
+pub type Declared<'a> = (&'a TypeName, Option<&'a QualifiedName>);
 
 /// That of the COLLATE clause, or else that of the domain. `ty` is the base type.
 ///
@@ -16,28 +20,45 @@ use types::{Collation, PgType};
 pub fn declared(
     session: &dyn Context,
     catalog: &CatalogState,
-    written: &TypeName,
+    (written, clause): Declared<'_>,
     ty: &PgType,
 ) -> Result<Option<Collation>> {
-    let collation = match &written.collation {
+    let collation = match clause {
         Some(name) => Some(binder::bind_collation(name)?),
         None => declared_domain(session, catalog, written).and_then(|own| catalog.domain(own.oid)?.collation),
     };
-    Ok(collation.filter(|own| !own.is_default() && ty.is_collatable()))
+    let is_kept = |own: &Collation| own.is_linguistic() || (!own.is_default() && catalog.stores_collations());
+    Ok(collation.filter(|own| is_kept(own) && ty.is_collatable()))
 }
 
-/// As an extension, a new column or domain may name a collation that does not exist, or that its type cannot have.
-pub fn warn_if_ignored(session: &mut dyn Context, written: &TypeName, ty: &PgType) {
-    let Some(name) = &written.collation else { return };
-    if !binder::bind_collation(name).is_ok_and(|own| ty.is_collatable() || !own.is_linguistic()) {
-        let hint = Some("Only the collations in pg_collation have an effect, and only on texts.".to_owned());
-        session.notice(Notice { hint, ..Notice::warning(SqlState::WARNING, "COLLATE is ignored") });
-    }
+/// As [`declared`], for a new column or domain. See [`warn_if_ignored`].
+pub fn of_new(session: &dyn Context, catalog: &CatalogState, written: Declared<'_>, ty: &PgType) -> Option<Collation> {
+    declared(session, catalog, written, ty).unwrap_or_default().filter(|_| catalog.stores_collations())
+}
+
+/// As an extension, a new column or domain may name a collation that does not exist, that its type cannot have, or that cannot be
+/// stored yet.
+pub async fn warn_if_ignored(session: &mut dyn Context, clause: Option<&QualifiedName>, ty: &PgType) {
+    let Some(name) = clause else { return };
+    let is_stored = session.catalog().await.stores_collations();
+    let (text, hint) = match binder::bind_collation(name) {
+        Ok(own) if !own.is_linguistic() || (ty.is_collatable() && is_stored) => return,
+        Ok(_) if ty.is_collatable() => (
+            "COLLATE is ignored, because the upgrade is not finalized",
+            "Call seriatim.finalize_upgrade(), and then set the collation with ALTER COLUMN … TYPE.",
+        ),
+        _ => ("COLLATE is ignored", "Only the collations in pg_collation have an effect, and only on texts."),
+    };
+    session.notice(Notice::warning(SqlState::WARNING, text).hint(hint));
 }
 
 /// Those of the columns of CREATE TABLE AS. `None` for a query that only the session can bind.
-pub async fn of_query(session: &mut dyn Context, query: &Statement) -> Option<Vec<Option<Collation>>> {
-    let Statement::Select(query) = query else { return None };
-    let bound = binding(session, |environment| binder::bind_query(query, &[], environment)).await;
-    bound.ok().map(|bound| bound.collations)
+pub async fn of_query(session: &mut dyn Context, statement: &Statement) -> Option<Vec<Option<Collation>>> {
+    let Statement::Select(query) = statement else { return None };
+    if let Ok(bound) = binding(session, |environment| binder::bind_query(query, &[], environment)).await {
+        return Some(bound.collations);
+    }
+    // Its WITH may write.
+    let parts = binding(session, |environment| binder::bind_parts(statement, &[], environment)).await;
+    if let Part::Query(bound) = parts.ok()?.pop()? { Some(bound.collations) } else { None }
 }

@@ -5,7 +5,7 @@ use super::any_kind::renamed_part;
 use super::{computed_key, foreign_keys, keys};
 use crate::Context;
 use crate::caller::Name;
-use crate::definition::{bind, of_table};
+use crate::definition::{any_part, bind, of_table};
 use crate::errors::{no_relation, undefined_object};
 use crate::lookup::{owned, skip_or, table_with};
 use crate::names::{checked_name, default_name, is_taken, name_of};
@@ -134,7 +134,7 @@ fn check_unique(create: &IndexStmt) -> Result<()> {
 }
 
 /// An index that is not unique may use functions, operators and types that do not exist here, such as `to_tsvector`. Such an
-/// expression is kept as text, to be shown.
+/// expression is kept as text, to be shown. So is one with a collation that cannot be stored yet.
 async fn bound(
     session: &mut dyn Context,
     table: &TableDef,
@@ -142,7 +142,13 @@ async fn bound(
     written: &Expr,
     definition: Definition<'_>,
 ) -> Result<Stored> {
+    let takes_collations = create.unique || session.catalog().await.stores_collations();
     match bind(session, of_table(table), written, definition).await {
+        Ok(stored)
+            if !takes_collations && any_part(&stored, |part| part.as_collation_call(tree::COLLATE).is_some()) =>
+        {
+            Ok(Stored::text(written.to_string()))
+        }
         Err(error)
             if !create.unique && [SqlState::UNDEFINED_FUNCTION, SqlState::UNDEFINED_OBJECT].contains(&error.code) =>
         {

@@ -175,6 +175,7 @@ impl Site {
             let source = if let ExprKind::Cast(inner, _) = &expr.kind { &**inner } else { expr };
             if let ExprKind::Parameter(slot) = source.kind {
                 domains.fields.clone_from(&types[slot].domains.fields);
+                domains.collations.clone_from(&types[slot].domains.collations);
             }
             return Ok((Meaning::Expression(expr.clone(), bound.reads_clock), domains));
         }
@@ -206,11 +207,17 @@ impl Site {
                 (Ok((PgType::Row(own), None)), ast::TypeName { name, .. })
                     if own.is_of_relation() && name.last().value == own.name =>
                 {
-                    let domains = Domains::of_fields(own.domains.iter().copied());
+                    let collations = environment.catalog.field_collations(proto::TableId(own.oid));
+                    let domains = Domains::of_fields(own.domains.iter().copied()).with_collations(collations);
                     Ok(SlotType { base: PgType::Row(own).unpacked(), domains })
                 }
                 (found, _) => found.map(|(base, domain)| SlotType { base, domains: Domains::of(domain) }),
             },
+            VariableType::Collated(bare, name) => {
+                let SlotType { base, domains } = self.declared_type(bare, body, types, environment)?;
+                let collation = binder::bind_collation_of(name, &base)?;
+                Ok(SlotType { base, domains: domains.with_collations([collation]) })
+            }
             VariableType::RowOf(name) => table(name),
             VariableType::Like(name) => match (variable(name), name.split_last()) {
                 (Some(ty), _) => Ok(ty),
@@ -244,7 +251,8 @@ fn row_type(schema: Option<&str>, name: &str, environment: &Environment) -> Resu
     };
     let shown = relation.columns.into_iter().filter(|column| !column.hidden);
     let base = PgType::Composite(shown.map(|column| (column.name, column.ty)).collect());
-    Ok(SlotType { base, domains: binder::relation_domains(&written, environment) })
+    let domains = binder::relation_domains(&written, environment);
+    Ok(SlotType { base, domains: domains.with_collations(environment.catalog.collations(&written)) })
 }
 
 fn field_type(record: &str, ty: &SlotType, name: &str) -> Result<SlotType> {
@@ -254,7 +262,8 @@ fn field_type(record: &str, ty: &SlotType, name: &str) -> Result<SlotType> {
                 || Error::new(SqlState::UNDEFINED_COLUMN, format!("record \"{record}\" has no field \"{name}\""));
             let at = fields.iter().position(|(own, _)| own == name).ok_or_else(missing)?;
             let domain = if let PgType::Row(own) = base { own.domain_of(at) } else { ty.domains.field(at) };
-            Ok(SlotType { base: fields[at].1.clone(), domains: Domains::of(domain) })
+            let domains = Domains::of(domain).with_collations(ty.domains.collations.get(at).copied());
+            Ok(SlotType { base: fields[at].1.clone(), domains })
         }
         PgType::Record => Err(Error::new(
             SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,

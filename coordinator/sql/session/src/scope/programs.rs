@@ -200,8 +200,7 @@ fn has_subquery(site: &Site) -> bool {
 
 /// Binding such a declaration would count as a read of the table by the calling statement.
 fn names_table(site: &Site, environment: &Environment) -> bool {
-    match &site.wanted {
-        Wanted::Declared(VariableType::Named(Ok(ty))) => bind_type(ty, environment).is_err(),
-        wanted => matches!(wanted, Wanted::Declared(_)),
-    }
+    let Wanted::Declared(written) = &site.wanted else { return false };
+    let bare = if let VariableType::Collated(bare, _) = written { &**bare } else { written };
+    !matches!(bare, VariableType::Named(Ok(ty)) if bind_type(ty, environment).is_ok())
 }

@@ -71,6 +71,14 @@ impl Catalog for Planner<'_> {
         }
     }
 
+    fn field_collations(&self, relation: proto::TableId) -> Vec<Option<Collation>> {
+        self.asked(format!("collations of {relation:?}"), move |catalog| catalog.field_collations(relation))
+    }
+
+    fn stores_collations(&self) -> bool {
+        self.session().stores_collations()
+    }
+
     fn user_type(&self, schema: Option<&str>, name: &str) -> Result<Option<PgType>> {
         let (schema, name) = (schema.map(str::to_owned), name.to_owned());
         self.asked(format!("type {schema:?} {name}"), move |catalog| catalog.user_type(schema.as_deref(), &name))

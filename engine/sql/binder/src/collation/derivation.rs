@@ -21,6 +21,16 @@ pub(super) enum Derivation {
 }
 
 impl Derivation {
+    /// That of a value of the type `ty`. A row has one of `collations` for each field, and any other value has the first.
+    pub fn declared(collations: &[Option<Collation>], ty: &PgType) -> Derivation {
+        let implicit = |own: &Option<Collation>| own.filter(|own| !own.is_default()).map(Derivation::Implicit);
+        let mut all = collations.iter().map(|own| implicit(own).unwrap_or_default());
+        match ty.has_fields() && collations.iter().any(Option::is_some) {
+            true => Derivation::Fields(all.collect()),
+            false => all.next().unwrap_or_default(),
+        }
+    }
+
     /// That of a value of the type `ty` which is made of these operands.
     ///
     /// # Errors

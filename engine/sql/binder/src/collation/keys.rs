@@ -5,7 +5,7 @@
 
 use super::derivation::Derivation;
 use crate::Binder;
-use proto::{Error, Result};
+use proto::{Error, Result, TableId};
 use tree::signatures::Kind;
 use tree::{
     Action, Aggregate, ArrayTest, Body, COLLATE, COLLATION_KEY, COLLATION_TEXT, Call, Column, Comparison, Computed,
@@ -144,7 +144,15 @@ impl Binder<'_> {
 
     fn derive_set(&mut self, set: &mut SetCall) -> Result<()> {
         let args = self.derive_all(set.call.args.iter_mut())?;
-        set.columns.iter().try_for_each(|column| self.derive_column(column, args.clone()))
+        let routine = set.call.function.routine();
+        let declared = routine.and_then(|own| self.collations.results.get(&own.oid)).cloned();
+        // The fields of a routine's rows do not follow its arguments.
+        let args = if routine.is_some() && set.columns.len() > 1 { Vec::new() } else { args };
+        for (at, column) in set.columns.iter().enumerate() {
+            let own = declared.as_ref().and_then(|all| all.get(at..)).map(|own| Derivation::declared(own, &column.ty));
+            self.derive_column(column, own.map_or_else(|| args.clone(), |own| vec![own]))?;
+        }
+        Ok(())
     }
 
     fn derive_computed(&mut self, all: &mut [Computed<Expr>]) -> Result<()> {
@@ -218,14 +226,21 @@ impl Binder<'_> {
         }
         match &mut expr.kind {
             ExprKind::Column(id) => return Ok(self.collations.of(*id)),
+            ExprKind::Parameter(at) => return Ok(self.derivation_of_parameter(*at, &expr.ty)),
             ExprKind::Subquery(subquery) => operands = self.derive_subquery(subquery, operands)?,
             ExprKind::Row { .. } => return Ok(Derivation::Fields(operands)),
-            ExprKind::Field(_, at) => {
+            ExprKind::Field(row, at) => {
+                if let PgType::Row(own) = &row.ty
+                    && own.is_of_relation()
+                {
+                    let fields = self.environment.catalog.field_collations(TableId(own.oid));
+                    return Ok(Derivation::declared(fields.get(*at..=*at).unwrap_or_default(), &expr.ty));
+                }
                 let Some(Derivation::Fields(fields)) = operands.pop() else { return Ok(Derivation::None) };
                 operands.extend(fields.into_iter().nth(*at).map(Derivation::implicit));
             }
-            ExprKind::Checked(_, Some(domain)) => {
-                let own = self.environment.catalog.domain_by_oid(domain.oid).and_then(|it| it.collation);
+            ExprKind::Checked(_, domain @ Some(_)) => {
+                let own = self.collation_of_domain(*domain);
                 operands = own.map_or(operands, |own| vec![Derivation::Implicit(own)]);
             }
             // Only its results count.
@@ -241,6 +256,9 @@ impl Binder<'_> {
                 add_keys([&mut **left, &mut **right], operands.clone())?;
             }
             ExprKind::Call(call) => {
+                if let Some(declared) = call.function.routine().and_then(|own| self.collations.results.get(&own.oid)) {
+                    return Ok(Derivation::declared(declared, &expr.ty));
+                }
                 if let Some(names) = add_keys_of_call(call, &operands)? {
                     expr.apply_collation(COLLATION_TEXT, &names);
                 }

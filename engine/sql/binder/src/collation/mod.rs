@@ -4,12 +4,12 @@
 mod derivation;
 mod keys;
 
-use crate::{Binder, errors};
+use crate::{Binder, Routine, Variables, errors};
 use derivation::Derivation;
 use proto::{Error, Result, SqlState};
 use std::collections::HashMap;
 use syntax::ast::QualifiedName;
-use tree::{Column, ColumnRef, CteRef, Expr};
+use tree::{Column, ColumnRef, CteRef, DomainRef, Expr};
 use types::{Collation, PgType};
 
 /// What is known about the collations of one statement.
@@ -21,6 +21,8 @@ pub(crate) struct Collations {
     /// The columns that hold the rows of an earlier part of the statement, each with the column of that part.
     copies: HashMap<ColumnRef, ColumnRef>,
     ctes: HashMap<CteRef, Vec<Derivation>>,
+    /// By the oid of a routine: those that it declares for the columns of its result.
+    results: HashMap<u32, Vec<Option<Collation>>>,
 }
 
 /// # Errors
@@ -34,7 +36,40 @@ pub fn bind_collation(written: &QualifiedName) -> Result<Collation> {
     })
 }
 
+/// The collation of a value of this type. As an extension, one that sorts by bytes may follow any type, and is `None` unless that
+/// is collatable.
+///
+/// # Errors
+/// As [`bind_collation`]; `42804` for the collation of a language with a type that is no text.
+pub fn bind_collation_of(written: &QualifiedName, ty: &PgType) -> Result<Option<Collation>> {
+    let collation = bind_collation(written)?;
+    if collation.is_linguistic() && !ty.is_collatable() {
+        let ty = errors::type_name(ty);
+        return Err(errors::mismatch(format!("collations are not supported by type {ty}")));
+    }
+    Ok(ty.is_collatable().then_some(collation))
+}
+
+/// Removes the COLLATE clauses around the value that sort by bytes. They matter only beside the collation of a language.
+pub(crate) fn drop_bytewise_clauses(value: &mut Expr) {
+    while let Some((inner, name)) = value.as_collation_call(tree::COLLATE)
+        && Collation::named(name).is_some_and(|own| !own.is_linguistic())
+    {
+        *value = inner.clone();
+    }
+}
+
 impl Collations {
+    pub fn new(variables: &Variables) -> Collations {
+        let are_used = variables.domains.iter().any(|own| own.whole.is_some() || !own.collations.is_empty());
+        Collations { are_used, ..Collations::default() }
+    }
+
+    /// The fields of a relation's row type have the collations of its columns.
+    pub fn note_type(&mut self, ty: &PgType) {
+        self.are_used |= matches!(ty, PgType::Row(own) if own.is_of_relation());
+    }
+
     /// `stored` are those of the first columns.
     pub fn note(&mut self, columns: &[Column], stored: &[Option<Collation>]) {
         for (column, collation) in columns.iter().zip(stored) {
@@ -49,11 +84,6 @@ impl Collations {
         self.copies.extend(copies.iter().zip(originals).map(|(copy, original)| (copy.id, original.id)));
     }
 
-    /// As [`crate::BoundQuery::collations`], once the query has its keys.
-    pub fn of_columns(&self, columns: &[Column]) -> Vec<Option<Collation>> {
-        columns.iter().map(|column| self.of(column.id).stored()).collect()
-    }
-
     fn of(&self, column: ColumnRef) -> Derivation {
         match self.copies.get(&column) {
             Some(original) => self.of(*original).implicit(),
@@ -63,16 +93,46 @@ impl Collations {
 }
 
 impl Binder<'_> {
-    /// `value COLLATE written`. As an extension, a collation that sorts by bytes may follow a value of any type.
+    /// As [`crate::BoundQuery::collations`], once the query has its keys.
+    pub(crate) fn collations_of_columns(&self, columns: &[Column]) -> Vec<Option<Collation>> {
+        let is_kept = |own: &Collation| own.is_linguistic() || self.environment.catalog.stores_collations();
+        columns.iter().map(|column| self.collations.of(column.id).stored().filter(is_kept)).collect()
+    }
+
+    /// A routine's result has the collations of the table whose rows it returns, or those of its domains. For a single value, the
+    /// collation of the arguments comes first.
+    pub(crate) fn note_result_collations(&mut self, routine: &Routine) {
+        let catalog = self.environment.catalog;
+        let relation = if routine.columns.is_empty() { None } else { catalog.returned_relation(routine.oid) };
+        let declared = match relation {
+            Some(relation) => catalog.field_collations(relation),
+            None if routine.columns.len() < 2 && routine.parameters.iter().any(|own| own.ty.is_collatable()) => return,
+            None => routine.column_domains.iter().map(|domain| self.collation_of_domain(*domain)).collect(),
+        };
+        if declared.iter().any(Option::is_some) {
+            self.collations.are_used = true;
+            self.collations.results.insert(routine.oid, declared);
+        }
+    }
+
+    fn collation_of_domain(&self, domain: Option<DomainRef>) -> Option<Collation> {
+        self.environment.catalog.domain_by_oid(domain?.oid)?.collation
+    }
+
+    fn derivation_of_parameter(&self, at: usize, ty: &PgType) -> Derivation {
+        match self.environment.variables.domains.get(at) {
+            Some(own) if own.collations.is_empty() => Derivation::declared(&[self.collation_of_domain(own.whole)], ty),
+            Some(own) => Derivation::declared(&own.collations, ty),
+            None => Derivation::None,
+        }
+    }
+
+    /// `value COLLATE written`.
     pub(crate) fn collated(&mut self, value: Expr, written: &QualifiedName) -> Result<Expr> {
-        let collation = bind_collation(written)?;
         let mut value = if value.ty == PgType::Unknown { self.typed(value)? } else { value };
-        if value.ty.is_collatable() {
+        if let Some(collation) = bind_collation_of(written, &value.ty)? {
             self.collations.are_used = true;
             value.apply_collation(tree::COLLATE, collation.name());
-        } else if collation.is_linguistic() {
-            let ty = errors::type_name(&value.ty);
-            return Err(errors::mismatch(format!("collations are not supported by type {ty}")));
         }
         Ok(value)
     }

@@ -130,6 +130,7 @@ impl Binder<'_> {
 
     /// `(row).name`
     pub(crate) fn field(&mut self, row: Expr, name: &str) -> Result<Expr> {
+        self.collations.note_type(&row.ty);
         let Some(types) = row.ty.row_fields() else { return Err(not_composite(name, &row.ty)) };
         match types.iter().position(|(own, _)| own == name) {
             Some(at) if matches!(row.kind, ExprKind::Row { .. }) => Ok(fields_of(row).swap_remove(at)),

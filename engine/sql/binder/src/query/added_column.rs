@@ -6,9 +6,9 @@ use proto::{Error, Result};
 use std::rc::Rc;
 use syntax::ast;
 use tree::{Body, FromEntry, Query, Reader, Rows, StoredQuery};
-use types::PgType;
+use types::{Collation, PgType};
 
-/// The query with `written` as its last column. The expression can read the relations of its FROM as the select list can.
+/// The query with `written` as its last column, and the collation of that. The expression can read the relations of its FROM as the select list can.
 ///
 /// # Errors
 /// Those of an expression in a select list; `42804` if it cannot be assigned to the type.
@@ -18,7 +18,7 @@ pub fn add_grouped_column(
     (name, ty): (&str, &ast::TypeName),
     written: &ast::Expr,
     environment: &Environment,
-) -> Result<StoredQuery> {
+) -> Result<(StoredQuery, Option<Collation>)> {
     let mut binder = Binder::new(environment, &[]);
     let (mut query, ty) = (binder.instantiate_query(stored, reader)?, binder.data_type(ty)?);
     let level = Level { clause: Clause::Select, ..Level::default() };
@@ -29,6 +29,7 @@ pub fn add_grouped_column(
     // The stored query may have COLLATE clauses.
     binder.collations.are_used = true;
     binder.collate_query(&mut query)?;
+    let collation = binder.collations_of_columns(&query.columns).pop().flatten();
     let mut extended = store_query(query, environment.catalog)?;
     // A relation that is named by its id does not tell whether it was written with an alias.
     for (source, former) in extended.query.sources_mut().into_iter().zip(stored.query.sources()) {
@@ -38,7 +39,7 @@ pub fn add_grouped_column(
             *has_alias = *had_alias;
         }
     }
-    Ok(extended)
+    Ok((extended, collation))
 }
 
 impl Binder<'_> {

@@ -31,7 +31,7 @@ impl Binder<'_> {
                 _ if whole_number(arg).is_some() => output_named(clause, outputs.shown(), arg)?,
                 ast::ExprKind::ColumnRef(_) => {
                     let value = self.value(arg)?;
-                    outputs.shown().iter().position(|output| output.value == value)
+                    outputs.all.iter().position(|output| output.value == value)
                 }
                 _ => outputs.written.iter().position(|own| *own == Some(&**arg)),
             };
@@ -40,7 +40,16 @@ impl Binder<'_> {
                 return self.collated(outputs.all[at].column.read(), collation);
             }
         }
-        Ok(self.output_for(clause, outputs, written)?.read())
+        let count = outputs.all.len();
+        let mut key = self.output_for(clause, outputs, written)?.read();
+        // An output that is added for the key leaves its COLLATE to the key too.
+        if let Some(added) = outputs.all.get_mut(count)
+            && let Some((value, name)) = added.value.as_collation_call(tree::COLLATE)
+        {
+            key.apply_collation(tree::COLLATE, name);
+            added.value = value.clone();
+        }
+        Ok(key)
     }
 
     /// The output that a key means. It is added if the select list does not have it.

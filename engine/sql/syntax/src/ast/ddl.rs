@@ -203,6 +203,7 @@ pub enum DomainChange {
 pub struct CreateDomainStmt {
     pub name: QualifiedName,
     pub type_name: TypeName,
+    pub collation: Option<QualifiedName>,
     pub constraints: Vec<Constraint>,
 }
 

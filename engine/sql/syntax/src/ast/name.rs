@@ -96,13 +96,11 @@ pub struct TypeName {
     pub interval_fields: Option<IntervalFields>,
     /// The number of `[]` after it.
     pub dimensions: usize,
-    /// Only the definitions of columns and domains have one.
-    pub collation: Option<QualifiedName>,
 }
 
 impl TypeName {
     pub fn named(name: QualifiedName) -> TypeName {
-        TypeName { name, modifiers: Vec::new(), interval_fields: None, dimensions: 0, collation: None }
+        TypeName { name, modifiers: Vec::new(), interval_fields: None, dimensions: 0 }
     }
 
     /// Its name, if that is one word without quotes. `char` and `"char"` are different types.

@@ -69,6 +69,7 @@ pub enum TableElement {
 pub struct ColumnDef {
     pub name: Ident,
     pub type_name: TypeName,
+    pub collation: Option<QualifiedName>,
     pub constraints: Vec<Constraint>,
 }
 
@@ -280,6 +281,7 @@ pub enum ColumnChange {
     DropNotNull,
     SetType {
         type_name: TypeName,
+        collation: Option<QualifiedName>,
         using: Option<Expr>,
     },
     /// As an extension, it may say neither ALWAYS nor BY DEFAULT. The column then becomes a `serial`.

@@ -29,6 +29,14 @@ impl BlockParser<'_> {
     }
 
     fn type_name(&mut self) -> Result<VariableType> {
+        let ty = self.bare_type_name()?;
+        Ok(match self.cursor.eat("COLLATE") {
+            true => VariableType::Collated(Box::new(ty), self.cursor.qualified_name()?),
+            false => ty,
+        })
+    }
+
+    fn bare_type_name(&mut self) -> Result<VariableType> {
         let start = self.cursor.next;
         if let Ok(name) = self.variable()
             && self.cursor.eat("%")
@@ -39,7 +47,7 @@ impl BlockParser<'_> {
             };
         }
         self.cursor.next = start;
-        let text = self.until(&["DEFAULT", "NOT", ":=", "=", ","])?;
+        let text = self.until(&["COLLATE", "DEFAULT", "NOT", ":=", "=", ","])?;
         Ok(if text.eq_ignore_ascii_case("record") {
             VariableType::Record
         } else {

@@ -1,7 +1,7 @@
 //! A PL/pgSQL block as a tree. Its nodes are named after those of PostgreSQL's grammar, and their locations are in the block's text.
 
 use super::Sql;
-use crate::ast::{Expr, FetchDirection, Location, TypeName};
+use crate::ast::{Expr, FetchDirection, Location, QualifiedName, TypeName};
 use proto::Result;
 use std::sync::Arc;
 
@@ -46,6 +46,8 @@ pub enum DeclKind {
 pub enum VariableType {
     /// A type, or a table that stands for the type of its rows.
     Named(Result<Arc<TypeName>>),
+    /// `type COLLATE name`.
+    Collated(Box<VariableType>, QualifiedName),
     /// `table%ROWTYPE`.
     RowOf(Name),
     /// `variable%TYPE` or `table.column%TYPE`.

@@ -30,10 +30,7 @@ fn type_suffix(ty: &TypeName) -> impl Display {
     format!("{}{}{}", clause(" ", fields), around("(", modifiers, ")"), "[]".repeat(ty.dimensions))
 }
 
-display!(TypeName, |ty, f| {
-    let collation = ty.collation.as_ref().map(|name| format!(" COLLATE {name}")).unwrap_or_default();
-    write!(f, "{}{}{collation}", as_written(&ty.name), type_suffix(ty))
-});
+display!(TypeName, |ty, f| write!(f, "{}{}", as_written(&ty.name), type_suffix(ty)));
 
 display!(Const, |constant, f| match constant {
     Const::Null => f.write_str("NULL"),

@@ -149,7 +149,9 @@ text!(DdlStmt, |it| match it {
             DomainChange::RenameConstraint { old, new } => sql!("RENAME CONSTRAINT", old, "TO", new),
         }
     ),
-    DdlStmt::CreateDomain(it) => sql!("CREATE DOMAIN", it.name, it.type_name, of_column(&it.constraints)),
+    DdlStmt::CreateDomain(it) => {
+        sql!("CREATE DOMAIN", it.name, it.type_name, clause("COLLATE ", &it.collation), of_column(&it.constraints))
+    }
     DdlStmt::CreateFunction(it) => sql!(
         sql!(create(it.or_replace, false), either(it.is_procedure, "PROCEDURE", "FUNCTION"), it.name),
         sql!(enclosed(&it.parameters), clause("RETURNS ", &it.returns), clause("LANGUAGE ", &it.language)),
@@ -260,7 +262,7 @@ text!(CreateStmt, |it| {
     )
 });
 
-text!(ColumnDef, |it| sql!(it.name, it.type_name, of_column(&it.constraints)));
+text!(ColumnDef, |it| sql!(it.name, it.type_name, clause("COLLATE ", &it.collation), of_column(&it.constraints)));
 
 fn of_column(constraints: &[Constraint]) -> impl Display {
     separated(constraints.iter().map(|own| constraint(own, false)), " ")
@@ -349,7 +351,9 @@ text!(ColumnChange, |it| match it {
     ColumnChange::DropDefault => sql!("DROP DEFAULT"),
     ColumnChange::SetNotNull => sql!("SET NOT NULL"),
     ColumnChange::DropNotNull => sql!("DROP NOT NULL"),
-    ColumnChange::SetType { type_name, using } => sql!("TYPE", type_name, clause("USING ", using)),
+    ColumnChange::SetType { type_name, collation, using } => {
+        sql!("TYPE", type_name, clause("COLLATE ", collation), clause("USING ", using))
+    }
     ColumnChange::AddIdentity { always, options } => sql!("ADD", identity(always.unwrap(), options)),
     ColumnChange::SetIdentity { always, options } => sql!(
         clause("SET GENERATED ", always.map(|always| either(always, "ALWAYS", "BY DEFAULT"))),

@@ -73,6 +73,7 @@ impl TriggerBody {
         let tables = [(&trigger.old_table, RelationName::OLD_TABLE), (&trigger.new_table, RelationName::NEW_TABLE)];
         let tables = tables.into_iter().filter_map(|(name, rows)| Some((name.clone()?, rows))).collect();
         let domains = binder::Domains::of_fields(table.columns.iter().map(|column| column.domain.get()));
+        let domains = domains.with_collations(table.columns.iter().map(|column| column.collation));
         let body = Arc::new(Compiled::new(Body { tables, ..compile::trigger(def, inputs, &row, &domains)? }));
         let column = |column: StoredColumn| {
             let position = table.columns.iter().position(|own| own.id == column.id);

@@ -119,9 +119,8 @@ impl Parser<'_> {
             () if self.eat("SET NOT NULL") => ColumnChange::SetNotNull,
             () if self.eat("DROP NOT NULL") => ColumnChange::DropNotNull,
             () if self.eat_any(&["TYPE", "SET DATA TYPE"]) => {
-                let mut type_name = self.bare_type_name()?;
-                type_name.collation = self.after("COLLATE", Self::qualified_name)?;
-                ColumnChange::SetType { type_name, using: self.expr_after("USING")? }
+                let (type_name, collation) = (self.bare_type_name()?, self.after("COLLATE", Self::qualified_name)?);
+                ColumnChange::SetType { type_name, collation, using: self.expr_after("USING")? }
             }
             () if self.eat("ADD GENERATED") => {
                 ColumnChange::AddIdentity { always: self.generated_when().ok(), options: self.identity_options()? }

@@ -64,9 +64,9 @@ impl Parser<'_> {
     }
 
     pub(super) fn column_def(&mut self) -> Result<ColumnDef> {
-        let (name, mut type_name) = (self.ident()?, self.bare_type_name()?);
-        let constraints = self.column_constraints(&name, &mut type_name.collation)?;
-        Ok(ColumnDef { name, type_name, constraints })
+        let (name, type_name, mut collation) = (self.ident()?, self.bare_type_name()?, None);
+        let constraints = self.column_constraints(&name, &mut collation)?;
+        Ok(ColumnDef { name, type_name, collation, constraints })
     }
 
     fn table_like(&mut self) -> Result<TableLikeClause> {

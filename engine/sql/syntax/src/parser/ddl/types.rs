@@ -96,13 +96,13 @@ impl Parser<'_> {
     pub(super) fn create_domain(&mut self) -> Result<DdlStmt> {
         let name = self.object_name()?;
         self.eat("AS");
-        let mut type_name = self.bare_type_name()?;
-        let mut constraints = self.column_constraints(name.last(), &mut type_name.collation)?;
+        let (type_name, mut collation) = (self.bare_type_name()?, None);
+        let mut constraints = self.column_constraints(name.last(), &mut collation)?;
         // As an extension, commas may separate the constraints.
         while self.eat(",") {
-            constraints.extend(self.column_constraints(name.last(), &mut type_name.collation)?);
+            constraints.extend(self.column_constraints(name.last(), &mut collation)?);
         }
-        Ok(DdlStmt::CreateDomain(CreateDomainStmt { name, type_name, constraints }))
+        Ok(DdlStmt::CreateDomain(CreateDomainStmt { name, type_name, collation, constraints }))
     }
 
     pub(super) fn alter_sequence(&mut self, name: QualifiedName, if_exists: bool) -> Result<DdlStmt> {
