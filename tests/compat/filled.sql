@@ -364,3 +364,9 @@ ALTER TABLE lax_owners DISABLE TRIGGER ALL;
 ALTER TABLE lax_pets DISABLE TRIGGER ALL;
 CREATE FUNCTION lax_writes() RETURNS text LANGUAGE plpgsql AS $$ BEGIN DELETE FROM public.lax_owners; INSERT INTO public.lax_pets VALUES (2);
     RAISE '%', ARRAY(SELECT owner FROM public.lax_pets ORDER BY 1); EXCEPTION WHEN raise_exception THEN RETURN SQLERRM; END $$;
+-- Collations of a column, a domain and a view.
+-- > SELECT name, swedish < 'Z', (SELECT last FROM last_town) FROM towns ORDER BY name
+CREATE DOMAIN swedish_word AS text COLLATE "sv-x-icu";
+CREATE TABLE towns (name text COLLATE "de-x-icu" CHECK (name < 'ZZ'), swedish swedish_word);
+INSERT INTO towns VALUES ('Zwickau', 'Zinkgruvan'), ('Öhringen', 'Örebro'), ('aachen', 'arboga');
+CREATE VIEW last_town AS SELECT max(name) AS last FROM towns;

@@ -59,7 +59,7 @@ async fn a_cluster_comes_back_on_other_nodes_as_it_was_at_any_backup() {
         "CREATE TYPE mood AS ENUM ('low', 'high'); CREATE TEMPORARY TABLE scratch AS SELECT 1",
         "CREATE TABLE notes (id serial PRIMARY KEY, mood mood, price numeric, gone text, twice integer GENERATED ALWAYS AS (id * 2) STORED)",
         "INSERT INTO notes (mood, price) VALUES ('low', 1.50), ('high', NULL)",
-        "ALTER TABLE notes DROP gone; ALTER TABLE notes ADD later text NOT NULL DEFAULT 'x'",
+        "ALTER TABLE notes DROP gone; ALTER TABLE notes ADD later text COLLATE unicode NOT NULL DEFAULT 'x'",
         "CREATE VIEW total AS SELECT sum(v) FROM t; SELECT add_retention_policy('t', interval '100 years')",
         "CREATE DATABASE other",
     ] {
@@ -112,6 +112,7 @@ async fn a_cluster_comes_back_on_other_nodes_as_it_was_at_any_backup() {
     ] {
         assert_eq!(restored.lines(query).await, session.lines(query).await, "{query}");
     }
+    assert_eq!(restored.lines("SELECT later FROM notes WHERE later < 'Y' ORDER BY id").await, ["x", "y"]);
     assert!(restored.number("INSERT INTO notes (mood) VALUES ('low') RETURNING id::bigint").await > 2);
     assert_eq!(restored.code("INSERT INTO t VALUES ('2024-01-01 00:01', 1)").await, "23505");
     assert_eq!(restored.number("SELECT n::bigint FROM newer").await, 7);

@@ -45,11 +45,16 @@ ALTER TABLE devices ENABLE ROW LEVEL SECURITY;
 GRANT SELECT (id, name), UPDATE (ip) ON devices TO pg_monitor WITH GRANT OPTION;
 REVOKE ALL ON FUNCTION name_of(int) FROM PUBLIC; GRANT EXECUTE ON FUNCTION name_of(int) TO pg_monitor;
 REVOKE ALL ON TYPE state, percent, band, usage FROM PUBLIC; GRANT USAGE ON TYPE state, percent TO pg_monitor WITH GRANT OPTION;
+CREATE DOMAIN word AS text COLLATE \"sv-x-icu\";
+CREATE TABLE towns (name text NOT NULL COLLATE \"de-x-icu\" CHECK (name < 'ZZ'), swedish word, code text DEFAULT 'x' COLLATE \"C\");
+INSERT INTO towns VALUES ('Zwickau', 'Zinkgruvan'), ('Öhringen', 'Örebro'), ('aachen', 'arboga');
+CREATE VIEW last_towns AS SELECT max(name) AS name, max(swedish) AS swedish, max(name COLLATE \"C\") AS bytes FROM towns;
 CREATE TABLE watched (relation regclass, types regtype[], routine regprocedure, space regnamespace);
 INSERT INTO watched VALUES ('\"Plant\".readings', '{state,NULL,int}', 'name_of(int)', '\"Plant\"'), (NULL, NULL, NULL, NULL);
 ";
 
-pub const QUESTIONS: [&str; 15] = [
+pub const QUESTIONS: [&str; 16] = [
+    "SELECT t.name, t.swedish < 'Z', l.* FROM towns t, last_towns l ORDER BY t.name",
     "SELECT *, pg_typeof(floor), pg_typeof(next) FROM shifts, loads",
     "SELECT tablename, policyname, permissive, roles, cmd, with_check IS NULL, rowsecurity FROM pg_policies JOIN pg_tables USING (tablename) ORDER BY 2",
     "SELECT attname, attacl FROM pg_attribute WHERE attrelid = 'devices'::regclass AND attacl IS NOT NULL ORDER BY attnum",
@@ -273,7 +278,7 @@ async fn dumps_go_to_postgres_and_come_from_it() {
     // Its numbers were taken once in between.
     let script = format!(
         "{back}\nSET search_path = public;\nSET client_min_messages = warning;\n\\echo ANSWERS\n{}",
-        QUESTIONS[..4].join(";\n")
+        QUESTIONS[..5].join(";\n")
     );
     let output = run(command, script).await;
     assert!(output.status.success(), "{}", text(&output.stderr));
