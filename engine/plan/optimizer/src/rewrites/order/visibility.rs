@@ -104,17 +104,29 @@ fn has_ordered_steps(query: &RecursiveQuery) -> bool {
     has_order(&query.static_term, &|_| false) || query.recursive_term.exists(adds_rows).expect("looking does not fail")
 }
 
+/// Whether it has at most one row. `max_rows` would multiply the counts of joined rows, which can overflow.
 pub fn has_one_row(plan: &LogicalPlan) -> bool {
     match plan {
-        // `max_rows` would multiply the counts of the sides, which overflows in a chain of joins.
-        LogicalPlan::Join(join) if matches!(join.join_type, JoinType::Inner | JoinType::Left | JoinType::Right) => {
-            has_one_row(&join.left) && has_one_row(&join.right)
-        }
+        LogicalPlan::Join(join) => match join.join_type {
+            JoinType::Inner | JoinType::Left | JoinType::Right => has_one_row(&join.left) && has_one_row(&join.right),
+            JoinType::LeftSemi | JoinType::LeftAnti | JoinType::LeftMark => has_one_row(&join.left),
+            JoinType::RightSemi | JoinType::RightAnti | JoinType::RightMark => has_one_row(&join.right),
+            JoinType::Full => false,
+        },
+        LogicalPlan::Aggregate(groups) if groups.group_expr.iter().all(|key| key.as_literal().is_some()) => true,
+        LogicalPlan::Sort(Sort { fetch: Some(0 | 1), .. }) => true,
         LogicalPlan::Projection(_)
         | LogicalPlan::SubqueryAlias(_)
+        | LogicalPlan::Filter(_)
         | LogicalPlan::Window(_)
-        | LogicalPlan::Sort(Sort { fetch: None, .. }) => has_one_row(plan.inputs()[0]),
-        _ => plan.max_rows().is_some_and(|count| count <= 1),
+        | LogicalPlan::Sort(_)
+        | LogicalPlan::Aggregate(_)
+        | LogicalPlan::Distinct(_)
+        | LogicalPlan::AsOfJoin(_) => has_one_row(plan.inputs()[0]),
+        LogicalPlan::Limit(_) | LogicalPlan::Values(_) | LogicalPlan::TableScan(_) | LogicalPlan::EmptyRelation(_) => {
+            plan.max_rows().is_some_and(|count| count <= 1)
+        }
+        _ => false,
     }
 }
 

@@ -1,6 +1,7 @@
 //! Columns of the queries around an inner plan. What the plan uses of them is found, and replaced by scalar sub-queries
 //! over a relation of one row, [`OuterRow`], whose values [`OuterRows`] has for each run.
 
+use crate::rewrites::order::visibility::has_one_row;
 use crate::rewrites::subqueries::columns::MARK;
 use crate::rewrites::subqueries::node::{Apply, Kind, Parts};
 use arrow::array::RecordBatch;
@@ -97,7 +98,6 @@ pub fn once(plan: LogicalPlan) -> Expr {
 
 /// The same, but it fails only where its value is read. It is still a constant, which goes to the nodes and excludes chunks.
 pub fn once_if_read(inner: LogicalPlan, number: usize) -> Result<Expr> {
-    let has_one_row = |plan: &LogicalPlan| plan.max_rows().is_some_and(|count| count <= 1);
     let is_safe = |node: &LogicalPlan| match node {
         LogicalPlan::Subquery(nested) => has_one_row(&nested.subquery),
         node => node_may(Rewrite::Speculate, node),
