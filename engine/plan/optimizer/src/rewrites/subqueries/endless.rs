@@ -1,6 +1,7 @@
 //! A recursion may have no end, and a LIMIT above must then stop it. A join would read all its rows first, so it becomes an `Apply`,
 //! which looks up the other side for growing batches of the recursion's rows.
 
+use crate::rewrites::subqueries::orders::is_recursive;
 use crate::rewrites::subqueries::outer::used;
 use datafusion::common::{JoinType, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
@@ -21,12 +22,13 @@ pub fn limits_joined_recursion(node: &LogicalPlan) -> bool {
 
 /// The position of the only input with a recursion, if each row of the result comes from one of its rows.
 pub fn leading_side(join: &Join) -> Option<usize> {
-    match (may_be_endless(&join.left), may_be_endless(&join.right), join.join_type) {
-        _ if !join.on.is_empty() || as_of::is_marked(join) => None,
-        (true, false, JoinType::Inner | JoinType::Left) => Some(0),
-        (false, true, JoinType::Inner | JoinType::Right) => Some(1),
-        _ => None,
-    }
+    let at = match (may_be_endless(&join.left), may_be_endless(&join.right), join.join_type) {
+        _ if !join.on.is_empty() || as_of::is_marked(join) => return None,
+        (true, false, JoinType::Inner | JoinType::Left) => 0,
+        (false, true, JoinType::Inner | JoinType::Right) => 1,
+        _ => return None,
+    };
+    is_recursive([&join.left, &join.right][at]).then_some(at)
 }
 
 /// The same join with the recursion on its left, and with the conditions of `wanted` that narrow its right side. `None` if nothing

@@ -113,12 +113,15 @@ fn equates_sides(condition: &Expr, join: &Join) -> bool {
     reads(left, right) || reads(right, left)
 }
 
-/// Whether it has a recursion, or reads the last step of one.
+/// Whether its rows come from a recursion, or from the last step of one, and no operator has gathered or limited them.
 pub fn is_recursive(plan: &LogicalPlan) -> bool {
-    any_node(plan, |node| match node {
+    match plan {
+        LogicalPlan::RecursiveQuery(_) => true,
         LogicalPlan::TableScan(scan) => {
             source_as_provider(&scan.source).is_ok_and(|table| table.downcast_ref::<CteWorkTable>().is_some())
         }
-        _ => matches!(node, LogicalPlan::RecursiveQuery(_)),
-    })
+        LogicalPlan::Sort(_) | LogicalPlan::Aggregate(_) => false,
+        LogicalPlan::Limit(limit) if limit.fetch.is_some() => false,
+        _ => plan.inputs().into_iter().any(is_recursive),
+    }
 }
