@@ -23,6 +23,7 @@ use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, Tr
 use datafusion::common::{DFSchema, JoinType, Result, ScalarValue};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
+use datafusion::logical_expr::logical_plan::MaterializedCtePlan;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{EmptyRelation, Expr, Filter, Join, LogicalPlan, LogicalPlanBuilder, Union, Values};
 use functions::effects::Rewrite;
@@ -104,7 +105,7 @@ impl Lifter<'_> {
     /// The same, where rows that fail a condition of `wanted` are dropped later.
     fn wanted_rows(&self, plan: LogicalPlan, wanted: &[Expr], reader: Reader) -> Result<LogicalPlan> {
         let of_inputs = (0..plan.inputs().len()).map(|at| wanted::of_input(&plan, wanted, at)).collect::<Vec<_>>();
-        let (mut readers, before) = (reader.below(&plan), Arc::clone(plan.schema()));
+        let (mut readers, before) = (reader.below(&plan, self.orders), Arc::clone(plan.schema()));
         let first = readers.first().copied().unwrap_or(Reader::EXPRESSION);
         let lookup = reader.through_join(&plan).and_then(|passed| {
             let lookup = LookupJoin::of(&plan, wanted, self.orders)?;
@@ -114,9 +115,18 @@ impl Lifter<'_> {
             Some(lookup)
         });
         let mut of_inputs = of_inputs.into_iter().zip(readers);
+        let mut shared = match &plan {
+            LogicalPlan::MaterializedCte(MaterializedCtePlan::Cte(query)) => Some(query.id),
+            _ => None,
+        };
         let node = plan.map_children(|input| {
             let (wanted, reader) = of_inputs.next().unwrap_or((Vec::new(), Reader::EXPRESSION));
-            with_large_stack(|| self.wanted_rows(input, &wanted, reader)).map(Transformed::yes)
+            let lifted = with_large_stack(|| self.wanted_rows(input, &wanted, reader))?;
+            // A shared query is the first input, and its readers are in the second.
+            if let Some(id) = shared.take() {
+                self.orders.note_shared(id, &lifted);
+            }
+            Ok(Transformed::yes(lifted))
         });
         let node = node.data()?;
         let lifted = match lookup.and_then(|lookup| ordered_side(&node, &lookup, self.orders)) {

@@ -3,7 +3,7 @@
 //! PostgreSQL joins rows with a lookup table one after the other, so they stay in their order. Our joins mix them, and `outer_order`
 //! sorts them again. That would be too costly for a join with a hypertable, or for one that pairs all rows.
 
-use crate::rewrites::order::visibility::{has_one_row, has_order};
+use crate::rewrites::order::visibility::{Seen, has_one_row, has_order};
 use crate::rewrites::subqueries::tables::Tables;
 use crate::rewrites::subqueries::wanted::reads_only;
 use datafusion::common::JoinType;
@@ -15,26 +15,43 @@ use datafusion::logical_expr::{BinaryExpr, Expr, Join, LogicalPlan, Operator};
 use semantics::as_of;
 use semantics::plans::any_node;
 use semantics::security::is_barrier;
+use std::cell::RefCell;
 
 pub struct Orders<'a> {
     tables: &'a Tables,
     /// The WITH queries that are computed once, and have an order.
-    shared: Vec<MaterializedCteId>,
+    shared: RefCell<Vec<MaterializedCteId>>,
 }
 
 impl<'a> Orders<'a> {
     pub fn of(statement: &LogicalPlan, tables: &'a Tables) -> Orders<'a> {
-        let mut orders = Orders { tables, shared: Vec::new() };
+        let orders = Orders { tables, shared: RefCell::default() };
         any_node(statement, |node| {
-            if let LogicalPlan::MaterializedCte(MaterializedCtePlan::Cte(query)) = node
-                && orders.has_order(&query.cte)
-                && !is_recursive(&query.cte)
-            {
-                orders.shared.push(query.id);
+            if let LogicalPlan::MaterializedCte(MaterializedCtePlan::Cte(query)) = node {
+                orders.note_shared(query.id, &query.cte);
             }
             false
         });
         orders
+    }
+
+    /// Remembers if a shared query has an order. One with a join has it only after lifting.
+    pub fn note_shared(&self, id: MaterializedCteId, query: &LogicalPlan) {
+        if self.has_order(query) && !is_recursive(query) {
+            self.shared.borrow_mut().push(id);
+        }
+    }
+
+    /// Whether `plan`, whose own order is `seen`, shows that of a shared query.
+    pub fn shows_shared(&self, id: MaterializedCteId, plan: &LogicalPlan, seen: Seen) -> bool {
+        if let LogicalPlan::MaterializedCte(MaterializedCtePlan::Scan(scan)) = plan {
+            return scan.id == id && seen.is_certain();
+        }
+        let mut below = seen.below(plan);
+        for at in LookupJoin::of(plan, &[], self).into_iter().flat_map(|lookup| lookup.sides) {
+            below[at] = seen;
+        }
+        plan.inputs().into_iter().zip(below).any(|(input, seen)| self.shows_shared(id, input, seen))
     }
 
     pub fn has_order(&self, plan: &LogicalPlan) -> bool {
@@ -43,7 +60,7 @@ impl<'a> Orders<'a> {
 
     fn is_kept_in_order(&self, node: &LogicalPlan) -> bool {
         match node {
-            LogicalPlan::MaterializedCte(MaterializedCtePlan::Scan(scan)) => self.shared.contains(&scan.id),
+            LogicalPlan::MaterializedCte(MaterializedCtePlan::Scan(scan)) => self.shared.borrow().contains(&scan.id),
             LogicalPlan::TableScan(scan) => (self.tables.reads_written_rows)(scan),
             _ => false,
         }

@@ -11,6 +11,7 @@ use crate::rewrites::subqueries::unnest::Numbers;
 use aggregates::Kind;
 use datafusion::common::Result;
 use datafusion::logical_expr::expr::WindowFunction;
+use datafusion::logical_expr::logical_plan::MaterializedCtePlan;
 use datafusion::logical_expr::{Expr, LogicalPlan, Sort, SortExpr, SubqueryAlias, Window, ident};
 use functions::effects::Rewrite;
 use semantics::plans::effects::plan_may;
@@ -41,7 +42,7 @@ impl Reader {
     pub const EXPRESSION: Reader = Reader { seen: Seen::No, may_stop: false };
 
     /// The reader of each input of the operator.
-    pub fn below(self, node: &LogicalPlan) -> Vec<Reader> {
+    pub fn below(self, node: &LogicalPlan, orders: &Orders<'_>) -> Vec<Reader> {
         let may_stop = match node {
             LogicalPlan::Limit(limit) => self.may_stop || limit.fetch.is_some(),
             LogicalPlan::Sort(_) | LogicalPlan::Aggregate(_) | LogicalPlan::Distinct(_) => false,
@@ -57,7 +58,13 @@ impl Reader {
         {
             seen[side] = Seen::Yes;
         }
-        seen.into_iter().map(reader).collect()
+        let mut readers = seen.into_iter().map(reader).collect::<Vec<_>>();
+        if let LogicalPlan::MaterializedCte(MaterializedCtePlan::Cte(shared)) = node
+            && orders.shows_shared(shared.id, &shared.continuation, self.seen)
+        {
+            readers[0].seen = Seen::Yes;
+        }
+        readers
     }
 
     /// The reader of a side whose order is restored after the join `node`. `None`: nobody is known to see that order, or a LIMIT
