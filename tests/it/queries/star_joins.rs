@@ -272,6 +272,23 @@ async fn subqueries_become_joins_where_that_costs_less() {
     }
 }
 
+/// An `Apply` would read all sales of the root before the limit could stop it.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_limit_reaches_the_join_of_a_tree_with_a_hypertable() {
+    let (_cluster, session) = loaded().await;
+    for (step, is_join) in [
+        ("SELECT item FROM tree JOIN items ON kind = node AND item > node", true),
+        ("SELECT node + 1 FROM tree", false),
+    ] {
+        let query = format!(
+            "WITH RECURSIVE tree (node) AS (SELECT 1 UNION ALL {step}) SELECT ticket FROM tree JOIN sales ON item = node LIMIT 10"
+        );
+        let plan = session.lines(&format!("EXPLAIN {query}")).await.join("\n");
+        assert_eq!(!plan.contains("(Apply)"), is_join, "{query}\n{plan}");
+        assert_eq!(session.lines(&query).await.len(), 10, "{query}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_band_of_time_is_estimated_to_keep_few_pairs() {
     let (_cluster, session) = with_visits().await;

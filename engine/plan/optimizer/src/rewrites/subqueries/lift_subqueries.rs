@@ -77,7 +77,7 @@ fn concerned(plan: &LogicalPlan, orders: &Orders<'_>) -> Result<bool> {
         Ok(matches!(node, LogicalPlan::Join(join) if may_change(join))
             || matches!(node, LogicalPlan::Subquery(_))
             || any_expr(node, has)
-            || limits_joined_recursion(node))
+            || limits_joined_recursion(node, orders.tables))
     })
 }
 
@@ -107,7 +107,7 @@ impl Lifter<'_> {
         let of_inputs = (0..plan.inputs().len()).map(|at| wanted::of_input(&plan, wanted, at)).collect::<Vec<_>>();
         let (mut readers, before) = (reader.below(&plan, self.orders), Arc::clone(plan.schema()));
         let first = readers.first().copied().unwrap_or(Reader::EXPRESSION);
-        let lookup = reader.through_join(&plan).and_then(|passed| {
+        let lookup = reader.through_join(&plan, self.orders).and_then(|passed| {
             let lookup = LookupJoin::of(&plan, wanted, self.orders)?;
             for at in &lookup.sides {
                 readers[*at] = passed;
@@ -147,7 +147,7 @@ impl Lifter<'_> {
         let node = if node.inputs().is_empty() { node } else { node.recompute_schema()? };
         if let LogicalPlan::Join(join) = &node
             && may_stop
-            && let Some(led) = led_by_recursion(join, wanted)?
+            && let Some(led) = led_by_recursion(join, wanted, self.tables)?
         {
             let columns = join.schema.columns().into_iter().map(Expr::Column).collect();
             return projected(self.without_joins().lateral(led, wanted)?, columns);

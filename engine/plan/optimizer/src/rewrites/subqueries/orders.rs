@@ -18,7 +18,7 @@ use semantics::security::is_barrier;
 use std::cell::RefCell;
 
 pub struct Orders<'a> {
-    tables: &'a Tables,
+    pub tables: &'a Tables,
     /// The WITH queries that are computed once, and have an order.
     shared: RefCell<Vec<MaterializedCteId>>,
 }

@@ -54,7 +54,7 @@ impl Reader {
         let mut seen = self.seen.below(node);
         if let LogicalPlan::Join(join) = node
             && may_stop
-            && let Some(side) = leading_side(join)
+            && let Some(side) = leading_side(join, orders.tables)
         {
             seen[side] = Seen::Yes;
         }
@@ -69,8 +69,9 @@ impl Reader {
 
     /// The reader of a side whose order is restored after the join `node`. `None`: nobody is known to see that order, or a LIMIT
     /// must stop a recursion, for which a sort would wait.
-    pub fn through_join(self, node: &LogicalPlan) -> Option<Reader> {
-        let stops_side = self.may_stop && matches!(node, LogicalPlan::Join(join) if leading_side(join).is_some());
+    pub fn through_join(self, node: &LogicalPlan, orders: &Orders<'_>) -> Option<Reader> {
+        let stops_side =
+            self.may_stop && matches!(node, LogicalPlan::Join(join) if leading_side(join, orders.tables).is_some());
         (self.seen.is_certain() && !stops_side).then_some(Reader { seen: self.seen, may_stop: false })
     }
 
