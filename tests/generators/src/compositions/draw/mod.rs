@@ -35,8 +35,20 @@ pub fn script(seed: u64) -> (Vec<Definition>, Vec<Case>) {
         let (dice, nestings_left) = (dice.split(), Cell::new(dice.between(1..5)));
         let (ty, productions_left) = (dice.pick(&TYPES), Cell::new(dice.below(12)));
         let (names_count, definitions, parts) = Default::default();
-        Draw { dice, tables: &tables, number, ty, nestings_left, productions_left, names_count, definitions, parts }
-            .case()
+        let has_only_loops = dice.one_in(4);
+        Draw {
+            dice,
+            tables: &tables,
+            number,
+            ty,
+            has_only_loops,
+            nestings_left,
+            productions_left,
+            names_count,
+            definitions,
+            parts,
+        }
+        .case()
     };
     (definitions, (0..CASES_COUNT).map(case).collect())
 }
@@ -48,11 +60,13 @@ struct Draw<'a> {
     number: usize,
     /// The type of the fourth value of each source.
     ty: Type,
+    /// PostgreSQL may only use nested loops, so a left join keeps the order of its left side.
+    has_only_loops: bool,
     /// The limit on subqueries and joins keeps a statement readable.
     nestings_left: Cell<usize>,
     productions_left: Cell<usize>,
     names_count: Cell<usize>,
-    /// The search path, views, functions and trigger that the statement needs.
+    /// The settings, views, functions and trigger that the statement needs.
     definitions: RefCell<Vec<Step>>,
     /// Its queries that can run alone.
     parts: RefCell<Vec<Step>>,

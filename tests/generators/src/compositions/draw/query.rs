@@ -119,11 +119,12 @@ impl Draw<'_> {
         (distinct, format!(" ORDER BY {}, {}", self.directed(vec![key]), self.total_order(inner, source)))
     }
 
-    /// A small positive number that reads no column of its own query.
+    /// A small positive number that reads no column of its own query. It may be volatile, but always has the same value.
     pub(super) fn count(&self, scope: &Scope) -> String {
         match self.dice.below(6) {
             0 => format!("(SELECT {})", self.dice.between(1..5)),
             1 => format!("(SELECT count(*) % 4 + 1 FROM {})", self.table(&scope.small()).name),
+            2 if self.dice.one_in(2) => format!("({} + floor(random())::int)", self.dice.between(1..5)),
             _ => self.dice.between(1..6).to_string(),
         }
     }
@@ -167,7 +168,9 @@ impl Draw<'_> {
     /// A recursion that only its `LIMIT` ends. Each of the filters lets all large numbers pass.
     fn endless(&self, scope: &Scope, columns: &[Column], need: Need) -> Query {
         let name = self.name("r");
-        let Source { from, row, facts, .. } = self.numbers(&name, true);
+        let numbers = self.numbers(&name, true);
+        let Source { from, row, facts, .. } =
+            if self.has_only_loops { self.looked_up(scope, numbers) } else { numbers };
         let (inner, k) = (scope.over(&row, false), &row.k);
         let filter = match self.dice.below(4) {
             0 => format!(" WHERE {k} NOT IN (SELECT k FROM {})", self.table(&inner).name),

@@ -65,11 +65,13 @@ pub struct Definition {
 pub struct Table {
     pub name: String,
     pub is_large: bool,
+    pub is_hypertable: bool,
 }
 
 pub fn draw(dice: &Dice) -> (Vec<Table>, Vec<Definition>) {
     let count = if dice.one_in(3) { 4 } else { 3 };
-    let tables = (0..count).map(|index| Table { name: format!("t{index}"), is_large: index == 3 }).collect::<Vec<_>>();
+    let table = |index| Table { name: format!("t{index}"), is_large: index == 3, is_hypertable: dice.percent(55) };
+    let tables = (0..count).map(table).collect::<Vec<_>>();
     let mut definitions = tables.iter().flat_map(|table| define(dice, table)).collect::<Vec<_>>();
     let fixed = ROUTINES.into_iter().chain(DOMAINS).chain(NAMESAKES).map(str::to_owned);
     let functions = DOMAIN_FUNCTIONS.into_iter().flat_map(|[name, argument, result, value]| {
@@ -102,12 +104,12 @@ fn other_columns() -> String {
     format!("n int, s text, {}", TYPES.map(|ty| format!("{} {}", ty.name, ty.sql)).join(", "))
 }
 
-fn define(dice: &Dice, Table { name, is_large }: &Table) -> Vec<Definition> {
+fn define(dice: &Dice, Table { name, is_large, is_hypertable }: &Table) -> Vec<Definition> {
     let (both, ours) = (|sql| Definition { sql, is_ours: false }, |sql| Definition { sql, is_ours: true });
-    let (is_hypertable, rows) = (dice.percent(55), rows(dice, dice.between(6..13), &TYPES));
+    let rows = rows(dice, dice.between(6..13), &TYPES);
     let key = if name == "t0" || dice.one_in(2) { "PRIMARY KEY" } else { "NOT NULL" };
     let mut script = vec![both(format!("CREATE TABLE {name} (k int {key}, {})", other_columns()))];
-    if is_hypertable {
+    if *is_hypertable {
         // Some plans are chosen only from 128 chunks on.
         let width = dice.pick(if *is_large { &[80, 4000, 4000] } else { &[4, 7, 100] });
         script.push(ours(format!("SELECT create_hypertable('{name}', 'k', chunk_time_interval => {width})")));
@@ -119,7 +121,7 @@ fn define(dice: &Dice, Table { name, is_large }: &Table) -> Vec<Definition> {
         let values = format!("g, nullif(g * 7 % 11, 5), 'x' || g % 13, {others}");
         script.push(both(format!("INSERT INTO {name} SELECT {values} FROM generate_series(20, {LARGE_ROWS_COUNT}) g")));
     }
-    if is_hypertable && dice.percent(60) {
+    if *is_hypertable && dice.percent(60) {
         script.push(ours(format!("ALTER TABLE {name} SET (timescaledb.compress)")));
         script.push(ours(format!("SELECT compress_chunk(c) FROM show_chunks('{name}') c")));
     }

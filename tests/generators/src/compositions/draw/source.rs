@@ -27,6 +27,9 @@ impl Draw<'_> {
         if !self.nests(scope, 55) {
             return self.leaf(scope);
         }
+        if self.has_only_loops && self.dice.one_in(2) {
+            return self.lookups(scope);
+        }
         match self.dice.below(12) {
             0..2 => self.join(scope, self.source(&scope.below()), self.item(&scope.small())),
             2..4 => self.lateral(scope),
@@ -66,7 +69,7 @@ impl Draw<'_> {
     }
 
     fn leaf(&self, scope: &Scope) -> Source {
-        let Table { name, is_large } = self.table(scope);
+        let Table { name, is_large, .. } = self.table(scope);
         let facts = Facts { is_ordered: true, is_keyed: true, is_large: *is_large };
         match self.dice.below(12) {
             0 => self.numbers(&format!("unnest({})", self.array(scope)), false),
@@ -100,6 +103,33 @@ impl Draw<'_> {
         }
         let (from, row) = (format!("{} {kind} {} ON {on}", left.from, right.from), self.mixed(left.row, right.row));
         Source { with: left.with, from, row, facts: Facts { is_large, ..Facts::default() } }
+    }
+
+    /// Rows that are joined with one or two lookup tables.
+    fn lookups(&self, scope: &Scope) -> Source {
+        let rows = if self.nests(scope, 30) {
+            let Query { sql, facts } = self.query(&scope.below(), ALL, Need::First(5));
+            self.aliased(&format!("({sql})"), facts)
+        } else {
+            self.leaf(scope)
+        };
+        (0..self.dice.pick(&[1, 1, 2])).fold(rows, |rows, _| self.looked_up(scope, rows))
+    }
+
+    /// A left join with at most one match for each row. It keeps the order if PostgreSQL has only loops. A strict condition on its right
+    /// side would make it an inner join, whose sides may be swapped, so that side is only read through `coalesce`.
+    pub(super) fn looked_up(&self, scope: &Scope, left: Source) -> Source {
+        let Table { name, is_hypertable, .. } = self.table(&scope.small());
+        let relation = match self.dice.below(4) {
+            0..2 if !is_hypertable => name.clone(),
+            0 | 2 => format!("(SELECT * FROM {name} ORDER BY k LIMIT 7)"),
+            _ => format!("(SELECT k / 2 AS k, max(n) AS n, min(s) AS s FROM {name} GROUP BY 1)"),
+        };
+        let right = self.aliased(&relation, Facts::default());
+        let key = self.dice.pick(&[&left.row.k, &left.row.n]);
+        let from = format!("{} LEFT JOIN {} ON {key} = {}", left.from, right.from, right.row.k);
+        let (n, s) = (format!("coalesce({}, {})", right.row.n, left.row.n), format!("coalesce({}, 'z')", right.row.s));
+        Source { from, row: Row { n, s, ..left.row }, ..left }
     }
 
     /// The correlation forces a nested loop, which keeps the order of the left side. The planner may swap two such loops, so only the

@@ -22,7 +22,7 @@ impl Step {
 
 pub struct Case {
     pub kind: &'static str,
-    /// They set the search path and create objects, and can be repeated.
+    /// They change settings and create objects, and can be repeated.
     pub definitions: Vec<Step>,
     pub steps: Vec<Step>,
     /// The queries inside the statement that can run alone, with the shortest first.
@@ -31,7 +31,11 @@ pub struct Case {
 
 impl Draw<'_> {
     pub(super) fn case(self) -> Case {
-        let scope = Scope { depth: self.dice.between(2..4), may_be_large: self.dice.one_in(2), ..Scope::default() };
+        let may_be_large = !self.has_only_loops && self.dice.percent(65);
+        let scope = Scope { depth: self.dice.between(2..4), may_be_large, ..Scope::default() };
+        for method in ["hashjoin", "mergejoin"] {
+            self.prepare(&format!("SET enable_{method} = {}", !self.has_only_loops));
+        }
         self.prepare(&format!("SET search_path = {}", self.dice.pick(&SEARCH_PATHS)));
         let (kind, steps) = match self.dice.below(14) {
             0..2 => ("locks", self.locks(&scope.small())),
