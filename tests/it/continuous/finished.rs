@@ -1,7 +1,8 @@
 //! Aggregates that keep the values of each refresh, through restarts and restores. `upgrades` converts those of the previous release.
 
 use crate::backups::backup::{layers, run};
-use crate::cluster::{Cluster, Member, Session, Shape, connect, flip_a_bit, scratch_dir};
+use crate::cluster::{Cluster, Member, Session, Shape, connect, flip_a_bit, scratch_dir, until_true};
+use crate::writing::locks::begun;
 
 /// Three days with 10, 20 and 30 kWh at a price of 2, of which the first has no raw rows any more.
 pub async fn make_bills(session: &Session) {
@@ -226,4 +227,29 @@ async fn an_aggregate_warns_when_it_gives_up_its_values() {
         session.run(&format!("ALTER MATERIALIZED VIEW {view} SET (timescaledb.materialized_only = false)")).await;
         assert_eq!(session.take_notices().iter().any(|notice| notice.message().contains("no longer keeps")), gives_up);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn rewrites_that_wait_for_a_refresh_do_not_deadlock() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let (session, watcher) = (cluster.connect().await, cluster.connect().await);
+    make_bills(&session).await;
+    session.run("BEGIN").await;
+    session.run("CALL refresh_continuous_aggregate('priced', NULL, NULL)").await;
+    let mut waiting = Vec::new();
+    for rewrite in [
+        "DO $$ DECLARE c regclass[] := ARRAY(SELECT show_chunks('meter')); BEGIN CALL merge_chunks(c); END $$",
+        "ALTER TABLE meter ADD noise float DEFAULT random()",
+    ] {
+        waiting.push(begun(cluster.connect().await, rewrite));
+        let count = waiting.len().to_string();
+        until_true(rewrite, async || watcher.value("SELECT count(*) FROM pg_locks WHERE NOT granted").await == count)
+            .await;
+    }
+    session.run("INSERT INTO meter VALUES ('2025-01-08 12:00Z', 'oven', 1); COMMIT").await;
+    for rewrite in waiting {
+        assert_eq!(rewrite.await.unwrap().1, "");
+    }
+    session.run("UPDATE tariff SET price = 5").await;
+    check_refreshed_costs(&session, &["20", "40", "155"]).await;
 }

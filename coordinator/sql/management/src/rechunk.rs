@@ -83,8 +83,8 @@ impl Rechunking {
     /// A range that gets no row gets no chunk.
     pub(crate) async fn run(self, session: &mut dyn Context) -> Result<()> {
         let Rechunking { table, old, mut new } = self;
-        let views = finished::lock_over(session, table.id).await?;
         session.exclude_writers(&table, Mode::AccessExclusive).await?;
+        let views = finished::lock_over(session, table.id).await?;
         let catalog = session.catalog().await;
         let are_there = old.iter().all(|chunk| catalog.chunks(table.id).contains(chunk));
         let current = catalog.table_by_id(table.id).filter(|_| are_there);

@@ -64,9 +64,8 @@ pub async fn add_column(
     }
 
     if filling == Filling::Each {
-        let views = finished::lock_over(session, table.id).await?;
         session.exclude_writers(table, Mode::AccessExclusive).await?;
-        for view in views {
+        for view in finished::lock_over(session, table.id).await? {
             let partials = Box::pin(Partials::open(session, view)).await?;
             Box::pin(partials.close_for_rewrite(session)).await?;
         }

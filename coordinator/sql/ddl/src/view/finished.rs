@@ -34,7 +34,7 @@ pub fn views_to_lock(catalog: &CatalogState, view: TableId) -> Vec<TableId> {
     views
 }
 
-/// Locks the aggregates with finished rows over a hypertable, and returns their views.
+/// Locks the aggregates with finished rows over a hypertable that the caller has locked, and returns their views.
 ///
 /// # Errors
 /// Of locks.

@@ -30,12 +30,18 @@ pub struct Partials {
 impl Partials {
     /// Waits for others who change these aggregates, and then takes a new snapshot, where the transaction may.
     ///
+    /// Whoever rewrites a hypertable locks it first, and then its aggregates with finished rows. So this takes the same order.
+    ///
     /// # Errors
     /// Of locks.
     pub async fn lock(session: &mut dyn Context, views: &[TableId]) -> Result<Arc<CatalogState>> {
         let catalog = session.catalog().await;
         let tables = views.iter().map(|view| Ok(&**catalog.partials_of(catalog.aggregate(*view)?)));
         let tables = tables.collect::<Result<Vec<_>>>()?;
+        let finished =
+            views.iter().filter_map(|view| catalog.aggregates().get(view)).filter(|it| it.finished.is_some());
+        let sources = finished.map(|it| (it.hypertable, Mode::AccessShare)).collect::<Vec<_>>();
+        session.lock(&sources).await?;
         session.lock_tables(&tables, Mode::Exclusive).await?;
         Ok(session.catalog().await)
     }
