@@ -222,6 +222,31 @@ async fn a_dump_keeps_the_computed_keys_of_hypertables() {
     assert_eq!(copy.lines("SELECT count FROM daily").await, ["1"]);
 }
 
+/// Needs no program of PostgreSQL: these are the statements of a dump, in its order.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn an_aggregate_is_restored_before_the_table_that_its_function_reads() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let loader = cluster.connect().await;
+    for statement in [
+        "SET search_path = ''; SET check_function_bodies = false",
+        "CREATE FUNCTION public.cost(kwh bigint) RETURNS bigint LANGUAGE sql STABLE AS 'SELECT kwh * price FROM tariff'",
+        "CREATE TABLE public.meter (t timestamptz NOT NULL, kwh integer)",
+        r#"SECURITY LABEL FOR seriatim ON TABLE public.meter IS '{"time":"t","interval":604800000000}'"#,
+        "CREATE VIEW public.bill AS SELECT time_bucket('1 day', t) AS day, public.cost(sum(kwh)) FROM public.meter GROUP BY 1",
+        r#"SECURITY LABEL FOR seriatim ON VIEW public.bill IS '{"materialized_only":false,"has_values":true}'"#,
+        "CREATE TABLE public.tariff AS SELECT 2 AS price",
+        "INSERT INTO public.meter VALUES ('2025-01-06 10:00Z', 30)",
+    ] {
+        loader.run(statement).await;
+    }
+    assert!(loader.take_notices().iter().any(|notice| notice.message().contains("lacks the values")));
+    let session = cluster.connect().await;
+    session.run("CALL refresh_continuous_aggregate('bill', NULL, NULL)").await;
+    session.run("UPDATE tariff SET price = 5").await;
+    assert_eq!(session.value("SELECT cost FROM bill").await, "60");
+    assert!(session.value("SELECT label FROM pg_seclabels WHERE objname = 'bill'").await.contains("has_values"));
+}
+
 /// Needs no program of PostgreSQL: these are the statements of `createdb` and of `pg_dump --create`.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn the_options_of_a_database_are_honoured_or_refused() {

@@ -7,7 +7,7 @@ use crate::errors::{invalid_value, no_relation, wrong_object};
 use crate::hypertable::new_hypertable::NewHypertable;
 use crate::view::continuous;
 use catalog::Relation;
-use pgcatalog::HypertableLabel;
+use pgcatalog::{AggregateLabel, HypertableLabel};
 use proto::Result;
 use service::Outcome;
 
@@ -17,8 +17,8 @@ pub async fn set(session: &mut dyn Context, provider: Option<&str>, table: &Name
     if let Some(other) = provider.filter(|provider| *provider != HypertableLabel::PROVIDER) {
         return Err(invalid_value(format!("security label provider \"{other}\" is not loaded")));
     }
-    if let Ok(pgcatalog::AggregateLabel { materialized_only, reading }) = serde_json::from_str(label) {
-        Box::pin(continuous::adopt(session, table, materialized_only, reading)).await?;
+    if let Ok(label) = serde_json::from_str::<AggregateLabel>(label) {
+        Box::pin(continuous::adopt(session, table, label)).await?;
         return done("SECURITY LABEL");
     }
     let (label, catalog) = (HypertableLabel::parse(label)?, session.catalog().await);

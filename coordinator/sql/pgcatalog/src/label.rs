@@ -29,6 +29,9 @@ pub struct CompressionLabel {
 #[derive(Serialize, Deserialize)]
 pub struct AggregateLabel {
     pub materialized_only: bool,
+    /// It has finished rows, which the dump lacks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_values: bool,
     /// Only the dumps of earlier releases have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reading: Option<definitions::DateParsingContext>,

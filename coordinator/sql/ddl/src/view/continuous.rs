@@ -14,8 +14,9 @@ use arrow::array::new_null_array;
 use catalog::{CatalogChange, CatalogState, ChunkKey, Relation, Tag, ViewDef, temporary};
 use definitions::continuous::{ContinuousDef, Coverage, Finished, Imported, Shape};
 use definitions::view::ViewQuery;
-use definitions::{ColumnDef, Compression, DateParsingContext, Hypertable, Ordering, SpaceDimension, TableDef};
+use definitions::{ColumnDef, Compression, Hypertable, Ordering, SpaceDimension, TableDef};
 use futures::TryStreamExt;
+use pgcatalog::AggregateLabel;
 use planner::{Layout, Maintenance};
 use proto::{ColumnId, CommitSeq, Error, Result, SqlState, TableId, TimeRanges, TimeSlicing};
 use service::Notice;
@@ -125,12 +126,8 @@ fn query_of(catalog: &CatalogState, view: TableId) -> Option<&ViewQuery> {
 }
 
 /// Of a view that a dump has made. The dump of an earlier release says how the times in the text of that view are to be read.
-pub async fn adopt(
-    session: &mut dyn Context,
-    name: &Name,
-    materialized_only: bool,
-    reading: Option<DateParsingContext>,
-) -> Result<()> {
+pub async fn adopt(session: &mut dyn Context, name: &Name, label: AggregateLabel) -> Result<()> {
+    let AggregateLabel { materialized_only, has_values, reading } = label;
     session.check_writable("SECURITY LABEL")?;
     let catalog = session.catalog().await;
     let found = session.find(&catalog, name).ok_or_else(|| no_relation(name))?;
@@ -142,6 +139,13 @@ pub async fn adopt(
         let text = format!("continuous aggregate \"{}\" was defined in another time zone or date style", view.name);
         let hint = "Times without an offset in its query were read as this session reads them. Check its definition.";
         session.notice(Notice::warning(SqlState::WARNING, &text).hint(hint));
+    }
+    if has_values {
+        let text = format!("the dump lacks the values that continuous aggregate \"{}\" has kept", found.name());
+        let notice = Notice::warning(SqlState::WARNING, text)
+            .detail("Its buckets will be computed with today's joined rows and functions.")
+            .hint("Use seriatim backup, or copy its rows and call import_buckets.");
+        session.notice(notice);
     }
     make(session, found.id(), &Options { materialized_only: Some(materialized_only), ..Options::default() }, None).await
 }

@@ -238,7 +238,8 @@ fn labels(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     });
     let of_views = fill.selection.views(catalog).into_iter().filter_map(|view| {
         let (aggregate, _) = view.continuous?;
-        let label = AggregateLabel { materialized_only: aggregate.materialized_only, reading: None };
+        let has_values = aggregate.finished.is_some() && aggregate.coverage.watermark.is_some();
+        let label = AggregateLabel { materialized_only: aggregate.materialized_only, has_values, reading: None };
         Some((view.oid, "view", view.name, serde_json::to_string(&label).ok()?))
     });
     let rows = of_tables.chain(of_views).map(|(oid, kind, name, label)| {

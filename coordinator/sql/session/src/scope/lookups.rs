@@ -1,6 +1,6 @@
 //! What the binder asks a session about, besides the columns of relations, which the engine knows.
 
-use super::programs::routine_body;
+use super::programs::{awaits_objects, routine_body};
 use super::relations::StatementRelations;
 use catalog::Relation;
 use ddl::routines;
@@ -153,7 +153,12 @@ impl binder::Catalog for StatementRelations {
         routine: &binder::Routine,
         environment: &binder::Environment,
     ) -> Result<binder::RoutineBody> {
-        routine_body(&self.catalog, routine, environment)
+        let body = routine_body(&self.catalog, routine, environment)?;
+        let checks_bodies = self.host.system.setting("check_function_bodies").is_none_or(|value| value == "on");
+        if !checks_bodies && awaits_objects(routine, &body, environment) {
+            return Ok(binder::RoutineBody::Statements);
+        }
+        Ok(body)
     }
 
     fn has_own_rows(&self, name: &RelationName) -> bool {

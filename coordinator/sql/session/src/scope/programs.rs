@@ -3,7 +3,7 @@
 use crate::plpgsql::body::{Body, Operation, Output, SlotType, Sql, Visible};
 use crate::plpgsql::site::{Meaning, Operand, Site, Wanted, parameter_type};
 use crate::plpgsql::{compile, failure};
-use binder::{Environment, RoutineBody, Visibility, bind_query, bind_type};
+use binder::{Environment, RoutineBody, Visibility, bind_body, bind_query, bind_type};
 use catalog::{CatalogState, FunctionDef};
 use ddl::routines::{self, plain_query};
 use functions::sequences::is_of_sequences;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 use syntax::ast;
 use syntax::plpgsql::{Expression, VariableType};
 use tree::program::{Step, Target};
-use tree::{Column, Expr, ExprKind, Program, Query, Subquery, SubqueryKind};
+use tree::{Column, Expr, ExprKind, Program, Query, Subquery, SubqueryKind, Volatility};
 use types::PgType;
 
 /// As [`binder::Catalog::routine_body`].
@@ -43,6 +43,14 @@ pub fn routine_body(
         }
     };
     Ok(body.unwrap_or(RoutineBody::Statements))
+}
+
+/// Whether the body may only lack something that a dump creates later, or its search path. Any other error of an immutable function
+/// counts at once, since a continuous aggregate would silently store no partials if it could not inline that function.
+pub fn awaits_objects(routine: &binder::Routine, body: &RoutineBody, environment: &Environment) -> bool {
+    let RoutineBody::Query(query) = body else { return false };
+    bind_body(routine, query, environment)
+        .is_err_and(|error| error.code == SqlState::UNDEFINED_TABLE || routine.volatility != Volatility::Immutable)
 }
 
 /// Whether the rows of the query have these domains already. Otherwise only the session can check them.
