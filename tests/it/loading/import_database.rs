@@ -242,3 +242,27 @@ async fn aggregates_keep_the_buckets_whose_rows_are_gone() {
     }
     sides.agree(&["TABLE monthly ORDER BY 1"]).await;
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs TimescaleDB: set SERIATIM_REFERENCE"]
+async fn aggregates_keep_the_buckets_whose_function_gives_other_results() {
+    let sides = Sides::start().await;
+    for statement in [
+        "CREATE EXTENSION IF NOT EXISTS timescaledb",
+        "CREATE TABLE meter (t timestamptz NOT NULL, kwh integer)",
+        "SELECT create_hypertable('meter', 't')",
+        "INSERT INTO meter VALUES ('2025-01-06 10:00Z', 10), ('2025-01-07 10:00Z', 20), ('2025-01-08 10:00Z', 30)",
+        "CREATE TABLE tariff AS SELECT 2 AS price",
+        "CREATE FUNCTION cost(kwh bigint) RETURNS bigint LANGUAGE sql STABLE AS 'SELECT kwh * price FROM public.tariff'",
+        "CREATE MATERIALIZED VIEW bill WITH (timescaledb.continuous) AS
+         SELECT time_bucket('1 day', t) AS day, cost(sum(kwh)) FROM meter GROUP BY 1",
+        "UPDATE tariff SET price = 5",
+    ] {
+        sides.source.run(statement).await;
+    }
+    let (_, said) = sides.import(&[]);
+    for line in ["its query no longer gives them", "1 row at 2025-01-08 00:00:00+00 may change"] {
+        assert!(said.contains(line), "{line}: {said}");
+    }
+    assert_eq!(sides.target.lines("SELECT cost FROM bill ORDER BY day").await, ["20", "40", "150"]);
+}

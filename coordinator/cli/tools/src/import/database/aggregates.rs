@@ -1,5 +1,5 @@
-//! The contents of continuous aggregates. Buckets whose rows the source has dropped are copied as it stores them, with
-//! `import_buckets`. All others are computed from the copied rows.
+//! The contents of continuous aggregates. Buckets whose rows the source has dropped, or whose functions now give other results, are
+//! copied as it stores them, with `import_buckets`. All others are computed from the copied rows.
 
 use super::super::connection::server_error;
 use super::contents::ROUNDS_MAX;
@@ -38,6 +38,8 @@ struct Buckets {
     rows_count: i64,
     /// No row is later than the last one, so that this may not be complete yet.
     is_open: bool,
+    /// All are copied because of lost rows, and none because a function has changed its results.
+    is_lost: bool,
     /// In the units of `history.sql`: the start of the last copied bucket before the input ends, or of the first outdated one.
     edge: Option<i64>,
 }
@@ -91,6 +93,7 @@ impl Aggregate {
                 last: row.get("last"),
                 rows_count: row.get("rows_count"),
                 is_open: row.get("is_open"),
+                is_lost: row.get("is_lost"),
                 edge: row.get("edge"),
             };
             match row.get("is_copied") {
@@ -120,7 +123,11 @@ impl Aggregate {
         let mut remarks = Vec::new();
         if let Some((first, last)) = self.copied().first().zip(self.copied().last()) {
             let rows = described(self.history.iter().map(|piece| piece.rows_count).sum(), &first.first, &last.last);
-            remarks.push(format!("{rows} will be copied as history, because raw rows are gone there"));
+            let why = match self.history.iter().all(|piece| piece.is_lost) {
+                true => "raw rows are gone there",
+                false => "its query no longer gives them; late rows will not count there",
+            };
+            remarks.push(format!("{rows} will be copied as history, because {why}"));
         }
         if let Some(open) = self.copied().iter().find(|piece| piece.is_open) {
             remarks.push(format!("new rows will not count in the bucket {}, which may be the current one", open.last));

@@ -22,6 +22,9 @@ SELECT c.name, format('%I.%I', raw.schema_name, raw.table_name) AS input, shown.
     THEN direct END AS direct,
     -- The rest is for `history.sql`.
     own.id::text AS own_id, raw.id::text AS input_id, (definition ~ ' JOIN |\n +FROM .*,\n')::text AS has_join,
+    EXISTS (SELECT FROM pg_rewrite r JOIN pg_depend ON classid = 'pg_rewrite'::regclass AND objid = r.oid
+        JOIN pg_proc p ON refclassid = 'pg_proc'::regclass AND p.oid = refobjid
+        WHERE ev_class = direct::regclass AND provolatile <> 'i')::text AS has_mutable_call,
     coalesce(shown.count, 'NULL') AS count, coalesce(shown.count, shown.sum, 'NULL') AS weight,
     CASE WHEN bucket.column_type::text ~ 'int' THEN 'bucket' ELSE 'extract(epoch FROM bucket) * 1e6' END AS start,
     CASE WHEN time.column_type = 'uuid'::regtype THEN 'NULL' WHEN time.column_type::text ~ 'int' THEN format('min(%I)', time.column_name)

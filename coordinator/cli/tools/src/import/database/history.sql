@@ -56,22 +56,26 @@ judged AS (
         AND (is_beside_gone OR (has_changed AND EXISTS (SELECT FROM gaps g, invalidated i
             WHERE g.low < finish AND g.high > start AND i.low < least(g.high, finish) AND i.high >= greatest(g.low, start)))))) AS shows_loss
     FROM placed),
-chosen AS (
-    SELECT *, (shows_loss OR (has_changed AND bool_or(shows_loss AND NOT is_beyond) OVER (ORDER BY bucket DESC))) IS TRUE AS is_copied
+-- If a bucket differs although its rows have not changed, a function now gives other results. No refresh would change that bucket.
+explained AS (
+    SELECT *, (shows_loss OR (has_changed AND bool_or(shows_loss AND NOT is_beyond) OVER (ORDER BY bucket DESC))) IS TRUE AS is_lost,
+        ({has_mutable_call} AND {is_compared} AND differs AND groups > 0 AND NOT has_changed AND NOT is_newest) IS TRUE AS has_drifted
     FROM judged),
+chosen AS (SELECT *, is_lost OR has_drifted AS is_copied FROM explained),
 numbered AS (
     SELECT *, count(*) FILTER (WHERE NOT is_copied OR (is_beyond AND distance > 1.5 * width)) OVER w AS run,
         div(coalesce(sum(groups) OVER w, 0), {piece_rows}) AS piece
     FROM chosen WINDOW w AS (ORDER BY bucket)),
 pieces AS (
-    SELECT min(bucket) AS first, max(bucket) AS last, coalesce(sum(groups), 0) AS groups, max(start) FILTER (WHERE NOT is_beyond) AS edge,
+    SELECT min(bucket) AS first, max(bucket) AS last, coalesce(sum(groups), 0) AS groups, max(start) FILTER (WHERE is_lost AND NOT is_beyond) AS edge,
+        bool_and(is_lost) AS is_lost,
         max(bucket) >= ALL (SELECT max(bucket) FROM computed HAVING count(*) > 0) AS is_open, ntile({pieces_max}) OVER (ORDER BY min(bucket)) AS number
     FROM numbered WHERE is_copied GROUP BY run, piece)
 -- The ranges to copy, and one around the other buckets that differ.
 SELECT true AS is_copied, min(first)::text AS first, max(last)::text AS last, sum(groups)::bigint AS rows_count,
-    bool_or(is_open) AS is_open, max(edge)::bigint AS edge, number
+    bool_or(is_open) AS is_open, bool_and(is_lost) AS is_lost, max(edge)::bigint AS edge, number
 FROM pieces GROUP BY number
 UNION ALL
-SELECT false, min(bucket)::text, max(bucket)::text, sum(groups)::bigint, false, min(start)::bigint, 0
-FROM chosen WHERE NOT is_copied AND (has_changed OR has_shrunk OR (differs AND {has_join})) HAVING sum(groups) > 0
+SELECT false, min(bucket)::text, max(bucket)::text, sum(groups)::bigint, false, false, min(start)::bigint, 0
+FROM chosen WHERE NOT is_copied AND (has_changed OR has_shrunk OR (differs AND ({has_join} OR {has_mutable_call}))) HAVING sum(groups) > 0
 ORDER BY number
