@@ -40,7 +40,7 @@ pub(crate) struct BoundCall {
 /// What a name with arguments has turned out to be.
 pub(crate) enum Called {
     Function(BoundCall),
-    /// A form of SQL that only looks like a call.
+    /// A form of SQL that only looks like a call, or a call that is converted to a domain.
     Value(Expr),
 }
 

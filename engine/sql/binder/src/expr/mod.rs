@@ -107,6 +107,12 @@ impl Binder<'_> {
             (Form::ArrayExpr(array), PgType::Array(_)) => self.array(array, Some(ty.innermost().0))?,
             _ => self.expression_for(value, &ty)?,
         };
+        // A stored call of a polymorphic function is printed with this cast, and must not gain one with each dump.
+        if let (ExprKind::Checked(_, Some(own)), Some(domain)) = (&value.kind, &domain)
+            && *own == domain.reference()
+        {
+            return Ok(value);
+        }
         // The literal of an array of a domain is read by the domain's input function, which cuts no text.
         let is_input = domain.is_some()
             && value.ty == PgType::Unknown

@@ -132,7 +132,7 @@ impl Binder<'_> {
                     .hint("Move the code into an ordinary function, and call that from the trigger function too."));
             }
         }
-        self.routine_call((routine, passed), given).map(Called::Function)
+        self.call_with_domain((routine, passed), given)
     }
 
     pub(crate) fn routine_call(&mut self, (routine, passed): Choice, given: Vec<Given>) -> Result<BoundCall> {

@@ -11,6 +11,7 @@ mod flatten;
 mod fold;
 mod inline;
 mod operators;
+mod result_domain;
 mod substitute;
 mod support;
 
