@@ -176,6 +176,10 @@ pub(super) fn accumulation(
             texts_of_keys(finish, names, separator, ty)
         }
         Some(names) => texts_of_keys(finish, names, Value::literal(""), ty),
+        None if kind == Kind::StringAgg && *ty == PgType::Text && is_of_outer_row(&args[1]) => {
+            let delimiter = std::mem::replace(&mut args[1], Value::literal(KEY_SEPARATOR));
+            delimited_later(finish, delimiter)
+        }
         None => finish,
     };
     if function.signature().type_signature == TypeSignature::UserDefined {
@@ -282,6 +286,19 @@ fn texts_of_keys(finish: Finish, names: &str, separator: Value, ty: &PgType) -> 
     Box::new(move |column, context| {
         let args = [vec![finish(column, context)?], constants.clone()].concat();
         Ok(Value::call(tree::COLLATION_TEXT, args)?.typed(&ty))
+    })
+}
+
+fn is_of_outer_row(value: &Value) -> bool {
+    value.expr.contains_outer() && !value.expr.is_volatile()
+}
+
+/// For a `string_agg` that joins with [`KEY_SEPARATOR`], because DataFusion reads the delimiter while it plans.
+fn delimited_later(finish: Finish, delimiter: Value) -> Finish {
+    Box::new(move |column, context| {
+        let delimiter = registered("coalesce", vec![delimiter.clone(), Value::literal("")], &PgType::Text, context)?;
+        let args = vec![finish(column, context)?, Value::literal(KEY_SEPARATOR), delimiter];
+        registered("replace", args, &PgType::Text, context)
     })
 }
 
