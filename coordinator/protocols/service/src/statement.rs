@@ -5,7 +5,7 @@ use proto::{Error, Result, SqlState};
 use std::any::Any;
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
-use types::{DomainRef, PgType};
+use types::{Collation, DomainRef, PgType};
 
 /// Named statements one connection may keep.
 const STATEMENTS_COUNT_MAX: usize = 10_000;
@@ -86,6 +86,8 @@ pub struct OutputColumn {
     pub ty: PgType,
     /// The domain whose base type `ty` is. Clients are told only the latter.
     pub domain: Option<DomainRef>,
+    /// `None` is the default one. Clients are not told it.
+    pub collation: Option<Collation>,
     /// 0 unless the column is one of a table.
     pub table_oid: u32,
     /// From 1; 0 unless the column is one of a table.
@@ -95,7 +97,7 @@ pub struct OutputColumn {
 impl OutputColumn {
     /// A column that belongs to no table.
     pub fn computed(name: impl Into<String>, ty: PgType) -> OutputColumn {
-        OutputColumn { name: name.into(), ty, domain: None, table_oid: 0, attnum: 0 }
+        OutputColumn { name: name.into(), ty, domain: None, collation: None, table_oid: 0, attnum: 0 }
     }
 
     /// Whether a client that was told of one list of columns can read rows of the other. They may come from other tables.

@@ -63,8 +63,8 @@ impl Returning {
             }
             changed.insert(*table_oid.insert(drawn.end + at), column.clone());
         }
-        let (origins, domains) = (bound.origins.clone(), bound.domains.clone());
-        let query = BoundQuery { origins, domains, ..bound.query(returning.query.clone()) };
+        let (origins, domains, collations) = (bound.origins.clone(), bound.domains.clone(), bound.collations.clone());
+        let query = BoundQuery { origins, domains, collations, ..bound.query(returning.query.clone()) };
         let query: Arc<dyn Bindable> = if is_for_client { Arc::new(ForClient(query)) } else { Arc::new(query) };
         let schema = schema_of(&changed);
         let layout = Arc::new(Layout { table: Arc::clone(table), changed, drawn, table_oid, schema });

@@ -109,7 +109,17 @@ pub(crate) fn system_write(target: tree::Target, action: Action) -> BoundWrite {
     let write = Write { with: Vec::new(), target, action, returning: None };
     let (parameters, origins, warnings) = Default::default();
     let (domains, passed) = (Vec::new(), binder::PassedColumns::default());
-    BoundWrite { write, parameters, origins, domains, passed, warnings, reads_clock: false, reads_zone: false }
+    BoundWrite {
+        write,
+        parameters,
+        origins,
+        domains,
+        collations: Vec::new(),
+        passed,
+        warnings,
+        reads_clock: false,
+        reads_zone: false,
+    }
 }
 
 /// The table a statement changes, under the name it has there.

@@ -218,6 +218,14 @@ impl Binder<'_> {
     }
 
     fn give_type(&mut self, value: Expr, ty: &PgType) -> Result<Expr> {
+        // A type that has no collation drops the clause.
+        if let Some((untyped, name)) = value.as_collation_call(tree::COLLATE) {
+            let mut typed = self.give_type(untyped.clone(), ty)?;
+            if typed.ty.is_collatable() {
+                typed.apply_collation(tree::COLLATE, name);
+            }
+            return Ok(typed);
+        }
         match value.kind {
             ExprKind::Parameter(at) => {
                 let own = self.parameters[at].get_or_insert_with(|| parameter_type(ty)).clone();

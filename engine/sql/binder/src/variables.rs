@@ -20,6 +20,8 @@ pub struct Variables {
     pub aliases: Vec<(usize, usize)>,
     /// The transition tables of a trigger. They hide the catalog's relations of their names.
     pub tables: Vec<(String, RelationName)>,
+    /// Those of the columns of the transition tables.
+    pub table_collations: Vec<Option<Collation>>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -64,6 +66,7 @@ impl Variables {
         numbered_count: None,
         aliases: Vec::new(),
         tables: Vec::new(),
+        table_collations: Vec::new(),
     };
 
     /// Whether a statement with these is like one that a client has sent.
@@ -108,6 +111,11 @@ impl Domains {
     pub fn with_collations(self, all: impl IntoIterator<Item = Option<Collation>>) -> Domains {
         let all = all.into_iter().collect::<Vec<_>>();
         Domains { collations: if all.iter().any(Option::is_some) { all } else { Vec::new() }, ..self }
+    }
+
+    /// For a variable of the type `ty`, in a routine whose call has passed this collation.
+    pub fn called_in(self, passed: Option<Collation>, ty: &PgType) -> Domains {
+        if passed.is_some() && ty.is_collatable() { self.with_collations([passed]) } else { self }
     }
 
     pub fn field(&self, position: usize) -> Option<DomainRef> {

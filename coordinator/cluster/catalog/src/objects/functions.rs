@@ -5,7 +5,7 @@ use proto::TableId;
 use serde::{Deserialize, Serialize};
 use tree::derived::{AggregateDef, Derived};
 use tree::{DomainRef, Stored};
-use types::PgType;
+use types::{Collation, PgType};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct FunctionDef {
@@ -27,6 +27,9 @@ pub struct FunctionDef {
     /// Those of the columns of its [`FunctionDef::row_types`]. Only [`crate::CatalogState::current_function`] has them.
     #[serde(skip)]
     pub row_domains: Vec<(TableId, Vec<Option<DomainRef>>)>,
+    /// As `row_domains`.
+    #[serde(skip)]
+    pub row_collations: Vec<(TableId, Vec<Option<Collation>>)>,
     pub returns_set: bool,
     /// `RETURNS TABLE`.
     pub names_columns: bool,
@@ -51,6 +54,9 @@ pub struct FunctionDef {
     /// It is declared to return `record`, and one call has given it its `columns`.
     #[serde(skip)]
     pub has_columns_of_call: bool,
+    /// That of the arguments of one call, which its parameters and variables take.
+    #[serde(skip)]
+    pub collation: Option<Collation>,
     /// `SECURITY DEFINER`.
     #[serde(default)]
     pub is_definer: bool,
@@ -147,6 +153,11 @@ impl FunctionDef {
     /// Those of the fields of an argument or a result that is a row of this relation.
     pub fn field_domains(&self, row_of: Option<TableId>) -> &[Option<DomainRef>] {
         self.row_domains.iter().find(|(id, _)| Some(*id) == row_of).map_or(&[][..], |(_, domains)| &domains[..])
+    }
+
+    /// As [`FunctionDef::field_domains`].
+    pub fn field_collations(&self, row_of: Option<TableId>) -> Vec<Option<Collation>> {
+        self.row_collations.iter().find(|(id, _)| Some(*id) == row_of).map(|(_, all)| all.clone()).unwrap_or_default()
     }
 
     /// The tables and views whose rows it takes or returns.

@@ -2,6 +2,7 @@
 
 use super::dependents::Object;
 use crate::{CatalogState, FunctionDef, Relation, Tag, errors};
+use definitions::ColumnDef;
 use proto::{Result, SqlState};
 use std::sync::Arc;
 use tree::{Dependencies, replace_type};
@@ -9,12 +10,15 @@ use types::PgType;
 
 /// The fields of a row of a table or a view.
 pub fn row_fields(relation: Relation) -> Option<Vec<(String, PgType)>> {
-    let columns = match relation {
-        Relation::Table(table) => &table.columns,
-        Relation::View(view) => &view.columns,
-        Relation::Sequence(_) => return None,
-    };
-    Some(columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect())
+    Some(columns_of(relation)?.iter().map(|column| (column.name.clone(), column.ty.clone())).collect())
+}
+
+fn columns_of(relation: Relation<'_>) -> Option<&[ColumnDef]> {
+    match relation {
+        Relation::Table(table) => Some(&table.columns[..]),
+        Relation::View(view) => Some(&view.columns[..]),
+        Relation::Sequence(_) => None,
+    }
 }
 
 impl CatalogState {
@@ -48,6 +52,11 @@ impl CatalogState {
         }
         let with_domains = |id: proto::TableId| Some((id, self.any_type(id.0)?.ty.domains.clone()));
         current.row_domains = def.row_types().filter_map(with_domains).collect();
+        let with_collations = |id: proto::TableId| {
+            let columns = columns_of(self.relation_by_id(id)?)?;
+            Some((id, columns.iter().map(|column| column.collation).collect::<Vec<_>>()))
+        };
+        current.row_collations = def.row_types().filter_map(with_collations).collect();
         for own in named.types.into_iter().filter_map(|oid| self.any_type(oid)) {
             current.arguments.iter_mut().for_each(|argument| replace_type(&mut argument.ty, &own.ty));
             current.columns.iter_mut().for_each(|(_, ty)| replace_type(ty, &own.ty));

@@ -1,13 +1,11 @@
 //! The collations that columns and domains store. The default one is stored as none.
 
 use crate::Context;
-use crate::definition::binding;
 use crate::type_names::declared_domain;
-use binder::Part;
 use catalog::CatalogState;
 use proto::{Result, SqlState};
 use service::Notice;
-use syntax::ast::{QualifiedName, Statement, TypeName};
+use syntax::ast::{QualifiedName, TypeName};
 use types::{Collation, PgType};
 
 /// A type as it is written, and the name in its COLLATE clause.
@@ -50,15 +48,4 @@ pub async fn warn_if_ignored(session: &mut dyn Context, clause: Option<&Qualifie
         _ => ("COLLATE is ignored", "Only the collations in pg_collation have an effect, and only on texts."),
     };
     session.notice(Notice::warning(SqlState::WARNING, text).hint(hint));
-}
-
-/// Those of the columns of CREATE TABLE AS. `None` for a query that only the session can bind.
-pub async fn of_query(session: &mut dyn Context, statement: &Statement) -> Option<Vec<Option<Collation>>> {
-    let Statement::Select(query) = statement else { return None };
-    if let Ok(bound) = binding(session, |environment| binder::bind_query(query, &[], environment)).await {
-        return Some(bound.collations);
-    }
-    // Its WITH may write.
-    let parts = binding(session, |environment| binder::bind_parts(statement, &[], environment)).await;
-    if let Part::Query(bound) = parts.ok()?.pop()? { Some(bound.collations) } else { None }
 }

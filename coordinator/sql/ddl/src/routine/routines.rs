@@ -11,7 +11,7 @@ use syntax::plpgsql::parse_block;
 use syntax::{Parsed, parse};
 use tree::Volatility;
 use tree::signatures::instantiate;
-use types::{PgType, Polymorphic};
+use types::{Collation, PgType, Polymorphic};
 
 /// As [`binder::Catalog::routines`].
 pub fn named(
@@ -84,7 +84,8 @@ pub fn declared(def: &FunctionDef) -> Routine {
         domains: Domains {
             whole: own.domain.filter(|_| !own.is_out),
             ..Domains::of_fields(def.field_domains(own.row_of).iter().copied())
-        },
+        }
+        .with_collations(def.field_collations(own.row_of)),
     });
     let has_names = def.returns_row() || def.names_columns || def.has_out;
     Routine {
@@ -110,6 +111,7 @@ pub fn declared(def: &FunctionDef) -> Routine {
         },
         strict: def.strict,
         is_instance: false,
+        collation: def.collation,
         precedes_builtins: false,
         source: (!def.has_environment()).then(|| def.body.clone()),
         derived: def.derived.clone(),
@@ -129,6 +131,14 @@ pub fn called_with(mut def: Arc<FunctionDef>, given: &[PgType]) -> Result<Arc<Fu
             .ok_or_else(|| Error::new(SqlState::DATATYPE_MISMATCH, "could not determine polymorphic type"))?;
     }
     Ok(def)
+}
+
+/// The routine with the collation that one call passes.
+pub fn called_in(mut def: Arc<FunctionDef>, collation: Option<Collation>) -> Arc<FunctionDef> {
+    if def.collation != collation {
+        Arc::make_mut(&mut def).collation = collation;
+    }
+    def
 }
 
 /// As [`Routine::dimensions`]. An output that `FOREACH … SLICE n` assigns has `n` dimensions.

@@ -3,7 +3,7 @@
 use super::like::Like;
 use crate::column::column_domain::{self, Values};
 use crate::column::declaration::{bind_values, column, numbered};
-use crate::column::{collation, query_domains};
+use crate::column::query_domains;
 use crate::constraint::any_kind::add_constraint;
 use crate::constraint::{checks, foreign_keys, keys};
 use crate::context::done;
@@ -65,13 +65,9 @@ pub async fn create(session: &mut dyn Context, create: &CreateStmt) -> Result<Ou
             Statement::Select(query) => Box::pin(query_domains::of_query(session, query)).await.ok(),
             _ => None,
         };
-        let collations = Box::pin(collation::of_query(session, query)).await;
         let (output, rows) = session.select(query, create.with_data).await?;
         check_declared(session, &catalog, create, &output)?;
         (columns, filling) = (columns_of_query(create, &output)?, rows);
-        let stored =
-            |own: &service::OutputColumn| stored_column(&catalog, own).and_then(|(_, column)| column.collation);
-        let collations = collations.unwrap_or_else(|| output.iter().map(stored).collect());
         for (at, column) in columns.iter_mut().enumerate() {
             column.domain = column_domain::recorded(&catalog, None, false);
             if matches!(column.ty.innermost().0, PgType::Record) {
@@ -80,7 +76,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateStmt) -> Result<Ou
                 let hint = "Cast them to a composite type or to their table's type, as in t::t.";
                 session.notice(Notice::warning(SqlState::WARNING, text).hint(hint));
             }
-            column.collation = collations.get(at).copied().flatten();
+            column.collation = output.get(at).and_then(|own| own.collation);
         }
         // Only the session can bind a query that writes, or that reads the variables of a routine.
         let traced = traced.unwrap_or_else(|| output.iter().map(|column| stored_domain(&catalog, column)).collect());

@@ -5,7 +5,7 @@ use binder::{Conflict, Domains, Variable, Variables};
 use syntax::ast::{ExprKind, FetchDirection};
 use tree::RelationName;
 use tree::program::{Raise, Step};
-use types::{DomainRef, PgType};
+use types::{Collation, DomainRef, PgType};
 
 #[derive(Default)]
 pub struct Body {
@@ -33,6 +33,10 @@ pub struct Body {
     pub conflict: Conflict,
     /// The transition tables of its trigger.
     pub tables: Vec<(String, RelationName)>,
+    /// Those of the columns of the transition tables.
+    pub table_collations: Vec<Option<Collation>>,
+    /// That of the call's arguments. A variable takes it if it is declared with the name of a type, and without COLLATE.
+    pub collation: Option<Collation>,
 }
 
 pub struct Slot {
@@ -231,6 +235,7 @@ impl Body {
             conflict: self.conflict,
             aliases: self.visible(visible).filter_map(|slot| Some((slot, self.slots[slot].alias_of?))).collect(),
             tables: self.tables.clone(),
+            table_collations: self.table_collations.clone(),
             zero_based: self.zero_based.clone(),
             numbered_count: Some(self.numbered_count),
         }

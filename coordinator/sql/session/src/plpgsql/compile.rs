@@ -41,7 +41,8 @@ pub fn function(def: &FunctionDef) -> Result<Body> {
     let of_row = |row_of| Domains::of_fields(def.field_domains(row_of).iter().copied());
     body.column_domains = if def.row_of.is_some() { of_row(def.row_of).fields } else { def.column_domains.clone() };
     for (slot, argument) in body.slots.iter_mut().zip(&def.arguments) {
-        slot.ty.domains = Domains { whole: argument.domain, ..of_row(argument.row_of) };
+        slot.ty.domains = Domains { whole: argument.domain, ..of_row(argument.row_of) }
+            .with_collations(def.field_collations(argument.row_of));
     }
     match &body.output {
         Output::Slots(slots) => {
@@ -50,6 +51,10 @@ pub fn function(def: &FunctionDef) -> Result<Body> {
             }
         }
         Output::Row(slot) => body.slots[*slot].ty.domains = of_row(def.row_of),
+    }
+    body.collation = def.collation;
+    for slot in &mut body.slots {
+        slot.ty.domains = std::mem::take(&mut slot.ty.domains).called_in(def.collation, &slot.ty.base);
     }
     compiler.body.numbered_count = compiler.visible.map_or(0, |last| last + 1);
     compiler.returns = match () {
@@ -78,6 +83,7 @@ pub fn trigger(def: &FunctionDef, inputs: Vec<(&str, PgType)>, row: &PgType, dom
     compiler.body.output = Output::Slots(vec![compiler.slot(row.clone())]);
     compiler.returns = Returns::Value;
     let mut body = compiler.finish(&parse_block(&def.body)?, "trigger procedure");
+    body.table_collations.clone_from(&domains.collations);
     body.zero_based = trigger_arguments.map(|slot| body.with_copies(slot)).unwrap_or_default();
     Ok(body)
 }

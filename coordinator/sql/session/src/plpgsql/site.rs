@@ -211,7 +211,10 @@ impl Site {
                     let domains = Domains::of_fields(own.domains.iter().copied()).with_collations(collations);
                     Ok(SlotType { base: PgType::Row(own).unpacked(), domains })
                 }
-                (found, _) => found.map(|(base, domain)| SlotType { base, domains: Domains::of(domain) }),
+                (found, _) => found.map(|(base, domain)| SlotType {
+                    domains: Domains::of(domain).called_in(body.collation, &base),
+                    base,
+                }),
             },
             VariableType::Collated(bare, name) => {
                 let SlotType { base, domains } = self.declared_type(bare, body, types, environment)?;

@@ -101,6 +101,7 @@ fn output_column(catalog: &CatalogState, column: &planner::OutputColumn) -> Outp
         name: column.name.clone(),
         ty: column.ty.clone(),
         domain: column.domain,
+        collation: column.collation,
         table_oid: place.and(column.table).map_or(0, |table| table.0),
         attnum: place.map_or(0, |place| place as i16 + 1),
     }

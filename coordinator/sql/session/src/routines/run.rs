@@ -8,17 +8,17 @@ use arrow::array::{Array, ArrayRef, AsArray, StringArray, StructArray, new_empty
 use arrow::datatypes::DataType;
 use catalog::FunctionDef;
 use datafusion::common::ScalarValue;
-use ddl::routines::{declared, executable};
+use ddl::routines::{called_in, declared, executable};
 use functions::error::to_error;
 use lowering::Surroundings;
 use lowering::routine::held_as;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 use syntax::parse;
-use types::PgType;
+use types::{Collation, PgType};
 
-/// The arguments fit the routine's parameters, and have the types `given`. Returns an array for each of `wanted`, which is the type of the
-/// routine's value, or those of its first columns.
+/// The arguments fit the routine's parameters, and have the types `given`. The name of their collation may follow them.
+/// Returns an array for each of `wanted`, which is the type of the routine's value, or those of its first columns.
 ///
 /// # Errors
 /// Those of its statements; `42501` without the right to execute it; `54001` for too many routines within each other.
@@ -31,6 +31,9 @@ pub async fn run(
 ) -> Result<Vec<ArrayRef>> {
     let catalog = session.txn.catalog().await;
     let def = instance(executable(&catalog, session.txn.current_user(), oid)?, given, wanted)?;
+    let collation = arguments.get(def.arguments.len()).and_then(|name| Collation::named(name.try_as_str().flatten()?));
+    arguments.truncate(def.arguments.len());
+    let def = called_in(def, collation);
     if def.strict && arguments.iter().any(ScalarValue::is_null) {
         return Ok(wanted.iter().map(|ty| new_null_array(&ty.arrow(), usize::from(!def.returns_set))).collect());
     }

@@ -21,7 +21,7 @@ pub fn routine_body(
     routine: &binder::Routine,
     environment: &Environment,
 ) -> Result<RoutineBody> {
-    let def = routines::existing(catalog, routine.oid)?;
+    let def = routines::called_in(routines::existing(catalog, routine.oid)?, routine.collation);
     let is_checked = |domain: &tree::DomainRef| {
         let found = environment.catalog.domain_by_oid(domain.oid);
         found.is_none_or(|it| !it.nullable || !it.checks.is_empty() || it.elements.is_some())

@@ -8,7 +8,7 @@ use futures::{StreamExt, TryStreamExt};
 use proto::{ColumnId, TableId};
 use resources::workers::Rows;
 use std::sync::Arc;
-use types::{PgType, set_record_fields};
+use types::{Collation, PgType, set_record_fields};
 
 /// A column of a result, as a RowDescription needs it.
 #[derive(Debug, Clone, PartialEq)]
@@ -18,6 +18,7 @@ pub struct OutputColumn {
     /// The type without the precision and scale in which the plan holds a computed `numeric`.
     pub declared: PgType,
     pub domain: Option<tree::DomainRef>,
+    pub collation: Option<Collation>,
     /// The name its relation has in the statement; `None` for a computed column.
     pub relation: Option<String>,
     /// Set when the column is one of a table's, unchanged.
@@ -41,6 +42,7 @@ pub(super) fn output_columns(bound: &BoundQuery, schema: &Schema, scope: &Scope)
             ty: client_type(&column.ty, field),
             declared: column.ty.external(),
             domain: bound.domains.get(at).copied().flatten(),
+            collation: bound.collations.get(at).copied().flatten(),
             relation,
             table,
             column: id,

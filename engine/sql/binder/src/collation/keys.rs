@@ -4,6 +4,7 @@
 //! A part that has its keys stays as it is, so a statement may contain stored trees.
 
 use super::derivation::Derivation;
+use super::passed;
 use crate::Binder;
 use proto::{Error, Result, TableId};
 use tree::signatures::Kind;
@@ -145,6 +146,9 @@ impl Binder<'_> {
     fn derive_set(&mut self, set: &mut SetCall) -> Result<()> {
         let args = self.derive_all(set.call.args.iter_mut())?;
         let routine = set.call.function.routine();
+        if routine.is_some() {
+            passed::mark(&mut set.call.args, &args)?;
+        }
         let declared = routine.and_then(|own| self.collations.results.get(&own.oid)).cloned();
         // The fields of a routine's rows do not follow its arguments.
         let args = if routine.is_some() && set.columns.len() > 1 { Vec::new() } else { args };
@@ -189,6 +193,12 @@ impl Binder<'_> {
             for (key, own) in call.order_by.iter_mut().zip(&keys) {
                 add_key(&mut key.expr, own.names_for_sort()?.as_deref());
             }
+        }
+        if call.function.is_own_ordered_set() {
+            let all = call.args.iter_mut().chain(call.order_by.iter_mut().map(|key| &mut key.expr));
+            passed::mark(all, &[args.as_slice(), keys.as_slice()].concat())?;
+        } else if call.function.routine().is_some() && (!call.distinct || keys.is_empty()) {
+            passed::mark(&mut call.args, &args)?;
         }
         let name = call.function.name;
         match name {
@@ -256,6 +266,9 @@ impl Binder<'_> {
                 add_keys([&mut **left, &mut **right], operands.clone())?;
             }
             ExprKind::Call(call) => {
+                if call.function.routine().is_some() {
+                    passed::mark(&mut call.args, &operands)?;
+                }
                 if let Some(declared) = call.function.routine().and_then(|own| self.collations.results.get(&own.oid)) {
                     return Ok(Derivation::declared(declared, &expr.ty));
                 }

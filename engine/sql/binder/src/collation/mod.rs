@@ -1,15 +1,17 @@
 //! Collations. While a statement is bound, the binder only notes those of stored columns, and keeps each COLLATE as a call. If it has
 //! met any, `keys` then walks the finished tree, and orders by keys wherever `derivation` finds the collation of a language.
+//! A call of a user's routine has its collation `passed` to the body.
 
 mod derivation;
 mod keys;
+pub(crate) mod passed;
 
 use crate::{Binder, Routine, Variables, errors};
 use derivation::Derivation;
 use proto::{Error, Result, SqlState};
 use std::collections::HashMap;
 use syntax::ast::QualifiedName;
-use tree::{Column, ColumnRef, CteRef, DomainRef, Expr};
+use tree::{Column, ColumnRef, CteRef, DomainRef, Expr, ExprKind};
 use types::{Collation, PgType};
 
 /// What is known about the collations of one statement.
@@ -23,6 +25,8 @@ pub(crate) struct Collations {
     ctes: HashMap<CteRef, Vec<Derivation>>,
     /// By the oid of a routine: those that it declares for the columns of its result.
     results: HashMap<u32, Vec<Option<Collation>>>,
+    /// That of all parameters, if they are the inputs of a program and not variables.
+    of_inputs: Option<Collation>,
 }
 
 /// # Errors
@@ -120,6 +124,9 @@ impl Binder<'_> {
     }
 
     fn derivation_of_parameter(&self, at: usize, ty: &PgType) -> Derivation {
+        if let Some(collation) = self.collations.of_inputs {
+            return if ty.is_collatable() { Derivation::Implicit(collation) } else { Derivation::None };
+        }
         match self.environment.variables.domains.get(at) {
             Some(own) if own.collations.is_empty() => Derivation::declared(&[self.collation_of_domain(own.whole)], ty),
             Some(own) => Derivation::declared(&own.collations, ty),
@@ -127,10 +134,12 @@ impl Binder<'_> {
         }
     }
 
-    /// `value COLLATE written`.
+    /// `value COLLATE written`. An untyped literal or parameter still waits for its type.
     pub(crate) fn collated(&mut self, value: Expr, written: &QualifiedName) -> Result<Expr> {
-        let mut value = if value.ty == PgType::Unknown { self.typed(value)? } else { value };
-        if let Some(collation) = bind_collation_of(written, &value.ty)? {
+        let may_wait = matches!(value.uncollated().kind, ExprKind::Constant(_) | ExprKind::Parameter(_));
+        let mut value = if may_wait { value } else { self.typed(value)? };
+        let ty = if value.ty == PgType::Unknown { PgType::Text } else { value.ty.clone() };
+        if let Some(collation) = bind_collation_of(written, &ty)? {
             self.collations.are_used = true;
             value.apply_collation(tree::COLLATE, collation.name());
         }

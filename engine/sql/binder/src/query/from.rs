@@ -284,7 +284,10 @@ impl Binder<'_> {
         };
         relation.schema = relation.schema.or(schema);
         let origins = (0..relation.columns.len()).map(|at| Some((name.clone(), at))).collect();
-        let collations = self.environment.catalog.collations(&name);
+        let collations = match name == RelationName::OLD_TABLE || name == RelationName::NEW_TABLE {
+            true => self.environment.variables.table_collations.clone(),
+            false => self.environment.catalog.collations(&name),
+        };
         let item = self.source(own_name, Rows::Relation(name), relation, origins, alias)?;
         if let FromItem::Source(source) = &item.from {
             self.collations.note(&source.columns, &collations);

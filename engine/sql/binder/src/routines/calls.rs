@@ -31,8 +31,8 @@ const AGGREGATES_OF_POSTGRES: &[&str] = &[
 /// A routine, and what is passed for its parameters.
 pub(super) type Choice = (Arc<Routine>, Vec<(Passed, PgType)>);
 
-/// The procedure that a CALL means, by its oid, and the query of one row that has its arguments. For a built-in one there is
-/// no oid, and the query makes the call.
+/// The procedure that a CALL means, by its oid, and the query of one row that has its arguments, and then the name of their
+/// collation if they have one. For a built-in procedure there is no oid, and the query makes the call.
 ///
 /// # Errors
 /// When there is no such procedure, and those of the arguments.
@@ -47,7 +47,9 @@ pub fn bind_procedure_call(
         let given = binder.arguments(&call.args)?;
         match binder.chosen_routine(&call.name, &given)? {
             Some((routine, passed)) if routine.kind == RoutineKind::Procedure => {
-                Ok(Some((routine.oid, binder.selected_values(&routine, &passed, given)?)))
+                let mut arguments = binder.selected_values(&routine, &passed, given)?;
+                binder.pass_collation(&mut arguments)?;
+                Ok(Some((routine.oid, arguments)))
             }
             Some(_) => {
                 let error = errors::wrong_object(format!("{} is not a procedure", described(&name, &given)));

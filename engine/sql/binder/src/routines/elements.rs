@@ -5,6 +5,7 @@ use super::Routine;
 use super::inline::returning;
 use super::substitute::Facts;
 use super::support::slots;
+use crate::collation::passed;
 use crate::type_names::array_of;
 use crate::{Binder, Environment};
 use proto::{Error, Result};
@@ -59,6 +60,7 @@ pub(super) fn compiled(
         (Some(RoutineForm::Elements(Coercion::Explicit)), _) => binder.cast(inputs.remove(0), ty.innermost().0)?,
         _ => binder.assign(inputs.remove(0), ty.innermost().0, |_| misused())?,
     };
+    binder.collate_program(&mut value, passed::marked(&call.args))?;
     inline(&mut value)?;
     let facts = Facts::of(&value);
     if facts.calls_host || facts.has_query {

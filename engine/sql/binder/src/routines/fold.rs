@@ -3,19 +3,21 @@
 use super::inline::returning;
 use super::substitute::Facts;
 use super::support::slots;
+use crate::collation::passed;
 use crate::{Binder, Environment, errors};
 use proto::{Error, Result};
 use std::sync::Arc;
 use tree::derived::{Derived, Fold, Support};
 use tree::signatures::instantiate;
 use tree::{Aggregate, Constant, Expr, ExprKind, Function, Program, RoutineForm, Volatility};
-use types::PgType;
+use types::{Collation, PgType};
 
 struct Compiler<'a> {
     binder: Binder<'a>,
     name: &'a str,
     inline: &'a mut dyn FnMut(&mut Expr) -> Result<()>,
     volatility: Volatility,
+    collation: Option<Collation>,
 }
 
 /// Also tells whether the first state was `'now'` or the like.
@@ -37,8 +39,9 @@ pub(super) fn compiled(
     let mut state = environment.renewed(plain.state.clone());
     instantiate(declared.iter_mut().collect(), vec![(&mut state, None)], &all_types)
         .ok_or_else(|| errors::mismatch("could not determine polymorphic type"))?;
+    let collation = passed::marked(direct.iter().chain(&args));
     let mut compiler =
-        Compiler { binder: Binder::new(environment, &[]), name, inline, volatility: Volatility::Immutable };
+        Compiler { binder: Binder::new(environment, &[]), name, inline, volatility: Volatility::Immutable, collation };
     // Functions take and return the row of a table as its fields.
     let state = if is_row_of_table(&plain.state) { state.unpacked() } else { state };
     let initial = match &plain.initial {
@@ -111,6 +114,7 @@ impl Compiler<'_> {
         if let Some(ty) = result {
             value = self.binder.convert(value, ty)?;
         }
+        self.binder.collate_program(&mut value, self.collation)?;
         (self.inline)(&mut value)?;
         self.volatility = self.volatility.max(value.volatility());
         if let ExprKind::Call(call) = &value.kind

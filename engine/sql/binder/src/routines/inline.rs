@@ -14,6 +14,7 @@ use super::flatten::flattened;
 use super::substitute::{Facts, Ids, first_value, guarded_rows, guarded_value, substitute, uses};
 use super::{Routine, RoutineBody, bind_body, elements, fold};
 use crate::coerce::with_dimensions;
+use crate::collation::passed;
 use crate::{BoundQuery, Environment, Visibility};
 use proto::{Error, Result, TableId};
 use std::borrow::Cow;
@@ -214,12 +215,16 @@ impl<'a> Inliner<'a> {
 
     /// What takes the place of a call that returns one value. Without that, the call may have got a program.
     fn value(&mut self, call: &mut Call) -> Result<Option<Expr>> {
+        // It was inlined before, and only its program still knows its collation.
+        if call.function.routine().is_some_and(|own| own.program.is_some()) {
+            return Ok(None);
+        }
         let Some(template) = self.template(call)? else { return Ok(None) };
         let routine = &template.routine;
         let body = match &template.form {
             Form::Query(body) if routine.column_types() == [routine.result.clone()] => body,
             Form::Program(program) => {
-                call.function = named(routine, Some(Arc::clone(program)));
+                give_program(call, routine, Arc::clone(program));
                 return Ok(None);
             }
             _ => return Ok(None),
@@ -239,7 +244,7 @@ impl<'a> Inliner<'a> {
         }
         if !facts.has_query && !facts.calls_host {
             let slots = routine.parameters.iter().map(|parameter| parameter.ty.clone()).collect();
-            call.function = named(routine, Some(Arc::new(returning(&routine.name, routine.strict, slots, value))));
+            give_program(call, routine, Arc::new(returning(&routine.name, routine.strict, slots, value)));
         }
         Ok(None)
     }
@@ -263,8 +268,10 @@ impl<'a> Inliner<'a> {
     /// Also brings the call up to date. `None` for a built-in function.
     fn template(&mut self, call: &mut Call) -> Result<Option<Rc<Template>>> {
         let Some(oid) = call.function.routine().map(|routine| routine.oid) else { return Ok(None) };
+        passed::name_marked(&mut call.args);
         let is_for = |known: &&Rc<Template>| {
             known.routine.oid == oid
+                && known.routine.collation == passed::named_after(&known.routine, &call.args)
                 && has_types(&known.routine, &call.args)
                 && has_dimensions(&known.routine, &call.args)
         };
@@ -282,6 +289,9 @@ impl<'a> Inliner<'a> {
     fn load(&mut self, oid: u32, args: &[Expr]) -> Result<Rc<Template>> {
         self.environment.catalog.check_interrupt()?;
         let mut routine = self.environment.catalog.routine(oid)?.called_with(args)?;
+        if let Some(collation) = passed::named_after(&routine, args) {
+            Arc::make_mut(&mut routine).collation = Some(collation);
+        }
         // Dimensions are part of a type here, so a body is bound for those of its arguments.
         let is_as_declared = has_dimensions(&routine, args);
         if !is_as_declared {
@@ -409,6 +419,12 @@ impl<'a> Inliner<'a> {
         Err(Error::unsupported(call)
             .hint("Declare it STABLE: it then sees the rows as they were before the statement."))
     }
+}
+
+/// A program is bound for the collation of the call, so it does not take its name.
+fn give_program(call: &mut Call, routine: &Routine, program: Arc<Program>) {
+    call.args.truncate(routine.parameters.len());
+    call.function = named(routine, Some(program));
 }
 
 fn evaluates_promql(body: &Query) -> bool {

@@ -22,7 +22,7 @@ use syntax::ast;
 use tree::derived::Derived;
 use tree::signatures::{Overload, instantiate};
 use tree::{Expr, Program, Stored, Volatility};
-use types::{DomainRef, PgType};
+use types::{Collation, DomainRef, PgType};
 
 pub use calls::{bind_call_with, bind_default, bind_procedure_call};
 pub(crate) use casts::UserCasts;
@@ -53,6 +53,8 @@ pub struct Routine {
     pub strict: bool,
     /// Its polymorphic types are replaced by those of one call.
     pub is_instance: bool,
+    /// That of the arguments of one call, which its parameters and variables take.
+    pub collation: Option<Collation>,
     /// It was found through the search path, in a schema before `pg_catalog`.
     pub precedes_builtins: bool,
     /// The text of its body; `None` if it has a role or settings of its own, so that only the session can run it.
@@ -95,7 +97,8 @@ impl Routine {
             name: own.name.clone(),
             ty: own.ty.clone(),
         };
-        let domains = self.parameters.iter().map(|own| own.domains.clone()).collect();
+        let domains =
+            self.parameters.iter().map(|own| own.domains.clone().called_in(self.collation, &own.ty)).collect();
         Variables { all: self.parameters.iter().map(variable).collect(), domains, ..Variables::default() }
     }
 

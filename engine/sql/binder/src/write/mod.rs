@@ -32,7 +32,7 @@ use crate::{Binder, BoundQuery, Environment, Origin, PassedColumns};
 use proto::{Error, Result};
 use syntax::ast::{self, Statement};
 use tree::{Body, Query, RelationName, Volatility, Write};
-use types::PgType;
+use types::{Collation, PgType};
 
 #[derive(Debug, Clone)]
 pub struct BoundWrite {
@@ -43,6 +43,8 @@ pub struct BoundWrite {
     pub origins: Vec<Option<Origin>>,
     /// As [`BoundQuery::domains`], for RETURNING.
     pub domains: Vec<Option<tree::DomainRef>>,
+    /// As [`BoundQuery::collations`], for RETURNING.
+    pub collations: Vec<Option<Collation>>,
     pub passed: PassedColumns,
     pub warnings: Vec<Error>,
     /// As [`BoundQuery::reads_clock`].
@@ -144,6 +146,7 @@ impl Binder<'_> {
         let (parameters, warnings) = (self.parameter_types(announced_count)?, self.warnings.clone());
         Ok(BoundWrite {
             domains: write.returning.iter().flat_map(|returning| self.domains_of_columns(&returning.query)).collect(),
+            collations: write.returning.iter().flat_map(|own| self.collations_of_columns(&own.query.columns)).collect(),
             passed: self.trace.as_ref().map(|trace| trace.borrow_mut().passed_columns(&write)).unwrap_or_default(),
             write,
             parameters,

@@ -124,7 +124,7 @@ struct Session {
 }
 
 fn columns() -> Arc<[OutputColumn]> {
-    let n = OutputColumn { name: "n".into(), ty: PgType::Int8, domain: None, table_oid: 16_384, attnum: 1 };
+    let n = OutputColumn { table_oid: 16_384, attnum: 1, ..OutputColumn::computed("n", PgType::Int8) };
     [n, OutputColumn::computed("s", PgType::Text)].into()
 }
 

@@ -73,10 +73,16 @@ impl Run<'_> {
                 let text = types::utf8(text.try_as_str().flatten().unwrap_or_default().as_bytes())?;
                 let mut variables =
                     nameless(using.iter().map(|slot| parameter_type(&self.types[*slot].base)).collect());
-                variables.domains = using.iter().map(|slot| self.types[*slot].domains.clone()).collect();
+                // A text of USING has only the collation of its type.
+                let domains = |SlotType { base, domains }: &SlotType| match base.is_collatable() {
+                    true => Domains::of(domains.whole),
+                    false => domains.clone(),
+                };
+                variables.domains = using.iter().map(|slot| domains(&self.types[*slot])).collect();
                 variables.zero_based =
                     (0..using.len()).filter(|at| self.body.zero_based.contains(&using[*at])).collect();
                 variables.tables.clone_from(&self.body.tables);
+                variables.table_collations.clone_from(&self.body.table_collations);
                 let values =
                     using.iter().zip(&variables.all).map(|(slot, variable)| self.parameter(*slot, &variable.ty));
                 let values = values.collect::<Result<_>>()?;
@@ -113,7 +119,9 @@ pub fn records_of(columns: &[OutputColumn], batch: Option<&RecordBatch>) -> Resu
     }
     let ty = PgType::Composite(fields);
     let rows: ArrayRef = Arc::new(records(&ty, values, batch.map_or(1, RecordBatch::num_rows))?);
-    Ok((SlotType { base: ty, domains: Domains::of_fields(columns.iter().map(|column| column.domain)) }, rows))
+    let domains = Domains::of_fields(columns.iter().map(|column| column.domain));
+    let domains = domains.with_collations(columns.iter().map(|column| column.collation));
+    Ok((SlotType { base: ty, domains }, rows))
 }
 
 /// `ty` is a row type, and the columns have the types of its fields.
