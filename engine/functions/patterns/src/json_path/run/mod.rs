@@ -44,6 +44,8 @@ struct Scope<'a> {
     current: &'a JsonValue,
     /// The last index of the array around.
     last: Option<usize>,
+    /// An accessor that does not fit its value finds nothing, and is no error. That holds in lax mode, and after `.**`.
+    skips_misfits: bool,
 }
 
 impl<'a> Run<'a> {
@@ -54,7 +56,7 @@ impl<'a> Run<'a> {
     /// What the path finds; on an error `out` has what came before it.
     pub fn find(&mut self, out: &mut Vec<JsonValue>) -> Outcome<()> {
         let (path, root) = (self.path, self.root);
-        self.values(&path.root, Scope { current: root, last: None }, out)
+        self.values(&path.root, Scope { current: root, last: None, skips_misfits: !path.is_strict }, out)
     }
 
     fn take(&mut self, value: JsonValue, out: &mut Vec<JsonValue>) -> Outcome<()> {
@@ -180,13 +182,13 @@ impl<'a> Run<'a> {
             Accessor::Member(name) => match value {
                 JsonValue::Object(members) => match members.iter().find(|(other, _)| **other == **name) {
                     Some((_, member)) => self.access(member, rest, scope, true, out),
-                    None if is_lax => Ok(()),
+                    None if scope.skips_misfits => Ok(()),
                     None => soft(
                         SqlState::SQL_JSON_MEMBER_NOT_FOUND,
                         format!("JSON object does not contain key \"{name}\""),
                     ),
                 },
-                _ if is_lax => Ok(()),
+                _ if scope.skips_misfits => Ok(()),
                 _ => soft(
                     SqlState::SQL_JSON_MEMBER_NOT_FOUND,
                     "jsonpath member accessor can only be applied to an object",
@@ -196,7 +198,7 @@ impl<'a> Run<'a> {
                 JsonValue::Object(members) => {
                     members.iter().try_for_each(|(_, member)| self.access(member, rest, scope, true, out))
                 }
-                _ if is_lax => Ok(()),
+                _ if scope.skips_misfits => Ok(()),
                 _ => soft(
                     SqlState::SQL_JSON_OBJECT_NOT_FOUND,
                     "jsonpath wildcard member accessor can only be applied to an object",
@@ -207,19 +209,22 @@ impl<'a> Run<'a> {
                     elements.iter().try_for_each(|element| self.access(element, rest, scope, true, out))
                 }
                 _ if is_lax => self.access(value, rest, scope, true, out),
+                _ if scope.skips_misfits => Ok(()),
                 _ => soft(
                     SqlState::SQL_JSON_ARRAY_NOT_FOUND,
                     "jsonpath wildcard array accessor can only be applied to an array",
                 ),
             },
             Accessor::Subscripts(subscripts) => self.subscripts(value, subscripts, rest, scope, out),
-            Accessor::Descendants(first, last) => self.descendants(value, (*first, *last), 0, rest, scope, out),
+            Accessor::Descendants(first, last) => {
+                self.descendants(value, (*first, *last), 0, rest, Scope { skips_misfits: true, ..scope }, out)
+            }
             Accessor::Filter(predicate) => match self.truth(predicate, Scope { current: value, ..scope })? {
                 Some(true) => self.access(value, rest, scope, true, out),
                 _ => Ok(()),
             },
             Accessor::Method(method) => {
-                for result in self.method(*method, value)? {
+                for result in self.method(*method, value, scope)? {
                     self.access(&result, rest, scope, true, out)?;
                 }
                 Ok(())
@@ -235,10 +240,10 @@ impl<'a> Run<'a> {
         scope: Scope<'_>,
         out: &mut Vec<JsonValue>,
     ) -> Outcome<()> {
-        let is_lax = !self.path.is_strict;
         let elements = match value {
             JsonValue::Array(elements) => elements.clone(),
-            other if is_lax => [other.clone()].into(),
+            other if !self.path.is_strict => [other.clone()].into(),
+            _ if scope.skips_misfits => return Ok(()),
             _ => {
                 return soft(
                     SqlState::SQL_JSON_ARRAY_NOT_FOUND,
@@ -271,7 +276,7 @@ impl<'a> Run<'a> {
             let first = index(first)?;
             let last = last.as_ref().map_or(Ok(first), index)?;
             let end = elements.len() as i64 - 1;
-            if !is_lax && (first < 0 || first > last || last > end) {
+            if !scope.skips_misfits && (first < 0 || first > last || last > end) {
                 return soft(SqlState::INVALID_SQL_JSON_SUBSCRIPT, "jsonpath array subscript is out of bounds");
             }
             for at in first.max(0)..=last.min(end) {
@@ -313,13 +318,14 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn method(&mut self, method: Method, value: &JsonValue) -> Outcome<Vec<JsonValue>> {
+    fn method(&mut self, method: Method, value: &JsonValue, scope: Scope<'_>) -> Outcome<Vec<JsonValue>> {
         let name = match method {
             Method::Type => return Ok(vec![JsonValue::Text(value.kind().into())]),
             Method::Size => {
                 let size = match value {
                     JsonValue::Array(elements) => elements.len(),
                     _ if !self.path.is_strict => 1,
+                    _ if scope.skips_misfits => return Ok(Vec::new()),
                     _ => {
                         return soft(
                             SqlState::SQL_JSON_ARRAY_NOT_FOUND,
