@@ -16,6 +16,7 @@ use datafusion::logical_expr::logical_plan::MaterializedCtePlan;
 use datafusion::logical_expr::{Expr, LogicalPlan, RecursiveQuery, Sort};
 use semantics::plans::computed_limit::is_computed;
 use semantics::plans::in_order::is_in_order;
+use semantics::security::is_barrier;
 
 /// Who looks at the order of an operator's rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,13 +70,28 @@ impl Seen {
     }
 }
 
+/// What is known about the rows of a plan although its operators do not show it. By default, nothing is.
+pub trait Known {
+    /// Whether it scans rows that were given an order elsewhere.
+    fn is_kept_in_order(&self, _: &LogicalPlan) -> bool {
+        false
+    }
+
+    fn is_one_row(&self, _: &LogicalPlan) -> bool {
+        false
+    }
+}
+
+struct Nothing;
+
+impl Known for Nothing {}
+
 /// Whether the plan may have several rows, and gives them an order.
-/// `is_kept_in_order` answers for the scans of rows that were made elsewhere.
-pub fn has_order(plan: &LogicalPlan, is_kept_in_order: &dyn Fn(&LogicalPlan) -> bool) -> bool {
-    let has_order = |input: &LogicalPlan| self::has_order(input, is_kept_in_order);
-    let is_settled = |input: &LogicalPlan| has_one_row(input) || has_order(input);
+pub fn has_order(plan: &LogicalPlan, known: &dyn Known) -> bool {
+    let has_order = |input: &LogicalPlan| self::has_order(input, known);
+    let is_settled = |input: &LogicalPlan| has_one_row_given(input, known) || has_order(input);
     let is_ordered = match plan {
-        _ if is_kept_in_order(plan) => true,
+        _ if known.is_kept_in_order(plan) => true,
         LogicalPlan::Sort(_) | LogicalPlan::Values(_) | LogicalPlan::RecursiveQuery(_) => true,
         // It is `generate_series`, or the last step of a recursion.
         LogicalPlan::TableScan(scan) => source_as_provider(&scan.source).is_ok_and(|table| {
@@ -95,18 +111,25 @@ pub fn has_order(plan: &LogicalPlan, is_kept_in_order: &dyn Fn(&LogicalPlan) -> 
         | LogicalPlan::Extension(_) => matches!(plan.inputs()[..], [input] if has_order(input)),
         _ => false,
     };
-    is_ordered && !has_one_row(plan)
+    is_ordered && !has_one_row_given(plan, known)
 }
 
 /// Whether the rows within a step may have an order. A walk that starts from one row or from an unsorted table pays nothing for it.
 fn has_ordered_steps(query: &RecursiveQuery) -> bool {
     let adds_rows = |node: &LogicalPlan| Ok(matches!(node, LogicalPlan::Unnest(_) | LogicalPlan::Union(_)));
-    has_order(&query.static_term, &|_| false) || query.recursive_term.exists(adds_rows).expect("looking does not fail")
+    has_order(&query.static_term, &Nothing) || query.recursive_term.exists(adds_rows).expect("looking does not fail")
+}
+
+/// Whether its operators show that it has at most one row.
+pub fn has_one_row(plan: &LogicalPlan) -> bool {
+    has_one_row_given(plan, &Nothing)
 }
 
 /// Whether it has at most one row. `max_rows` would multiply the counts of joined rows, which can overflow.
-pub fn has_one_row(plan: &LogicalPlan) -> bool {
+pub fn has_one_row_given(plan: &LogicalPlan, known: &dyn Known) -> bool {
+    let has_one_row = |input: &LogicalPlan| has_one_row_given(input, known);
     match plan {
+        _ if known.is_one_row(plan) => true,
         LogicalPlan::Join(join) => match join.join_type {
             JoinType::Inner | JoinType::Left | JoinType::Right => has_one_row(&join.left) && has_one_row(&join.right),
             JoinType::LeftSemi | JoinType::LeftAnti | JoinType::LeftMark => has_one_row(&join.left),
@@ -114,7 +137,14 @@ pub fn has_one_row(plan: &LogicalPlan) -> bool {
             JoinType::Full => false,
         },
         LogicalPlan::Aggregate(groups) if groups.group_expr.iter().all(|key| key.as_literal().is_some()) => true,
+        LogicalPlan::Aggregate(groups) if matches!(groups.group_expr[..], [Expr::GroupingSet(_)]) => false,
         LogicalPlan::Sort(Sort { fetch: Some(0 | 1), .. }) => true,
+        LogicalPlan::Limit(limit) => plan.max_rows().is_some_and(|count| count <= 1) || has_one_row(&limit.input),
+        LogicalPlan::Subquery(lateral) => has_one_row(&lateral.subquery),
+        LogicalPlan::MaterializedCte(MaterializedCtePlan::Cte(shared)) => has_one_row(&shared.continuation),
+        LogicalPlan::Extension(own) if is_barrier(own.node.as_ref()) || is_in_order(own.node.as_ref()) => {
+            has_one_row(plan.inputs()[0])
+        }
         LogicalPlan::Projection(_)
         | LogicalPlan::SubqueryAlias(_)
         | LogicalPlan::Filter(_)
@@ -123,7 +153,7 @@ pub fn has_one_row(plan: &LogicalPlan) -> bool {
         | LogicalPlan::Aggregate(_)
         | LogicalPlan::Distinct(_)
         | LogicalPlan::AsOfJoin(_) => has_one_row(plan.inputs()[0]),
-        LogicalPlan::Limit(_) | LogicalPlan::Values(_) | LogicalPlan::TableScan(_) | LogicalPlan::EmptyRelation(_) => {
+        LogicalPlan::Values(_) | LogicalPlan::TableScan(_) | LogicalPlan::EmptyRelation(_) => {
             plan.max_rows().is_some_and(|count| count <= 1)
         }
         _ => false,

@@ -106,6 +106,7 @@ impl Lifter<'_> {
     fn wanted_rows(&self, plan: LogicalPlan, wanted: &[Expr], reader: Reader) -> Result<LogicalPlan> {
         let of_inputs = (0..plan.inputs().len()).map(|at| wanted::of_input(&plan, wanted, at)).collect::<Vec<_>>();
         let (mut readers, before) = (reader.below(&plan, self.orders), Arc::clone(plan.schema()));
+        let has_one_row = self.orders.has_one_row(&plan);
         let first = readers.first().copied().unwrap_or(Reader::EXPRESSION);
         let lookup = reader.through_join(&plan, self.orders).and_then(|passed| {
             let lookup = LookupJoin::of(&plan, wanted, self.orders)?;
@@ -138,6 +139,9 @@ impl Lifter<'_> {
             None => self.node(node, wanted, first, reader.may_stop)?,
         };
         check_kept("lift_subqueries", &before, lifted.schema())?;
+        if has_one_row {
+            self.orders.note_one_row(&lifted);
+        }
         Ok(lifted)
     }
 
@@ -292,7 +296,7 @@ impl Lifter<'_> {
                 .zip(&names)
                 .map(|(cell, name)| Ok(self.expr(cell, &mut Place::new(&mut one, &[]))?.alias(name)));
             let cells = cells.collect::<Result<Vec<_>>>()?;
-            projected(one, cells).map(Arc::new)
+            projected(one, cells).inspect(|row| self.orders.note_one_row(row)).map(Arc::new)
         });
         let mut rows = rows.collect::<Result<Vec<_>>>()?;
         match rows.len() {

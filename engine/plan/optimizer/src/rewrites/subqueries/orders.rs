@@ -3,7 +3,7 @@
 //! PostgreSQL joins rows with a lookup table one after the other, so they stay in their order. Our joins mix them, and `outer_order`
 //! sorts them again. That would be too costly for a join with a hypertable, or for one that pairs all rows.
 
-use crate::rewrites::order::visibility::{Seen, has_one_row, has_order};
+use crate::rewrites::order::visibility::{Known, Seen, has_one_row_given, has_order};
 use crate::rewrites::subqueries::tables::Tables;
 use crate::rewrites::subqueries::wanted::reads_only;
 use datafusion::common::JoinType;
@@ -21,11 +21,20 @@ pub struct Orders<'a> {
     pub tables: &'a Tables,
     /// The WITH queries that are computed once, and have an order.
     shared: RefCell<Vec<MaterializedCteId>>,
+    /// Those that have one row at most.
+    shared_rows: RefCell<Vec<MaterializedCteId>>,
+    /// The plans of one row whose subqueries have become joins or `Apply`s, which do not show how many rows they have.
+    lifted_rows: RefCell<Vec<LogicalPlan>>,
 }
 
 impl<'a> Orders<'a> {
     pub fn of(statement: &LogicalPlan, tables: &'a Tables) -> Orders<'a> {
-        let orders = Orders { tables, shared: RefCell::default() };
+        let orders = Orders {
+            tables,
+            shared: RefCell::default(),
+            shared_rows: RefCell::default(),
+            lifted_rows: RefCell::default(),
+        };
         any_node(statement, |node| {
             if let LogicalPlan::MaterializedCte(MaterializedCtePlan::Cte(query)) = node {
                 orders.note_shared(query.id, &query.cte);
@@ -35,10 +44,19 @@ impl<'a> Orders<'a> {
         orders
     }
 
-    /// Remembers if a shared query has an order. One with a join has it only after lifting.
+    /// Remembers if a shared query has one row or an order. One with a join has an order only after lifting.
     pub fn note_shared(&self, id: MaterializedCteId, query: &LogicalPlan) {
-        if self.has_order(query) && !is_recursive(query) {
+        if self.has_one_row(query) {
+            self.shared_rows.borrow_mut().push(id);
+        } else if self.has_order(query) && !is_recursive(query) {
             self.shared.borrow_mut().push(id);
+        }
+    }
+
+    /// Remembers that `lifted` was made of a plan of one row.
+    pub fn note_one_row(&self, lifted: &LogicalPlan) {
+        if !self.has_one_row(lifted) {
+            self.lifted_rows.borrow_mut().push(lifted.clone());
         }
     }
 
@@ -55,15 +73,11 @@ impl<'a> Orders<'a> {
     }
 
     pub fn has_order(&self, plan: &LogicalPlan) -> bool {
-        has_order(plan, &|node| self.is_kept_in_order(node))
+        has_order(plan, self)
     }
 
-    fn is_kept_in_order(&self, node: &LogicalPlan) -> bool {
-        match node {
-            LogicalPlan::MaterializedCte(MaterializedCtePlan::Scan(scan)) => self.shared.borrow().contains(&scan.id),
-            LogicalPlan::TableScan(scan) => (self.tables.reads_written_rows)(scan),
-            _ => false,
-        }
+    pub fn has_one_row(&self, plan: &LogicalPlan) -> bool {
+        has_one_row_given(plan, self)
     }
 
     /// Whether its rows are those of plain tables, or are listed, grouped or limited.
@@ -94,6 +108,25 @@ impl<'a> Orders<'a> {
     }
 }
 
+impl Known for Orders<'_> {
+    fn is_kept_in_order(&self, node: &LogicalPlan) -> bool {
+        match node {
+            LogicalPlan::MaterializedCte(MaterializedCtePlan::Scan(scan)) => self.shared.borrow().contains(&scan.id),
+            LogicalPlan::TableScan(scan) => (self.tables.reads_written_rows)(scan),
+            _ => false,
+        }
+    }
+
+    fn is_one_row(&self, node: &LogicalPlan) -> bool {
+        match node {
+            LogicalPlan::MaterializedCte(MaterializedCtePlan::Scan(scan)) => {
+                self.shared_rows.borrow().contains(&scan.id)
+            }
+            _ => self.lifted_rows.borrow().contains(node),
+        }
+    }
+}
+
 /// A join that is not LATERAL, and finds few rows for each row of one side.
 pub struct LookupJoin {
     /// The positions of the inputs for which that is true.
@@ -117,7 +150,7 @@ impl LookupJoin {
         let has_equation = !join.on.is_empty() || conditions.any(|condition| equates_sides(condition, join));
         sides.retain(|at| {
             let other = node.inputs()[1 - *at];
-            has_one_row(other) || (has_equation && orders.is_lookup(other))
+            orders.has_one_row(other) || (has_equation && orders.is_lookup(other))
         });
         Some(LookupJoin { sides, has_equation })
     }
