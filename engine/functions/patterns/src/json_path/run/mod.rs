@@ -286,7 +286,7 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// The value and all that is in it, between two levels; two times `None` are the values that hold no others.
+    /// The value and all that is in it, between two levels; two times `None` are the inner values that hold no others.
     fn descendants(
         &mut self,
         value: &JsonValue,
@@ -298,7 +298,7 @@ impl<'a> Run<'a> {
     ) -> Outcome<()> {
         let is_leaf = !matches!(value, JsonValue::Array(_) | JsonValue::Object(_));
         let is_wanted = match levels {
-            (None, None) => is_leaf,
+            (None, None) => is_leaf && level > 0,
             (first, last) => first.is_some_and(|first| level >= first) && last.is_none_or(|last| level <= last),
         };
         if is_wanted {
