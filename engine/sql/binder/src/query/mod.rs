@@ -32,7 +32,7 @@ pub(crate) use from::Item;
 pub(crate) use locks::{row_locks, unlockable};
 pub use returned::are_fields;
 pub use stored_rows::bind_to_store;
-pub(crate) use with::{NamedQuery, mentions};
+pub(crate) use with::{NamedQuery, in_order_of_use, mentions};
 
 impl Binder<'_> {
     /// A query whose untyped result columns are text.

@@ -219,7 +219,7 @@ impl Binder<'_> {
 }
 
 /// Under RECURSIVE, a query may read those that are written after it. They are bound before it.
-fn in_order_of_use(with: &ast::WithClause) -> Result<Vec<&ast::CommonTableExpr>> {
+pub(crate) fn in_order_of_use(with: &ast::WithClause) -> Result<Vec<&ast::CommonTableExpr>> {
     if !with.recursive {
         return Ok(with.ctes.iter().collect());
     }
@@ -261,7 +261,10 @@ pub(crate) fn mentions(part: Node, name: &str) -> bool {
     });
     let (mut is_read, mut at) = (relation_name(part) == Some(name), 0);
     part.for_each_child(&mut |child| {
-        is_read = is_read || (first_hidden.is_none_or(|first| at < first) && mentions(child, name));
+        // The target of a write is always a table or a view.
+        let is_target =
+            matches!((part, child), (Node::Statement(statement), Node::RangeVar(_)) if statement.is_write());
+        is_read = is_read || (!is_target && first_hidden.is_none_or(|first| at < first) && mentions(child, name));
         at += 1;
     });
     is_read

@@ -2,7 +2,7 @@
 //! ones read the rows of the part at position `n` as `RelationName::Rows(n)`.
 
 use super::BoundWrite;
-use crate::query::{mentions, selection};
+use crate::query::{in_order_of_use, mentions, selection};
 use crate::scope::{Level, Role};
 use crate::{Binder, BoundQuery, Environment, errors};
 use proto::{Error, Result};
@@ -49,25 +49,23 @@ pub fn bind_parts(
 impl Binder<'_> {
     fn parts(&mut self, written: &Statement) -> Result<Vec<Unfinished>> {
         let Some(with) = written.with() else { return Err(Error::internal("the statement has no WITH")) };
-        let tables = &with.ctes;
+        let tables = in_order_of_use(with)?;
         let names = tables.iter().map(|table| table.name.value.clone()).collect::<Vec<_>>();
         if let Some((_, name)) = names.iter().enumerate().find(|(at, name)| names[..*at].contains(name)) {
             return Err(errors::duplicate_alias(format!("WITH query name \"{name}\" specified more than once")));
         }
         let count = tables.iter().rposition(|table| table.query.is_write()).map_or(0, |at| at + 1);
-        let rest = ast::WithClause { ctes: tables[count..].to_vec(), ..*with };
+        let rest = ast::WithClause { ctes: tables[count..].iter().copied().cloned().collect(), ..*with };
         // The first children of a statement are the queries of its WITH.
         let mut children = Vec::new();
         Node::Statement(written).for_each_child(&mut |child| children.push(child));
+        children.splice(..tables.len(), tables.iter().copied().map(Node::CommonTableExpr));
 
         let (mut parts, mut earlier) = (Vec::new(), Vec::<Cte>::new());
-        for (at, (table, name)) in tables[..count].iter().zip(names).enumerate() {
+        for (at, (table, name)) in tables[..count].iter().copied().zip(names).enumerate() {
             let is_read = children[at + 1..].iter().any(|later| mentions(*later, &name));
             let (part, id, columns) = match table.query.is_write() {
-                true if with.recursive
-                    && mentions(Node::Statement(&table.query), &name)
-                    && self.environment.catalog.stored_relation(&RelationName::written(None, &name)).is_none() =>
-                {
+                true if with.recursive && mentions(Node::Statement(&table.query), &name) => {
                     return Err(errors::recursion(format!(
                         "recursive query \"{name}\" must not contain data-modifying statements"
                     )));
