@@ -116,7 +116,10 @@ async fn aggregates_of_the_previous_release_keep_their_history_when_they_begin_t
     let session = machines.until(0, "SELECT true").await;
     let mutable = "CREATE MATERIALIZED VIEW recent WITH (timescaledb.continuous) AS
         SELECT time_bucket('1 day', t), sum(kwh) FROM meter WHERE t < now() GROUP BY 1";
-    let needs_finalizing = ["ALTER FUNCTION cost STABLE", mutable];
+    session.run("CREATE FUNCTION rate() RETURNS int STABLE LANGUAGE sql AS 'SELECT count(*)::int FROM tariff'").await;
+    let stable = "CREATE MATERIALIZED VIEW rated WITH (timescaledb.continuous) AS
+        SELECT time_bucket('1 day', t), sum(kwh) * rate() AS rated FROM meter GROUP BY 1";
+    let needs_finalizing = ["ALTER FUNCTION cost STABLE", mutable, stable];
     for statement in needs_finalizing {
         assert_eq!(session.code(statement).await, "55000", "{statement}");
     }

@@ -382,6 +382,11 @@ async fn stored_form(
         }
         return Ok((Layout::of_view(view.id, source, &context)?, None));
     };
+    let check_version =
+        || catalog.check_version(FINISHED_VERSION, "a continuous aggregate with functions that are not immutable");
+    if calls.has_mutable_routine {
+        check_version()?;
+    }
     let (former, bucket_column) = (catalog.aggregates().get(&view.id), shape.bucket_column);
     if former.is_none_or(|former| former.has_states()) && !Calls::per_row(catalog, &shape).is_mutable() {
         let may_differ = calls.is_mutable() || calls.may_follow_zone || !calls.routines.is_empty();
@@ -395,7 +400,7 @@ async fn stored_form(
         }
     }
     let layout = Layout::of_buckets(view.id, source, &context)?;
-    catalog.check_version(FINISHED_VERSION, "a continuous aggregate with functions that are not immutable")?;
+    check_version()?;
     Ok((layout, Some(Finished { bucket_column, count_column: None })))
 }
 
