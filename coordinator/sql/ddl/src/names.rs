@@ -5,8 +5,8 @@ use catalog::CatalogState;
 use definitions::{IndexItem, TableDef};
 use proto::{Error, Result, SqlState};
 use syntax::lexer::NAME_BYTES_MAX;
-use tree::ExprKind;
 use tree::signatures::Kind;
+use tree::{Expr, ExprKind};
 
 /// `t_pkey`, `t_a_b_key`, `t_id_seq`, with a number behind where that is taken.
 pub fn free_name(table: &str, columns: &[String], label: &str, taken: impl Fn(&str) -> bool) -> String {
@@ -80,7 +80,8 @@ pub fn name_with(catalog: &CatalogState, table: &TableDef, items: &[IndexItem], 
 pub fn name_of(table: &TableDef, item: &IndexItem) -> Option<String> {
     match item {
         IndexItem::Column { column, .. } => table.column_by_id(*column).map(|column| column.name.clone()),
-        IndexItem::Expression(stored) => Some(match stored.expr().map(|expr| (&expr.kind, &expr.ty)) {
+        IndexItem::Expression(stored) => Some(match stored.expr().map(Expr::uncollated).map(|it| (&it.kind, &it.ty)) {
+            Ok((ExprKind::Parameter(at), _)) => table.column_by_id(stored.columns()[*at].id)?.name.clone(),
             // The constructor of a user-defined range or multirange has the name of its type.
             Ok((ExprKind::Call(call), ty)) if matches!(call.function.name, "range_of" | "multirange_of") => {
                 ty.internal_name()

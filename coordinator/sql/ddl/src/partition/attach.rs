@@ -200,15 +200,22 @@ fn check_columns(parent: &TableDef, table: &TableDef) -> Result<()> {
             parent.name
         ));
     }
-    parent.columns.iter().try_for_each(|ColumnDef { name, ty, nullable, domain, .. }| match table.column(name) {
-        None => mismatch(format!("child table is missing column \"{name}\"")),
-        Some(own) if own.ty != *ty || own.domain.get() != domain.get() => {
-            mismatch(format!("child table \"{child}\" has different type for column \"{name}\""))
+    parent.columns.iter().try_for_each(|ColumnDef { name, ty, nullable, domain, collation, .. }| {
+        match table.column(name) {
+            None => mismatch(format!("child table is missing column \"{name}\"")),
+            Some(own) if own.ty != *ty || own.domain.get() != domain.get() => {
+                mismatch(format!("child table \"{child}\" has different type for column \"{name}\""))
+            }
+            // A parent that sorts by bytes takes any collation, since an earlier release may have ignored its COLLATE.
+            Some(own) if own.collation != *collation && collation.is_some_and(|it| it.is_linguistic()) => {
+                let text = format!("child table \"{child}\" has different collation for column \"{name}\"");
+                Err(Error::new(SqlState::COLLATION_MISMATCH, text))
+            }
+            Some(own) if own.nullable && !nullable => {
+                mismatch(format!("column \"{name}\" in child table must be marked NOT NULL"))
+            }
+            Some(_) => Ok(()),
         }
-        Some(own) if own.nullable && !nullable => {
-            mismatch(format!("column \"{name}\" in child table must be marked NOT NULL"))
-        }
-        Some(_) => Ok(()),
     })
 }
 
