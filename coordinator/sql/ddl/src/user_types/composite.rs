@@ -2,7 +2,7 @@
 
 use super::user_type::found;
 use crate::Context;
-use crate::errors::{undefined_column, wrong_object};
+use crate::errors::{no_relation, undefined_column, wrong_object};
 use crate::lookup::skip_or;
 use crate::names::checked_name;
 use crate::new_relation::check_columns_count;
@@ -41,9 +41,12 @@ pub async fn alter(
     changes: &[AttributeChange],
 ) -> Result<&'static str> {
     session.check_writable("ALTER TYPE")?;
+    let name = name.schema_and_name();
+    // PostgreSQL looks for the relation that has the attributes.
+    let of_relation = |error: Error| if error.code == SqlState::UNDEFINED_OBJECT { no_relation(&name) } else { error };
     // The catalog checks each by itself, since a new attribute must not get the values of one that was dropped.
     for change in changes {
-        let mut def = TypeDef::clone(&*found(session, &name.schema_and_name()).await?);
+        let mut def = TypeDef::clone(&*found(session, &name).await.map_err(of_relation)?);
         let (catalog, ty) = (session.catalog().await, &mut def.ty);
         if ty.fields.is_none() {
             return Err(wrong_object(format!("\"{}\" is not a composite type", ty.name)));
