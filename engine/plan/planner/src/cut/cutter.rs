@@ -206,13 +206,13 @@ impl<'a> Cutter<'a> {
         let ordered = ordered_inputs(&plan);
         let wanted = plan.input_distribution_requirements().into_per_child();
         let mut children = Vec::with_capacity(pieces.len());
-        for ((piece, wanted), ordered) in pieces.into_iter().zip(wanted).zip(ordered) {
+        for (((piece, wanted), ordered), planned) in pieces.into_iter().zip(wanted).zip(ordered).zip(plan.children()) {
             let Some(shards) = piece.shards else {
                 children.push(piece.plan);
                 continue;
             };
             let remote = self.gather(piece.plan, &shards, ordered, why)?;
-            children.push(self.redistributed(remote, wanted)?);
+            children.push(redistributed(remote, wanted, planned.output_partitioning().partition_count())?);
         }
         replace_children_if_necessary(plan, children)
     }
@@ -243,28 +243,8 @@ impl<'a> Cutter<'a> {
         }
         let wanted = plan.input_distribution_requirements().into_per_child().swap_remove(0);
         let remote = self.gather(input, shards, ordered_inputs(&plan)[0], why)?;
-        let child = self.redistributed(remote, wanted)?;
+        let child = redistributed(remote, wanted, plan.children()[0].output_partitioning().partition_count())?;
         replace_children_if_necessary(plan, vec![child])
-    }
-
-    /// Gives `remote` the distribution its consumer relies on, and keeps its order.
-    pub fn redistributed(&self, remote: Plan, wanted: Distribution) -> Result<Plan> {
-        let ordering = remote.output_ordering().cloned();
-        match wanted {
-            Distribution::UnspecifiedDistribution => Ok(remote),
-            Distribution::SinglePartition => Ok(match ordering {
-                _ if remote.output_partitioning().partition_count() == 1 => remote,
-                Some(ordering) => Arc::new(SortPreservingMergeExec::new(ordering, remote)),
-                None => Arc::new(CoalescePartitionsExec::new(remote)),
-            }),
-            keyed => {
-                let exchange = RepartitionExec::try_new(remote, keyed.create_partitioning(self.parallelism))?;
-                Ok(match ordering {
-                    Some(_) => Arc::new(exchange.with_preserve_order()),
-                    None => Arc::new(exchange),
-                })
-            }
-        }
     }
 
     /// Ships `plan` to the nodes of `shards`; each returns one stream, `ordered` if those of the plan are.
@@ -301,6 +281,27 @@ impl<'a> Cutter<'a> {
             }
         };
         codec::encode(&travelling).map_err(raise)
+    }
+}
+
+/// Gives `remote` the distribution its consumer relies on, and keeps its order. `streams` is how many the input had as it was
+/// planned. One stream stays one, because no operator further up has been given a merge.
+pub(super) fn redistributed(remote: Plan, wanted: Distribution, streams: usize) -> Result<Plan> {
+    let ordering = remote.output_ordering().cloned();
+    match if streams == 1 { Distribution::SinglePartition } else { wanted } {
+        Distribution::UnspecifiedDistribution => Ok(remote),
+        Distribution::SinglePartition => Ok(match ordering {
+            _ if remote.output_partitioning().partition_count() == 1 => remote,
+            Some(ordering) => Arc::new(SortPreservingMergeExec::new(ordering, remote)),
+            None => Arc::new(CoalescePartitionsExec::new(remote)),
+        }),
+        keyed => {
+            let exchange = RepartitionExec::try_new(remote, keyed.create_partitioning(streams))?;
+            Ok(match ordering {
+                Some(_) => Arc::new(exchange.with_preserve_order()),
+                None => Arc::new(exchange),
+            })
+        }
     }
 }
 

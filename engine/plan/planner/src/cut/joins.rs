@@ -7,7 +7,7 @@
 //!    looks whether a side has few rows after all.
 //! 4. The coordinator joins. If the side it reads first is small, the other is told which rows can match.
 
-use super::cutter::{Cutter, one_stream, ordered_inputs};
+use super::cutter::{Cutter, one_stream, ordered_inputs, redistributed};
 use super::placement::{Piece, cannot_travel, limits_all};
 use super::shuffles::refused;
 use crate::exchange::broadcast::SentRows;
@@ -193,7 +193,7 @@ impl Cutter<'_> {
                 (Err(why), Some(_), Some(merge)) => self.split(Arc::clone(merge), vec![piece], why)?,
                 (Err(why), Some(shards), None) => {
                     let remote = self.gather(piece.plan, shards, true, why)?;
-                    self.redistributed(remote, Distribution::SinglePartition)?
+                    redistributed(remote, Distribution::SinglePartition, 1)?
                 }
                 (.., Some(merge)) => replace_input(merge, piece.plan)?,
                 (.., None) => piece.plan,
@@ -292,7 +292,7 @@ impl Cutter<'_> {
         let mut joined = Vec::with_capacity(2);
         for (input, below) in [left, right].into_iter().zip(gathered) {
             joined.push(match (&input.piece.shards, &input.exchange) {
-                (Some(_), None) => self.redistributed(below, input.wanted.clone())?,
+                (Some(_), None) => redistributed(below, input.wanted.clone(), input.streams())?,
                 _ => input.joined(below)?,
             });
         }
