@@ -295,7 +295,7 @@ async fn skip_locked_does_not_try_each_held_row() {
     let calls = || port.metric("seriatim_node_calls_total");
     for id in 1..=8 {
         let (worker, before) = (cluster.connect().await, calls());
-        assert_eq!(worker.number(&format!("BEGIN; {take}")).await, id);
+        assert_eq!(worker.value(&format!("BEGIN; {take}")).await, id.to_string());
         assert_eq!(calls() - before, 2, "a scan and a lock");
         workers.push(worker);
     }
