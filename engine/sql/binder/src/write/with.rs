@@ -60,6 +60,8 @@ impl Binder<'_> {
         let mut children = Vec::new();
         Node::Statement(written).for_each_child(&mut |child| children.push(child));
         children.splice(..tables.len(), tables.iter().copied().map(Node::CommonTableExpr));
+        // The target of a write is always a table or a view.
+        children.retain(|child| !(written.is_write() && matches!(child, Node::RangeVar(_))));
 
         let (mut parts, mut earlier) = (Vec::new(), Vec::<Cte>::new());
         for (at, (table, name)) in tables[..count].iter().copied().zip(names).enumerate() {
