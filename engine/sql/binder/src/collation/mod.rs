@@ -6,7 +6,7 @@ mod derivation;
 mod keys;
 pub(crate) mod passed;
 
-use crate::{Binder, Routine, Variables, errors};
+use crate::{Binder, Variables, errors};
 use derivation::Derivation;
 use proto::{Error, Result, SqlState};
 use std::collections::HashMap;
@@ -104,18 +104,24 @@ impl Binder<'_> {
     }
 
     /// A routine's result has the collations of the table whose rows it returns, or those of its domains. For a single value, the
-    /// collation of the arguments comes first.
-    pub(crate) fn note_result_collations(&mut self, routine: &Routine) {
+    /// collation of the arguments comes first, if it `takes_texts`.
+    pub(crate) fn note_result_collations(
+        &mut self,
+        oid: u32,
+        columns_count: usize,
+        domains: &[Option<DomainRef>],
+        takes_texts: bool,
+    ) {
         let catalog = self.environment.catalog;
-        let relation = if routine.columns.is_empty() { None } else { catalog.returned_relation(routine.oid) };
+        let relation = if columns_count == 0 { None } else { catalog.returned_relation(oid) };
         let declared = match relation {
             Some(relation) => catalog.field_collations(relation),
-            None if routine.columns.len() < 2 && routine.parameters.iter().any(|own| own.ty.is_collatable()) => return,
-            None => routine.column_domains.iter().map(|domain| self.collation_of_domain(*domain)).collect(),
+            None if columns_count < 2 && takes_texts => return,
+            None => domains.iter().map(|domain| self.collation_of_domain(*domain)).collect(),
         };
         if declared.iter().any(Option::is_some) {
             self.collations.are_used = true;
-            self.collations.results.insert(routine.oid, declared);
+            self.collations.results.insert(oid, declared);
         }
     }
 

@@ -4,7 +4,7 @@
 //! the mark by one more argument with the collation's name, which the session gets if it runs the routine.
 
 use super::derivation::Derivation;
-use crate::{Binder, Routine};
+use crate::Binder;
 use proto::Result;
 use tree::{Body, COLLATION_KEY, COLLATION_TEXT, Constant, Expr, Query};
 use types::{Collation, PgType};
@@ -44,9 +44,9 @@ pub(crate) fn name_marked(args: &mut Vec<Expr>) {
     }
 }
 
-/// The collation that [`name_marked`] has added to the arguments of this routine.
-pub(crate) fn named_after(routine: &Routine, args: &[Expr]) -> Option<Collation> {
-    let Constant::Text(name) = args.get(routine.parameters.len())?.as_constant()? else { return None };
+/// The collation that [`name_marked`] has added to the arguments of a routine.
+pub(crate) fn named_after(parameters_count: usize, args: &[Expr]) -> Option<Collation> {
+    let Constant::Text(name) = args.get(parameters_count)?.as_constant()? else { return None };
     Collation::named(name)
 }
 

@@ -140,7 +140,8 @@ impl Binder<'_> {
     pub(crate) fn routine_call(&mut self, (routine, passed): Choice, given: Vec<Given>) -> Result<BoundCall> {
         let args = self.passed_values(&routine, &passed, given)?;
         let routine = routine.called_with(&args)?;
-        self.note_result_collations(&routine);
+        let takes_texts = routine.parameters.iter().any(|own| own.ty.is_collatable());
+        self.note_result_collations(routine.oid, routine.columns.len(), &routine.column_domains, takes_texts);
         self.unrepeatable_count += usize::from(routine.volatility == Volatility::Volatile);
         let call = Call { function: named(&routine, None), args, variadic: routine.is_variadic };
         Ok(BoundCall { call, ty: routine.result.clone(), columns: routine.columns.clone() })

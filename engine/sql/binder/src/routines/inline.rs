@@ -271,7 +271,7 @@ impl<'a> Inliner<'a> {
         passed::name_marked(&mut call.args);
         let is_for = |known: &&Rc<Template>| {
             known.routine.oid == oid
-                && known.routine.collation == passed::named_after(&known.routine, &call.args)
+                && known.routine.collation == passed::named_after(known.routine.parameters.len(), &call.args)
                 && has_types(&known.routine, &call.args)
                 && has_dimensions(&known.routine, &call.args)
         };
@@ -289,7 +289,7 @@ impl<'a> Inliner<'a> {
     fn load(&mut self, oid: u32, args: &[Expr]) -> Result<Rc<Template>> {
         self.environment.catalog.check_interrupt()?;
         let mut routine = self.environment.catalog.routine(oid)?.called_with(args)?;
-        if let Some(collation) = passed::named_after(&routine, args) {
+        if let Some(collation) = passed::named_after(routine.parameters.len(), args) {
             Arc::make_mut(&mut routine).collation = Some(collation);
         }
         // Dimensions are part of a type here, so a body is bound for those of its arguments.

@@ -1,6 +1,6 @@
-//! The helper columns that a plan has while its sub-queries are computed.
+//! The helper columns that a plan has while its sub-queries are computed, and which columns an expression reads.
 
-use datafusion::common::{Column, Result};
+use datafusion::common::{Column, DFSchema, Result};
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use semantics::plans::projected;
 
@@ -19,4 +19,9 @@ pub fn narrowed(plan: LogicalPlan, columns: Vec<Column>) -> Result<LogicalPlan> 
         true => Ok(plan),
         false => projected(plan, columns.into_iter().map(Expr::Column).collect()),
     }
+}
+
+/// Whether it reads columns of `schema`, and no others.
+pub fn reads_only(expr: &Expr, schema: &DFSchema) -> bool {
+    expr.any_column_refs() && expr.column_refs().into_iter().all(|column| schema.has_column(column))
 }

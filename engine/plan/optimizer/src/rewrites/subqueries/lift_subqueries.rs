@@ -8,7 +8,7 @@
 //! The same walk restores the order of rows after their join with a lookup table.
 
 use crate::rewrites::order::sort_before_sets::sort_before_sets;
-use crate::rewrites::subqueries::columns::narrowed;
+use crate::rewrites::subqueries::columns::{narrowed, reads_only};
 use crate::rewrites::subqueries::endless::{led_by_recursion, limits_joined_recursion};
 use crate::rewrites::subqueries::expression::{Asked, Lifter, Place, has, inside};
 use crate::rewrites::subqueries::join_as_of::join_as_of;
@@ -359,7 +359,7 @@ impl Lifter<'_> {
         }
         let (left, right) = (Arc::unwrap_or_clone(join.left), Arc::unwrap_or_clone(join.right));
         // The optimizer will move a condition about the right side below the join, along with the select list that it reads.
-        let mut moving = wanted.iter().filter(|it| wanted::reads_only(it, right.schema()));
+        let mut moving = wanted.iter().filter(|it| reads_only(it, right.schema()));
         let may_move = moving.all(|it| expr_may(Rewrite::Move, it, right.schema()) && plan_may(Rewrite::Move, &right));
         let asking = self.asking(&left, None, wanted);
         let asking = if is_lateral { asking.below(may_move) } else { asking.reaching(Reach::All) };
@@ -405,7 +405,7 @@ impl Lifter<'_> {
             return Ok(joined);
         }
         // The optimizer would leave a condition above if the right side has a column of the same name.
-        let conditions = wanted.iter().filter(|it| wanted::reads_only(it, left.schema())).cloned().collect();
+        let conditions = wanted.iter().filter(|it| reads_only(it, left.schema())).cloned().collect();
         Ok(self.apply(filtered(left, conditions)?, right, kind, None)?.node())
     }
 }

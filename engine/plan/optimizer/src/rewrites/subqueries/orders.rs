@@ -4,8 +4,8 @@
 //! sorts them again. That would be too costly for a join with a hypertable, or for one that pairs all rows.
 
 use crate::rewrites::order::visibility::{Known, Seen, has_one_row_given, has_order};
+use crate::rewrites::subqueries::columns::reads_only;
 use crate::rewrites::subqueries::tables::Tables;
-use crate::rewrites::subqueries::wanted::reads_only;
 use datafusion::common::JoinType;
 use datafusion::datasource::cte_worktable::CteWorkTable;
 use datafusion::datasource::source_as_provider;

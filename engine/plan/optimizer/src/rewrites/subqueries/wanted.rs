@@ -1,11 +1,12 @@
 //! Which rows of an operator are wanted by the filters above it. Sub-queries are lifted before the optimizer moves these conditions
 //! down, and must not fail for an outer row that they drop.
 
+use crate::rewrites::subqueries::columns::reads_only;
 use crate::rewrites::subqueries::expression::has;
 use crate::rewrites::subqueries::tables::Tables;
 use crate::rewrites::subqueries::unnest::exchanged;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
-use datafusion::common::{Column, DFSchema, JoinType};
+use datafusion::common::{Column, JoinType};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use functions::effects::{Rewrite, may};
@@ -61,9 +62,4 @@ pub fn sunk(plan: &LogicalPlan, condition: &Expr, tables: &Tables) -> Option<Log
     let mut places = 0..;
     let exchange = |own| Ok(Transformed::yes(if places.next() == Some(at) { input.clone() } else { own }));
     plan.clone().map_children(exchange).data().ok()
-}
-
-/// Whether it reads columns of `schema`, and no others.
-pub fn reads_only(expr: &Expr, schema: &DFSchema) -> bool {
-    expr.any_column_refs() && expr.column_refs().into_iter().all(|column| schema.has_column(column))
 }

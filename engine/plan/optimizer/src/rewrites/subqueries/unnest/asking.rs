@@ -5,11 +5,12 @@
 //! where the sub-query's own condition stood, below a barrier. The price is that the outer rows are read twice, or kept.
 
 use super::{Numbers, Pulled, fills_gaps};
+use crate::rewrites::subqueries::columns::reads_only;
 use crate::rewrites::subqueries::guard::only_where;
 use crate::rewrites::subqueries::join_as_of::join_as_of;
 use crate::rewrites::subqueries::outer::{from_outside, refers};
 use crate::rewrites::subqueries::tables::Tables;
-use crate::rewrites::subqueries::wanted::{reads_only, sunk};
+use crate::rewrites::subqueries::wanted::sunk;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Column, DFSchema, JoinType, NullEquality, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
