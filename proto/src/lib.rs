@@ -44,6 +44,7 @@ pub mod scan;
 pub mod serving;
 pub mod shortcut;
 pub mod shuffle;
+pub mod shutdown;
 pub mod slots;
 mod sql_state;
 pub mod statistics;

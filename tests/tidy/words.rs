@@ -24,6 +24,8 @@ const HOMES: &[Home] = &[
         ],
     },
     Home { words: &["tonic::", "prost::", "arrow_flight::"], homes: &["proto/src/wire/"] },
+    // They detach threads that are ending, which can crash the process. See `proto::shutdown`.
+    Home { words: &["shutdown_background", "shutdown_timeout"], homes: &["nowhere"] },
     Home { words: &["sqlparser"], homes: &["nowhere"] },
     // The binder alone gives SQL its meaning, and what it has bound is never text again.
     Home {

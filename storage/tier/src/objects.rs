@@ -11,7 +11,7 @@ use futures::channel::oneshot;
 use futures::future::WeakShared;
 use parking_lot::Mutex;
 use proto::bucket::{Bucket, ObjectReader, Objects, unavailable};
-use proto::{Result, in_place};
+use proto::{Result, in_place, shutdown};
 use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
 use std::path::Path;
@@ -148,7 +148,7 @@ impl fmt::Debug for NodeObjects {
 impl Drop for NodeObjects {
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
+            shutdown::in_background(runtime);
         }
     }
 }

@@ -8,9 +8,9 @@ use datafusion::execution::memory_pool::MemoryPool;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
-use proto::{Clock, Error, Result, SqlState, in_place};
+use proto::{Clock, Error, Result, SqlState, in_place, shutdown};
 use std::cell::Cell;
-use std::future::{Future, poll_fn};
+use std::future::{Future, pending, poll_fn};
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -61,10 +61,12 @@ impl Workers {
         Ok(Workers { handle, runtime: Mutex::new(Some(runtime)) })
     }
 
-    /// Runs until the returned task is dropped.
+    /// Runs until the returned task is dropped. After `stop` the work does not begin, and the task is cut off.
     pub fn start(&self, work: impl Future<Output = ()> + Send + 'static) -> Task {
         let wanted = Wanted::new();
-        Task { running: self.handle.spawn(wanted.scope(work)), _wanted: wanted }
+        let is_stopped = self.runtime.lock().is_none();
+        let running = if is_stopped { self.handle.spawn(pending()) } else { self.handle.spawn(wanted.scope(work)) };
+        Task { running, _wanted: wanted }
     }
 
     /// As [`in_place::attempt`]. The tasks that the work spawns run here. `None` also after `stop`.
@@ -77,7 +79,7 @@ impl Workers {
     /// Cuts everything off. Does not wait for threads that read from the disk.
     pub fn stop(&self) {
         if let Some(runtime) = self.runtime.lock().take() {
-            runtime.shutdown_background();
+            shutdown::in_background(runtime);
         }
     }
 
@@ -205,5 +207,12 @@ mod tests {
         assert!(task.unwrap().await.unwrap());
         workers.stop();
         assert_eq!(workers.attempt(|| ()), None);
+    }
+
+    #[tokio::test]
+    async fn work_that_is_started_after_the_stop_is_cut_off() {
+        let workers = Workers::new(1, 1).unwrap();
+        workers.stop();
+        assert_eq!(workers.start(async {}).cut_off().await.unwrap().code, SqlState::ADMIN_SHUTDOWN);
     }
 }
