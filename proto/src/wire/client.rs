@@ -1,9 +1,8 @@
 //! `DataNode` as seen by a coordinator in another process, and `Publisher` as seen by a node. The connection is made on
 //! first use and remade after a loss. After its first `hello`, a `GrpcNode` reaches only the process that answered it.
 
-use super::framed::FRAME_BYTES_MAX;
+use super::channel::{PUBLISHED_WINDOW_BYTES, STREAM_WINDOW_BYTES, channel, endpoint};
 use super::group_commit::GroupCommit;
-use super::members::{CONNECT_TIMEOUT, Connector};
 use super::multiplex::{Multiplexer, REQUEST_BYTES_MAX};
 use super::process::{KnownProcess, NodeClient};
 use super::received::{Diversion, DivertingChannel, Messages};
@@ -19,7 +18,7 @@ use crate::health::DiskHealth;
 use crate::ipc::{BatchDecoder, decode_body};
 use crate::statistics::{ChangedSeries, ChangesRequest, Sample, SampleRequest};
 use crate::tier::{ReplicaMove, SetAccess, TierStats};
-use crate::tls::{Encryption, Member};
+use crate::tls::Encryption;
 use crate::{
     ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitSeq, Error, FetchRequest, FragmentRequest, MESSAGE_BYTES_MAX,
     NodeChunks, NodeControl, NodeIdentity, NodeQueries, NodeReplicas, NodeStatus, NodeTransactions, Offer, Publisher,
@@ -28,32 +27,13 @@ use crate::{
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
-use hyper_util::client::legacy::connect::HttpConnector;
 use prost::Message;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
-use tonic::transport::Endpoint;
 
-/// How long what was sent may stay unacknowledged. It is the peer's system that acknowledges, however busy the peer is: one
-/// that does not is cut off. As there is always something to acknowledge, a ping or a probe, it is noticed within two seconds.
-#[cfg(target_os = "linux")]
-const UNACKNOWLEDGED_MAX: Duration = Duration::from_millis(1200);
-/// Between the probes of the system, which it sends when there is nothing else.
-const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-const PING_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a busy peer may take for the answer to a ping.
-const PING_TIMEOUT: Duration = Duration::from_secs(30);
-/// Receive window of one result stream: what a slow reader lets a node send ahead. Enough for a gigabyte a second over half a
-/// millisecond, and little enough for a thousand streams that nobody reads.
-const STREAM_WINDOW_BYTES: u32 = 512 << 10;
-/// The most there can be. Streams have their own bound, and those that nobody reads must not stop the others.
-const CONNECTION_WINDOW_BYTES: u32 = i32::MAX as u32;
-/// The same between nodes, where many streams wait, for their reader is busy with others.
-const PUBLISHED_WINDOW_BYTES: u32 = 256 << 10;
 /// So few addresses are identified by a small call.
 const FEW_ADDRESSES_BYTES: usize = 1 << 10;
 
@@ -116,36 +96,6 @@ impl Publisher for GrpcPublisher {
         client.fetch(answer.request(convert::fetch_to(request))).await.map_err(retry)?;
         Ok(decoded(answer.messages(), Traffic::default()).boxed())
     }
-}
-
-fn endpoint(address: &str, stream_window_bytes: u32) -> Result<Endpoint> {
-    let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|e| {
-        Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("invalid node address \"{address}\": {e}"))
-    })?;
-    Ok(endpoint
-        .http2_keep_alive_interval(PING_INTERVAL)
-        .keep_alive_timeout(PING_TIMEOUT)
-        .keep_alive_while_idle(true)
-        .initial_stream_window_size(stream_window_bytes)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-        .max_frame_size(FRAME_BYTES_MAX)
-        .http2_max_header_list_size(error::HEADER_BYTES_MAX)
-        // Frames of a stream that was dropped a while ago count as a node's errors, and after 1,024 of them h2 would close the
-        // connection. Whoever reads the first rows only, as LIMIT does, drops streams all the time.
-        .http2_max_local_error_reset_streams(None::<usize>))
-}
-
-/// Connects on first use.
-fn channel(endpoint: &Endpoint, encryption: &Encryption) -> DivertingChannel {
-    let mut connector = HttpConnector::new();
-    connector.set_nodelay(true);
-    connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
-    connector.set_keepalive(Some(PROBE_INTERVAL));
-    connector.set_keepalive_interval(Some(PROBE_INTERVAL));
-    // Elsewhere a ping's own time has to pass.
-    #[cfg(target_os = "linux")]
-    connector.set_tcp_user_timeout(Some(UNACKNOWLEDGED_MAX));
-    DivertingChannel(endpoint.connect_with_connector_lazy(Connector::new(connector, encryption, Member::Node)))
 }
 
 /// gRPC would reset the stream of a request that is too large, which looks as if the connection was lost.

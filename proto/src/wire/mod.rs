@@ -3,6 +3,7 @@
 //! Errors travel as a tonic status whose details hold SQLSTATE, texts and reaction; a broken connection becomes
 //! `CONNECTION_FAILURE` with `Reaction::Resolve` for calls that change something, `Retry` for the others.
 
+mod channel;
 mod client;
 mod connection;
 mod convert;
