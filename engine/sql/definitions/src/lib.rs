@@ -1,6 +1,6 @@
 //! What the catalog keeps of a relation, and what a statement inherits from its session.
 //!
-//! `table` has columns, keys and partitioning, and `computed_key` the unique indexes that are partial or over expressions.
+//! `table` has columns and keys, `hypertable` the dimensions, and `computed_key` the unique indexes that are partial or over expressions.
 //! `constraint` has the kinds of constraints, and `demand` all that a table asks of its writers.
 //! `partition` has declarative partitioning, and `trigger` has triggers. `index_keys` says what the nodes build for an index.
 //! `measurement` recognizes the tables of line protocol.
@@ -26,6 +26,7 @@ pub mod continuous;
 mod date_parsing;
 mod demand;
 mod folded_key;
+mod hypertable;
 mod index_keys;
 pub mod measurement;
 pub mod partition;
@@ -49,12 +50,10 @@ pub use column_domain::{ColumnDomain, inherited_default};
 pub use constraint::{CheckDef, Constraint, Deferral, ExclusionOperator, IndexDef, IndexItem};
 pub use date_parsing::DateParsingContext;
 pub use demand::Demand;
+pub use hypertable::{Compression, Dimension, DimensionKind, Hypertable, Ordering, SpaceDimension};
 pub use publishing::{Membership, Publishing, ReplicaIdentity};
 pub use settings::{AggregateUse, Settings, Shuffling};
 pub use shared::{SharedMap, SharedSet};
-pub use table::{
-    ColumnDef, ColumnSource, Compression, Dimension, DimensionKind, ForeignKeyDef, Hypertable, KeyDef, KeyKind,
-    Ordering, ReferenceAction, SpaceDimension, TableDef,
-};
+pub use table::{ColumnDef, ColumnSource, ForeignKeyDef, KeyDef, KeyKind, ReferenceAction, TableDef};
 pub use table_chunks::{Slices, TableChunks};
 pub use trigger::{Firing, TriggerDef};
