@@ -2,8 +2,9 @@
 //! how a refresh writes them. The caller has locked [`views_to_lock`], unless a function says otherwise.
 
 use super::calls::Calls;
-use super::continuous::{put, with_value_columns};
+use super::continuous::put;
 use super::imported::stored;
+use super::partials_table::with_value_columns;
 use crate::{Context, Partials};
 use binder::{BoundQuery, Environment};
 use catalog::{CatalogChange, CatalogState, Relation, ViewDef, errors};

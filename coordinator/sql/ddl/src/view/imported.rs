@@ -1,6 +1,7 @@
 //! Gives a continuous aggregate finished rows for some of its buckets (`definitions::continuous::Imported`).
 
-use super::continuous::{put, with_value_columns};
+use super::continuous::put;
+use super::partials_table::with_value_columns;
 use crate::context::ImportBuckets;
 use crate::errors::{not_allowed, wrong_state};
 use crate::{Context, Partials};
