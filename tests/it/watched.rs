@@ -78,7 +78,7 @@ pub mod runtime {
             drop(done);
             outcome.unwrap_or_else(|_| {
                 // Its end would wait for whatever blocks.
-                self.0.shutdown_background();
+                proto::shutdown::in_background(self.0);
                 panic!("{name} hangs: it is not done after {test_max:?}");
             })
         }

@@ -52,7 +52,7 @@ impl Busy {
 impl Drop for Busy {
     fn drop(&mut self) {
         // Its end would wait, which no asynchronous test may.
-        self.runtime.take().expect("it runs").shutdown_background();
+        proto::shutdown::in_background(self.runtime.take().expect("it runs"));
     }
 }
 
