@@ -370,3 +370,6 @@ CREATE DOMAIN swedish_word AS text COLLATE "sv-x-icu";
 CREATE TABLE towns (name text COLLATE "de-x-icu" CHECK (name < 'ZZ'), swedish swedish_word);
 INSERT INTO towns VALUES ('Zwickau', 'Zinkgruvan'), ('Öhringen', 'Örebro'), ('aachen', 'arboga');
 CREATE VIEW last_town AS SELECT max(name) AS last FROM towns;
+-- The collation of an index's column, and the order of its expression.
+-- > SELECT indexdef FROM pg_indexes WHERE indexname = 'towns_sorted'
+CREATE INDEX towns_sorted ON towns (name COLLATE "C", lower(name) DESC);

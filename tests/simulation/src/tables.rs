@@ -99,7 +99,15 @@ pub fn define(catalog: &CatalogState, [oid, key]: [u32; 2], number: u32, factor:
     table.columns.push(next_column(&table));
     table.next_column.0 += 1;
     let (name, columns) = (format!("key{key}"), vec![ColumnId(1), ColumnId(2)]);
-    table.keys.push(KeyDef { computed: None, oid: key, name, kind: KeyKind::Unique, columns, orders: Vec::new() });
+    table.keys.push(KeyDef {
+        computed: None,
+        oid: key,
+        name,
+        kind: KeyKind::Unique,
+        columns,
+        orders: Vec::new(),
+        sorting: Vec::new(),
+    });
     let hypertable = table.hypertable.as_mut().unwrap();
     hypertable.id = number;
     hypertable.had_all_nodes = Some(true);

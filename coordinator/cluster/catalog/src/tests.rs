@@ -341,6 +341,7 @@ fn keys_share_the_name_space_of_relations_and_need_the_partitioning_columns() {
         key: KeyDef {
             computed: None,
             orders: Vec::new(),
+            sorting: Vec::new(),
             oid: 30_000,
             name: name.to_owned(),
             kind,
@@ -398,6 +399,7 @@ fn without_a_word_on_series_the_definition_tells_them_apart() {
         columns,
         computed: None,
         orders: Vec::new(),
+        sorting: Vec::new(),
     }];
     assert_eq!(table.layout().sort, [ColumnId(3), ColumnId(1)]);
     let mut plain = TableDef::clone(&table);

@@ -7,6 +7,7 @@ use crate::{Demand, ForeignKeyDef, KeyDef, KeyKind, TableDef};
 use proto::ColumnId;
 use serde::{Deserialize, Serialize};
 use tree::Stored;
+use types::Collation;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Constraint<'a> {
@@ -134,6 +135,9 @@ pub struct IndexDef {
     /// `btree`, `gin`, ….
     pub method: String,
     pub items: Vec<IndexItem>,
+    /// For each item: its collation, and the order of an expression. It is empty if all have the defaults.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sorting: Vec<Sorting>,
     /// Of a partial index.
     pub condition: Option<Stored>,
     /// An `EXCLUDE` constraint has an operator for each item. There are no two rows for which all of them hold.
@@ -145,6 +149,15 @@ pub struct IndexDef {
     /// Of an exclusion constraint that is `DEFERRABLE`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deferral: Option<Deferral>,
+}
+
+/// The order and the collation of an index's item. No index sorts rows, so only the system catalogs read them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sorting {
+    /// That of the item's COLLATE clause, unless the item had it anyway.
+    pub collation: Option<Collation>,
+    pub descending: bool,
+    pub nulls_first: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -163,6 +176,7 @@ impl IndexDef {
             name,
             method: "btree".to_owned(),
             items,
+            sorting: Vec::new(),
             condition: None,
             exclusion: Vec::new(),
             trigram_items: Vec::new(),
@@ -172,13 +186,31 @@ impl IndexDef {
 
     /// The constraint that it stands for. The pattern has no `..`, so that a new field cannot be overlooked.
     pub fn constraint(&self) -> Option<Constraint<'_>> {
-        let IndexDef { exclusion, oid: _, name: _, method: _, items: _, condition: _, trigram_items: _, deferral: _ } =
-            self;
+        let IndexDef {
+            exclusion,
+            oid: _,
+            name: _,
+            method: _,
+            items: _,
+            sorting: _,
+            condition: _,
+            trigram_items: _,
+            deferral: _,
+        } = self;
         (!exclusion.is_empty()).then_some(Constraint::Exclusion(self))
     }
 
     pub fn is_exclusion(&self) -> bool {
         !self.exclusion.is_empty()
+    }
+
+    /// Unlike [`IndexDef::sorting`], it also has the order of a column.
+    pub fn sorting_of(&self, at: usize) -> Sorting {
+        let stored = self.sorting.get(at).copied().unwrap_or_default();
+        match self.items.get(at) {
+            Some(&IndexItem::Column { descending, nulls_first, .. }) => Sorting { descending, nulls_first, ..stored },
+            _ => stored,
+        }
     }
 
     /// Whether an item or the condition depends on the column.

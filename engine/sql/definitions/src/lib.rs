@@ -2,8 +2,8 @@
 //!
 //! `table` has columns and keys, `hypertable` the dimensions, and `computed_key` the unique indexes that are partial or over expressions.
 //! `constraint` has the kinds of constraints, and `demand` all that a table asks of its writers.
-//! `partition` has declarative partitioning, and `trigger` has triggers. `index_keys` says what the nodes build for an index.
-//! `measurement` recognizes the tables of line protocol.
+//! `partition` has declarative partitioning, and `trigger` has triggers. `index_keys` says what the nodes build for an index,
+//! and `index_collations` finds the collations of its items. `measurement` recognizes the tables of line protocol.
 //! `chunk` has chunks and their replicas, and `placement` says which hash slot a row belongs to. `view`, `policy` and
 //! `continuous` describe views, row-level policies and continuous aggregates. `settings` are those of a statement, and `cache`
 //! says which of them a cached plan depends on. `chunk_index` finds the chunks of a table, `table_chunks` hands them to a
@@ -27,6 +27,7 @@ mod date_parsing;
 mod demand;
 mod folded_key;
 mod hypertable;
+mod index_collations;
 mod index_keys;
 pub mod measurement;
 pub mod partition;
@@ -47,7 +48,7 @@ pub use chunk::{ChunkDef, Replica, ReplicaState};
 pub use chunk_index::{ChunkIndex, ChunkKey, Slice};
 pub use chunk_tier::ChunkTier;
 pub use column_domain::{ColumnDomain, inherited_default};
-pub use constraint::{CheckDef, Constraint, Deferral, ExclusionOperator, IndexDef, IndexItem};
+pub use constraint::{CheckDef, Constraint, Deferral, ExclusionOperator, IndexDef, IndexItem, Sorting};
 pub use date_parsing::DateParsingContext;
 pub use demand::Demand;
 pub use hypertable::{Compression, Dimension, DimensionKind, Hypertable, Ordering, SpaceDimension};

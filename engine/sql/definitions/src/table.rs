@@ -2,7 +2,7 @@
 //! who may change them is the catalog's business.
 
 use crate::computed_key::ComputedKey;
-use crate::{CheckDef, ColumnDomain, Hypertable, IndexDef, TriggerDef};
+use crate::{CheckDef, ColumnDomain, Hypertable, IndexDef, Sorting, TriggerDef};
 use arrow::array::ArrayRef;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use proto::data_node::{FIELD_ID, UniqueKey};
@@ -113,6 +113,9 @@ pub struct KeyDef {
     /// this. It is empty if all columns have the default order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub orders: Vec<(bool, bool)>,
+    /// As [`IndexDef::sorting`], for a unique index.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sorting: Vec<Sorting>,
 }
 
 impl KeyDef {
@@ -124,7 +127,7 @@ impl KeyDef {
     /// What one with an expression or a condition was asked to be.
     pub fn index(&self) -> Option<IndexDef> {
         let ComputedKey { items, condition, .. } = self.computed.clone().filter(|_| !self.is_over_columns())?;
-        Some(IndexDef { condition, ..IndexDef::new(self.oid, self.name.clone(), items) })
+        Some(IndexDef { condition, sorting: self.sorting.clone(), ..IndexDef::new(self.oid, self.name.clone(), items) })
     }
 }
 

@@ -19,7 +19,15 @@ fn tree() -> CatalogState {
     let (mut catalog, mut root, mut leaf) = (crate::tests::empty(), table(ROOT), table(LEAF));
     root.partition.scheme = Some(Arc::new(Scheme::new(Strategy::Range, vec![KeyItem::Column(ColumnId(2))], true)));
     let (name, columns) = ("key".to_owned(), vec![ColumnId(1)]);
-    leaf.add_key(KeyDef { oid: 20_002, name, kind: KeyKind::Primary, columns, computed: None, orders: Vec::new() });
+    leaf.add_key(KeyDef {
+        oid: 20_002,
+        name,
+        kind: KeyKind::Primary,
+        columns,
+        computed: None,
+        orders: Vec::new(),
+        sorting: Vec::new(),
+    });
     for change in [
         CatalogChange::CreateTable(root),
         CatalogChange::CreateTable(leaf),

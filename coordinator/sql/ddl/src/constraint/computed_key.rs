@@ -54,7 +54,7 @@ pub async fn store(session: &mut dyn Context, table: &TableDef, key: KeyDef) -> 
 /// # Errors
 /// Of names and types; `42P17` for what may have another value for the same row.
 async fn key_of(session: &mut dyn Context, table: &TableDef, index: IndexDef) -> Result<KeyDef> {
-    let IndexDef { oid, name, items, condition, .. } = index;
+    let IndexDef { oid, name, items, sorting, condition, .. } = index;
     if items.len() > COLUMNS_MAX {
         return Err(keys::too_many_columns());
     }
@@ -90,7 +90,8 @@ async fn key_of(session: &mut dyn Context, table: &TableDef, index: IndexDef) ->
         }
     }
     columns.extend(stored);
-    Ok(KeyDef { oid, name, kind: KeyKind::Index, columns, computed: Some(key), orders: Vec::new() }.with_folding(table))
+    let key = KeyDef { oid, name, kind: KeyKind::Index, columns, computed: Some(key), orders: Vec::new(), sorting };
+    Ok(key.with_folding(table))
 }
 
 /// `LIKE … INCLUDING INDEXES`. `copy_of` gives the new table's column for one of the source.

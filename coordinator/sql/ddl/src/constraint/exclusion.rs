@@ -2,7 +2,7 @@
 //! enforces it. So is a deferrable unique key, with `=` for each column.
 
 use super::computed_key::checked_type;
-use super::index::item;
+use super::index::items_of;
 use super::keys;
 use crate::Context;
 use crate::definition::{bind, of_table};
@@ -39,7 +39,7 @@ pub async fn add(
         return Err(not_allowed("exclusion constraints are not supported on partitioned tables")
             .hint("Add the constraint to each partition."));
     }
-    let (mut items, mut exclusion) = (Vec::new(), Vec::new());
+    let (mut values, mut exclusion) = (Vec::new(), Vec::new());
     for (given, symbol) in &written.elements {
         if let ExprKind::ColumnRef(name) = &given.expr.kind
             && let [name] = &name.0[..]
@@ -48,13 +48,14 @@ pub async fn add(
         {
             return Err(undefined_column(format!("column \"{}\" named in key does not exist", name.folded())));
         }
-        items.push(item(bind(session, of_table(&table), &given.expr, Definition::IndexExpression).await?, given));
+        values.push((bind(session, of_table(&table), &given.expr, Definition::IndexExpression).await?, given));
         exclusion.push(operator(symbol)?);
     }
     let condition = match &written.predicate {
         Some(condition) => Some(bind(session, of_table(&table), condition, Definition::IndexPredicate).await?),
         None => None,
     };
+    let (items, sorting) = items_of(&*session.catalog().await, &table, values)?;
     let name = match &constraint.name {
         Some(name) => checked_name(name.folded())?,
         None => name_with(&*session.catalog().await, &table, &items, "excl"),
@@ -62,7 +63,8 @@ pub async fn add(
     if table.checks.iter().any(|check| check.name == name) || table.foreign_keys.iter().any(|key| key.name == name) {
         return Err(constraint_exists(&name, &table.name));
     }
-    let index = IndexDef { method, condition, exclusion, deferral, ..IndexDef::new(session.new_oid(), name, items) };
+    let index =
+        IndexDef { method, sorting, condition, exclusion, deferral, ..IndexDef::new(session.new_oid(), name, items) };
     validate(session, &table, &index).await?;
     session.change(CatalogChange::AddIndex { table: table.id, index }).await
 }

@@ -10,14 +10,14 @@ use crate::errors::{no_relation, undefined_object};
 use crate::lookup::{owned, skip_or, table_with};
 use crate::names::{checked_name, default_name, is_taken, name_of};
 use binder::Definition;
-use catalog::CatalogChange;
-use definitions::{IndexDef, IndexItem, KeyKind, TableDef};
+use catalog::{CatalogChange, CatalogState};
+use definitions::{IndexDef, IndexItem, KeyKind, Sorting, TableDef};
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use std::sync::Arc;
 use syntax::ast::{Expr, IndexStmt, Location, QualifiedName, SortBy, SortByDir};
 use tree::{ExprKind, Stored};
-use types::PgType;
+use types::{Collation, PgType};
 
 pub async fn create(session: &mut dyn Context, create: &IndexStmt) -> Result<&'static str> {
     session.check_writable("CREATE INDEX")?;
@@ -34,16 +34,17 @@ pub async fn create(session: &mut dyn Context, create: &IndexStmt) -> Result<&'s
     if create.unique {
         check_unique(create)?;
     }
-    let mut items = Vec::new();
+    let mut values = Vec::new();
     for element in &create.elements {
         let value = bound(session, &table, create, &element.expr, Definition::IndexExpression).await?;
-        items.push(item(value, element));
+        values.push((value, element));
     }
     let condition = match &create.predicate {
         Some(condition) => Some(bound(session, &table, create, condition, Definition::IndexPredicate).await?),
         None => None,
     };
     let catalog = session.catalog().await;
+    let (items, sorting) = items_of(&catalog, &table, values)?;
     let name = match &create.name {
         Some(name) => name.folded(),
         None => default_name(&catalog, &table, &items),
@@ -54,8 +55,13 @@ pub async fn create(session: &mut dyn Context, create: &IndexStmt) -> Result<&'s
     }
     let method = create.method.as_ref().map_or_else(|| "btree".to_owned(), |using| using.value.to_lowercase());
     let trigram_items = trigram_items(create, &method, &table, &items)?;
-    let index =
-        IndexDef { method, condition, trigram_items, ..IndexDef::new(session.new_oid(), checked_name(name)?, items) };
+    let index = IndexDef {
+        method,
+        sorting,
+        condition,
+        trigram_items,
+        ..IndexDef::new(session.new_oid(), checked_name(name)?, items)
+    };
     if !create.unique {
         let notice = (!table.serves(&index)).then(|| format!("queries will not use index \"{}\"", index.name));
         session.change(CatalogChange::AddIndex { table: table.id, index }).await?;
@@ -67,14 +73,16 @@ pub async fn create(session: &mut dyn Context, create: &IndexStmt) -> Result<&'s
         computed_key::add(session, &table, index).await?;
     } else {
         let columns = index.items.iter().filter_map(|item| name_of(&table, item)).collect();
-        let wanted =
-            keys::Wanted { name: Some(index.name), kind: KeyKind::Index, columns, location: Location::default() };
-        let mut key = keys::resolved(session, &catalog, &table, wanted)?;
         let orders = index.items.iter().filter_map(order_of).collect::<Vec<_>>();
-        let is_ordered = orders.len() == key.columns.len() && orders.iter().any(|order| *order != (false, false));
-        if is_ordered {
-            key.orders = orders;
-        }
+        let wanted = keys::Wanted {
+            name: Some(index.name),
+            kind: KeyKind::Index,
+            columns,
+            orders: if orders.iter().any(|order| *order != (false, false)) { orders } else { Vec::new() },
+            sorting: index.sorting,
+            location: Location::default(),
+        };
+        let key = keys::resolved(session, &catalog, &table, wanted)?;
         keys::add(session, &table, key).await?;
     }
     Ok("CREATE INDEX")
@@ -158,16 +166,35 @@ async fn bound(
     }
 }
 
-pub fn item(value: Stored, given: &SortBy) -> IndexItem {
-    let descending = given.direction == Some(SortByDir::Desc);
-    match value.expr().map(|expr| &expr.kind) {
-        Ok(ExprKind::Parameter(at)) => IndexItem::Column {
-            column: value.columns()[*at].id,
-            descending,
-            nulls_first: given.nulls_first.unwrap_or(descending),
-        },
-        _ => IndexItem::Expression(value),
+/// The items of an index and its [`IndexDef::sorting`], given each element with its bound expression. The previous release would
+/// lose the sorting, so there is none until the upgrade is finalized.
+pub fn items_of(
+    catalog: &CatalogState,
+    table: &TableDef,
+    values: Vec<(Stored, &SortBy)>,
+) -> Result<(Vec<IndexItem>, Vec<Sorting>)> {
+    let (mut items, mut sorting) = (Vec::new(), Vec::new());
+    for (value, given) in values {
+        let (value, collation) = match value.expr().ok().and_then(|expr| expr.as_collation_call(tree::COLLATE)) {
+            Some((bare, name)) => (Stored::new(bare.uncollated().clone(), value.columns())?, Collation::named(name)),
+            None => (value.clone(), None),
+        };
+        let descending = given.direction == Some(SortByDir::Desc);
+        let nulls_first = given.nulls_first.unwrap_or(descending);
+        let (item, order) = match value.expr().map(|expr| &expr.kind) {
+            Ok(ExprKind::Parameter(at)) => {
+                (IndexItem::Column { column: value.columns()[*at].id, descending, nulls_first }, Sorting::default())
+            }
+            _ => (IndexItem::Expression(value), Sorting { collation: None, descending, nulls_first }),
+        };
+        sorting
+            .push(Sorting { collation: collation.filter(|own| table.implied_collation(&item) != Some(*own)), ..order });
+        items.push(item);
     }
+    if !catalog.stores_collations() || sorting.iter().all(|own| *own == Sorting::default()) {
+        sorting.clear();
+    }
+    Ok((items, sorting))
 }
 
 /// Before a statement changes an index of a hypertable, the indexes that it implies become ordinary ones.

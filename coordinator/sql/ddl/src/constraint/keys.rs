@@ -7,7 +7,7 @@ use crate::{Context, validation};
 use binder::Violation;
 use catalog::{CatalogChange, CatalogState, ColumnAlteration, errors};
 use cluster::locks::Mode;
-use definitions::{KeyDef, KeyKind, TableDef};
+use definitions::{KeyDef, KeyKind, Sorting, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
 use syntax::ast::{ConstrType, Constraint, Ident, Location};
 use tree::{Coercion, ExprKind, Stored, StoredColumn};
@@ -22,6 +22,9 @@ pub struct Wanted {
     pub name: Option<String>,
     pub kind: KeyKind,
     pub columns: Vec<String>,
+    /// These two are as in [`KeyDef`].
+    pub orders: Vec<(bool, bool)>,
+    pub sorting: Vec<Sorting>,
     pub location: Location,
 }
 
@@ -49,6 +52,8 @@ pub fn of_other(table: &TableDef) -> Vec<Wanted> {
         name: None,
         kind: key.kind,
         columns: key.columns.iter().filter_map(name).collect(),
+        orders: key.orders.clone(),
+        sorting: key.sorting.clone(),
         location: Location::default(),
     };
     table.keys.iter().filter(|key| key.is_over_columns()).map(wanted).collect()
@@ -68,6 +73,8 @@ pub fn of_constraint(constraint: &Constraint) -> Result<Option<Wanted>> {
         name: constraint.name.as_ref().map(Ident::folded),
         kind: if *is_primary { KeyKind::Primary } else { KeyKind::Unique },
         columns: columns.iter().map(Ident::folded).collect(),
+        orders: Vec::new(),
+        sorting: Vec::new(),
         location: constraint.location,
     }))
 }
@@ -122,7 +129,10 @@ pub fn resolved(session: &dyn Context, catalog: &CatalogState, table: &TableDef,
             free_name(&table.name, columns, label, taken)
         }
     };
-    Ok(KeyDef { oid: session.new_oid(), name, kind: wanted.kind, columns, computed: None, orders: Vec::new() })
+    // The key lists a repeated column only once, so the positions would not fit.
+    let has_repeats = columns.len() < wanted.columns.len();
+    let (orders, sorting) = if has_repeats { (Vec::new(), Vec::new()) } else { (wanted.orders, wanted.sorting) };
+    Ok(KeyDef { oid: session.new_oid(), name, kind: wanted.kind, columns, computed: None, orders, sorting })
 }
 
 /// Adds a key over columns to a table that may have rows.
@@ -155,7 +165,7 @@ pub async fn take_index(
         _ if table.constraint(index).is_some_and(definitions::Constraint::has_index) => {
             return Err(wrong_state(format!("index \"{index}\" is already associated with a constraint")));
         }
-        Some(key) if let Some(at) = key.orders.iter().position(|order| *order != (false, false)) => {
+        Some(key) if let Some(at) = unusually_sorted(key) => {
             let text = format!("index \"{index}\" column number {} does not have default sorting behavior", at + 1);
             return Err(wrong_object(text));
         }
@@ -185,6 +195,12 @@ pub async fn take_index(
     require_values(session, table, &key).await?;
     session.change(CatalogChange::DropKey { table: table.id, key: index.to_owned() }).await?;
     Ok(key)
+}
+
+/// The position of the first column that has an order or a collation of its own.
+fn unusually_sorted(key: &KeyDef) -> Option<usize> {
+    let ordered = key.orders.iter().position(|order| *order != (false, false));
+    ordered.into_iter().chain(key.sorting.iter().position(|own| own.collation.is_some())).min()
 }
 
 /// Makes the columns of a primary key NOT NULL. Writers are locked out.

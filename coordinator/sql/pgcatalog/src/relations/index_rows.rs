@@ -10,7 +10,7 @@ use crate::value::{Row, Value};
 use definitions::{IndexItem, KeyKind, ReplicaIdentity, TableDef};
 use std::collections::HashMap;
 use std::sync::LazyLock;
-use types::{Category, PgType};
+use types::{Category, Collation, PgType};
 
 /// The oids of pseudo-types.
 const ANY_ARRAY: u32 = 2277;
@@ -38,7 +38,11 @@ pub(super) fn rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         for index in indexes(&table) {
             let count = index.columns.len() as i64;
             let places = 0..index.columns.len();
-            let options = |at: usize| u32::from(index.columns[at].1) | (u32::from(index.has_nulls_first(at)) << 1);
+            let options = |at: usize| {
+                let sorting = index.sorting(at);
+                u32::from(sorting.descending) | (u32::from(sorting.nulls_first) << 1)
+            };
+            let collation = |at: usize| index.collation(&table, at).map_or(0, Collation::oid);
             let text = |expression| catalog.expression_text(expression, Some(&table), false);
             let items = index.named.iter().flat_map(|named| &named.items);
             let expressions = items.filter_map(IndexItem::expression).map(text).collect::<Vec<_>>().join(", ");
@@ -60,7 +64,7 @@ pub(super) fn rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 ("indisready", Value::Bool(true)),
                 ("indislive", Value::Bool(true)),
                 ("indkey", Value::array(index.columns.iter().map(|(position, _)| Value::Int(*position as i64)))),
-                ("indcollation", Value::array(index.columns.iter().map(|_| Value::Int(0)))),
+                ("indcollation", Value::array(places.clone().map(collation).map(int))),
                 ("indclass", Value::array(places.clone().map(|at| int(item_class(&table, &index, at))))),
                 ("indoption", Value::array(places.map(options).map(int))),
             ]));

@@ -4,12 +4,13 @@ use super::oids;
 use crate::selection::Selection;
 use crate::system::{Schema, SystemCatalog};
 use crate::{quote_ident, schema};
-use definitions::{ChunkDef, ColumnDef, ColumnDomain, IndexDef, IndexItem, KeyKind, TableDef};
+use definitions::{ChunkDef, ColumnDef, ColumnDomain, IndexDef, IndexItem, KeyKind, Sorting, TableDef};
 use proto::ColumnId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tree::signatures::Kind;
 use tree::{Expr, ExprKind};
+use types::Collation;
 
 pub(super) struct Class {
     pub oid: u32,
@@ -38,41 +39,59 @@ pub(crate) struct Index {
     /// Column positions from 1, 0 for an expression, and whether they descend.
     pub columns: Vec<(usize, bool)>,
     pub key: Option<KeyKind>,
-    /// What it was asked to be, unless it is a default index, or a key over columns in their default order.
+    /// What it was asked to be, unless it is a default index, or a key over columns that sort as usual.
     pub named: Option<IndexDef>,
 }
 
 impl Index {
-    /// The column or expression at a place, as PostgreSQL writes it.
+    /// The column or expression at a place, as PostgreSQL writes it. Its options are its collation, class and order.
     pub fn item(
         &self,
         catalog: &dyn SystemCatalog,
         table: &TableDef,
         at: usize,
-        with_order: bool,
+        with_options: bool,
         pretty: bool,
     ) -> Option<String> {
-        if let Some(IndexItem::Expression(expression)) = self.named.as_ref().and_then(|index| index.items.get(at)) {
-            let text = catalog.expression_text(expression, Some(table), pretty);
-            let is_call =
-                |expr: &Expr| matches!(&expr.kind, ExprKind::Call(call) if call.function.kind != Kind::Operator);
-            return Some(if expression.expr().is_ok_and(is_call) { text } else { format!("({text})") });
+        let value = match self.named.as_ref().and_then(|index| index.items.get(at)) {
+            Some(IndexItem::Expression(expression)) => {
+                let text = catalog.expression_text(expression, Some(table), pretty);
+                let is_call =
+                    |expr: &Expr| matches!(&expr.kind, ExprKind::Call(call) if call.function.kind != Kind::Operator);
+                if expression.expr().is_ok_and(is_call) { text } else { format!("({text})") }
+            }
+            _ => quote_ident(&table.columns.get(self.columns.get(at)?.0.checked_sub(1)?)?.name),
+        };
+        if !with_options {
+            return Some(value);
         }
-        let (position, descending) = *self.columns.get(at)?;
-        let order = match (descending, self.has_nulls_first(at)) {
-            _ if !with_order => "",
+        let collation = self.collation(table, at).filter(|own| self.implied_collation(table, at) != Some(*own));
+        let collation = collation.map_or(String::new(), |own| format!(" COLLATE {}", quote_ident(own.name())));
+        let Sorting { descending, nulls_first, .. } = self.sorting(at);
+        let order = match (descending, nulls_first) {
             (true, true) => " DESC",
             (true, false) => " DESC NULLS LAST",
             (false, true) => " NULLS FIRST",
             (false, false) => "",
         };
-        Some(quote_ident(&table.columns.get(position.checked_sub(1)?)?.name) + order)
+        Some(format!("{value}{collation}{}{order}", self.class(catalog, at).unwrap_or_default()))
     }
 
-    pub fn has_nulls_first(&self, at: usize) -> bool {
-        match self.named.as_ref().and_then(|index| index.items.get(at)) {
-            Some(IndexItem::Column { nulls_first, .. }) => *nulls_first,
-            _ => self.columns[at].1,
+    pub fn sorting(&self, at: usize) -> Sorting {
+        let descending = self.columns[at].1;
+        let unnamed = Sorting { collation: None, descending, nulls_first: descending };
+        self.named.as_ref().map_or(unnamed, |index| index.sorting_of(at))
+    }
+
+    /// `None` unless the item is collatable.
+    pub fn collation(&self, table: &TableDef, at: usize) -> Option<Collation> {
+        self.implied_collation(table, at).map(|implied| self.sorting(at).collation.unwrap_or(implied))
+    }
+
+    fn implied_collation(&self, table: &TableDef, at: usize) -> Option<Collation> {
+        match &self.named {
+            Some(index) => table.implied_collation(index.items.get(at)?),
+            None => table.collation_of_column(table.columns.get(self.columns[at].0.checked_sub(1)?)?.id),
         }
     }
 
@@ -94,9 +113,7 @@ impl Index {
     /// `CREATE INDEX …`, on `relation`.
     pub fn definition(&self, catalog: &dyn SystemCatalog, table: &TableDef, relation: &str, pretty: bool) -> String {
         let items = (0..self.columns.len())
-            .filter_map(|at| {
-                Some(self.item(catalog, table, at, true, pretty)? + &self.class(catalog, at).unwrap_or_default())
-            })
+            .filter_map(|at| self.item(catalog, table, at, true, pretty))
             .collect::<Vec<_>>()
             .join(", ");
         let (name, unique) = (quote_ident(&self.name), if self.key.is_some() { "UNIQUE " } else { "" });
@@ -139,14 +156,13 @@ pub(crate) fn indexes(table: &TableDef) -> Vec<Index> {
         if let Some(index) = key.index() {
             return named(index, Some(key.kind));
         }
-        if !key.orders.is_empty() {
-            let items = key.columns.iter().zip(&key.orders);
-            let items = items.map(|(&column, &(descending, nulls_first))| IndexItem::Column {
-                column,
-                descending,
-                nulls_first,
+        if !key.orders.is_empty() || !key.sorting.is_empty() {
+            let items = key.columns.iter().enumerate().map(|(at, &column)| {
+                let (descending, nulls_first) = key.orders.get(at).copied().unwrap_or_default();
+                IndexItem::Column { column, descending, nulls_first }
             });
-            return named(IndexDef::new(key.oid, key.name.clone(), items.collect()), Some(key.kind));
+            let index = IndexDef::new(key.oid, key.name.clone(), items.collect());
+            return named(IndexDef { sorting: key.sorting.clone(), ..index }, Some(key.kind));
         }
         let columns = key.columns.iter().filter_map(|id| position(table, *id)).map(|at| (at + 1, false));
         Index { oid: key.oid, name: key.name.clone(), columns: columns.collect(), key: Some(key.kind), named: None }

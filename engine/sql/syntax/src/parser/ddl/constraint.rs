@@ -104,8 +104,13 @@ impl Parser<'_> {
         if self.peek().is_name() && self.peek_at(1).is_any(&[",", ")"]) {
             return self.ident();
         }
-        match self.index_element()?.expr.kind {
-            ExprKind::ColumnRef(name) if name.0.len() == 1 => Ok(name.last().clone()),
+        let element = self.index_element()?;
+        let (bare, collation) = element.expr.split_collation();
+        let is_bytewise = collation.is_none_or(|name| {
+            matches!(name.last().value.as_str(), "C" | "POSIX" | "default" | "c" | "posix" | "ucs_basic")
+        });
+        match &bare.kind {
+            ExprKind::ColumnRef(name) if name.0.len() == 1 && is_bytewise => Ok(name.last().clone()),
             _ => Err(Error::unsupported("a unique key over an expression")
                 .hint("Use CREATE UNIQUE INDEX, which takes expressions.")),
         }

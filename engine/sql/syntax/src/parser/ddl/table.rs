@@ -189,16 +189,7 @@ impl Parser<'_> {
 
     /// The options of the class are skipped.
     fn element_with_class(&mut self) -> Result<(SortBy, Option<crate::ast::QualifiedName>)> {
-        let written = self.expr()?;
-        // No index has an order, so an element with these collations is still a plain column.
-        let expr = match written.split_collation() {
-            (bare, Some(name))
-                if matches!(name.last().value.as_str(), "C" | "POSIX" | "default" | "c" | "posix" | "ucs_basic") =>
-            {
-                bare.clone()
-            }
-            _ => written.clone(),
-        };
+        let expr = self.expr()?;
         let has_class = self.peek().is_name() && !self.sees_any(&["ASC", "DESC", "NULLS", "WITH"]);
         let class = has_class.then(|| self.qualified_name()).transpose()?;
         if has_class && self.sees("(") {
