@@ -373,3 +373,6 @@ CREATE VIEW last_town AS SELECT max(name) AS last FROM towns;
 -- The collation of an index's column, and the order of its expression.
 -- > SELECT indexdef FROM pg_indexes WHERE indexname = 'towns_sorted'
 CREATE INDEX towns_sorted ON towns (name COLLATE "C", lower(name) DESC);
+-- The collation of a composite type's field.
+-- > SELECT (ROW('aachen')::town_name).name < 'Z'
+CREATE TYPE town_name AS (name text COLLATE "de-x-icu");

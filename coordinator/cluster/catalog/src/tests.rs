@@ -74,7 +74,7 @@ fn a_change_is_refused_when_what_it_assumed_no_longer_holds() {
             ..types::UserType::default()
         };
         let [database, schema, owner] = ["postgres", "public", "postgres"].map(str::to_owned);
-        TypeDef { ty, database, schema, owner, subtype_diff: None }
+        TypeDef { ty, database, schema, owner, subtype_diff: None, collations: Vec::new() }
     };
     let changes = [
         C::AddNode(node("dn1")),

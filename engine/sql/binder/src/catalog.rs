@@ -17,7 +17,7 @@ pub trait Catalog {
         Vec::new()
     }
 
-    /// As [`Catalog::collations`], for the row type of a relation, which the statement need not read.
+    /// As [`Catalog::collations`], for the row type of a relation, which the statement need not read, or for a composite type.
     fn field_collations(&self, _relation: proto::TableId) -> Vec<Option<Collation>> {
         Vec::new()
     }

@@ -86,8 +86,12 @@ impl UserType {
     pub fn unpack(&self, rows: &StringArray, positions: Range<usize>) -> Result<Vec<ArrayRef>> {
         let wanted =
             self.attributes().get(positions.clone()).ok_or_else(|| Error::internal("a row has lost a field"))?;
-        let mut columns =
-            wanted.iter().map(|(_, ty)| ColumnBuilder::new(ty, TimeContext::UTC, rows.len())).collect::<Vec<_>>();
+        let builders = wanted.iter().map(|(_, ty)| {
+            // Values have passed their limits, and the keys of a collation may exceed them.
+            let is_limited = matches!(ty, PgType::Varchar(_) | PgType::Name);
+            ColumnBuilder::new(if is_limited { &PgType::Text } else { ty }, TimeContext::UTC, rows.len())
+        });
+        let mut columns = builders.collect::<Vec<_>>();
         for row in rows {
             let fields = row.map(|text| self.field_texts(text)).transpose()?.unwrap_or_default();
             for (column, position) in columns.iter_mut().zip(positions.clone()) {

@@ -15,6 +15,9 @@ pub struct TypeDef {
     /// A range type's `SUBTYPE_DIFF`. Nothing calls it: it is kept for dumps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subtype_diff: Option<Support>,
+    /// Those of a composite type's fields, or of their domains. `None` and missing entries mean the default.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub collations: Vec<Option<types::Collation>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -38,6 +41,25 @@ pub struct DomainDef {
 }
 
 impl TypeDef {
+    pub fn collation_of(&self, position: usize) -> Option<types::Collation> {
+        self.collations.get(position).copied().flatten()
+    }
+
+    pub fn set_collation(&mut self, position: usize, collation: Option<types::Collation>) {
+        if self.collation_of(position) != collation {
+            self.collations.resize(self.ty.attributes().len(), None);
+            self.collations[position] = collation;
+        }
+    }
+
+    pub fn remove_field(&mut self, position: usize) {
+        self.ty.fields.get_or_insert_default().remove(position);
+        self.ty.domains.remove(position);
+        if position < self.collations.len() {
+            self.collations.remove(position);
+        }
+    }
+
     /// The types and domains of its fields at any depth, the range type of a multirange type, or the function of a range type.
     pub fn uses(&self) -> Dependencies {
         let fields = self.ty.attributes().iter().enumerate();

@@ -44,6 +44,7 @@ impl CatalogState {
             schema: schema.to_owned(),
             owner: relation.owner().to_owned(),
             subtype_diff: None,
+            collations: columns.iter().map(|column| column.collation).collect(),
         }))
     }
 
@@ -202,8 +203,7 @@ impl CatalogState {
             all.extend(fields.filter(|(at, (_, ty))| is_it(ty, def.ty.domain_of(*at))).take(1).map(
                 |(at, (name, _))| {
                     let mut without = TypeDef::clone(def);
-                    without.ty.fields.get_or_insert_default().remove(at);
-                    without.ty.domains.remove(at);
+                    without.remove_field(at);
                     without.ty.fields_min = None;
                     Dependent {
                         described: format!("column {name} of composite type {}", def.ty.name),

@@ -2,6 +2,7 @@
 
 use super::user_type::found;
 use crate::Context;
+use crate::column::collation;
 use crate::errors::{no_relation, undefined_column, wrong_object};
 use crate::lookup::skip_or;
 use crate::names::checked_name;
@@ -9,27 +10,28 @@ use crate::new_relation::check_columns_count;
 use crate::type_names::usable_type;
 use catalog::{CatalogChange, CatalogState, TypeDef};
 use proto::{Error, Result, SqlState};
-use syntax::ast::{AttributeChange, Ident, QualifiedName, TypeName};
-use types::UserType;
+use syntax::ast::{AttributeChange, AttributeType, Ident, QualifiedName};
+use types::{Collation, PgType, UserType};
 
 /// # Errors
 /// `42710` for a name that is taken, and those of the attributes.
 pub async fn create(
     session: &mut dyn Context,
     name: &QualifiedName,
-    attributes: &[(Ident, TypeName)],
+    attributes: &[(Ident, AttributeType)],
 ) -> Result<&'static str> {
     session.check_writable("CREATE TYPE")?;
     let (schema, name) = name.schema_and_name();
     let schema = session.target_schema(schema.as_deref()).await?;
     let catalog = session.catalog().await;
-    let mut ty = UserType { name: checked_name(name)?, fields: Some(Vec::new()), ..UserType::default() };
-    for (name, written) in attributes {
-        add(session, &catalog, &mut ty, name, written)?;
-    }
-    (ty.oid, ty.array_oid) = (session.new_oid(), session.new_oid());
+    let ty = UserType { name: checked_name(name)?, fields: Some(Vec::new()), ..UserType::default() };
     let (database, owner) = (session.database().to_owned(), session.current_user().to_owned());
-    session.change(CatalogChange::CreateEnum(TypeDef { ty, database, schema, owner, subtype_diff: None })).await?;
+    let mut def = TypeDef { ty, database, schema, owner, subtype_diff: None, collations: Vec::new() };
+    for (name, written) in attributes {
+        add(session, &catalog, &mut def, name, written).await?;
+    }
+    (def.ty.oid, def.ty.array_oid) = (session.new_oid(), session.new_oid());
+    session.change(CatalogChange::CreateEnum(def)).await?;
     Ok("CREATE TYPE")
 }
 
@@ -56,18 +58,26 @@ pub async fn alter(
         match change {
             AttributeChange::Add(name, written) => {
                 ty.fields_min = ty.fields_min.or(is_stored.then_some(ty.attributes().len()));
-                add(session, &catalog, ty, name, written)?;
+                add(session, &catalog, &mut def, name, written).await?;
             }
             AttributeChange::Drop { name, if_exists } => match position(ty, name) {
-                Ok(at) => {
-                    ty.fields.get_or_insert_default().remove(at);
-                    ty.domains.remove(at);
-                }
+                Ok(at) => def.remove_field(at),
                 Err(error) => skip_or(session, *if_exists, error)?,
             },
             AttributeChange::SetType(name, written) => {
                 let at = position(ty, name)?;
-                (ty.fields.get_or_insert_default()[at].1, ty.domains[at]) = usable_type(session, &catalog, written)?;
+                let (base, domain) = usable_type(session, &catalog, &written.type_name)?;
+                let collation = collation_of(session, &catalog, written, &base).await;
+                (ty.fields.get_or_insert_default()[at].1, ty.domains[at]) = (base, domain);
+                // Stored expressions sort by the collation that they were bound with.
+                let orders = [def.collation_of(at), collation].map(|own| own.filter(|own| own.is_linguistic()));
+                if is_stored && orders[0] != orders[1] {
+                    let what =
+                        format!("another collation in {} while a column or a definition has its rows", def.ty.name);
+                    return Err(Error::unsupported(what)
+                        .hint("Create a new type, and convert the columns with ALTER COLUMN … TYPE … USING."));
+                }
+                def.set_collation(at, collation);
             }
             AttributeChange::Rename { old, new } => {
                 let (at, name) = (position(ty, old)?, new_name(ty, new)?);
@@ -79,18 +89,32 @@ pub async fn alter(
     Ok("ALTER TYPE")
 }
 
-fn add(
-    session: &dyn Context,
+async fn add(
+    session: &mut dyn Context,
     catalog: &CatalogState,
-    ty: &mut UserType,
+    def: &mut TypeDef,
     name: &Ident,
-    written: &TypeName,
+    written: &AttributeType,
 ) -> Result<()> {
-    check_columns_count(ty.attributes().len())?;
-    let (name, (base, domain)) = (new_name(ty, name)?, usable_type(session, catalog, written)?);
-    ty.fields.get_or_insert_default().push((name, base));
-    ty.domains.push(domain);
+    let at = def.ty.attributes().len();
+    check_columns_count(at)?;
+    let (name, (base, domain)) = (new_name(&def.ty, name)?, usable_type(session, catalog, &written.type_name)?);
+    let collation = collation_of(session, catalog, written, &base).await;
+    def.ty.fields.get_or_insert_default().push((name, base));
+    def.ty.domains.push(domain);
+    def.set_collation(at, collation);
     Ok(())
+}
+
+/// As for a new column, a clause that can have no effect gives a warning.
+async fn collation_of(
+    session: &mut dyn Context,
+    catalog: &CatalogState,
+    written: &AttributeType,
+    base: &PgType,
+) -> Option<Collation> {
+    collation::warn_if_ignored(session, written.collation.as_ref(), base).await;
+    collation::of_new(session, catalog, (&written.type_name, written.collation.as_ref()), base)
 }
 
 /// # Errors

@@ -35,7 +35,7 @@ pub(super) async fn new_type(session: &mut dyn Context, name: &QualifiedName) ->
     let (name, oid, array_oid) = (checked_name(name)?, session.new_oid(), session.new_oid());
     let ty = UserType { oid, array_oid, name, ..UserType::default() };
     let (database, owner) = (session.database().to_owned(), session.current_user().to_owned());
-    Ok(TypeDef { ty, database, schema, owner, subtype_diff: None })
+    Ok(TypeDef { ty, database, schema, owner, subtype_diff: None, collations: Vec::new() })
 }
 
 fn insert(own: &mut UserType, place: usize, label: &str) -> Result<()> {

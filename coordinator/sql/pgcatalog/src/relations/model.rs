@@ -243,6 +243,7 @@ pub(super) fn classes(selection: &Selection, catalog: &dyn SystemCatalog) -> Vec
                 .ty
                 .domain_of(at)
                 .map_or(ColumnDomain::None, |domain| ColumnDomain::Of { domain, revision: None }),
+            collation: def.collation_of(at),
             ..ColumnDef::new(ColumnId(at as u32 + 1), name, ty.clone())
         });
         let (schema, name, owner) = (def.schema.clone(), def.ty.name.clone(), def.owner.clone());

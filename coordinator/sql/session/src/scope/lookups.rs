@@ -29,7 +29,10 @@ impl binder::Catalog for StatementRelations {
     }
 
     fn field_collations(&self, relation: proto::TableId) -> Vec<Option<Collation>> {
-        self.collations(&RelationName::Target(relation))
+        match self.catalog.type_by_oid(relation.0) {
+            Some(composite) => composite.collations.clone(),
+            None => self.collations(&RelationName::Target(relation)),
+        }
     }
 
     fn stores_collations(&self) -> bool {

@@ -3,12 +3,14 @@
 //! Both functions take a value, the names of [`tree::COLLATION_KEY`], and the value's type as described.
 
 use crate::raise;
+use crate::rows::unpacked;
 use crate::scalar::{Call, Function, Overload};
 use crate::types::described_type;
 use arrow::array::{Array, ArrayRef, AsArray, ListArray, StringArray, StructArray};
 use arrow::compute::cast;
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
+use proto::Error;
 use std::sync::Arc;
 use types::{Collator, PgType};
 
@@ -70,6 +72,19 @@ fn changed(values: &ArrayRef, names: &str, ty: &PgType, change: Change<'_>) -> R
             *column = changed(column, name, ty, change)?;
         }
         return Ok(Arc::new(StructArray::try_new(fields, columns, nulls)?));
+    }
+    if let PgType::Row(own) = ty {
+        // A key is too long for such a field.
+        let is_limited = |ty: &PgType| {
+            matches!(ty.innermost(), (PgType::Bpchar(Some(_)), _) | (PgType::Varchar(Some(_)) | PgType::Name, 1..))
+        };
+        if own.attributes().iter().zip(names.split(',')).any(|((_, ty), name)| !name.is_empty() && is_limited(ty)) {
+            let what = format!("ordering rows of type {} by the collation of a field with a limited length", own.name);
+            return Err(raise(Error::unsupported(what).hint("Order by the fields instead of the row.")));
+        }
+        let rows = changed(&unpacked(values, ty)?, names, &ty.unpacked(), change)?;
+        let (offsets, bytes, _) = own.pack(rows.as_struct().columns(), rows.len()).map_err(raise)?.into_parts();
+        return Ok(cast(&StringArray::try_new(offsets, bytes, rows.logical_nulls())?, values.data_type())?);
     }
     if !ty.is_collatable() {
         return Ok(Arc::clone(values));

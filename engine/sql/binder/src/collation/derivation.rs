@@ -36,9 +36,10 @@ impl Derivation {
     /// # Errors
     /// `42P21` for different explicit collations.
     pub fn common(operands: impl IntoIterator<Item = Derivation>, ty: &PgType) -> Result<Derivation> {
-        let mut alike = operands.into_iter().filter(|own| matches!(own, Derivation::Fields(_)) == ty.has_fields());
+        let is_row = ty.innermost().0.row_fields().is_some();
+        let mut alike = operands.into_iter().filter(|own| matches!(own, Derivation::Fields(_)) == is_row);
         let common = alike.try_fold(Derivation::None, Derivation::with)?;
-        Ok(if ty.is_collatable() || ty.has_fields() { common } else { Derivation::None })
+        Ok(if ty.is_collatable() || is_row { common } else { Derivation::None })
     }
 
     fn with(self, other: Derivation) -> Result<Derivation> {

@@ -4,9 +4,9 @@
 //! A part that has its keys stays as it is, so a statement may contain stored trees.
 
 use super::derivation::Derivation;
-use super::passed;
+use super::{is_named_row, passed};
 use crate::Binder;
-use proto::{Error, Result, TableId};
+use proto::{Error, Result};
 use tree::signatures::Kind;
 use tree::{
     Action, Aggregate, ArrayTest, Body, COLLATE, COLLATION_KEY, COLLATION_TEXT, Call, Column, Comparison, Computed,
@@ -230,6 +230,11 @@ impl Binder<'_> {
     }
 
     fn derive(&mut self, expr: &mut Expr) -> Result<Derivation> {
+        let derived = self.derive_from_operands(expr)?;
+        Ok(self.derivation_of_type(&expr.ty).unwrap_or(derived))
+    }
+
+    fn derive_from_operands(&mut self, expr: &mut Expr) -> Result<Derivation> {
         let mut operands = self.derive_all(expr.children_mut())?;
         if let Some(collation) = expr.as_collation_call(COLLATE).and_then(|(_, name)| Collation::named(name)) {
             return Ok(Derivation::Explicit(collation));
@@ -239,13 +244,7 @@ impl Binder<'_> {
             ExprKind::Parameter(at) => return Ok(self.derivation_of_parameter(*at, &expr.ty)),
             ExprKind::Subquery(subquery) => operands = self.derive_subquery(subquery, operands)?,
             ExprKind::Row { .. } => return Ok(Derivation::Fields(operands)),
-            ExprKind::Field(row, at) => {
-                if let PgType::Row(own) = &row.ty
-                    && own.is_of_relation()
-                {
-                    let fields = self.environment.catalog.field_collations(TableId(own.oid));
-                    return Ok(Derivation::declared(fields.get(*at..=*at).unwrap_or_default(), &expr.ty));
-                }
+            ExprKind::Field(_, at) => {
                 let Some(Derivation::Fields(fields)) = operands.pop() else { return Ok(Derivation::None) };
                 operands.extend(fields.into_iter().nth(*at).map(Derivation::implicit));
             }
@@ -268,6 +267,10 @@ impl Binder<'_> {
             ExprKind::Call(call) => {
                 if call.function.routine().is_some() {
                     passed::mark(&mut call.args, &operands)?;
+                    // The fields of a routine's result do not follow those of a named type.
+                    for (own, _) in operands.iter_mut().zip(&call.args).filter(|(_, arg)| is_named_row(&arg.ty)) {
+                        *own = Derivation::None;
+                    }
                 }
                 if let Some(declared) = call.function.routine().and_then(|own| self.collations.results.get(&own.oid)) {
                     return Ok(Derivation::declared(declared, &expr.ty));

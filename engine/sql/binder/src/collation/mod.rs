@@ -8,7 +8,7 @@ pub(crate) mod passed;
 
 use crate::{Binder, Variables, errors};
 use derivation::Derivation;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, SqlState, TableId};
 use std::collections::HashMap;
 use syntax::ast::QualifiedName;
 use tree::{Column, ColumnRef, CteRef, DomainRef, Expr, ExprKind};
@@ -54,6 +54,11 @@ pub fn bind_collation_of(written: &QualifiedName, ty: &PgType) -> Result<Option<
     Ok(ty.is_collatable().then_some(collation))
 }
 
+/// Also for an array of such rows.
+fn is_named_row(ty: &PgType) -> bool {
+    matches!(ty.innermost().0, PgType::Row(_))
+}
+
 /// Removes the COLLATE clauses around the value that sort by bytes. They matter only beside the collation of a language.
 pub(crate) fn drop_bytewise_clauses(value: &mut Expr) {
     while let Some((inner, name)) = value.as_collation_call(tree::COLLATE)
@@ -69,9 +74,9 @@ impl Collations {
         Collations { are_used, ..Collations::default() }
     }
 
-    /// The fields of a relation's row type have the collations of its columns.
+    /// The fields of a named row type have collations of their own.
     pub fn note_type(&mut self, ty: &PgType) {
-        self.are_used |= matches!(ty, PgType::Row(own) if own.is_of_relation());
+        self.are_used |= is_named_row(ty);
     }
 
     /// `stored` are those of the first columns.
@@ -127,6 +132,17 @@ impl Binder<'_> {
 
     fn collation_of_domain(&self, domain: Option<DomainRef>) -> Option<Collation> {
         self.environment.catalog.domain_by_oid(domain?.oid)?.collation
+    }
+
+    /// `None` unless it is a named row type, or an array of one.
+    fn derivation_of_type(&self, ty: &PgType) -> Option<Derivation> {
+        let PgType::Row(own) = ty.innermost().0 else { return None };
+        let declared = self.environment.catalog.field_collations(TableId(own.oid));
+        let fields = own.attributes().iter().enumerate().map(|(at, (_, ty))| {
+            self.derivation_of_type(ty)
+                .unwrap_or_else(|| Derivation::declared(declared.get(at..=at).unwrap_or_default(), ty))
+        });
+        Some(Derivation::Fields(fields.collect()))
     }
 
     fn derivation_of_parameter(&self, at: usize, ty: &PgType) -> Derivation {

@@ -31,7 +31,9 @@ impl Binder<'_> {
     /// The type of the result is `unknown` for an untyped literal, NULL, or a parameter that has no type yet.
     pub(crate) fn expression(&mut self, written: &Written) -> Result<Expr> {
         proto::budget::allowance::checkpoint();
-        self.dispatch(written).map_err(|error| self.located(error, written))
+        let value = self.dispatch(written).map_err(|error| self.located(error, written))?;
+        self.collations.note_type(&value.ty);
+        Ok(value)
     }
 
     /// An expression whose type is its own business: if it has none, it is text.

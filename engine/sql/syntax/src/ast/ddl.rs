@@ -24,7 +24,7 @@ pub enum DdlStmt {
     CreateEnum { name: QualifiedName, labels: Vec<String> },
     CreateRange { name: QualifiedName, options: Vec<DefElem<TypeName>> },
     AlterEnum { name: QualifiedName, change: EnumChange },
-    CompositeType { name: QualifiedName, attributes: Vec<(Ident, TypeName)> },
+    CompositeType { name: QualifiedName, attributes: Vec<(Ident, AttributeType)> },
     AlterCompositeType { name: QualifiedName, changes: Vec<AttributeChange> },
     CreateDomain(CreateDomainStmt),
     AlterDomain { name: QualifiedName, change: DomainChange },
@@ -182,10 +182,16 @@ pub enum EnumChange {
 }
 
 #[derive(Debug, Clone, PartialEq)]
+pub struct AttributeType {
+    pub type_name: TypeName,
+    pub collation: Option<QualifiedName>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
 pub enum AttributeChange {
-    Add(Ident, TypeName),
+    Add(Ident, AttributeType),
     Drop { name: Ident, if_exists: bool },
-    SetType(Ident, TypeName),
+    SetType(Ident, AttributeType),
     Rename { old: Ident, new: Ident },
 }
 

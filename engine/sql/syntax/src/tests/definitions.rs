@@ -262,6 +262,7 @@ text!(CreateStmt, |it| {
     )
 });
 
+text!(AttributeType, |it| sql!(it.type_name, clause("COLLATE ", &it.collation)));
 text!(ColumnDef, |it| sql!(it.name, it.type_name, clause("COLLATE ", &it.collation), of_column(&it.constraints)));
 
 fn of_column(constraints: &[Constraint]) -> impl Display {

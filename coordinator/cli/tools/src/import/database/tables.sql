@@ -19,8 +19,10 @@ SELECT format('type %s', t.oid::regtype), NULL, ARRAY[CASE typtype
             ', CANONICAL = ' || nullif(rngcanonical::text, '-'), CASE WHEN NOT opcdefault THEN format(', SUBTYPE_OPCLASS = %I', opcname) END)
         FROM pg_range r JOIN pg_opclass o ON o.oid = rngsubopc WHERE rngtypid = t.oid)
     WHEN 'c' THEN format('CREATE TYPE %s AS (%s)', t.oid::regtype,
-        (SELECT string_agg(format('%I %s%s', attname, format_type(atttypid, atttypmod), repeat('[]', attndims - 1)), ', ' ORDER BY attnum)
-         FROM pg_attribute WHERE attrelid = typrelid AND NOT attisdropped))
+        (SELECT string_agg(format('%I %s%s%s', attname, format_type(atttypid, atttypmod), repeat('[]', attndims - 1),
+            (SELECT format(' COLLATE %s.%I', collnamespace::regnamespace, collname) FROM pg_collation l WHERE l.oid = nullif(attcollation, b.typcollation))),
+            ', ' ORDER BY attnum)
+         FROM pg_attribute JOIN pg_type b ON b.oid = atttypid WHERE attrelid = t.typrelid AND NOT attisdropped))
     ELSE format('CREATE DOMAIN %s AS %s%s%s', t.oid::regtype, format_type(typbasetype, typtypmod),
         (SELECT format(' COLLATE %s.%I', collnamespace::regnamespace, collname) FROM pg_collation l, pg_type b
          WHERE l.oid = t.typcollation AND b.oid = t.typbasetype AND b.typcollation <> l.oid),

@@ -1,8 +1,8 @@
 //! Enums, ranges, composite types, domains and sequences.
 
 use crate::ast::{
-    AttributeChange, CreateDomainStmt, DdlStmt, DefElem, DomainChange, EnumChange, QualifiedName, SeqOptElem,
-    SeqOptions, TypeName,
+    AttributeChange, AttributeType, CreateDomainStmt, DdlStmt, DefElem, DomainChange, EnumChange, QualifiedName,
+    SeqOptElem, SeqOptions,
 };
 use crate::parser::Parser;
 use proto::Result;
@@ -30,10 +30,8 @@ impl Parser<'_> {
         Ok(DdlStmt::CreateRange { name, options })
     }
 
-    fn attribute_type(&mut self) -> Result<TypeName> {
-        let ty = self.type_name()?;
-        self.skip_bytewise_collation();
-        Ok(ty)
+    fn attribute_type(&mut self) -> Result<AttributeType> {
+        Ok(AttributeType { type_name: self.bare_type_name()?, collation: self.after("COLLATE", Self::qualified_name)? })
     }
 
     pub(super) fn alter_type(&mut self, name: QualifiedName) -> Result<DdlStmt> {
