@@ -7,9 +7,11 @@
 //! 5. Unless PostgreSQL has confirmed all of it, the committed DDL runs again serially, and must leave the same.
 //! 6. A failing case is shrunk, and printed as a script for `tests/interleavings`.
 //!
-//! Several lanes do this at once, each in its own database. No server fails meanwhile; that is left to the simulations.
+//! Several lanes do this at once, each in its own database, and at times beside a `crowd`. No server fails meanwhile; that is left to the
+//! simulations.
 
 mod case;
+mod crowd;
 mod differences;
 mod family;
 mod guarantees;
@@ -25,6 +27,7 @@ use crate::budget::Budget;
 use crate::connection::{Error, Server};
 use crate::shrink::shortened;
 use case::{Case, Protocol, Step};
+use crowd::Crowd;
 use differences::Comparison;
 use history::{History, MESSAGE, Response};
 use model::Position;
@@ -78,7 +81,8 @@ impl Search {
                 if case.has_twins && self.postgres.is_some() {
                     continue;
                 }
-                match lane.check(&case) {
+                let crowd = Crowd::of(seed, &self.servers);
+                match crowd.as_ref().map_err(|error| Failure::from(error.clone())).and_then(|_| lane.check(&case)) {
                     Ok((history, verdict)) => lock().1.add(&case, &history, verdict),
                     Err(failure) => {
                         lock().1.failed_seeds.push(seed);
