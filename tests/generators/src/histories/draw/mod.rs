@@ -1,7 +1,9 @@
 //! Turns a seed into the steps of a history, without asking any server.
 
 mod define;
+mod disable;
 mod expression;
+mod large;
 mod publish;
 mod query;
 mod schema;
@@ -20,6 +22,8 @@ use write::{RECENT_ROWS, Values, for_columns, names};
 
 /// The seeds take these numbers of steps in turn. The tests of every commit run the first seeds, which are short.
 const LENGTHS: [usize; 4] = [600, 300, 300, 800];
+/// One of so many seeds ends with large tables. It is a prime, so that these meet every length, with the twin and without it.
+const LARGE_EVERY: u64 = 13;
 /// After about so many new or deleted rows, a table is brought back to its size.
 const CHANGES_MAX: usize = 12;
 
@@ -42,6 +46,9 @@ pub fn history(seed: u64) -> Vec<Step> {
     history.costly_queries();
     let contents = history.schema.tables.iter().map(|table| format!("SELECT * FROM {}", table.name));
     history.steps.extend(contents.map(|sql| Step::simple(Kind::Contents, sql)));
+    if seed.is_multiple_of(LARGE_EVERY) {
+        history.large_tables();
+    }
     history.steps
 }
 
@@ -98,6 +105,7 @@ impl History<'_> {
             47..49 => self.fetch(index),
             49..51 => self.read_chunks(),
             51..57 => self.tier(),
+            97..99 => self.disable_triggers(index),
             99 => self.publish(index),
             _ => self.statements(Within::Nothing),
         }
@@ -116,7 +124,7 @@ impl History<'_> {
     fn statements(&mut self, within: Within) {
         let known = self.dice.choose(self.shapes.iter().rev().take(20).copied()).filter(|_| self.dice.percent(25));
         let shape = known.unwrap_or(self.dice.roll());
-        let next = || statement(&Draw::new(&self.schema, shape, self.dice), within);
+        let next = || statement(&Draw::new(&self.schema, shape, self.dice), within, None);
         let (first, written) = next();
         // Nested queries cost ten times as much as others.
         let is_nested = first.sql.contains(" AS o1");
@@ -435,11 +443,11 @@ impl History<'_> {
     }
 }
 
-/// A query, or a write and the position of its table.
-fn statement(draw: &Draw, within: Within) -> (Step, Option<usize>) {
+/// A query, or a write and the position of its table, which is `target` if that is given.
+fn statement(draw: &Draw, within: Within, target: Option<usize>) -> (Step, Option<usize>) {
     let in_sql = draw.shape.pick(&[Protocol::Simple, Protocol::Simple, Protocol::Prepared, Protocol::Unnamed]);
     let in_sql = if draw.shape.percent(8) { Protocol::Binary } else { in_sql };
-    let index = draw.shape.below(draw.schema.tables.len());
+    let index = target.unwrap_or_else(|| draw.shape.below(draw.schema.tables.len()));
     let table = &draw.schema.tables[index];
     let load = |columns: &[&Column], values| {
         format!("INSERT INTO {} ({}) {}", table.name, names(columns), draw.rows(table, columns, 2, values))
