@@ -13,6 +13,8 @@ use datafusion::execution::TaskContext;
 use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalNode, UserDefinedLogicalNodeCore};
 use datafusion::physical_expr::{LexOrdering, OrderingRequirements, PhysicalExpr};
 use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
+use datafusion::physical_plan::filter::FilterExec;
+use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::union::UnionExec;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, SendableRecordBatchStream};
@@ -63,15 +65,27 @@ impl UserDefinedLogicalNodeCore for InOrder {
     }
 }
 
-/// The operator of an `InOrder`, whose input begins with its sort.
+/// The operator of an `InOrder` over its input.
 pub fn physical(node: &dyn UserDefinedLogicalNode, inputs: &[Plan]) -> Option<Result<Plan>> {
     let (own, input) = (node.as_any().downcast_ref::<InOrder>()?, inputs.first()?);
-    if own.is_union {
-        return Some(with_sides_in_turn(input));
-    }
-    // The order of its output lacks the keys that are constant within each stream, as in the inputs of a union.
-    let order = input.downcast_ref::<SortExec>().map(SortExec::expr).or_else(|| input.output_ordering()).cloned();
-    Some(Ok(Arc::new(InOrderExec { input: Arc::clone(input), order })))
+    Some(if own.is_union { with_sides_in_turn(input) } else { with_order_kept(input) })
+}
+
+/// The operator goes right above the sort. The optimizer may have put a projection in between that drops some of the keys.
+fn with_order_kept(plan: &Plan) -> Result<Plan> {
+    let order = match plan.downcast_ref::<SortExec>() {
+        // The order of its output lacks the keys that are constant within each stream, as in the inputs of a union.
+        Some(sort) => Some(sort.expr()),
+        None if covers_sort(plan) => return replace_input(plan, with_order_kept(plan.children()[0])?),
+        None => plan.output_ordering(),
+    };
+    Ok(Arc::new(InOrderExec { input: Arc::clone(plan), order: order.cloned() }))
+}
+
+/// Whether the plan is a chain of projections and filters above a sort.
+fn covers_sort(plan: &Plan) -> bool {
+    (plan.is::<ProjectionExec>() || plan.is::<FilterExec>())
+        && plan.children().into_iter().all(|input| input.is::<SortExec>() || covers_sort(input))
 }
 
 /// The union may be gone, if the optimizer has found all sides but one to be empty.
