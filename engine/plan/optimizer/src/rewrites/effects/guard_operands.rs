@@ -1,4 +1,4 @@
-//! Moves the operands that an aggregate's operator would compute for too many rows into a projection below it.
+//! Moves the operands that an aggregate's operator or a sort would compute for too many rows into a projection below it.
 //! ```text
 //! SELECT bool_or(x <> 0 AND 1 / x > 0) FROM t
 //! Aggregate bool_or(x <> 0 AND 1 / x > 0)   =>   Aggregate bool_or(operand)
@@ -12,19 +12,23 @@ use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::expr::AggregateFunctionParams;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
-use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, Projection, ident, when};
+use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, ident, when};
 use datafusion::optimizer::OptimizerConfig;
 use functions::effects::{Rewrite, may};
 use functions::internal::column_type::typed_like;
-use semantics::plans::has_part;
+use semantics::plans::{all_columns, any_expr, has_part, projected};
 use std::sync::Arc;
 
 pub fn guard_operands(plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
-    let LogicalPlan::Aggregate(aggregate) = &plan else { return Ok(Transformed::no(plan)) };
-    let (schema, names) = (Arc::clone(aggregate.input.schema()), NamePreserver::new(&plan));
-    if !aggregate.group_expr.iter().chain(&aggregate.aggr_expr).any(|expr| has_guard(expr, &schema)) {
+    let schema = match &plan {
+        LogicalPlan::Aggregate(aggregate) => Arc::clone(aggregate.input.schema()),
+        LogicalPlan::Sort(sort) => Arc::clone(sort.input.schema()),
+        _ => return Ok(Transformed::no(plan)),
+    };
+    if !any_expr(&plan, |expr| has_guard(expr, &schema)) {
         return Ok(Transformed::no(plan));
     }
+    let (columns, names) = (all_columns(&plan), NamePreserver::new(&plan));
     let mut moved = Moved { schema: &schema, aliases: config.alias_generator(), operands: Vec::new() };
     let plan = plan.map_expressions(|expr| {
         let name = names.save(&expr);
@@ -32,9 +36,11 @@ pub fn guard_operands(plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result
     })?;
     let operands = moved.operands.into_iter().map(|(operand, name)| operand.alias(name));
     let exprs = schema.columns().into_iter().map(Expr::Column).chain(operands).collect::<Vec<_>>();
-    plan.data.map_children(|input| {
-        Ok(Transformed::yes(LogicalPlan::Projection(Projection::try_new(exprs.clone(), Arc::new(input))?)))
-    })
+    match plan.data.map_children(|input| projected(input, exprs.clone()).map(Transformed::yes))?.data {
+        // A sort passes the operands on.
+        sort @ LogicalPlan::Sort(_) => projected(sort, columns).map(Transformed::yes),
+        aggregate => Ok(Transformed::yes(aggregate)),
+    }
 }
 
 fn can_fail(expr: &Expr, schema: &DFSchema) -> bool {
