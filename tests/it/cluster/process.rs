@@ -178,6 +178,17 @@ impl Process {
     }
 }
 
+impl Drop for Process {
+    /// A failed test shows the last words of a process that has died, before its log is removed.
+    fn drop(&mut self) {
+        if std::thread::panicking()
+            && let Ok(Some(status)) = self.child.0.try_wait()
+        {
+            println!("the process at {} ended with {status}\n{}\n", self.address, self.log_tail());
+        }
+    }
+}
+
 /// Whether a thread, given by its folder in `/proc`, is neither stopped nor gone.
 fn runs(thread: &Path) -> bool {
     // The name before the state is in parentheses, and may have some of its own.
