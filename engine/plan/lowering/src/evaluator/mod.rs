@@ -129,9 +129,13 @@ impl Evaluator {
     /// For many batches of one statement.
     pub fn ready(&self, around: &Surroundings) -> Result<Ready> {
         if around.zone_and_styles() != self.lowered_in.zone_and_styles() {
-            let anew = Evaluator::new_in(&self.exprs, &self.inputs, around)?.ready(around)?;
+            let anew = Evaluator::new_in(&self.exprs, &self.inputs, around)?.ready_as_lowered(around)?;
             return Ok(Ready { positions: self.positions.clone(), ..anew });
         }
+        self.ready_as_lowered(around)
+    }
+
+    fn ready_as_lowered(&self, around: &Surroundings) -> Result<Ready> {
         let mut props = ExecutionProps::new();
         props.config_options = Some(Arc::clone(&around.0));
         let physical = |expr| {
