@@ -16,7 +16,7 @@ use definitions::Settings;
 use functions::options::{QueryMemory, base_config, config};
 use functions::sequences::{SequenceAccess, Sequences};
 use optimizer::rewrites::rule;
-use optimizer::rewrites::stages::{self, Values};
+use optimizer::rewrites::stages;
 use optimizer::rewrites::subqueries::{JoinIsCheaper, Tables};
 use proto::{Shortcut, Shortcuts};
 use semantics::host::{Host, attach};
@@ -80,7 +80,7 @@ fn base(shortcuts: Shortcuts) -> SessionState {
         .with_config(base_config())
         .with_runtime_env(runtime())
         .with_analyzer_rules(analyzer)
-        .with_optimizer_rules(stages::logical(shortcuts, Values::Literals))
+        .with_optimizer_rules(stages::logical(shortcuts))
         .with_physical_optimizer_rules(stages::physical(shortcuts))
         .with_query_planner(Arc::new(OperatorPlanner))
         // Each statement copies the state's functions, and DataFusion's rules look up no others by name.

@@ -57,7 +57,7 @@ fn constant(call: &Call, index: usize) -> Result<String> {
 }
 
 fn changed(values: &ArrayRef, names: &str, ty: &PgType, change: Change<'_>) -> Result<ArrayRef> {
-    // The optimizer tries conditions on NULLs without a type.
+    // A NULL may come without a type.
     if names.is_empty() || values.data_type().is_null() {
         return Ok(Arc::clone(values));
     }

@@ -97,7 +97,7 @@ fn with_leaf_keys(values: &ArrayRef, ty: &PgType) -> Result<ArrayRef> {
             Ok(Arc::new(StructArray::try_new(fields, columns, rows.nulls().cloned())?))
         }
         (Some(_), _) => Err(raise(Error::internal("a row has other fields than its type"))),
-        // The optimizer tries conditions on NULLs without a type.
+        // A NULL without a type is its own key.
         (None, _) if values.data_type().is_null() => Ok(Arc::clone(values)),
         (None, PgType::Row(_)) => with_leaf_keys(&crate::rows::unpacked(values, ty)?, &ty.unpacked()),
         // The other operand may have other modifiers.

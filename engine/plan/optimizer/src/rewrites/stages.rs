@@ -108,15 +108,8 @@ pub fn after_analysis(plan: LogicalPlan, config: &ConfigOptions) -> Result<Logic
     seal_subqueries(plan, config)
 }
 
-/// How a plan holds the values of its statement.
-pub enum Values {
-    Literals,
-    /// It is a generic plan for the plan cache.
-    Parameters,
-}
-
 /// Stage 4 optimizes without statistics. DataFusion repeats the list a few times, or until the plan stays the same.
-pub fn logical(shortcuts: Shortcuts, values: Values) -> Vec<LogicalRule> {
+pub fn logical(shortcuts: Shortcuts) -> Vec<LogicalRule> {
     let required = Some::<LogicalRule>;
     let optional = |rule: LogicalRule| shortcuts.allows(Shortcut::OptimizerRules).then_some(rule);
     let rules = [
@@ -136,10 +129,7 @@ pub fn logical(shortcuts: Shortcuts, values: Values) -> Vec<LogicalRule> {
         optional(checked(optimizer::filter_null_join_keys::FilterNullJoinKeys::default())),
         optional(checked(optimizer::eliminate_outer_join::EliminateOuterJoin::new())),
         required(checked(optimizer::push_down_limit::PushDownLimit::new())),
-        required(match (around(Arc::new(PushDownFilter::new()), push_down_filters), values) {
-            (push_down, Values::Literals) => push_down,
-            (push_down, Values::Parameters) => around(push_down, infer_join_conditions),
-        }),
+        required(filter_push_down()),
         optional(checked(optimizer::eliminate_aggregate_distinct::EliminateAggregateDistinct::new())),
         optional(around(Arc::new(SingleDistinctToGroupBy::new()), group_distinct_values)),
         optional(checked(optimizer::eliminate_group_by_constant::EliminateGroupByConstant::new())),
@@ -164,9 +154,13 @@ pub fn for_estimates(plan: LogicalPlan, config: &Arc<ConfigOptions>) -> Result<L
         checked(SimplifyExpressions::new()),
         checked(ExtractEquijoinPredicate::new()),
         checked(EliminateCrossJoin::new()),
-        around(Arc::new(PushDownFilter::new()), push_down_filters),
+        filter_push_down(),
     ]);
     optimizer.optimize(plan, &OptimizerContext::new_with_config_options(Arc::clone(config)), |_, _| {})
+}
+
+fn filter_push_down() -> LogicalRule {
+    around(around(Arc::new(PushDownFilter::new()), infer_join_conditions), push_down_filters)
 }
 
 /// Stage 5 adds guesses, or returns `None`. The guesses themselves, and plans over continuous aggregates, skip stages 5 and 6.
@@ -325,7 +319,7 @@ mod tests {
             TopKAggregation::new().name().to_owned(),
         ];
         let mut theirs = names(&Optimizer::new().rules, &PhysicalOptimizer::new().rules);
-        let mut ours = names(&logical(Shortcuts::default(), Values::Literals), &physical(Shortcuts::default()));
+        let mut ours = names(&logical(Shortcuts::default()), &physical(Shortcuts::default()));
         ours.retain(|name| theirs.contains(name));
         theirs.retain(|name| !left_out.contains(name));
         assert_eq!(ours, theirs);

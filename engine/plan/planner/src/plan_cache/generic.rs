@@ -14,7 +14,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::Optimizer;
 use definitions::{Settings, SettingsKey, Stage};
 use optimizer::rewrites::fallback::declined;
-use optimizer::rewrites::stages::{self, Values};
+use optimizer::rewrites::stages;
 use optimizer::rewrites::subqueries::Apply;
 use parking_lot::Mutex;
 use proto::Shortcut;
@@ -62,7 +62,7 @@ impl GenericPlan {
         }
         let (Analyzed { plan, constants, windows, choices }, aggregates) =
             Basis::of(scope, || analyzed(lowered, evaluator, state, scope))?;
-        let rules = stages::logical(scope.shortcuts(), Values::Parameters);
+        let rules = stages::logical(scope.shortcuts());
         let plan = optimized(plan, &Optimizer::with_rules(rules), state)?;
         let has_template = scope.shortcuts().takes(Shortcut::PlanTemplates, !needs_its_run(&plan));
         let physical = Mutex::new(if has_template { Physical::Untried } else { Physical::EachRun });
