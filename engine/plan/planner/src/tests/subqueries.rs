@@ -110,6 +110,9 @@ async fn ten_times_the_outer_rows_take_only_a_few_more_runs() {
         format!("SELECT DISTINCT host FROM {near}"),
         format!("SELECT host, count(*) FROM {near} GROUP BY ROLLUP (host)"),
         format!("SELECT rank() OVER (ORDER BY abs(m.temp - c.temp)) FROM {near} ORDER BY 1 LIMIT 2"),
+        format!(
+            "SELECT first(host, device), last(host, temp), array_agg(host) FROM (SELECT * FROM {near} ORDER BY host) s"
+        ),
         format!("SELECT temp FROM {near} UNION ALL SELECT c.temp"),
         format!(
             "SELECT * FROM generate_series(1, c.device % 3) n FULL JOIN (SELECT device FROM {near}) d ON device = n"

@@ -7,15 +7,17 @@ use crate::rewrites::subqueries::answer::{grouped, over_no_rows};
 use crate::rewrites::subqueries::outer::once;
 use aggregates::{Kind, Property};
 use arrow::datatypes::DataType;
+use datafusion::common::float_semantics::has_float_leaf;
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::common::{Column, JoinType, Result};
+use datafusion::common::{Column, DFSchema, JoinType, Result};
 use datafusion::logical_expr::expr::{AggregateFunction, WindowFunction};
-use datafusion::logical_expr::utils::grouping_set_to_exprlist;
+use datafusion::logical_expr::utils::{conjunction, grouping_set_to_exprlist};
 use datafusion::logical_expr::{
     Aggregate, EmptyRelation, Expr, ExprSchemable, GroupingSet, LogicalPlan, SortExpr, Window, WindowFrame,
     WindowFrameUnits, WindowFunctionDefinition, cast, ident, lit, when,
 };
 use functions::internal::column_type::typed_like;
+use functions::keys::canonical::{CANONICAL, has_intervals};
 use semantics::plans::any_node;
 use semantics::plans::in_order::is_in_order;
 use std::sync::Arc;
@@ -32,7 +34,7 @@ impl Rewriter<'_> {
         let exprs = exprs.into_iter().zip(names.clone()).map(|(expr, name)| {
             let ordered = expr.transform_up(|mut part| {
                 if let Expr::AggregateFunction(call) = &mut part {
-                    order_aggregate(call, &rows.order, ties_count)?;
+                    order_aggregate(call, &rows, ties_count)?;
                 }
                 Ok(Transformed::yes(part))
             });
@@ -123,17 +125,32 @@ fn absent_keys(keys_count: usize, ty: &DataType) -> Result<Expr> {
 }
 
 /// Tells a call the order of its rows, if its result shows it. With `ties_count` that is also true of rows that its own keys leave tied.
-fn order_aggregate(call: &mut AggregateFunction, order: &[SortExpr], ties_count: bool) -> Result<()> {
-    let AggregateFunction { func, params } = call;
-    let kind = Kind::of(func);
+fn order_aggregate(call: &mut AggregateFunction, rows: &Numbered, ties_count: bool) -> Result<()> {
+    if ties_count && matches!(Kind::of(&call.func), Kind::First | Kind::Last) {
+        *call = as_first_value(call, rows.plan.schema())?;
+    }
+    let (kind, params, order) = (Kind::of(&call.func), &mut call.params, &rows.order);
     if kind.has(Property::ShowsOrder) && !params.distinct && (params.order_by.is_empty() || ties_count) {
         params.order_by.extend_from_slice(order);
-    } else if matches!(kind, Kind::First | Kind::Last) && ties_count {
-        return Err(declined("the first of sorted rows"));
     } else if kind == Kind::User && !order.is_empty() {
         return Err(declined("a user's aggregate of sorted rows"));
     }
     Ok(())
+}
+
+/// `last(v, key)` as `first_value(v ORDER BY key DESC) FILTER (WHERE key IS NOT NULL)`, to which further keys can be added.
+/// Of tied rows, `first` and `last` both take the earliest.
+fn as_first_value(call: &AggregateFunction, input: &DFSchema) -> Result<AggregateFunction> {
+    let [value, key] = &call.params.args[..] else { return Err(declined("these arguments")) };
+    let has_key = key.nullable(input)?.then(|| key.clone().is_not_null());
+    let filter = conjunction(call.params.filter.as_deref().cloned().into_iter().chain(has_key)).map(Box::new);
+    let (ty, ascends) = (key.get_type(input)?, Kind::of(&call.func) == Kind::First);
+    let key = match has_float_leaf(&ty) || has_intervals(&ty) {
+        true => functions::call(CANONICAL, vec![key.clone()]),
+        false => key.clone(),
+    };
+    let order = std::iter::once(key.sort(ascends, !ascends)).chain(call.params.order_by.iter().cloned()).collect();
+    Ok(AggregateFunction::new_udf(Kind::FirstValue.function(), vec![value.clone()], false, filter, order, None))
 }
 
 /// A window without ORDER BY takes its rows as they come, and they are all peers.
