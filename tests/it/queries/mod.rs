@@ -15,4 +15,5 @@ pub mod shared_subplans;
 pub mod short_statements;
 pub mod shuffle;
 pub mod star_joins;
+pub mod subquery_batches;
 pub mod widening;

@@ -70,14 +70,18 @@ pub async fn answering<T>(
         if !std::mem::replace(&mut is_checked, true) {
             relations.check_readable(session.txn.current_user())?;
         }
-        // The statement ends at the first error, so no later call has an effect.
+        let is_speculative = call.is_speculative;
         let answer = match call.callee {
             Callee::Builtin(function) if let Some(wait) = lock_wait_of(function) => {
-                Box::pin(lock_calls::answer(&mut session.txn, relations, &call, wait)).await?
+                Box::pin(lock_calls::answer(&mut session.txn, relations, &call, wait)).await
             }
-            _ => answer(session, &relations.host, call, &mut afterwards, &mut known).await?,
+            _ => answer(session, &relations.host, call, &mut afterwards, &mut known).await,
         };
-        drop(reply.send(Ok(answer)));
+        match answer {
+            // The statement ends at the first error, so no later call has an effect.
+            Err(error) if !is_speculative || matches!(error.code.class(), "08" | "40" | "57") => return Err(error),
+            answer => drop(reply.send(answer)),
+        }
     }
 }
 
@@ -106,8 +110,11 @@ fn answer<'a>(
                 return answer;
             }
         };
-        if function.volatility == Volatility::Volatile && function.implementation != "set_config" {
-            session.txn.check_effects_allowed(function.name)?;
+        if function.volatility == Volatility::Volatile {
+            session.txn.speculation.check()?;
+            if function.implementation != "set_config" {
+                session.txn.check_effects_allowed(function.name)?;
+            }
         }
         let mut results = Vec::with_capacity(call.rows_count);
         for values in argument_rows(&call)? {
@@ -149,7 +156,17 @@ async fn routine(session: &mut Session, oid: u32, call: &HostCall, known: &mut K
             continue;
         }
         let (notices_count, writes_count) = (session.client.notices.len(), session.nesting.writes_count);
-        let result = routines::run(session, oid, key.1.clone(), &types[..call.arguments.len()], &call.columns).await?;
+        let speculative = call.is_speculative.then(|| session.txn.speculation.begin());
+        if !is_stable {
+            session.txn.speculation.check()?;
+        }
+        let result = routines::run(session, oid, key.1.clone(), &types[..call.arguments.len()], &call.columns).await;
+        if let Some(speculative) = speculative {
+            let has_notices = session.client.notices.len() != notices_count;
+            session.client.notices.truncate(notices_count);
+            speculative.end(has_notices)?;
+        }
+        let result = result?;
         if !is_stable || session.nesting.writes_count != writes_count {
             *known = Known::default();
         } else if session.client.notices.len() == notices_count && known.bytes < KNOWN_BYTES_MAX {

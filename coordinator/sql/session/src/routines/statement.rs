@@ -226,6 +226,7 @@ async fn begin(txn: &mut TransactionState, nesting: &mut Nesting, parsed: &Parse
     audit_nested(txn, parsed);
     // PostgreSQL lets only volatile functions write. Here any other that does is volatile from then on.
     if !only_reads(&parsed.statement) {
+        txn.speculation.check()?;
         nesting.reading = Reading::Latest;
         nesting.writes_count += 1;
     }

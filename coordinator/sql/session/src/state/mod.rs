@@ -3,7 +3,8 @@
 //! - `server` is what all sessions share. `login` makes the first state of each, and `roles` says which roles it may take.
 //! - `transaction/` has the block, the open transaction, the settings and the role. `autocommit` knows whether a statement is alone in it.
 //! - `client` has what outlasts transactions, with the numbers that it got from `sequences`.
-//! - `nesting/` has the routines and statements around the current one, and `cursors/` the open cursors.
+//! - `nesting/` has the routines and statements around the current one, and `cursors/` the open cursors. `speculation` keeps
+//!   a speculative call from having effects.
 //! - Three files act on several parts: `rerun` rolls a statement back for another run, `failover` moves to the next lease, and
 //!   `activity` reports to the monitoring views.
 //!
@@ -22,6 +23,7 @@ mod rerun;
 mod roles;
 mod sequences;
 mod server;
+mod speculation;
 mod transaction;
 
 pub use autocommit::Autocommit;

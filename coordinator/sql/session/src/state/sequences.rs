@@ -1,6 +1,7 @@
 //! Sequences as one session uses them: found by name, with its rights, and with what it got from each (`currval`, `lastval`).
 
 use crate::state::client::Client;
+use crate::state::speculation::Speculation;
 use crate::state::transaction::{TransactionState, read_only};
 use catalog::search_path::find;
 use catalog::{CatalogState, Privilege, Relation, SequenceDef, SequencePosition};
@@ -35,6 +36,7 @@ struct SessionSequences {
     search_path: Vec<String>,
     role: String,
     is_read_only: bool,
+    speculation: Speculation,
     given: Arc<Mutex<Given>>,
 }
 
@@ -59,6 +61,7 @@ impl Client {
             database: txn.database.clone(),
             search_path,
             is_read_only: txn.is_read_only(),
+            speculation: txn.speculation.clone(),
             role: txn.current_user().to_owned(),
             given: Arc::clone(&self.given),
         })
@@ -72,6 +75,7 @@ impl Client {
 
 impl SessionSequences {
     pub fn check_writable(&self, sequence: &SequenceDef, what: &str) -> Result<()> {
+        self.speculation.check()?;
         if self.is_read_only && !catalog::temporary::is_temporary(&sequence.schema) {
             Err(read_only(what))
         } else {

@@ -45,6 +45,8 @@ pub struct HostFunction {
     list: Option<FieldRef>,
     /// It is computed in the place of the call, and calls the host itself.
     body: Option<ScalarUDF>,
+    /// As [`HostCall::is_speculative`].
+    is_speculative: bool,
     signature: Signature,
 }
 
@@ -71,7 +73,8 @@ impl HostFunction {
             (Place::Session, _) | (_, Volatility::Volatile) => logical_expr::Volatility::Volatile,
             _ => logical_expr::Volatility::Stable,
         };
-        HostFunction { target, columns, value, list, body: None, signature: Signature::user_defined(volatility) }
+        let signature = Signature::user_defined(volatility);
+        HostFunction { target, columns, value, list, body: None, is_speculative: false, signature }
     }
 
     /// Lets a function that calls the host from within be planned as a call of the host.
@@ -97,7 +100,7 @@ impl HostFunction {
 
     /// Whether it may be called for a row before the operators above have taken the earlier ones.
     pub fn takes_batches(&self) -> bool {
-        matches!(self.lock_wait(), Some(LockWait::Wait | LockWait::Fail))
+        self.is_speculative || matches!(self.lock_wait(), Some(LockWait::Wait | LockWait::Fail))
     }
 
     /// `None` unless it locks a row.
@@ -112,6 +115,16 @@ impl HostFunction {
     /// The same function, which is computed when its turn comes and never in advance.
     pub fn unfolded(&self) -> HostFunction {
         HostFunction { signature: Signature::user_defined(logical_expr::Volatility::Volatile), ..self.clone() }
+    }
+
+    /// The same function for rows that perhaps nobody needs. `None` unless it is a routine that is not volatile.
+    pub fn speculative(&self) -> Option<HostFunction> {
+        let is_routine = matches!(self.target.callee, Callee::Routine(_)) && self.body.is_none();
+        (is_routine && !self.has_effects()).then(|| HostFunction { is_speculative: true, ..self.clone() })
+    }
+
+    pub fn is_speculative(&self) -> bool {
+        self.is_speculative
     }
 
     fn results(&self, arguments: Vec<ArrayRef>, rows_count: usize, config: &ConfigOptions) -> Result<ArrayRef> {
@@ -155,7 +168,8 @@ impl HostFunction {
         let host = host.ok_or_else(|| raise(Error::unsupported(format_args!("calling {} here", self.target.name)).hint("Call the function in the select list of a statement of its own, and pass the result on. Use INSERT instead of COPY.")))?;
         let typed = |(values, ty): (&ArrayRef, &PgType)| Ok((reshaped(values, &ty.arrow())?, ty.clone()));
         let arguments = arguments.iter().zip(&self.target.types).map(typed).collect::<Result<_>>()?;
-        let call = HostCall { callee: self.target.callee, arguments, rows_count, columns: self.columns.clone() };
+        let (columns, is_speculative) = (self.columns.clone(), self.is_speculative);
+        let call = HostCall { callee: self.target.callee, arguments, rows_count, columns, is_speculative };
         let Answer { columns, counts } = host.call(call).map_err(raise)?;
         let values: ArrayRef = match (&columns[..], wanted) {
             ([only], _) => reshaped(only, wanted)?,

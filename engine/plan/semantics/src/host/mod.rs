@@ -18,6 +18,9 @@
 //! 4. That task reads the plan to its end and answers its calls meanwhile. A call that runs a statement begins again at step 1.
 //!    When the statement is cancelled, the task drops its end of the channel, and the waiting call fails.
 //!
+//! A batch of a correlated sub-query makes *speculative* calls of routines that are not volatile, for many rows at a time. If one fails,
+//! the sub-query runs for each of those outer rows, with ordinary calls.
+//!
 //! Invariants
 //! - Nothing calls the session while a statement is bound, planned or described.
 //! - A plan that calls the session is run at most once: it has no failover to other replicas, and no fallback to another join.
@@ -64,6 +67,8 @@ pub struct HostCall {
     pub rows_count: usize,
     /// The types of the columns that the answer is to have.
     pub columns: Vec<PgType>,
+    /// Perhaps no row needs the call. It fails rather than have an effect or send a notice, and its error does not end the statement.
+    pub is_speculative: bool,
 }
 
 /// The rows that the calls have returned, one call after the other.

@@ -21,6 +21,10 @@ impl Run<'_> {
     pub async fn operate(&mut self, session: &mut Session, number: usize) -> Result<()> {
         let body = self.body;
         let Session { txn, client, cursors, nesting, .. } = session;
+        // Cursors belong to the session, and outlast the call.
+        if matches!(body.operations[number], Operation::Open(_) | Operation::Fetch { .. } | Operation::Close { .. }) {
+            txn.speculation.check()?;
+        }
         match &body.operations[number] {
             Operation::Run { sql, row, strict } => self.run_into(session, sql, *row, *strict).await?,
             Operation::BeginLoop(over) => Box::pin(self.begin_loop(session, over)).await?,

@@ -12,6 +12,7 @@ mod table_locks;
 pub mod temporary;
 
 use crate::state::server::ServerState;
+use crate::state::speculation::Speculation;
 use block::{Block, BlockState, Characteristics, Isolation};
 use catalog::temporary::with_own;
 use catalog::{CatalogChange, CatalogState, Relation};
@@ -53,6 +54,7 @@ pub struct TransactionState {
     pub wrote: AtomicBool,
     /// The session runs statements that nobody has confirmed, so nothing outside of it may change.
     pub forbids_effects: bool,
+    pub speculation: Speculation,
     /// Who writes the statements that the front end sends. Unlike a setting, no statement or rollback changes it.
     pub author: Author,
     pub temporary: Temporary,
@@ -100,6 +102,7 @@ impl TransactionState {
             open: None,
             wrote: AtomicBool::new(false),
             forbids_effects: false,
+            speculation: Speculation::default(),
             author: Author::User,
             temporary: Temporary::default(),
             merged_catalog: None,
@@ -253,6 +256,7 @@ impl TransactionState {
     /// # Errors
     /// `25006` in a read-only transaction; `55000` during a restore, because running it again would undo the write.
     pub fn check_writable(&self, what: &str) -> Result<()> {
+        self.speculation.check()?;
         self.check_not_read_only(what)?;
         self.cluster.catalog().check_not_restoring()?;
         self.wrote.store(true, Ordering::Relaxed);

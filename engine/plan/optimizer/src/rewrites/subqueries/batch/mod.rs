@@ -8,7 +8,8 @@
 //!
 //! Invariants
 //! - Each number gets the rows that a run for its outer row would give, in the same order where that has one.
-//! - A batch may compute an expression for rows that no single run would see. So its errors never reach the client.
+//! - A batch may compute an expression for rows that no single run would see. So its errors never reach the client, and its calls
+//!   of routines are speculative.
 
 mod given;
 mod groups;
@@ -86,11 +87,12 @@ impl BatchPlan {
         state: &SessionState,
         table_of: TableOf,
     ) -> Result<BatchPlan> {
-        if !references::is_pure(inner) {
+        let inner = references::speculative(inner.clone())?;
+        if !references::is_pure(&inner) {
             return Err(declined("calls of the session"));
         }
         let mut rewriter = Rewriter::new(number, row, state, table_of);
-        let last = rewriter.query(inner.clone(), is_scalar)?;
+        let last = rewriter.query(inner, is_scalar)?;
         Ok(BatchPlan {
             values: rewriter.values,
             stages: rewriter.stages,

@@ -8,9 +8,9 @@ use arrow::datatypes::Field;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Column, DFSchema, Result};
 use datafusion::logical_expr::utils::{split_binary, split_conjunction};
-use datafusion::logical_expr::{Expr, LogicalPlan, Operator};
+use datafusion::logical_expr::{Expr, LogicalPlan, Operator, ScalarUDF};
 use functions::effects::Rewrite;
-use semantics::host::calls_session;
+use semantics::host::{HostFunction, calls};
 use semantics::plans::effects::{all_nodes, node_may};
 use semantics::plans::{any_expr, filtered, replace_columns, replace_up};
 use std::sync::Arc;
@@ -117,11 +117,27 @@ fn leading_bound(condition: &Expr) -> Option<Expr> {
     (bound.contains_outer() && split_conjunction(ties).contains(&&equal)).then_some(bound)
 }
 
+/// `plan` with speculative calls of the routines that allow them, also in its sub-queries and sealed plans.
+pub(super) fn speculative(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let called = |part: Expr| match (HostFunction::called_by(&part).and_then(HostFunction::speculative), part) {
+        (Some(function), Expr::ScalarFunction(call)) => Ok(Transformed::yes(ScalarUDF::from(function).call(call.args))),
+        (_, part) => Ok(Transformed::no(part)),
+    };
+    let plan = plan.transform_up_with_subqueries(|node| match Apply::of(&node).cloned() {
+        Some(mut nested) => {
+            nested.inner = Arc::new(speculative(Arc::unwrap_or_clone(nested.inner))?);
+            Ok(Transformed::yes(nested.node()))
+        }
+        None => node.map_expressions(|expr| expr.transform_up(called)),
+    });
+    plan.data()
+}
+
 /// Whether nobody can tell how often, and for which rows, the plan has run.
 pub(super) fn is_pure(plan: &LogicalPlan) -> bool {
     all_nodes(plan, |node| {
         node_may(Rewrite::Repeat, node)
-            && !any_expr(node, calls_session)
+            && !any_expr(node, |expr| calls(expr, |function| function.needs_session() && !function.is_speculative()))
             && Apply::of(node).is_none_or(|nested| is_pure(&nested.inner))
     })
 }
