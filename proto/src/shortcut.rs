@@ -51,7 +51,7 @@ shortcuts! {
     NodeCache = "node_cache",
     /// Routines keep their bound expressions and prepared statements.
     RoutineCache = "routine_cache",
-    /// A subquery that runs for each row keeps its plan, and its results for equal values.
+    /// A subquery that runs for each row keeps its plan, the rows of small tables, and its results for equal values.
     SubqueryCache = "subquery_cache",
     /// The prepared defaults and rules of a table, and the queries of its constraints, are kept.
     WriteCaches = "write_caches",

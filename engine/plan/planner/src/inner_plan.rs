@@ -4,6 +4,8 @@
 use crate::context::Scope;
 use crate::cut::fragment;
 use crate::exchange::remote::RemoteExec;
+use crate::exchange::rerun::Rerun;
+use crate::exchange::runtime_inputs::Outcome;
 use crate::physical_planner::without_sharing;
 use crate::scans::provider::scanned_table;
 use crate::scans::statistics::{Needs, estimate};
@@ -13,9 +15,10 @@ use datafusion::logical_expr::LogicalPlan;
 use exec::operators::{conditions_in_turn, on_coordinator, runnable};
 use futures::future::BoxFuture;
 use optimizer::rewrites::stages::{self, Purpose};
-use optimizer::rewrites::subqueries::{InnerPlans, TableOf};
-use semantics::plans::Plan;
+use optimizer::rewrites::subqueries::{ApplyExec, InnerPlans, TableOf};
 use semantics::plans::class::{Classified, Property};
+use semantics::plans::{Plan, replace_up};
+use std::sync::Arc;
 use tree::stack::with_large_stack_async;
 
 pub(crate) struct CutInnerPlans;
@@ -60,15 +63,27 @@ impl InnerPlans for CutInnerPlans {
         scanned_table
     }
 
-    /// Joins, and fragments that learn from the rows of others, keep what the first run has shown: another outer row would get its answer.
+    /// If a broadcast has too many rows, the coordinator runs the operators of the fragment itself, and no reset reaches those.
     fn is_reusable(&self, plan: &Plan) -> bool {
         let own = match plan.downcast_ref::<RemoteExec>() {
             Some(remote) => {
-                let runtime = &remote.fragment.runtime;
-                runtime.sides.is_empty() && runtime.filters.is_empty() && runtime.inputs.is_empty()
+                let has_left = matches!(remote.outcome(), Some(Outcome::Sent(_)));
+                Rerun::can_copy(remote) && (remote.fragment.runtime.sides.is_empty() || has_left)
             }
             None => plan.has(Property::Reusable),
         };
         own && plan.children().into_iter().all(|child| self.is_reusable(child))
     }
+
+    fn reset(&self) -> fn(Plan) -> Result<Plan> {
+        reset
+    }
+}
+
+/// Unlike the reset between the steps of a recursion, it also drops the results of nested sub-queries without keys.
+fn reset(plan: Plan) -> Result<Plan> {
+    replace_up(plan, |node| match node.downcast_ref::<ApplyExec>() {
+        Some(nested) => Ok(Some(nested.without_result())),
+        None => Arc::clone(node).reset_state().map(Some),
+    })
 }

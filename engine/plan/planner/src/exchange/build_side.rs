@@ -202,7 +202,7 @@ async fn head(input: Plan, rows_max: usize, context: &Arc<TaskContext>) -> Resul
     Ok(Head::of(Seen::All(concat_batches(&schema, &batches)?), None, context))
 }
 
-local_operator!(CollectedExec: [Light, Minor]);
+local_operator!(CollectedExec: [Light, Reusable, Minor]);
 
 impl ExecutionPlan for CollectedExec {
     operator_methods!(name("CollectedExec"), properties, input(input), no_expressions);

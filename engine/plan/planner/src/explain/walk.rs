@@ -121,8 +121,12 @@ impl Walk<'_> {
                 let [runs, known, given_up] = apply.counts();
                 node.tell("Runs", Value::Count(runs as u64));
                 node.tell("Known without a run", Value::Count(known as u64));
-                if given_up > 0 {
-                    node.tell("Batches given up", Value::Count(given_up as u64));
+                let [replans, kept] = apply.replans_and_kept_scans();
+                for (name, count) in [("Batches given up", given_up), ("Planned again", replans), ("Kept scans", kept)]
+                {
+                    if count > 0 {
+                        node.tell(name, Value::Count(count as u64));
+                    }
                 }
             }
             // It was made for one run; what the others took is in the time of this operator.

@@ -1,6 +1,7 @@
 //! Sub-queries over several nodes: as joins and run for each row they answer alike, and are run no more often than needed.
 
 use super::cluster::{Cluster, WAYS, hypertable, rows, statement, text};
+use crate::context::QueryContext;
 use crate::{Engine, ExplainOptions};
 use arrow::compute::concat_batches;
 use futures::TryStreamExt;
@@ -14,8 +15,12 @@ async fn answered(cluster: &Arc<Cluster>, sql: &str, push_down: bool, unnest: bo
         context.settings.shortcuts =
             context.settings.shortcuts.without(Shortcut::Unnest).without(Shortcut::SubqueryBatches);
     }
-    let prepared = cluster.engine.prepare(&statement(sql), &[], &context).unwrap_or_else(|e| panic!("{sql}: {e}"));
-    let result = cluster.engine.run(&prepared, &[], &context).await.unwrap_or_else(|e| panic!("{sql}: {e}"));
+    answered_in(cluster, sql, &context).await
+}
+
+async fn answered_in(cluster: &Cluster, sql: &str, context: &QueryContext) -> Vec<String> {
+    let prepared = cluster.engine.prepare(&statement(sql), &[], context).unwrap_or_else(|e| panic!("{sql}: {e}"));
+    let result = cluster.engine.run(&prepared, &[], context).await.unwrap_or_else(|e| panic!("{sql}: {e}"));
     let batches = result.stream.try_collect::<Vec<_>>().await.unwrap_or_else(|e| panic!("{sql}: {e}"));
     batches.first().map_or_else(Vec::new, |first| text(&concat_batches(&first.schema(), &batches).unwrap(), false))
 }
@@ -159,4 +164,67 @@ async fn the_nearest_rows_are_found_without_reading_the_history() {
     };
     let (short, long) = (batches_with(100).await, batches_with(500).await);
     assert!(short.iter().zip(&long).all(|(short, long)| *long < 2 * short), "{short:?} and {long:?} batches");
+}
+
+/// Volatile subqueries over the outer value `n`, with all kinds of operators.
+const VOLATILE: [&str; 9] = [
+    "SELECT rank() OVER (ORDER BY time) FROM metrics WHERE device = n % 30 ORDER BY 1 DESC LIMIT 2 + floor(random())::int",
+    "SELECT count(*) FROM metrics m JOIN placed p USING (device) WHERE m.device < n % 9 AND random() < 2",
+    "SELECT count(*) FROM metrics m JOIN placed p ON m.temp + n % 9 = p.device + p.temp AND random() < 2",
+    "SELECT sum(x) FROM generate_series(1, n % 4) x, generate_series(1, 3) y WHERE random() < 2",
+    "SELECT device FROM metrics WHERE temp = n AND random() < 2 UNION SELECT device FROM placed WHERE temp = n",
+    "WITH w AS MATERIALIZED (SELECT temp FROM metrics WHERE device = n % 30 AND random() < 2)
+     SELECT count(*) FROM w WHERE temp < (SELECT max(temp) FROM w)",
+    "WITH RECURSIVE r (k) AS (SELECT n % 7 UNION ALL SELECT k + 1 FROM r WHERE k < 6) SELECT sum(k) FROM r WHERE random() < 2",
+    "SELECT (SELECT count(*) FROM placed WHERE device < x + n % 9) FROM generate_series(1, 2) x WHERE random() < 2",
+    "SELECT CASE WHEN random() < 2 THEN (SELECT 100 / (1 + count(*)) FROM placed WHERE device < n % 9) END",
+];
+
+fn for_outer_rows(count: usize, inner: &str) -> String {
+    format!("SELECT n, l.* FROM generate_series(1, {count}) n, LATERAL ({inner}) l")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn reused_plans_and_kept_rows_answer_as_new_plans_do() {
+    let cluster = patient_cluster();
+    for inner in VOLATILE {
+        let (sql, mut context) = (for_outer_rows(40, inner), cluster.context(true));
+        context.settings.shortcuts = context.settings.shortcuts.without(Shortcut::SubqueryCache);
+        let expected = answered_in(&cluster, &sql, &context).await;
+        assert!(expected.len() > 5, "{sql}");
+        for (push_down, shuffle) in WAYS {
+            *cluster.shuffle.lock() = shuffle;
+            let reused = answered(&cluster, &sql, push_down, true).await;
+            assert_eq!(reused, expected, "push-down {push_down}, shuffles {shuffle:?}: {sql}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn further_outer_rows_need_neither_a_plan_nor_a_node() {
+    let (cluster, options) = (patient_cluster(), ExplainOptions::new(true, false));
+    let read = || cluster.stores.values().map(|store| store.batches_read.load(Ordering::SeqCst)).sum::<usize>();
+    for inner in VOLATILE {
+        let mut counts = Vec::new();
+        for rows in [40, 400] {
+            let (sql, before) = (for_outer_rows(rows, inner), read());
+            let shown = cluster.explained(&sql, true, &options).await.lines(&options).join("\n");
+            assert!(count(&shown, "Runs") >= rows && count(&shown, "Planned again") < 40, "{sql}\n{shown}");
+            counts.push(read() - before);
+        }
+        assert!(counts[1] <= 4 * counts[0], "{counts:?} batches for {inner}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_the_small_side_of_a_join_is_kept() {
+    let (cluster, options) = (patient_cluster(), ExplainOptions::new(true, false));
+    let def = hypertable(5, "history", &["dn1", "dn2"], 7);
+    cluster.load(def.clone(), &rows(&def, 5000, 30, 5));
+    let inner = "SELECT count(*) FROM history h JOIN placed p USING (device) WHERE p.temp < n AND random() < 2";
+    let (sql, mut context) = (for_outer_rows(40, inner), cluster.context(true));
+    let shown = cluster.explained(&sql, true, &options).await.lines(&options).join("\n");
+    assert_eq!(count(&shown, "Kept scans"), 1, "{shown}");
+    context.settings.shortcuts = context.settings.shortcuts.without(Shortcut::SubqueryCache);
+    assert_eq!(answered(&cluster, &sql, true, true).await, answered_in(&cluster, &sql, &context).await);
 }

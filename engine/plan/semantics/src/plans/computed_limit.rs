@@ -94,7 +94,7 @@ impl ComputedLimitExec {
     }
 }
 
-local_operator!(ComputedLimitExec as "Limit": [Copyable, Reusable, Repeatable]);
+local_operator!(ComputedLimitExec as "Limit": [Copyable, Repeatable]);
 
 impl ExecutionPlan for ComputedLimitExec {
     operator_methods!(name("ComputedLimitExec"), properties, no_expressions, metrics);

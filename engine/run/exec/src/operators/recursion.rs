@@ -46,7 +46,7 @@ impl KeyedRecursionExec {
     }
 }
 
-local_operator!(KeyedRecursionExec as "Recursive Union": []);
+local_operator!(KeyedRecursionExec as "Recursive Union": [Reusable]);
 
 impl ExecutionPlan for KeyedRecursionExec {
     operator_methods!(metrics, properties_of(original));

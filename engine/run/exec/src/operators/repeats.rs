@@ -227,7 +227,7 @@ struct RepeatsExec {
     place: Place,
 }
 
-local_operator!(RepeatsExec: [KeepsOrder, Forwards, Hidden]);
+local_operator!(RepeatsExec: [KeepsOrder, Forwards, Reusable, Hidden]);
 
 impl ExecutionPlan for RepeatsExec {
     operator_methods!(name("RepeatsExec"), input(input), no_expressions, properties_of(input), keeps_order);

@@ -225,7 +225,7 @@ fn after(mut skipped: usize, rows: Rows) -> Rows {
     rest.try_filter(|batch| ready(batch.num_rows() > 0)).boxed()
 }
 
-local_operator!(WideningExec: [ReadsMuch, Copyable, Reusable, CustomScan]);
+local_operator!(WideningExec: [ReadsMuch, Copyable, CustomScan]);
 
 impl ExecutionPlan for WideningExec {
     operator_methods!(name("WideningExec"), properties, leaf, no_expressions, metrics);

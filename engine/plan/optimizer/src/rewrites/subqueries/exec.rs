@@ -110,6 +110,11 @@ impl ApplyExec {
         Arc::new(ApplyExec { outer, shape, inner, properties, metrics: ExecutionPlanMetricsSet::new() })
     }
 
+    /// The same without the result that it has kept, which may depend on the outer row of an `Apply` around it.
+    pub fn without_result(&self) -> Plan {
+        self.over(Arc::clone(&self.outer), Arc::new(Shape { only: OnceLock::new(), ..Shape::clone(&self.shape) }))
+    }
+
     /// The inner plan as it was run first.
     pub fn inner(&self) -> Plan {
         Arc::clone(&self.inner.first)
@@ -125,6 +130,11 @@ impl ApplyExec {
         let metrics = self.metrics.clone_inner();
         COUNTS.map(|name| metrics.sum_by_name(name).map_or(0, |count| count.as_usize()))
     }
+
+    /// How often the inner plan was planned again for a single row, and how many of its scans were replaced by rows in memory.
+    pub fn replans_and_kept_scans(&self) -> [usize; 2] {
+        self.inner.replans_and_kept_scans()
+    }
 }
 
 impl DisplayAs for ApplyExec {
@@ -133,7 +143,7 @@ impl DisplayAs for ApplyExec {
     }
 }
 
-classify!(ApplyExec: [CustomScan]);
+classify!(ApplyExec: [Reusable, CustomScan]);
 
 impl ExecutionPlan for ApplyExec {
     operator_methods!(name("ApplyExec"), properties, input(outer), no_expressions, metrics, single_stream);
@@ -144,11 +154,10 @@ impl ExecutionPlan for ApplyExec {
     }
 
     fn reset_state(self: Arc<Self>) -> Result<Plan> {
-        let shape = match self.shape.reads_shared_rows {
-            true => Arc::new(Shape { only: OnceLock::new(), ..Shape::clone(&self.shape) }),
-            false => Arc::clone(&self.shape),
-        };
-        Ok(self.over(Arc::clone(&self.outer), shape))
+        Ok(match self.shape.reads_shared_rows {
+            true => self.without_result(),
+            false => self.over(Arc::clone(&self.outer), Arc::clone(&self.shape)),
+        })
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {

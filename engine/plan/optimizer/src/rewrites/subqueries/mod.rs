@@ -11,6 +11,7 @@
 //!   `seal_subqueries` hides its inner plan from the optimizer, [`physical`] plans that by itself, and [`ApplyExec`] (`exec`)
 //!   finds the distinct outer values (`work`, `resources::memo`). It `runs` the plan for one of them or for a `batch`, as `pace`
 //!   says, and adds what was `found` to the outer rows. `buffer_shared_rows` lets the plan read a WITH query.
+//!   Runs for single rows share `idle_plans`, which soon read small tables from memory (`kept_scans`).
 //!
 //! An ordinary join becomes an `Apply` too, if a LIMIT must be able to stop its `endless` recursion.
 //!
@@ -34,7 +35,9 @@ mod exec;
 mod expression;
 mod found;
 mod guard;
+mod idle_plans;
 mod join_as_of;
+mod kept_scans;
 pub(super) mod lift_subqueries;
 mod node;
 mod orders;

@@ -154,15 +154,15 @@ pub fn bound(plan: LogicalPlan, keys: &[Column], schema: SchemaRef, number: usiz
 
 /// The outer rows that inner plans are run for, by the numbers of their `Apply`s. An extension of the task's config.
 #[derive(Clone, Default)]
-pub struct OuterRows(HashMap<usize, RecordBatch>);
+pub struct OuterRows(HashMap<usize, Arc<RecordBatch>>);
 
 impl OuterRows {
     pub fn of(config: &SessionConfig) -> Option<Arc<OuterRows>> {
         config.get_extension()
     }
 
-    /// `context` for a run with this row.
-    pub fn with(context: &TaskContext, number: usize, row: RecordBatch) -> Arc<TaskContext> {
+    /// `context` for a run with this row. Every task of the run, also in a nested `Apply`, holds the row through its context.
+    pub fn with(context: &TaskContext, number: usize, row: Arc<RecordBatch>) -> Arc<TaskContext> {
         let mut config = context.session_config().clone();
         let mut rows = OuterRows::of(&config).map_or_else(OuterRows::default, |rows| rows.as_ref().clone());
         rows.0.insert(number, row);

@@ -19,6 +19,8 @@ const SPARE_TIME: Duration = Duration::from_millis(40);
 /// After a slow batch, this many times its rows run alone. That bounds the share of the time which is lost to further tries.
 const BACK_OFF: usize = 4;
 const ROWS_AFTER_FAILURE: usize = 32;
+/// So many single runs call the nodes before small tables are kept. That costs about as much as reading these and planning again.
+const RUNS_BEFORE_KEEPING: usize = 16;
 
 #[derive(Debug)]
 pub struct Pace {
@@ -27,11 +29,18 @@ pub struct Pace {
     single_rows: usize,
     single_runs_count: u32,
     single_runs_time: Duration,
+    /// The number of single runs after which tables are kept next. A table that took too long gets more time then.
+    keeping_at: usize,
 }
 
 impl Pace {
-    pub const START: Pace =
-        Pace { batch_rows: GROWTH, single_rows: 1, single_runs_count: 0, single_runs_time: Duration::ZERO };
+    pub const START: Pace = Pace {
+        batch_rows: GROWTH,
+        single_rows: 1,
+        single_runs_count: 0,
+        single_runs_time: Duration::ZERO,
+        keeping_at: RUNS_BEFORE_KEEPING,
+    };
 
     pub fn rows(&self) -> usize {
         if self.single_rows > 0 { 1 } else { self.batch_rows }
@@ -47,6 +56,16 @@ impl Pace {
         self.single_rows = self.single_rows.saturating_sub(1);
         self.single_runs_count = self.single_runs_count.saturating_add(1);
         self.single_runs_time += time;
+    }
+
+    /// The number of single runs so far, if it is time to keep small tables. It is then not due again for a while.
+    pub fn take_keeping(&mut self) -> Option<usize> {
+        let runs_count = self.single_runs_count as usize;
+        if runs_count < self.keeping_at {
+            return None;
+        }
+        self.keeping_at = runs_count.saturating_mul(GROWTH);
+        Some(runs_count)
     }
 
     pub fn ran_batch(&mut self, rows: usize, bytes: usize, time: Duration) {

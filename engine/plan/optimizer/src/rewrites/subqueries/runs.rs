@@ -1,8 +1,11 @@
 //! Runs of an inner plan, for one outer row or for a batch. A physical plan serves one run at a time, because its operators have state.
 //! A run for one row gives its plan back if it has read it to its end and the plan can be reset. All other plans serve once.
+//! After some runs for single rows, the further ones read small tables from memory.
 
 use crate::rewrites::fallback::give_up_if_internal;
 use crate::rewrites::subqueries::batch::{self, BatchPlan};
+use crate::rewrites::subqueries::idle_plans::{IdlePlans, UsedPlan};
+use crate::rewrites::subqueries::kept_scans;
 use crate::rewrites::subqueries::node::Apply;
 use crate::rewrites::subqueries::outer::OuterRows;
 use crate::rewrites::subqueries::pace::Pace;
@@ -10,11 +13,10 @@ use crate::rewrites::subqueries::tables::TableOf;
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
 use datafusion::common::{DataFusionError, Result};
-use datafusion::execution::memory_pool::MemoryReservation;
+use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::execution::{SessionState, TaskContext};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::execute_stream;
-use datafusion::physical_plan::execution_plan::reset_plan_states;
 use datafusion::physical_plan::metrics::Count;
 use functions::error::from_datafusion;
 use functions::options::shortcuts;
@@ -27,8 +29,10 @@ use resources::cooperative::Scheduling;
 use resources::memo::Part;
 use semantics::plans::Plan;
 use std::fmt;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tree::stack::with_large_stack;
 
 /// The planner's part in running an inner plan.
 pub trait InnerPlans: Sync {
@@ -43,22 +47,35 @@ pub trait InnerPlans: Sync {
     /// The estimated rows of the largest scan in a plan with joins, or 0 if nothing is known.
     fn largest_scan<'a>(&self, plan: &'a LogicalPlan, state: &'a SessionState) -> BoxFuture<'a, usize>;
 
-    /// Whether the plan can be run again when its operators are reset.
+    /// Whether a plan that has just run can be run again when its operators are reset.
     fn is_reusable(&self, plan: &Plan) -> bool;
+
+    /// The function that makes such a plan ready for another outer row.
+    fn reset(&self) -> fn(Plan) -> Result<Plan>;
 
     fn table_of(&self) -> TableOf;
 }
 
-/// An optimised inner plan, with what all executions of its `Apply` share.
-pub struct Inner {
+/// An optimised inner plan, and the physical plans for single rows that were made of it.
+struct Version {
     plan: LogicalPlan,
     state: SessionState,
+    idle: IdlePlans,
+}
+
+/// An inner plan, with what all executions of its `Apply` share.
+pub struct Inner {
+    original: Arc<Version>,
+    /// What single rows run. It may read kept rows.
+    latest: Mutex<Arc<Version>>,
+    /// It has an entry for each kept scan.
+    kept_memory: Mutex<Vec<MemoryReservation>>,
+    replans_count: AtomicUsize,
     plans: &'static dyn InnerPlans,
     number: usize,
     is_scalar: bool,
     /// The plan for one row that was made first, for EXPLAIN.
     pub first: Plan,
-    idle: Mutex<Option<Plan>>,
     /// It is made for the first batch.
     batch: OnceLock<Option<BatchPlan>>,
     pace: Mutex<Pace>,
@@ -78,25 +95,40 @@ impl Inner {
         state: SessionState,
         plans: &'static dyn InnerPlans,
     ) -> Inner {
-        let (number, is_scalar, idle) = (apply.number, apply.kind.is_scalar(), Mutex::new(Some(Arc::clone(&first))));
-        let (batch, pace) = (OnceLock::new(), Mutex::new(Pace::START));
-        Inner { plan, state, plans, number, is_scalar, first, idle, batch, pace }
+        let original = Arc::new(Version { plan, state, idle: IdlePlans::new(Some(Arc::clone(&first)), plans.reset()) });
+        Inner {
+            latest: Mutex::new(Arc::clone(&original)),
+            original,
+            kept_memory: Mutex::default(),
+            replans_count: AtomicUsize::new(0),
+            plans,
+            number: apply.number,
+            is_scalar: apply.kind.is_scalar(),
+            first,
+            batch: OnceLock::new(),
+            pace: Mutex::new(Pace::START),
+        }
+    }
+
+    pub fn replans_and_kept_scans(&self) -> [usize; 2] {
+        [self.replans_count.load(Ordering::Relaxed), self.kept_memory.lock().len()]
     }
 
     /// How many outer rows the next run should take.
     pub fn rows_wanted(&self) -> usize {
-        let is_allowed = shortcuts(self.state.config_options()).allows(Shortcut::SubqueryBatches);
+        let is_allowed = shortcuts(self.original.state.config_options()).allows(Shortcut::SubqueryBatches);
         if is_allowed && !matches!(self.batch.get(), Some(None)) { self.pace.lock().rows() } else { 1 }
     }
 
     fn batch_plan(&self, outer: &RecordBatch) -> Result<Option<&BatchPlan>> {
         let (row, mut given_up) = ((self.number, outer.schema_ref().as_ref()), Ok(()));
+        let state = &self.original.state;
         let plan = || {
-            let made = BatchPlan::new(&self.plan, row, self.is_scalar, &self.state, self.plans.table_of());
+            let made = BatchPlan::new(&self.original.plan, row, self.is_scalar, state, self.plans.table_of());
             made.map_err(|error| given_up = give_up_if_internal("planning a batch", from_datafusion(error))).ok()
         };
-        let plan = || shortcuts(self.state.config_options()).attempt(Shortcut::SubqueryBatches, plan);
-        let plan = self.batch.get_or_init(|| tree::stack::with_large_stack(plan)).as_ref();
+        let plan = || shortcuts(state.config_options()).attempt(Shortcut::SubqueryBatches, plan);
+        let plan = self.batch.get_or_init(|| with_large_stack(plan)).as_ref();
         given_up.map(|()| plan)
     }
 }
@@ -123,23 +155,69 @@ impl Run<'_> {
     /// # Errors
     /// Of execution; 21000 for a second row where a value is wanted.
     pub async fn single(&self, row: RecordBatch) -> Result<Part> {
-        let (inner, started) = (self.inner, self.elapsed());
+        let inner = self.inner;
+        let allowed = shortcuts(inner.original.state.config_options());
+        let keeping = inner.pace.lock().take_keeping();
+        if let Some(runs_count) = keeping.filter(|_| allowed.allows(Shortcut::SubqueryCache)) {
+            Box::pin(self.keep_small_tables(runs_count)).await?;
+        }
+        let (version, started) = (Arc::clone(&inner.latest.lock()), self.elapsed());
         self.runs_count.add(1);
-        let idle = inner.idle.lock().take();
-        let plan = match idle {
-            Some(plan) => plan,
-            None => inner.plans.planned(&inner.plan, &inner.state, false).await?,
+        let idle = version.idle.take()?;
+        let used = match idle {
+            Some(used) => used,
+            None => {
+                inner.replans_count.fetch_add(1, Ordering::Relaxed);
+                UsedPlan::new(inner.plans.planned(&version.plan, &version.state, false).await?)
+            }
         };
+        let row = Arc::new(row);
+        let held = Arc::downgrade(&row);
         let bounds = Bounds { rows_max: if inner.is_scalar { 1 } else { usize::MAX }, bytes_max: usize::MAX };
-        let rows = self.collected(&plan, OuterRows::with(self.context, inner.number, row), bounds).await?;
-        if shortcuts(inner.state.config_options()).takes(Shortcut::SubqueryCache, inner.plans.is_reusable(&plan)) {
-            *inner.idle.lock() = Some(reset_plan_states(plan)?);
+        let rows = self.collected(&used.plan, OuterRows::with(self.context, inner.number, row), bounds).await?;
+        if allowed.takes(Shortcut::SubqueryCache, inner.plans.is_reusable(&used.plan)) {
+            version.idle.put(used, held)?;
         }
         inner.pace.lock().ran_alone(self.elapsed().saturating_sub(started));
         Ok(Part::whole(rows))
     }
 
-    /// The same for several rows. With `None`, they have to be asked for again, and [`Inner::rows_wanted`] is then 1.
+    /// Reads the small tables, in about half the time that `runs_count` single runs have taken, and lets further runs use their rows.
+    async fn keep_small_tables(&self, runs_count: usize) -> Result<()> {
+        let (inner, table_of) = (self.inner, self.inner.plans.table_of());
+        let old = Arc::clone(&inner.latest.lock());
+        let scans = with_large_stack(|| kept_scans::stored_scans(&old.plan, table_of));
+        let (share, mut kept, mut reservations) = (runs_count / scans.len().max(1), Vec::new(), Vec::new());
+        for scan in scans {
+            let memory = MemoryConsumer::new("kept rows of a sub-query").register(self.context.memory_pool());
+            let (plan, uncounted) = (kept_scans::first_rows(scan.clone())?, Count::new());
+            let run = Run { memory: &memory, runs_count: &uncounted, ..*self };
+            let bounds = Bounds { rows_max: kept_scans::ROWS_MAX, bytes_max: kept_scans::BYTES_MAX };
+            let read = self.in_time(share, run.once(&plan, bounds)).await;
+            match read {
+                Some(Ok(rows)) => {
+                    kept.push((scan, rows));
+                    reservations.push(memory);
+                }
+                // A run that needs the rows meets a lasting failure again.
+                Some(Err(error)) => give_up_if_internal("keeping a table", from_datafusion(error))?,
+                None => {}
+            }
+        }
+        let plan = with_large_stack(|| kept_scans::with_rows(old.plan.clone(), &kept))?;
+        let mut state = old.state.clone();
+        if !with_large_stack(|| kept_scans::reads_stored_table(&plan, table_of)) {
+            // Further streams would cost each run a task and an exchange.
+            state.config_mut().options_mut().execution.target_partitions = 1;
+        }
+        if !kept.is_empty() || state.config().target_partitions() != old.state.config().target_partitions() {
+            inner.kept_memory.lock().extend(reservations);
+            *inner.latest.lock() = Arc::new(Version { plan, state, idle: IdlePlans::new(None, inner.plans.reset()) });
+        }
+        Ok(())
+    }
+
+    /// The inner rows for several outer rows. With `None`, they have to be asked for again, and [`Inner::rows_wanted`] is then 1.
     ///
     /// # Errors
     /// Only those that end the statement whatever its rows are, such as a lost node. Under test, also internal ones.
@@ -150,7 +228,7 @@ impl Run<'_> {
             pace.lock().go_alone(count);
             return Ok(None);
         };
-        if plan.loses(self.inner.plans, &self.inner.state).await {
+        if plan.loses(self.inner.plans, &self.inner.original.state).await {
             pace.lock().go_alone(usize::MAX);
             return Ok(None);
         }
@@ -196,7 +274,7 @@ impl Run<'_> {
     /// Of planning and execution.
     pub async fn once(&self, plan: &LogicalPlan, bounds: Bounds) -> Result<RecordBatch> {
         self.runs_count.add(1);
-        let plan = self.inner.plans.planned(plan, &self.inner.state, true).await?;
+        let plan = self.inner.plans.planned(plan, &self.inner.original.state, true).await?;
         self.collected(&plan, Arc::clone(self.context), bounds).await
     }
 

@@ -40,9 +40,9 @@ pub enum Property {
     /// It may produce any number of rows, so its query passes admission control.
     ReadsMuch,
 
-    /// `reset_state` gives a copy that shares nothing with other runs, so a cached plan may keep it.
+    /// `reset_state` gives a copy that shares nothing with other runs, so a cached plan may keep it. That implies `Reusable`.
     Copyable,
-    /// It forgets what it has learned in a run, so a subquery may use it again for the next outer row.
+    /// `reset_state` makes it forget a run that has ended, so a subquery may use it again for the next outer row.
     Reusable,
     /// It gives the same rows for the same input, so a recursive query may keep them from step to step.
     Repeatable,
@@ -66,8 +66,10 @@ pub struct Class {
 
 impl Class {
     pub fn new(title: Option<&'static str>, properties: &[Property]) -> Class {
+        let copyable = bit(Property::Copyable) | bit(Property::Reusable);
         let bits = properties.iter().map(|property| match property {
-            Property::Travels => bit(Property::Travels) | bit(Property::Copyable) | bit(Property::Repeatable),
+            Property::Travels => bit(Property::Travels) | copyable | bit(Property::Repeatable),
+            Property::Copyable => copyable,
             other => bit(*other),
         });
         Class { title, properties: bits.fold(0, |all, bits| all | bits) }

@@ -10,33 +10,33 @@ use datafusion::physical_plan::{
 crate::classify! {
     // Sources
     DataSourceExec as "Values Scan": [Light, Copyable, Repeatable];
-    empty::EmptyExec as "Result": [Streams, Travels, Light, Reusable];
-    placeholder_row::PlaceholderRowExec as "Result": [Streams, Travels, Light, Reusable];
-    memory::LazyMemoryExec as "Function Scan": [ReadsMuch, Repeatable];
-    streaming::StreamingTableExec as "Function Scan": [ReadsMuch];
-    work_table::WorkTableExec as "WorkTable Scan": [ReadsMuch];
-    materialized_cte::MaterializedCteScanExec: [Repeatable];
+    empty::EmptyExec as "Result": [Streams, Travels, Light];
+    placeholder_row::PlaceholderRowExec as "Result": [Streams, Travels, Light];
+    memory::LazyMemoryExec as "Function Scan": [ReadsMuch, Reusable, Repeatable];
+    streaming::StreamingTableExec as "Function Scan": [ReadsMuch, Reusable];
+    work_table::WorkTableExec as "WorkTable Scan": [ReadsMuch, Reusable];
+    materialized_cte::MaterializedCteScanExec: [Reusable, Repeatable];
 
     // Moving, sorting and counting rows
-    coop::CooperativeExec: [KeepsRows, KeepsColumns, KeepsOrder, Forwards, Divisible, Streams, Travels, Light, Reusable, Minor];
+    coop::CooperativeExec: [KeepsRows, KeepsColumns, KeepsOrder, Forwards, Divisible, Streams, Travels, Light, Minor];
     coalesce_partitions::CoalescePartitionsExec as "Gather":
-        [KeepsRows, KeepsColumns, KeepsOrder, Forwards, Gathers, Streams, Travels, Light, Reusable, Minor];
-    repartition::RepartitionExec: [KeepsRows, KeepsColumns, Forwards, Streams, Travels, Reusable, Minor];
-    sorts::sort::SortExec: [KeepsRows, KeepsColumns, Travels, Light, Reusable];
+        [KeepsRows, KeepsColumns, KeepsOrder, Forwards, Gathers, Streams, Travels, Light, Minor];
+    repartition::RepartitionExec: [KeepsRows, KeepsColumns, Forwards, Streams, Travels, Minor];
+    sorts::sort::SortExec: [KeepsRows, KeepsColumns, Travels, Light];
     sorts::sort_preserving_merge::SortPreservingMergeExec as "Merge Append":
-        [KeepsRows, KeepsColumns, KeepsOrder, Gathers, Travels, Light, Reusable];
-    sorts::partial_sort::PartialSortExec: [];
+        [KeepsRows, KeepsColumns, KeepsOrder, Gathers, Travels, Light];
+    sorts::partial_sort::PartialSortExec: [Reusable];
     sorts::partitioned_topk::PartitionedTopKExec: [];
-    limit::LocalLimitExec as "Limit": [KeepsRows, KeepsColumns, KeepsOrder, Divisible, Streams, Travels, Light, Reusable];
+    limit::LocalLimitExec as "Limit": [KeepsRows, KeepsColumns, KeepsOrder, Divisible, Streams, Travels, Light];
     // It may skip rows without having a `fetch`.
-    limit::GlobalLimitExec as "Limit": [KeepsColumns, KeepsOrder, Streams, Travels, Light, Reusable];
+    limit::GlobalLimitExec as "Limit": [KeepsColumns, KeepsOrder, Streams, Travels, Light];
 
     // Computing
-    filter::FilterExec: [KeepsOrder, Divisible, Streams, Travels, Light, Reusable, TakesParameters];
-    projection::ProjectionExec: [KeepsOrder, Divisible, Streams, Travels, Light, Reusable, TakesParameters, Minor];
+    filter::FilterExec: [KeepsOrder, Divisible, Streams, Travels, Light, TakesParameters];
+    projection::ProjectionExec: [KeepsOrder, Divisible, Streams, Travels, Light, TakesParameters, Minor];
     async_func::AsyncFuncExec: [];
     unnest::UnnestExec as "ProjectSet": [KeepsOrder, Divisible, Travels];
-    aggregates::AggregateExec: [Travels, Light, Reusable];
+    aggregates::AggregateExec: [Travels, Light];
     windows::WindowAggExec as "WindowAgg": [KeepsColumns, KeepsOrder, Travels];
     windows::BoundedWindowAggExec as "WindowAgg": [KeepsColumns, KeepsOrder, Travels];
 
@@ -45,11 +45,11 @@ crate::classify! {
     joins::NestedLoopJoinExec as "Nested Loop": [Travels];
     joins::CrossJoinExec as "Nested Loop": [Travels];
     union::UnionExec as "Append": [Travels];
-    union::InterleaveExec as "Append": [];
-    recursive_query::RecursiveQueryExec as "Recursive Union": [];
-    materialized_cte::MaterializedCteExec: [];
+    union::InterleaveExec as "Append": [Reusable];
+    recursive_query::RecursiveQueryExec as "Recursive Union": [Reusable];
+    materialized_cte::MaterializedCteExec: [Reusable];
     // It travels only as part of a whole plan, together with all readers of its results.
-    scalar_subquery::ScalarSubqueryExec as "InitPlan": [Light, Copyable, Reusable];
+    scalar_subquery::ScalarSubqueryExec as "InitPlan": [Light, Copyable];
 
-    resources::cooperative::InterruptibleExec: [KeepsOrder, Forwards, Hidden];
+    resources::cooperative::InterruptibleExec: [KeepsOrder, Forwards, Reusable, Hidden];
 }
