@@ -238,7 +238,7 @@ impl OpenSegment {
         let mut reader = ParquetMetaDataReader::new().with_page_index_policy(PageIndexPolicy::Required);
         let parsed = reader.try_parse(&tail).and_then(|()| reader.finish());
         let metadata = parsed.map_err(|error| parquet_error(path, error))?;
-        file.set_block_crcs(&metadata)?;
+        file.set_checksums(&metadata, &tail)?;
         let pages = pages::check_index(&metadata);
         pages.map_err(|reason| StorageError::damaged(path, record.tail_offset, reason))?;
         let failed = |error| parquet_error(path, error);

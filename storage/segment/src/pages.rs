@@ -30,7 +30,6 @@ use kernels::Kernels;
 use parquet::basic::{Encoding, Type};
 use parquet::file::metadata::ParquetMetaData;
 use parquet::file::page_index::offset_index::PageLocation;
-use parquet::file::reader::ChunkReader;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
@@ -301,9 +300,9 @@ impl ColumnPages {
     }
 
     fn page_at(&self, group: usize, start: i64, length: i64) -> Result<(Kind, Vec<u8>)> {
-        let place = u64::try_from(start).ok().zip(usize::try_from(length).ok());
+        let place = u64::try_from(start).ok().zip(u64::try_from(length).ok());
         let (start, length) = place.ok_or_else(|| self.damaged("a page lies outside of the file"))?;
-        let bytes = self.input.get_bytes(start, length).map_err(|error| self.input.failure(error))?;
+        let bytes = self.input.read(start..start + length)?;
         let compression = self.segment.parquet().row_group(group).column(self.leaf).compression();
         page::read(&bytes, compression).map_err(|reason| self.damaged(reason))
     }

@@ -112,7 +112,7 @@ impl SegmentScan {
         read.sort_unstable();
         read.dedup();
 
-        let input = Arc::new(BlockReader::new(Arc::clone(&segment), tally));
+        let input = Arc::new(BlockReader::new(Arc::clone(&segment), tally).of_rows(&selection.rows));
         let mut pages = BTreeMap::new();
         let mut others = Others { roots: Vec::new(), reader: None };
         for root in read {

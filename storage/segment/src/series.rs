@@ -265,7 +265,9 @@ mod tests {
         tracked.write_all(&directory).unwrap();
         tracked.flush().unwrap();
         let untied = KeyValue::new(UNTIED_KEY.to_owned(), None);
-        let changed = [note(place.start as usize, &directory), tracked.inner_mut().end_body(), untied];
+        let (checksums, [large_blocks, block_bytes]) = tracked.inner_mut().end_body();
+        tracked.write_all(&checksums).unwrap();
+        let changed = [note(place.start as usize, &directory), large_blocks, block_bytes, untied];
         let footer = metadata.file_metadata();
         let pairs = footer.key_value_metadata().unwrap().iter();
         let pairs = pairs.filter(|pair| changed.iter().all(|other| other.key != pair.key)).cloned();

@@ -157,8 +157,9 @@ pub fn write(
         directory.notes(offset).for_each(|note| writer.append_key_value_metadata(note));
     }
     writer.flush().map_err(StorageError::io("write", &path))?;
-    let blocks = writer.inner_mut().end_body();
-    writer.append_key_value_metadata(blocks);
+    let (checksums, notes) = writer.inner_mut().end_body();
+    writer.write_all(&checksums).map_err(StorageError::io("write", &path))?;
+    notes.into_iter().for_each(|note| writer.append_key_value_metadata(note));
     let schema = encode_arrow_schema(&told_schema(&schema));
     writer.append_key_value_metadata(KeyValue::new(ARROW_SCHEMA_META_KEY.to_owned(), schema));
     let writer = writer.into_inner().map_err(failed)?;

@@ -101,7 +101,8 @@ fn with_metadata(
     let metadata = change(reader.parse_and_finish(&bytes).unwrap());
     let mut lying = Vec::new();
     let mut tracked = TrackedWrite::new(&mut lying);
-    tracked.write_all(&bytes[..record.tail_offset as usize]).unwrap();
+    let checksums_end = record.tail_offset + 4 * record.tail_offset.div_ceil(crate::blocks::BLOCK_BYTES);
+    tracked.write_all(&bytes[..checksums_end as usize]).unwrap();
     ParquetMetaDataWriter::new_with_tracked(tracked, &metadata).finish().unwrap();
     vfs.set_contents(path, &lying);
     let tail_crc = crc32c::crc32c(&lying[record.tail_offset as usize..]);

@@ -1,5 +1,7 @@
 //! Scans of random segments against the rows they were made of.
 
+mod few_rows;
+
 use super::*;
 use crate::address::{Part, PartView};
 use crate::projection::{Projection, ScanColumn};

@@ -1,0 +1,120 @@
+//! What a read of one series costs, and that every byte of it is checked.
+
+use super::*;
+
+const SERIES_ROWS: usize = 288;
+
+/// Columns: 1 sensor, 2 time, 3 and 4 short decimals, 5 a counter, 6 and 7 texts that repeat. Each sensor has times of its own,
+/// so that slices of time leave its rows together.
+fn readings(sensors_count: usize, series_rows: usize) -> RecordBatch {
+    let dice = Dice::new(1);
+    let all = || 0..sensors_count * series_rows;
+    let sensor = |row: usize| row / series_rows;
+    let counter = |row: usize| (row * 200 + dice.below(200_usize)) as i64;
+    let attributes = |row: usize| format!("{{\"model\": \"m{}\", \"floor\": {}}}", sensor(row) % 40, sensor(row) % 7);
+    let arrays: Vec<ArrayRef> = vec![
+        Arc::new(Int32Array::from_iter_values(all().map(|row| sensor(row) as i32))),
+        Arc::new(TimestampMicrosecondArray::from_iter_values(all().map(|row| row as i64 * 300_000_000))),
+        Arc::new(Float64Array::from_iter_values(all().map(|_| dice.below(400_usize) as f64 / 10.0))),
+        Arc::new(Float64Array::from_iter_values(all().map(|_| dice.below(100_000_usize) as f64 / 100.0))),
+        Arc::new(Int64Array::from_iter_values(all().map(counter))),
+        Arc::new(StringArray::from_iter_values(all().map(|_| if dice.one_in(50) { "fault" } else { "ok" }))),
+        Arc::new(StringArray::from_iter_values(all().map(attributes))),
+    ];
+    let fields = arrays.iter().zip(1..).map(|(array, id)| field(id, array.data_type())).collect::<Vec<_>>();
+    RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays).unwrap()
+}
+
+/// Writes the rows, and has read nothing of them.
+fn closed(vfs: &SimVfs, rows: &RecordBatch) -> Arc<Segment> {
+    let record = segment_of(vfs, vec![rows.clone()]).unwrap().record.clone();
+    Segment::new(record, Path::new("d"), CHUNK)
+}
+
+fn roomy() -> OpenFiles {
+    OpenFiles::new(10, 64 << 20, 64 << 20)
+}
+
+fn projection_of(rows: &RecordBatch) -> Projection {
+    let fields = rows.schema_ref().fields().iter().zip(1..);
+    let columns = fields.map(|(field, id)| ScanColumn { id: ColumnId(id), field: Field::clone(field), missing: None });
+    Projection::new(columns.collect())
+}
+
+/// The rows of one sensor or of all, with the columns of `like`, and the bytes that were read for them.
+fn scan(
+    vfs: &SimVfs,
+    files: &OpenFiles,
+    segment: &Arc<Segment>,
+    like: &RecordBatch,
+    sensor: Option<usize>,
+) -> Result<(RecordBatch, u64)> {
+    let (tally, projection) = (Arc::new(ScanTally::default()), projection_of(like));
+    let kind = sensor.map(|sensor| PredicateKind::one_of([Scalar::Int(sensor as i64)]));
+    let predicates = Vec::from_iter(kind.map(|kind| ColumnPredicate { column: ColumnId(1), kind }));
+    let open = segment.open(vfs, files, &tally)?;
+    let (rows, view) = (selected(&open, &predicates, &tally)?, PartView::whole(CHUNK, Part::segment(1)));
+    let schema = Arc::clone(&projection.schema);
+    let scan = SegmentScan::of(open, view, projection, &predicates, rows, CommitSeq::MAX, PAGE_ROWS, tally.clone())?;
+    let batches = scan.collect::<Result<Vec<_>>>()?;
+    Ok((concat_batches(&schema, &batches)?, tally.totals().bytes_read))
+}
+
+#[test]
+fn a_series_costs_its_pages_and_a_whole_scan_reads_the_file_once() {
+    let (vfs, rows) = (SimVfs::new(1), readings(1400, SERIES_ROWS));
+    let record = closed(&vfs, &rows).record.clone();
+    let cold = |sensor| scan(&vfs, &roomy(), &Segment::new(record.clone(), Path::new("d"), CHUNK), &rows, sensor);
+    let mut costs = Vec::new();
+    for sensor in (0..1400).step_by(57).chain([28, 199, 200, 1399]) {
+        let (found, bytes) = cold(Some(sensor)).unwrap();
+        assert_eq!(found.columns(), rows.slice(sensor * SERIES_ROWS, SERIES_ROWS).columns(), "sensor {sensor}");
+        costs.push(bytes >> 10);
+    }
+    costs.sort_unstable();
+    // A few series lie in two pages.
+    assert!(costs[costs.len() / 2] <= 160 && costs[costs.len() - 1] <= 256, "KiB: {costs:?}");
+    let (found, bytes) = cold(None).unwrap();
+    assert!(found.columns() == rows.columns());
+    assert!(bytes <= record.bytes + record.bytes / 3, "{bytes} of {} bytes", record.bytes);
+}
+
+#[test]
+fn a_flip_in_any_byte_is_found_by_the_read_that_meets_it() {
+    let (vfs, rows) = (SimVfs::new(1), readings(4, 600));
+    let listed = closed(&vfs, &rows);
+    let (record, path) = (&listed.record, listed.path());
+    assert!(record.tail_offset > 2 * blocks::BLOCK_BYTES, "the body has several blocks");
+    let sound = Arc::new(OpenSegment::open(&vfs, path, record).unwrap());
+    for at in 0..record.bytes {
+        vfs.flip_bit(path, 8 * at + at % 8);
+        let error = match at < record.tail_offset {
+            true => blocks::BlockReader::new(Arc::clone(&sound), Arc::default()).read(at..at + 1).err(),
+            false => OpenSegment::open(&vfs, path, record).err(),
+        };
+        assert!(matches!(error, Some(StorageError::Damaged { .. })), "byte {at}: {error:?}");
+        if at.is_multiple_of(37) {
+            match scan(&vfs, &roomy(), &Segment::new(record.clone(), Path::new("d"), CHUNK), &rows, Some(2)) {
+                Ok((found, _)) => assert_eq!(found.columns(), rows.slice(1200, 600).columns(), "byte {at}"),
+                Err(error) => assert!(matches!(error, StorageError::Damaged { .. }), "byte {at}: {error}"),
+            }
+        }
+        vfs.flip_bit(path, 8 * at + at % 8);
+    }
+}
+
+#[test]
+fn a_reader_that_knows_only_large_blocks_reads_and_checks_a_new_segment() {
+    let (vfs, rows) = (SimVfs::new(1), readings(100, SERIES_ROWS));
+    let listed = closed(&vfs, &rows);
+    let (mut bytes, key) = (vfs.contents(listed.path()).unwrap(), blocks::BLOCK_BYTES_KEY.as_bytes());
+    let at = bytes.windows(key.len()).rposition(|window| window == key).unwrap();
+    bytes[at] = b'x';
+    vfs.set_contents(listed.path(), &bytes);
+    let tail_crc = crc32c::crc32c(&bytes[listed.record.tail_offset as usize..]);
+    let record = SegmentRecord { tail_crc, ..listed.record.clone() };
+    let cold = || scan(&vfs, &roomy(), &Segment::new(record.clone(), Path::new("d"), CHUNK), &rows, None);
+    assert!(cold().unwrap().0.columns() == rows.columns());
+    vfs.flip_bit(listed.path(), 8 * 70_000);
+    assert!(matches!(cold(), Err(StorageError::Damaged { offset: 65_536, .. })));
+}
