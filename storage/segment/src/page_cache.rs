@@ -20,6 +20,8 @@ const PAGES_MIN: usize = 4;
 
 #[derive(Clone)]
 pub(crate) enum CachedPage {
+    /// Only decompressed. Its next reader replaces it by one of the other forms.
+    ReadOnce(Kind, Arc<Vec<u8>>),
     /// Bit-packed values, which are quickly decoded and take a fraction of the memory.
     Encoded(Kind, Arc<Vec<u8>>),
     Compact(Arc<CompactPage>),
@@ -92,21 +94,26 @@ impl SegmentPages {
     pub(crate) fn offer(&self, offset: i64, page: CachedPage) {
         let bytes = ENTRY_BYTES
             + match &page {
-                CachedPage::Encoded(_, bytes) => bytes.capacity(),
+                CachedPage::ReadOnce(_, bytes) | CachedPage::Encoded(_, bytes) => bytes.capacity(),
                 CachedPage::Compact(page) => page.bytes(),
                 CachedPage::Decoded(values) => values.get_buffer_memory_size(),
             };
         let (key, bytes_max, mut state) = ((self.segment, offset), self.cache.bytes_max, self.cache.state.lock());
         state.offers_count += 1;
-        let is_admitted = state.bytes + bytes <= bytes_max || state.offers_count.is_multiple_of(OFFERS_PER_ADMISSION);
-        if !is_admitted || bytes > bytes_max / PAGES_MIN || state.entries.contains_key(&key) {
+        let is_admitted = match state.entries.get(&key) {
+            Some(known) => matches!(known.page, CachedPage::ReadOnce(..)),
+            None => state.bytes + bytes <= bytes_max || state.offers_count.is_multiple_of(OFFERS_PER_ADMISSION),
+        };
+        if !is_admitted || bytes > bytes_max / PAGES_MIN {
             return;
         }
+        let replaced = state.entries.remove(&key);
+        state.bytes -= replaced.as_ref().map_or(0, |entry| entry.bytes);
         while state.bytes + bytes > bytes_max {
             state.advance_hand();
         }
         state.bytes += bytes;
-        state.entries.insert(key, Entry { page, bytes, is_used: false });
+        state.entries.insert(key, Entry { page, bytes, is_used: replaced.is_some() });
     }
 }
 

@@ -58,7 +58,7 @@ pub(super) struct ColumnPages {
     /// The reader wants codes for texts.
     coded: bool,
     group: Option<Group>,
-    /// Those that were read last, with their rows: predicates and the reader mostly want the same.
+    /// Those that were read last, with the rows that were decoded: predicates and the reader mostly want the same.
     pages: VecDeque<(Range<u32>, Loaded)>,
     pages_max: usize,
     /// Whether it uses the store's page cache.
@@ -206,7 +206,7 @@ impl ColumnPages {
         if let Some(at) = self.pages.iter().position(|(rows, _)| rows.contains(&row)) {
             return Ok(at);
         }
-        let page = self.load(row)?;
+        let page = self.load(row, false)?;
         let factor = if page.0.len() == SHORT_PAGE_ROWS { PAGE_ROWS / SHORT_PAGE_ROWS } else { 1 };
         self.pages.truncate((self.pages_max - 1) * factor);
         self.pages.push_front(page);
@@ -228,49 +228,64 @@ impl ColumnPages {
         Ok(Place { group: number, number: page, rows, location: PageLocation::clone(&offsets[page]) })
     }
 
-    fn load(&mut self, row: u32) -> Result<(Range<u32>, Loaded)> {
-        let Place { group: number, rows, location, .. } = self.locate(row)?;
+    /// Decodes the row's page up to the last row that the scan wants. `is_hot`: the page is expected to be read again.
+    fn load(&mut self, row: u32, is_hot: bool) -> Result<(Range<u32>, Loaded)> {
+        let place = self.locate(row)?;
         let group = match self.group.take() {
-            Some(group) if group.number == number => group,
-            _ => self.open_group(number)?,
+            Some(group) if group.number == place.group => group,
+            _ => self.open_group(place.group)?,
         };
-        let page = self.cached_or_read(&group, &location, rows.len())?;
+        let end = self.input.wanted_end(&place.rows).filter(|end| *end > row).unwrap_or(place.rows.end);
+        let wanted = (place.rows.start..end).len().max(SHORT_PAGE_ROWS).min(place.rows.len());
+        let (count, page) = self.cached_or_read(&group, &place, wanted, is_hot)?;
         self.group = Some(group);
-        Ok((rows, page))
+        Ok((place.rows.start..place.rows.start + count as u32, page))
     }
 
-    fn cached_or_read(&self, group: &Group, location: &PageLocation, rows: usize) -> Result<Loaded> {
+    /// The first `wanted` rows of the page or more, with their number. A page is repacked for the cache when it is read again.
+    fn cached_or_read(&self, group: &Group, place: &Place, wanted: usize, is_hot: bool) -> Result<(usize, Loaded)> {
         let cache = self.segment.pages.as_ref().filter(|_| self.is_cached);
-        let decode = |kind: &Kind, padded: &[u8], compacts: bool| {
-            self.decode(kind, padded, rows, group.dictionary.as_ref(), compacts).map_err(|reason| self.damaged(reason))
+        let (location, rows) = (&place.location, place.rows.len());
+        let decode = |kind: &Kind, padded: &[u8], count: usize, compacts: bool| {
+            let page = self.decode(kind, padded, rows, count, group.dictionary.as_ref(), compacts);
+            page.map_err(|reason| self.damaged(reason))
         };
-        if let Some(cached) = cache.and_then(|cache| cache.get(location.offset)) {
+        let cached = cache.and_then(|cache| cache.get(location.offset));
+        if cached.is_some() {
             self.input.tally.bytes_remembered.add(location.compressed_page_size as usize);
-            return match cached {
-                CachedPage::Encoded(kind, padded) => decode(&kind, &padded, false),
-                CachedPage::Compact(page) => Ok(Loaded::Compact(page)),
-                CachedPage::Decoded(values) => Ok(Loaded::Decoded(Page::Values(values))),
-            };
         }
-        let (kind, mut padded) =
-            self.page_at(group.number, location.offset, i64::from(location.compressed_page_size))?;
-        padded.resize(padded.len() + SLACK_BYTES, 0);
-        let page = decode(&kind, &padded, cache.is_some())?;
+        let (kind, padded, repacks) = match cached {
+            Some(CachedPage::Encoded(kind, padded)) => return Ok((wanted, decode(&kind, &padded, wanted, false)?)),
+            Some(CachedPage::Compact(page)) => return Ok((rows, Loaded::Compact(page))),
+            Some(CachedPage::Decoded(values)) => return Ok((rows, Loaded::Decoded(Page::Values(values)))),
+            Some(CachedPage::ReadOnce(kind, padded)) => (kind, padded, true),
+            None => {
+                let (kind, mut padded) =
+                    self.page_at(group.number, location.offset, i64::from(location.compressed_page_size))?;
+                padded.resize(padded.len() + SLACK_BYTES, 0);
+                // Only integers have a compact form. Other pages take no more work once they are decoded as a whole.
+                let is_free = wanted == rows && !matches!(self.form, Form::Packed { .. });
+                (kind, Arc::new(padded), is_hot || is_free)
+            }
+        };
+        let count = if repacks { rows } else { wanted };
+        let page = decode(&kind, &padded, count, repacks)?;
         if let Some(cache) = cache {
             // Numerics take several times as long to decode as other values.
             let is_numeric = matches!(self.segment.columns[self.root].stored, Stored::Numeric { .. });
             let cached = match &page {
+                _ if !repacks => CachedPage::ReadOnce(kind, padded),
                 Loaded::Compact(page) => CachedPage::Compact(Arc::clone(page)),
                 Loaded::Decoded(Page::Values(values))
                     if is_numeric || values.get_buffer_memory_size() <= DECODED_FACTOR_MAX * padded.len() =>
                 {
                     CachedPage::Decoded(Arc::clone(values))
                 }
-                _ => CachedPage::Encoded(kind, Arc::new(padded)),
+                _ => CachedPage::Encoded(kind, padded),
             };
             cache.offer(location.offset, cached);
         }
-        Ok(page)
+        Ok((count, page))
     }
 
     fn open_group(&self, number: usize) -> Result<Group> {
@@ -307,12 +322,13 @@ impl ColumnPages {
         page::read(&bytes, compression).map_err(|reason| self.damaged(reason))
     }
 
-    /// `page` ends in `SLACK_BYTES` that are not its own.
+    /// The first `count` of its `rows`. `page` ends in `SLACK_BYTES` that are not its own.
     fn decode(
         &self,
         kind: &Kind,
         page: &[u8],
         rows: usize,
+        count: usize,
         texts: Option<&ArrayRef>,
         compacts: bool,
     ) -> Decoded<Loaded> {
@@ -330,21 +346,21 @@ impl ColumnPages {
         let values = &padded[..padded.len() - SLACK_BYTES];
         let nulls = match null_count {
             0 => None,
-            _ => Some(NullBuffer::new(hybrid::decode_validity(levels, rows)?)),
+            _ => Some(NullBuffer::new(hybrid::decode_validity(levels, count)?)).filter(|nulls| nulls.null_count() > 0),
         };
-        if nulls.as_ref().is_some_and(|nulls| nulls.null_count() != null_count) {
+        let (stored, there) = (rows - null_count, count - nulls.as_ref().map_or(0, NullBuffer::null_count));
+        if there > stored || count - there > null_count {
             return Err("a page has other NULLs than it says".to_owned());
         }
-        let there = rows - null_count;
         let page = match self.form {
             Form::Packed { .. } => {
-                let mut values = packed::decode(padded)?;
+                let mut values = packed::decode(padded, if count < rows { there } else { usize::MAX })?;
                 if values.len() != there {
                     return Err(format!("a page has {} values in place of {there}", values.len()));
                 }
                 let is_numeric = matches!(self.segment.columns[self.root].stored, Stored::Numeric { .. });
                 match nulls {
-                    Some(nulls) if null_count > there && !is_numeric => {
+                    Some(nulls) if count - there > there && !is_numeric => {
                         Ok(Page::Sparse { values: self.restored(values, None)?, nulls })
                     }
                     nulls => {
@@ -354,6 +370,9 @@ impl ColumnPages {
                         self.restored(values, nulls).map(Page::Values)
                     }
                 }
+            }
+            Form::Floats { bytes } if values.len() != stored * bytes => {
+                Err(format!("a page has {} bytes in place of {}", values.len(), stored * bytes))
             }
             Form::Floats { bytes } => self.floats(values, encoding, bytes, there, nulls).map(Page::Values),
             Form::Booleans => booleans(values, there, nulls).map(Page::Values),
@@ -391,6 +410,7 @@ impl ColumnPages {
         }
     }
 
+    /// The first `there` values of the page.
     fn floats(
         &self,
         bytes: &[u8],
@@ -399,11 +419,9 @@ impl ColumnPages {
         there: usize,
         nulls: Option<NullBuffer>,
     ) -> Decoded<ArrayRef> {
-        if bytes.len() != there * width {
-            return Err(format!("a page has {} bytes in place of {}", bytes.len(), there * width));
-        }
         let data_type = self.segment.metadata.schema().field(self.root).data_type();
         if encoding == Encoding::PLAIN {
+            let bytes = &bytes[..there * width];
             return match width {
                 4 => {
                     let values = bytes.as_chunks().0.iter().map(|bytes| f32::from_le_bytes(*bytes));
@@ -415,7 +433,7 @@ impl ColumnPages {
                 }
             };
         }
-        let stream = |byte: usize| &bytes[byte * there..][..there];
+        let stream = |byte: usize| &bytes[byte * (bytes.len() / width)..][..there];
         if width == 4 {
             let streams: [&[u8]; 4] = std::array::from_fn(stream);
             let values = (0..there).map(|at| f32::from_le_bytes(std::array::from_fn(|byte| streams[byte][at])));

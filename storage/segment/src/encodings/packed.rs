@@ -92,15 +92,16 @@ pub(crate) fn pack(values: impl Iterator<Item = u64>, width: usize, count: usize
     out.resize(end, 0);
 }
 
-/// The values of a page, which `SLACK_BYTES` follow in `padded`. Of narrow values only the lower 32 bits count.
+/// The first `count_max` values of a page, which `SLACK_BYTES` follow in `padded`. Of narrow values only the lower 32 bits count.
 ///
 /// # Errors
 /// What is wrong with the bytes.
-pub fn decode(padded: &[u8]) -> Result<Vec<i64>, String> {
+pub fn decode(padded: &[u8], count_max: usize) -> Result<Vec<i64>, String> {
     let (kernels, page) = (Kernels::best(), Blocks::open(padded)?);
-    let mut out = Vec::with_capacity(page.count);
-    out.extend((page.count > 0).then_some(page.first));
-    page.visit(usize::MAX, |rows, packed, width, smallest| {
+    let count = page.count.min(count_max);
+    let mut out = Vec::with_capacity(count);
+    out.extend((count > 0).then_some(page.first));
+    page.visit(count, |rows, packed, width, smallest| {
         let last = out[rows.start - 1];
         out.resize(rows.end, 0);
         kernels.unpack_sums(packed, width, smallest, last, &mut out[rows]);
@@ -247,9 +248,12 @@ mod tests {
         for packing in [Packing::Bits, Packing::Bytes] {
             let mut bytes = Vec::new();
             encode(values, narrow, packing, &mut bytes);
-            let back = decode(&padded(bytes)).unwrap().into_iter();
-            let back = back.map(|value| if narrow { i64::from(value as i32) } else { value }).collect::<Vec<_>>();
-            assert_eq!(back, values, "{packing:?}");
+            let bytes = padded(bytes);
+            for count_max in [0, 1, values.len() / 2, usize::MAX] {
+                let back = decode(&bytes, count_max).unwrap().into_iter();
+                let back = back.map(|value| if narrow { i64::from(value as i32) } else { value }).collect::<Vec<_>>();
+                assert_eq!(back, &values[..count_max.min(values.len())], "{packing:?}");
+            }
         }
     }
 
@@ -278,7 +282,7 @@ mod tests {
 
         #[test]
         fn any_bytes_are_values_or_an_error(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
-            let _ = decode(&padded(bytes));
+            let _ = decode(&padded(bytes), usize::MAX);
         }
     }
 

@@ -23,7 +23,7 @@ impl OpenSegment {
         for mut column in (0..self.columns.len() - 1).filter_map(|root| ColumnPages::new(self, &input, root, true)) {
             let mut row = 0;
             while u64::from(row) < self.record.rows && cache.has_spare_room() {
-                row = column.load(row)?.0.end;
+                row = column.load(row, true)?.0.end;
             }
         }
         Ok(())

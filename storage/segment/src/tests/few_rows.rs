@@ -118,3 +118,21 @@ fn a_reader_that_knows_only_large_blocks_reads_and_checks_a_new_segment() {
     vfs.flip_bit(listed.path(), 8 * 70_000);
     assert!(matches!(cold(), Err(StorageError::Damaged { offset: 65_536, .. })));
 }
+
+#[test]
+fn a_page_is_repacked_when_it_is_read_again_and_each_form_gives_the_same_rows() {
+    let (vfs, files, rows) = (SimVfs::new(1), roomy(), readings(100, SERIES_ROWS));
+    let segment = closed(&vfs, &rows);
+    // All of these lie in the first page of each column.
+    for (round, sensor) in [5, 20, 9].into_iter().enumerate() {
+        let (found, bytes) = scan(&vfs, &files, &segment, &rows, Some(sensor)).unwrap();
+        assert_eq!(found.columns(), rows.slice(sensor * SERIES_ROWS, SERIES_ROWS).columns(), "sensor {sensor}");
+        assert_eq!(bytes > 0, round == 0);
+        let open = segment.open(&vfs, &files, &ScanTally::default()).unwrap();
+        for leaf in 0..rows.num_columns() {
+            let offset = open.parquet().row_group(0).column(leaf).data_page_offset();
+            let page = open.pages.as_ref().unwrap().get(offset).unwrap();
+            assert_eq!(matches!(page, page_cache::CachedPage::ReadOnce(..)), round == 0, "column {leaf}");
+        }
+    }
+}
