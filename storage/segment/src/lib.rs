@@ -11,7 +11,7 @@
 //! - `encodings` writes integers in Parquet's own packing, at widths that zstd compresses best,
 //! - texts that repeat lie in one dictionary for each row group, all others plainly, page by page,
 //! - text columns of many values that rows are not sorted by have bloom filters,
-//! - `series` puts a directory of the series between row groups and page index,
+//! - `series` puts a directory of the series between row groups and page index, and `directory` reads it,
 //! - `blocks` tells where the checksums are that every read is verified against.
 //!
 //! `index` keeps Bloom filters of its pages in other files. `keys` compares unique keys, and makes the predicates that find them.
@@ -34,6 +34,7 @@ mod blocks;
 mod check;
 mod columns;
 mod dictionary;
+mod directory;
 mod dump;
 mod encode;
 mod index;
@@ -74,9 +75,9 @@ use write::same_seq;
 pub use write::{SegmentRows, Seqs, write};
 
 use crate::error::{Result, StorageError};
-use arrow::array::{ArrayRef, RecordBatch};
+use arrow::array::ArrayRef;
 use arrow::datatypes::{DataType, Field};
-use blocks::{Source, VerifiedFile};
+use blocks::{Excerpt, Source, VerifiedFile};
 use bytes::Bytes;
 use columns::StoredColumn;
 use page_cache::{PageCache, SegmentPages};
@@ -85,12 +86,11 @@ use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::errors::ParquetError;
 use parquet::file::metadata::{ColumnChunkMetaData, PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
 use proto::bucket::Objects;
-use proto::{ColumnId, ColumnPredicate, CommitSeq, ReplicaId, ScanTally, in_place};
+use proto::{ColumnId, CommitSeq, ReplicaId, ScanTally, in_place};
 use serde::{Deserialize, Serialize};
 use series_search::Series;
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hash;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, Weak};
 use vfs::Vfs;
@@ -236,7 +236,8 @@ impl OpenSegment {
     fn of(source: Source, path: &Path, record: &SegmentRecord) -> Result<OpenSegment> {
         let (mut file, tail) = VerifiedFile::open(source, path, record)?;
         let mut reader = ParquetMetaDataReader::new().with_page_index_policy(PageIndexPolicy::Required);
-        let parsed = reader.try_parse(&tail).and_then(|()| reader.finish());
+        let excerpt = Excerpt { length: record.bytes, parts: vec![(record.tail_offset, tail.clone())] };
+        let parsed = reader.try_parse(&excerpt).and_then(|()| reader.finish());
         let metadata = parsed.map_err(|error| parquet_error(path, error))?;
         file.set_checksums(&metadata, &tail)?;
         let pages = pages::check_index(&metadata);
@@ -296,37 +297,6 @@ impl OpenSegment {
         let mut hasher = xxhash_rust::xxh3::Xxh3::new();
         self.shape().hash(&mut hasher);
         hasher.digest128()
-    }
-
-    /// The directory of series, if there is one and a predicate is about their keys.
-    fn series(&self, predicates: &[ColumnPredicate], tally: &ScanTally) -> Result<Option<Arc<Series>>> {
-        let sort = &self.record.sort;
-        let keys = &sort[..sort.len().saturating_sub(1)];
-        if !predicates.iter().any(|predicate| keys.contains(&predicate.column)) {
-            return Ok(None);
-        }
-        let Some(place) = series::place(self.parquet()) else { return Ok(None) };
-        if let Some(series) = self.series.get() {
-            tally.bytes_remembered.add((place.end - place.start) as usize);
-            return Ok(Some(Arc::clone(series)));
-        }
-        let series = Series::read(self.directory(place, tally)?, keys, self.record.rows);
-        let series = Arc::new(series.map_err(|error| parquet_error(self.path(), error))?);
-        Ok(Some(Arc::clone(self.series.get_or_init(|| series))))
-    }
-
-    /// The last row of each series, as it is stored; `None` when there is no directory of them.
-    fn last_rows(&self, tally: &ScanTally) -> Result<Option<RecordBatch>> {
-        let Some(place) = series::place(self.parquet()) else { return Ok(None) };
-        let entries = series::entries(self.directory(place, tally)?);
-        Ok(Some(entries.map_err(|error| parquet_error(self.path(), error))?))
-    }
-
-    fn directory(&self, place: Range<u64>, tally: &ScanTally) -> Result<Bytes> {
-        let bytes = self.file.read(place.clone())?;
-        let blocks = self.file.blocks(&place);
-        tally.bytes_read.add((blocks.end - blocks.start) as usize);
-        Ok(bytes)
     }
 
     /// The first row of each row group.

@@ -7,11 +7,10 @@ use crate::error::Result;
 use crate::projection::{Projection, ScanColumn};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, UInt64Array, new_null_array};
 use arrow::compute::{cast, nullif};
-use arrow::datatypes::{DataType, Float64Type, Int64Type};
+use arrow::datatypes::{DataType, Float64Type};
 use parquet::arrow::arrow_reader::statistics::StatisticsConverter;
 use proto::{ColumnMetadata, CommitSeq, LastPoint, MetadataSink, PartsMetadata, ScanTally};
 use std::ops::Range;
-use std::sync::Arc;
 
 impl OpenSegment {
     /// Offers the row groups to the sink, and returns the rows of those that it declines. The reader's snapshot has all commits of
@@ -78,12 +77,8 @@ impl OpenSegment {
         projection: &Projection,
         tally: &ScanTally,
     ) -> Result<Option<(RecordBatch, Vec<u32>)>> {
-        let Some(entries) = self.last_rows(tally)? else { return Ok(None) };
-        let Some(ends) = entries.columns().last().and_then(|ends| ends.as_primitive_opt::<Int64Type>()) else {
-            return Ok(None);
-        };
-        let positions = ends.values().iter().map(|end| (end - 1) as u32).collect();
-        Ok(Some((last_rows_of(self, &entries, projection)?, positions)))
+        let Some((rows, ends)) = self.last_rows(projection, tally)? else { return Ok(None) };
+        Ok(Some((rows, ends.values().iter().map(|end| (end - 1) as u32).collect())))
     }
 
     /// Where the page of a row ends, or would if it were full. Pages of long texts may end sooner.
@@ -126,22 +121,10 @@ pub fn tells_last(
 /// # Errors
 /// When the directory of series cannot be read.
 pub fn last_rows(segment: &OpenSegment, projection: &Projection, tally: &ScanTally) -> Result<Option<RecordBatch>> {
-    let Some(entries) = segment.last_rows(tally)? else { return Ok(None) };
-    tally.rows_read.add(entries.num_rows());
-    tally.rows_skipped_by_last.add(segment.record.rows as usize - entries.num_rows());
-    last_rows_of(segment, &entries, projection).map(Some)
-}
-
-/// Entries of the directory of series as the reader wants them.
-pub(super) fn last_rows_of(
-    segment: &OpenSegment,
-    entries: &RecordBatch,
-    projection: &Projection,
-) -> Result<RecordBatch> {
-    projection.batch(entries.num_rows(), |wanted| {
-        let root = segment.root(projection.columns[wanted].id)?;
-        Some(restore(segment.columns[root].stored, Arc::clone(entries.column(root))))
-    })
+    let Some((rows, _)) = segment.last_rows(projection, tally)? else { return Ok(None) };
+    tally.rows_read.add(rows.num_rows());
+    tally.rows_skipped_by_last.add(segment.record.rows as usize - rows.num_rows());
+    Ok(Some(rows))
 }
 
 /// NULL for bounds that no row may have: shortened texts, and zeros, which Parquet gives a sign of its own.

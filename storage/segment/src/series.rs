@@ -7,8 +7,6 @@
 //! order, in the stored form of the segment; a further column, `__end`, counts the rows up to and with each. The footer
 //! has a `seriatim.series.untied` when no other row of a series has the time of its last one.
 
-use super::metadata::last_rows_of;
-use super::series_search::Series;
 use super::slices::{SERIES_ROWS_MIN, series_of};
 use super::{OpenSegment, READ_ROWS, STORED_SEQ, SegmentScan};
 use crate::address::{Part, PartView};
@@ -17,11 +15,9 @@ use crate::error::StorageError;
 use crate::projection::{Projection, ScanColumn};
 use arrow::array::{Array, ArrayRef, Int64Array, RecordBatch, UInt32Array};
 use arrow::compute::kernels::cmp::eq;
-use arrow::compute::{concat_batches, partition, take};
+use arrow::compute::{partition, take};
 use arrow::datatypes::{DataType, Field, Schema};
-use bytes::Bytes;
 use parquet::arrow::ArrowWriter;
-use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use parquet::errors::Result;
 use parquet::file::metadata::{KeyValue, ParquetMetaData};
 use parquet::file::properties::WriterProperties;
@@ -117,32 +113,21 @@ pub(super) fn place(metadata: &ParquetMetaData) -> Option<Range<u64>> {
     Some(offset..offset.checked_add(length.parse::<u64>().ok()?)?)
 }
 
-/// The last rows of the series, in stored form.
-pub(super) fn entries(bytes: Bytes) -> Result<RecordBatch> {
-    let reader = ParquetRecordBatchReaderBuilder::try_new(bytes)?;
-    let schema = Arc::clone(reader.schema());
-    let batches = reader.build()?.collect::<Result<Vec<_>, _>>()?;
-    Ok(concat_batches(&schema, &batches)?)
-}
-
 /// Whether the directory, if there is one, tells the truth about the rows. For `verify`; reads the whole segment.
 ///
 /// # Errors
 /// `Damaged` with the row that disagrees; the disk's.
 pub fn check_series(segment: &Arc<OpenSegment>) -> Result<(), StorageError> {
-    let Some(entries) = segment.last_rows(&ScanTally::default())? else { return Ok(()) };
     let lie = |row: u64| {
         let reason = format!("the directory of series is wrong about row {row}");
         Err(StorageError::damaged(segment.path(), segment.record.tail_offset, reason))
     };
     let sort = &segment.record.sort;
-    let series = Series::of(&entries, &sort[..sort.len() - 1], segment.record.rows);
-    let ends = series.map_err(|error| super::parquet_error(segment.path(), error))?.ends;
     let columns = segment.columns.iter().map(|column| column.id.unwrap_or(STORED_SEQ));
     let columns = columns.filter_map(|id| Some(ScanColumn { id, field: segment.field(id)?, missing: None }));
     let projection = Projection::new(columns.collect());
     let view = PartView::whole(ReplicaId(0), Part::segment(segment.record.number));
-    let told = last_rows_of(segment, &entries, &projection)?;
+    let Some((told, ends)) = segment.last_rows(&projection, &ScanTally::default())? else { return Ok(()) };
     let keys = (0..projection.columns.len()).filter(|at| sort[..sort.len() - 1].contains(&projection.columns[*at].id));
     let keys = keys.collect::<Vec<_>>();
     let time = projection.columns.iter().position(|column| sort.last() == Some(&column.id));
@@ -191,6 +176,8 @@ mod tests {
     use super::*;
     use arrow::array::{Array, AsArray, StringArray, TimestampMicrosecondArray};
     use arrow::datatypes::Int64Type;
+    use bytes::Bytes;
+    use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
     use parquet::file::metadata::{
         FileMetaData, PageIndexPolicy, ParquetMetaDataBuilder, ParquetMetaDataReader, ParquetMetaDataWriter,
     };
@@ -253,7 +240,8 @@ mod tests {
         let metadata = reader.parse_and_finish(&bytes).unwrap();
         let place = place(&metadata).unwrap();
         assert_eq!(place.end, record.tail_offset);
-        let told = change(entries(bytes.slice(place.start as usize..place.end as usize)).unwrap());
+        let entries = ParquetRecordBatchReaderBuilder::try_new(bytes.slice(place.start as usize..place.end as usize));
+        let told = change(entries.unwrap().build().unwrap().next().unwrap().unwrap());
         let mut directory = ArrowWriter::try_new(Vec::new(), told.schema(), None).unwrap();
         directory.write(&told).unwrap();
         let directory = directory.into_inner().unwrap();

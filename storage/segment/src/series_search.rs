@@ -1,20 +1,13 @@
 //! Finds the series that meet predicates in a segment's directory. Ranges and lists of the first key are found by binary search.
 //! Each further predicate sees only the series that are left.
 
-use super::columns::{StoredColumn, restore};
 use super::matching::matches;
 use super::prune::{append, intersect};
 use super::skip_scan::bisect;
-use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch, RecordBatchReader, StringArray, UInt32Array};
-use arrow::compute::{concat_batches, take};
-use arrow::datatypes::Int64Type;
-use bytes::Bytes;
-use parquet::arrow::ProjectionMask;
-use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
-use parquet::errors::{ParquetError, Result};
+use arrow::array::{Array, ArrayRef, AsArray, Int64Array, StringArray, UInt32Array};
+use arrow::compute::take;
 use proto::{ColumnId, ColumnPredicate, PredicateKind, ScalarRef};
 use std::ops::Range;
-use std::sync::Arc;
 
 /// A directory in memory.
 pub(super) struct Series {
@@ -26,42 +19,11 @@ pub(super) struct Series {
 }
 
 impl Series {
-    /// # Errors
-    /// For bytes that are no directory of `rows` rows.
-    pub(super) fn read(bytes: Bytes, keys: &[ColumnId], rows: u64) -> Result<Series> {
-        let builder = ParquetRecordBatchReaderBuilder::try_new(bytes)?;
-        let fields = builder.schema().fields().clone();
-        let is_key = |at: usize| {
-            StoredColumn::of(&fields[at]).is_ok_and(|column| column.id.is_some_and(|id| keys.contains(&id)))
-        };
-        let roots = (0..fields.len()).filter(|at| at + 1 == fields.len() || is_key(*at));
-        let mask = ProjectionMask::roots(builder.parquet_schema(), roots);
-        let reader = builder.with_projection(mask).with_batch_size(rows as usize).build()?;
-        let schema = reader.schema();
-        Series::of(&concat_batches(&schema, &reader.collect::<Result<Vec<_>, _>>()?)?, keys, rows)
-    }
-
-    pub(super) fn of(entries: &RecordBatch, keys: &[ColumnId], rows: u64) -> Result<Series> {
-        let schema = entries.schema();
-        let wrong = |reason: &str| ParquetError::General(format!("the directory of series {reason}"));
-        let stored = schema.fields().iter().map(|field| StoredColumn::of(field)).collect::<Result<Vec<_>, String>>();
-        let stored = stored.map_err(ParquetError::General)?;
-        let key = |id: &ColumnId| {
-            let at = stored.iter().position(|column| column.id == Some(*id)).ok_or_else(|| wrong("lacks a key"))?;
-            Ok((*id, restore(stored[at].stored, Arc::clone(entries.column(at)))))
-        };
-        let keys = keys.iter().map(key).collect::<Result<Vec<_>>>()?;
-        // By its place: a column of the table may have its name.
-        let ends = entries.columns().last().ok_or_else(|| wrong("lacks its ends"))?;
-        let ends = ends.as_primitive_opt::<Int64Type>().ok_or_else(|| wrong("has ends of another type"))?.clone();
-        let ascending = ends.values().windows(2).all(|pair| pair[0] < pair[1]);
-        let whole = ends.values().last().is_some_and(|end| *end as u64 == rows) && ends.value(0) > 0;
-        if !ascending || !whole {
-            return Err(wrong("does not cover the rows"));
-        }
+    /// `ends` ascend, and cover the rows of the segment.
+    pub(super) fn new(keys: Vec<(ColumnId, ArrayRef)>, ends: Int64Array) -> Series {
         let runs =
             keys.first().and_then(|(_, first)| first.as_string_opt::<i32>()).map(ascending_runs).unwrap_or_default();
-        Ok(Series { keys, ends, runs })
+        Series { keys, ends, runs }
     }
 
     /// Those of `rows` whose series may match, and the positions of the predicates that all of them satisfy.

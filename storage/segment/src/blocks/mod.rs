@@ -150,10 +150,12 @@ struct ColumnChunk {
     leaf: usize,
 }
 
-/// The verified end of a file, for the parser of Parquet metadata, which asks for nothing else.
-pub(super) struct Tail {
-    offset: u64,
-    bytes: Bytes,
+/// Verified parts of a Parquet file, for a reader that asks for nothing else.
+pub(super) struct Excerpt {
+    /// Of the whole file.
+    pub length: u64,
+    /// Each with its offset, ascending.
+    pub parts: Vec<(u64, Bytes)>,
 }
 
 pub(super) enum Source {
@@ -173,8 +175,8 @@ impl Source {
 }
 
 impl VerifiedFile {
-    /// Blocks can be read after `set_checksums`.
-    pub(super) fn open(source: Source, path: &Path, record: &SegmentRecord) -> Result<(VerifiedFile, Tail)> {
+    /// Also returns the tail. Blocks can be read after `set_checksums`.
+    pub(super) fn open(source: Source, path: &Path, record: &SegmentRecord) -> Result<(VerifiedFile, Bytes)> {
         let tail_offset = record.tail_offset;
         let verified = VerifiedFile {
             path: path.to_owned(),
@@ -184,7 +186,7 @@ impl VerifiedFile {
             column_chunks: Vec::new(),
         };
         let bytes = verified.tail(record)?;
-        Ok((verified, Tail { offset: tail_offset, bytes }))
+        Ok((verified, bytes))
     }
 
     /// Reads and verifies all that is behind the body.
@@ -212,14 +214,14 @@ impl VerifiedFile {
         }
     }
 
-    pub(super) fn set_checksums(&mut self, metadata: &ParquetMetaData, tail: &Tail) -> Result<()> {
+    pub(super) fn set_checksums(&mut self, metadata: &ParquetMetaData, tail: &[u8]) -> Result<()> {
         let note = |key: &str| {
             let pairs = metadata.file_metadata().key_value_metadata().into_iter().flatten();
             pairs.filter(|pair| pair.key == key).find_map(|pair| pair.value.as_deref())
         };
         let checksums = match note(BLOCK_BYTES_KEY).filter(|_| matches!(self.source, Source::Local(_))) {
             Some(size) => size.parse::<u64>().ok().filter(|size| *size > 0).map(|block_bytes| {
-                let all = tail.bytes.as_chunks::<4>().0.iter().map(|crc| u32::from_le_bytes(*crc));
+                let all = tail.as_chunks::<4>().0.iter().map(|crc| u32::from_le_bytes(*crc));
                 Checksums { block_bytes, crcs: all.take(self.tail_offset.div_ceil(block_bytes) as usize).collect() }
             }),
             None => {
@@ -290,32 +292,32 @@ impl VerifiedFile {
     }
 }
 
-impl Length for Tail {
+impl Length for Excerpt {
     fn len(&self) -> u64 {
-        self.offset + self.bytes.len() as u64
+        self.length
     }
 }
 
-impl Tail {
-    fn from(&self, start: u64) -> ParquetResult<Bytes> {
-        let start = start.checked_sub(self.offset).map(|start| start as usize).filter(|at| *at <= self.bytes.len());
-        let outside = || ParquetError::EOF("metadata outside of the segment's tail".to_owned());
-        start.map(|start| self.bytes.slice(start..)).ok_or_else(outside)
+impl Excerpt {
+    /// From `start` to the end of its part, which must be at least `length` bytes.
+    fn rest(&self, start: u64, length: usize) -> ParquetResult<Bytes> {
+        let part = self.parts.iter().rfind(|(offset, _)| *offset <= start);
+        let rest = part.and_then(|(offset, bytes)| {
+            let at = (start - offset) as usize;
+            (at.saturating_add(length) <= bytes.len()).then(|| bytes.slice(at..))
+        });
+        rest.ok_or_else(|| ParquetError::EOF("a reference points outside of the metadata".to_owned()))
     }
 }
 
-impl ChunkReader for Tail {
+impl ChunkReader for Excerpt {
     type T = bytes::buf::Reader<Bytes>;
 
     fn get_read(&self, start: u64) -> ParquetResult<Self::T> {
-        Ok(self.from(start)?.reader())
+        Ok(self.rest(start, 0)?.reader())
     }
 
     fn get_bytes(&self, start: u64, length: usize) -> ParquetResult<Bytes> {
-        let bytes = self.from(start)?;
-        match length <= bytes.len() {
-            true => Ok(bytes.slice(..length)),
-            false => Err(ParquetError::EOF("metadata reaches beyond the end of the segment".to_owned())),
-        }
+        Ok(self.rest(start, length)?.slice(..length))
     }
 }

@@ -136,3 +136,22 @@ fn a_page_is_repacked_when_it_is_read_again_and_each_form_gives_the_same_rows() 
         }
     }
 }
+
+#[test]
+fn only_the_wanted_columns_of_a_directory_are_read_and_only_once() {
+    let (vfs, files, rows) = (SimVfs::new(1), roomy(), readings(10_000, 16));
+    let open = closed(&vfs, &rows).open(&vfs, &files, &ScanTally::default()).unwrap();
+    let place = series::place(open.parquet()).unwrap();
+    let last = take_record_batch(&rows, &UInt32Array::from_iter_values((15..160_000).step_by(16))).unwrap();
+    let cost = |columns: &[usize]| {
+        let (tally, all) = (ScanTally::default(), projection_of(&rows));
+        let projection = Projection::new(columns.iter().map(|at| all.columns[*at].clone()).collect());
+        let found = last_rows(&open, &projection, &tally).unwrap().unwrap();
+        assert!(found.columns() == last.project(columns).unwrap().columns(), "{columns:?}");
+        tally.totals().bytes_read
+    };
+    assert!(cost(&[0]) < (place.end - place.start) / 2);
+    assert!(cost(&[6, 0, 3, 3]) > 0);
+    assert!(cost(&[0, 1, 2, 3, 4, 5, 6]) > 0);
+    assert_eq!(cost(&[4, 1]), 0);
+}
