@@ -8,7 +8,7 @@ use super::series_search::Series;
 use super::{OpenSegment, parquet_error, series};
 use crate::error::{Result, StorageError};
 use crate::projection::Projection;
-use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch, RecordBatchReader};
+use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch, RecordBatchReader};
 use arrow::compute::concat_batches;
 use arrow::datatypes::Int64Type;
 use bytes::Bytes;
@@ -42,8 +42,12 @@ impl OpenSegment {
         let (columns, ends) = self.entries(&place, keys, None, tally)?;
         let keys = keys.iter().zip(columns).map(|(id, column)| column.map(|column| (*id, column)));
         let keys = keys.collect::<Option<Vec<_>>>().ok_or_else(|| self.wrong_directory("lacks a key"))?;
-        let series = Arc::new(Series::new(keys, ends));
-        Ok(Some(Arc::clone(self.series.get_or_init(|| series))))
+        let series = self.series.get_or_init(|| {
+            let keys_bytes = keys.iter().map(|(_, key)| key.get_buffer_memory_size()).sum::<usize>();
+            self.note_use(keys_bytes + ends.get_buffer_memory_size());
+            Arc::new(Series::new(keys, ends))
+        });
+        Ok(Some(Arc::clone(series)))
     }
 
     /// The last row of each series as the reader wants it, and where each series ends. `None` without a directory.

@@ -89,10 +89,10 @@ use proto::bucket::Objects;
 use proto::{ColumnId, CommitSeq, ReplicaId, ScanTally, in_place};
 use serde::{Deserialize, Serialize};
 use series_search::Series;
-use std::collections::{HashMap, VecDeque};
+use std::collections::HashMap;
 use std::hash::Hash;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, OnceLock};
 use vfs::Vfs;
 use wal::error;
 
@@ -100,9 +100,10 @@ use wal::error;
 pub const ROW_GROUP_ROWS: usize = 256 << 10;
 /// Rows that go through memory at once when a whole segment is read.
 pub const READ_ROWS: usize = 64 << 10;
-/// What a byte of metadata or directory becomes in memory, roughly.
-const DECODED_FACTOR: u64 = 4;
-const KEPT_DICTIONARY_BYTES_MAX: u64 = 1 << 20;
+/// What a byte of metadata becomes in memory, roughly, and what an open segment takes beside that.
+const DECODED_FACTOR: usize = 4;
+const OPEN_BYTES: usize = 1 << 10;
+const KEPT_DICTIONARY_BYTES_MAX: i64 = 1 << 20;
 pub const SEQ_COLUMN: &str = "__seq";
 
 /// Names the commit sequence in a projection. No table has the id.
@@ -210,6 +211,7 @@ impl Segment {
         let tail_bytes = (self.record.bytes - self.record.tail_offset) as usize;
         if let Some(open) = opened.as_ref() {
             tally.bytes_remembered.add(tail_bytes);
+            open.note_use(0);
             return Ok(Arc::clone(open));
         }
         tally.bytes_read.add(tail_bytes);
@@ -218,7 +220,9 @@ impl Segment {
         let open = Arc::new(OpenSegment { indexes, pages: Some(files.pages.for_segment()), ..file });
         *opened = Some(Arc::clone(&open));
         drop(opened);
-        files.opened(self, open.weight());
+        if let Some(pages) = &open.pages {
+            pages.keep_open(self, OPEN_BYTES + DECODED_FACTOR * tail_bytes);
+        }
         Ok(open)
     }
 
@@ -308,12 +312,11 @@ impl OpenSegment {
         self.metadata.metadata()
     }
 
-    /// About the bytes that metadata, page index, directory and dictionaries take in memory once they are read.
-    fn weight(&self) -> u64 {
-        let directory = series::place(self.parquet()).map_or(0, |place| place.end - place.start);
-        let columns = self.parquet().row_groups().iter().flat_map(|group| group.columns());
-        let dictionaries = columns.filter_map(kept_dictionary_bytes).sum::<u64>();
-        DECODED_FACTOR * (self.record.bytes - self.record.tail_offset + directory) + dictionaries
+    /// Tells the cache that the segment is in use, and keeps so many bytes more in memory.
+    fn note_use(&self, more_bytes: usize) {
+        if let Some(pages) = &self.pages {
+            pages.note_use(more_bytes);
+        }
     }
 
     /// The whole file, verified, in pieces of so many bytes; the tail is one piece.
@@ -337,55 +340,26 @@ impl OpenSegment {
     }
 }
 
-/// At least the size of a dictionary that its open segment keeps. `None` for a large one, which goes into the page cache: a few
-/// of those would close all other segments, even if nobody reads them.
-fn kept_dictionary_bytes(column: &ColumnChunkMetaData) -> Option<u64> {
-    let start = column.dictionary_page_offset()?;
+/// Whether the open segment keeps the column's dictionary. A large one is cached as a page, so that it can be evicted alone.
+fn keeps_dictionary(column: &ColumnChunkMetaData, start: i64) -> bool {
     // Its own size without compression is not in the footer, but it is at most this.
-    let bytes = column.data_page_offset() - start + column.uncompressed_size() - column.compressed_size();
-    Some(bytes.max(0) as u64).filter(|bytes| *bytes <= KEPT_DICTIONARY_BYTES_MAX)
+    column.data_page_offset() - start + column.uncompressed_size() - column.compressed_size()
+        <= KEPT_DICTIONARY_BYTES_MAX
 }
 
-/// Bounds the file handles that segments keep open between scans, and the memory of what was read of them; the first
-/// opened is the first closed.
+/// Bounds the file handles that segments keep open between scans, and the memory of all that was read of them.
 pub struct OpenFiles {
-    max: usize,
-    bytes_max: u64,
-    queue: Mutex<Queue>,
     pages: Arc<PageCache>,
 }
 
-#[derive(Default)]
-struct Queue {
-    segments: VecDeque<(Weak<Segment>, u64)>,
-    bytes: u64,
-}
-
 impl OpenFiles {
-    pub fn new(max: usize, bytes_max: u64, page_bytes_max: usize) -> OpenFiles {
-        OpenFiles { max, bytes_max, queue: Mutex::default(), pages: PageCache::new(page_bytes_max) }
+    pub fn new(max: usize, bytes_max: usize) -> OpenFiles {
+        OpenFiles { pages: PageCache::new(max, bytes_max) }
     }
 
     /// Whether `OpenSegment::preload` pays: for a plain table's segment of several pages, while that displaces no page.
     pub fn should_preload(&self, record: &SegmentRecord) -> bool {
         record.time.is_none() && record.rows > PAGE_ROWS as u64 && self.pages.may_preload(record.raw_bytes)
-    }
-
-    fn opened(&self, segment: &Arc<Segment>, weight: u64) {
-        let mut closing = Vec::new();
-        {
-            let mut queue = self.queue.lock();
-            queue.segments.push_back((Arc::downgrade(segment), weight));
-            queue.bytes += weight;
-            while queue.segments.len() > self.max || (queue.bytes > self.bytes_max && queue.segments.len() > 1) {
-                let (oldest, weight) = queue.segments.pop_front().expect("more than there may be");
-                queue.bytes -= weight;
-                closing.extend(oldest.upgrade());
-            }
-        }
-        for oldest in closing {
-            *in_place::lock(&oldest.opened) = None;
-        }
     }
 }
 

@@ -1,15 +1,19 @@
-//! Pages that queries have read lately, verified and decompressed. Segments never change, so an entry is never out of date.
+//! What queries have read of segments lately: pages that are verified and decompressed, and the open segments themselves with their
+//! footers, directories and dictionaries. Segments never change, so an entry is never out of date.
 //!
 //! Eviction is by CLOCK. A full cache admits only a few of the pages that it is offered, so a scan of more than fits leaves most
 //! of it in place (bimodal insertion: Qureshi and others, "Adaptive insertion policies for high performance caching").
+//!
+//! To evict a segment is to close it, which frees its pages. That takes the cache's lock, so it waits until the lock is released.
 
+use crate::Segment;
 use crate::encodings::page::Kind;
 use crate::pages::CompactPage;
 use arrow::array::ArrayRef;
-use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use parking_lot::{Mutex, MutexGuard};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 /// A full cache admits one in so many pages. A prime does not favour one column of a scan.
 const OFFERS_PER_ADMISSION: u64 = 7;
@@ -17,6 +21,10 @@ const OFFERS_PER_ADMISSION: u64 = 7;
 const ENTRY_BYTES: usize = 256;
 /// No page may take more than one part in so many of the cache.
 const PAGES_MIN: usize = 4;
+/// How often the hand passes an open segment that nobody uses. Every read of it needs its metadata.
+const SEGMENT_CHANCES: u8 = 3;
+/// In place of the offset of a page: the open segment itself.
+const SEGMENT: i64 = -1;
 
 #[derive(Clone)]
 pub(crate) enum CachedPage {
@@ -32,7 +40,7 @@ pub(crate) enum CachedPage {
 type Key = (u64, i64);
 
 pub(crate) struct PageCache {
-    bytes_max: usize,
+    files_max: usize,
     state: Mutex<State>,
 }
 
@@ -40,15 +48,26 @@ pub(crate) struct PageCache {
 struct State {
     entries: BTreeMap<Key, Entry>,
     bytes: usize,
+    bytes_max: usize,
     hand: Key,
     offers_count: u64,
     segments_count: u64,
+    /// The numbers of the segments that have an entry. The first was opened first.
+    open: BTreeSet<u64>,
+    /// Evicted segments, which `close_evicted` takes.
+    evicted: Vec<Weak<Segment>>,
 }
 
 struct Entry {
-    page: CachedPage,
+    content: Content,
     bytes: usize,
-    is_used: bool,
+    /// How often the hand may still pass it.
+    chances: u8,
+}
+
+enum Content {
+    Page(CachedPage),
+    Segment(Weak<Segment>),
 }
 
 /// The part of the cache that belongs to one open segment. Dropping it frees the pages.
@@ -58,13 +77,14 @@ pub(crate) struct SegmentPages {
 }
 
 impl PageCache {
-    pub(crate) fn new(bytes_max: usize) -> Arc<PageCache> {
-        Arc::new(PageCache { bytes_max, state: Mutex::default() })
+    pub(crate) fn new(files_max: usize, bytes_max: usize) -> Arc<PageCache> {
+        Arc::new(PageCache { files_max, state: Mutex::new(State { bytes_max, ..State::default() }) })
     }
 
     /// Whether it could keep so many bytes, and has room for pages that nobody has asked for yet.
     pub(crate) fn may_preload(&self, bytes: u64) -> bool {
-        bytes <= self.bytes_max as u64 && self.state.lock().bytes < self.bytes_max - self.bytes_max / PAGES_MIN
+        let state = self.state.lock();
+        bytes <= state.bytes_max as u64 && state.bytes < state.bytes_max - state.bytes_max / PAGES_MIN
     }
 
     pub(crate) fn for_segment(self: &Arc<Self>) -> SegmentPages {
@@ -84,11 +104,35 @@ impl SegmentPages {
         self.cache.may_preload(0)
     }
 
+    /// Keeps the segment open until it is evicted. It is always admitted, however large its metadata is.
+    pub(crate) fn keep_open(&self, segment: &Arc<Segment>, bytes: usize) {
+        let mut state = self.cache.state.lock();
+        let content = Content::Segment(Arc::downgrade(segment));
+        state.insert((self.segment, SEGMENT), Entry { content, bytes, chances: SEGMENT_CHANCES });
+        state.open.insert(self.segment);
+        while state.open.len() > self.cache.files_max
+            && let Some(oldest) = state.open.pop_first()
+        {
+            state.remove((oldest, SEGMENT));
+        }
+        close_evicted(state);
+    }
+
+    /// Notes that the open segment is used again, and that it holds so many bytes more.
+    pub(crate) fn note_use(&self, more_bytes: usize) {
+        let mut state = self.cache.state.lock();
+        let Some(entry) = state.entries.get_mut(&(self.segment, SEGMENT)) else { return };
+        entry.chances = SEGMENT_CHANCES;
+        entry.bytes += more_bytes;
+        state.bytes += more_bytes;
+    }
+
     pub(crate) fn get(&self, offset: i64) -> Option<CachedPage> {
         let mut state = self.cache.state.lock();
         let entry = state.entries.get_mut(&(self.segment, offset))?;
-        entry.is_used = true;
-        Some(entry.page.clone())
+        let Content::Page(page) = &entry.content else { return None };
+        entry.chances = 1;
+        Some(page.clone())
     }
 
     pub(crate) fn offer(&self, offset: i64, page: CachedPage) {
@@ -98,36 +142,64 @@ impl SegmentPages {
                 CachedPage::Compact(page) => page.bytes(),
                 CachedPage::Decoded(values) => values.get_buffer_memory_size(),
             };
-        let (key, bytes_max, mut state) = ((self.segment, offset), self.cache.bytes_max, self.cache.state.lock());
+        let (key, mut state) = ((self.segment, offset), self.cache.state.lock());
         state.offers_count += 1;
-        let is_admitted = match state.entries.get(&key) {
-            Some(known) => matches!(known.page, CachedPage::ReadOnce(..)),
-            None => state.bytes + bytes <= bytes_max || state.offers_count.is_multiple_of(OFFERS_PER_ADMISSION),
+        let has_room = state.bytes + bytes <= state.bytes_max;
+        let (is_admitted, chances) = match state.entries.get(&key) {
+            Some(known) => (matches!(known.content, Content::Page(CachedPage::ReadOnce(..))), 1),
+            None => (has_room || state.offers_count.is_multiple_of(OFFERS_PER_ADMISSION), 0),
         };
-        if !is_admitted || bytes > bytes_max / PAGES_MIN {
-            return;
+        if is_admitted && bytes <= state.bytes_max / PAGES_MIN {
+            state.insert(key, Entry { content: Content::Page(page), bytes, chances });
+            close_evicted(state);
         }
-        let replaced = state.entries.remove(&key);
-        state.bytes -= replaced.as_ref().map_or(0, |entry| entry.bytes);
-        while state.bytes + bytes > bytes_max {
-            state.advance_hand();
-        }
-        state.bytes += bytes;
-        state.entries.insert(key, Entry { page, bytes, is_used: replaced.is_some() });
+    }
+}
+
+/// Releases the lock first. An evicted segment is open, so nobody holds its own lock for long.
+fn close_evicted(mut state: MutexGuard<'_, State>) {
+    let evicted = std::mem::take(&mut state.evicted);
+    drop(state);
+    for segment in evicted.iter().filter_map(Weak::upgrade) {
+        let open = segment.opened.lock().take();
+        drop(open);
     }
 }
 
 impl State {
-    /// Evicts the next page, unless it was used since the hand last passed it.
+    fn insert(&mut self, key: Key, entry: Entry) {
+        self.remove(key);
+        self.make_room(entry.bytes);
+        self.bytes += entry.bytes;
+        self.entries.insert(key, entry);
+    }
+
+    fn remove(&mut self, key: Key) {
+        let Some(entry) = self.entries.remove(&key) else { return };
+        self.bytes -= entry.bytes;
+        if let Content::Segment(segment) = entry.content {
+            self.open.remove(&key.0);
+            self.evicted.push(segment);
+        }
+    }
+
+    fn make_room(&mut self, bytes: usize) {
+        while self.bytes + bytes > self.bytes_max && !self.entries.is_empty() {
+            self.advance_hand();
+        }
+    }
+
+    /// Evicts the next entry, unless it has a chance left.
     fn advance_hand(&mut self) {
         let Some((key, entry)) = self.entries.range_mut((Excluded(self.hand), Unbounded)).next() else {
             self.hand = Key::default();
             return;
         };
         self.hand = *key;
-        if !std::mem::take(&mut entry.is_used) {
-            self.bytes -= entry.bytes;
-            self.entries.remove(&self.hand);
+        if entry.chances > 0 {
+            entry.chances -= 1;
+        } else {
+            self.remove(self.hand);
         }
     }
 }
@@ -138,6 +210,7 @@ impl Drop for SegmentPages {
         let own = state.entries.extract_if((self.segment, i64::MIN)..=(self.segment, i64::MAX), |_, _| true);
         let bytes = own.map(|(_, entry)| entry.bytes).sum::<usize>();
         state.bytes -= bytes;
+        state.open.remove(&self.segment);
     }
 }
 
@@ -154,7 +227,7 @@ mod tests {
 
     #[test]
     fn the_cache_is_bounded_outlasts_a_large_scan_and_follows_the_queries() {
-        let cache = PageCache::new(100_000);
+        let cache = PageCache::new(0, 100_000);
         let (large, small) = (cache.for_segment(), cache.for_segment());
         assert_eq!(hits(&large, 200), 0);
         assert!((70..=100).contains(&hits(&large, 200)));

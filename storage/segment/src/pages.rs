@@ -293,7 +293,7 @@ impl ColumnPages {
         let place = (number, self.leaf);
         let mut dictionary = self.segment.dictionaries.lock().get(&place).cloned();
         if let (None, Some(start)) = (&dictionary, column.dictionary_page_offset()) {
-            let cache = self.segment.pages.as_ref().filter(|_| super::kept_dictionary_bytes(column).is_none());
+            let cache = self.segment.pages.as_ref().filter(|_| !super::keeps_dictionary(column, start));
             if let Some(CachedPage::Decoded(texts)) = cache.and_then(|cache| cache.get(start)) {
                 return Ok(Group { number, dictionary: Some(texts) });
             }
@@ -309,7 +309,11 @@ impl ColumnPages {
             }
             let mut known = self.segment.dictionaries.lock();
             // All readers get the same one, and can tell by that.
-            dictionary = Some(Arc::clone(known.entry(place).or_insert(texts)));
+            let kept = known.entry(place).or_insert_with(|| {
+                self.segment.note_use(texts.get_buffer_memory_size());
+                texts
+            });
+            dictionary = Some(Arc::clone(kept));
         }
         Ok(Group { number, dictionary })
     }

@@ -118,10 +118,10 @@ pub struct StoreOptions {
     pub reserve_bytes: usize,
     /// Segment files kept open between scans.
     pub open_files_max: usize,
-    /// Memory, about, for what was read of them: metadata, page index, directory of series.
+    /// Memory, about, for what is derived from them: indexes of series and of keys, and last points.
     pub open_bytes_max: u64,
-    /// The size of the cache of pages that queries have read.
-    pub page_bytes_max: usize,
+    /// The size of the cache of what queries have read of them: metadata, directories of series and pages.
+    pub cache_bytes: usize,
     /// Seal and merge in threads of the store's own; else only `seal`, `seal_due` and `merge_due` do it.
     pub background: bool,
     /// A slower disk for this store alone.
@@ -151,7 +151,7 @@ impl Default for StoreOptions {
             reserve_bytes: RESERVE_BYTES,
             open_files_max: 1000,
             open_bytes_max: 256 << 20,
-            page_bytes_max: 256 << 20,
+            cache_bytes: 512 << 20,
             background: true,
             tier_dir: None,
             bucket: None,

@@ -32,7 +32,7 @@ fn closed(vfs: &SimVfs, rows: &RecordBatch) -> Arc<Segment> {
 }
 
 fn roomy() -> OpenFiles {
-    OpenFiles::new(10, 64 << 20, 64 << 20)
+    OpenFiles::new(10, 64 << 20)
 }
 
 fn projection_of(rows: &RecordBatch) -> Projection {
@@ -154,4 +154,19 @@ fn only_the_wanted_columns_of_a_directory_are_read_and_only_once() {
     assert!(cost(&[6, 0, 3, 3]) > 0);
     assert!(cost(&[0, 1, 2, 3, 4, 5, 6]) > 0);
     assert_eq!(cost(&[4, 1]), 0);
+}
+
+#[test]
+fn a_segment_that_is_in_use_stays_open_while_others_come_and_go() {
+    let (vfs, files, rows) = (SimVfs::new(1), OpenFiles::new(1000, 256 << 10), readings(4, SERIES_ROWS));
+    let used = closed(&vfs, &rows);
+    let others = Vec::from_iter((0..100).map(|_| Segment::new(used.record.clone(), Path::new("d"), CHUNK)));
+    let first = Arc::downgrade(&used.open(&vfs, &files, &ScanTally::default()).unwrap());
+    for other in &others {
+        for segment in [&used, other] {
+            scan(&vfs, &files, segment, &rows, Some(1)).unwrap();
+        }
+    }
+    assert_eq!(first.strong_count(), 1, "its footer was decoded once");
+    assert!(others.iter().filter(|other| other.opened.lock().is_some()).count() < 50);
 }
