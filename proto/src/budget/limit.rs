@@ -3,6 +3,7 @@
 //!
 //! There is no pressure while the others hold little, whatever is resident. Neither waiting nor a refusal would free anything then.
 
+use super::loans::LOANS;
 use crate::{Error, Result, SqlState};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -37,6 +38,10 @@ pub enum Pressure {
 #[derive(Debug, Default)]
 pub struct Held(usize);
 
+pub(super) fn held_bytes() -> usize {
+    HELD_BYTES.load(Ordering::Relaxed)
+}
+
 impl Limit {
     /// Only the first call counts. Without one, pressure is always low.
     pub fn set(self) {
@@ -47,12 +52,18 @@ impl Limit {
         LIMIT.get()
     }
 
-    fn pressure(&self, held_bytes: usize, own_bytes: usize, more_bytes: usize) -> Pressure {
+    /// Takes back from caches what is in the way of `more_bytes`, and returns how much that has freed.
+    pub fn recall_loans(&self, more_bytes: usize) -> usize {
+        LOANS.recall(self, held_bytes(), more_bytes)
+    }
+
+    /// `freed_bytes` were freed a moment ago, and the allocator still has them.
+    fn pressure(&self, held_bytes: usize, own_bytes: usize, more_bytes: usize, freed_bytes: usize) -> Pressure {
         if held_bytes.saturating_sub(own_bytes) <= self.bytes / LITTLE_PART {
             return Pressure::Low;
         }
         // Memory that is held may not have been allocated yet.
-        match (self.resident_bytes)().max(held_bytes).saturating_add(more_bytes) {
+        match (self.resident_bytes)().saturating_sub(freed_bytes).max(held_bytes).saturating_add(more_bytes) {
             bytes if bytes > self.bytes => Pressure::Critical,
             bytes if bytes > self.bytes - self.bytes / HIGH_PART => Pressure::High,
             _ => Pressure::Low,
@@ -68,7 +79,16 @@ impl Pressure {
     /// For somebody who holds `own_bytes` and wants more.
     pub fn of_growth(own_bytes: usize, more_bytes: usize) -> Pressure {
         let limit = LIMIT.get().filter(|_| more_bytes >= STEP_BYTES - own_bytes % STEP_BYTES);
-        limit.map_or(Pressure::Low, |limit| limit.pressure(HELD_BYTES.load(Ordering::Relaxed), own_bytes, more_bytes))
+        let Some(limit) = limit else { return Pressure::Low };
+        let held_bytes = held_bytes();
+        let pressure = limit.pressure(held_bytes, own_bytes, more_bytes, 0);
+        if pressure == Pressure::Low && !LOANS.is_due(held_bytes.saturating_add(more_bytes)) {
+            return pressure;
+        }
+        match limit.recall_loans(more_bytes) {
+            0 => pressure,
+            freed_bytes => limit.pressure(held_bytes, own_bytes, more_bytes, freed_bytes),
+        }
     }
 
     /// Waits while `measure` says that it is critical. The caller bounds the wait.
@@ -118,9 +138,10 @@ mod tests {
     #[test]
     fn pressure_follows_resident_and_held_memory_and_spares_a_lone_holder() {
         let limit = Limit { bytes: 1600, resident_bytes: || 1300 };
-        let levels = [100, 101, 301].map(|more_bytes| limit.pressure(500, 0, more_bytes));
+        let levels = [100, 101, 301].map(|more_bytes| limit.pressure(500, 0, more_bytes, 0));
         assert_eq!(levels, [Pressure::Low, Pressure::High, Pressure::Critical]);
-        assert_eq!(limit.pressure(1600, 0, 1), Pressure::Critical);
-        assert_eq!(limit.pressure(500, 400, 301), Pressure::Low);
+        assert_eq!(limit.pressure(1600, 0, 1, 0), Pressure::Critical);
+        assert_eq!(limit.pressure(500, 400, 301, 0), Pressure::Low);
+        assert_eq!(limit.pressure(500, 0, 301, 201), Pressure::Low);
     }
 }

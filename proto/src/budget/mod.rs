@@ -2,13 +2,15 @@
 //!
 //! Like the allocator, it belongs to the process. The binary sets it before it builds anything; libraries and tests run without one.
 //! What a client can make large is counted in a `pool` before it is allocated. All pools together stay within the `limit`.
-//! An `allowance` bounds work whose size shows only as it goes.
+//! An `allowance` bounds work whose size shows only as it goes. Caches get `loans` of memory that is idle.
 
 pub mod allowance;
 mod limit;
+mod loans;
 mod pool;
 
 pub use limit::{Held, Limit, Pressure};
+pub use loans::{Borrower, add_borrower, borrow};
 pub use pool::{ARRAYS, Charge, PATTERNS, Pool, READS, WRITES};
 
 use std::ops::RangeInclusive;

@@ -86,13 +86,13 @@ use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::errors::ParquetError;
 use parquet::file::metadata::{ColumnChunkMetaData, PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
 use proto::bucket::Objects;
-use proto::{ColumnId, CommitSeq, ReplicaId, ScanTally, in_place};
+use proto::{ColumnId, CommitSeq, ReplicaId, ScanTally, budget, in_place};
 use serde::{Deserialize, Serialize};
 use series_search::Series;
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use vfs::Vfs;
 use wal::error;
 
@@ -353,8 +353,12 @@ pub struct OpenFiles {
 }
 
 impl OpenFiles {
-    pub fn new(max: usize, bytes_max: usize) -> OpenFiles {
-        OpenFiles { pages: PageCache::new(max, bytes_max) }
+    /// It has `bytes` of its own, and borrows up to `borrowed_bytes_max` while they are idle.
+    pub fn new(max: usize, bytes: usize, borrowed_bytes_max: usize) -> OpenFiles {
+        let pages = PageCache::new(max, bytes..=bytes.saturating_add(borrowed_bytes_max), budget::borrow);
+        let borrower: Weak<PageCache> = Arc::downgrade(&pages);
+        budget::add_borrower(borrower);
+        OpenFiles { pages }
     }
 
     /// Whether `OpenSegment::preload` pays: for a plain table's segment of several pages, while that displaces no page.

@@ -4,6 +4,8 @@
 //! Eviction is by CLOCK. A full cache admits only a few of the pages that it is offered, so a scan of more than fits leaves most
 //! of it in place (bimodal insertion: Qureshi and others, "Adaptive insertion policies for high performance caching").
 //!
+//! A full cache first tries to borrow idle memory from the process, which takes it back through `Borrower`.
+//!
 //! To evict a segment is to close it, which frees its pages. That takes the cache's lock, so it waits until the lock is released.
 
 use crate::Segment;
@@ -11,8 +13,10 @@ use crate::encodings::page::Kind;
 use crate::pages::CompactPage;
 use arrow::array::ArrayRef;
 use parking_lot::{Mutex, MutexGuard};
+use proto::budget::Borrower;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Weak};
 
 /// A full cache admits one in so many pages. A prime does not favour one column of a scan.
@@ -21,6 +25,10 @@ const OFFERS_PER_ADMISSION: u64 = 7;
 const ENTRY_BYTES: usize = 256;
 /// No page may take more than one part in so many of the cache.
 const PAGES_MIN: usize = 4;
+/// So much is borrowed at once.
+const LOAN_BYTES: usize = 4 << 20;
+/// Asking for a loan measures the process, so after a refusal the cache waits for so many offers.
+const OFFERS_PER_REFUSAL: u64 = 256;
 /// How often the hand passes an open segment that nobody uses. Every read of it needs its metadata.
 const SEGMENT_CHANCES: u8 = 3;
 /// In place of the offset of a page: the open segment itself.
@@ -41,6 +49,10 @@ type Key = (u64, i64);
 
 pub(crate) struct PageCache {
     files_max: usize,
+    /// Its own size, and the most that loans can make of it.
+    sizes: RangeInclusive<usize>,
+    /// As `proto::budget::borrow`.
+    borrow: fn(usize) -> bool,
     state: Mutex<State>,
 }
 
@@ -48,9 +60,12 @@ pub(crate) struct PageCache {
 struct State {
     entries: BTreeMap<Key, Entry>,
     bytes: usize,
+    /// With what is borrowed.
     bytes_max: usize,
     hand: Key,
     offers_count: u64,
+    /// It asks for no loan until there have been so many offers.
+    next_loan_offers_count: u64,
     segments_count: u64,
     /// The numbers of the segments that have an entry. The first was opened first.
     open: BTreeSet<u64>,
@@ -77,8 +92,9 @@ pub(crate) struct SegmentPages {
 }
 
 impl PageCache {
-    pub(crate) fn new(files_max: usize, bytes_max: usize) -> Arc<PageCache> {
-        Arc::new(PageCache { files_max, state: Mutex::new(State { bytes_max, ..State::default() }) })
+    pub(crate) fn new(files_max: usize, sizes: RangeInclusive<usize>, borrow: fn(usize) -> bool) -> Arc<PageCache> {
+        let state = Mutex::new(State { bytes_max: *sizes.start(), ..State::default() });
+        Arc::new(PageCache { files_max, sizes, borrow, state })
     }
 
     /// Whether it could keep so many bytes, and has room for pages that nobody has asked for yet.
@@ -91,6 +107,37 @@ impl PageCache {
         let mut state = self.state.lock();
         state.segments_count += 1;
         SegmentPages { cache: Arc::clone(self), segment: state.segments_count }
+    }
+
+    /// Locks the cache for an offer of so many bytes, and borrows room for them if it has none.
+    fn lock_for_offer(&self, bytes: usize) -> MutexGuard<'_, State> {
+        let mut state = self.state.lock();
+        state.offers_count += 1;
+        if state.bytes + bytes > state.bytes_max && state.offers_count >= state.next_loan_offers_count {
+            state.next_loan_offers_count = state.offers_count + OFFERS_PER_REFUSAL;
+            let loan_bytes = LOAN_BYTES.max(bytes).min(self.sizes.end().saturating_sub(state.bytes_max));
+            // It asks even if it can take no more, because the process may want some back.
+            if MutexGuard::unlocked(&mut state, || (self.borrow)(loan_bytes)) && loan_bytes > 0 {
+                state.bytes_max = (state.bytes_max + loan_bytes).min(*self.sizes.end());
+                state.next_loan_offers_count = 0;
+            }
+        }
+        state
+    }
+}
+
+impl Borrower for PageCache {
+    fn give_back(&self, bytes: usize) -> usize {
+        if bytes == 0 {
+            return 0;
+        }
+        let mut state = self.state.lock();
+        let before = state.bytes;
+        state.bytes_max = state.bytes_max.min(before).saturating_sub(bytes).max(*self.sizes.start());
+        state.make_room(0);
+        let freed = before - state.bytes;
+        close_evicted(state);
+        freed
     }
 }
 
@@ -106,7 +153,7 @@ impl SegmentPages {
 
     /// Keeps the segment open until it is evicted. It is always admitted, however large its metadata is.
     pub(crate) fn keep_open(&self, segment: &Arc<Segment>, bytes: usize) {
-        let mut state = self.cache.state.lock();
+        let mut state = self.cache.lock_for_offer(bytes);
         let content = Content::Segment(Arc::downgrade(segment));
         state.insert((self.segment, SEGMENT), Entry { content, bytes, chances: SEGMENT_CHANCES });
         state.open.insert(self.segment);
@@ -142,8 +189,7 @@ impl SegmentPages {
                 CachedPage::Compact(page) => page.bytes(),
                 CachedPage::Decoded(values) => values.get_buffer_memory_size(),
             };
-        let (key, mut state) = ((self.segment, offset), self.cache.state.lock());
-        state.offers_count += 1;
+        let (key, mut state) = ((self.segment, offset), self.cache.lock_for_offer(bytes));
         let has_room = state.bytes + bytes <= state.bytes_max;
         let (is_admitted, chances) = match state.entries.get(&key) {
             Some(known) => (matches!(known.content, Content::Page(CachedPage::ReadOnce(..))), 1),
@@ -227,7 +273,7 @@ mod tests {
 
     #[test]
     fn the_cache_is_bounded_outlasts_a_large_scan_and_follows_the_queries() {
-        let cache = PageCache::new(0, 100_000);
+        let cache = PageCache::new(0, 100_000..=200_000, |_| false);
         let (large, small) = (cache.for_segment(), cache.for_segment());
         assert_eq!(hits(&large, 200), 0);
         assert!((70..=100).contains(&hits(&large, 200)));
@@ -236,5 +282,16 @@ mod tests {
         assert_eq!(cache.state.lock().bytes, 100_000);
         drop(large);
         assert_eq!(cache.state.lock().bytes, 30_000);
+    }
+
+    #[test]
+    fn the_cache_borrows_up_to_its_bound_and_gives_back_all_but_its_own() {
+        let cache = PageCache::new(0, 100_000..=300_000, |_| true);
+        let pages = cache.for_segment();
+        assert_eq!([hits(&pages, 250), hits(&pages, 250)], [0, 250]);
+        hits(&pages, 1000);
+        assert_eq!(cache.state.lock().bytes, 300_000);
+        assert_eq!([50_000, usize::MAX, 1].map(|bytes| cache.give_back(bytes)), [50_000, 150_000, 0]);
+        assert_eq!(cache.state.lock().bytes, 100_000);
     }
 }

@@ -122,6 +122,8 @@ pub struct StoreOptions {
     pub open_bytes_max: u64,
     /// The size of the cache of what queries have read of them: metadata, directories of series and pages.
     pub cache_bytes: usize,
+    /// That cache may borrow so much more while the process has idle memory.
+    pub borrowed_bytes_max: usize,
     /// Seal and merge in threads of the store's own; else only `seal`, `seal_due` and `merge_due` do it.
     pub background: bool,
     /// A slower disk for this store alone.
@@ -152,6 +154,7 @@ impl Default for StoreOptions {
             open_files_max: 1000,
             open_bytes_max: 256 << 20,
             cache_bytes: 512 << 20,
+            borrowed_bytes_max: 0,
             background: true,
             tier_dir: None,
             bucket: None,

@@ -80,7 +80,7 @@ pub(super) fn open(
     reserve.restore();
     let core = Arc::new(Core {
         series: SeriesCache::new(options.open_bytes_max as usize / 2),
-        files: OpenFiles::new(options.open_files_max, options.cache_bytes),
+        files: OpenFiles::new(options.open_files_max, options.cache_bytes, options.borrowed_bytes_max),
         ctids: Mutex::new(segment::address::CtidMap::new(state.incarnation ^ clock.now_us() as u64)),
         rows_allowance: Allowance::new(&vfs, dir, Writer::Rows),
         grants: Mutex::default(),

@@ -185,7 +185,7 @@ fn check(dice: &Dice, seed: u64, whole: RecordBatch) -> (bool, bool) {
     let sorted = take_record_batch(&whole, &order).unwrap();
     let segment = OpenSegment::open(&vfs, &Path::new("d").join(record.file_name(CHUNK)), &record).unwrap();
     // The cache has room for all pages of the smaller segments only.
-    let segment = OpenSegment { pages: Some(PageCache::new(0, 1 << 20).for_segment()), ..segment };
+    let segment = OpenSegment { pages: Some(PageCache::new(0, 1 << 20..=1 << 20, |_| false).for_segment()), ..segment };
     let (segment, mut narrow) = (Arc::new(segment), false);
     let directory = series::place(segment.parquet()).is_some();
     for _ in 0..4 {
@@ -328,10 +328,10 @@ fn what_is_read_of_open_segments_is_bounded_in_number_and_in_bytes() {
     };
     let segments = [segment(), segment(), segment()];
     let open = || segments.iter().map(|segment| segment.opened.lock().is_some()).collect::<Vec<_>>();
-    let roomy = OpenFiles::new(2, usize::MAX);
+    let roomy = OpenFiles::new(2, usize::MAX, 0);
     segments.iter().for_each(|segment| drop(segment.open(&vfs, &roomy, &ScanTally::default()).unwrap()));
     assert_eq!(open(), [false, true, true]);
-    let narrow = OpenFiles::new(100, 1);
+    let narrow = OpenFiles::new(100, 1, 0);
     drop(segments[0].open(&vfs, &narrow, &ScanTally::default()).unwrap());
     assert_eq!(open(), [true; 3], "one may be as large as it is");
     let other = Segment::new(segments[0].record.clone(), dir, ReplicaId(99));

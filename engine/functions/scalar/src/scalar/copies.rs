@@ -44,7 +44,8 @@ impl Copies {
         (self.measured_bytes, self.resident_bytes_min) = (self.bytes, Some(least_bytes));
         // An operator that gathers rows copies them once more, with the earlier ones that it has kept.
         let needed_bytes = bytes.saturating_mul(2).saturating_add(earlier_bytes.min(resident_bytes - least_bytes));
-        if resident_bytes.saturating_add(needed_bytes) <= limit.bytes {
+        let freed_bytes = limit.recall_loans(needed_bytes);
+        if resident_bytes.saturating_sub(freed_bytes).saturating_add(needed_bytes) <= limit.bytes {
             return Ok(());
         }
         Err(raise(
