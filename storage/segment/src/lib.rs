@@ -15,6 +15,7 @@
 //! - `blocks` tells where the checksums are that every read is verified against.
 //!
 //! `index` keeps Bloom filters of its pages in other files. `keys` compares unique keys, and makes the predicates that find them.
+//! `profile` describes its series for compaction.
 //! `uuids` has the compact form of texts that are uuids. `remote` reads segments from a bucket.
 //!
 //! The crate knows nothing of transactions, the log or the manifest, which belong to `storage`.
@@ -42,6 +43,7 @@ mod matching;
 mod metadata;
 mod page_cache;
 mod pages;
+mod profile;
 mod prune;
 mod read;
 mod remote;
@@ -63,16 +65,18 @@ pub use dump::dump_segment;
 pub use index::{PageIndex, ValueFilter, build_index, check_index, index_file_name};
 pub use matching::{by_code, matches, matches_rows};
 pub use metadata::{last_rows, tells_last};
+pub use profile::{SKETCH_BUCKETS, SeriesProfile, WindowPlace};
 pub use prune::{Selection, selected_pages};
 pub use read::{SegmentScan, selected};
 pub use remote::ReadAhead;
 use series::check_series;
 pub use skip_scan::{can_skip, skip_scan};
+pub use slices::WINDOW_LENGTH;
 pub use sort::check_order;
 use statistics::check_statistics;
 #[cfg(test)]
 use write::same_seq;
-pub use write::{SegmentRows, Seqs, write};
+pub use write::{SegmentRows, Seqs, write, write_in};
 
 use crate::error::{Result, StorageError};
 use arrow::array::ArrayRef;
@@ -138,9 +142,15 @@ pub struct SegmentRecord {
     pub tail_crc: u32,
     #[serde(default, skip_serializing_if = "Place::is_local")]
     pub place: Place,
-    /// The range of the first sort column, in a segment that was written for a tier.
+    /// The range of the first sort column, in a segment that has series or belongs to a window.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<KeyRange>,
+    /// `None`: it stands alone. Release 0.4.0 ignores this and `series`, and may drop them; no answer depends on either.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub window: Option<WindowPlace>,
+    /// `None` unless it is sorted by series and then by time. Earlier releases did not list it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub series: Option<Box<SeriesProfile>>,
 }
 
 impl SegmentRecord {

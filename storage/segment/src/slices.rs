@@ -5,17 +5,18 @@
 //! Slices are as many as each has pages: a reader of one series then looks at a page in each slice, and a reader of a short
 //! time at all pages of one.
 
-use super::PAGE_ROWS;
 use super::sort::counting_sort;
+use super::{OpenSegment, PAGE_ROWS, ROW_GROUP_ROWS};
 use crate::error::Result;
 use arrow::array::{Array, ArrayRef, AsArray, UInt32Array};
 use arrow::compute::{Partitions, cast, partition, take};
 use arrow::datatypes::{DataType, Int64Type};
+use std::ops::Range;
 
 /// Series of fewer rows are not worth an entry each in the directory of series.
 pub(super) const SERIES_ROWS_MIN: usize = 16;
-/// Series of more rows fill pages of their own, nearly, which tell their times.
-const SERIES_ROWS_MAX: usize = PAGE_ROWS / 8;
+/// So many rows of a series should lie together. Series of this length are not cut, and compaction gathers shorter ones.
+pub const WINDOW_LENGTH: usize = 256;
 /// More slices would make segments of many rows slow for readers of one series.
 const SLICES_MAX: usize = 32;
 /// Each slice repeats the keys of its series. Keys of this length cost more than all else in a row.
@@ -28,6 +29,21 @@ pub(super) struct Sliced {
     /// `None`: the order they had.
     pub order: Option<UInt32Array>,
     pub ends: Vec<usize>,
+}
+
+impl OpenSegment {
+    /// The rows of each slice. A slice that ends with a full row group is taken for one with the next.
+    pub fn slices(&self) -> Vec<Range<u32>> {
+        let mut slices = Vec::<Range<u32>>::new();
+        for (start, group) in self.group_starts.iter().zip(self.parquet().row_groups()) {
+            let end = start + group.num_rows() as u32;
+            match slices.last_mut().filter(|last| last.len().is_multiple_of(ROW_GROUP_ROWS)) {
+                Some(last) => last.end = end,
+                None => slices.push(*start..end),
+            }
+        }
+        slices
+    }
 }
 
 /// Cuts rows that are sorted in this order by `keys` and then by `time`. The texts of a key have about `key_bytes`.
@@ -59,7 +75,7 @@ pub(super) fn slice(
 
 fn slice_count(rows: usize, series: usize, key_bytes: usize) -> usize {
     let series_rows = rows / series;
-    if series_rows > SERIES_ROWS_MAX || (key_bytes >= LONG_KEY_BYTES && (2..SERIES_ROWS_MIN).contains(&series_rows)) {
+    if series_rows >= WINDOW_LENGTH || (key_bytes >= LONG_KEY_BYTES && (2..SERIES_ROWS_MIN).contains(&series_rows)) {
         return 1;
     }
     // The directory of series is kept where there was to be one.

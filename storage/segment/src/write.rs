@@ -4,10 +4,11 @@ use super::blocks::BlockWriter;
 use super::columns::told_schema;
 use super::dictionary::expanded_bytes;
 use super::encode::{Column, Encoded, Encoder, properties};
+use super::profile::{SeriesProfile, WindowPlace, key_range, values_of};
 use super::series::{Directory, SeriesEnds};
 use super::slices::{Sliced, slice};
 use super::sort::sorted_rows;
-use super::{Place, SEQ_COLUMN, SegmentRecord, file_name, parquet_error};
+use super::{KeyRange, Place, SEQ_COLUMN, SegmentRecord, file_name, parquet_error};
 use crate::error::{Result, StorageError};
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, UInt32Array};
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
@@ -100,6 +101,8 @@ struct Contents {
     columns: Vec<Encoded>,
     directory: Option<Directory>,
     order: Option<UInt32Array>,
+    keys: Option<KeyRange>,
+    profile: Option<SeriesProfile>,
 }
 
 /// Writes a segment file, durable but for its name: the caller syncs the directory. Gives the former positions of its
@@ -108,6 +111,22 @@ struct Contents {
 /// # Errors
 /// The disk's. The file may then be there in part; nobody lists it.
 pub fn write(
+    vfs: &dyn Vfs,
+    dir: &Path,
+    chunk: ReplicaId,
+    number: u64,
+    layout: &ChunkLayout,
+    rows: SegmentRows,
+) -> Result<(SegmentRecord, Option<UInt32Array>)> {
+    write_in(None, vfs, dir, chunk, number, layout, rows)
+}
+
+/// As `write`. A segment of a window is not cut into slices of time.
+///
+/// # Errors
+/// As `write`.
+pub fn write_in(
+    window: Option<WindowPlace>,
     vfs: &dyn Vfs,
     dir: &Path,
     chunk: ReplicaId,
@@ -131,8 +150,8 @@ pub fn write(
     };
     let path = dir.join(file_name(chunk, number));
     let serves_lookups = layout.time.is_none() && !layout.keys.is_empty();
-    let Contents { schema, mut columns, directory, order } =
-        contents(&rows, &positions, series_keys, serves_lookups, &path)?;
+    let Contents { schema, mut columns, directory, order, keys, profile } =
+        contents(&rows, &positions, series_keys, window.is_some(), serves_lookups, &path)?;
     drop(rows);
 
     let properties = properties(&schema, &positions).build();
@@ -178,7 +197,9 @@ pub fn write(
         tail_offset,
         tail_crc,
         place: Place::Local,
-        keys: None,
+        keys,
+        window,
+        series: profile.map(Box::new),
     };
     Ok((record, order))
 }
@@ -188,11 +209,13 @@ fn contents(
     rows: &SegmentRows,
     sort: &[usize],
     series_keys: usize,
+    is_in_window: bool,
     serves_lookups: bool,
     path: &Path,
 ) -> Result<Contents> {
     let keys = sort.iter().map(|at| rows.column(*at, true)).collect::<Result<Vec<_>>>()?;
-    let (sliced, series) = arrange(&keys, series_keys, rows.count())?;
+    let (sliced, profile, series) = arrange(&keys, series_keys, is_in_window, rows.count())?;
+    let range = keys.first().filter(|_| is_in_window || series_keys > 0).and_then(key_range);
     let last_rows = series.as_ref().map_or_else(|| Vec::<u32>::new().into(), |series| series.last_rows.clone());
     let mut encoder = Encoder::new(&sliced, serves_lookups).map_err(StorageError::io("compress", path))?;
     let (mut fields, mut done) = (rows.fields(), BTreeMap::new());
@@ -217,18 +240,25 @@ fn contents(
         columns,
         directory: directory.map_err(|error| parquet_error(path, error))?,
         order: sliced.order,
+        keys: range,
+        profile,
     })
 }
 
-/// The order of the rows, and the ends of their series if they get a directory.
-fn arrange(sort: &[Column<'_>], series_keys: usize, rows_count: usize) -> Result<(Sliced, Option<SeriesEnds>)> {
-    let keys = sort.iter().map(|column| Arc::clone(&column.values)).collect::<Vec<_>>();
-    let order = sorted_rows(&keys)?;
-    let Some(time) = keys.last().filter(|_| series_keys > 0) else {
-        return Ok((Sliced { order, ends: vec![rows_count] }, None));
-    };
+/// The order of the rows, the profile of their series, and the ends of these if they get a directory.
+fn arrange(
+    sort: &[Column<'_>],
+    series_keys: usize,
+    is_in_window: bool,
+    rows_count: usize,
+) -> Result<(Sliced, Option<SeriesProfile>, Option<SeriesEnds>)> {
+    let all = values_of(sort);
+    let whole = Sliced { order: sorted_rows(&all)?, ends: vec![rows_count] };
+    let Some(time) = all.last().filter(|_| series_keys > 0) else { return Ok((whole, None, None)) };
+    let (keys, profile) = (&all[..series_keys], SeriesProfile::of(&sort[..series_keys], whole.order.as_ref())?);
     let key_bytes = sort[..series_keys].iter().map(Column::entry_bytes).sum();
-    let sliced = slice(order, &keys[..series_keys], time, key_bytes)?;
-    let series = SeriesEnds::find(&keys[..series_keys], time, sliced.order.as_ref())?;
-    Ok((sliced, series))
+    let sliced = if is_in_window { whole } else { slice(whole.order, keys, time, key_bytes)? };
+    let profile = profile.sliced(keys, sliced.order.as_ref(), sliced.ends.len())?;
+    let series = SeriesEnds::find(keys, time, sliced.order.as_ref())?;
+    Ok((sliced, Some(profile), series))
 }

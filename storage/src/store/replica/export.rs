@@ -145,7 +145,7 @@ pub(super) fn frames_of(run: &Run, seqs: Seqs, keeps_place: bool) -> Result<Fram
 
 fn file(segment: &Arc<OpenSegment>, deletes: &PartDeletes, seqs: &Seqs, keeps_place: bool) -> Frames {
     let record = segment.record.clone();
-    let record = if keeps_place { record } else { SegmentRecord { place: Place::Local, keys: None, ..record } };
+    let record = if keeps_place { record } else { SegmentRecord { place: Place::Local, ..record } };
     let head = frame::encode(&Head::Segment(record), &[]);
     let bytes =
         Arc::clone(segment).file_bytes(PIECE_BYTES as u64).map(|piece| Ok(frame::encode(&Head::FileBytes, &piece?)));

@@ -12,7 +12,8 @@ use bytes::{Buf, Bytes};
 use proto::{ColumnId, CommitSeq, MESSAGE_BYTES_MAX, ReplicaId};
 use roaring::RoaringBitmap;
 use segment::address::Part;
-use segment::{OpenSegment, Place, SegmentRecord, Shape};
+use segment::{OpenSegment, Place, SegmentRecord, Shape, WindowPlace};
+use std::collections::HashMap;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -27,6 +28,8 @@ pub struct Import {
     pub(super) segments: Vec<SegmentRecord>,
     /// Of these segments.
     pub(super) deletes: ChunkDeletes,
+    /// The number that each window of the source has here.
+    windows: HashMap<u64, u64>,
     /// The last of them, while its bytes are coming.
     file: Option<(PathBuf, Arc<dyn VfsFile>)>,
     gathered: Option<Gathered>,
@@ -59,6 +62,7 @@ impl Import {
             head,
             segments: Vec::new(),
             deletes: ChunkDeletes::new(),
+            windows: HashMap::new(),
             file: None,
             gathered: None,
             removals: Removals::default(),
@@ -126,15 +130,25 @@ impl Import {
             return Err(bad("refers to no tiered segment"));
         }
         self.core.bucket()?;
-        self.segments.push(SegmentRecord { number: self.core.next_number(), ..record });
+        let record = self.renumbered(record);
+        self.segments.push(record);
         Ok(())
+    }
+
+    fn renumbered(&mut self, record: SegmentRecord) -> SegmentRecord {
+        let number = self.core.next_number();
+        let window = record
+            .window
+            .map(|place| WindowPlace { number: *self.windows.entry(place.number).or_insert(number), ..place });
+        SegmentRecord { number, window, ..record }
     }
 
     /// A store without a tier directory keeps the segments of one in its data directory.
     fn begin_segment(&mut self, record: SegmentRecord) -> Result<()> {
         let is_tiered = record.place == Place::Directory && self.head.tier_version.is_some();
         let place = if is_tiered && self.core.places.tier.is_some() { Place::Directory } else { Place::Local };
-        self.begin_file(SegmentRecord { number: self.core.next_number(), place, ..record })
+        let record = self.renumbered(record);
+        self.begin_file(SegmentRecord { place, ..record })
     }
 
     pub(super) fn begin_file(&mut self, record: SegmentRecord) -> Result<()> {
