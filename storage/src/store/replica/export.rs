@@ -129,7 +129,9 @@ pub(super) fn frames_of(run: &Run, seqs: Seqs, keeps_place: bool) -> Result<Fram
         .within(seqs.clone())
         .flat_map(|(seq, rows)| rows.into_owned().into_iter().map(move |row| (row, seq)));
     let removed = removed.collect::<HashMap<_, _>>();
-    let batches = if run.may_have(&seqs) { run.matching(&[])? } else { run.at(&removed.keys().collect())? };
+    let mut changed = run.added_by(&seqs, &Arc::default())?;
+    changed.extend(removed.keys());
+    let batches = run.at(&changed)?;
     let changes = move |versions: Versions| -> Result<Frames> {
         let mut frames = Vec::new();
         rows(&versions.filtered(|seq, _| seqs.contains(&seq))?, &removed, &mut frames)?;

@@ -7,11 +7,13 @@ use crate::store::Core;
 use arrow::array::{AsArray, RecordBatch, RecordBatchOptions, UInt32Array};
 use arrow::compute::take;
 use arrow::datatypes::{DataType, Field, Int64Type};
-use proto::{ChunkLayout, ColumnId, ColumnPredicate, CommitSeq, ReplicaId, ScanTally, TxnId, UniqueKey};
+use proto::{
+    ChunkLayout, ColumnId, ColumnPredicate, CommitSeq, PredicateKind, ReplicaId, Scalar, ScanTally, TxnId, UniqueKey,
+};
 use roaring::RoaringBitmap;
 use segment::address::{Part, PartDeletes, PartView};
 use segment::projection::{Projection, ScanColumn};
-use segment::{OpenSegment, PAGE_ROWS, SEQ, SegmentRecord, SegmentScan, Selection, selected};
+use segment::{OpenSegment, PAGE_ROWS, SEQ, SegmentRecord, SegmentScan, Selection, selected, selected_pages};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -169,6 +171,30 @@ impl Run {
             Run::Segment(_, segment, _) => overlaps(&segment.record, seqs),
             Run::Block(block) => block.writes().any(|write| seqs.contains(&write.seq)),
         }
+    }
+
+    /// The positions of the rows that these commits have added. It reads only the sequences of the pages that may have one.
+    pub(super) fn added_by(&self, seqs: &RangeInclusive<CommitSeq>, tally: &Arc<ScanTally>) -> Result<RoaringBitmap> {
+        let (replica, segment) = match self {
+            Run::Block(block) => return Ok(block.added_by(seqs)),
+            Run::Segment(replica, segment, _) => (*replica, segment),
+        };
+        let (record, mut added) = (&segment.record, RoaringBitmap::new());
+        // A spilled segment has one commit, which its file does not name. So it is never searched.
+        if [record.seq_min, record.seq_max].iter().all(|seq| seqs.contains(&CommitSeq(*seq))) {
+            added.insert_range(0..self.rows_count());
+        } else if overlaps(record, seqs) {
+            let bounds = [seqs.start().0, seqs.end().0.min(record.seq_max)];
+            let [min, max] = bounds.map(|seq| Some(Scalar::Int(seq as i64)));
+            let within = [ColumnPredicate { column: SEQ, kind: PredicateKind::Range { min, max } }];
+            let pages = selected_pages(segment, &within)?;
+            for versions in versions_of(replica, segment, Vec::new(), &within, pages, Arc::clone(tally))? {
+                let versions = versions?;
+                let rows = versions.positions.into_iter().zip(versions.seqs);
+                added.extend(rows.filter(|(_, seq)| seqs.contains(seq)).map(|(at, _)| at));
+            }
+        }
+        Ok(added)
     }
 
     pub(super) fn at(&self, positions: &RoaringBitmap) -> Result<Batches> {

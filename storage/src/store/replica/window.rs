@@ -9,10 +9,10 @@ use crate::store::{ScanRequest, Store};
 use arrow::array::{ArrayRef, BooleanArray, Int64Array, RecordBatch, UInt32Array};
 use arrow::compute::take;
 use proto::failpoint::Bug;
-use proto::{ColumnId, ColumnPredicate, CommitSeq, PredicateKind, Scalar, ScanTally, ScanWindow};
+use proto::{ColumnId, CommitSeq, ScanTally, ScanWindow};
 use roaring::RoaringBitmap;
+use segment::Selection;
 use segment::projection::Projection;
-use segment::{SEQ, Selection, selected_pages};
 use std::iter::{empty, once};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -60,7 +60,7 @@ impl Store {
 
 impl WindowScan {
     fn changes_of(&self, run: &Run) -> Result<Changes> {
-        let (mut positions, mut removed) = (self.added(run)?, Vec::new());
+        let (mut positions, mut removed) = (run.added_by(&self.seqs, &self.tally)?, Vec::new());
         for (seq, rows) in run.deletes().within(self.seqs.clone()) {
             removed.extend(rows.iter().map(|position| (position, seq)));
         }
@@ -87,31 +87,6 @@ impl WindowScan {
             Ok(versions) => scan.batches(&versions, &removed),
             Err(error) => vec![Err(error)],
         })))
-    }
-
-    /// The positions of the rows that the window has added.
-    fn added(&self, run: &Run) -> Result<RoaringBitmap> {
-        let (replica, segment) = match run {
-            Run::Block(block) => return Ok(block.added_by(&self.seqs)),
-            Run::Segment(replica, segment, _) => (*replica, segment),
-        };
-        let (record, mut added) = (&segment.record, RoaringBitmap::new());
-        // A spilled segment has one commit, which its file does not name. So it is never searched.
-        if [record.seq_min, record.seq_max].iter().all(|seq| self.seqs.contains(&CommitSeq(*seq))) {
-            added.insert_range(0..run.rows_count());
-        } else if overlaps(record, &self.seqs) {
-            let bounds = [self.seqs.start().0, self.seqs.end().0.min(record.seq_max)];
-            let [min, max] = bounds.map(|seq| Some(Scalar::Int(seq as i64)));
-            let within = [ColumnPredicate { column: SEQ, kind: PredicateKind::Range { min, max } }];
-            let pages = selected_pages(segment, &within)?;
-            for versions in versions_of(replica, segment, Vec::new(), &within, pages, Arc::clone(&self.tally))? {
-                let Versions { seqs, positions, .. } = versions?;
-                added.extend(
-                    positions.into_iter().zip(seqs).filter(|(_, seq)| self.seqs.contains(seq)).map(|(at, _)| at),
-                );
-            }
-        }
-        Ok(added)
     }
 
     /// `removed` has the window's removals from the run, sorted by position.
