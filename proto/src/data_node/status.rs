@@ -47,6 +47,9 @@ pub struct NodeUsage {
     pub write_memory_bytes: u64,
     pub write_memory_bytes_max: u64,
     pub waiting_for_memory: Vec<TxnId>,
+    /// The size on disk of the segments that are due to be compacted.
+    #[serde(default)]
+    pub compaction_backlog_bytes: u64,
     /// The tables that have lost more of their past than the leader has released, each with the last commit that is affected.
     #[serde(skip)]
     pub forgotten: std::collections::BTreeMap<crate::TableId, CommitSeq>,

@@ -79,6 +79,7 @@ fn usage_to(usage: NodeUsage) -> v1::NodeUsage {
         log_bytes: usage.log_bytes,
         write_memory_bytes: usage.write_memory_bytes,
         write_memory_bytes_max: usage.write_memory_bytes_max,
+        compaction_backlog_bytes: usage.compaction_backlog_bytes,
         forgotten: usage.forgotten.into_iter().map(|(table, seq)| (table.0, seq.0)).collect(),
         waiting_for_memory: usage.waiting_for_memory.into_iter().map(txn_to).collect(),
     }
@@ -92,6 +93,7 @@ fn usage_from(usage: v1::NodeUsage) -> Result<NodeUsage> {
         log_bytes: usage.log_bytes,
         write_memory_bytes: usage.write_memory_bytes,
         write_memory_bytes_max: usage.write_memory_bytes_max,
+        compaction_backlog_bytes: usage.compaction_backlog_bytes,
         forgotten: usage.forgotten.into_iter().map(|(table, seq)| (TableId(table), CommitSeq(seq))).collect(),
         waiting_for_memory: usage
             .waiting_for_memory

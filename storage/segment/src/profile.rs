@@ -29,6 +29,16 @@ pub struct WindowPlace {
     pub position: u32,
 }
 
+impl WindowPlace {
+    /// The place after another one. Without one, the segment with this number begins a window.
+    pub fn after(before: Option<WindowPlace>, number: u64) -> WindowPlace {
+        before.map_or(WindowPlace { number, position: 0 }, |before| WindowPlace {
+            position: before.position + 1,
+            ..before
+        })
+    }
+}
+
 /// It guides compaction, and no answer depends on it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeriesProfile {

@@ -45,6 +45,7 @@ mod read;
 mod relocation;
 mod relog;
 mod replica;
+mod rewrite;
 mod seal;
 mod spill;
 mod staged;
@@ -102,11 +103,15 @@ pub struct StoreOptions {
     pub seal_bytes: usize,
     /// A chunk whose oldest unsealed row is older is sealed.
     pub seal_age: Duration,
-    /// Rows of one segment, in bytes as they were written; a seal of more makes several segments, and a merge takes no
-    /// more.
+    /// Rows of one segment, in bytes as they were written; a seal of more makes several segments, and small segments are
+    /// combined up to this size.
     pub segment_bytes_max: usize,
     /// Segments of about one size that a chunk gathers before they are merged.
     pub merge_segments_min: usize,
+    /// Compaction merges windows until a typical series has so many rows in each.
+    pub window_length: usize,
+    /// The usual size of a window's segments, counted as `segment_bytes_max` is. Half of that limits it.
+    pub window_segment_bytes: usize,
     /// Snapshots that old may be refused: removed rows that only they see are left out by merges.
     pub snapshot_age_max: Duration,
     pub log_segment_bytes_max: u64,
@@ -146,6 +151,8 @@ impl Default for StoreOptions {
             seal_age: Duration::from_secs(300),
             segment_bytes_max: 256 << 20,
             merge_segments_min: 4,
+            window_length: segment::WINDOW_LENGTH,
+            window_segment_bytes: 64 << 20,
             snapshot_age_max: Duration::from_hours(24),
             log_segment_bytes_max: 64 << 20,
             log_buffer_bytes: 32 << 10,
@@ -199,6 +206,8 @@ struct Core {
     seal_queue: Mutex<maintenance::seal_queue::SealQueue>,
     /// It has the memory that the sealed history of each chunk takes (`expiry`).
     merging: Mutex<Sizes>,
+    /// The bytes on disk that compaction has yet to rewrite. No other lock is taken under it.
+    backlog: Mutex<Sizes>,
     sealing: Mutex<()>,
     /// One spill at a time, as each needs a second copy of its rows.
     spilling: Mutex<()>,

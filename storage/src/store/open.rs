@@ -99,6 +99,7 @@ pub(super) fn open(
         sealed_keys: Mutex::default(),
         seal_queue: Mutex::default(),
         merging: Mutex::default(),
+        backlog: Mutex::default(),
         sealing: Mutex::new(()),
         spilling: Mutex::new(()),
         resetting: Mutex::new(()),

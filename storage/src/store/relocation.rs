@@ -1,22 +1,24 @@
-//! New addresses for rows that a seal or a spill has moved from memory into a segment.
+//! New addresses for rows that a seal, a spill or a compaction has moved into a segment.
 //!
 //! Removals and locks that are staged follow their rows at once. Addresses that a scan gave out are translated when they come
 //! back, as long as the relocation is kept; after that they cause a `Conflict`. Relocations exist only in memory, so a
 //! transaction that depends on one is unlogged (`relog`).
 
 use super::StoreOptions;
+use super::rewrite::Positions;
 use super::state::{State, Txn};
 use crate::delta::DeltaBlock;
 use crate::redo::{Removal, RowSet};
 use arrow::array::UInt32Array;
 use proto::ReplicaId;
+use roaring::RoaringBitmap;
 use segment::address::Part;
 use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
 /// The relocations that are kept take at most this part of the write memory, in addition to it.
-const KEPT_PART: usize = 8;
+pub(super) const KEPT_PART: usize = 8;
 /// Each removal looks through all of them.
 const KEPT_MAX: usize = 4096;
 
@@ -28,6 +30,8 @@ pub(super) struct Relocation {
     writes: HashMap<Part, Range<u32>>,
     /// The position of each of these rows in the segment. `None`: they kept their order.
     positions: Option<Vec<u32>>,
+    /// The rows that came from other segments. The rest of those segments may be in other new ones.
+    compacted: Positions,
 }
 
 impl Relocation {
@@ -48,7 +52,11 @@ impl Relocation {
             order.values().iter().zip(0u32..).for_each(|(old, new)| positions[*old as usize] = new);
             positions
         });
-        Relocation { chunk, segment: Part::segment(number), writes, positions }
+        Relocation { chunk, segment: Part::segment(number), writes, positions, compacted: Positions::default() }
+    }
+
+    pub(super) fn of_compaction(chunk: ReplicaId, number: u64, compacted: Positions) -> Relocation {
+        Relocation { chunk, segment: Part::segment(number), writes: HashMap::new(), positions: None, compacted }
     }
 
     pub(super) fn parts(&self) -> impl Iterator<Item = Part> {
@@ -56,7 +64,7 @@ impl Relocation {
     }
 
     pub(super) fn has_moved(&self, part: Part) -> bool {
-        self.writes.contains_key(&part)
+        self.writes.contains_key(&part) || self.compacted.has(part)
     }
 
     /// Gives the rows their new addresses; whether any has one.
@@ -70,7 +78,12 @@ impl Relocation {
             // An address beyond its write stays as it is, and is refused later.
             match self.writes.get(part).filter(|write| rows.max() < Some(write.end - write.start)) {
                 Some(write) => moved.extend(rows.iter().map(|row| position(write.start + row))),
-                None => drop(set.insert(*part, rows.clone())),
+                None => {
+                    let found = self.compacted.find(*part, rows);
+                    moved.extend(found.iter().map(|(_, new)| *new));
+                    let left = rows - found.iter().map(|(former, _)| *former).collect::<RoaringBitmap>();
+                    set.extend((!left.is_empty()).then_some((*part, left)));
+                }
             }
         }
         if moved.is_empty() {
@@ -83,7 +96,8 @@ impl Relocation {
     }
 
     fn bytes(&self) -> usize {
-        self.writes.capacity() * size_of::<(Part, Range<u32>)>() + self.positions.as_deref().map_or(0, size_of_val)
+        let writes_bytes = self.writes.capacity() * size_of::<(Part, Range<u32>)>();
+        writes_bytes + self.positions.as_deref().map_or(0, size_of_val) + self.compacted.bytes()
     }
 }
 
@@ -115,7 +129,7 @@ impl Relocations {
 }
 
 impl State {
-    /// Makes the removals and locks of all transactions follow committed rows that were sealed.
+    /// Makes the removals and locks of all transactions follow committed rows that were sealed or compacted.
     pub(super) fn relocate(&mut self, relocation: &Relocation) {
         self.relocations.count += 1;
         for (_, entry) in self.txns.filter_mut(|entry| entry.claims(relocation.chunk).next().is_some()) {

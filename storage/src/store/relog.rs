@@ -157,7 +157,7 @@ impl Changes {
 }
 
 impl State {
-    /// Whether a seal is about to give new addresses to rows that the transaction removes or locks.
+    /// Whether a seal or a compaction is about to give new addresses to rows that the transaction removes or locks.
     fn claims_moving_rows(&self, txn: TxnId) -> bool {
         let entry = &self.txns[&txn];
         let mut claimed = entry.chunks().chain(entry.locks.iter().map(|lock| lock.chunk));

@@ -87,7 +87,11 @@ struct Written {
 
 impl Core {
     pub(super) fn seal(&self, id: ReplicaId, cause: Cause) -> Result<bool> {
-        let _one_at_a_time = self.sealing.lock();
+        self.seal_under(&self.sealing.lock(), id, cause)
+    }
+
+    /// For the holder of `sealing`. Segments that it has marked as moving stay so.
+    pub(super) fn seal_under(&self, _sealing: &MutexGuard<()>, id: ReplicaId, cause: Cause) -> Result<bool> {
         let _guard = self.stop_on_panic();
         let _moving = self.moving();
         self.state.lock().chunks.get(&id).map_or(Ok(()), |chunk| chunk.check())?;
@@ -98,7 +102,7 @@ impl Core {
             self.list_sealed(id, &sealing, written)
         });
         if let Some(chunk) = self.state.lock().chunks.get_mut(&id) {
-            chunk.end_move();
+            chunk.moving_before = Lsn(0);
         }
         self.changed.notify_all();
         self.intakes.review(id, &sealing.blocks);
@@ -135,22 +139,36 @@ impl Core {
         let is_due = |chunk: &&mut Chunk| !chunk.retired.is_empty() && chunk.undrained_until <= started;
         let Some(chunk) = state.chunks.get_mut(&id).filter(is_due) else { return };
         chunk.moving_before = Lsn(u64::MAX);
-        unlog_claimants(state, id);
-        let limit = DRAIN_TIMEOUT.min(self.options.lock_wait_max) / 2;
-        let mut wait_for_all = |is_awaited: &dyn Fn(&State, &Txn) -> bool| {
-            let is_busy = |state: &mut State| state.txns.values().any(|txn| is_awaited(state, txn));
-            !self.changed.wait_while_for(state, is_busy, limit).timed_out()
-        };
-        let is_drained = wait_for_all(&|state, txn| !txn.is_unlogged() && claims_delta(state.chunks.get(&id), id, txn))
-            && {
-                let end = self.log.end();
-                wait_for_all(&|_, txn| matches!(txn.phase, Phase::Committing { floor } if floor < end))
-            };
+        let is_drained = self.await_claimants(state, id) && self.await_commits(state);
         if let Some(chunk) = state.chunks.get_mut(&id) {
             chunk.moving_before = Lsn(0);
             chunk.undrained_until = if is_drained { started } else { started + DRAIN_PAUSE };
         }
         self.changed.notify_all();
+    }
+
+    /// Unlogs the transactions that remove or lock rows which are moving, and waits for those that have voted. `false`: in vain.
+    pub(super) fn await_claimants(&self, state: &mut MutexGuard<State>, id: ReplicaId) -> bool {
+        self.wait_briefly(state, |state| {
+            let Some(chunk) = state.chunks.get(&id) else { return false };
+            let needs_addresses = |txn: &Txn| {
+                !txn.is_unlogged()
+                    && txn.claims(id).flat_map(|rows| &rows.parts).any(|(part, _)| chunk.is_moving(*part))
+            };
+            state.txns.filter_mut(|txn| txn.may_spill() && needs_addresses(txn)).for_each(|(_, txn)| txn.unlog());
+            state.txns.values().any(needs_addresses)
+        })
+    }
+
+    /// Waits for the commits in flight, which would keep a seal from taking all that is committed now. `false`: in vain.
+    pub(super) fn await_commits(&self, state: &mut MutexGuard<State>) -> bool {
+        let end = self.log.end();
+        let is_earlier = |txn: &Txn| matches!(txn.phase, Phase::Committing { floor } if floor < end);
+        self.wait_briefly(state, |state| state.txns.values().any(is_earlier))
+    }
+
+    fn wait_briefly(&self, state: &mut MutexGuard<State>, is_busy: impl FnMut(&mut State) -> bool) -> bool {
+        !self.changed.wait_while_for(state, is_busy, DRAIN_TIMEOUT.min(self.options.lock_wait_max) / 2).timed_out()
     }
 
     /// The log position up to which the chunk's changes can be sealed.

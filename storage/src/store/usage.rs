@@ -11,6 +11,7 @@ impl Store {
         let (disk_bytes, disk_free_bytes) = core.vfs.space(&core.dir).unwrap_or_default();
         let log_bytes = core.log.bytes();
         let tier = self.tier_usage();
+        let compaction_backlog_bytes = core.backlog.lock().total() as u64;
         let state = core.state.lock();
         NodeUsage {
             disk_bytes,
@@ -20,6 +21,7 @@ impl Store {
             write_memory_bytes_max: core.options.delta_bytes_max as u64,
             forgotten: state.forgotten.clone(),
             waiting_for_memory: state.memory.waiters.clone(),
+            compaction_backlog_bytes,
             tier,
         }
     }

@@ -80,7 +80,9 @@ impl Machine {
         let store = StoreOptions {
             seal_bytes: if self.dice.percent(50) { 2 << 10 } else { 1 << 20 },
             spill_bytes: if self.dice.percent(50) { 256 } else { 1 << 20 },
-            merge_segments_min: 2,
+            merge_segments_min: if self.dice.percent(70) { 2 } else { 1000 },
+            window_length: 4,
+            window_segment_bytes: 2 << 10,
             // What a power cut loses must not depend on the speed of the machine.
             sync_delay: NEVER,
             address_pin: Duration::from_millis(50),

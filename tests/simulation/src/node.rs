@@ -40,7 +40,10 @@ pub fn start(world: &Arc<World>, index: usize) {
         // In others, rows soon move into segments, and those are compacted.
         seal_age: Duration::from_millis(if percent(15) { 1500 } else { 300_000 }),
         address_pin: Duration::from_millis(20),
-        merge_segments_min: 2,
+        // Small segments are combined before they can make a window, unless that takes many of them.
+        merge_segments_min: if index == 1 { 1000 } else { 2 },
+        window_length: 4,
+        window_segment_bytes: 512,
         sync_delay: Duration::from_millis(if percent(50) { 200 } else { 1000 }),
         stage_wait_max: Duration::ZERO,
         lock_wait_max: Duration::ZERO,

@@ -203,6 +203,13 @@ impl PartDeletes {
         left
     }
 
+    /// The removals of these rows.
+    pub fn only(&self, wanted: &RoaringBitmap) -> PartDeletes {
+        let mut left = PartDeletes::default();
+        self.by_seq().for_each(|(seq, rows)| left.add(seq, &(rows.as_ref() & wanted)));
+        left
+    }
+
     /// Which commit removed the last of these rows; `None` while one is left.
     pub fn all_removed_by(&self, rows: &Range<u32>) -> Option<CommitSeq> {
         let count = |removed: &RoaringBitmap| removed.range_cardinality(rows.clone());

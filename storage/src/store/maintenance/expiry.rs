@@ -4,13 +4,13 @@
 //! oldest such segment early. Reads of that part of its past are refused from then on, and other chunks keep theirs.
 //! The leader learns of it from the node's usage.
 
-use super::merge::{Merging, watch_claimed};
+use super::merge::{Compaction, watch_claimed};
+use super::plan::{Kind, Plan};
 use crate::agenda::{Point, Sizes, Watch};
-use crate::error::Result;
 use crate::manifest::deletes::emptied_by;
 use crate::store::Core;
 use crate::store::state::{Chunk, Job};
-use proto::{CommitSeq, ReplicaId, ScanTally};
+use proto::{CommitSeq, ReplicaId};
 use segment::Segment;
 use segment::address::Part;
 use std::sync::Arc;
@@ -22,22 +22,22 @@ const EXPIRED_MAX: usize = 64;
 
 impl Core {
     /// A compaction that leaves nothing. `surplus` is zero, or what `over_budget` has returned.
-    pub(super) fn expired(&self, id: ReplicaId, surplus: CommitSeq, watch: &Watch) -> Result<Option<Merging>> {
+    pub(super) fn expired(&self, id: ReplicaId, surplus: CommitSeq, watch: &Watch) -> Option<Compaction> {
         let state = self.state.lock();
-        let Some(chunk) = state.chunks.get(&id) else { return Ok(None) };
+        let chunk = state.chunks.get(&id)?;
         let claimed = std::cell::LazyCell::new(|| watch_claimed(&state, id, watch));
         let due = emptied(chunk).filter(|(seq, _)| *seq <= surplus || watch.has_reached(Point::Horizon(*seq)));
         let due = due.filter(|(_, segment)| !claimed.contains(&Part::segment(segment.record.number)));
         let due = due.take(EXPIRED_MAX).map(|(seq, segment)| (seq, Arc::clone(segment))).collect::<Vec<_>>();
-        let Some(horizon) = due.iter().map(|(seq, _)| *seq).max() else { return Ok(None) };
+        let horizon = due.iter().map(|(seq, _)| *seq).max()?;
         let (layout, deletes) = (chunk.layout.clone(), Arc::clone(&chunk.deletes));
         drop(claimed);
         drop(state);
         if !watch.has_reached(Point::Horizon(horizon)) {
             tracing::warn!(table = %layout.table, "the history of a table is shortened, because it has too many updates for the memory");
         }
-        let inputs = self.open_segments(id, due.iter().map(|(_, segment)| segment), &ScanTally::default())?;
-        Ok(inputs.map(|inputs| Merging::new(layout, false, inputs, &deletes, horizon)))
+        let plan = Plan { kind: Kind::Combine, segments: due.into_iter().map(|(_, segment)| segment).collect() };
+        Some(Compaction { chunk: id, layout, plan, deletes, horizon })
     }
 
     /// Updates the sizes and `State::forgotten`. Returns the chunk that must give up some of its past, and up to which commit.

@@ -1,20 +1,25 @@
 //! Reordering: segments in another order than the one asked for are written again, each by a merge of its own. Nothing
 //! reorders by itself: segments written under an earlier layout keep its order until somebody asks.
 //!
-//! Rows move even if somebody may hold their addresses, as with every seal that is asked for: who comes with an old
+//! Reordered rows move even if somebody may hold their addresses, as with every seal that is asked for: who comes with an old
 //! address is refused, and finds the row again. A crash leaves each segment in the old order or in the new one.
 
-use super::merge::{Merging, claimed};
+use super::merge::{Compaction, claimed};
+use super::plan::{Kind, Plan};
 use crate::error::{Result, StorageError};
 use crate::store::seal::Cause;
 use crate::store::{Core, Store};
 use proto::{ChunkLayout, ReplicaId, ScanTally};
 use segment::address::Part;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// No further window is begun after this time, because the caller does not wait for ever. The background does the rest.
+const FINISHING_TIME_MAX: Duration = Duration::from_secs(180);
 
 impl Store {
-    /// Seals what the chunk holds unsealed, and rewrites its segments that are in another order than the layout's. What is
-    /// sealed and merged from now on has the layout's order too, until a write brings another layout.
+    /// Seals what the chunk holds unsealed, rewrites its segments that are in another order than the layout's, and finishes its
+    /// windows. What is sealed and merged from now on has the layout's order too, until a write brings another layout.
     ///
     /// Left as they are: tiered segments, those of which a transaction is removing rows, and those without a column of the order.
     ///
@@ -27,13 +32,18 @@ impl Store {
             chunk.layout = layout.clone();
         }
         core.seal(chunk, Cause::Asked)?;
-        let _one_at_a_time = core.merging.lock();
+        let (deadline, _one_at_a_time) = (core.clock.elapsed() + FINISHING_TIME_MAX, core.merging.lock());
         for number in core.missorted(chunk, layout) {
             core.check()?;
-            if let Some(merging) = core.reorderable(chunk, number, layout)? {
-                core.merge(chunk, &merging)?;
+            if let Some(compaction) = core.reorderable(chunk, number, layout)? {
+                core.merge(&compaction)?;
             }
         }
+        let watch = core.watch(&core.state.lock());
+        while core.clock.elapsed() < deadline
+            && let Some(compaction) = core.next_compaction(chunk, &watch, true)?
+            && core.merge(&compaction)?
+        {}
         Ok(())
     }
 }
@@ -47,7 +57,7 @@ impl Core {
     }
 
     /// `None` when the segment is to stay as it is.
-    fn reorderable(&self, id: ReplicaId, number: u64, layout: &ChunkLayout) -> Result<Option<Merging>> {
+    fn reorderable(&self, id: ReplicaId, number: u64, layout: &ChunkLayout) -> Result<Option<Compaction>> {
         let (segment, deletes, horizon) = {
             let state = self.state.lock();
             let Some(chunk) = state.chunks.get(&id).filter(|chunk| chunk.damage.is_none()) else { return Ok(None) };
@@ -58,6 +68,7 @@ impl Core {
         };
         let Some(input) = self.open_segment(id, &segment, &ScanTally::default())? else { return Ok(None) };
         let sortable = layout.sort.iter().all(|column| input.field(*column).is_some());
-        Ok(sortable.then(|| Merging::new(layout.clone(), true, vec![input], &deletes, horizon)))
+        let plan = Plan { kind: Kind::Reorder, segments: vec![segment] };
+        Ok(sortable.then(|| Compaction { chunk: id, layout: layout.clone(), plan, deletes, horizon }))
     }
 }

@@ -192,19 +192,15 @@ impl Import {
 
     fn write_gathered(&mut self) -> Result<()> {
         let Some(gathered) = self.gathered.take() else { return Ok(()) };
-        self.write_segment(gathered, &self.core.segments_dir()).map(drop)
-    }
-
-    pub(super) fn write_segment(&mut self, gathered: Gathered, dir: &Path) -> Result<&mut SegmentRecord> {
         let layout = self.head.layout.as_ref().ok_or_else(|| bad("has rows without a layout"))?;
-        let number = self.core.next_number();
+        let (dir, number) = (self.core.segments_dir(), self.core.next_number());
         self.unlisted.push(dir.join(segment::file_name(self.id, number)));
-        let (record, deletes) = gathered.write(self.core.vfs.as_ref(), dir, self.id, number, layout)?;
+        let (record, deletes) = gathered.write(self.core.vfs.as_ref(), &dir, self.id, number, layout)?;
         if !deletes.all().is_empty() {
             self.deletes.insert(Part::segment(number), Arc::new(deletes));
         }
         self.segments.push(record);
-        Ok(self.segments.last_mut().expect("it was just added"))
+        Ok(())
     }
 }
 

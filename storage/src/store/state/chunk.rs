@@ -62,6 +62,10 @@ pub(in crate::store) struct Chunk {
     pub(in crate::store) caught_up: CommitSeq,
     /// A segment cannot be read.
     pub(in crate::store) unmergeable: bool,
+    /// Since when a compaction is due, and gives way to those who remove rows or hold their addresses.
+    pub(in crate::store) compaction_held_since: Option<Duration>,
+    /// Until then no compaction begins, because the work of the last one was lost.
+    pub(in crate::store) compaction_paused_until: Duration,
     /// Found when the store was opened.
     pub(in crate::store) damage: Option<Damage>,
 }
@@ -111,6 +115,8 @@ impl Chunk {
             horizon: CommitSeq::ZERO,
             caught_up: CommitSeq::ZERO,
             unmergeable: false,
+            compaction_held_since: None,
+            compaction_paused_until: Duration::ZERO,
             damage: None,
         }
     }

@@ -23,6 +23,7 @@ mod spilling;
 mod tiers;
 mod transactions;
 mod upserts;
+mod windows;
 
 use super::*;
 use crate::manifest::Manifest;

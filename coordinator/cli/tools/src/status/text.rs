@@ -128,7 +128,16 @@ fn summary(status: &ClusterStatus) -> Vec<String> {
         ("Last backup:", status.backup_age_seconds.map(|seconds| format!("{} ago", age(seconds)))),
         ("Restorable period:", (!periods.is_empty()).then(|| periods.join("; "))),
     ];
-    aligned(&rows.map(|(label, value)| [label.to_owned(), value.unwrap_or_else(|| "none".to_owned())]))
+    let mut rows = rows.map(|(label, value)| [label.to_owned(), value.unwrap_or_else(|| "none".to_owned())]).to_vec();
+    rows.extend(backlog(status).map(|backlog| ["To be compacted:".to_owned(), backlog]));
+    aligned(&rows)
+}
+
+fn backlog(status: &ClusterStatus) -> Option<String> {
+    let all = status.nodes.iter().filter_map(|node| {
+        Some(format!("{} on {}", bytes(node.compaction_backlog_bytes.filter(|due| *due > 0)?), node.name))
+    });
+    all.reduce(|all, next| format!("{all}, {next}"))
 }
 
 fn restorable(policy: &PolicyReport) -> Option<String> {

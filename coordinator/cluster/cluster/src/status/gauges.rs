@@ -84,6 +84,11 @@ const OF_NODES: &[Definition<NodeReport>] = &[
     ("seriatim_node_write_memory_limit_bytes", "The write memory that the data node may use.", |node| {
         Some(node.write_memory_limit_bytes? as f64)
     }),
+    (
+        "seriatim_compaction_backlog_bytes",
+        "The size of the data node's segments that are due to be compacted.",
+        |node| Some(node.compaction_backlog_bytes? as f64),
+    ),
 ];
 
 const OF_POLICIES: &[Definition<PolicyReport>] = &[

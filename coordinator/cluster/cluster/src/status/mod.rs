@@ -82,6 +82,7 @@ pub struct NodeReport {
     pub log_bytes: Option<u64>,
     pub write_memory_bytes: Option<u64>,
     pub write_memory_limit_bytes: Option<u64>,
+    pub compaction_backlog_bytes: Option<u64>,
     /// The size of the file system that holds its `--tier-dir`.
     pub tier_disk_bytes: Option<u64>,
     pub tier_disk_free_bytes: Option<u64>,

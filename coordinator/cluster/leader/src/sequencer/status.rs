@@ -112,6 +112,7 @@ impl Sequencer {
             log_bytes: usage.map(|usage| usage.log_bytes),
             write_memory_bytes: usage.map(|usage| usage.write_memory_bytes),
             write_memory_limit_bytes: usage.map(|usage| usage.write_memory_bytes_max),
+            compaction_backlog_bytes: usage.map(|usage| usage.compaction_backlog_bytes),
             tier_disk_bytes: directory.map(|tier| tier.directory_bytes),
             tier_disk_free_bytes: directory.map(|tier| tier.directory_free_bytes),
             tier_cache_bytes: tier

@@ -1,7 +1,7 @@
 //! The events that lives count.
 
 /// All that must have happened in a run, or it says nothing about it.
-pub(super) const SEEN: [&str; 48] = [
+pub(super) const SEEN: [&str; 49] = [
     "spill of rows",
     "seal under pressure",
     "delete of rows that have moved",
@@ -32,6 +32,7 @@ pub(super) const SEEN: [&str; 48] = [
     "seal",
     "reorder",
     "merge",
+    "window of several segments",
     "vacuum",
     "drop",
     "move to the bucket",

@@ -143,7 +143,10 @@ impl Life {
     fn open(&mut self) {
         let (spill_bytes, log_buffer_bytes) = (self.spill_bytes, 2 << 10);
         let options = self.bucket.as_ref().map_or_else(options, super::tiers::options_with);
-        let options = StoreOptions { merge_segments_min: 2, spill_bytes, log_buffer_bytes, ..options };
+        let options = StoreOptions { spill_bytes, log_buffer_bytes, ..options };
+        // Small segments are combined before they can make a window, unless that takes many of them.
+        let (merge_segments_min, window_length) = (self.dice.pick(&[2, 2, 1000]), self.dice.pick(&[6, 24]));
+        let options = StoreOptions { merge_segments_min, window_length, window_segment_bytes: 512, ..options };
         let seal_bytes = self.dice.pick(&[2 << 10, 16 << 10, options.seal_bytes]);
         self.store = Some(open_at(&self.vfs, StoreOptions { seal_bytes, ..options }, &self.clock).unwrap());
         self.twin.indexes = None;

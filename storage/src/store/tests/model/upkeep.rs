@@ -86,6 +86,11 @@ impl Life {
             self.counts.add("merge");
         }
         self.check_compacted();
+        let manifest = Manifest::load(&self.vfs, Path::new(DIR)).unwrap().unwrap();
+        let mut local = manifest.chunks.values().flat_map(|chunk| &chunk.segments).filter(|it| it.place.is_local());
+        if self.bucket.is_none() && local.any(|it| it.window.is_some_and(|place| place.position > 0)) {
+            self.counts.add("window of several segments");
+        }
     }
 
     /// Older snapshots are not read any more.

@@ -1,0 +1,252 @@
+//! Windows: compaction brings the rows of a series together, beside writers and through crashes.
+
+use super::merging::{remove, stage_removal};
+use super::*;
+use proto::Scalar;
+use segment::SegmentRecord;
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+use vfs::Fault;
+
+const CHUNK: ReplicaId = ReplicaId(1);
+const HOSTS: i64 = 40;
+
+/// Sixteen seals make a window, which has several segments. Small segments are not combined first.
+fn small_windows() -> StoreOptions {
+    StoreOptions { window_length: 32, window_segment_bytes: 8 << 10, merge_segments_min: 1000, ..options() }
+}
+
+fn host(number: i64) -> String {
+    format!("host_{number:02}")
+}
+
+/// Two rows of each host. The number of a row is its time.
+fn round(number: u64) -> Vec<Row> {
+    let times = 2 * HOSTS * number as i64..2 * HOSTS * (number as i64 + 1);
+    times.map(|time| row(time, &host(time % HOSTS), 0.5, time)).collect()
+}
+
+fn seal_rounds(store: &Store, numbers: RangeInclusive<u64>) -> Vec<Row> {
+    for number in numbers.clone() {
+        insert(store, number, number, 1, &round(number)).unwrap();
+        store.seal(CHUNK).unwrap();
+    }
+    numbers.flat_map(round).collect()
+}
+
+fn records(store: &Store) -> Vec<SegmentRecord> {
+    store.core.durable.lock().chunks[&CHUNK].segments.clone()
+}
+
+/// The windows, and the segments that belong to none.
+fn counts(store: &Store) -> (usize, usize) {
+    let places = records(store).into_iter().map(|record| record.window).collect::<Vec<_>>();
+    let windows = places.iter().flatten().map(|place| place.number).collect::<BTreeSet<_>>();
+    (windows.len(), places.iter().filter(|place| place.is_none()).count())
+}
+
+fn of_host(number: i64) -> Vec<ColumnPredicate> {
+    let text = Some(Scalar::Text(host(number)));
+    vec![range(HOST, text.clone(), text)]
+}
+
+fn without(rows: &[Row], is_removed: impl Fn(i64) -> bool) -> Vec<Row> {
+    rows.iter().filter(|row| !is_removed(row.time)).cloned().collect()
+}
+
+#[test]
+fn one_series_opens_one_segment_of_each_window() {
+    let vfs = SimVfs::new(1);
+    let store = open_with(&vfs, StoreOptions { open_files_max: 0, ..small_windows() });
+    let rows = seal_rounds(&store, 1..=32);
+    assert_eq!((store.merge_due().unwrap(), counts(&store)), (2, (2, 0)));
+    assert_eq!(store.usage().compaction_backlog_bytes, 0);
+    assert_eq!((read(&store, 1, 32).unwrap(), read(&store, 1, 7).unwrap()), (rows.clone(), rows[..7 * 80].to_vec()));
+    assert_eq!(crate::verify(&vfs, Path::new(DIR)), []);
+    let all = records(&store);
+    assert!(all.len() > 8, "{}", all.len());
+    assert!((0..HOSTS).all(|number| all.iter().filter(|record| record.may_match(&of_host(number))).count() == 2));
+
+    for other in all.iter().filter(|record| !record.may_match(&of_host(17))) {
+        vfs.remove(&store.core.segments_dir().join(other.file_name(CHUNK))).unwrap();
+    }
+    let mut found = rows_of(store.scan(ScanRequest { predicates: of_host(17), ..request(1, 32) }).unwrap()).unwrap();
+    found.retain(|row| row.time % HOSTS == 17);
+    found.sort();
+    assert_eq!(found, without(&rows, |time| time % HOSTS != 17));
+}
+
+#[test]
+fn steady_writes_leave_a_bounded_backlog_and_rewrite_a_row_a_few_times() {
+    let options = StoreOptions { merge_segments_min: 4, segment_bytes_max: 16 << 10, ..small_windows() };
+    let (store, mut written) = (open_with(&SimVfs::new(1), options), BTreeMap::new());
+    let watch = store.core.watch(&store.core.state.lock());
+    for number in 1..=160 {
+        seal_rounds(&store, number..=number);
+        loop {
+            written.extend(records(&store).into_iter().map(|record| (record.number, record.rows)));
+            if !store.core.compact(CHUNK, CommitSeq::ZERO, &watch).unwrap() {
+                break;
+            }
+        }
+        let short = records(&store).into_iter().filter(|record| record.series.as_ref().unwrap().run_length < 32);
+        assert!(short.map(|record| record.rows).sum::<u64>() <= 48 * 80, "round {number}");
+    }
+    let rows_count = written.values().sum::<u64>();
+    assert!(rows_count <= 5 * 160 * 80, "{rows_count}");
+    assert_eq!(read(&store, 1, 160).unwrap(), (1..=160).flat_map(round).collect::<Vec<_>>());
+}
+
+/// Power goes at each step of the installation in turn, and after it.
+#[test]
+fn removals_during_a_compaction_are_carried_and_survive_a_crash() {
+    for at in 0.. {
+        let vfs = SimVfs::new(at);
+        let store = open_with(&vfs, small_windows());
+        let rows = seal_rounds(&store, 1..=16);
+        remove(&store, 17, |row| row.time % 10 == 0);
+        let (core, watch) = (&store.core, store.core.watch(&store.core.state.lock()));
+        let compaction = core.next_compaction(CHUNK, &watch, true).unwrap().unwrap();
+        let output = core.write_compacted(&compaction).unwrap();
+        remove(&store, 18, |row| row.time % 10 == 1);
+        store.seal(CHUNK).unwrap();
+        remove(&store, 19, |row| row.time % 10 == 2);
+        stage_removal(&store, 20, |row| row.time % 10 == 3);
+        let held = addressed(&store, request(1, 19)).unwrap().into_iter().filter(|(row, _)| row.time % 10 == 4);
+        let held = held.map(|(_, address)| address).collect::<Vec<_>>();
+
+        vfs.set_fault(Fault::Crash(at));
+        let done = core.install(&compaction, output).is_ok_and(|is_listed| is_listed) && !vfs.crashed();
+        if done {
+            vfs.heal();
+            store.commit(txn(20), CommitSeq(20), CommitMode::OnePhase).unwrap();
+            store.stage(txn(21), SubTxn::FIRST, vec![removal(1, &held)]).unwrap();
+            store.commit(txn(21), CommitSeq(21), CommitMode::OnePhase).unwrap();
+        }
+        assert!(done || vfs.crashed(), "step {at}");
+        vfs.restart();
+        drop(store);
+        let store = try_open_with(&vfs, small_windows()).unwrap();
+        for snapshot in 16..=21_u64 {
+            let removed_count = snapshot.min(if done { 21 } else { 19 }) as i64 - 16;
+            let expected = without(&rows, |time| time % 10 < removed_count);
+            assert_eq!(read(&store, 1, snapshot).unwrap(), expected, "step {at}, snapshot {snapshot}");
+        }
+        assert!(counts(&store) == (1, 0) || !done && counts(&store) == (0, 16), "step {at}");
+        store.close().unwrap();
+        assert_eq!(crate::verify(&vfs, Path::new(DIR)), [], "step {at}");
+        if done {
+            break;
+        }
+    }
+}
+
+#[test]
+fn removals_that_keep_coming_do_not_starve_a_compaction() {
+    let (store, clock) = store_and_clock(&SimVfs::new(1), small_windows());
+    let rows = seal_rounds(&store, 1..=16);
+    for minute in 0..=5_u64 {
+        clock.set_elapsed_secs(60 * minute);
+        stage_removal(&store, 17 + minute, |row| row.time % HOSTS == minute as i64);
+        assert_eq!(store.merge_due().unwrap(), usize::from(minute == 5), "minute {minute}");
+        assert_eq!(store.usage().compaction_backlog_bytes > 0, minute < 5);
+        store.commit(txn(17 + minute), CommitSeq(17 + minute), CommitMode::OnePhase).unwrap();
+    }
+    assert_eq!((read(&store, 1, 22).unwrap(), counts(&store)), (without(&rows, |time| time % HOSTS <= 5), (1, 0)));
+}
+
+#[test]
+fn rows_stay_where_they_are_while_a_vote_names_them() {
+    let vfs = SimVfs::new(1);
+    let store = open_with(&vfs, small_windows());
+    let rows = seal_rounds(&store, 1..=16);
+    stage_removal(&store, 17, |row| row.time == 500);
+    store.prepare(txn(17)).unwrap();
+    store.seal_sorted(CHUNK, &layout()).unwrap();
+    assert_eq!((counts(&store), vfs.list(&store.core.segments_dir()).unwrap().len()), ((0, 16), 16));
+    store.commit(txn(17), CommitSeq(17), CommitMode::Prepared).unwrap();
+    store.seal_sorted(CHUNK, &layout()).unwrap();
+    assert_eq!((read(&store, 1, 17).unwrap(), counts(&store)), (without(&rows, |time| time == 500), (1, 0)));
+}
+
+#[test]
+fn the_last_window_is_finished_when_asked_for_or_at_rest() {
+    for is_asked in [true, false] {
+        let (store, clock) = store_and_clock(&SimVfs::new(1), small_windows());
+        let rows = seal_rounds(&store, 1..=21);
+        assert_eq!((store.merge_due().unwrap(), counts(&store)), (1, (1, 5)));
+        if is_asked {
+            store.seal_sorted(CHUNK, &layout()).unwrap();
+        } else {
+            clock.set_elapsed_secs(600);
+        }
+        assert_eq!((store.merge_due().unwrap(), counts(&store)), (usize::from(!is_asked), (2, 0)));
+        assert_eq!(read(&store, 1, 21).unwrap(), rows);
+    }
+}
+
+#[test]
+fn late_rows_enter_a_window_when_they_are_a_tenth_of_it() {
+    let store = open_with(&SimVfs::new(1), small_windows());
+    seal_rounds(&store, 1..=16);
+    store.merge_due().unwrap();
+    for (number, count, expected) in [(17, 20, (1, 1)), (18, 120, (1, 0))] {
+        let late = (0..count).map(|at| row(200 + at, &host(at % HOSTS), 1.5, 0)).collect::<Vec<_>>();
+        insert(&store, number, number, 1, &late).unwrap();
+        store.seal_sorted(CHUNK, &layout()).unwrap();
+        assert_eq!(counts(&store), expected);
+    }
+    assert_eq!(read(&store, 1, 18).unwrap().len(), 16 * 80 + 140);
+}
+
+#[test]
+fn series_that_never_come_again_are_not_merged() {
+    let store = open_with(&SimVfs::new(1), small_windows());
+    for number in 1..=20_u64 {
+        let spans = (400 * number as i64..400 * (number as i64 + 1)).map(|time| row(time, &host(time / 4), 0.5, time));
+        insert(&store, number, number, 1, &spans.collect::<Vec<_>>()).unwrap();
+        store.seal_sorted(CHUNK, &layout()).unwrap();
+    }
+    assert_eq!((store.merge_due().unwrap(), counts(&store)), (0, (0, 20)));
+}
+
+#[test]
+fn a_segment_of_an_earlier_release_gets_its_profile_and_loses_its_slices() {
+    let vfs = SimVfs::new(1);
+    let store = open(&vfs);
+    let rows = (0..40_000).map(|time| row(time, &host(time % 200), 0.5, time)).collect::<Vec<_>>();
+    insert(&store, 1, 1, 1, &rows).unwrap();
+    store.seal(CHUNK).unwrap();
+    let written = records(&store);
+    let series = written[0].series.as_ref().unwrap();
+    assert_eq!((series.length, series.slices_count), (200, 2));
+    drop(store);
+    let mut manifest = Manifest::load(&vfs, Path::new(DIR)).unwrap().unwrap();
+    let record = &mut manifest.chunks.get_mut(&CHUNK).unwrap().segments[0];
+    (record.keys, record.series) = (None, None);
+    manifest.save(&vfs, Path::new(DIR)).unwrap();
+
+    let store = try_open(&vfs).unwrap();
+    assert_eq!((store.merge_due().unwrap(), records(&store)), (0, written));
+    let more = (40_000..80_000).map(|time| row(time, &host(time % 200), 0.5, time)).collect::<Vec<_>>();
+    insert(&store, 2, 2, 1, &more).unwrap();
+    store.seal(CHUNK).unwrap();
+    assert_eq!((store.merge_due().unwrap(), counts(&store)), (1, (1, 0)));
+    assert!(records(&store).iter().all(|record| record.series.as_ref().unwrap().run_length == 400));
+    assert!(read(&store, 1, 2).unwrap() == [rows, more].concat());
+}
+
+#[test]
+fn a_copy_keeps_the_windows_and_the_ranges_of_keys() {
+    let (store, other) = (open_with(&SimVfs::new(1), small_windows()), open_with(&SimVfs::new(2), small_windows()));
+    seal_rounds(&store, 1..=32);
+    store.merge_due().unwrap();
+    // An import checks the epoch of its last commit.
+    let until = CommitSeq(CommitSeq::before(1).0 + 1);
+    let mut frames = store.export_for_replica(CHUNK, CommitSeq::ZERO, until).unwrap();
+    let mut import = other.import(CHUNK, &frames.next().unwrap().unwrap()).unwrap();
+    frames.for_each(|frame| import.push(&frame.unwrap()).unwrap());
+    import.finish().unwrap();
+    assert_eq!((other.merge_due().unwrap(), counts(&other)), (0, (2, 0)));
+    assert_eq!(records(&other).iter().filter(|record| record.may_match(&of_host(3))).count(), 2);
+}
