@@ -280,3 +280,25 @@ async fn a_fragment_that_is_no_plan_is_an_error() {
     assert_eq!(stream.next().await.unwrap().unwrap_err().code, SqlState::INTERNAL_ERROR);
     assert!(stream.next().await.is_none());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn small_calls_do_not_wait_for_the_threads_of_their_first_caller() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let node = GrpcNode::new(&listener.local_addr().unwrap().to_string(), &Default::default()).unwrap();
+    let served = Arc::new(open(&SimVfs::new(4)));
+    let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
+    let shutdown = async move { stopped.await.unwrap_or_default() };
+    let server = tokio::spawn(serve_node(served, listener, Default::default(), shutdown));
+    node.attach(NodeIdentity { cluster: CLUSTER, name: "dn1".into() }).await.unwrap();
+    // Its tasks run only during `block_on`.
+    let busy = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let first = tokio::task::block_in_place(|| busy.block_on(node.stage(txn(1), SubTxn::FIRST, false, Vec::new())));
+    let second = node.stage(txn(2), SubTxn::FIRST, false, Vec::new());
+    let second = tokio::time::timeout(std::time::Duration::from_secs(60), second).await;
+    tokio::task::block_in_place(|| drop(busy));
+    first.unwrap();
+    second.unwrap().unwrap();
+    drop(node);
+    stop.send(()).unwrap();
+    server.await.unwrap().unwrap();
+}

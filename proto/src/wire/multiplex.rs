@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tonic::{Status, Streaming};
@@ -31,6 +32,8 @@ const FRAGMENT_BYTES_MAX: usize = 256 << 10;
 /// The caller's end. The stream is opened on first use, and anew after it broke.
 pub(super) struct Multiplexer {
     client: NodeClient,
+    /// It reads the replies for all callers. The first of them may be a query, whose threads are busy and of a low priority.
+    runtime: Handle,
     stream: Mutex<Option<Arc<CallStream>>>,
 }
 
@@ -50,7 +53,7 @@ struct Callers {
 
 impl Multiplexer {
     pub(super) fn new(client: NodeClient) -> Multiplexer {
-        Multiplexer { client, stream: Mutex::new(None) }
+        Multiplexer { client, runtime: Handle::current(), stream: Mutex::new(None) }
     }
 
     /// `None` from a call that has nothing to say. When the future is dropped, the call may or may not happen.
@@ -83,7 +86,7 @@ impl Multiplexer {
         let mut current = self.stream.lock();
         match current.as_ref().filter(|stream| stream.callers.lock().broken.is_none()) {
             Some(stream) => Arc::clone(stream),
-            None => Arc::clone(current.insert(Arc::new(CallStream::open(self.client.clone())))),
+            None => Arc::clone(current.insert(Arc::new(CallStream::open(self.client.clone(), &self.runtime)))),
         }
     }
 }
@@ -116,11 +119,11 @@ impl Drop for Waiting<'_> {
 }
 
 impl CallStream {
-    fn open(mut client: NodeClient) -> CallStream {
+    fn open(mut client: NodeClient, runtime: &Handle) -> CallStream {
         let (calls, queued) = mpsc::channel(CALLS_MAX);
         let callers = Arc::<Mutex<Callers>>::default();
         let (outgoing, told) = (outgoing(queued, Arc::clone(&callers)), Arc::clone(&callers));
-        let reader = tokio::spawn(async move {
+        let reader = runtime.spawn(async move {
             let status = match client.multiplex(outgoing).await {
                 Ok(replies) => deliver(replies.into_inner(), &told).await,
                 Err(status) => status,
