@@ -40,10 +40,12 @@ mod agenda;
 mod delta;
 pub mod manifest;
 pub mod participant;
+mod priority;
 mod redo;
 pub mod store;
 mod verify;
 
+pub use priority::set_nice;
 pub use segment::dump_segment;
 pub use segment::projection::ScanColumn;
 pub use store::{BestFirst, ChunkScan, Frames, Import, ScanRequest, Store, StoreOptions};

@@ -4,6 +4,7 @@
 use crate::agenda::{Point, Watch};
 use crate::error::{Result, StorageError};
 use crate::manifest::Edit;
+use crate::priority::set_nice;
 use crate::store::seal::Cause;
 use crate::store::state::State;
 use crate::store::{Core, Store};
@@ -13,15 +14,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::Duration;
-use thread_priority::{ThreadPriority, ThreadPriorityValue};
 use wal::{DiskSpace, Lsn};
 
 /// How often the thread looks for chunks that have come of age.
 const TICK: Duration = Duration::from_secs(1);
 /// How often index files that have failed are looked for.
 const INDEX_TICK: Duration = Duration::from_secs(10);
-/// The priority of threads that compute, from 0 to 99. It is a nice value of 5, so such a thread keeps a quarter of a busy core.
-const LOW_PRIORITY: u8 = 35;
+/// Threads that compute let commits and short queries go first, and keep a quarter of a busy core.
+const NICE: u8 = 5;
 const SYNC_THREAD: &str = "seriatim-sync";
 /// Beyond this part of the memory unsealed rows count as much, however little is left.
 const PRESSED_PART_MIN: usize = 16;
@@ -71,7 +71,7 @@ fn thread(
     let (core, dir) = (Arc::clone(core), core.dir.clone());
     let run = move || {
         if name != SYNC_THREAD {
-            lower_priority();
+            set_nice(NICE);
         }
         while core.alive() {
             match catch_unwind(AssertUnwindSafe(|| work(&core))) {
@@ -87,16 +87,6 @@ fn thread(
     };
     let thread = std::thread::Builder::new().name(name.to_owned()).spawn(run);
     thread.map_err(StorageError::io("start a thread for", &dir))
-}
-
-/// Lets queries and commits go before the calling thread. Only Linux has a nice value for each thread.
-fn lower_priority() {
-    if cfg!(target_os = "linux")
-        && let Ok(priority) = ThreadPriorityValue::try_from(LOW_PRIORITY)
-        && let Err(error) = ThreadPriority::Crossplatform(priority).set_for_current()
-    {
-        tracing::debug!(%error, "a background thread keeps its priority");
-    }
 }
 
 impl Core {
