@@ -54,7 +54,7 @@ impl Queries {
             executor: Arc::new(executor),
             admission_control,
             answers: Arc::default(),
-            workers: Workers::new(threads, readers)?,
+            workers: Workers::new(threads, readers, storage::set_nice)?,
         })
     }
 

@@ -111,7 +111,7 @@ impl Cluster {
         };
         let copy_dir = options.copy_dir.as_ref().map(|dir| CopyDir::open(dir, &options.data_dir)).transpose()?;
         let threads = std::thread::available_parallelism().map_or(QUERY_STREAMS, usize::from);
-        let workers = Workers::new(threads, SPILL_READERS).context("cannot start query threads")?;
+        let workers = Workers::new(threads, SPILL_READERS, storage::set_nice).context("cannot start query threads")?;
         let process = ThisProcess {
             coordinator: Arc::clone(&coordinator),
             vfs: world.vfs.clone(),

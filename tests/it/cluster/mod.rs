@@ -335,6 +335,12 @@ impl Cluster {
         self.coordinators.iter().chain(&self.nodes).flatten().map(Process::processor_time).sum()
     }
 
+    /// As [`Process::low_priority_time`], of the coordinators and of the nodes.
+    pub fn low_priority_times(&self, name: &str) -> [Duration; 2] {
+        [&self.coordinators, &self.nodes]
+            .map(|processes| processes.iter().flatten().map(|process| process.low_priority_time(name)).sum())
+    }
+
     /// As [`Process::wake_ups`], of all processes together.
     pub fn wake_ups(&self, name: &str) -> u64 {
         self.coordinators.iter().chain(&self.nodes).flatten().map(|process| process.wake_ups(name)).sum()

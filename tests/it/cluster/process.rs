@@ -164,10 +164,15 @@ impl Process {
     /// Of all its threads, as the system counts it: in hundredths of a second.
     pub fn processor_time(&self) -> Duration {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child.0.id())).unwrap();
-        // The name of the program may hold blanks; behind it come the state and, as eleventh and twelfth from there, the times.
-        let (_, fields) = stat.rsplit_once(')').unwrap();
-        let ticks = fields.split_whitespace().skip(11).take(2).map(|field| field.parse::<u64>().unwrap()).sum::<u64>();
-        Duration::from_millis(ticks * 10)
+        time_and_nice(&stat).0
+    }
+
+    /// That of its living threads of this name whose priority is lowered.
+    pub fn low_priority_time(&self, name: &str) -> Duration {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.child.0.id())).unwrap().flatten();
+        let stats = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("stat")).ok());
+        let named = stats.filter(|stat| stat.contains(&format!("({name})"))).map(|stat| time_and_nice(&stat));
+        named.filter(|(_, nice)| *nice > 0).map(|(time, _)| time).sum()
     }
 
     /// The last lines of its stderr.
@@ -193,4 +198,12 @@ impl Drop for Process {
 fn runs(thread: &Path) -> bool {
     // The name before the state is in parentheses, and may have some of its own.
     std::fs::read_to_string(thread.join("stat")).is_ok_and(|stat| !stat[stat.rfind(')').unwrap()..].starts_with(") T"))
+}
+
+/// From the file `stat` of a process or a thread.
+fn time_and_nice(stat: &str) -> (Duration, i64) {
+    // The name may hold blanks, so the fields are counted from the state behind it.
+    let (_, fields) = stat.rsplit_once(')').unwrap();
+    let field = |at: usize| fields.split_whitespace().nth(at).unwrap().parse::<i64>().unwrap();
+    (Duration::from_millis(10 * (field(11) + field(12)) as u64), field(16))
 }

@@ -10,6 +10,7 @@ pub mod long_statements;
 pub mod memory;
 pub mod nesting;
 pub mod overload;
+pub mod priority;
 pub mod products;
 pub mod queue;
 pub mod spilling;

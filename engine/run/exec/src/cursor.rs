@@ -5,6 +5,7 @@ use crate::store::{ADDRESSES, ChunkRequest, ChunkRows, ChunkStore, ScanColumn};
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::common::Result;
+use datafusion::common::runtime::SpawnedTask;
 use datafusion::physical_plan::metrics::Time;
 use functions::error::raise;
 use parking_lot::Mutex;
@@ -131,7 +132,7 @@ pub(crate) struct Cursor {
 
 pub(crate) enum Reading {
     Idle(Box<Cursor>),
-    Ahead(tokio::task::JoinHandle<Result<Visited>>),
+    Ahead(SpawnedTask<Result<Visited>>),
 }
 
 pub(crate) type Visited = (VecDeque<RecordBatch>, Box<Cursor>);
@@ -149,8 +150,8 @@ pub(crate) fn joined<T>(outcome: Result<Result<T>, tokio::task::JoinError>) -> R
     outcome.unwrap_or_else(|error| Err(raise(Error::internal(format!("a chunk reader stopped: {error}")))))
 }
 
-pub(crate) fn blocking(cursor: Box<Cursor>) -> tokio::task::JoinHandle<Result<Visited>> {
-    tokio::task::spawn_blocking(move || visit(cursor))
+pub(crate) fn blocking(cursor: Box<Cursor>) -> SpawnedTask<Result<Visited>> {
+    SpawnedTask::spawn_blocking(move || visit(cursor))
 }
 
 /// The next batches. One at first, so that whoever needs few rows has them soon; then more.

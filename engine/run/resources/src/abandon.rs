@@ -1,8 +1,9 @@
 //! How a function that computes for a long time learns that its query has been dropped.
 //!
 //! Dropping a query aborts its tasks, but a task ends only where it waits. So whoever holds a query also holds a `Wanted`, and
-//! the function asks [`check`]. The tasks that DataFusion starts inherit the flag of the task that starts them.
+//! the function asks [`check`]. The tasks that DataFusion starts inherit the flag of the task that starts them, and its `Usage`.
 
+use crate::priority::Usage;
 use datafusion::common::runtime::{JoinSetTracer, set_join_set_tracer};
 use futures::future::BoxFuture;
 use proto::{Error, Result, SqlState};
@@ -55,13 +56,16 @@ type Output = Box<dyn Any + Send>;
 
 impl JoinSetTracer for Inheritance {
     fn trace_future(&self, work: BoxFuture<'static, Output>) -> BoxFuture<'static, Output> {
-        match IS_ABANDONED.try_with(Arc::clone) {
+        let work: BoxFuture<'static, Output> = match IS_ABANDONED.try_with(Arc::clone) {
             Ok(flag) => Box::pin(IS_ABANDONED.scope(flag, work)),
             Err(_) => work,
-        }
+        };
+        let Some(usage) = Usage::current() else { return work };
+        Box::pin(usage.run(work))
     }
 
     fn trace_block(&self, work: Box<dyn FnOnce() -> Output + Send>) -> Box<dyn FnOnce() -> Output + Send> {
-        work
+        let Some(usage) = Usage::current() else { return work };
+        Box::new(move || usage.count(work))
     }
 }

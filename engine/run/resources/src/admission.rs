@@ -1,6 +1,6 @@
-//! Admission control on a node: which fragment computes next. Short fragments never wait: they read and join freely for a few milliseconds. A
-//! fragment that wants more asks for one of few slots, in the order of asking; so no more than these compete for the
-//! processors with whatever comes next, and a query for one series stays quick while many read everything.
+//! Admission control on a node: which fragment computes next. A fragment reads and joins freely for one slice of processor time,
+//! however long that takes on a busy machine. One that wants more asks for one of few slots, in the order of asking. So only these
+//! compete with a new fragment that has lost its `priority`, however many read everything.
 //!
 //! - Whoever holds a slot for longer than a slice while others wait goes to the end of the queue: one that runs for
 //!   minutes does not keep out those that need a second. It is asked between visits of scans and between batches of joins;
@@ -13,6 +13,7 @@
 //! Those who wait keep their memory, and the `queue` limits how many there are. But a coordinator's queue does not see a node run short,
 //! so the node itself limits the fragments whose rows are not taken.
 
+use crate::priority::Usage;
 use parking_lot::Mutex;
 use proto::budget::Pressure;
 use proto::{Clock, Error, Result, SqlState, in_place};
@@ -21,8 +22,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
-/// What a fragment computes before it needs a slot.
-const FREE_TIME: Duration = Duration::from_millis(10);
+/// What a fragment computes before it needs a slot, and how long it keeps one while others wait.
 const SLICE: Duration = Duration::from_millis(100);
 /// So many fragments may have a slow reader while the process is over its memory limit.
 const UNREAD_MAX: usize = 32;
@@ -102,7 +102,10 @@ pub struct Admission {
 
 #[derive(Default)]
 struct State {
+    /// How long its steps took, which limits those in place.
     ran: Duration,
+    /// Its processor time.
+    used: Duration,
     parked: bool,
     unread: Option<Arc<()>>,
     /// It had a slot.
@@ -124,6 +127,10 @@ impl Admission {
     /// # Errors
     /// `CONFIGURATION_LIMIT_EXCEEDED` when too many wait.
     pub async fn step(&self) -> Result<()> {
+        // In place, the task is its caller's.
+        if let Some(usage) = Usage::current().filter(|_| !in_place::is_active()) {
+            self.state.lock().used = usage.used();
+        }
         let has_overstayed = in_place::is_active() && self.state.lock().ran > in_place::TIME_MAX.get();
         if has_overstayed {
             // It goes on on the query threads.
@@ -149,11 +156,11 @@ impl Admission {
 
     fn next(&self) -> Next {
         let mut state = self.state.lock();
-        if state.ran < FREE_TIME {
-            return Next::Go;
-        }
         if state.parked {
             return Next::Rest;
+        }
+        if state.used < SLICE {
+            return Next::Go;
         }
         let Some((_, since)) = &state.slot else { return Next::Queue };
         let over = self.admission_control.clock.elapsed().saturating_sub(*since) > SLICE;
@@ -229,8 +236,32 @@ mod tests {
     async fn long(admission_control: &Arc<AdmissionControl>) -> Admission {
         let admission = admission_control.admission();
         admission.step().await.unwrap();
-        admission.ran(FREE_TIME);
+        admission.state.lock().used = SLICE;
         admission
+    }
+
+    #[tokio::test]
+    async fn a_fragment_that_was_only_kept_from_the_processor_needs_no_slot() {
+        let (admission_control, _) = admission_control(1, 10);
+        let (holder, delayed) = (long(&admission_control).await, admission_control.admission());
+        holder.step().await.unwrap();
+        delayed.ran(10 * SLICE);
+        assert!(delayed.step().now_or_never().is_some());
+    }
+
+    #[tokio::test]
+    async fn a_fragment_that_keeps_computing_comes_to_need_a_slot() {
+        let (admission_control, _) = admission_control(1, 0);
+        let (holder, busy) = (long(&admission_control).await, admission_control.admission());
+        holder.step().await.unwrap();
+        let workers = crate::Workers::new(1, 1, |_| ()).unwrap();
+        let mut task = workers.start(async move {
+            while busy.step().await.is_ok() {
+                tokio::task::yield_now().await;
+            }
+            assert!(Usage::current().unwrap().used() >= SLICE);
+        });
+        assert!(task.cut_off().await.is_none());
     }
 
     #[tokio::test]

@@ -3,7 +3,7 @@
 //! `memory` is what all queries of a process share, `unread` counts the rows that wait for their reader, and `spill` says where
 //! the rest goes. The `queue` decides which queries run, and `admission` which of their fragments computes next.
 //! `cooperative` lets joins be stopped in their middle, and `interrupt` and
-//! `abandon` let planning and loops be. `workers` are the threads that queries run on.
+//! `abandon` let planning and loops be. `workers` are the threads that queries run on, and long ones continue at a lower `priority`.
 //! A `spool` keeps the rows that a statement needs later, in memory or on disk, and a `memo` those that it can compute again.
 //! An operator reads `blocks` that fit into memory, and its streams await `shared` work.
 //! `quota` limits one role's part of the memory. `huge_pages` are used while queries hold much of it.
@@ -22,6 +22,7 @@ pub mod huge_pages;
 pub mod interrupt;
 pub mod memo;
 pub mod memory;
+mod priority;
 pub mod queue;
 pub mod quota;
 pub mod shared;

@@ -2,6 +2,7 @@
 //! and elects while all of these are busy.
 
 use crate::abandon::Wanted;
+use crate::priority::{self, LowThreads, Usage};
 use crate::unread::{Unread, bytes_of};
 use arrow::array::RecordBatch;
 use datafusion::execution::memory_pool::MemoryPool;
@@ -14,6 +15,7 @@ use std::future::{Future, pending, poll_fn};
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -36,51 +38,63 @@ tokio::task_local! {
 /// Ended when dropped, without waiting.
 pub struct Workers {
     handle: Handle,
-    runtime: Mutex<Option<Runtime>>,
+    /// `None`: long work stays where it began.
+    low: Option<Arc<LowThreads>>,
+    /// Empty after `stop`.
+    runtimes: Mutex<Vec<Runtime>>,
 }
 
 impl Workers {
-    /// `threads` compute; `readers` at most block on the disk at the same time.
+    /// `threads` compute; `readers` at most block on the disk at the same time. Long queries have as many again, each of which
+    /// lowers its priority with `set_nice`.
     ///
     /// # Errors
     /// When the system gives no threads.
-    pub fn new(threads: usize, readers: usize) -> io::Result<Workers> {
-        Workers::named("query", threads, readers)
+    pub fn new(threads: usize, readers: usize, set_nice: fn(u8)) -> io::Result<Workers> {
+        let mut workers = Workers::named("query", threads, readers)?;
+        let runtime =
+            builder("long query", threads, readers).on_thread_start(move || priority::lower(set_nice)).build()?;
+        workers.low = Some(Arc::new(LowThreads { handle: runtime.handle().clone(), is_stopped: false.into() }));
+        workers.runtimes.get_mut().push(runtime);
+        Ok(workers)
     }
 
-    /// As [`Workers::new`], with this name for each thread.
+    /// As [`Workers::new`], with this name for each thread and the same priority for all work.
     pub fn named(name: &str, threads: usize, readers: usize) -> io::Result<Workers> {
-        let runtime = Builder::new_multi_thread()
-            .worker_threads(threads.max(1))
-            .max_blocking_threads(readers.max(1))
-            .thread_name(name)
-            .thread_stack_size(STACK_BYTES)
-            .enable_all()
-            .build()?;
+        let runtime = builder(name, threads, readers).build()?;
         let handle = runtime.handle().clone();
-        Ok(Workers { handle, runtime: Mutex::new(Some(runtime)) })
+        Ok(Workers { handle, low: None, runtimes: Mutex::new(vec![runtime]) })
     }
 
     /// Runs until the returned task is dropped. After `stop` the work does not begin, and the task is cut off.
     pub fn start(&self, work: impl Future<Output = ()> + Send + 'static) -> Task {
         let wanted = Wanted::new();
-        let is_stopped = self.runtime.lock().is_none();
-        let running = if is_stopped { self.handle.spawn(pending()) } else { self.handle.spawn(wanted.scope(work)) };
+        let running = match &self.low {
+            _ if self.is_stopped() => self.handle.spawn(pending()),
+            Some(low) => self.handle.spawn(Usage::new(low).run(Box::pin(wanted.scope(work)))),
+            None => self.handle.spawn(wanted.scope(work)),
+        };
         Task { running, _wanted: wanted }
     }
 
-    /// As [`in_place::attempt`]. The tasks that the work spawns run here. `None` also after `stop`.
+    /// As [`in_place::attempt`]. The tasks that the work spawns run here, at the caller's priority. `None` also after `stop`.
     pub fn attempt<T>(&self, work: impl FnOnce() -> T) -> Option<T> {
-        self.runtime.lock().as_ref()?;
-        let _entered = self.handle.enter();
+        (!self.is_stopped()).then_some(())?;
+        let low = self.low.as_ref().filter(|_| priority::is_low());
+        let _entered = low.map_or(&self.handle, |low| &low.handle).enter();
         in_place::attempt(work)
     }
 
     /// Cuts everything off. Does not wait for threads that read from the disk.
     pub fn stop(&self) {
-        if let Some(runtime) = self.runtime.lock().take() {
-            shutdown::in_background(runtime);
+        if let Some(low) = &self.low {
+            low.is_stopped.store(true, Ordering::SeqCst);
         }
+        self.runtimes.lock().drain(..).for_each(shutdown::in_background);
+    }
+
+    fn is_stopped(&self) -> bool {
+        self.runtimes.lock().is_empty()
     }
 
     /// Computes rows here, for somebody who is elsewhere. Dropping the stream ends it.
@@ -106,6 +120,17 @@ impl Workers {
         let workers = Some((Arc::clone(self), Arc::clone(memory)));
         Brief { rows, workers, spent: Duration::ZERO, clock, wanted: Wanted::new() }.boxed()
     }
+}
+
+fn builder(name: &str, threads: usize, readers: usize) -> Builder {
+    let mut builder = Builder::new_multi_thread();
+    builder
+        .worker_threads(threads.max(1))
+        .max_blocking_threads(readers.max(1))
+        .thread_name(name)
+        .thread_stack_size(STACK_BYTES)
+        .enable_all();
+    builder
 }
 
 /// Within the rows of [`Workers::carry_if_long`], it returns once they have moved to the workers. Elsewhere it does nothing.
@@ -202,7 +227,7 @@ mod tests {
 
     #[tokio::test]
     async fn an_attempt_spawns_on_the_workers_and_does_not_begin_after_their_stop() {
-        let workers = Workers::new(1, 1).unwrap();
+        let workers = Workers::new(1, 1, |_| ()).unwrap();
         let task = workers.attempt(|| tokio::spawn(async { std::thread::current().name() == Some("query") }));
         assert!(task.unwrap().await.unwrap());
         workers.stop();
@@ -211,7 +236,7 @@ mod tests {
 
     #[tokio::test]
     async fn work_that_is_started_after_the_stop_is_cut_off() {
-        let workers = Workers::new(1, 1).unwrap();
+        let workers = Workers::new(1, 1, |_| ()).unwrap();
         workers.stop();
         assert_eq!(workers.start(async {}).cut_off().await.unwrap().code, SqlState::ADMIN_SHUTDOWN);
     }
