@@ -209,13 +209,14 @@ fn narrow(part: &mut SegmentPart, positions: Vec<u32>, request: &ScanRequest) ->
     Ok(())
 }
 
-/// `None` unless the segment has them all as texts or integers, in the types that the scan wants.
+/// `None` unless the segment has them all as texts or integers, in the types that the scan wants. `SELECT DISTINCT` does not want
+/// the time.
 fn series_columns(part: &SegmentPart, ids: &[ColumnId], request: &ScanRequest) -> Option<Projection> {
     let columns = ids.iter().map(|id| {
-        let wanted = request.columns.iter().find(|column| column.id == *id)?.value_type();
-        let field = part.segment.field(*id).filter(|field| field.data_type() == wanted)?;
-        (*wanted == DataType::Utf8 || is_integer(wanted))
-            .then(|| ScanColumn { id: *id, field, missing: None }.encoded())
+        let field = part.segment.field(*id)?;
+        let (wanted, ty) = (request.columns.iter().find(|column| column.id == *id), field.data_type());
+        let is_fit = wanted.is_none_or(|wanted| wanted.value_type() == ty) && (*ty == DataType::Utf8 || is_integer(ty));
+        is_fit.then(|| ScanColumn { id: *id, field, missing: None }.encoded())
     });
     columns.collect::<Option<_>>().map(Projection::new)
 }

@@ -120,6 +120,10 @@ fn history_is_read_only_for_series_that_have_no_better_row() {
         let found = chunks.into_iter().flat_map(|chunk| rows_of(scan(chunk)).unwrap()).map(|row| row.time);
         assert_eq!(found.collect::<Vec<_>>(), times.chain([3500]).collect::<Vec<i64>>());
         assert_eq!(all.tally.totals().segments_read, 2);
+
+        let hosts = ScanRequest { columns: vec![wanted(HOST)], shared: Some(Arc::default()), ..all };
+        let scan = |chunk| store.scan(ScanRequest { chunk: ReplicaId(chunk), ..hosts.clone() }).unwrap();
+        assert_eq!(chunks.into_iter().flat_map(scan).map(|batch| batch.unwrap().num_rows()).sum::<usize>(), 11);
     }
 }
 
