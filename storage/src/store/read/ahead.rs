@@ -37,12 +37,13 @@ impl Store {
     fn wanted_objects(&self, request: &ScanRequest) -> Vec<Arc<Segment>> {
         let state = self.core.state.lock();
         let Some(chunk) = state.chunks.get(&request.chunk) else { return Vec::new() };
-        let (segments, deletes) = (Arc::clone(&chunk.segments), Arc::clone(&chunk.deletes));
+        let (segments, deletes, time) = (Arc::clone(&chunk.segments), Arc::clone(&chunk.deletes), chunk.layout.time);
         drop(state);
         let wanted = segments.iter().filter(|segment| {
             segment.is_in_bucket()
                 && segment.record.may_match(&request.predicates)
                 && emptied_by(&deletes, &segment.record).is_none_or(|seq| seq > request.snapshot)
+                && !self.core.has_no_last_row(&segment.record, request, time)
         });
         wanted.cloned().collect()
     }

@@ -1,11 +1,16 @@
-//! Last points without reading history. Any old segment may have a series that has stopped, so the store remembers which series
-//! each segment has, as a bitmap, and where the last row of each is. A scan goes from new to old, and reads only the series that
-//! it has not seen yet. For most segments that is one subtraction of bitmaps. First points work in the same way, from old to new.
+//! Last points without reading history. A scan goes through the segments from its bound on the time outwards, and reads only the
+//! series that it has not seen yet. It opens no segment that is known to have none. First points work in the same way, from old to new.
+//!
+//! A scan that lists its series searches for them (`listed_series`). For any other, an old segment may have a series that has
+//! stopped. So the store remembers which series each segment has, as a bitmap, and where the last row of each is. Most segments then
+//! cost one subtraction of bitmaps.
 //!
 //! A series is here a combination of values in the columns that the query groups by. It is known by a hash of 128 bits. All this
 //! is kept only in memory, so the first such query after a start reads the directory or those columns of each segment.
 
+use super::listed_series::ListedSeries;
 use super::scan::SegmentPart;
+use super::visible::Visible;
 use crate::delta::{integers, is_integer};
 use crate::error::Result;
 use crate::store::{Core, ScanRequest};
@@ -15,10 +20,11 @@ use foldhash::HashMap;
 use parking_lot::Mutex;
 use proto::{ColumnId, ColumnPredicate, CommitSeq, LastPoint, PredicateKind, ReplicaId, Scalar};
 use roaring::RoaringBitmap;
-use segment::address::PartView;
+use segment::address::{Part, PartView, is_address};
 use segment::projection::{Projection, ScanColumn};
-use segment::{PAGE_ROWS, SegmentScan, Selection, selected, tells_last};
+use segment::{PAGE_ROWS, Segment, SegmentRecord, SegmentScan, Selection, selected, tells_last};
 use std::cmp::Reverse;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_128;
@@ -40,6 +46,8 @@ const LIFETIME: Duration = Duration::from_secs(600);
 
 /// The chunk, the segment, the columns of the series followed by the time, and whether first rows are meant.
 type Key = (ReplicaId, u64, Vec<ColumnId>, bool);
+/// The positions of the wanted rows in the segments that were searched, by their numbers.
+pub(super) type Found = HashMap<u64, Vec<u32>>;
 
 #[derive(Default)]
 pub(in crate::store) struct LastPointCache {
@@ -79,32 +87,117 @@ struct Seen {
     sets: Vec<(i64, RoaringBitmap)>,
 }
 
+/// What the chunks of one scan share.
+struct Progress {
+    times: RangeInclusive<i64>,
+    seen: Mutex<Seen>,
+    listed: Option<ListedSeries>,
+}
+
+impl Progress {
+    /// `None` if the scan shares nothing, or must give addresses.
+    fn of<'a>(request: &'a ScanRequest, wanted: &LastPoint) -> Option<&'a Progress> {
+        let shared = request.shared.as_ref().filter(|_| !request.columns.iter().any(|it| is_address(it.id)))?;
+        let memo = shared.memo.get_or_init(|| {
+            let times = wanted_times(wanted, &request.predicates);
+            let listed = ListedSeries::of(request, wanted, times.clone());
+            Box::new(Progress { times, seen: Mutex::default(), listed })
+        });
+        memo.downcast_ref()
+    }
+}
+
 impl Core {
+    /// Drops the segments that have no last row, and searches for listed series. `None` if a segment has gone meanwhile.
+    pub(super) fn search_last_rows(
+        &self,
+        segments: &mut Vec<&Arc<Segment>>,
+        request: &ScanRequest,
+        visible: &Visible,
+    ) -> Result<Option<Found>> {
+        let wanted = request.last_point.as_ref().filter(|wanted| visible.time == Some(wanted.time));
+        let Some((wanted, progress)) = wanted.and_then(|wanted| Some((wanted, Progress::of(request, wanted)?))) else {
+            return Ok(Some(Found::default()));
+        };
+        if let Some(listed) = &progress.listed {
+            listed.search_delta(request, visible)?;
+        }
+        let (mut nearest_first, mut searched, mut read_count) = (std::mem::take(segments), Vec::new(), 0);
+        nearest_first.sort_by_key(|segment| Reverse(best_rank(&segment.record, wanted)));
+        for segment in nearest_first {
+            let record = &segment.record;
+            if self.has_no_last_row(record, request, visible.time) {
+                request.tally.rows_skipped_by_last.add(record.rows as usize);
+                continue;
+            }
+            // Opening a chunk must not wait for rows from the bucket.
+            let may_search = !segment.is_in_bucket() && read_count < EXAMINED_ROWS_MAX;
+            let listed = progress.listed.as_ref().filter(|listed| may_search && listed.can_search(record));
+            let Some((listed, lacking)) = listed.and_then(|listed| Some((listed, listed.lacking(record)?))) else {
+                segments.push(segment);
+                continue;
+            };
+            let Some(open) = self.open_segment(request.chunk, segment, &request.tally)? else { return Ok(None) };
+            let view = visible.hidden.view(Part::segment(record.number));
+            searched.push((listed, segment, listed.search(&open, &view, &lacking, request, &mut read_count)?));
+        }
+        let mut found = Found::default();
+        for (listed, segment, candidates) in searched {
+            let positions = listed.positions(&candidates);
+            if positions.is_empty() {
+                request.tally.rows_skipped_by_last.add(segment.record.rows as usize);
+            } else {
+                found.insert(segment.record.number, positions);
+                segments.push(segment);
+            }
+        }
+        Ok(Some(found))
+    }
+
+    /// Whether that is known without opening the segment. `time` is the time column of its chunk.
+    pub(super) fn has_no_last_row(
+        &self,
+        record: &SegmentRecord,
+        request: &ScanRequest,
+        time: Option<ColumnId>,
+    ) -> bool {
+        let Some(wanted) = request.last_point.as_ref().filter(|wanted| time == Some(wanted.time)) else { return false };
+        let Some(Progress { times, seen, listed }) = Progress::of(request, wanted) else { return false };
+        if times.is_empty()
+            || record.time.is_some_and(|(min, max)| max < *times.start() || min > *times.end())
+            || listed.as_ref().is_some_and(|listed| listed.lacking(record).is_none())
+        {
+            return true;
+        }
+        let entry = self.last_points.lock().segments.get(&key_of(record, request, wanted)).cloned();
+        matches!(entry, Some(Entry::Known(last)) if seen.lock().unseen(&last).is_empty())
+    }
+
     /// Narrows the parts to the rows that may be the last of their series.
-    pub(in crate::store) fn keep_last_rows(
+    pub(super) fn keep_last_rows(
         &self,
         parts: &mut [SegmentPart],
+        mut found: Found,
         request: &ScanRequest,
         wanted: &LastPoint,
         projection: &Projection,
     ) -> Result<()> {
-        let memo = request.shared.as_ref().map(|shared| shared.memo.get_or_init(|| Box::new(Mutex::<Seen>::default())));
-        let seen = memo.and_then(|memo| memo.downcast_ref::<Mutex<Seen>>());
+        let seen = Progress::of(request, wanted).map(|progress| &progress.seen);
+        let times = wanted_times(wanted, &request.predicates);
         let mut parts = parts.iter_mut().collect::<Vec<_>>();
-        let rank = |(min, max): (i64, i64)| if wanted.earliest { !min } else { max };
-        parts.sort_by_key(|part| Reverse(part.segment.record.time.map(rank)));
+        parts.sort_by_key(|part| Reverse(best_rank(&part.segment.record, wanted)));
         let mut examined_rows = 0;
         for part in parts {
             let record = &part.segment.record;
-            if projection.addresses()
-                || record.seq_max > request.snapshot.0
-                || is_cut(record.time, wanted, &request.predicates)
-            {
+            let is_whole = record.seq_max <= request.snapshot.0 && !is_cut(record.time, wanted, &times);
+            part.last_only = is_whole
+                && !wanted.earliest
+                && tells_last(&part.segment, &part.view, projection, wanted, request.snapshot);
+            if let Some(positions) = found.remove(&record.number) {
+                read_only(part, Selection::at(positions.into_iter()), request);
                 continue;
             }
-            part.last_only =
-                !wanted.earliest && tells_last(&part.segment, &part.view, projection, wanted, request.snapshot);
-            let Some(seen) = seen else { continue };
+            let Some(seen) = seen.filter(|_| is_whole) else { continue };
             let Some(last) = self.last_rows(part, request, wanted, &mut examined_rows)? else { continue };
             let unseen = seen.lock().unseen(&last);
             if unseen.len() as usize > cheap_series_max(part.segment.record.rows as usize) && part.view.hidden.is_none()
@@ -135,10 +228,8 @@ impl Core {
         wanted: &LastPoint,
         examined_rows: &mut usize,
     ) -> Result<Option<Arc<LastRows>>> {
-        let ids = wanted.of.iter().copied().chain([wanted.time]).collect::<Vec<_>>();
-        let Some(projection) = series_columns(part, &ids, request) else { return Ok(None) };
-        let (key, rows) =
-            ((request.chunk, part.segment.record.number, ids, wanted.earliest), part.segment.record.rows as usize);
+        let (key, rows) = (key_of(&part.segment.record, request, wanted), part.segment.record.rows as usize);
+        let Some(projection) = series_columns(part, &key.2, request) else { return Ok(None) };
         let mut cache = self.last_points.lock();
         let (read_before, is_costly) = match cache.segments.get(&key).cloned() {
             Some(Entry::Known(last)) => return Ok(Some(last)),
@@ -180,23 +271,45 @@ fn cheap_series_max(rows: usize) -> usize {
     SERIES_MIN.max(rows / SERIES_COST_ROWS)
 }
 
-/// Whether a bound on the time may leave out the last rows, but not all others.
-fn is_cut(times: Option<(i64, i64)>, wanted: &LastPoint, predicates: &[ColumnPredicate]) -> bool {
-    let (low, high) = times.unwrap_or((i64::MIN, i64::MAX));
-    predicates.iter().filter(|predicate| predicate.column == wanted.time).any(|predicate| match &predicate.kind {
-        PredicateKind::Range { min: Some(Scalar::Int(min)), .. } if wanted.earliest => *min > low,
-        PredicateKind::Range { max: Some(Scalar::Int(max)), .. } if !wanted.earliest => *max < high,
-        _ => false,
-    })
+fn key_of(record: &SegmentRecord, request: &ScanRequest, wanted: &LastPoint) -> Key {
+    (request.chunk, record.number, wanted.of.iter().copied().chain([wanted.time]).collect(), wanted.earliest)
 }
 
-/// Has the part read only these rows, or its directory if that is less work.
+fn best_rank(record: &SegmentRecord, wanted: &LastPoint) -> Option<i64> {
+    record.time.map(|(min, max)| if wanted.earliest { !min } else { max })
+}
+
+/// Rows at other times do not count.
+fn wanted_times(wanted: &LastPoint, predicates: &[ColumnPredicate]) -> RangeInclusive<i64> {
+    let end = |end: &Option<Scalar>, open: i64| if let Some(Scalar::Int(time)) = end { *time } else { open };
+    let (mut first, mut last) = (i64::MIN, i64::MAX);
+    for predicate in predicates.iter().filter(|predicate| predicate.column == wanted.time) {
+        if let PredicateKind::Range { min, max } = &predicate.kind {
+            (first, last) = (first.max(end(min, first)), last.min(end(max, last)));
+        }
+    }
+    first..=last
+}
+
+/// Whether a bound on the time may leave out the last rows of a segment, but not all others.
+fn is_cut(stored: Option<(i64, i64)>, wanted: &LastPoint, times: &RangeInclusive<i64>) -> bool {
+    let (low, high) = stored.unwrap_or((i64::MIN, i64::MAX));
+    if wanted.earliest { *times.start() > low } else { *times.end() < high }
+}
+
+/// Has the part read only those of these rows that may match.
 fn narrow(part: &mut SegmentPart, positions: Vec<u32>, request: &ScanRequest) -> Result<()> {
-    let record = &part.segment.record;
     let mut selection = Selection::at(positions.into_iter());
     if !selection.rows.is_empty() && !request.predicates.is_empty() {
         selection.restrict(&selected(&part.segment, &request.predicates, &Arc::default())?.rows);
     }
+    read_only(part, selection, request);
+    Ok(())
+}
+
+/// Has the part read only these rows, or its directory if that is less work.
+fn read_only(part: &mut SegmentPart, selection: Selection, request: &ScanRequest) {
+    let record = &part.segment.record;
     // The directory has each series once for each slice of time, but the last rows are mostly in the pages of one.
     let page = |row: u32| row as usize / PAGE_ROWS;
     let pages_count = selection.rows.chunk_by(|a, b| page(a.start) == page(b.start)).count();
@@ -206,7 +319,6 @@ fn narrow(part: &mut SegmentPart, positions: Vec<u32>, request: &ScanRequest) ->
         request.tally.segment(request.chunk, record.number, !selection.rows.is_empty());
         part.selection = Some(selection);
     }
-    Ok(())
 }
 
 /// `None` unless the segment has them all as texts or integers, in the types that the scan wants. `SELECT DISTINCT` does not want

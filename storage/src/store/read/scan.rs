@@ -1,5 +1,6 @@
 //! Reading a chunk at a snapshot: its segments and its delta, each followed by the reader's own staged rows.
 
+use super::last_points::Found;
 use super::visible::Visible;
 use crate::delta::series_index::{IndexScan, Listed, Selector};
 use crate::delta::{DeltaScan, DeltaView, ScanRequest};
@@ -95,7 +96,7 @@ impl Store {
         let core = &self.core;
         core.check()?;
         let mut projection = Projection::new(request.columns.clone());
-        let (segments, selector, named, Visible { private, delta, mut hidden, key, pin, .. }) = loop {
+        let (segments, selector, named, found, Visible { private, delta, mut hidden, key, pin, .. }) = loop {
             let visible = self.visible(&request, &projection)?;
             let named = core.named_rows(&request, &visible)?;
             let is_named = |number| named.as_ref().is_none_or(|rows| rows.contains_key(&Part::segment(number)));
@@ -104,7 +105,12 @@ impl Store {
             let time = visible.time.filter(|_| visible.private.is_empty());
             let selector = time.and_then(|time| Selector::of(&request, time, &core.series));
             let in_time = shown.filter(|segment| selector.as_ref().is_none_or(|it| it.overlaps(&segment.record)));
-            let (in_range, skipped) = in_time.partition::<Vec<_>, _>(|it| it.record.may_match(&request.predicates));
+            let (mut in_range, skipped) = in_time.partition::<Vec<_>, _>(|it| it.record.may_match(&request.predicates));
+            let found = match selector {
+                Some(_) => Some(Found::default()),
+                None => core.search_last_rows(&mut in_range, &request, &visible)?,
+            };
+            let Some(found) = found else { continue };
             let wanted = in_range.into_iter().chain(visible.private.iter().map(|private| &private.segment));
             let opened = core.open_segments(request.chunk, wanted, &request.tally)?;
             if let Some(opened) = opened {
@@ -112,7 +118,7 @@ impl Store {
                     request.tally.segment(request.chunk, segment.record.number, false);
                     request.tally.rows_skipped_by_statistics.add(segment.record.rows as usize);
                 }
-                break (opened, selector, named, visible);
+                break (opened, selector, named, found, visible);
             }
         };
         for (private, open) in private.iter().zip(&segments[segments.len() - private.len()..]) {
@@ -131,7 +137,7 @@ impl Store {
             }
         }
         if let Some(last_point) = request.last_point.as_ref().filter(|_| selector.is_none()) {
-            core.keep_last_rows(&mut parts, &request, last_point, &projection)?;
+            core.keep_last_rows(&mut parts, found, &request, last_point, &projection)?;
         }
         parts.retain(|part| {
             part.last_only || part.selection.as_ref().is_none_or(|selection| !selection.rows.is_empty())

@@ -1,7 +1,7 @@
 //! Scans that want the last row of each series only: they show the same last rows as scans of everything.
 
 use super::*;
-use proto::LastPoint;
+use proto::{LastPoint, PredicateKind, Scalar};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
@@ -22,6 +22,56 @@ fn youngest(rows: Vec<Row>, of: &[ColumnId]) -> BTreeMap<Group, Vec<Row>> {
     }
     youngest.values_mut().for_each(|rows| rows.sort_by_key(|row| row.number));
     youngest
+}
+
+fn listed(column: ColumnId, keys: impl IntoIterator<Item = Scalar>) -> ColumnPredicate {
+    ColumnPredicate { column, kind: PredicateKind::one_of(keys) }
+}
+
+/// Asks twice for the nearest rows within random bounds, of all series or of random ones. The second scan uses what the store has
+/// remembered. Returns whether rows were left out.
+fn compare_nearest(store: &Store, request: &ScanRequest, dice: &Dice, context: &str) -> bool {
+    let Ok(all) = store.scan(request.clone()) else { return false };
+    let mut all = rows_of(all).unwrap();
+    let Some(some) = dice.choose(all.clone()) else { return false };
+    let bound = || dice.one_in(2).then(|| all[dice.below(all.len())].time);
+    let (min, max) = (bound(), bound());
+    let mut predicates = vec![range(TIME, min.map(Scalar::Int), max.map(Scalar::Int))];
+    all.retain(|row| (min.unwrap_or(i64::MIN)..=max.unwrap_or(i64::MAX)).contains(&row.time));
+    // No row has the last of these.
+    let hosts = (1..=6).filter(|_| dice.one_in(2)).map(|n| format!("host_{n}")).collect::<Vec<_>>();
+    let (lists_count, mut of) = (dice.pick(&[0, 1, 1, 1, 2]), vec![HOST]);
+    if lists_count > 0 {
+        predicates.push(listed(HOST, hosts.iter().cloned().map(Scalar::Text)));
+    }
+    let numbers = [0, 1, 2, 3].map(|more| some.number.unwrap() + more);
+    if lists_count > 1 {
+        predicates.push(listed(NUMBER, numbers.map(Scalar::Int)));
+        of.push(NUMBER);
+    }
+    let (ties, earliest) = (dice.one_in(2), dice.one_in(2));
+    let nearest = |rows: Vec<Row>| {
+        let wanted = rows.into_iter().filter(|row| {
+            (min.unwrap_or(i64::MIN)..=max.unwrap_or(i64::MAX)).contains(&row.time)
+                && (lists_count < 1 || row.host.as_ref().is_some_and(|host| hosts.contains(host)))
+                && (lists_count < 2 || numbers.contains(&row.number.unwrap()))
+        });
+        youngest(wanted.map(|row| Row { time: if earliest { -row.time } else { row.time }, ..row }).collect(), &of)
+    };
+    let (expected, mut has_left_out) = (nearest(all.clone()), false);
+    let last_point = Some(LastPoint { of: of.clone(), time: TIME, ties, earliest });
+    let asked = ScanRequest { last_point, predicates, ..request.clone() };
+    for _ in 0..2 {
+        let rows = rows_of(store.scan(ScanRequest { shared: Some(Arc::default()), ..asked.clone() }).unwrap()).unwrap();
+        has_left_out |= rows.len() < all.len();
+        let found = nearest(rows);
+        assert!(found.keys().eq(expected.keys()), "{context}: {asked:?}");
+        for (group, rows) in &found {
+            assert!(rows.iter().all(|row| expected[group].contains(row)), "{context}: {asked:?}");
+            assert!(!ties || *rows == expected[group], "{context}: {asked:?}");
+        }
+    }
+    has_left_out
 }
 
 /// How often the scan left rows out: when it was asked for one row of each series, and for all with the last time.
@@ -55,12 +105,12 @@ fn compare(store: &Store, request: ScanRequest, context: &str) -> [usize; 2] {
 
 #[test]
 fn last_rows_are_those_of_all_rows_whatever_happened_to_them() {
-    let mut left_out = [0; 2];
+    let (mut left_out, mut nearest_count) = ([0; 2], 0);
     let mut count = |by: [usize; 2]| left_out.iter_mut().zip(by).for_each(|(sum, by)| *sum += by);
     for seed in 0..12 {
         let (vfs, dice) = (SimVfs::new(seed), Dice::new(seed));
         let store = open_with(&vfs, StoreOptions { address_pin: Duration::ZERO, ..options() });
-        let (mut made, mut seq) = (0, 0);
+        let (mut made, mut seq, questions) = (0, 0, Dice::for_purpose(seed, "nearest rows"));
         for step in 0..14 {
             let context = format!("seed {seed}, step {step}");
             seq += 1;
@@ -89,6 +139,7 @@ fn last_rows_are_those_of_all_rows_whatever_happened_to_them() {
             }
             if let Some(txn) = own {
                 let before = ScanRequest { txn: own.map(Into::into), ..request(1, seq) };
+                nearest_count += usize::from(compare_nearest(&store, &before, &questions, &context));
                 count(compare(&store, before, &format!("{context}, before the commit")));
                 store.commit(txn, CommitSeq(seq), CommitMode::OnePhase).unwrap();
             }
@@ -97,10 +148,39 @@ fn last_rows_are_those_of_all_rows_whatever_happened_to_them() {
             }
             for snapshot in seq.saturating_sub(3)..=seq {
                 count(compare(&store, request(1, snapshot), &context));
+                nearest_count += usize::from(compare_nearest(&store, &request(1, snapshot), &questions, &context));
             }
         }
     }
     assert!(left_out[0] > left_out[1] && left_out[1] > 50, "rows were left out of {left_out:?} scans only");
+    assert!(nearest_count > 50, "rows were left out of {nearest_count} scans with bounds only");
+}
+
+#[test]
+fn listed_series_open_only_the_segments_that_may_have_their_rows() {
+    let store = open(&SimVfs::new(1));
+    for seq in 1..=20 {
+        let start = seq as i64 * 1000;
+        let hosts = (0..400).filter(|i| i % 10 != 3 || seq <= 9).map(|i| (start + i, format!("host_{}", i % 10)));
+        let rows = hosts.map(|(time, host)| row(time, &host, 1.0, 0)).collect::<Vec<_>>();
+        insert(&store, seq, seq, 1, &rows).unwrap();
+        store.seal(ReplicaId(1)).unwrap();
+    }
+    // The third host has stopped in the ninth segment.
+    for (earliest, min, max, times, opened_count) in [
+        (false, None, Some(11_205), [9_393, 11_201], 3),
+        (false, None, None, [9_393, 20_391], 12),
+        (true, Some(4_392), None, [4_393, 5_001], 2),
+    ] {
+        let hosts = listed(HOST, ["host_1", "host_3"].map(|host| Scalar::Text(host.to_owned())));
+        let predicates = vec![hosts, range(TIME, min.map(Scalar::Int), max.map(Scalar::Int))];
+        let last_point = Some(LastPoint { of: vec![HOST], time: TIME, ties: false, earliest });
+        let asked = ScanRequest { last_point, predicates, shared: Some(Arc::default()), ..request(1, 20) };
+        let rows = rows_of(store.scan(asked.clone()).unwrap()).unwrap();
+        // A small segment gives its directory, which has the other hosts too.
+        assert!(times.iter().all(|time| rows.iter().any(|row| row.time == *time)) && rows.len() <= 20, "{rows:?}");
+        assert_eq!(asked.tally.totals().segments_opened, opened_count);
+    }
 }
 
 #[test]
