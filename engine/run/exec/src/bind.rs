@@ -359,7 +359,9 @@ impl BoundScan {
     pub(crate) fn learn(&self, at: usize, kind: impl FnOnce() -> Option<PredicateKind>) {
         let column = self.columns[at].id;
         let has_keys = self.predicates.iter().any(|known| known.column == column && known.kind.keys().is_some());
-        let reads_all = self.limit.is_none() && self.last_point.is_none() && self.best_first.is_none();
+        // The last row of a series among those with other values is not its last row.
+        let keeps_series = self.last_point.as_ref().is_none_or(|last_point| last_point.of.contains(&column));
+        let reads_all = self.limit.is_none() && keeps_series && self.best_first.is_none();
         let kind = self.shortcuts.attempt(Shortcut::RuntimeFilters, || (reads_all && !has_keys).then(kind)?);
         let is_known = |range| self.predicates.iter().any(|known| known.column == column && known.kind == range);
         let kind = kind.filter(|kind| !equal_range(kind).is_some_and(is_known));
