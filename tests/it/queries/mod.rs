@@ -8,6 +8,7 @@ pub mod join_order;
 pub mod key_lists;
 pub mod many_groups;
 pub mod metadata;
+pub mod nearest_rows;
 pub mod promql_in_sql;
 pub mod range_joins;
 pub mod sealed_ranges;

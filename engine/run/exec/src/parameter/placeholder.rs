@@ -10,6 +10,7 @@ use datafusion::logical_expr::expr::Placeholder;
 use datafusion::logical_expr::{
     ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
+use datafusion::physical_expr::expressions::Literal;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use functions::error::raise;
 use proto::Error;
@@ -21,6 +22,16 @@ pub fn parameter(number: usize, field: FieldRef) -> Expr {
 
 pub fn is_parameter(expr: &Expr) -> bool {
     slot_of(expr).is_some()
+}
+
+/// Whether the two are the same literal or the same parameter.
+pub fn is_same_constant(logical: &Expr, physical: &Arc<dyn PhysicalExpr>) -> bool {
+    match logical {
+        Expr::Literal(value, _) => physical.downcast_ref::<Literal>().is_some_and(|other| other.value() == value),
+        _ => {
+            slot_of(logical).zip(physical.downcast_ref::<Slot>()).is_some_and(|(own, other)| own.number == other.number)
+        }
+    }
 }
 
 fn slot_of(expr: &Expr) -> Option<Slot> {

@@ -5,15 +5,15 @@
 //!   Scan t                               Scan t, last point of each k
 //! ```
 //! It is valid when each aggregate takes only the row with the largest time, as `max(time)` and `DISTINCT ON` also do, and no condition is
-//! volatile or bounds the time from above. The same goes for rows that are joined to such groups by their keys and their time, as in `(k,
-//! time) IN (SELECT k, max(time) … GROUP BY k)`.
+//! volatile. Conditions on the time must be constant bounds, and the scan must get an upper one as a predicate. The same goes for rows that
+//! are joined to groups without an upper bound by their keys and their time, as in `(k, time) IN (SELECT k, max(time) … GROUP BY k)`.
 
 use crate::join::{Join, Side};
 use crate::lineage::{Traced, scans_behind};
 use aggregates::Kind;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
-use datafusion::logical_expr::Operator;
+use datafusion::logical_expr::{Expr, Operator};
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column};
 use datafusion::physical_expr::utils::{collect_columns, split_conjunction};
@@ -23,9 +23,11 @@ use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
+use exec::fragment::comparisons::is_same_kind;
 use exec::fragment::scan::{ChunkScan, RelationName};
 use exec::fragment::shards::{column as index, outputs};
 use exec::parameter::is_constant;
+use exec::parameter::placeholder::is_same_constant;
 use proto::{ColumnId, LastPoint};
 use semantics::plans::class::{Classified, Property};
 use semantics::plans::{Plan, replace_input, replace_up};
@@ -108,8 +110,10 @@ fn last_times(plan: &Plan, keys: Vec<Option<usize>>) -> Option<LastTimes> {
         let groups = raw.group_expr().input_exprs();
         let groups = groups.iter().map(|group| column_of(scan, group.downcast_ref::<Column>()?));
         let groups = groups.collect::<Option<Vec<_>>>()?;
-        // Where other columns decide too which rows count, the last of these is not the last of the group.
-        if last_point.of.iter().any(|column| !groups.contains(column)) {
+        // Where other columns or a bound decide too which rows count, the last of these is not the last of the group.
+        if last_point.of.iter().any(|column| !groups.contains(column))
+            || conditions(raw.input()).any(|part| is_starting_bound(part, scan, last_point.time, false))
+        {
             return None;
         }
         let column = |at: usize| match at.checked_sub(groups.len()) {
@@ -152,6 +156,17 @@ fn below(plan: &Plan, is: fn(&Plan) -> bool) -> Option<&Plan> {
     Some(node)
 }
 
+/// The operators from `plan` down to its scan, without that.
+fn path(plan: &Plan) -> impl Iterator<Item = &Plan> {
+    let all = std::iter::successors(Some(plan), |node| node.children().first().copied());
+    all.take_while(|node| !node.is::<ChunkScan>())
+}
+
+fn conditions(plan: &Plan) -> impl Iterator<Item = &Arc<dyn PhysicalExpr>> {
+    let filters = path(plan).filter_map(|operator| operator.downcast_ref::<FilterExec>());
+    filters.flat_map(|filter| split_conjunction(filter.predicate()))
+}
+
 /// `input` with its scan told what `aggregate` needs; `None` when that is more than last rows.
 fn with_last_point(input: &Plan, aggregate: &AggregateExec, earliest: bool) -> Option<Plan> {
     if !is_raw(aggregate)
@@ -161,8 +176,6 @@ fn with_last_point(input: &Plan, aggregate: &AggregateExec, earliest: bool) -> O
         return None;
     }
     let scan = below(input, |node| node.is::<ChunkScan>())?.downcast_ref::<ChunkScan>()?;
-    let path = std::iter::successors(Some(input), |node| node.children().first().copied());
-    let path = path.take_while(|node| !node.is::<ChunkScan>()).collect::<Vec<_>>();
     let time = scan.source.as_ref()?.table.stored_time()?;
     // Operators on the path pass columns on under their names.
     let column = |expr: &Arc<dyn PhysicalExpr>| column_of(scan, expr.downcast_ref::<Column>()?);
@@ -170,15 +183,13 @@ fn with_last_point(input: &Plan, aggregate: &AggregateExec, earliest: bool) -> O
     if !aggregate.aggr_expr().iter().all(|function| takes_last(function, time, earliest, &of, &column)) {
         return None;
     }
-    for filter in path.iter().filter_map(|operator| operator.downcast_ref::<FilterExec>()) {
-        for part in split_conjunction(filter.predicate()) {
-            if is_volatile(part) {
-                return None;
-            }
-            if !is_near_bound(part, time, earliest, &column) {
-                let columns = collect_columns(part);
-                of.extend(columns.iter().map(|column| column_of(scan, column)).collect::<Option<Vec<_>>>()?);
-            }
+    for part in conditions(input) {
+        if is_volatile(part) {
+            return None;
+        }
+        if !is_near_bound(part, scan, time, earliest) && !is_starting_bound(part, scan, time, earliest) {
+            let columns = collect_columns(part);
+            of.extend(columns.iter().map(|column| column_of(scan, column)).collect::<Option<Vec<_>>>()?);
         }
     }
     if of.contains(&time) || scan.limit.is_some() {
@@ -186,7 +197,11 @@ fn with_last_point(input: &Plan, aggregate: &AggregateExec, earliest: bool) -> O
     }
     let last_point = LastPoint { of: of.into_iter().collect(), time, ties: false, earliest };
     let told: Plan = Arc::new(scan.clone().with_last_point(Some(last_point)));
-    path.into_iter().rev().try_fold(told, |below, operator| replace_input(operator, below).ok())
+    path(input)
+        .collect::<Vec<_>>()
+        .into_iter()
+        .rev()
+        .try_fold(told, |below, operator| replace_input(operator, below).ok())
 }
 
 fn column_of(scan: &ChunkScan, column: &Column) -> Option<ColumnId> {
@@ -224,16 +239,36 @@ fn takes_last(
 }
 
 /// `time > constant`: when the last row of a series fails it, all do. For first rows it is `time < constant`.
-fn is_near_bound(
-    expr: &Arc<dyn PhysicalExpr>,
+fn is_near_bound(expr: &Arc<dyn PhysicalExpr>, scan: &ChunkScan, time: ColumnId, earliest: bool) -> bool {
+    bound(expr, scan, time, earliest).is_some()
+}
+
+/// `time < constant`, or `time > constant` for first rows, if the store is sure to get it as a predicate and so to search from there.
+fn is_starting_bound(expr: &Arc<dyn PhysicalExpr>, scan: &ChunkScan, time: ColumnId, earliest: bool) -> bool {
+    let Some((bound, source)) = bound(expr, scan, time, !earliest).zip(scan.source.as_ref()) else { return false };
+    let (Some((_, column)), Ok(ty)) = (source.table.time_column(), bound.right().data_type(&scan.schema())) else {
+        return false;
+    };
+    let is_it = |filter: &Expr| match filter {
+        Expr::BinaryExpr(told) => {
+            told.left.try_as_col().is_some_and(|own| own.name == column.name)
+                && told.op == *bound.op()
+                && is_same_constant(&told.right, bound.right())
+        }
+        _ => false,
+    };
+    is_same_kind(&column.ty.arrow(), &ty) && source.filters.iter().any(is_it)
+}
+
+/// The comparison, if it gives the time a constant upper or lower end.
+fn bound<'a>(
+    expr: &'a Arc<dyn PhysicalExpr>,
+    scan: &ChunkScan,
     time: ColumnId,
-    earliest: bool,
-    column: &impl Fn(&Arc<dyn PhysicalExpr>) -> Option<ColumnId>,
-) -> bool {
-    let Some(comparison) = expr.downcast_ref::<BinaryExpr>() else { return false };
-    matches!(
-        (comparison.op(), earliest),
-        (Operator::Gt | Operator::GtEq, false) | (Operator::Lt | Operator::LtEq, true)
-    ) && column(comparison.left()) == Some(time)
-        && is_constant(comparison.right())
+    is_upper: bool,
+) -> Option<&'a BinaryExpr> {
+    let comparison = expr.downcast_ref::<BinaryExpr>()?;
+    let operators = if is_upper { [Operator::Lt, Operator::LtEq] } else { [Operator::Gt, Operator::GtEq] };
+    let is_of_time = column_of(scan, comparison.left().downcast_ref::<Column>()?) == Some(time);
+    (is_of_time && operators.contains(comparison.op()) && is_constant(comparison.right())).then_some(comparison)
 }

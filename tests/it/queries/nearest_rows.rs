@@ -1,0 +1,147 @@
+//! The first or last row of each of some series costs the same in any history, and is the row that reading all rows finds.
+
+use super::explain::{analyzed, scans, sum};
+use crate::cluster::{Cluster, Session, Shape};
+use dice::{Dice, rounds};
+
+const SEAL: &str = "SELECT count(compress_chunk(c, true)) FROM show_chunks('readings') c";
+
+/// Twelve sensors at three sites report each hour, and `value` is the number of the hour. A chunk has a day.
+async fn fill(session: &Session, days_count: usize, space: &str) {
+    let sql = format!(
+        "DROP TABLE IF EXISTS readings, sensors;
+         CREATE TABLE sensors (id int PRIMARY KEY, site int);
+         INSERT INTO sensors SELECT n, n % 3 FROM generate_series(1, 12) n;
+         CREATE TABLE readings (time timestamptz NOT NULL, sensor int, status text, value int);
+         SELECT create_hypertable('readings', 'time', {space} chunk_time_interval => interval '1 day');
+         ALTER TABLE readings SET (timescaledb.compress, timescaledb.compress_segmentby = 'sensor');
+         INSERT INTO readings SELECT to_timestamp(h * 3600), n, CASE (h + n) % 5 WHEN 0 THEN 'low' ELSE 'ok' END, h
+             FROM generate_series(0, 24 * {days_count} - 1) h, generate_series(1, 12) n;
+         {SEAL}; ANALYZE"
+    );
+    for sql in sql.split(';') {
+        session.run(sql).await;
+    }
+}
+
+async fn costs_the_same_in_ten_times_the_history(space: &str) {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    // With several streams, each may open a chunk before the first has found its rows.
+    session.run("SET max_parallel_workers_per_gather = 0").await;
+    let mut opened = Vec::new();
+    for days_count in [6, 60] {
+        fill(&session, days_count, space).await;
+        let hour = 24 * days_count - 30;
+        let before = format!("time < '1970-01-01 00:00+00'::timestamptz + interval '{hour} hours'");
+        let some = "FROM readings WHERE sensor IN (1, 4, 7, 10)";
+        let nearest = format!("SELECT value FROM readings WHERE sensor = s.id AND {before} ORDER BY time DESC LIMIT 1");
+        for (sql, value) in [
+            (format!("SELECT DISTINCT ON (sensor) value {some} ORDER BY sensor, time DESC"), hour + 29),
+            (format!("SELECT last(value, time) {some} AND {before} GROUP BY sensor"), hour - 1),
+            (format!("SELECT first(value, time) {some} AND time > '1970-01-02 05:00+00' GROUP BY sensor"), 30),
+            (format!("SELECT value FROM sensors s, LATERAL ({nearest}) r WHERE site = 1"), hour - 1),
+            (format!("SELECT value FROM sensors s LEFT JOIN LATERAL ({nearest}) r ON true WHERE site = 1"), hour - 1),
+        ] {
+            assert_eq!(session.lines(&sql).await, vec![value.to_string(); 4], "{sql}");
+            let plan = analyzed(&session, &sql).await;
+            opened.push((sum(&scans(&plan), |scan| &scan["Read"]["segments"]["of"]), sql));
+        }
+    }
+    let (short, long) = opened.split_at(opened.len() / 2);
+    for ((few, _), (many, sql)) in short.iter().zip(long) {
+        assert!((1..=2 * few).contains(many), "{sql} opened {few} segments, and then {many}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn named_series_cost_the_same_in_ten_times_the_history() {
+    costs_the_same_in_ten_times_the_history("").await;
+}
+
+/// A change, or a seal. It never makes two rows of a sensor with one time and different values.
+fn random_change(dice: &Dice) -> String {
+    let (sensor, hour) = (dice.pick(&["1", "2", "4", "7", "13", "NULL"]), dice.below(110_u32));
+    let (own, time) = (format!("sensor IS NOT DISTINCT FROM {sensor}"), format!("to_timestamp({hour} * 3600)"));
+    match dice.below(5_u32) {
+        0 => format!("DELETE FROM readings WHERE {own} AND time {} {time}", dice.pick(&["<", ">", "="])),
+        1 => format!("UPDATE readings SET status = 'low' WHERE {own} AND time > {time}"),
+        2 | 3 => format!("INSERT INTO readings VALUES ({time}, {sensor}, 'ok', {hour})"),
+        _ => SEAL.to_owned(),
+    }
+}
+
+fn random_query(dice: &Dice) -> String {
+    let mut conditions =
+        vec![dice.pick(&["true", "true", "status = 'ok'", "status <> 'ok'", "value % 7 = 0"]).to_owned()];
+    for operators in [["<", "<="], [">", ">="]] {
+        if dice.one_in(2) {
+            let (day, hour) = (dice.between(1..6_u32), dice.below(24_u32));
+            conditions.push(format!("time {} '1970-01-0{day} {hour}:00+00'", dice.pick(&operators)));
+        }
+    }
+    let (rest, site) = (conditions.join(" AND "), dice.below(3_u32));
+    let series = dice.pick(&["true", "sensor = 4", "sensor IN (1, 2, 7, 13, 99)", "sensor < 5", "sensor IS NULL"]);
+    let rows = format!("FROM readings WHERE {series} AND {rest}");
+    let (order, end, extreme) = dice.pick(&[("DESC", "last", "max"), ("ASC", "first", "min")]);
+    match dice.below(6_u32) {
+        0 => format!("SELECT DISTINCT ON (sensor) sensor, time, value {rows} ORDER BY sensor, time {order}"),
+        1 => format!("SELECT sensor, {end}(value, time) {rows} GROUP BY 1 ORDER BY 1"),
+        2 => format!("SELECT {end}(value, time), {extreme}(time) {rows}"),
+        3 => format!("SELECT DISTINCT sensor {rows} ORDER BY 1"),
+        4 => format!(
+            "SELECT sensor, value FROM readings WHERE (sensor, time) IN (SELECT sensor, {extreme}(time) {rows} GROUP BY 1)
+             ORDER BY 1, 2"
+        ),
+        _ => format!(
+            "SELECT id, value FROM sensors s LEFT JOIN LATERAL
+                 (SELECT value FROM readings WHERE sensor = s.id AND {rest} ORDER BY time {order} LIMIT 1) r ON true
+             WHERE site = {site} ORDER BY 1"
+        ),
+    }
+}
+
+async fn compare(session: &Session, dice: &Dice) {
+    for _ in 0..8 {
+        let sql = random_query(dice);
+        session.run("SET seriatim.disable_shortcuts = 'last_points'").await;
+        let expected = session.rows(&sql).await;
+        session.run("RESET seriatim.disable_shortcuts").await;
+        // Later runs take cached plans, and what the nodes remember of segments.
+        for _ in 0..3 {
+            assert_eq!(session.rows(&sql).await, expected, "{sql}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
+async fn random_queries_for_nearest_rows_answer_as_without_the_shortcut() {
+    let (cluster, dice) = (Cluster::start(Shape::Embedded).await, Dice::from_environment());
+    let (session, old) = (cluster.connect().await, cluster.connect().await);
+    session.run("CREATE ROLE reader").await;
+    for _ in 0..2 * rounds() {
+        fill(&session, 4, dice.pick(&["", "'sensor', 3,"])).await;
+        session
+            .run("GRANT SELECT ON readings, sensors TO reader; ALTER TABLE readings ENABLE ROW LEVEL SECURITY")
+            .await;
+        let policy = dice.pick(&["status = 'ok'", "value % 3 > 0", "time < '1970-01-03 07:00+00'", "sensor IN (1, 4)"]);
+        session.run(&format!("CREATE POLICY shown ON readings USING ({policy})")).await;
+        old.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM sensors").await;
+        for _ in 0..4 {
+            for _ in 0..5 {
+                session.run(&random_change(&dice)).await;
+            }
+            session.run("BEGIN").await;
+            for change in (0..4).map(|_| random_change(&dice)).filter(|change| change != SEAL) {
+                session.run(&change).await;
+            }
+            compare(&session, &dice).await;
+            session.run("COMMIT; SET ROLE reader").await;
+            compare(&session, &dice).await;
+            session.run("RESET ROLE").await;
+        }
+        compare(&old, &dice).await;
+        old.run("COMMIT").await;
+    }
+}
