@@ -27,8 +27,6 @@ async fn fill(session: &Session, days_count: usize, space: &str) {
 async fn costs_the_same_in_ten_times_the_history(space: &str) {
     let cluster = Cluster::start(Shape::Embedded).await;
     let session = cluster.connect().await;
-    // With several streams, each may open a chunk before the first has found its rows.
-    session.run("SET max_parallel_workers_per_gather = 0").await;
     let mut opened = Vec::new();
     for days_count in [6, 60] {
         fill(&session, days_count, space).await;
@@ -48,15 +46,23 @@ async fn costs_the_same_in_ten_times_the_history(space: &str) {
             opened.push((sum(&scans(&plan), |scan| &scan["Read"]["segments"]["of"]), sql));
         }
     }
+    // On both nodes, each stream may open a chunk before the first one has found its rows.
+    let racing_count = 2 * std::thread::available_parallelism().map_or(2, usize::from).max(2) as u64;
     let (short, long) = opened.split_at(opened.len() / 2);
     for ((few, _), (many, sql)) in short.iter().zip(long) {
-        assert!((1..=2 * few).contains(many), "{sql} opened {few} segments, and then {many}");
+        assert!((1..=few + racing_count).contains(many), "{sql} opened {few} segments, and then {many}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn named_series_cost_the_same_in_ten_times_the_history() {
     costs_the_same_in_ten_times_the_history("").await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
+async fn no_node_searches_its_history_for_the_series_of_another() {
+    costs_the_same_in_ten_times_the_history("'sensor', 2,").await;
 }
 
 /// A change, or a seal. It never makes two rows of a sensor with one time and different values.

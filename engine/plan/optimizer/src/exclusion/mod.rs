@@ -18,7 +18,7 @@ use exec::fragment::comparisons::{compared, is_same_kind, scalar};
 use functions::internal::in_set;
 use functions::keys::comparison::CITEXT_KEY;
 use functions::time::uuid_v7;
-use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar, SlotSet, TimeRange, TimeRanges};
+use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar, Slot, SlotSet, TimeRange, TimeRanges};
 use semantics::continuous::{bucket_of, compared_times, ranges_of};
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -285,16 +285,38 @@ fn time_bounds(table: &TableDef, hypertable: &Hypertable, predicates: &[ColumnPr
 
 fn slot_bounds(table: &TableDef, hypertable: &Hypertable, predicates: &[ColumnPredicate]) -> Vec<SlotSet> {
     let Some(space) = &hypertable.space else { return Vec::new() };
-    let folding = table.column_by_id(space.column).and_then(|column| column.ty.folding());
-    let slot = |value: Scalar| match (&value, folding) {
-        (Scalar::Text(text), Some(fold)) => slot_of_value(&Scalar::Text(fold(text))),
-        _ => slot_of_value(&value),
-    };
+    let slot = slot_by(table, space.column);
     let slots = |predicate: &ColumnPredicate| match &predicate.kind {
-        PredicateKind::OneOf(values) => Some(values.iter().map(slot).collect()),
+        PredicateKind::OneOf(values) => Some(values.iter().map(|value| slot(&value)).collect()),
         PredicateKind::Range { .. } | PredicateKind::Within(_) | PredicateKind::Test(_) | PredicateKind::AnyOf(_) => {
             None
         }
     };
     predicates.iter().filter(|p| p.column == space.column).filter_map(slots).collect()
+}
+
+/// Takes the keys that none of the chunks can hold out of the lists of the space column.
+pub fn keep_keys_of(chunks: &[&Arc<ChunkDef>], table: &TableDef, predicates: &mut [ColumnPredicate]) {
+    let Some(space) = table.hypertable.as_ref().and_then(|hypertable| hypertable.space.as_ref()) else { return };
+    let (slot, mut sets) = (slot_by(table, space.column), Vec::<&SlotSet>::new());
+    for chunk in chunks {
+        if !sets.contains(&&chunk.slots) {
+            sets.push(&chunk.slots);
+        }
+    }
+    let is_held = |slot: Slot| sets.iter().any(|set| set.contains(slot));
+    for predicate in predicates.iter_mut().filter(|predicate| predicate.column == space.column) {
+        if let PredicateKind::OneOf(keys) = &mut predicate.kind {
+            let held = keys.iter().filter(|key| is_held(slot(key))).collect();
+            *keys = held;
+        }
+    }
+}
+
+fn slot_by(table: &TableDef, space: ColumnId) -> impl Fn(&Scalar) -> Slot {
+    let folding = table.column_by_id(space).and_then(|column| column.ty.folding());
+    move |value: &Scalar| match (value, folding) {
+        (Scalar::Text(text), Some(fold)) => slot_of_value(&Scalar::Text(fold(text))),
+        _ => slot_of_value(value),
+    }
 }

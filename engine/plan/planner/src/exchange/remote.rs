@@ -6,7 +6,7 @@
 //! what others publish has those below it; they are started before it leaves, and are never executed as operators.
 
 use super::node_answer::NodeAnswer;
-use super::runtime_inputs::{Dispatch, KeyFilter, Outcome, RuntimeInputs, resolve_inputs};
+use super::runtime_inputs::{Dispatch, KeyFilter, Outcome, RuntimeInputs, keep_own_series, resolve_inputs};
 use super::shuffle::ExchangeInput;
 use super::small_query::Forecast;
 use crate::context::Scope;
@@ -176,7 +176,8 @@ impl RemoteExec {
             }
             _ => (&fragment.bytes, &fragment.values, &fragment.parts, Vec::new()),
         };
-        let (scans, shuffle) = (parts[part].scans.clone(), Shuffle { publishes: None, inputs });
+        let (mut scans, shuffle) = (parts[part].scans.clone(), Shuffle { publishes: None, inputs });
+        keep_own_series(fragment, name, &mut scans);
         let mut request = request(name, bytes.clone(), values.clone(), scans, shuffle, &scope);
         if let Some(forecast) = self.forecast.get().filter(|forecast| forecast.is_small)
             && scope.shortcuts().allows(Shortcut::SmallQueries)

@@ -18,13 +18,14 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::Partitioning;
 use datafusion::physical_plan::repartition::RepartitionExec;
 use exec::fragment::codec;
-use exec::fragment::scan::ChunkScan;
+use exec::fragment::scan::{ChunkScan, ScanSource};
+use exec::fragment::shards::home;
 use exec::fragment::shuffled_rows::ShuffledRows;
 use exec::operators::{ColumnBounds, conditions_in_turn, hinted_values, on_coordinator_above, runnable};
 use exec::parameter::rows::with_rows;
 use exec::shuffle::SpoolExec;
 use optimizer::lineage::Traced;
-use proto::{ColumnPredicate, ReplicaId, Shortcut};
+use proto::{ColumnPredicate, NodeName, PredicateKind, ReplicaId, ScanChunks, Shortcut};
 use resources::shared::Shared;
 use semantics::plans::{Plan, replace_operators};
 use std::collections::{BTreeMap, BTreeSet};
@@ -265,6 +266,24 @@ async fn completed(
     };
     let bytes = codec::encode(&plan).map_err(functions::error::raise)?;
     Ok((bytes, fragment.values.clone(), parts, learnt))
+}
+
+/// Leaves each scan for last rows only the series that the node can have. It would search its whole history for the others.
+pub(crate) fn keep_own_series(fragment: &Fragment, node: &NodeName, scans: &mut [ScanChunks]) {
+    let has_list = |it: &ColumnPredicate| matches!(&it.kind, PredicateKind::OneOf(keys) if keys.len() > 1);
+    for chunks in scans.iter_mut().filter(|chunks| chunks.predicates.iter().any(has_list)) {
+        let Some(source) = last_rows_source(&fragment.plan, chunks.scan) else { continue };
+        let source = fragment.runtime.bindings.as_ref().map_or(source, |own| &own.tables[&chunks.scan].source);
+        let own = source.chunks.iter().filter(|chunk| home(chunk) == node).collect::<Vec<_>>();
+        optimizer::exclusion::keep_keys_of(&own, &source.table, &mut chunks.predicates);
+    }
+}
+
+fn last_rows_source(plan: &Plan, number: u32) -> Option<&ScanSource> {
+    match plan.downcast_ref::<ChunkScan>() {
+        Some(scan) => scan.source.as_ref().filter(|_| scan.scan == number && scan.last_point.is_some()),
+        None => plan.children().into_iter().find_map(|child| last_rows_source(child, number)),
+    }
 }
 
 /// Tells the scans of the fragment their `predicates`, and leaves in `parts` the chunks that may match.
