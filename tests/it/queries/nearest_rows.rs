@@ -33,11 +33,13 @@ async fn costs_the_same_in_ten_times_the_history(space: &str) {
         let hour = 24 * days_count - 30;
         let before = format!("time < '1970-01-01 00:00+00'::timestamptz + interval '{hour} hours'");
         let some = "FROM readings WHERE sensor IN (1, 4, 7, 10)";
+        let joined = "FROM sensors JOIN readings ON sensor = id WHERE site = 1";
         let nearest = format!("SELECT value FROM readings WHERE sensor = s.id AND {before} ORDER BY time DESC LIMIT 1");
         for (sql, value) in [
             (format!("SELECT DISTINCT ON (sensor) value {some} ORDER BY sensor, time DESC"), hour + 29),
             (format!("SELECT last(value, time) {some} AND {before} GROUP BY sensor"), hour - 1),
             (format!("SELECT first(value, time) {some} AND time > '1970-01-02 05:00+00' GROUP BY sensor"), 30),
+            (format!("SELECT DISTINCT ON (id) value {joined} AND {before} ORDER BY id, time DESC"), hour - 1),
             (format!("SELECT value FROM sensors s, LATERAL ({nearest}) r WHERE site = 1"), hour - 1),
             (format!("SELECT value FROM sensors s LEFT JOIN LATERAL ({nearest}) r ON true WHERE site = 1"), hour - 1),
         ] {
@@ -90,7 +92,7 @@ fn random_query(dice: &Dice) -> String {
     let series = dice.pick(&["true", "sensor = 4", "sensor IN (1, 2, 7, 13, 99)", "sensor < 5", "sensor IS NULL"]);
     let rows = format!("FROM readings WHERE {series} AND {rest}");
     let (order, end, extreme) = dice.pick(&[("DESC", "last", "max"), ("ASC", "first", "min")]);
-    match dice.below(6_u32) {
+    match dice.below(8_u32) {
         0 => format!("SELECT DISTINCT ON (sensor) sensor, time, value {rows} ORDER BY sensor, time {order}"),
         1 => format!("SELECT sensor, {end}(value, time) {rows} GROUP BY 1 ORDER BY 1"),
         2 => format!("SELECT {end}(value, time), {extreme}(time) {rows}"),
@@ -98,6 +100,16 @@ fn random_query(dice: &Dice) -> String {
         4 => format!(
             "SELECT sensor, value FROM readings WHERE (sensor, time) IN (SELECT sensor, {extreme}(time) {rows} GROUP BY 1)
              ORDER BY 1, 2"
+        ),
+        5 => format!(
+            "SELECT DISTINCT ON (id) id, time, value FROM sensors {} JOIN readings ON sensor = id AND {rest}
+             WHERE site = {site} ORDER BY id, time {order}",
+            dice.pick(&["INNER", "LEFT"])
+        ),
+        6 => format!(
+            "SELECT sensor, {end}(value, time) {rows} AND sensor {} (SELECT id FROM sensors WHERE site = {site})
+             GROUP BY 1 ORDER BY 1",
+            dice.pick(&["IN", "NOT IN"])
         ),
         _ => format!(
             "SELECT id, value FROM sensors s LEFT JOIN LATERAL

@@ -43,6 +43,21 @@ async fn scans_under_last_points_are_told_and_no_others() {
 }
 
 #[tokio::test]
+async fn scans_below_joins_by_their_series_are_told_and_no_others() {
+    let cluster = Cluster::new(&["dn1", "dn2"]);
+    for (call, on, expected) in [
+        ("last(c.temp, c.time)", "c.device = m.device", true),
+        ("last(c.temp, c.time)", "c.device = m.device AND c.time < m.time", false),
+        ("last(c.temp, c.time)", "c.device = m.device AND c.temp + m.temp < random()", false),
+        ("last(c.temp, c.time), count(*)", "c.device = m.device", false),
+        ("last(c.temp, c.time), last(m.temp, m.time)", "c.device = m.device", false),
+    ] {
+        let sql = format!("SELECT m.host, {call} FROM conditions c JOIN metrics m ON {on} GROUP BY 1");
+        assert_eq!(last_point(&cluster, &sql).await.iter().any(Option::is_some), expected, "{sql}");
+    }
+}
+
+#[tokio::test]
 async fn scans_joined_to_last_times_are_told_and_no_others() {
     let cluster = Cluster::new(&["dn1", "dn2"]);
     let last = "SELECT device, max(time) AS t FROM conditions GROUP BY device";

@@ -6,5 +6,6 @@ mod limit_matches;
 pub(super) mod limit_ranks;
 pub(super) mod read_last_points;
 pub(super) mod read_newest_samples;
+mod scan_path;
 pub(super) mod simplify_first_values;
 pub(super) mod stream_recursions;

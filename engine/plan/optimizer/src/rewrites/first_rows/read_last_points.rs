@@ -7,7 +7,11 @@
 //! It is valid when each aggregate takes only the row with the largest time, as `max(time)` and `DISTINCT ON` also do, and no condition is
 //! volatile. Conditions on the time must be constant bounds, and the scan must get an upper one as a predicate. The same goes for rows that
 //! are joined to groups without an upper bound by their keys and their time, as in `(k, time) IN (SELECT k, max(time) … GROUP BY k)`.
+//!
+//! Joins may lie between the scan and the aggregate. The columns that they compare then tell series apart too, so all rows of a series
+//! meet the same rows.
 
+use super::scan_path::ScanPath;
 use crate::join::{Join, Side};
 use crate::lineage::{Traced, scans_behind};
 use aggregates::Kind;
@@ -16,7 +20,6 @@ use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::{Expr, Operator};
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column};
-use datafusion::physical_expr::utils::{collect_columns, split_conjunction};
 use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::ExecutionPlan;
@@ -37,9 +40,22 @@ use std::sync::Arc;
 pub fn read_last_points(plan: Plan) -> Result<Plan> {
     let plan = replace_up(plan, |node| {
         let Some(aggregate) = node.downcast_ref::<AggregateExec>() else { return Ok(None) };
-        let input =
-            [false, true].into_iter().find_map(|earliest| with_last_point(aggregate.input(), aggregate, earliest));
-        input.map(|input| replace_input(node, input)).transpose()
+        if !is_raw(aggregate)
+            || !aggregate.group_expr().is_single()
+            || aggregate.filter_expr().iter().any(|filter| filter.is_some())
+        {
+            return Ok(None);
+        }
+        let told = ScanPath::all(aggregate.input()).into_iter().find_map(|path| {
+            let told = [false, true].into_iter().find_map(|earliest| with_last_point(&path, aggregate, earliest))?;
+            Some((path.scan, Arc::new(told) as Plan))
+        });
+        let Some((scan, told)) = told else { return Ok(None) };
+        let input = replace_up(Arc::clone(aggregate.input()), |leaf| {
+            let is_it = leaf.downcast_ref::<ChunkScan>().is_some_and(|other| std::ptr::eq(other, scan));
+            Ok(is_it.then(|| Arc::clone(&told)))
+        })?;
+        replace_input(node, input).map(Some)
     })?;
     let mut joined = BTreeMap::new();
     plan.apply(|node| {
@@ -111,8 +127,11 @@ fn last_times(plan: &Plan, keys: Vec<Option<usize>>) -> Option<LastTimes> {
         let groups = groups.iter().map(|group| column_of(scan, group.downcast_ref::<Column>()?));
         let groups = groups.collect::<Option<Vec<_>>>()?;
         // Where other columns or a bound decide too which rows count, the last of these is not the last of the group.
+        let conditions = ScanPath::all(raw.input()).pop()?.conditions();
         if last_point.of.iter().any(|column| !groups.contains(column))
-            || conditions(raw.input()).any(|part| is_starting_bound(part, scan, last_point.time, false))
+            || conditions
+                .iter()
+                .any(|(part, columns)| columns.contains(&last_point.time) && !is_near_bound(part, false))
         {
             return None;
         }
@@ -156,52 +175,33 @@ fn below(plan: &Plan, is: fn(&Plan) -> bool) -> Option<&Plan> {
     Some(node)
 }
 
-/// The operators from `plan` down to its scan, without that.
-fn path(plan: &Plan) -> impl Iterator<Item = &Plan> {
-    let all = std::iter::successors(Some(plan), |node| node.children().first().copied());
-    all.take_while(|node| !node.is::<ChunkScan>())
-}
-
-fn conditions(plan: &Plan) -> impl Iterator<Item = &Arc<dyn PhysicalExpr>> {
-    let filters = path(plan).filter_map(|operator| operator.downcast_ref::<FilterExec>());
-    filters.flat_map(|filter| split_conjunction(filter.predicate()))
-}
-
-/// `input` with its scan told what `aggregate` needs; `None` when that is more than last rows.
-fn with_last_point(input: &Plan, aggregate: &AggregateExec, earliest: bool) -> Option<Plan> {
-    if !is_raw(aggregate)
-        || !aggregate.group_expr().is_single()
-        || aggregate.filter_expr().iter().any(|filter| filter.is_some())
-    {
-        return None;
-    }
-    let scan = below(input, |node| node.is::<ChunkScan>())?.downcast_ref::<ChunkScan>()?;
-    let time = scan.source.as_ref()?.table.stored_time()?;
-    // Operators on the path pass columns on under their names.
-    let column = |expr: &Arc<dyn PhysicalExpr>| column_of(scan, expr.downcast_ref::<Column>()?);
-    let mut of = aggregate.group_expr().input_exprs().iter().map(column).collect::<Option<BTreeSet<_>>>()?;
+/// The scan of `path`, told what `aggregate` needs; `None` when that is more than last rows.
+fn with_last_point(path: &ScanPath<'_>, aggregate: &AggregateExec, earliest: bool) -> Option<ChunkScan> {
+    let (scan, groups) = (path.scan, aggregate.group_expr().input_exprs());
+    let table = &scan.source.as_ref()?.table;
+    let time = table.stored_time()?;
+    groups.iter().all(|group| group.is::<Column>()).then_some(())?;
+    let column = |expr: &Arc<dyn PhysicalExpr>| path.column(expr);
+    let mut of = groups.iter().filter_map(column).collect::<BTreeSet<_>>();
     if !aggregate.aggr_expr().iter().all(|function| takes_last(function, time, earliest, &of, &column)) {
         return None;
     }
-    for part in conditions(input) {
+    for (part, columns) in path.conditions() {
         if is_volatile(part) {
             return None;
         }
-        if !is_near_bound(part, scan, time, earliest) && !is_starting_bound(part, scan, time, earliest) {
-            let columns = collect_columns(part);
-            of.extend(columns.iter().map(|column| column_of(scan, column)).collect::<Option<Vec<_>>>()?);
+        if columns != [time] || !(is_near_bound(part, earliest) || is_starting_bound(part, scan, earliest)) {
+            of.extend(columns);
         }
     }
-    if of.contains(&time) || scan.limit.is_some() {
+    of.extend(path.joining_columns()?);
+    // Other keys of joins are seldom series, and a scan for last rows gives up other ways to skip rows.
+    let joins_series =
+        || !aggregate.aggr_expr().is_empty() && table.layout().sort.first().is_some_and(|first| of.contains(first));
+    if of.contains(&time) || scan.limit.is_some() || (path.has_joins() && !joins_series()) {
         return None;
     }
-    let last_point = LastPoint { of: of.into_iter().collect(), time, ties: false, earliest };
-    let told: Plan = Arc::new(scan.clone().with_last_point(Some(last_point)));
-    path(input)
-        .collect::<Vec<_>>()
-        .into_iter()
-        .rev()
-        .try_fold(told, |below, operator| replace_input(operator, below).ok())
+    Some(scan.clone().with_last_point(Some(LastPoint { of: of.into_iter().collect(), time, ties: false, earliest })))
 }
 
 fn column_of(scan: &ChunkScan, column: &Column) -> Option<ColumnId> {
@@ -239,13 +239,13 @@ fn takes_last(
 }
 
 /// `time > constant`: when the last row of a series fails it, all do. For first rows it is `time < constant`.
-fn is_near_bound(expr: &Arc<dyn PhysicalExpr>, scan: &ChunkScan, time: ColumnId, earliest: bool) -> bool {
-    bound(expr, scan, time, earliest).is_some()
+fn is_near_bound(expr: &Arc<dyn PhysicalExpr>, earliest: bool) -> bool {
+    bound(expr, earliest).is_some()
 }
 
 /// `time < constant`, or `time > constant` for first rows, if the store is sure to get it as a predicate and so to search from there.
-fn is_starting_bound(expr: &Arc<dyn PhysicalExpr>, scan: &ChunkScan, time: ColumnId, earliest: bool) -> bool {
-    let Some((bound, source)) = bound(expr, scan, time, !earliest).zip(scan.source.as_ref()) else { return false };
+fn is_starting_bound(expr: &Arc<dyn PhysicalExpr>, scan: &ChunkScan, earliest: bool) -> bool {
+    let Some((bound, source)) = bound(expr, !earliest).zip(scan.source.as_ref()) else { return false };
     let (Some((_, column)), Ok(ty)) = (source.table.time_column(), bound.right().data_type(&scan.schema())) else {
         return false;
     };
@@ -260,15 +260,9 @@ fn is_starting_bound(expr: &Arc<dyn PhysicalExpr>, scan: &ChunkScan, time: Colum
     is_same_kind(&column.ty.arrow(), &ty) && source.filters.iter().any(is_it)
 }
 
-/// The comparison, if it gives the time a constant upper or lower end.
-fn bound<'a>(
-    expr: &'a Arc<dyn PhysicalExpr>,
-    scan: &ChunkScan,
-    time: ColumnId,
-    is_upper: bool,
-) -> Option<&'a BinaryExpr> {
-    let comparison = expr.downcast_ref::<BinaryExpr>()?;
+/// The comparison, if it gives a column a constant upper or lower end.
+fn bound(expr: &Arc<dyn PhysicalExpr>, is_upper: bool) -> Option<&BinaryExpr> {
     let operators = if is_upper { [Operator::Lt, Operator::LtEq] } else { [Operator::Gt, Operator::GtEq] };
-    let is_of_time = column_of(scan, comparison.left().downcast_ref::<Column>()?) == Some(time);
-    (is_of_time && operators.contains(comparison.op()) && is_constant(comparison.right())).then_some(comparison)
+    let comparison = expr.downcast_ref::<BinaryExpr>().filter(|it| operators.contains(it.op()))?;
+    (comparison.left().is::<Column>() && is_constant(comparison.right())).then_some(comparison)
 }
