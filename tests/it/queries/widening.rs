@@ -55,6 +55,17 @@ async fn first_rows_cost_the_same_in_ten_times_the_table() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_newest_chunk_is_asked_first_if_a_bound_leaves_two() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    fill(&session, 2, 4).await;
+    let sql =
+        "SELECT value::bigint FROM readings WHERE device = 1 AND time < to_timestamp(7000) ORDER BY time DESC LIMIT 1";
+    assert_eq!(session.number(sql).await, 4);
+    assert_eq!(counted(&session, sql, "Read: chunks", " of ").await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_guess_that_is_too_small_changes_no_answer() {
     let cluster = Cluster::start(Shape::Embedded).await;
     let session = cluster.connect().await;

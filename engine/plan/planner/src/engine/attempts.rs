@@ -10,7 +10,7 @@ use crate::scans::provider::has_few_slices;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::LogicalPlan;
-use exec::widening::{Attempt, AttemptPlanner, SLICES_RATIO_MIN, WideningExec};
+use exec::widening::{Attempt, AttemptPlanner, WideningExec};
 use futures::future::BoxFuture;
 use optimizer::rewrites::subqueries::ApplyExec;
 use semantics::plans::{Plan, any_node};
@@ -40,8 +40,10 @@ impl AttemptPlanner for Attempts {
 
     fn saves_little(&self, attempt: &Attempt, context: &TaskContext) -> bool {
         let scope = scope(context);
+        let is_grouped =
+            any_node(&attempt.plan, |node| matches!(node, LogicalPlan::Aggregate(own) if !own.group_expr.is_empty()));
         any_node(&attempt.plan, |node| match node {
-            LogicalPlan::TableScan(scan) => has_few_slices(scan, SLICES_RATIO_MIN, &scope),
+            LogicalPlan::TableScan(scan) => has_few_slices(scan, is_grouped, &scope),
             _ => false,
         })
     }

@@ -25,6 +25,7 @@ use datafusion::physical_plan::filter::FilterExec;
 use definitions::{Slices, TableDef};
 use exec::fragment::scan::{ChunkScan, RelationName, ScanSource, ScannedColumn};
 use exec::parameter::placeholder::with_values;
+use exec::widening::SLICES_RATIO_MIN;
 use functions::error::raise;
 use futures::future::{BoxFuture, ready};
 use proto::{ColumnId, ColumnPredicate, Error, Shortcut};
@@ -85,9 +86,11 @@ pub(crate) fn with_slices(scan: TableScan, slices: Slices) -> TableScan {
     TableScan { source: provider_as_source(Arc::new(HypertableProvider { slices: Some(slices), ..own })), ..scan }
 }
 
-/// Whether the scan is limited to some slices, and its filters leave fewer than `ratio` times as many.
-pub(crate) fn has_few_slices(scan: &TableScan, ratio: usize, scope: &Scope) -> bool {
+/// Whether the scan is limited to some slices, and its filters leave too few more for a guess to pay.
+pub(crate) fn has_few_slices(scan: &TableScan, is_grouped: bool, scope: &Scope) -> bool {
     let Some(HypertableProvider { name, slices: Some(slices), .. }) = provider_of(scan) else { return false };
+    // One slice mostly has the first rows, and the others may lie on other nodes. The first buckets often span more.
+    let ratio = if slices.count == 1 && !is_grouped { 2 } else { SLICES_RATIO_MIN };
     let wider = Slices { count: slices.count * ratio, ..slices };
     let found = Located::of(&name, scan.projected_schema.as_arrow(), &scan.filters, Some(wider), scope.values(), scope);
     found.is_ok_and(|found| {

@@ -29,6 +29,7 @@ type Rows = BoxStream<'static, Result<RecordBatch>>;
 /// Each guess is this many times the one before.
 pub const GROWTH: usize = 8;
 /// A guess of time slices is tried only among this many times as many. So all guesses together read less than a third of them.
+/// Only a guess of one slice without groups is tried among as few as two.
 pub const SLICES_RATIO_MIN: usize = 4;
 
 /// When a guess was large enough.
