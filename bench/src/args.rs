@@ -3,6 +3,7 @@
 use crate::cluster::{Cluster, Mode};
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
+use clap::builder::ArgPredicate;
 use std::path::PathBuf;
 
 #[derive(Parser)]
@@ -223,12 +224,25 @@ pub struct LiveArgs {
 
 #[derive(Parser)]
 pub struct MetricsArgs {
-    /// Series, one run for each number. A host has 250.
+    /// Series, one run for each number. A host has 250. With `--days`, the default is 20000.
     #[arg(long, value_delimiter = ',', default_value = "100000,1000000", value_parser = clap::value_parser!(u32).range(250..))]
+    #[arg(default_value_if("days", ArgPredicate::IsPresent, "20000"))]
     pub series: Vec<u32>,
     /// Samples of all series together, but at least ten of each.
     #[arg(long, default_value_t = 6_000_000)]
     pub samples: u32,
+    /// So many days of a sample a minute instead, on three servers, with panels over hours and days.
+    #[arg(long, conflicts_with = "samples", value_parser = clap::value_parser!(u32).range(1..=3000))]
+    pub days: Option<u32>,
+    /// Another seriatim, which takes turns with this one.
+    #[arg(long, requires = "days")]
+    pub baseline: Option<PathBuf>,
+    /// Keep the data of all servers in this directory, and use what an earlier run has left there.
+    #[arg(long, requires = "days", value_name = "DIR")]
+    pub keep: Option<PathBuf>,
+    /// Seconds for which the servers take turns at each panel.
+    #[arg(long, default_value_t = 3.0, requires = "days")]
+    pub seconds: f64,
     /// Also the programs prometheus and victoria-metrics, which are looked for in PATH.
     #[arg(long)]
     pub peers: bool,
@@ -344,6 +358,18 @@ mod tests {
         assert_eq!(parse("bench scale --nodes 1,2,4"), Some([1, 2, 4].map(Mode::Processes).to_vec()));
         assert_eq!(parse("bench scale --embedded"), Some(vec![Mode::Embedded]));
         assert_eq!(parse("bench scale --embedded --nodes 1"), None);
+    }
+
+    #[test]
+    fn days_of_metrics_have_fewer_series() {
+        let series = |text: &str| match Args::try_parse_from(text.split(' ')).map(|args| args.command) {
+            Ok(Command::Metrics(args)) => Some(args.series),
+            _ => None,
+        };
+        assert_eq!(series("bench metrics"), Some(vec![100_000, 1_000_000]));
+        assert_eq!(series("bench metrics --days 2"), Some(vec![20_000]));
+        assert_eq!(series("bench metrics --days 2 --series 500 --keep data"), Some(vec![500]));
+        assert_eq!(series("bench metrics --keep data"), None);
     }
 
     #[test]

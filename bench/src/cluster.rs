@@ -1,6 +1,6 @@
 //! Processes of the release binary: a coordinator and its nodes, or all in one. Killed when dropped.
 
-use crate::load::{connect, retry};
+use crate::load::{connect, retry, value};
 use crate::process::{Process, scratch_dir};
 use anyhow::{Context, Result, bail, ensure};
 use std::collections::BTreeMap;
@@ -13,6 +13,11 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio_postgres::Client;
+
+/// A server that computes less in a second has finished its seals and indexes.
+const IDLE_MS_MAX: f64 = 50.0;
+const IDLE_CHECKS_MAX: u32 = 30;
 
 /// What a run is made with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -285,8 +290,34 @@ pub fn used_ms(ids: &[u32]) -> Result<f64> {
     ids.iter().map(|id| Ok(processor_time(*id)?.as_secs_f64() * 1e3)).sum()
 }
 
+/// Waits for a second in which the processes compute next to nothing, but for half a minute at most.
+pub async fn until_idle(ids: &[u32]) -> Result<()> {
+    for _ in 0..IDLE_CHECKS_MAX {
+        let before = used_ms(ids)?;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        if used_ms(ids)? - before < IDLE_MS_MAX * ids.len() as f64 {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// The process of PostgreSQL that serves a client.
+pub async fn backend_id(client: &Client) -> Result<u32> {
+    let id: u32 = value(client, "SELECT pg_backend_pid()").await?.parse()?;
+    let program = std::fs::read_to_string(format!("/proc/{id}/comm")).unwrap_or_default();
+    ensure!(program.starts_with("post"), "PostgreSQL must run on this machine, and not in a container of its own");
+    Ok(id)
+}
+
+/// What a process has read from files so far, whether or not the system had it cached.
+pub fn read_bytes(id: u32) -> Result<u64> {
+    let counters = std::fs::read_to_string(format!("/proc/{id}/io"))?;
+    Ok(counters.lines().find_map(|line| line.strip_prefix("rchar: ")).context("reads are not counted")?.parse()?)
+}
+
 /// The most memory that a process has had resident so far.
-fn peak_mib(id: u32) -> u64 {
+pub fn peak_mib(id: u32) -> u64 {
     status_mib(id, "VmHWM:")
 }
 

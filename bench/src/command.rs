@@ -1,5 +1,6 @@
 //! The benchmarks that the user can name.
 
+use crate::application::ApplicationArgs;
 use crate::args::{
     AggregatesArgs, CommitsArgs, EventsArgs, ForeignKeysArgs, LargeArgs, LinesArgs, LiveArgs, MetricsArgs, PgbenchArgs,
     PlaceArgs, ReplicasArgs, ScaleArgs, ScaleOutArgs, ScansArgs, TsbsArgs,
@@ -28,6 +29,8 @@ pub enum Command {
     Events(EventsArgs),
     /// A fleet of devices, loaded in small commits and not compressed: 24 queries, then a dashboard while more rows arrive.
     Live(LiveArgs),
+    /// Weeks of sensors' readings on three servers, beside TimescaleDB: queries of few and of all series, and panels beside a writer.
+    Application(ApplicationArgs),
     /// A folder of schema, data and queries from elsewhere, beside DuckDB and ClickHouse, with the answers compared.
     Folder(FolderArgs),
     /// Generates TPC-H with the Python package duckdb-extension-tpch, and runs it as a folder.

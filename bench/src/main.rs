@@ -6,6 +6,7 @@
 //! `scale-out` shows how the work divides among servers. `live` queries rows as they arrive, and `metrics` measures remote write and PromQL.
 //! `growth` shows what more tables, chunks, roles and clients cost, and `lookups` what small queries cost. `changes` measures replication.
 //! `folder` runs a benchmark from elsewhere, such as TPC-H. `rules` shows what rule files cost, and how soon alerts arrive.
+//! `application` keeps weeks of readings, and asks for another series each time.
 //! `tiers` measures chunks in a bucket, and `shortcuts` what each shortcut gains. `--baseline` compares two binaries.
 //!
 //! It is not a test, and it speaks what clients speak. Only `kernels` and `scans` call our vector loops directly.
@@ -16,6 +17,7 @@
 
 mod aggregates;
 mod answers;
+mod application;
 mod args;
 mod baseline;
 mod changes;
@@ -47,6 +49,7 @@ mod scale_out;
 mod scans;
 mod servers;
 mod shortcuts;
+mod side_by_side;
 mod tiers;
 mod timing;
 mod workload;
@@ -70,6 +73,7 @@ async fn main() -> Result<()> {
         Command::Live(LiveArgs { rows, comparison }) => {
             of_rows(EventsArgs { rows, comparison }, workload::live::generate).await
         }
+        Command::Application(args) => application::run(&args).await,
         Command::Folder(args) => folder::run(&args).await,
         Command::Tpch(args) => folder::tpch(args).await,
         Command::Shortcuts(args) => shortcuts::run(&args).await,

@@ -1,18 +1,29 @@
 //! Processes of `seriatim server` on loopback, and their processor time. They are killed when dropped.
 
-use crate::cluster::{leader_among, processor_time};
+use crate::cluster::{leader_among, peak_mib, processor_time, until_idle};
+use crate::http::Connection;
 use crate::load::{connect, value};
 use crate::process::{Process, scratch_dir};
 use anyhow::{Context, Result, bail, ensure};
 use std::net::{SocketAddr, TcpListener};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 pub const VOTERS: usize = 3;
+/// How many copies of each row three servers keep by default.
+const REPLICAS: f64 = 2.0;
 const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// A machine that is merely busy must not cause an election.
+const ELECTION_TIMEOUT: &str = "--election-timeout=2s";
+/// Fewer unsealed bytes on all servers hardly change a figure.
+const UNSEALED_BYTES_MAX: f64 = 12e6;
+/// A chunk is sealed 90 seconds after its last write, unless it has few new rows.
+const SEAL_TIMEOUT: Duration = Duration::from_secs(120);
+/// Compaction is stuck if its backlog stays the same for so long.
+const COMPACTION_TIMEOUT: Duration = Duration::from_secs(600);
 
 pub struct Server {
     command: Command,
@@ -27,21 +38,34 @@ pub struct Servers {
     peers: String,
     /// For every server.
     flags: Vec<String>,
-    dir: TempDir,
+    dir: PathBuf,
+    /// It comes last, so that it is removed after the processes have ended.
+    _scratch: Option<TempDir>,
 }
 
 impl Servers {
     /// The first three found the cluster, and the others join it.
     pub async fn start(binary: &Path, scratch: &Path, count: usize) -> Result<Servers> {
-        // A machine that is merely busy must not cause an election.
-        Servers::start_with(binary, scratch, count, vec!["--election-timeout=2s".to_owned()]).await
+        Servers::start_with(binary, scratch, count, vec![ELECTION_TIMEOUT.to_owned()]).await
     }
 
     /// As `start`, with other flags for every server.
     pub async fn start_with(binary: &Path, scratch: &Path, count: usize, flags: Vec<String>) -> Result<Servers> {
-        let dir = scratch_dir(scratch)?;
-        let peers = (0..VOTERS).map(|_| Ok(free_addr()?.to_string())).collect::<Result<Vec<_>>>()?.join(",");
-        let mut servers = Servers { all: Vec::new(), peers: peers.clone(), flags, dir };
+        let scratch = scratch_dir(scratch)?;
+        let servers = Servers::start_in(binary, scratch.path(), count, flags).await?;
+        Ok(Servers { _scratch: Some(scratch), ..servers })
+    }
+
+    /// Three servers with 1 GiB each. They continue with what an earlier run has left in `dir`, which is not removed.
+    pub async fn open(binary: &Path, dir: &Path) -> Result<Servers> {
+        std::fs::create_dir_all(dir).with_context(|| dir.display().to_string())?;
+        Servers::start_in(binary, dir, VOTERS, vec![ELECTION_TIMEOUT.to_owned(), "--memory=1GiB".to_owned()]).await
+    }
+
+    async fn start_in(binary: &Path, dir: &Path, count: usize, flags: Vec<String>) -> Result<Servers> {
+        let peers = (1..=VOTERS).map(|number| Ok(lasting_addr(dir, number, "raft")?.to_string()));
+        let peers = peers.collect::<Result<Vec<_>>>()?.join(",");
+        let mut servers = Servers { all: Vec::new(), peers: peers.clone(), flags, dir: dir.to_owned(), _scratch: None };
         for number in 1..=VOTERS {
             servers.spawn(binary, &["--peers", &peers, "--member", &number.to_string()])?;
         }
@@ -60,11 +84,13 @@ impl Servers {
     }
 
     fn spawn(&mut self, binary: &Path, flags: &[&str]) -> Result<()> {
-        let (sql_addr, http_addr) = (free_addr()?, free_addr()?);
+        let number = self.all.len() + 1;
+        let addr = |role: &str| lasting_addr(&self.dir, number, role);
+        let (sql_addr, http_addr, node_addr) = (addr("sql")?, addr("http")?, addr("node")?);
         let mut command = Command::new(binary);
         command.args(["server", "--trust", "--log", "error"]).args(&self.flags).args(flags);
-        command.arg("--data-dir").arg(self.dir.path().join(format!("server{}", self.all.len() + 1)));
-        for (flag, addr) in [("--sql-addr", sql_addr), ("--http-addr", http_addr), ("--node-addr", free_addr()?)] {
+        command.arg("--data-dir").arg(self.dir.join(format!("server{number}")));
+        for (flag, addr) in [("--sql-addr", sql_addr), ("--http-addr", http_addr), ("--node-addr", node_addr)] {
             command.arg(flag).arg(addr.to_string());
         }
         let process = Process::spawn(command.stdin(Stdio::null()).stdout(Stdio::null()))?;
@@ -89,6 +115,66 @@ impl Servers {
             }
         }
         Ok(())
+    }
+
+    /// Kills all servers and starts them again, which empties their caches.
+    pub async fn restart(&mut self) -> Result<()> {
+        self.all.iter_mut().for_each(|server| server.process.kill());
+        self.all.iter_mut().try_for_each(Server::start_again)?;
+        self.until_ready().await
+    }
+
+    /// Waits until the rows of a load are in segments, and compacted.
+    pub async fn until_settled(&self) -> Result<()> {
+        let started = Instant::now();
+        until_idle(&self.ids()).await?;
+        while self.gauge("seriatim_node_write_memory_bytes").await? > UNSEALED_BYTES_MAX
+            && started.elapsed() < SEAL_TIMEOUT
+        {
+            tokio::time::sleep(Duration::from_secs(2)).await;
+        }
+        self.until_compacted().await
+    }
+
+    /// Waits until the servers are idle, and have nothing left to compact.
+    pub async fn until_compacted(&self) -> Result<()> {
+        let (mut last_bytes, mut changed) = (0.0_f64, Instant::now());
+        loop {
+            until_idle(&self.ids()).await?;
+            let bytes = self.gauge("seriatim_compaction_backlog_bytes").await?;
+            if bytes == 0.0 {
+                return Ok(());
+            }
+            if bytes != last_bytes {
+                (last_bytes, changed) = (bytes, Instant::now());
+            }
+            ensure!(changed.elapsed() < COMPACTION_TIMEOUT, "compaction is stuck with a backlog of {bytes} bytes");
+        }
+    }
+
+    /// The sum over all servers and labels. It is zero for a release that lacks the gauge.
+    async fn gauge(&self, name: &str) -> Result<f64> {
+        let mut sum = 0.0;
+        for server in &self.all {
+            let page = Connection::open(server.http_addr).await?.get("/metrics").await?;
+            for line in str::from_utf8(&page)?.lines() {
+                if let Some(rest) = line.strip_prefix(name) {
+                    sum += rest.rsplit(' ').next().unwrap_or_default().parse::<f64>()?;
+                }
+            }
+        }
+        Ok(sum)
+    }
+
+    /// The size of one replica of a hypertable.
+    pub async fn table_bytes(&self, table: &str) -> Result<f64> {
+        let size = value(&connect(&self.all[0].url).await?, &format!("SELECT hypertable_size('{table}')")).await?;
+        Ok(size.parse::<f64>()? / REPLICAS)
+    }
+
+    /// The most memory that any one server has had resident since its start.
+    pub fn peak_mib(&self) -> f64 {
+        self.ids().into_iter().map(peak_mib).max().unwrap_or(0) as f64
     }
 
     /// The leader's index in `all`.
@@ -124,6 +210,15 @@ impl Server {
         }
         bail!("the server has no raft thread")
     }
+}
+
+/// The members of a cluster remember each other's addresses, so these are stored beside their data.
+fn lasting_addr(dir: &Path, number: usize, role: &str) -> Result<SocketAddr> {
+    let path = dir.join(format!("server{number}.{role}"));
+    if !path.exists() {
+        std::fs::write(&path, free_addr()?.to_string())?;
+    }
+    Ok(std::fs::read_to_string(&path)?.parse()?)
 }
 
 /// The port lies below those that the system gives to connections, so none of them takes it before the server listens.

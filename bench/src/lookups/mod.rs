@@ -6,7 +6,7 @@ mod cases;
 
 use crate::args::{PgbenchArgs, PlaceArgs};
 use crate::baseline::{Pair, SIDES};
-use crate::cluster::{Cluster, Mode, used_ms};
+use crate::cluster::{Cluster, Mode, backend_id, until_idle, used_ms};
 use crate::load::{connect, value};
 use crate::paired::{self, Run};
 use crate::servers::{Servers, VOTERS};
@@ -21,9 +21,6 @@ use tokio_postgres::{Client, SimpleQueryMessage, Statement};
 const WARM_RUNS: u32 = 3;
 /// Bounds the answers that are kept.
 const RUNS_MAX: u32 = 100_000;
-/// A server that computes less in a second has finished its seals and indexes.
-const IDLE_MS_MAX: f64 = 25.0;
-const IDLE_CHECKS_MAX: u32 = 30;
 const DROP_SCHEMA: &str = "DROP SCHEMA IF EXISTS bench_lookups CASCADE";
 
 #[derive(Parser)]
@@ -164,9 +161,7 @@ async fn on_postgres(args: &LookupsArgs, tables: &Tables) -> Result<Vec<Runs>> {
     client.batch_execute("SET max_parallel_workers_per_gather = 0; SET jit = off").await?;
     // All pages are cached. With the default cost, each step of the recursion would scan its table.
     client.batch_execute("SET random_page_cost = 1.1").await?;
-    let id: u32 = value(&client, "SELECT pg_backend_pid()").await?.parse()?;
-    let program = std::fs::read_to_string(format!("/proc/{id}/comm")).unwrap_or_default();
-    ensure!(program.starts_with("post"), "PostgreSQL must run on this machine, and not in a container of its own");
+    let id = backend_id(&client).await?;
     let has_timescale = value(&client, "SELECT count(*) FROM pg_extension WHERE extname = 'timescaledb'").await? == "1";
     let session = Session { client, ids: vec![id], makes_hypertables: has_timescale && !tables.is_plain_on_postgres };
     session.measure(args, tables, tables.size).await
@@ -229,14 +224,7 @@ impl Session {
         for step in [DROP_SCHEMA, schema, tables.create, &by_time, &fill, "VACUUM ANALYZE"] {
             self.client.batch_execute(step).await.with_context(|| step.to_owned())?;
         }
-        for _ in 0..IDLE_CHECKS_MAX {
-            let before = used_ms(&self.ids)?;
-            tokio::time::sleep(Duration::from_secs(1)).await;
-            if used_ms(&self.ids)? - before < IDLE_MS_MAX * self.ids.len() as f64 {
-                break;
-            }
-        }
-        Ok(())
+        until_idle(&self.ids).await
     }
 
     /// `work` gets the number of the run.

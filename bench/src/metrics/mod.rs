@@ -1,5 +1,7 @@
 //! Remote write and PromQL, beside Prometheus and VictoriaMetrics: the same `samples` go to each server, which then answers the same `panels`.
+//! `history` does so with days of samples.
 
+mod history;
 mod panels;
 mod peers;
 pub mod samples;
@@ -32,7 +34,10 @@ struct Measured {
 /// A server's, and when samples are missing.
 pub async fn run(args: &MetricsArgs) -> Result<()> {
     for series in &args.series {
-        // The peers take no samples that are much older.
+        if let Some(days) = args.days {
+            history::run(args, *series, days).await?;
+            continue;
+        }
         let end_s = (SystemTime::UNIX_EPOCH.elapsed()?.as_secs() / 60 - 2) * 60;
         let scrapes = Scrapes::new(*series, (args.samples / series).max(10), end_s);
         let cluster = args.place.start_cluster(Mode::Processes(2), &[]).await?;

@@ -42,8 +42,12 @@ pub struct Panel {
 
 impl Panel {
     pub fn has_values_of(&self, other: &Panel) -> bool {
-        (self.sum - other.sum).abs() <= TOLERANCE * other.sum.abs()
+        is_close(self.sum, other.sum)
     }
+}
+
+pub fn is_close(sum: f64, other: f64) -> bool {
+    (sum - other).abs() <= TOLERANCE * other.abs()
 }
 
 /// Each run of a panel is for another host.
@@ -59,14 +63,20 @@ pub async fn time(addr: SocketAddr, scrapes: &Scrapes) -> Result<Vec<Panel>> {
             let started = Instant::now();
             let answer = connection.get(&target).await.context(name)?;
             times_ms.push(started.elapsed().as_secs_f64() * 1e3);
-            let data = &serde_json::from_slice::<Value>(&answer)?["data"];
-            let results = data.get("result").unwrap_or(data).as_array().context(name)?;
-            rows += results.len() as u64;
-            sum += results.iter().map(sum_of).sum::<f64>();
+            let (results_count, results_sum) = count_and_sum(&answer).context(name)?;
+            rows += results_count;
+            sum += results_sum;
         }
         panels.push(Panel { timing: Timing::new(name, times_ms.split_off(1), rows), first_ms: times_ms[0], sum });
     }
     Ok(panels)
+}
+
+/// The number of series or label values in an answer, and the sum of its finite values.
+pub fn count_and_sum(answer: &[u8]) -> Result<(u64, f64)> {
+    let data = &serde_json::from_slice::<Value>(answer)?["data"];
+    let results = data.get("result").unwrap_or(data).as_array().context("the answer has no results")?;
+    Ok((results.len() as u64, results.iter().map(sum_of).sum()))
 }
 
 fn sum_of(series: &Value) -> f64 {

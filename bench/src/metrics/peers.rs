@@ -10,15 +10,17 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-/// Programs and their arguments, of which the last takes the address. Nobody caches results.
+/// Programs and their arguments, of which the last takes the address. Nobody caches results, or drops old samples.
 pub const ALL: [(&str, &str); 2] = [
     (
         "prometheus",
-        "--config.file=/dev/null --storage.tsdb.path=data --web.enable-remote-write-receiver --web.listen-address",
+        "--config.file=/dev/null --storage.tsdb.path=data --storage.tsdb.retention.time=50y \
+         --web.enable-remote-write-receiver --web.listen-address",
     ),
     (
         "victoria-metrics",
-        "-storageDataPath=data -search.disableCache -search.maxUniqueTimeseries=100000000 -httpListenAddr",
+        "-storageDataPath=data -retentionPeriod=50y -search.disableCache -search.maxUniqueTimeseries=100000000 \
+         -httpListenAddr",
     ),
 ];
 

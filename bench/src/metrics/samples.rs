@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use std::ops::Range;
 
-const HOST_SERIES: usize = 250;
+pub const HOST_SERIES: usize = 250;
 pub const REQUEST_SAMPLES: usize = 2_000;
 pub const INTERVAL_S: u64 = 15;
 
@@ -27,23 +28,33 @@ struct Series {
 
 impl Scrapes {
     pub fn new(series_count: u32, scrapes: u32, end_s: u64) -> Scrapes {
-        let (hosts, own) = (series_count as usize / HOST_SERIES, series_of_host());
-        let all = (0..hosts).flat_map(|host| own.iter().map(move |labels| Series::new(host, labels.clone())));
-        let (mut all, mut rng, mut requests) = (all.collect::<Vec<_>>(), StdRng::seed_from_u64(42), Vec::new());
-        let start_s = end_s - u64::from(scrapes) * INTERVAL_S;
-        for time_s in (start_s..end_s).step_by(INTERVAL_S as usize) {
-            for (number, request) in all.chunks_mut(REQUEST_SAMPLES).enumerate() {
-                let mut body = Vec::new();
-                for (at, series) in (number * REQUEST_SAMPLES..).zip(request) {
-                    // Hosts are scraped one after another, all through the interval.
-                    let offset_ms = 1 + (at / HOST_SERIES) as u64 * (INTERVAL_S * 1000 - 1) / hosts as u64;
-                    field(&mut body, 1, &series.scrape(time_s * 1000 + offset_ms, &mut rng));
-                }
-                requests.push(snap::raw::Encoder::new().compress_vec(&body).expect("a request is small").into());
-            }
-        }
-        Scrapes { hosts, samples: all.len() * scrapes as usize, start_s, end_s, requests }
+        let (hosts, start_s) = (series_count as usize / HOST_SERIES, end_s - u64::from(scrapes) * INTERVAL_S);
+        let requests = requests(hosts, start_s..end_s, INTERVAL_S, HOST_SERIES).collect();
+        Scrapes { hosts, samples: hosts * HOST_SERIES * scrapes as usize, start_s, end_s, requests }
     }
+}
+
+/// Packed bodies, in order of time. The first `changing` series of each host change their values, and the others stand still.
+pub fn requests(hosts: usize, times_s: Range<u64>, interval_s: u64, changing: usize) -> impl Iterator<Item = Bytes> {
+    let own = series_of_host();
+    let all = (0..hosts).flat_map(|host| own.iter().map(move |labels| Series::new(host, labels.clone())));
+    let (mut all, mut rng) = (all.collect::<Vec<_>>(), StdRng::seed_from_u64(42));
+    times_s.step_by(interval_s as usize).flat_map(move |time_s| {
+        let mut requests = Vec::new();
+        for (number, request) in all.chunks_mut(REQUEST_SAMPLES).enumerate() {
+            let mut body = Vec::new();
+            for (at, series) in (number * REQUEST_SAMPLES..).zip(request) {
+                if at % HOST_SERIES < changing {
+                    series.value += f64::from(rng.random_range(if series.is_counter { 0..100 } else { -10..11 }));
+                }
+                // Hosts are scraped one after another, all through the interval.
+                let offset_ms = 1 + (at / HOST_SERIES) as u64 * (interval_s * 1000 - 1) / hosts as u64;
+                field(&mut body, 1, &with_sample(&series.labels, time_s * 1000 + offset_ms, series.value));
+            }
+            requests.push(Bytes::from(snap::raw::Encoder::new().compress_vec(&body).expect("a request is small")));
+        }
+        requests
+    })
 }
 
 pub fn instance(host: usize) -> String {
@@ -61,12 +72,6 @@ impl Series {
             is_counter,
             value: 10_000.0,
         }
-    }
-
-    /// The series' message with its next sample.
-    fn scrape(&mut self, time_ms: u64, rng: &mut StdRng) -> Vec<u8> {
-        self.value += f64::from(rng.random_range(if self.is_counter { 0..100 } else { -10..11 }));
-        with_sample(&self.labels, time_ms, self.value)
     }
 }
 

@@ -60,7 +60,7 @@ impl Workload {
 }
 
 /// Replaces each `{word}` of a statement.
-fn fill(text: &str, mut value: impl FnMut(&str) -> String) -> String {
+pub fn fill(text: &str, mut value: impl FnMut(&str) -> String) -> String {
     let mut statement = String::new();
     let mut rest = text;
     while let Some((before, (word, behind))) =
