@@ -23,7 +23,7 @@ use segment::address::Part;
 use std::sync::Arc;
 use wal::Lsn;
 
-/// How often rows are looked up by their identities, if seals and spills move them meanwhile.
+/// How often rows are looked up by their identities, if they move meanwhile.
 const LOOKUPS_MAX: usize = 8;
 /// Writes that take no longer than a few changes of threads.
 const QUICK_BYTES: usize = 64 << 10;
@@ -140,7 +140,7 @@ impl Store {
         loop {
             let before = relocations();
             let addressed = writes.iter().map(|write| self.core.addressed(txn, write.clone()));
-            match self.add(txn, sub, seq, addressed.collect::<Result<_>>()?) {
+            match addressed.collect::<Result<Vec<_>>>().and_then(|writes| self.add(txn, sub, seq, writes)) {
                 Err(StorageError::Conflict(_)) if lookups < LOOKUPS_MAX && relocations() != before => {
                     proto::mark!("retry: rows moved while they were looked up");
                     lookups += 1

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use proto::{ChunkLayout, ChunkWrite, MESSAGE_BYTES_MAX, ReplicaId, ScanTally, TxnId, WriteKind};
 use roaring::RoaringBitmap;
 use segment::address::Part;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::iter::once;
 use std::sync::Arc;
 use wal::replication::identity::{self, Group, Identity};
@@ -145,6 +145,9 @@ impl History {
     }
 }
 
+/// So many of these rows are wanted.
+type EqualRows = (usize, Vec<(Part, u32)>);
+
 /// Which of several equal rows a transaction takes: the first in this order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Claim {
@@ -170,34 +173,61 @@ impl Core {
     /// The write with this replica's addresses, where it has identities.
     ///
     /// # Errors
-    /// `Conflict` when a row is not here: another transaction has removed it.
+    /// `Conflict` when a row is not here because another transaction has removed it, or when equal rows have moved meanwhile.
     pub(in crate::store) fn addressed(&self, txn: TxnId, write: ChunkWrite) -> Result<ChunkWrite> {
         if !names_identities(&write) {
             return Ok(write);
         }
+        let found = self.equal_rows(txn, &write)?;
+        self.choose_rows(txn, write, found)
+    }
+
+    /// For each identity of the write, how often it is named, and the addresses of all rows that have it.
+    pub(in crate::store) fn equal_rows(&self, txn: TxnId, write: &ChunkWrite) -> Result<Vec<EqualRows>> {
         let (id, groups) = (write.chunk, identity::decode(&write.body)?);
         self.pin(&mut self.state.lock(), id)?;
-        let found = self.find_claimed(txn, &write, &groups).inspect_err(|error| self.note_damage(id, error))?;
+        let found = self.find_claimed(txn, write, &groups).inspect_err(|error| self.note_damage(id, error))?;
         let mut counts = HashMap::<Identity, usize>::new();
         groups.iter().flat_map(|group| &group.rows).for_each(|row| *counts.entry(*row).or_default() += 1);
-        let (mut addresses, mut claims) = (Vec::new(), None);
-        for (row, mut equal) in found {
-            if equal.len() > counts[&row] {
-                let claims = claims.get_or_insert_with(|| self.claims(txn, &write));
+        Ok(found.into_iter().map(|(row, equal)| (counts[&row], equal)).collect())
+    }
+
+    /// Takes the wanted number of each, in the order of `Claim`.
+    pub(in crate::store) fn choose_rows(
+        &self,
+        txn: TxnId,
+        write: ChunkWrite,
+        found: Vec<EqualRows>,
+    ) -> Result<ChunkWrite> {
+        let choices = found.iter().filter(|(count, equal)| equal.len() > *count).flat_map(|(_, equal)| equal);
+        let parts = choices.map(|(part, _)| *part).collect::<BTreeSet<_>>();
+        let claims = if parts.is_empty() { Vec::new() } else { self.claims(txn, &write, &parts)? };
+        let mut addresses = Vec::new();
+        for (count, mut equal) in found {
+            if equal.len() > count {
                 equal.sort_by_cached_key(|(part, row)| {
                     let on_it = claims.iter().filter(|(_, rows)| rows.contains(*part, *row));
                     on_it.map(|(claim, _)| *claim).max().unwrap_or(Claim::Free)
                 });
             }
-            addresses.extend(equal.get(..counts[&row]).ok_or(StorageError::Conflict(id))?);
+            addresses.extend(equal.get(..count).ok_or(StorageError::Conflict(write.chunk))?);
         }
         Ok(ChunkWrite { body: Removal::encode(&addresses)?, ..write })
     }
 
     /// What open transactions hold in the chunk, as far as it matters to the write.
-    fn claims(&self, txn: TxnId, write: &ChunkWrite) -> Vec<(Claim, Arc<Removal>)> {
+    ///
+    /// # Errors
+    /// `Conflict` when one of the parts has gone. Claims have followed its rows, so all would look free at their old addresses.
+    fn claims(&self, txn: TxnId, write: &ChunkWrite, parts: &BTreeSet<Part>) -> Result<Vec<(Claim, Arc<Removal>)>> {
+        let state = self.state.lock();
+        let (own, chunk) = (state.staged(txn, write.chunk), state.chunks.get(&write.chunk));
+        let rows_of = |part: Part| own.and_then(|own| own.rows_of(part)).or_else(|| chunk?.rows_of(part));
+        if parts.iter().any(|part| rows_of(*part).is_none()) {
+            return Err(StorageError::Conflict(write.chunk));
+        }
         let mut claims = Vec::new();
-        for (holder, entry) in self.state.lock().txns.iter() {
+        for (holder, entry) in state.txns.iter() {
             let claim = |own| if *holder == txn { own } else { Claim::Others };
             let removals = entry.removals(write.chunk).iter();
             claims.extend(removals.map(|staged| (claim(Claim::OwnRemoval), Arc::clone(&staged.removal))));
@@ -205,6 +235,6 @@ impl Core {
             let locks = locks.filter(|lock| !(lock.shared && write.kind == WriteKind::Share));
             claims.extend(locks.map(|lock| (claim(Claim::OwnLock), Arc::clone(&lock.rows))));
         }
-        claims
+        Ok(claims)
     }
 }

@@ -169,6 +169,27 @@ fn rows_stay_where_they_are_while_a_vote_names_them() {
     assert_eq!((read(&store, 1, 17).unwrap(), counts(&store)), (without(&rows, |time| time == 500), (1, 0)));
 }
 
+/// A replica is told twice to remove one of two equal rows, and a compaction ends during the second search.
+#[test]
+fn equal_rows_that_move_during_a_search_are_not_taken_twice() {
+    let store = open_with(&SimVfs::new(1), small_windows());
+    let (rows, twin) = (seal_rounds(&store, 1..=15), row(9000, &host(0), 0.5, 0));
+    insert(&store, 16, 16, 1, &[round(16), vec![twin.clone(); 2]].concat()).unwrap();
+    store.seal(CHUNK).unwrap();
+    let (_, address) = addressed(&store, request(1, 16)).unwrap().into_iter().find(|(row, _)| *row == twin).unwrap();
+    let claim = removal(1, &[address]);
+    let claim = ChunkWrite { body: store.identify(txn(17), &claim).unwrap(), ..claim };
+    store.stage(txn(17), SubTxn::FIRST, vec![claim.clone()]).unwrap();
+
+    let found = store.core.equal_rows(txn(17), &claim).unwrap();
+    store.seal_sorted(CHUNK, &layout()).unwrap();
+    assert_eq!(counts(&store), (1, 0));
+    assert!(matches!(store.core.choose_rows(txn(17), claim.clone(), found), Err(StorageError::Conflict(_))));
+    store.stage(txn(17), SubTxn::FIRST, vec![claim]).unwrap();
+    store.commit(txn(17), CommitSeq(17), CommitMode::OnePhase).unwrap();
+    assert_eq!(read(&store, 1, 17).unwrap(), [rows, round(16)].concat());
+}
+
 #[test]
 fn the_last_window_is_finished_when_asked_for_or_at_rest() {
     for is_asked in [true, false] {
