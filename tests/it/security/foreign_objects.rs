@@ -2,7 +2,7 @@
 //! writing. The agent is no superuser, because superusers have further guards.
 
 use crate::backups::backup::run;
-use crate::cluster::{Cluster, Session, connect, scratch_dir};
+use crate::cluster::{Cluster, Session, binary, connect, scratch_dir};
 use crate::flight::client::Client;
 use crate::http::prometheus::{send, series};
 use crate::http::{Port, started};
@@ -144,7 +144,11 @@ async fn the_tools_are_not_affected() {
     scene.tool(&["import", &file, "--table", "readings", "--create"]).unwrap();
     scene.tool(&["export", &out, "--table", "readings"]).unwrap();
     scene.tool(&["rules", "list"]).unwrap();
-    scene.tool(&["status"]).unwrap();
+    // It warns if the machine's disk is nearly full.
+    let address = scene.cluster.sql_addr().to_string();
+    let agent = [("PGUSER", "agent"), ("PGDATABASE", "postgres")];
+    let status = binary().envs(agent).args(["status", "--sql-addr", &address]).output().unwrap();
+    assert!(matches!(status.status.code(), Some(0 | 1)), "{status:?}");
     run(&scene.cluster, &[], &["backup", &dir.path().join("backups").display().to_string()]).unwrap();
     for (command, shown) in [("\\d readings", "temp"), ("\\d", "readings"), ("\\df", "trap"), ("\\du", "agent")] {
         assert!(scene.tool(&["sql", "-c", command]).unwrap().contains(shown), "{command}");
