@@ -129,13 +129,13 @@ impl Core {
 impl Store {
     /// What the reader sees now, in one look: segments, batches of the delta and of its own, and what is removed.
     pub(in crate::store) fn visible(&self, request: &ScanRequest, projection: &Projection) -> Result<Visible> {
-        let core = &self.core;
-        let mut state = core.state.lock();
+        let (core, reads_ctids) = (&self.core, request.reads_ctids());
+        // An attempt that was given up later would count as the query's first scan.
+        let mut state = in_place::blocking_if(reads_ctids, || core.state.lock());
         if projection.addresses() {
             core.pin(&mut state, request.chunk)?;
         }
         // A query that compares the addresses of two scans would take a row that has moved for another one.
-        let reads_ctids = request.reads_ctids();
         if reads_ctids && state.chunks.get_mut(&request.chunk).is_some_and(|chunk| !chunk.keeps_ctids(request.query)) {
             return Err(StorageError::Conflict(request.chunk));
         }

@@ -367,6 +367,8 @@ fn a_query_never_sees_two_ctids_of_one_row() {
         }
         Ok(found)
     };
+    let attempt = || ctids(8).map(|all| proto::in_place::blocking(|| all));
+    assert!(proto::in_place::attempt(attempt).is_none(), "query 8 is given up, so it has seen nothing");
     let first = ctids(7).unwrap();
     assert_eq!((first.len(), ctids(7).unwrap()), (10, first));
     assert!(store.seal(ReplicaId(1)).unwrap());
