@@ -225,6 +225,19 @@ impl World {
     }
 
     pub fn is_whole(&self) -> bool {
+        self.is_in_sync() && self.catalog().garbage().values().all(|garbage| garbage.is_empty())
+    }
+
+    /// Waits until all replicas are in sync, and the garbage of that moment is gone. While clients drop chunks, the history
+    /// may always keep some newer garbage.
+    async fn recover(&self, what: &str) {
+        self.until(what, || self.is_in_sync()).await;
+        let seq = self.catalog().seq();
+        let is_collected = || self.catalog().garbage().values().flatten().all(|(_, dropped)| *dropped > seq);
+        self.until(what, || self.is_in_sync() && is_collected()).await;
+    }
+
+    fn is_in_sync(&self) -> bool {
         let (cluster, catalog) = (self.leader().cluster, self.catalog());
         let has_enough = |chunk: &&Arc<definitions::ChunkDef>| {
             let factor = catalog.placement(catalog.table_by_id(chunk.table).unwrap()).factor;
@@ -233,7 +246,6 @@ impl World {
         };
         self.network.machines.iter().all(|machine| cluster.node_up(&machine.name))
             && catalog.all_chunks().all(|chunk| has_enough(&chunk))
-            && catalog.garbage().values().all(|garbage| garbage.is_empty())
     }
 
     pub fn mend(&self) {
@@ -328,7 +340,7 @@ impl World {
         self.lose_for_good(&other);
         self.leader().cluster.nodes().probe().await;
         self.mend();
-        self.until("the first machine had caught up, and the second was filled", || self.is_whole()).await;
+        self.recover("the first machine had caught up, and the second was filled").await;
         self.count("second loss");
     }
 
@@ -376,7 +388,7 @@ impl World {
     /// The machine goes back to a snapshot of its disk, where all its chunks are in sync elsewhere; else it is killed.
     async fn put_back_old_copy(&self, machine: &Machine) {
         self.mend();
-        self.until("everything was mended", || self.is_whole()).await;
+        self.recover("everything was mended").await;
         let copy = machine.disk().fork();
         copy.kill_process();
         self.work(10..25).await;
@@ -393,7 +405,7 @@ impl World {
         self.mend();
         let is_renewed = || self.replicas_on(machine).is_disjoint(&replicas) && cluster.node_up(&machine.name);
         self.until("an old copy was noticed and its replicas were renewed", is_renewed).await;
-        self.until("the renewed replicas were in sync", || self.is_whole()).await;
+        self.recover("the renewed replicas were in sync").await;
         self.count("old copy");
     }
 
