@@ -1,6 +1,7 @@
 //! Bit-packed pages as the page cache keeps them: as runs or narrow offsets, which a filter compares without decoding them.
 
-use super::{ColumnPages, DECODED_FACTOR_MAX, Form, primitive};
+use super::decode::primitive;
+use super::{ColumnPages, DECODED_FACTOR_MAX, Form};
 use crate::columns::{POWERS, Stored, restored_type};
 use crate::error::Result;
 use crate::texts::in_rows;
