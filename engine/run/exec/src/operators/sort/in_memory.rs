@@ -6,29 +6,35 @@
 use super::top_rows::publish;
 use crate::bind::BoundScan;
 use crate::columns::sort::{Entry, first_rows, in_order};
-use crate::operators::buckets::taken;
+use crate::operators::buckets::{taken, with_columns};
 use crate::operators::feed::Feed;
 use crate::operators::substitute::{Operator, Run};
+use crate::pool::fan_in;
 use arrow::array::RecordBatch;
 use arrow::compute::interleave_record_batch;
 use arrow::row::{RowConverter, Rows, SortField};
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNode;
-use datafusion::execution::SendableRecordBatchStream;
-use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
+use datafusion::execution::memory_pool::{MemoryConsumer, MemoryLimit, MemoryReservation};
+use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::{LexOrdering, PhysicalExpr};
 use datafusion::physical_plan::metrics::MetricValue;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
+use functions::raise;
 use futures::{StreamExt, TryStreamExt, stream};
+use proto::footprint::{detached, slices};
 use resources::bytes_of;
+use std::collections::HashMap;
 use std::sync::Arc;
 
 /// Sorting them takes about a second, in which nobody can cancel it.
 const ROWS_MAX: usize = 8 << 20;
 /// For a lower limit, DataFusion's heap stays in the cache and bounds the scan sooner.
 const LIMIT_MIN: usize = 2048;
+/// A merge reserves four batches for each of its files. With memory for so many, it leaves three quarters to other operators.
+const BATCHES_PER_FILE: usize = 16;
 
 #[derive(Clone)]
 pub(crate) struct Sort {
@@ -146,10 +152,11 @@ async fn sorted(sort: Sort, mut input: SendableRecordBatchStream, run: Run) -> R
         held.add(batch)?;
         busy.done();
         if held.rows_count > ROWS_MAX || memory.try_resize(held.bytes).is_err() {
+            let row_bytes = held.batches.iter().map(bytes_of).sum::<usize>() / held.rows_count.max(1);
             let all = stream::iter(held.batches).map(Ok).chain(input);
             let all = Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&run.schema), all));
             drop((held.keys, memory));
-            let spilling = external(held.sort, all, &run)?;
+            let spilling = external(held.sort, all, row_bytes, &run)?;
             let counted = spilling.inspect_ok(move |batch| run.metrics.record_output(batch.num_rows()));
             return Ok(Box::pin(RecordBatchStreamAdapter::new(counted.get_ref().schema(), counted)));
         }
@@ -163,9 +170,28 @@ async fn sorted(sort: Sort, mut input: SendableRecordBatchStream, run: Run) -> R
 }
 
 /// DataFusion's sort, which spills unless it has a limit. What it spills and its time count as the run's.
-fn external(sort: Sort, rows: SendableRecordBatchStream, run: &Run) -> Result<SendableRecordBatchStream> {
+///
+/// It fails on a batch that does not fit, so those that it reads and writes are kept small. A row has about `row_bytes`.
+fn external(
+    sort: Sort,
+    rows: SendableRecordBatchStream,
+    row_bytes: usize,
+    run: &Run,
+) -> Result<SendableRecordBatchStream> {
+    let bytes_max = match run.context.memory_pool().memory_limit() {
+        MemoryLimit::Finite(bytes) => bytes / (fan_in(bytes) * BATCHES_PER_FILE),
+        MemoryLimit::Infinite | MemoryLimit::Unknown => usize::MAX,
+    };
+    let cut =
+        rows.map_ok(move |batch| stream::iter(slices(batch, bytes_max)).map(|rows| detached(&rows).map_err(raise)));
+    let rows = with_columns(Arc::clone(&run.schema), cut.try_flatten());
+    let batch_rows = (bytes_max / row_bytes.max(1)).clamp(1, run.batch_rows());
+    let (config, runtime) =
+        (run.context.session_config().clone().with_batch_size(batch_rows), run.context.runtime_env());
+    let (scalar, higher, aggregate, window) = (HashMap::new(), HashMap::new(), HashMap::new(), HashMap::new());
+    let context = TaskContext::new(None, String::new(), config, scalar, higher, aggregate, window, runtime);
     let sort = SortExec::new(sort.order, Feed::of(rows)).with_fetch(sort.limit);
-    let output = sort.execute(0, Arc::clone(&run.context))?;
+    let output = sort.execute(0, Arc::new(context))?;
     for metric in sort.metrics().unwrap_or_default().iter() {
         if matches!(metric.value(), MetricValue::SpilledBytes(_) | MetricValue::ElapsedCompute(_)) {
             run.all_metrics.register(Arc::clone(metric));
