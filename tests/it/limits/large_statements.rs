@@ -45,6 +45,33 @@ async fn memory_does_not_limit_the_size_of_a_write() {
     constraints(&session).await;
 }
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_sort_spills_a_batch_that_is_larger_than_memory() {
+    let cluster = Cluster::start_with(Shape::Embedded, &TINY).await;
+    let session = cluster.connect().await;
+    let sql = "SELECT n, repeat('x', 4000) || n FROM generate_series(0, 2999) n ORDER BY n * 1009 % 3000";
+    let mut numbers = (0..3000).collect::<Vec<i64>>();
+    numbers.sort_by_key(|n| n * 1009 % 3000);
+    let expected = numbers.iter().map(|n| format!("{n}|{}{n}", "x".repeat(4000)));
+    assert!(session.lines(sql).await.into_iter().eq(expected));
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_merge_sorts_only_if_its_order_can_be_seen() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run("CREATE TABLE t (id integer PRIMARY KEY, v float8); INSERT INTO t VALUES (1, 0), (2, 0)").await;
+    for (action, key) in [
+        ("MATCHED THEN UPDATE SET v = n", None),
+        ("MATCHED THEN UPDATE SET v = random()", Some("row_number")),
+        ("NOT MATCHED THEN INSERT VALUES (n)", Some("row_number")),
+    ] {
+        let sql = format!("EXPLAIN MERGE INTO t USING generate_series(1, 5000) n ON id = n WHEN {action}");
+        let plan = session.lines(&sql).await;
+        assert_eq!(plan.iter().find_map(|line| line.trim().strip_prefix("Sort Key: ")), key, "{plan:#?}");
+    }
+}
+
 async fn updates(session: &Session, model: &mut Model) {
     session.run("BEGIN; UPDATE t SET v = v + 1").await;
     // Each row takes the key that another gives up, and all of them are the transaction's own.

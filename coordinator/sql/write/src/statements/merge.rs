@@ -17,7 +17,7 @@ use gateway::ingest::{Addresses, Met};
 use planner::{PlanNode, Title};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
-use tree::{Builder, Case, Column, Expr, ExprKind, Merge, MergeAction, Test};
+use tree::{Builder, Case, Column, Expr, ExprKind, FromItem, JoinKind, Merge, MergeAction, Test, Volatility};
 use types::PgType;
 
 /// Columns of an address and the clause's number, in front of all others.
@@ -82,7 +82,17 @@ pub(crate) async fn prepare(
         old.iter().enumerate().map(|(place, column)| by_clause(merge, &column.ty, |at| rows[at][place].clone())),
     );
     values.extend(old_columns.iter().map(|at| old[*at].read()));
-    let select = Builder::default().select(values, Some(merge.from.clone()), Some(number.is(Test::Null, true)));
+    // Rows keep the order of a join's left side, which takes a sort. Inserted rows (the join is then an outer one), triggers,
+    // foreign keys and volatile calls can show that order. Without them, the source goes to the right, as in `UPDATE … FROM`.
+    let mut from = merge.from.clone();
+    if let FromItem::Join(join) = &mut from
+        && join.kind == JoinKind::Inner
+        && old_columns.is_empty()
+        && values.iter().all(|value| value.volatility() != Volatility::Volatile)
+    {
+        std::mem::swap(&mut join.left, &mut join.right);
+    }
+    let select = Builder::default().select(values, Some(from), Some(number.is(Test::Null, true)));
     let own = target.own(session).await?;
     let query = session.prepare(Arc::new(bound.query(select)), &own).await?;
     Ok(MergePlan { target, query, actions, events, old_columns })

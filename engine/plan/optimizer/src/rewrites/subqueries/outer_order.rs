@@ -155,7 +155,7 @@ impl OuterOrder {
             return Ok((rows, OuterOrder { keys, is_unsorted: true }));
         }
         // If no join is made, nobody reads the numbers, and the optimizer removes the window.
-        let name = numbers.name();
+        let name = numbers.name() + "row_number";
         let call = Expr::from(WindowFunction::new(Kind::RowNumber.window(), Vec::new())).alias(&name);
         let rows = LogicalPlan::Window(Window::try_new(vec![call], Arc::new(input.clone()))?);
         Ok((rows, OuterOrder { keys: vec![ident(name).sort(true, false)], is_unsorted: false }))
@@ -212,7 +212,7 @@ fn expands_sets(plan: &LogicalPlan) -> bool {
 /// A sorted plan without its sort, and with its keys as the last columns.
 fn without_sort(plan: &LogicalPlan, numbers: &Numbers) -> Result<(LogicalPlan, Vec<SortExpr>)> {
     let (rows, keys) = if let LogicalPlan::Sort(sort) = plan {
-        let keys = sort.expr.iter().map(|key| key.expr.clone().alias(numbers.name()));
+        let keys = sort.expr.iter().map(|key| key.expr.clone().alias(numbers.name() + "sort_key"));
         (extended(LogicalPlan::clone(&sort.input), keys)?, sort.expr.clone())
     } else {
         let (rows, keys) = without_sort(plan.inputs()[0], numbers)?;
