@@ -89,10 +89,8 @@ impl State {
         if self.dropped.contains(id) {
             return Err(StorageError::ChunkDropped(id));
         }
-        let in_doubt =
-            self.txns.unindexed().into_iter().filter(|(_, txn)| txn.in_doubt() && txn.staged.contains_key(&id));
         // The oldest, so that the same state says the same.
-        if let Some(txn) = in_doubt.map(|(txn, _)| txn).min() {
+        if let Some(txn) = self.txns.oldest_unindexed(|txn| txn.in_doubt() && txn.staged.contains_key(&id)) {
             return Err(StorageError::InDoubt { chunk: id, txn });
         }
         if let Some(txn) = reader.filter(|txn| self.ended.get(*txn) == Some(None)) {

@@ -110,6 +110,12 @@ impl TxnMap {
         self.find(std::iter::empty())
     }
 
+    /// The oldest of `unindexed` that is wanted. It allocates nothing, because a scan asks for each chunk.
+    pub(in crate::store) fn oldest_unindexed(&self, is_wanted: impl Fn(&Txn) -> bool) -> Option<TxnId> {
+        let large = self.labelled.get(&Label::Large).into_iter().flatten();
+        large.chain(&self.changed).copied().filter(|txn| is_wanted(&self.all[txn])).min()
+    }
+
     /// Among them are all that remove or lock one of the rows.
     pub(in crate::store) fn near_rows(
         &self,
