@@ -12,10 +12,10 @@ use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::{cast, concat, max, min};
 use arrow::datatypes::{DataType, Field, Int64Type};
 use bytes::Bytes;
-use proto::{ChunkLayout, CommitSeq, ReplicaId, TxnId};
+use proto::{ChunkLayout, ColumnId, CommitSeq, ReplicaId, TxnId};
 use segment::address::{Part, PartView};
 use segment::projection::{Projection, ScanColumn};
-use segment::{OpenSegment, Place, SEQ, SegmentRecord, SegmentScan, check_order};
+use segment::{KeyRange, OpenSegment, Place, SEQ, SegmentRecord, SegmentScan, check_order};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -29,7 +29,7 @@ pub struct Problem {
     pub message: String,
 }
 
-/// Checksums of manifest, log, segments and deletes files; row counts, order, time and commit bounds of segments against
+/// Checksums of manifest, log, segments and deletes files; row counts, order, ranges and commit bounds of segments against
 /// the manifest, their statistics against their values; that removed rows exist; that indexes match their segments.
 /// It includes the tier directory, but not the bucket.
 pub fn verify(vfs: &dyn Vfs, dir: &Path) -> Vec<Problem> {
@@ -134,12 +134,19 @@ fn verify_segment(
     let sorted = columns.len();
     columns.push(ScanColumn { id: SEQ, field: Field::new("seq", DataType::Int64, false), missing: None });
     let projection = Projection::new(columns);
-    let time = layout.time.and_then(|time| record.sort.iter().position(|column| *column == time));
     let view = PartView::whole(id, Part::segment(record.number));
     let mut rows = 0;
     let starts = segment.group_starts().to_vec();
     let mut before: Option<Vec<ArrayRef>> = None;
     segment.verify_metadata()?;
+    let time = layout.time.zip(record.time.map(|(low, high)| KeyRange::Int(low, high)));
+    let keys = record.sort.first().copied().zip(record.keys.clone());
+    let ranges = time.into_iter().chain(keys).map(|(column, range)| (column, Some(range)));
+    for (column, range) in ranges.chain(record.ranges.iter().flatten().cloned()) {
+        if !is_within(&segment, &view, column, range.as_ref())? {
+            return Err(wrong(format!("column {column} is not within its listed range {range:?}")));
+        }
+    }
     for batch in SegmentScan::new(segment, view, projection, &[], CommitSeq::MAX, segment::READ_ROWS)? {
         let batch = batch?;
         if let Some((low, high)) = extremes(batch.column(sorted))?
@@ -149,12 +156,6 @@ fn verify_segment(
             return Err(wrong(format!("commits {low}..={high} are outside of the listed {listed:?}")));
         }
         let sorted = &batch.columns()[..sorted];
-        if let Some((keys, values)) = record.keys.as_ref().zip(sorted.first())
-            && let Some(inside) = segment::matches(&keys.predicate(), values)
-            && inside.true_count() + values.null_count() < values.len()
-        {
-            return Err(wrong(format!("a series is outside of the listed {keys:?}")));
-        }
         let seam = before.filter(|_| starts.binary_search(&(rows as u32)).is_err());
         let seam = seam.map(|before| meeting(&before, sorted)).transpose()?;
         let torn = seam.map(|seam| check_order(&seam)).transpose()?.flatten().map(|_| 0);
@@ -163,17 +164,34 @@ fn verify_segment(
         }
         before = Some(sorted.iter().map(|column| column.slice(column.len() - 1, 1)).collect());
         rows += batch.num_rows() as u64;
-        if let (Some(at), Some(bounds)) = (time, record.time)
-            && let Some((low, high)) = extremes(batch.column(at))?
-            && (low < bounds.0 || high > bounds.1)
-        {
-            return Err(wrong(format!("times {low}..={high} are outside of the listed {bounds:?}")));
-        }
     }
     match rows == record.rows {
         true => Ok(()),
         false => Err(wrong(format!("{rows} rows instead of the listed {}", record.rows))),
     }
+}
+
+/// Whether the segment has the column, and no value outside of the range. Without a range, all must be NULL.
+fn is_within(segment: &Arc<OpenSegment>, view: &PartView, id: ColumnId, range: Option<&KeyRange>) -> Result<bool> {
+    let Some(field) = segment.field(id) else { return Ok(false) };
+    let projection = Projection::new(vec![ScanColumn { id, field, missing: None }]);
+    for batch in
+        SegmentScan::new(Arc::clone(segment), view.clone(), projection, &[], CommitSeq::MAX, segment::READ_ROWS)?
+    {
+        let values = Arc::clone(batch?.column(0));
+        let is_inside = match range {
+            None => values.null_count() == values.len(),
+            Some(KeyRange::Int(min, max)) => extremes(&values)?.is_none_or(|(low, high)| *min <= low && high <= *max),
+            Some(KeyRange::Text(min, max)) => {
+                let texts = cast(&values, &DataType::Utf8)?;
+                texts.as_string::<i32>().iter().flatten().all(|text| (min.as_str()..=max.as_str()).contains(&text))
+            }
+        };
+        if !is_inside {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// The first row of a batch that is smaller than the one before it in its row group; the batch begins with row `first` of the

@@ -15,7 +15,7 @@
 //! - `blocks` tells where the checksums are that every read is verified against.
 //!
 //! `index` keeps Bloom filters of its pages in other files. `keys` compares unique keys, and makes the predicates that find them.
-//! `profile` describes its series for compaction.
+//! `profile` describes its series for compaction, and `ranges` its values for readers that have not opened it.
 //! `uuids` has the compact form of texts that are uuids. `remote` reads segments from a bucket.
 //!
 //! The crate knows nothing of transactions, the log or the manifest, which belong to `storage`.
@@ -45,6 +45,7 @@ mod page_cache;
 mod pages;
 mod profile;
 mod prune;
+mod ranges;
 mod read;
 mod remote;
 mod series;
@@ -59,7 +60,7 @@ mod texts;
 mod write;
 
 pub use crate::encodings::PAGE_ROWS;
-pub use address::{KeyRange, Place};
+pub use address::Place;
 pub use columns::{comparable, storable};
 pub use dump::dump_segment;
 pub use index::{PageIndex, ValueFilter, build_index, check_index, index_file_name};
@@ -67,6 +68,7 @@ pub use matching::{by_code, matches, matches_rows};
 pub use metadata::{last_rows, tells_last};
 pub use profile::{SKETCH_BUCKETS, SeriesProfile, WindowPlace};
 pub use prune::{Selection, selected_pages};
+pub use ranges::KeyRange;
 pub use read::{SegmentScan, selected};
 pub use remote::ReadAhead;
 use series::check_series;
@@ -145,7 +147,11 @@ pub struct SegmentRecord {
     /// The range of the first sort column, in a segment that has series or belongs to a window.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<KeyRange>,
-    /// `None`: it stands alone. Release 0.4.0 ignores this and `series`, and may drop them; no answer depends on either.
+    /// A few other columns, each with its range, or with `None` if it has only NULLs. Release 0.4.0 ignores this field and those
+    /// below, and may drop them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ranges: Option<Vec<(ColumnId, Option<KeyRange>)>>,
+    /// `None`: it stands alone. No answer depends on this or on `series`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window: Option<WindowPlace>,
     /// `None` unless it is sorted by series and then by time. Earlier releases did not list it.

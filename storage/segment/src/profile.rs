@@ -11,7 +11,7 @@ use arrow::array::{ArrayRef, AsArray, UInt32Array};
 use arrow::compute::{cast, max, min, take};
 use arrow::datatypes::{DataType, Int64Type, UInt32Type};
 use arrow::row::{RowConverter, SortField};
-use proto::{CommitSeq, ReplicaId, Scalar};
+use proto::{CommitSeq, ReplicaId};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::sync::Arc;
@@ -115,7 +115,7 @@ impl OpenSegment {
 /// `None` unless the key has integers or short texts.
 pub(super) fn key_range(key: &Column<'_>) -> Option<KeyRange> {
     if let Some(entries) = &key.entries {
-        return KeyRange::new(Scalar::Text(entries.first()?.to_string()), Scalar::Text(entries.last()?.to_string()));
+        return KeyRange::of_texts(entries.first()?, entries.last()?);
     }
     let ty = key.values.data_type();
     (comparable(ty) && ty.is_primitive() && !ty.is_floating()).then_some(())?;

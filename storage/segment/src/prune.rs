@@ -69,7 +69,7 @@ impl Selection {
 }
 
 /// The values of a column in some range of rows lie in `min..=max`.
-enum Bounds<'a> {
+pub(super) enum Bounds<'a> {
     Unknown,
     /// Every row is NULL.
     Null,
@@ -315,7 +315,7 @@ pub(super) fn intersect<T: Copy + Ord>(a: &[Range<T>], b: &[Range<T>]) -> Vec<Ra
     both
 }
 
-fn of_row_group<'a>(statistics: &'a Statistics, rows: usize, column: &StoredColumn) -> Bounds<'a> {
+pub(super) fn of_row_group<'a>(statistics: &'a Statistics, rows: usize, column: &StoredColumn) -> Bounds<'a> {
     if statistics.null_count_opt() == Some(rows as u64) {
         return Bounds::Null;
     }
@@ -375,7 +375,7 @@ impl<'a> Raw<'a> {
 }
 
 /// Whether a value within the bounds may satisfy the predicate.
-fn may_match(kind: &PredicateKind, bounds: &Bounds<'_>) -> bool {
+pub(super) fn may_match(kind: &PredicateKind, bounds: &Bounds<'_>) -> bool {
     let (low, high) = match *bounds {
         Bounds::Unknown => return true,
         Bounds::Null => return false,

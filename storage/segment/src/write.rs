@@ -179,8 +179,9 @@ pub fn write_in(
     let (checksums, notes) = writer.inner_mut().end_body();
     writer.write_all(&checksums).map_err(StorageError::io("write", &path))?;
     notes.into_iter().for_each(|note| writer.append_key_value_metadata(note));
-    let schema = encode_arrow_schema(&told_schema(&schema));
-    writer.append_key_value_metadata(KeyValue::new(ARROW_SCHEMA_META_KEY.to_owned(), schema));
+    let told = encode_arrow_schema(&told_schema(&schema));
+    writer.append_key_value_metadata(KeyValue::new(ARROW_SCHEMA_META_KEY.to_owned(), told));
+    let groups = writer.flushed_row_groups().to_vec();
     let writer = writer.into_inner().map_err(failed)?;
     let (bytes, tail_offset, tail_crc) = writer.finish().map_err(StorageError::io("write", &path))?;
     let rows = rows_count;
@@ -198,10 +199,11 @@ pub fn write_in(
         tail_crc,
         place: Place::Local,
         keys,
+        ranges: None,
         window,
         series: profile.map(Box::new),
     };
-    Ok((record, order))
+    Ok((record.with_ranges(layout.time, &schema, &groups), order))
 }
 
 /// Sorts and encodes the rows, with `__seq`. The first `series_keys` of the columns they are sorted by tell series, if any do.

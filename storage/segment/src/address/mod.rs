@@ -8,7 +8,7 @@ mod place;
 pub use ctids::{CtidMap, Ctids, Named};
 pub use deletes::{PartDeletes, SET_OVERHEAD_BYTES};
 pub use pack::Pack;
-pub use place::{KeyRange, Place};
+pub use place::Place;
 
 use arrow::array::{ArrayRef, BooleanArray, BooleanBufferBuilder, Int64Array};
 use proto::{ColumnId, ReplicaId};

@@ -96,11 +96,6 @@ impl Selector {
         })
     }
 
-    /// Whether some of the segment's times may be wanted.
-    pub fn overlaps(&self, segment: &SegmentRecord) -> bool {
-        segment.time.is_none_or(|(min, max)| min <= *self.times.end() && *self.times.start() <= max)
-    }
-
     fn covers(&self, segment: &SegmentRecord) -> bool {
         segment.time.is_some_and(|(min, max)| self.times.contains(&min) && self.times.contains(&max))
     }

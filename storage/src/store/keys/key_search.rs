@@ -210,8 +210,8 @@ impl Core {
         for segment in segments {
             let (number, part) = (segment.record.number, Part::segment(segment.record.number));
             let is_covered = index.covered.contains(&number);
-            let is_apart = segment.record.keys.is_some() && !segment.record.may_match(&predicates);
-            if is_apart || is_covered && !candidates.contains_key(&number) {
+            let is_lacking = is_covered && !candidates.contains_key(&number);
+            if is_lacking || !segment.record.may_match(write.layout.time, &predicates) {
                 continue;
             }
             let Some(open) = self.open_segment(write.chunk, segment, &tally)? else { continue };

@@ -23,7 +23,7 @@ use std::time::Duration;
 const PINNED_SEGMENTS_MAX: usize = 64;
 /// A long statement is waited for so many times as long, because it may have to start again.
 const LONG_STATEMENT_FACTOR: u32 = 12;
-/// So many segments of an earlier release get their profiles with one edit of the manifest.
+/// So many segments of an earlier release get their profiles and ranges with one edit of the manifest.
 const PROFILED_MAX: usize = 64;
 
 /// What planning needs of a chunk, taken in one look.
@@ -41,10 +41,6 @@ impl Candidates {
     fn rules<'a>(&'a self, options: &'a StoreOptions, watch: &'a Watch, is_asked: bool) -> Rules<'a> {
         let Candidates { layout, deletes, delta_since, last_write, .. } = self;
         Rules { options, layout, deletes, watch, delta_since: *delta_since, last_write: *last_write, is_asked }
-    }
-
-    fn unprofiled<'a>(&'a self, rules: &'a Rules) -> impl Iterator<Item = &'a Arc<Segment>> {
-        self.segments.iter().filter(move |it| it.record.series.is_none() && rules.has_series(&it.record))
     }
 }
 
@@ -89,7 +85,8 @@ impl Core {
         let Some(chunk) = self.candidates(id) else { return self.note_backlog(id, std::iter::empty()) };
         let rules = chunk.rules(&self.options, watch, false);
         let plans = rules.due(&chunk.segments);
-        self.note_backlog(id, plans.iter().flat_map(|plan| &plan.segments).chain(chunk.unprofiled(&rules)));
+        let unprofiled = chunk.segments.iter().filter(|it| lacks_profile(&rules, &it.record));
+        self.note_backlog(id, plans.iter().flat_map(|plan| &plan.segments).chain(unprofiled));
     }
 
     fn note_backlog<'a>(&self, id: ReplicaId, segments: impl Iterator<Item = &'a Arc<Segment>>) {
@@ -113,14 +110,17 @@ impl Core {
         })
     }
 
-    /// First gives a profile to the segments of earlier releases.
+    /// First gives the segments of earlier releases their profiles and ranges.
     fn profiled_candidates(&self, id: ReplicaId, watch: &Watch) -> Result<Option<Candidates>> {
         while let Some(chunk) = self.candidates(id) {
             let (rules, mut records) = (chunk.rules(&self.options, watch, false), Vec::new());
-            for segment in chunk.unprofiled(&rules).take(PROFILED_MAX) {
+            let old =
+                chunk.segments.iter().filter(|it| it.record.ranges.is_none() || lacks_profile(&rules, &it.record));
+            for segment in old.take(PROFILED_MAX) {
                 self.check()?;
                 let Some(open) = self.open_segment(id, segment, &ScanTally::default())? else { return Ok(None) };
-                records.push(open.profiled(id)?);
+                let record = if lacks_profile(&rules, &open.record) { open.profiled(id)? } else { open.record.clone() };
+                records.push(open.ranged(record, chunk.layout.time));
             }
             if records.is_empty() {
                 return Ok(Some(chunk));
@@ -198,6 +198,10 @@ impl Core {
             chunk.compaction_held_since = is_waiting.then(|| self.clock.elapsed());
         }
     }
+}
+
+fn lacks_profile(rules: &Rules, record: &SegmentRecord) -> bool {
+    record.series.is_none() && rules.has_series(record)
 }
 
 /// Whether compaction can wait for those who hold addresses. A long statement is waited for however many segments there are.

@@ -41,7 +41,7 @@ impl Store {
         drop(state);
         let wanted = segments.iter().filter(|segment| {
             segment.is_in_bucket()
-                && segment.record.may_match(&request.predicates)
+                && segment.record.may_match(time, &request.predicates)
                 && emptied_by(&deletes, &segment.record).is_none_or(|seq| seq > request.snapshot)
                 && !self.core.has_no_last_row(&segment.record, request, time)
         });

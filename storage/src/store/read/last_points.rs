@@ -154,7 +154,7 @@ impl Core {
         Ok(Some(found))
     }
 
-    /// Whether that is known without opening the segment. `time` is the time column of its chunk.
+    /// Whether that is known without opening a segment that may match the predicates. `time` is the time column of its chunk.
     pub(super) fn has_no_last_row(
         &self,
         record: &SegmentRecord,
@@ -163,10 +163,7 @@ impl Core {
     ) -> bool {
         let Some(wanted) = request.last_point.as_ref().filter(|wanted| time == Some(wanted.time)) else { return false };
         let Some(Progress { times, seen, listed }) = Progress::of(request, wanted) else { return false };
-        if times.is_empty()
-            || record.time.is_some_and(|(min, max)| max < *times.start() || min > *times.end())
-            || listed.as_ref().is_some_and(|listed| listed.lacking(record).is_none())
-        {
+        if times.is_empty() || listed.as_ref().is_some_and(|listed| listed.lacking(record).is_none()) {
             return true;
         }
         let entry = self.last_points.lock().segments.get(&key_of(record, request, wanted)).cloned();

@@ -90,7 +90,7 @@ impl ListedSeries {
             let keys = list.iter().enumerate().filter(|(place, _)| places.contains(place)).map(|(_, key)| key);
             predicates.push(ColumnPredicate { column: *column, kind: PredicateKind::one_of(keys) });
         }
-        record.may_match(&predicates).then_some(Lacking { series, predicates })
+        record.may_match(Some(self.wanted.time), &predicates).then_some(Lacking { series, predicates })
     }
 
     /// Whether the rows of a series lie together in the segment. Otherwise a series without rows would cost all its keys.

@@ -6,6 +6,7 @@ use crate::delta::series_index::{IndexScan, Listed, Selector};
 use crate::delta::{DeltaScan, DeltaView, ScanRequest};
 use crate::error::{Result, StorageError};
 use crate::store::Store;
+use crate::store::private_segment::PrivateSegment;
 use crate::store::spill::rows_under;
 use arrow::array::RecordBatch;
 use proto::bucket::Fetch;
@@ -95,17 +96,18 @@ impl Store {
         assert!(request.batch_rows > 0, "a batch has rows");
         let core = &self.core;
         core.check()?;
-        let mut projection = Projection::new(request.columns.clone());
         let (segments, selector, named, found, Visible { private, delta, mut hidden, key, pin, .. }) = loop {
-            let visible = self.visible(&request, &projection)?;
+            let mut visible = self.visible(&request)?;
             let named = core.named_rows(&request, &visible)?;
             let is_named = |number| named.as_ref().is_none_or(|rows| rows.contains_key(&Part::segment(number)));
-            let shown = visible.segments.iter().filter(|it| !visible.hidden.covers(it) && is_named(it.record.number));
             // The numbers of private segments may be given again.
             let time = visible.time.filter(|_| visible.private.is_empty());
             let selector = time.and_then(|time| Selector::of(&request, time, &core.series));
-            let in_time = shown.filter(|segment| selector.as_ref().is_none_or(|it| it.overlaps(&segment.record)));
-            let (mut in_range, skipped) = in_time.partition::<Vec<_>, _>(|it| it.record.may_match(&request.predicates));
+            let is_apart = |it: &mut PrivateSegment| !it.segment.record.may_match(it.layout.time, &request.predicates);
+            let own_skipped = visible.private.extract_if(.., is_apart).collect::<Vec<_>>();
+            let shown = visible.segments.iter().filter(|it| !visible.hidden.covers(it) && is_named(it.record.number));
+            let (mut in_range, skipped) =
+                shown.partition::<Vec<_>, _>(|it| it.record.may_match(visible.time, &request.predicates));
             let found = match selector {
                 Some(_) => Some(Found::default()),
                 None => core.search_last_rows(&mut in_range, &request, &visible)?,
@@ -114,13 +116,22 @@ impl Store {
             let wanted = in_range.into_iter().chain(visible.private.iter().map(|private| &private.segment));
             let opened = core.open_segments(request.chunk, wanted, &request.tally)?;
             if let Some(opened) = opened {
-                for segment in skipped {
+                for segment in skipped.into_iter().chain(own_skipped.iter().map(|private| &private.segment)) {
                     request.tally.segment(request.chunk, segment.record.number, false);
                     request.tally.rows_skipped_by_statistics.add(segment.record.rows as usize);
                 }
                 break (opened, selector, named, found, visible);
             }
         };
+        if segments.is_empty() && delta.is_empty() {
+            request.tally.chunk(request.chunk, false);
+            // It makes no batch, and only `best_first` asks for a column.
+            let bound =
+                request.columns.iter().filter(|it| request.bound.as_ref().is_some_and(|bound| bound.column == it.id));
+            let projection = Projection::new(bound.cloned().collect());
+            return Ok(ChunkScan::new(request, projection, pin));
+        }
+        let mut projection = Projection::new(request.columns.clone());
         for (private, open) in private.iter().zip(&segments[segments.len() - private.len()..]) {
             if let Some(own) = request.txn.filter(|own| private.sub_max >= own.until) {
                 let later = rows_under(request.chunk, open, &(own.until..SubTxn(u32::MAX)))?;
@@ -156,31 +167,41 @@ impl Store {
             let segments = std::mem::take(&mut parts).into_iter().map(|part| (part.segment, part.view)).collect();
             Box::new(IndexScan::new(selector, segments, &request, &projection, listed))
         });
-        let tally = request.tally;
-        tally.chunk(request.chunk, delta.is_some());
+        request.tally.chunk(request.chunk, delta.is_some());
         Ok(ChunkScan {
-            chunk: request.chunk,
             segments: parts.into(),
+            reads_bucket,
+            indexed,
+            delta,
+            ..ChunkScan::new(request, projection, pin)
+        })
+    }
+}
+
+impl ChunkScan {
+    /// It has no rows yet.
+    fn new(request: ScanRequest, projection: Projection, pin: Option<Arc<AtomicU64>>) -> ChunkScan {
+        ChunkScan {
+            chunk: request.chunk,
+            segments: VecDeque::new(),
             projection,
             predicates: request.predicates,
             bound: request.bound,
             shared: request.shared,
             snapshot: request.snapshot,
             batch_rows: request.batch_rows,
-            tally,
+            tally: request.tally,
             current: None,
-            reads_bucket,
+            reads_bucket: false,
             ahead: ReadAhead::default(),
             last: None,
-            indexed,
-            delta,
+            indexed: None,
+            delta: None,
             pin,
             rows_returned: 0,
-        })
+        }
     }
-}
 
-impl ChunkScan {
     /// What the next batch needs from the bucket. A reader that asks gets an empty batch between segments, so that it can ask again.
     pub fn awaited(&mut self) -> Option<Fetch> {
         self.reads_bucket.then_some(())?;

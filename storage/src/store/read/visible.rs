@@ -10,8 +10,7 @@ use crate::store::{Core, ScanRequest, Store};
 use parking_lot::MutexGuard;
 use proto::{ColumnId, CommitSeq, ReplicaId, TxnId, in_place};
 use segment::Segment;
-use segment::address::{Part, PartView};
-use segment::projection::Projection;
+use segment::address::{Part, PartView, is_address};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -128,11 +127,12 @@ impl Core {
 
 impl Store {
     /// What the reader sees now, in one look: segments, batches of the delta and of its own, and what is removed.
-    pub(in crate::store) fn visible(&self, request: &ScanRequest, projection: &Projection) -> Result<Visible> {
+    pub(in crate::store) fn visible(&self, request: &ScanRequest) -> Result<Visible> {
         let (core, reads_ctids) = (&self.core, request.reads_ctids());
         // An attempt that was given up later would count as the query's first scan.
         let mut state = in_place::blocking_if(reads_ctids, || core.state.lock());
-        if projection.addresses() {
+        let gives_addresses = request.columns.iter().any(|it| is_address(it.id)) && may_find_rows(&state, request);
+        if gives_addresses {
             core.pin(&mut state, request.chunk)?;
         }
         // A query that compares the addresses of two scans would take a row that has moved for another one.
@@ -146,7 +146,7 @@ impl Store {
             if reads_ctids && !staged.keeps_ctids(request.query, own.until) {
                 return Err(StorageError::Conflict(request.chunk));
             }
-            if projection.addresses() {
+            if gives_addresses {
                 staged.note_addressed(own.until);
             }
             private.extend(staged.segments_before(own.until).cloned());
@@ -162,14 +162,24 @@ impl Store {
             .into_iter()
             .flat_map(|chunk| chunk.retired.removed_after(request.snapshot).chain(chunk.delta.blocks()));
         let blocks = blocks.chain(staged.into_iter().flat_map(|staged| staged.blocks()));
-        let delta = blocks.cloned().collect();
+        let delta = blocks.cloned().collect::<Vec<_>>();
         let segments = chunk.map(|chunk| Arc::clone(&chunk.segments)).unwrap_or_default();
         let deletes = chunk.map(|chunk| Arc::clone(&chunk.deletes)).unwrap_or_default();
         let layout = chunk.map(|chunk| &chunk.layout).or_else(|| staged?.layout());
-        let key = layout.and_then(|layout| KeyLookup::of(&layout.keys, &request.predicates));
-        let pin = chunk.filter(|_| projection.addresses()).map(|chunk| Arc::clone(&chunk.address_scans));
+        let key =
+            layout.filter(|_| !delta.is_empty()).and_then(|layout| KeyLookup::of(&layout.keys, &request.predicates));
+        let pin = chunk.filter(|_| gives_addresses).map(|chunk| Arc::clone(&chunk.address_scans));
         let hidden = Hidden { chunk: request.chunk, snapshot: request.snapshot, deletes, own };
         let (time, sealed_before) = (layout.and_then(|it| it.time), chunk.map_or(Lsn(0), |chunk| chunk.sealed_before));
         Ok(Visible { segments, private, delta, hidden, key, time, pin, sealed_before })
     }
+}
+
+/// `false` if the manifest rules out all rows. Such a scan gives no address, so it need neither wait for a compaction nor hold one up.
+fn may_find_rows(state: &State, request: &ScanRequest) -> bool {
+    request.txn.is_some_and(|own| state.staged(own.txn, request.chunk).is_some())
+        || state.chunks.get(&request.chunk).is_some_and(|chunk| {
+            chunk.retired.removed_after(request.snapshot).chain(chunk.delta.blocks()).next().is_some()
+                || chunk.segments.iter().any(|it| it.record.may_match(chunk.layout.time, &request.predicates))
+        })
 }

@@ -15,7 +15,7 @@ use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Float32Type, Float64Type};
 use bytes::BufMut;
-use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar, UniqueKey};
+use proto::{ColumnId, UniqueKey};
 use segment::SegmentRecord;
 use segment::keys::predicate;
 use wal::replication::identity::{Bounds, Group, Identity};
@@ -31,13 +31,7 @@ const TEXTS_MAX: usize = 64;
 
 /// Whether one of the rows may be in the segment, as far as its record tells.
 pub(super) fn may_be_in(bounds: &Bounds, segment: &SegmentRecord, time: Option<ColumnId>) -> bool {
-    let is_apart = |predicate: &ColumnPredicate| match (&predicate.kind.without_list(), segment.time) {
-        (PredicateKind::Range { min: Some(Scalar::Int(min)), max: Some(Scalar::Int(max)) }, Some((low, high))) => {
-            Some(predicate.column) == time && (*max < low || high < *min)
-        }
-        _ => false,
-    };
-    overlaps(segment, &bounds.seqs) && !bounds.predicates.iter().any(is_apart) && segment.may_match(&bounds.predicates)
+    overlaps(segment, &bounds.seqs) && segment.may_match(time, &bounds.predicates)
 }
 
 /// `None` for no rows.

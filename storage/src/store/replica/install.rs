@@ -219,7 +219,8 @@ impl Import {
     }
 
     fn remove_rows(&mut self, Removals { groups, by }: Removals) -> Result<()> {
-        let is_wanted = |record: &SegmentRecord| groups.iter().any(|group| may_be_in(&group.bounds, record, None));
+        let time = self.head.layout.as_ref().and_then(|layout| layout.time);
+        let is_wanted = |record: &SegmentRecord| groups.iter().any(|group| may_be_in(&group.bounds, record, time));
         let mut history = self.core.history(self.id, None, |record, _| !self.is_whole() && is_wanted(record))?;
         history.runs.retain(|_| !self.is_whole());
         for record in self.segments.iter().filter(|record| is_wanted(record)) {

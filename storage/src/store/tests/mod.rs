@@ -19,6 +19,7 @@ mod replicas;
 mod retired;
 mod selectors;
 mod short_series;
+mod skipping;
 mod spilling;
 mod tiers;
 mod transactions;

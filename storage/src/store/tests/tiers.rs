@@ -81,7 +81,7 @@ fn each_series_is_in_one_object_and_no_segment_stays() {
     assert!(segments.len() > 3 && segments.iter().all(|segment| segment.raw_bytes < 32 << 10));
     for host in rows[..100].iter().map(|row| row.host.clone().map(Scalar::Text)) {
         let wanted = [range(HOST, host.clone(), host)];
-        assert_eq!(segments.iter().filter(|segment| segment.may_match(&wanted)).count(), 1);
+        assert_eq!(segments.iter().filter(|segment| segment.may_match(Some(TIME), &wanted)).count(), 1);
     }
     assert_eq!(read(&store, 1, seq(2)).unwrap(), rows[..1000]);
 }

@@ -65,9 +65,12 @@ fn one_series_opens_one_segment_of_each_window() {
     assert_eq!(crate::verify(&vfs, Path::new(DIR)), []);
     let all = records(&store);
     assert!(all.len() > 8, "{}", all.len());
-    assert!((0..HOSTS).all(|number| all.iter().filter(|record| record.may_match(&of_host(number))).count() == 2));
+    assert!(
+        (0..HOSTS)
+            .all(|number| all.iter().filter(|record| record.may_match(Some(TIME), &of_host(number))).count() == 2)
+    );
 
-    for other in all.iter().filter(|record| !record.may_match(&of_host(17))) {
+    for other in all.iter().filter(|record| !record.may_match(Some(TIME), &of_host(17))) {
         vfs.remove(&store.core.segments_dir().join(other.file_name(CHUNK))).unwrap();
     }
     let mut found = rows_of(store.scan(ScanRequest { predicates: of_host(17), ..request(1, 32) }).unwrap()).unwrap();
@@ -244,7 +247,7 @@ fn a_segment_of_an_earlier_release_gets_its_profile_and_loses_its_slices() {
     drop(store);
     let mut manifest = Manifest::load(&vfs, Path::new(DIR)).unwrap().unwrap();
     let record = &mut manifest.chunks.get_mut(&CHUNK).unwrap().segments[0];
-    (record.keys, record.series) = (None, None);
+    (record.keys, record.ranges, record.series) = (None, None, None);
     manifest.save(&vfs, Path::new(DIR)).unwrap();
 
     let store = try_open(&vfs).unwrap();
@@ -269,5 +272,5 @@ fn a_copy_keeps_the_windows_and_the_ranges_of_keys() {
     frames.for_each(|frame| import.push(&frame.unwrap()).unwrap());
     import.finish().unwrap();
     assert_eq!((other.merge_due().unwrap(), counts(&other)), (0, (2, 0)));
-    assert_eq!(records(&other).iter().filter(|record| record.may_match(&of_host(3))).count(), 2);
+    assert_eq!(records(&other).iter().filter(|record| record.may_match(Some(TIME), &of_host(3))).count(), 2);
 }

@@ -1,7 +1,7 @@
 //! The events that lives count.
 
 /// All that must have happened in a run, or it says nothing about it.
-pub(super) const SEEN: [&str; 49] = [
+pub(super) const SEEN: [&str; 50] = [
     "spill of rows",
     "seal under pressure",
     "delete of rows that have moved",
@@ -33,6 +33,7 @@ pub(super) const SEEN: [&str; 49] = [
     "reorder",
     "merge",
     "window of several segments",
+    "ranges from footers",
     "vacuum",
     "drop",
     "move to the bucket",

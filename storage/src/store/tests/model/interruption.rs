@@ -13,6 +13,9 @@ impl Life {
                 store.close().unwrap();
                 drop(store);
                 self.counts.add("clean restart");
+                if self.seq.is_multiple_of(2) {
+                    self.drop_ranges();
+                }
             }
             killed => {
                 if killed == 1 {

@@ -8,6 +8,7 @@ mod best_first;
 mod derived;
 mod events;
 mod interruption;
+mod ranges;
 mod survey;
 mod tiers;
 mod twin;
@@ -423,14 +424,16 @@ impl Life {
             let mut expected = self.twin.rows(chunk, snapshot);
             self.check_time_bounds(chunk, snapshot, None, &expected);
             self.check_series(chunk, snapshot, &expected);
+            self.check_ranges(request(chunk, snapshot), &expected);
             expected.retain(inside);
             assert_eq!(found, expected);
             if let Some(id) = pick(&self.dice, &self.twin.staged) {
                 let own = ScanRequest { txn: Some(txn(id).into()), ..request(chunk, snapshot) };
-                let mut found = rows_of(self.store().scan(own).unwrap()).unwrap();
+                let mut found = rows_of(self.store().scan(own.clone()).unwrap()).unwrap();
                 found.sort();
                 assert_eq!(found, self.twin.rows_for(chunk, snapshot, Some(&self.twin.staged[&id])));
                 self.check_time_bounds(chunk, snapshot, Some(txn(id)), &found);
+                self.check_ranges(own, &found);
                 self.counts.add("read of one's own changes");
                 if let Some((until, earlier)) = self.twin.staged[&id].at_last_savepoint() {
                     let own = ScanRequest {

@@ -82,8 +82,12 @@ impl Life {
 
     pub(super) fn merge(&mut self) {
         self.age();
+        let lacked_ranges = self.lacks_ranges();
         for _ in 0..self.store().merge_due().unwrap() {
             self.counts.add("merge");
+        }
+        if lacked_ranges && !self.lacks_ranges() {
+            self.counts.add("ranges from footers");
         }
         self.check_compacted();
         let manifest = Manifest::load(&self.vfs, Path::new(DIR)).unwrap().unwrap();
