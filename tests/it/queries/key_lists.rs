@@ -6,7 +6,7 @@ use crate::http::Port;
 
 const PAGE_ROWS: u64 = 8192;
 
-async fn rows_decoded(session: &Session, query: &str) -> u64 {
+pub(super) async fn rows_decoded(session: &Session, query: &str) -> u64 {
     let plan = session.lines(&format!("EXPLAIN ANALYZE {query}")).await;
     plan.iter()
         .filter_map(|line| line.split_once("Rows decoded: "))

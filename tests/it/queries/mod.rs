@@ -15,6 +15,7 @@ pub mod sealed_ranges;
 pub mod shared_subplans;
 pub mod short_statements;
 pub mod shuffle;
+pub mod sort_order;
 pub mod star_joins;
 pub mod subquery_batches;
 pub mod widening;

@@ -336,6 +336,7 @@ impl TableDef {
     }
 
     /// How the nodes keep this table's chunks: sorted as its compression says, else by series and time, or by the primary key.
+    /// The series of a continuous aggregate are its groups.
     pub fn layout(&self) -> ChunkLayout {
         let unique = |key: &KeyDef| UniqueKey { name: key.name.clone(), columns: key.compared_columns().collect() };
         let keys = self.keys.iter().map(unique).collect();
@@ -348,6 +349,11 @@ impl TableDef {
             Some(compression) if compression.columns().ne([hypertable.time_column]) => compression.columns().collect(),
             // Sorted by time alone, the rows of one device would be everywhere.
             Some(_) => self.series(hypertable).chain([hypertable.time_column]).collect(),
+            None if self.holds_partials() => {
+                let space = hypertable.space.as_ref().map(|space| space.column);
+                let others = self.grouping_columns().filter(|id| Some(*id) != space && self.is_found_by_order(*id));
+                space.into_iter().chain(others).chain([hypertable.time_column]).collect()
+            }
             None if hypertable.space.is_some() => hypertable.dimensions().collect(),
             None => {
                 let series = self.series(hypertable).filter(|id| self.is_found_by_order(*id));

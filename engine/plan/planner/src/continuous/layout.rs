@@ -4,6 +4,7 @@
 //! ```text
 //! bucket | late | keys, in the order of GROUP BY and then of the joins | count(*) | states, in the order of the calls
 //! ```
+//! `TableDef::layout` tells the keys from the states by their names.
 //! The table may have further columns for imported and finished rows. The layout of an aggregate without partials only tells its bucket.
 
 use super::calls::{StoredCall, stored_type};

@@ -223,6 +223,24 @@ impl Coverage {
     }
 }
 
+/// The names in a table of partials are the same in every release, so its definition alone tells its keys.
+impl TableDef {
+    pub(crate) fn holds_partials(&self) -> bool {
+        self.schema == "_timescaledb_internal" && self.name.starts_with("_materialized_hypertable_")
+    }
+
+    /// The keys of the partials, in the order of `GROUP BY`. They follow the bucket and `late`. Counting on from the first key, the
+    /// n-th column is named `state_n` if it is a state. A key that happens to have that name is missed, which only costs speed.
+    pub(crate) fn grouping_columns(&self) -> impl Iterator<Item = ColumnId> {
+        let own = self.columns.iter().skip(2).filter(|column| Imported::position_of(column.id).is_none());
+        let keys = own.zip(1_usize..).filter(|(column, number)| {
+            column.name.trim_end_matches('_').strip_prefix("state_").and_then(|it| it.parse::<usize>().ok())
+                != Some(*number)
+        });
+        keys.map(|(column, _)| column.id)
+    }
+}
+
 /// Values of a time column in the units of chunks: microseconds, for dates and UUIDs too, or what an integer column counts.
 ///
 /// # Errors

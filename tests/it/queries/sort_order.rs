@@ -1,0 +1,39 @@
+//! The rows of a series lie together without anybody asking for it.
+
+use super::key_lists::rows_decoded;
+use crate::cluster::{Cluster, Session, Shape};
+
+/// 100 devices, each with a row at 600 times. The value of a row is its number.
+async fn create_readings(session: &Session) {
+    let sql = "CREATE TABLE readings (time int NOT NULL, load float, site text, device int, value int);
+        SELECT create_hypertable('readings', 'time', chunk_time_interval => 600);
+        INSERT INTO readings SELECT n / 100, n / 100, 's' || n % 2, n % 100, n FROM generate_series(0, 59999) n";
+    session.run(sql).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn one_series_of_an_aggregate_decodes_only_its_own_rows() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    create_readings(&session).await;
+    // Sorting by the float, or by a state, would put each row of a device in another place.
+    let sql = "CREATE MATERIALIZED VIEW sums WITH (timescaledb.continuous) AS
+        SELECT time_bucket(1, time) AS bucket, load, site, device, sum(value) AS total FROM readings GROUP BY 1, 2, 3, 4
+        WITH NO DATA";
+    session.run(sql).await;
+    for window in ["0, 300", "300, 600"] {
+        session.run(&format!("CALL refresh_continuous_aggregate('sums', {window})")).await;
+        session.run("SELECT reorder_chunk(c) FROM show_chunks('sums') c").await;
+    }
+    // One bucket of all series costs the window that has it, and not the chunk.
+    for (condition, sum, decoded_max) in [
+        ("device = 7", (7..60_000).step_by(100).sum::<i64>(), 600),
+        ("site = 's1' AND device = 7", (7..60_000).step_by(100).sum(), 600),
+        ("bucket = 450", (45_000..45_100).sum(), 30_000),
+    ] {
+        let query = format!("SELECT sum(total)::bigint FROM sums WHERE {condition}");
+        assert_eq!(session.number(&query).await, sum, "{condition}");
+        let decoded = rows_decoded(&session, &query).await;
+        assert!((1..=decoded_max).contains(&decoded), "{decoded} rows for {condition}");
+    }
+}
