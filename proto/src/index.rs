@@ -24,14 +24,17 @@ pub enum IndexTerms {
     Trigrams,
 }
 
-/// The indexes that a node is to have.
+/// The indexes that a node is to have, and the order of its rows.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndexList {
     /// The leader's epoch, and a number that grows within it. A node ignores a list that is older than the one it has.
     pub version: (u64, u64),
     /// The keys of each table, and its replicas on the node.
     pub tables: Vec<(Vec<IndexKey>, Vec<ReplicaId>)>,
-    /// Replicas that it does not name keep their indexes. It is sent only after a complete list.
+    /// The same for the sort columns of each hypertable. Version 24 ignores them.
+    #[serde(default)]
+    pub orders: Vec<(Vec<ColumnId>, Vec<ReplicaId>)>,
+    /// Replicas that it does not name keep their indexes and their order. It is sent only after a complete list.
     #[serde(default)]
     pub is_partial: bool,
 }

@@ -204,7 +204,8 @@ pub trait NodeChunks: Send + Sync + 'static {
     /// Chunks the node does not have are left out.
     async fn chunk_stats(&self, chunks: Vec<ReplicaId>) -> Result<Vec<ChunkStats>>;
 
-    /// The node builds and removes index files in the background until it has these. It forgets the list when it restarts.
+    /// The node builds and removes index files in the background until it has these, and rewrites segments of another order.
+    /// It forgets the list when it restarts.
     async fn set_indexes(&self, list: IndexList) -> Result<()>;
 
     /// An empty list asks for all chunks.

@@ -3,6 +3,8 @@
 //! A thread of its own does this for the chunks that have changed, so a seal never waits for an index. It does not matter whether a
 //! segment was sealed, compacted, copied or restored. The manifest does not list index files: a file gets its name only when it is
 //! complete and durable, and whatever a crash loses is built again. After a start nothing happens until the list has arrived.
+//!
+//! The list also has the sort order of each chunk, which is kept here for compaction (`maintenance/reorder.rs`).
 
 use super::state::Job;
 use super::{Core, Store};
@@ -11,7 +13,7 @@ use crate::error::{Result, SYNC, StorageError};
 use crate::manifest::directory::{INDEXES_DIR, index_files};
 use crossbeam::channel::{Receiver, Sender};
 use parking_lot::Mutex;
-use proto::{IndexKey, IndexList, IndexSize, ReplicaId, ScanTally};
+use proto::{ColumnId, IndexKey, IndexList, IndexSize, ReplicaId, ScanTally};
 use segment::{PageIndex, Segment, build_index, index_file_name};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -39,6 +41,7 @@ struct Wanted {
     /// That of the last list. `None` until a complete one has arrived.
     version: Option<(u64, u64)>,
     keys: HashMap<ReplicaId, Arc<[IndexKey]>>,
+    orders: HashMap<ReplicaId, Arc<[ColumnId]>>,
 }
 
 #[derive(Default)]
@@ -65,10 +68,23 @@ impl Indexing {
     pub(super) fn wake(&self) {
         self.wake.try_send(()).ok();
     }
+
+    /// The sort columns that the leader has named for the chunk.
+    pub(super) fn order_of(&self, id: ReplicaId) -> Option<Arc<[ColumnId]>> {
+        self.wanted.lock().orders.get(&id).cloned()
+    }
+
+    /// Somebody asks for this order. If the leader has named another, its next list is probably on the way.
+    pub(super) fn forget_other_order(&self, id: ReplicaId, sort: &[ColumnId]) {
+        let mut wanted = self.wanted.lock();
+        if wanted.orders.get(&id).is_some_and(|order| **order != *sort) {
+            wanted.orders.remove(&id);
+        }
+    }
 }
 
 impl Store {
-    /// Says which indexes the chunks are to have, unless a newer list has arrived. Does not wait for their files.
+    /// Says which indexes and which order the chunks are to have, unless a newer list has arrived. Does not wait for any file.
     pub fn set_indexes(&self, list: IndexList) {
         let indexing = &self.core.indexing;
         let mut wanted = indexing.wanted.lock();
@@ -76,21 +92,16 @@ impl Store {
             return;
         }
         wanted.version = Some(list.version);
-        let mut unnamed = if list.is_partial { HashMap::new() } else { std::mem::take(&mut wanted.keys) };
-        let mut outdated = indexing.outdated.lock();
-        for (keys, replicas) in list.tables {
-            let keys = Arc::<[IndexKey]>::from(keys);
-            for id in replicas {
-                let former = match keys.is_empty() {
-                    true => wanted.keys.remove(&id),
-                    false => wanted.keys.insert(id, Arc::clone(&keys)),
-                };
-                if former.or(unnamed.remove(&id)).unwrap_or_default() != keys {
-                    outdated.insert(id);
-                }
+        let changed = update(&mut wanted.keys, list.tables, list.is_partial);
+        indexing.outdated.lock().extend(changed);
+        for id in update(&mut wanted.orders, list.orders, list.is_partial) {
+            // This also puts the chunk on the agenda of compaction.
+            if let Some(chunk) = self.core.state.lock().chunks.get_mut(&id)
+                && let Some(order) = wanted.orders.get(&id)
+            {
+                chunk.layout.sort = order.to_vec();
             }
         }
-        outdated.extend(unnamed.into_keys());
         indexing.wake();
     }
 
@@ -253,4 +264,25 @@ impl Core {
         file.sync().map_err(StorageError::io(SYNC, &new))?;
         vfs.rename(&new, path).map_err(StorageError::io("rename", &new))
     }
+}
+
+/// Takes over what a list says of each replica. Returns the replicas for which that is new.
+fn update<Key: PartialEq>(
+    known: &mut HashMap<ReplicaId, Arc<[Key]>>,
+    tables: Vec<(Vec<Key>, Vec<ReplicaId>)>,
+    is_partial: bool,
+) -> Vec<ReplicaId> {
+    let mut unnamed = if is_partial { HashMap::new() } else { std::mem::take(known) };
+    let mut changed = Vec::new();
+    for (keys, replicas) in tables {
+        let keys = Arc::<[Key]>::from(keys);
+        for id in replicas {
+            let former = if keys.is_empty() { known.remove(&id) } else { known.insert(id, Arc::clone(&keys)) };
+            if former.or(unnamed.remove(&id)).unwrap_or_default() != keys {
+                changed.push(id);
+            }
+        }
+    }
+    changed.extend(unnamed.into_keys());
+    changed
 }

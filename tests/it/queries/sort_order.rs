@@ -1,7 +1,7 @@
 //! The rows of a series lie together without anybody asking for it.
 
 use super::key_lists::rows_decoded;
-use crate::cluster::{Cluster, Session, Shape};
+use crate::cluster::{Cluster, Session, Shape, until_true};
 
 /// 100 devices, each with a row at 600 times. The value of a row is its number.
 async fn create_readings(session: &Session) {
@@ -36,4 +36,17 @@ async fn one_series_of_an_aggregate_decodes_only_its_own_rows() {
         let decoded = rows_decoded(&session, &query).await;
         assert!((1..=decoded_max).contains(&decoded), "{decoded} rows for {condition}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_chunk_that_nobody_writes_to_takes_a_new_order_in_the_background() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    create_readings(&session).await;
+    session.run("SELECT reorder_chunk(c) FROM show_chunks('readings') c").await;
+    let query = "SELECT sum(value) FROM readings WHERE device = 7";
+    assert_eq!(rows_decoded(&session, query).await, 60_000);
+    session.run("ALTER TABLE readings SET (timescaledb.compress, timescaledb.compress_segmentby = 'device')").await;
+    until_true("the new order", async || rows_decoded(&session, query).await == 600).await;
+    assert_eq!(session.number(query).await, (7..60_000).step_by(100).sum::<i64>());
 }

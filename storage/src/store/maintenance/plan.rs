@@ -57,7 +57,7 @@ pub(super) struct Plan {
 pub(super) enum Kind {
     /// It makes at most one segment.
     Combine,
-    /// The same, in an order that was asked for.
+    /// The same, in an order that a statement has asked for.
     Reorder,
     /// It makes one window.
     Lengthen,

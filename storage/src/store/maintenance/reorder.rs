@@ -1,8 +1,11 @@
-//! Reordering: segments in another order than the one asked for are written again, each by a merge of its own. Nothing
-//! reorders by itself: segments written under an earlier layout keep its order until somebody asks.
+//! Reordering: segments in another order than the wanted one are written again, each by a merge of its own. A crash leaves each
+//! segment in the old order or in the new one.
 //!
-//! Reordered rows move even if somebody may hold their addresses, as with every seal that is asked for: who comes with an old
-//! address is refused, and finds the row again. A crash leaves each segment in the old order or in the new one.
+//! The background follows the order that the leader has named, as with any other compaction. It does not follow the layouts of writes:
+//! an old chunk gets none, and those of two releases may differ, which would turn a chunk back and forth.
+//!
+//! `seal_sorted` does it at once. Rows then move even if somebody may hold their addresses, as with every seal that is asked for: who
+//! comes with an old address is refused, and finds the row again.
 
 use super::merge::{Compaction, claimed};
 use super::plan::{Kind, Plan};
@@ -10,6 +13,7 @@ use crate::error::{Result, StorageError};
 use crate::store::seal::Cause;
 use crate::store::{Core, Store};
 use proto::{ChunkLayout, ReplicaId, ScanTally};
+use segment::Segment;
 use segment::address::Part;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,6 +32,7 @@ impl Store {
     pub fn seal_sorted(&self, chunk: ReplicaId, layout: &ChunkLayout) -> Result<(), StorageError> {
         let core = &self.core;
         core.check()?;
+        core.indexing.forget_other_order(chunk, &layout.sort);
         if let Some(chunk) = core.state.lock().chunks.get_mut(&chunk) {
             chunk.layout = layout.clone();
         }
@@ -66,9 +71,14 @@ impl Core {
             let Some(segment) = segment.cloned() else { return Ok(None) };
             (segment, Arc::clone(&chunk.deletes), state.horizon(self.clock.elapsed(), self.options.snapshot_age_max))
         };
-        let Some(input) = self.open_segment(id, &segment, &ScanTally::default())? else { return Ok(None) };
-        let sortable = layout.sort.iter().all(|column| input.field(*column).is_some());
+        let sortable = self.is_sortable(id, &segment, layout)?;
         let plan = Plan { kind: Kind::Reorder, segments: vec![segment] };
         Ok(sortable.then(|| Compaction { chunk: id, layout: layout.clone(), plan, deletes, horizon }))
+    }
+
+    /// Whether the segment is still there, and has all columns of the order.
+    pub(super) fn is_sortable(&self, id: ReplicaId, segment: &Arc<Segment>, layout: &ChunkLayout) -> Result<bool> {
+        let open = self.open_segment(id, segment, &ScanTally::default())?;
+        Ok(open.is_some_and(|open| layout.sort.iter().all(|column| open.field(*column).is_some())))
     }
 }

@@ -29,6 +29,8 @@ const PROFILED_MAX: usize = 64;
 /// What planning needs of a chunk, taken in one look.
 struct Candidates {
     layout: ChunkLayout,
+    /// Whether the leader has named the layout's order.
+    is_order_named: bool,
     /// Those that are local, and listed in the manifest.
     segments: Vec<Arc<Segment>>,
     deletes: Arc<ChunkDeletes>,
@@ -41,6 +43,11 @@ impl Candidates {
     fn rules<'a>(&'a self, options: &'a StoreOptions, watch: &'a Watch, is_asked: bool) -> Rules<'a> {
         let Candidates { layout, deletes, delta_since, last_write, .. } = self;
         Rules { options, layout, deletes, watch, delta_since: *delta_since, last_write: *last_write, is_asked }
+    }
+
+    fn missorted(&self) -> impl Iterator<Item = &Arc<Segment>> {
+        let others = self.segments.iter().filter(|it| self.is_order_named && it.record.sort != self.layout.sort);
+        others.filter(|it| emptied_by(&self.deletes, &it.record).is_none())
     }
 }
 
@@ -58,6 +65,11 @@ impl Core {
         let shapes =
             if rules.due(&chunk.segments).is_empty() { Vec::new() } else { self.by_shape(id, &chunk.segments)? };
         let mut plans = shapes.iter().flat_map(|same| rules.due(same)).collect::<Vec<_>>();
+        if !is_asked {
+            plans.extend(self.reorderings(id, &chunk)?);
+            // Windows come last, so that they find all their segments in order.
+            plans.sort_by_key(|plan| plan.kind == Kind::Lengthen);
+        }
         self.note_backlog(id, plans.iter().flat_map(|plan| &plan.segments));
         if !plans.is_empty() {
             // Something may stand in their way.
@@ -80,13 +92,24 @@ impl Core {
         Ok(plan.map(|plan| Compaction { chunk: id, layout, plan, deletes, horizon }))
     }
 
+    /// A plan for each segment that is not in the leader's order, and can be brought into it.
+    fn reorderings(&self, id: ReplicaId, chunk: &Candidates) -> Result<Vec<Plan>> {
+        let (missorted, mut plans) = (chunk.missorted().cloned().collect::<Vec<_>>(), Vec::new());
+        for same in self.by_shape(id, &missorted)? {
+            if self.is_sortable(id, &same[0], &chunk.layout)? {
+                plans.extend(same.into_iter().map(|segment| Plan { kind: Kind::Combine, segments: vec![segment] }));
+            }
+        }
+        Ok(plans)
+    }
+
     /// Sets the chunk's backlog from its records alone, before its turn has come.
     pub(super) fn estimate_backlog(&self, id: ReplicaId, watch: &Watch) {
         let Some(chunk) = self.candidates(id) else { return self.note_backlog(id, std::iter::empty()) };
         let rules = chunk.rules(&self.options, watch, false);
         let plans = rules.due(&chunk.segments);
         let unprofiled = chunk.segments.iter().filter(|it| lacks_profile(&rules, &it.record));
-        self.note_backlog(id, plans.iter().flat_map(|plan| &plan.segments).chain(unprofiled));
+        self.note_backlog(id, plans.iter().flat_map(|plan| &plan.segments).chain(unprofiled).chain(chunk.missorted()));
     }
 
     fn note_backlog<'a>(&self, id: ReplicaId, segments: impl Iterator<Item = &'a Arc<Segment>>) {
@@ -95,13 +118,18 @@ impl Core {
     }
 
     fn candidates(&self, id: ReplicaId) -> Option<Candidates> {
+        let order = self.indexing.order_of(id);
         let state = self.state.lock();
         let chunk = state.chunks.get(&id).filter(|chunk| chunk.damage.is_none() && !chunk.unmergeable)?;
         let adopted = chunk.adopted.iter().map(|adopted| adopted.segment.record.number).collect::<HashSet<_>>();
         let listed =
             chunk.segments.iter().filter(|it| it.record.place.is_local() && !adopted.contains(&it.record.number));
         Some(Candidates {
-            layout: chunk.layout.clone(),
+            layout: ChunkLayout {
+                sort: order.as_deref().unwrap_or(&chunk.layout.sort[..]).to_vec(),
+                ..chunk.layout.clone()
+            },
+            is_order_named: order.is_some(),
             segments: listed.cloned().collect(),
             deletes: Arc::clone(&chunk.deletes),
             delta_since: chunk.delta_since,

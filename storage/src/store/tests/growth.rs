@@ -24,7 +24,7 @@ fn first_removed(store: &Store, chunk: u32) -> ChunkWrite {
 
 fn indexed(chunks: Range<u32>, is_partial: bool) -> IndexList {
     let keys = vec![IndexKey { column: NUMBER, terms: IndexTerms::Value }];
-    IndexList { version: (1, 1), tables: vec![(keys, chunks.map(ReplicaId).collect())], is_partial }
+    IndexList { version: (1, 1), tables: vec![(keys, chunks.map(ReplicaId).collect())], orders: Vec::new(), is_partial }
 }
 
 /// Beside chunks that are sealed or not, with rows that are present or only in the history.

@@ -11,7 +11,7 @@ use vfs::Fault;
 
 fn list(version: u64, columns: &[ColumnId]) -> IndexList {
     let keys = columns.iter().map(|column| IndexKey { column: *column, terms: IndexTerms::Value });
-    IndexList { version: (1, version), tables: vec![(keys.collect(), vec![ReplicaId(1)])], is_partial: false }
+    IndexList { version: (1, version), tables: vec![(keys.collect(), vec![ReplicaId(1)])], ..IndexList::default() }
 }
 
 /// One segment, in which the numbers are distinct and in no order.

@@ -2,12 +2,18 @@
 
 use super::merging::{batch, open_with_clock, remove, seal_many, stage_removal};
 use super::*;
+use proto::IndexList;
 use vfs::Fault;
 
 const CHUNK: ReplicaId = ReplicaId(1);
 
 fn by_number() -> ChunkLayout {
     ChunkLayout { sort: vec![NUMBER, TIME], ..layout() }
+}
+
+/// As the leader does.
+pub(super) fn name_order(store: &Store, sort: &[ColumnId]) {
+    store.set_indexes(IndexList { orders: vec![(sort.to_vec(), vec![CHUNK])], ..IndexList::default() });
 }
 
 fn at_each_snapshot(store: &Store, last: u64) -> Vec<Vec<Row>> {
@@ -92,6 +98,26 @@ fn rows_that_come_with_the_former_layout_take_it_until_they_are_asked_again() {
     store.seal_sorted(CHUNK, &by_number()).unwrap();
     assert!(orders(&vfs, CHUNK).values().all(|sort| *sort == [NUMBER, TIME]));
     assert_eq!(read(&store, 1, 2).unwrap().len(), 200);
+}
+
+#[test]
+fn the_background_follows_the_order_of_the_leader_and_not_that_of_writes() {
+    let vfs = SimVfs::new(1);
+    let (store, _) = open_with_clock(&vfs);
+    seal_many(&store, 1..=2);
+    name_order(&store, &[ColumnId(77), TIME]);
+    assert_eq!((store.merge_due().unwrap(), store.usage().compaction_backlog_bytes), (0, 0), "no row has that column");
+
+    name_order(&store, &[NUMBER, TIME]);
+    assert_eq!(store.merge_due().unwrap(), 2);
+    seal_many(&store, 3..=3);
+    let expected = at_each_snapshot(&store, 3);
+    assert_eq!(store.merge_due().unwrap(), 1, "only the segment of the write with the former layout");
+    assert_eq!(orders(&vfs, CHUNK).into_values().collect::<Vec<_>>(), [[NUMBER, TIME]; 3]);
+    assert_eq!(at_each_snapshot(&store, 3), expected);
+
+    store.seal_sorted(CHUNK, &layout()).unwrap();
+    assert_eq!(store.merge_due().unwrap(), 0, "a list that is out of date does not undo what was asked for");
 }
 
 /// Power goes at each step on the disk in turn.

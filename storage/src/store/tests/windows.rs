@@ -1,6 +1,7 @@
 //! Windows: compaction brings the rows of a series together, beside writers and through crashes.
 
 use super::merging::{remove, stage_removal};
+use super::reordering::name_order;
 use super::*;
 use proto::Scalar;
 use segment::SegmentRecord;
@@ -77,6 +78,18 @@ fn one_series_opens_one_segment_of_each_window() {
     found.retain(|row| row.time % HOSTS == 17);
     found.sort();
     assert_eq!(found, without(&rows, |time| time % HOSTS != 17));
+}
+
+#[test]
+fn segments_of_an_earlier_order_become_windows_in_the_background() {
+    let store = open_with(&SimVfs::new(1), small_windows());
+    let rows = seal_rounds(&store, 1..=32);
+    store.seal_sorted(CHUNK, &ChunkLayout { sort: vec![TIME], ..layout() }).unwrap();
+    let opened_count = || records(&store).iter().filter(|record| record.may_match(&of_host(17))).count();
+    assert_eq!((store.merge_due().unwrap(), opened_count()), (0, 32));
+    name_order(&store, &[HOST, TIME]);
+    assert_eq!((store.merge_due().unwrap(), counts(&store), opened_count()), (32 + 2, (2, 0), 2));
+    assert_eq!(read(&store, 1, 32).unwrap(), rows);
 }
 
 #[test]

@@ -64,7 +64,7 @@ impl Life {
         }
     }
 
-    /// Sends a list of indexes, after which the disk must have exactly their files.
+    /// Sends a list of indexes, after which the disk must have exactly their files. It also names an order for later merges.
     pub(super) fn index(&mut self) {
         let all = [(NUMBER, IndexTerms::Value), (HOST, IndexTerms::Value), (HOST, IndexTerms::Trigrams)];
         let columns = all.into_iter().filter(|_| self.dice.below(2) == 0);
@@ -73,7 +73,13 @@ impl Life {
         let is_partial = self.twin.indexes.is_some() && self.dice.below(3) > 0;
         let mut wanted = self.twin.indexes.take().filter(|_| is_partial).unwrap_or_default();
         wanted.extend(chunks.iter().map(|id| (*id, keys.clone())));
-        self.store().set_indexes(IndexList { version: (1, self.seq), tables: vec![(keys, chunks)], is_partial });
+        let orders = vec![(self.any_layout().sort, vec![ReplicaId(self.any_chunk())])];
+        self.store().set_indexes(IndexList {
+            version: (1, self.seq),
+            tables: vec![(keys, chunks)],
+            orders,
+            is_partial,
+        });
         while self.store().index_due().unwrap() > 0 {
             self.counts.add("index build");
         }

@@ -1,11 +1,11 @@
-//! Tells each node which indexes its replicas are to have: when that changes, and when the node has come back.
+//! Tells each node which indexes and which sort order its replicas are to have: when that changes, and when the node has come back.
 
 use crate::sequencer::Sequencer;
 use catalog::CatalogState;
-use definitions::ChunkDef;
+use definitions::{ChunkDef, TableDef};
 use futures::future::{OptionFuture, join_all};
 use parking_lot::Mutex;
-use proto::{IndexKey, IndexList, NodeChunks, NodeName, ReplicaId, TableId};
+use proto::{ColumnId, IndexList, NodeChunks, NodeName, ReplicaId, TableId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -22,14 +22,12 @@ impl Sequencer {
             for link in sequencer.nodes.all() {
                 let Some(generation) = link.generation() else { continue };
                 let known = before.remove(link.name()).filter(|(of, _)| *of == generation);
-                let list = match known.map(|(_, seen)| changes_for(&catalog, &seen, link.name())) {
-                    Some(tables) if tables.is_empty() => None,
-                    Some(tables) => Some(IndexList { version, tables, is_partial: true }),
-                    _ => {
-                        let tables = changes_for(&catalog, &CatalogState::new(sequencer.id), link.name());
-                        Some(IndexList { version, tables, is_partial: false })
-                    }
-                };
+                let is_partial = known.is_some();
+                let seen = known.map_or_else(|| Arc::new(CatalogState::new(sequencer.id)), |(_, seen)| seen);
+                let tables = changes_for(&catalog, &seen, link.name(), |table| table.index_keys(None));
+                let orders = changes_for(&catalog, &seen, link.name(), order_of);
+                let is_news = !(is_partial && tables.is_empty() && orders.is_empty());
+                let list = is_news.then_some(IndexList { version, tables, orders, is_partial });
                 let (told, catalog) = (Arc::clone(&told), Arc::clone(&catalog));
                 calls.push(async move {
                     if OptionFuture::from(list.map(|list| link.set_indexes(list))).await.transpose().is_ok() {
@@ -42,9 +40,19 @@ impl Sequencer {
     }
 }
 
+/// The rows of a plain table stay in the order in which they were sealed.
+fn order_of(table: &TableDef) -> Vec<ColumnId> {
+    if table.hypertable.is_some() { table.layout().sort } else { Vec::new() }
+}
+
 /// The node's replicas that have other keys than in the older catalog, by table. Those that it has lost come first, without keys.
-fn changes_for(catalog: &CatalogState, older: &CatalogState, node: &NodeName) -> Vec<(Vec<IndexKey>, Vec<ReplicaId>)> {
-    let keys = |catalog: &CatalogState, id| catalog.table_by_id(id).map(|it| it.index_keys(None)).unwrap_or_default();
+fn changes_for<Key: PartialEq>(
+    catalog: &CatalogState,
+    older: &CatalogState,
+    node: &NodeName,
+    keys_of: impl Fn(&TableDef) -> Vec<Key>,
+) -> Vec<(Vec<Key>, Vec<ReplicaId>)> {
+    let keys = |catalog: &CatalogState, id| catalog.table_by_id(id).map_or_else(Vec::new, |it| keys_of(it.as_ref()));
     let place = |chunk: &Arc<ChunkDef>| Some((chunk.table, chunk.replica_on(node)?.id));
     let (mut tables, mut lost) = (BTreeMap::<TableId, Vec<ReplicaId>>::new(), Vec::new());
     for (old, new) in catalog.changed_chunks(older) {
