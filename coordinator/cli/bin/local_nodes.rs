@@ -133,6 +133,10 @@ impl NodeConnector for LocalNodes {
         let local = names.iter().filter(|name| self.nodes.contains_key(name)).count();
         !self.listening.is_empty() || local == 0 || local == names.len()
     }
+
+    fn is_local(&self, name: &NodeName) -> bool {
+        self.nodes.contains_key(name)
+    }
 }
 
 /// Built-in nodes as they find each other, once all are open.

@@ -2,7 +2,7 @@
 //! `moves` while people write, `open_transactions` that follow them, `repair` of files, the SQL `functions`,
 //! three `servers` of which any one dies, `stale` directories that lack what they acknowledged, the `health` of
 //! servers that still answer, `sessions` on all of them, their `leases`, a `paused_gateway`,
-//! one `survivor`, and `growing` and shrinking.
+//! the `own_reads` of each, one `survivor`, and `growing` and shrinking.
 
 mod bystanders;
 mod failures;
@@ -13,6 +13,7 @@ mod hints;
 mod leases;
 mod moves;
 mod open_transactions;
+mod own_reads;
 #[cfg(debug_assertions)]
 mod paused_gateway;
 mod repair;

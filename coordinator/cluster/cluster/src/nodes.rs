@@ -23,6 +23,12 @@ pub trait NodeConnector: Send + Sync + 'static {
         _ = names;
         true
     }
+
+    /// Whether the node is in this process.
+    fn is_local(&self, name: &NodeName) -> bool {
+        _ = name;
+        false
+    }
 }
 
 pub struct Nodes {

@@ -1,6 +1,9 @@
 //! Which replica of each chunk a statement reads: the first that is in sync, sound and up, and that has the rows of the
 //! statement's own transaction. The order of a chunk's replicas outlasts failures, so that a node that is back gets its share
 //! of the load again, and the rows of one device are read on one node.
+//!
+//! A small read takes such a replica on its own server first. That saves a call, and spreads the reads of a chunk as the clients are
+//! spread. Each server still reads a chunk at one place, so that it is cached there.
 
 use super::journal::Noted;
 use super::state::Transaction;
@@ -23,6 +26,7 @@ pub struct ReplicaChoice {
     touched: Arc<Touched>,
     left_out: Vec<NodeName>,
     has_alternatives: AtomicBool,
+    prefers_own_node: AtomicBool,
 }
 
 /// The nodes as one statement reads them.
@@ -68,6 +72,7 @@ impl Transaction {
             touched,
             left_out: self.staging.left_out().keys().cloned().collect(),
             has_alternatives: AtomicBool::new(false),
+            prefers_own_node: AtomicBool::new(false),
         })
     }
 
@@ -96,6 +101,11 @@ impl Transaction {
 }
 
 impl ReplicaChoice {
+    /// For a small read, before any chunk is chosen. A transaction that has written keeps reading where its writes do.
+    pub fn prefer_own_node(&self) {
+        self.prefers_own_node.store(self.touched.is_empty(), Ordering::Relaxed);
+    }
+
     /// The chunk, preferring the replica to read as the nodes are now.
     pub fn of(&self, chunk: &Arc<ChunkDef>) -> Arc<ChunkDef> {
         self.as_listed(chunk, self.catalog.chunk(ChunkKey::of(chunk)).unwrap_or(chunk))
@@ -142,7 +152,12 @@ impl ReplicaChoice {
         let newest = self.cluster.catalog();
         let stored = candidates.clone().filter(|replica| !self.is_lost(&newest, listed.id, replica));
         let mut sound = stored.clone().filter(|replica| nodes.is_sound(replica) && !is_left_out(replica));
-        let best = sound.clone().find(|replica| !nodes.is_avoided(&replica.node)).or_else(|| sound.next());
+        let mut fit = sound.clone().filter(|replica| !nodes.is_avoided(&replica.node));
+        let own = match self.prefers_own_node.load(Ordering::Relaxed) {
+            true => fit.clone().find(|replica| nodes.connector.is_local(&replica.node)),
+            false => None,
+        };
+        let best = own.or_else(|| fit.next()).or_else(|| sound.next());
         let up = || stored.clone().min_by_key(|replica| !nodes.is_up(&replica.node));
         best.or_else(up).or_else(|| candidates.next()).expect("a chunk has a replica in sync, and a holder")
     }

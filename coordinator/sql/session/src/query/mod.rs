@@ -256,6 +256,9 @@ async fn start_once(
     session.txn.block.has_read_rows |= dependencies.reads_measurements || dependencies.tables().next().is_some();
     session.nesting.note_reads(dependencies);
     session.nesting.check_complete(dependencies)?;
+    if is_alone && context.settings.shortcuts.allows(proto::Shortcut::SmallQueries) && plan.prepared.is_small_read() {
+        relations.replicas.prefer_own_node();
+    }
     let result = session.server.engine.run_for(&plan.prepared, params, &context, texts).await?;
     relations.check_readable(session.txn.current_user())?;
     // A cursor is read long after its statement. The context knows no more than a number, for plans keep it.

@@ -21,6 +21,7 @@ pub struct Dependencies {
     pub volatile_reads: Vec<TableId>,
     /// Whether it calls PromQL, which finds the tables of line protocol only while it runs. `tables` lacks those.
     pub reads_measurements: bool,
+    pub(crate) reads_ctids: bool,
 }
 
 impl Dependencies {
@@ -33,6 +34,7 @@ impl Dependencies {
             answers: scope.answers(),
             volatile_reads: scope.volatile_reads.lock().clone(),
             reads_measurements: scope.reads_measurements.load(Ordering::Relaxed),
+            reads_ctids: scope.reads_ctids.load(Ordering::Relaxed),
         }
     }
 

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use proto::{Shortcuts, TableId};
 use resources::queue::Meter;
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use tree::RelationName;
 
@@ -27,6 +27,10 @@ pub(crate) struct Scope {
     pub volatile_reads: Mutex<Vec<TableId>>,
     /// Set if it calls PromQL.
     pub reads_measurements: AtomicBool,
+    /// Set if it reads the `ctid` of a table.
+    pub reads_ctids: AtomicBool,
+    /// As `Prepared::small_answers`.
+    pub small_answers: Option<Arc<AtomicU64>>,
     /// Set if the answers of the only fragment go to a reader that takes dictionaries.
     pub takes_dictionaries: AtomicBool,
     /// Set when its plan is ready to run.
@@ -49,6 +53,8 @@ impl Scope {
             answers: Mutex::default(),
             volatile_reads: Mutex::default(),
             reads_measurements: AtomicBool::new(false),
+            reads_ctids: AtomicBool::new(false),
+            small_answers: None,
             takes_dictionaries: AtomicBool::new(false),
             meter: OnceLock::new(),
             values: OnceLock::new(),
@@ -70,6 +76,7 @@ impl Scope {
     /// Looks a relation up once per statement, so that its parts cannot disagree about what a name means.
     pub fn relation(&self, name: &RelationName) -> Option<Relation> {
         if let RelationName::WithCtid(table) = name {
+            self.reads_ctids.store(true, Ordering::Relaxed);
             return Some(match self.relation(table)? {
                 Relation::Restricted(part) => {
                     let source = RelationName::WithCtid(Box::new(part.source.clone()));

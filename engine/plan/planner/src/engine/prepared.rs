@@ -14,7 +14,11 @@ use proto::{Error, Result, SqlState};
 use semantics::host;
 use semantics::plans::{any_expr, any_node};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use types::{PgType, Zone};
+
+/// So many answers in a row are likely to include all of one run.
+const SMALL_ANSWERS_MIN: u64 = 16;
 
 /// A statement whose names and types are known. `run` plans it anew when its relations have changed, or when the plan holds
 /// settings or a time that are not those of the run. It is cheap to clone.
@@ -28,6 +32,8 @@ pub struct Prepared {
     /// What it looked up, for a run in the same breath.
     pub(super) fresh: Option<Arc<Scope>>,
     pub(super) cache: Arc<PlanCache>,
+    /// The answers of nodes that have read few rows for it, since the last that has read many.
+    pub(super) small_answers: Arc<AtomicU64>,
     /// Those under which `plan` was made. Its constants are always read in their zone and styles.
     pub(super) settings: Arc<SettingsKey>,
     /// The `now()` under which `plan` was made, if that matters.
@@ -64,6 +70,14 @@ impl Prepared {
         !self.calls_session() && !any_node(&self.plan, |node| any_expr(node, |expr| expr.is_volatile()))
     }
 
+    /// Whether it is expected to read few rows, and any replica will do. Each replica has its own `ctid`s and addresses, which
+    /// a later statement must find again.
+    pub fn is_small_read(&self) -> bool {
+        self.small_answers.load(Ordering::Relaxed) >= SMALL_ANSWERS_MIN
+            && !self.dependencies.reads_ctids
+            && !self.dependencies.locks_rows()
+    }
+
     pub fn dependencies(&self) -> &Dependencies {
         &self.dependencies
     }
@@ -93,6 +107,7 @@ impl Prepared {
         // It decides the types of columns, which the client has been told.
         scope.context.settings.decimal_extract = self.settings.settings().decimal_extract;
         scope.finishing = self.query.finishing();
+        scope.small_answers = Some(Arc::clone(&self.small_answers));
         Arc::new(scope)
     }
 

@@ -50,6 +50,7 @@ impl Engine {
                 dependencies: Arc::new(Dependencies::of(&scope)),
                 fresh: Some(Arc::clone(&scope)),
                 cache: Arc::default(),
+                small_answers: Arc::default(),
                 settings: Arc::new(context.settings.key(Stage::Binding)),
                 now_us: planned.reads_clock.then_some(context.settings.now_us),
                 reads_parameters: planned.reads_parameters,

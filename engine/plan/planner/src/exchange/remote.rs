@@ -8,7 +8,7 @@
 use super::node_answer::NodeAnswer;
 use super::runtime_inputs::{Dispatch, KeyFilter, Outcome, RuntimeInputs, keep_own_series, resolve_inputs};
 use super::shuffle::ExchangeInput;
-use super::small_query::Forecast;
+use super::small_query::{Forecast, has_few_rows};
 use crate::context::Scope;
 use arrow::array::RecordBatch;
 use bytes::Bytes;
@@ -111,9 +111,10 @@ impl RemoteExec {
         self.state.done.lock().clone()
     }
 
-    /// What one node's run has cost.
-    pub fn answered(&self, part: usize, metrics: &Bytes, waited_us: u64, traffic: Option<Traffic>) {
+    /// Notes what one node's run has cost, and returns whether it has read few rows.
+    pub fn answered(&self, part: usize, metrics: &Bytes, waited_us: u64, traffic: Option<Traffic>) -> bool {
         let metrics = FragmentMetrics::decode(metrics);
+        let is_small = metrics.as_ref().is_some_and(has_few_rows);
         if let (Some(Forecast { load, .. }), Some(metrics)) = (self.forecast.get(), &metrics) {
             load.answered(
                 metrics,
@@ -123,6 +124,7 @@ impl RemoteExec {
         }
         let metrics = metrics.map(|metrics| metrics.of_plan(&self.fragment.plan));
         self.answers.lock()[part] = metrics.map(|metrics| Answer { metrics, waited_us, traffic });
+        is_small
     }
 
     /// Waits for what the fragment needs; once, for all streams.
@@ -186,8 +188,16 @@ impl RemoteExec {
             request.is_brief = !self.schema().fields().is_empty() && forecast.is_brief();
         }
         request.takes_dictionaries = !request.is_brief && scope.takes_dictionaries.load(Ordering::Relaxed);
-        let remote = self.clone();
-        let answered = move |metrics: &Bytes, waited_us, traffic| remote.answered(part, metrics, waited_us, traffic);
+        let (remote, small_answers) = (self.clone(), scope.small_answers.clone());
+        let is_shuffled = !request.shuffle.inputs.is_empty();
+        let answered = move |metrics: &Bytes, waited_us, traffic| {
+            let is_small = remote.answered(part, metrics, waited_us, traffic) && !is_shuffled;
+            match &small_answers {
+                Some(count) if is_small => _ = count.fetch_add(1, Ordering::Relaxed),
+                Some(count) => count.store(0, Ordering::Relaxed),
+                None => {}
+            }
+        };
         NodeAnswer::rows(name.clone(), request, self.schema(), scope, answered)
     }
 

@@ -212,7 +212,7 @@ async fn ended(mut messages: FragmentStream, remote: RemoteExec, part: usize, me
     while let Some(message) = messages.next().await {
         match message {
             // Whoever waits for these rows is another node.
-            Ok(FragmentMessage::Metrics(metrics, traffic)) => remote.answered(part, &metrics, 0, traffic),
+            Ok(FragmentMessage::Metrics(metrics, traffic)) => _ = remote.answered(part, &metrics, 0, traffic),
             Ok(FragmentMessage::Memory(share)) => meter.iter().for_each(|meter| meter.note(share)),
             Ok(FragmentMessage::Batch(_)) => {}
             Err(error) => tracing::debug!(%error, "a fragment that publishes has failed"),

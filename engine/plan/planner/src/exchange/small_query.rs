@@ -17,6 +17,11 @@ const FEW_SCANNED_ROWS: u64 = 4 * FEW_ROWS;
 const BRIEF_BYTES: u64 = 128 << 10;
 const BRIEF_US: u64 = 10_000;
 
+pub(super) fn has_few_rows(metrics: &FragmentMetrics) -> bool {
+    let yields_few = metrics.operators.iter().filter_map(|operator| operator.rows).all(|rows| rows <= FEW_ROWS);
+    yields_few && metrics.rows_most() <= FEW_SCANNED_ROWS
+}
+
 /// What one run expects of a fragment, and where it notes what came.
 #[derive(Debug, Clone)]
 pub(crate) struct Forecast {
@@ -49,8 +54,7 @@ impl Load {
     /// A node has answered, from so many chunks and with so many bytes.
     pub fn answered(&self, metrics: &FragmentMetrics, chunks: usize, bytes: u64) {
         let mut seen = self.0.lock();
-        let yields_few = metrics.operators.iter().filter_map(|operator| operator.rows).all(|rows| rows <= FEW_ROWS);
-        *seen = match yields_few && metrics.rows_most() <= FEW_SCANNED_ROWS {
+        *seen = match has_few_rows(metrics) {
             true => Seen {
                 small: seen.small.saturating_add(1),
                 chunks: seen.chunks.max(chunks),
