@@ -85,7 +85,7 @@ fn segments_of_an_earlier_order_become_windows_in_the_background() {
     let store = open_with(&SimVfs::new(1), small_windows());
     let rows = seal_rounds(&store, 1..=32);
     store.seal_sorted(CHUNK, &ChunkLayout { sort: vec![TIME], ..layout() }).unwrap();
-    let opened_count = || records(&store).iter().filter(|record| record.may_match(&of_host(17))).count();
+    let opened_count = || records(&store).iter().filter(|record| record.may_match(Some(TIME), &of_host(17))).count();
     assert_eq!((store.merge_due().unwrap(), opened_count()), (0, 32));
     name_order(&store, &[HOST, TIME]);
     assert_eq!((store.merge_due().unwrap(), counts(&store), opened_count()), (32 + 2, (2, 0), 2));
