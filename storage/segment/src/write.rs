@@ -138,10 +138,9 @@ pub fn write_in(
     let (seq_min, seq_max) = seqs.fold((u64::MAX, 0), |(min, max), seq| (min.min(seq as u64), max.max(seq as u64)));
     let columns = rows.batches.iter().flat_map(|(_, batch)| batch.columns());
     let raw_bytes = columns.map(|column| expanded_bytes(column) as u64).sum();
+    // Rows that are older than a sort column all have the same value there, so the other columns order them.
     let positions =
-        layout.sort.iter().map(|id| rows.ids.iter().position(|other| other == id)).collect::<Option<Vec<_>>>();
-    // A chunk whose batch lacks a sort column (it was added later) is not sorted: every row counts as NULL there.
-    let positions = positions.unwrap_or_default();
+        layout.sort.iter().filter_map(|id| rows.ids.iter().position(|other| other == id)).collect::<Vec<_>>();
     let sort = positions.iter().map(|position| rows.ids[*position]).collect::<Vec<_>>();
     let (rows_count, time) = (rows.count() as u64, rows.time);
     let series_keys = match (layout.time, sort.split_last()) {

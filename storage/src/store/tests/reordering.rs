@@ -120,6 +120,19 @@ fn the_background_follows_the_order_of_the_leader_and_not_that_of_writes() {
     assert_eq!(store.merge_due().unwrap(), 0, "a list that is out of date does not undo what was asked for");
 }
 
+#[test]
+fn segments_that_lack_a_column_of_the_order_are_merged_by_its_other_columns() {
+    let vfs = SimVfs::new(1);
+    let (store, _) = open_with_clock(&vfs);
+    seal_many(&store, 1..=4);
+    let expected = at_each_snapshot(&store, 4);
+    name_order(&store, &[HOST, ColumnId(77), TIME]);
+    assert_eq!(store.merge_due().unwrap(), 1);
+    assert_eq!(orders(&vfs, CHUNK).into_values().collect::<Vec<_>>(), [[HOST, TIME]]);
+    assert_eq!(at_each_snapshot(&store, 4), expected);
+    assert_eq!(crate::verify(&vfs, Path::new(DIR)), []);
+}
+
 /// Power goes at each step on the disk in turn.
 #[test]
 fn a_crash_leaves_each_segment_in_one_order_or_the_other() {

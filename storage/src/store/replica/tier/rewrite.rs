@@ -88,7 +88,7 @@ impl Tiering<'_> {
     fn write_shape(&mut self, shape: &Shape, sources: Vec<Source>) -> Result<()> {
         let (core, layout) = (self.rewrite.core, self.rewrite.layout);
         let sort = &layout.sort;
-        // Rows that lack a sort column are not sorted at all.
+        // Rows that lack a sort column are sorted only within each new segment.
         let is_sortable = !sort.is_empty() && sort.iter().all(|id| shape.iter().any(|(other, _)| other == id));
         let bytes = sources.iter().filter_map(Source::record).map(|record| record.bytes).sum::<u64>();
         let may_stage = is_sortable && core.has_disk_room(self.dir, 2 * bytes);
