@@ -39,6 +39,42 @@ async fn one_series_of_an_aggregate_decodes_only_its_own_rows() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn one_series_of_finished_or_imported_rows_decodes_only_its_own() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    create_readings(&session).await;
+    let sql = "CREATE TABLE devices AS SELECT id, 'd' || id AS name FROM generate_series(0, 99) id;
+        CREATE FUNCTION same(int) RETURNS int STABLE LANGUAGE sql AS 'SELECT $1';
+        CREATE TABLE saved AS SELECT time AS bucket, value::bigint AS total, device FROM readings";
+    session.run(sql).await;
+    // Finished rows lie beside partials in the first, and alone in the second. Sorting by `total` would scatter each device.
+    for (view, options, rest) in [
+        (
+            "joined",
+            ", timescaledb.materialized_only",
+            "sum(value) AS total, device, name FROM readings JOIN devices ON id = device GROUP BY 1, 3, 4",
+        ),
+        ("stateless", "", "sum(same(value)) AS total, device FROM readings GROUP BY 1, 3"),
+        ("imported", ", timescaledb.compress", "sum(value) AS total, device FROM readings GROUP BY 1, 3"),
+    ] {
+        let sql = format!(
+            "CREATE MATERIALIZED VIEW {view} WITH (timescaledb.continuous{options}) AS
+            SELECT time_bucket(1, time) AS bucket, {rest} WITH NO DATA"
+        );
+        session.run(&sql).await;
+        let filling = match view {
+            "imported" => "CALL import_buckets('imported', 'saved', 0, 600)".to_owned(),
+            _ => format!("CALL refresh_continuous_aggregate('{view}', 0, 600)"),
+        };
+        session.run(&filling).await;
+        session.run(&format!("SELECT reorder_chunk(c) FROM show_chunks('{view}') c")).await;
+        let query = format!("SELECT sum(total)::bigint FROM {view} WHERE device = 7");
+        assert_eq!(session.number(&query).await, (7..60_000).step_by(100).sum::<i64>(), "{view}");
+        assert_eq!(rows_decoded(&session, &query).await, 600, "{view}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_chunk_that_nobody_writes_to_takes_a_new_order_in_the_background() {
     let cluster = Cluster::start(Shape::Embedded).await;
     let session = cluster.connect().await;

@@ -345,7 +345,7 @@ impl TableDef {
             let sort = primary.copied().take_while(|id| self.is_found_by_order(*id)).collect();
             return ChunkLayout { table: self.id, sort, time: None, keys };
         };
-        let sort = match &hypertable.compression {
+        let mut sort: Vec<ColumnId> = match &hypertable.compression {
             Some(compression) if compression.columns().ne([hypertable.time_column]) => compression.columns().collect(),
             // Sorted by time alone, the rows of one device would be everywhere.
             Some(_) => self.series(hypertable).chain([hypertable.time_column]).collect(),
@@ -360,6 +360,11 @@ impl TableDef {
                 series.chain([hypertable.time_column]).collect()
             }
         };
+        if self.holds_partials() {
+            // A row is NULL either in these keys or in those of the partials, so each kind is sorted by its own.
+            let bucket = sort.pop();
+            sort.extend(self.imported_keys().filter(|id| self.is_found_by_order(*id)).chain(bucket));
+        }
         ChunkLayout { table: self.id, sort, time: self.stored_time(), keys }
     }
 

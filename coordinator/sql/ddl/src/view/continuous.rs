@@ -324,7 +324,12 @@ pub(crate) async fn make(
     if let Some(Finished { bucket_column, .. }) = finished {
         let now = session.catalog().await;
         let mut aggregate = ContinuousDef::clone(now.aggregate(view)?);
-        let table = with_value_columns(TableDef::clone(now.partials_of(&aggregate)), definition, bucket_column);
+        let table = with_value_columns(
+            TableDef::clone(now.partials_of(&aggregate)),
+            definition,
+            aggregate.source,
+            bucket_column,
+        );
         aggregate.coverage.version += 1;
         put(session, aggregate, table).await?;
     }

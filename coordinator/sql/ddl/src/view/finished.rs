@@ -103,7 +103,12 @@ async fn begin(session: &mut dyn Context, view: TableId) -> Result<()> {
         true => shape_of(definition, aggregate.source)?.bucket_column,
         false => Some(aggregate.coverage.imported.bucket_column),
     };
-    let table = with_value_columns(TableDef::clone(catalog.partials_of(&aggregate)), definition, bucket_column);
+    let table = with_value_columns(
+        TableDef::clone(catalog.partials_of(&aggregate)),
+        definition,
+        aggregate.source,
+        bucket_column,
+    );
     let (has_partials, reads_source) = (catalog.has_chunks(table.id), !aggregate.materialized_only);
     aggregate.finished = Some(Finished { bucket_column, count_column: Some(layout.first_state()) });
     aggregate.layout = Default::default();

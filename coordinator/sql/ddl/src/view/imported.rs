@@ -46,7 +46,12 @@ pub async fn import_buckets(session: &mut dyn Context, import: ImportBuckets) ->
     partials.clear_imported(session, &buckets).await?;
     partials.close(session).await?;
 
-    let table = with_value_columns(TableDef::clone(catalog.partials_of(&aggregate)), view, Some(bucket_column));
+    let table = with_value_columns(
+        TableDef::clone(catalog.partials_of(&aggregate)),
+        view,
+        aggregate.source,
+        Some(bucket_column),
+    );
     aggregate.coverage.clone_from(&session.catalog().await.aggregate(view.id)?.coverage);
     aggregate.coverage.version += 1;
     put(session, aggregate, table).await?;

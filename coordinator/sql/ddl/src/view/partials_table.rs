@@ -3,10 +3,10 @@
 use crate::Context;
 use crate::new_relation::{id_at, new_table};
 use catalog::ViewDef;
-use definitions::continuous::Imported;
+use definitions::continuous::{Imported, Shape};
 use definitions::{ColumnDef, Compression, Hypertable, Ordering, SpaceDimension, TableDef};
 use planner::Layout;
-use proto::{ColumnId, TimeSlicing};
+use proto::{ColumnId, TableId, TimeSlicing};
 
 /// Partials are few: their time slices are so many times as wide as the hypertable's.
 const SLICES_FACTOR: i64 = 10;
@@ -54,23 +54,31 @@ pub(super) fn partials_table(
     TableDef { next_column: ColumnId(columns.len() as u32 + 1), columns, ..table }
 }
 
-/// The table of partials with a column for each of the view's, other than its bucket.
-pub(super) fn with_value_columns(table: TableDef, view: &ViewDef, bucket_column: Option<usize>) -> TableDef {
+/// The table of partials with a column for each of the view's, other than its bucket. `source` is what the view groups.
+pub(super) fn with_value_columns(
+    table: TableDef,
+    view: &ViewDef,
+    source: TableId,
+    bucket_column: Option<usize>,
+) -> TableDef {
+    let shape = view.query.bound().ok().and_then(|query| Shape::of(query, source));
     let columns = view.columns.iter().enumerate().filter(|(at, _)| Some(*at) != bucket_column);
-    let columns = columns.map(|(at, column)| ColumnDef::new(Imported::column_id(at), &column.name, column.ty.clone()));
+    let columns = columns.map(|(at, column)| {
+        let name = Imported::column_name(at, shape.as_ref().is_some_and(|shape| shape.shows_key(at)));
+        ColumnDef::new(Imported::column_id(at), name, column.ty.clone())
+    });
     with_imported_columns(table, columns)
 }
 
 /// The table of partials with these columns for imported and finished rows, in the place of any that it had.
 pub(super) fn with_imported_columns(mut table: TableDef, columns: impl Iterator<Item = ColumnDef>) -> TableDef {
     table.columns.retain(|column| Imported::position_of(column.id).is_none());
-    for column in columns {
-        let mut name = format!("imported_{}", column.id);
-        while table.column(&name).is_some() {
-            name.push('_');
+    for mut column in columns {
+        while table.column(&column.name).is_some() {
+            column.name.push('_');
         }
         table.next_column = table.next_column.max(ColumnId(column.id.0 + 1));
-        table.columns.push(ColumnDef { name, ..column });
+        table.columns.push(column);
     }
     table
 }

@@ -148,6 +148,8 @@ pub struct Imported {
 impl Imported {
     /// Leaves room for states that are added later.
     const FIRST_COLUMN_ID: u32 = 20_000;
+    /// Begins the name of a column that holds a grouping column of the view.
+    const KEY_PREFIX: &str = "imported_key_";
 
     pub fn is_empty(&self) -> bool {
         self.buckets.is_empty()
@@ -156,6 +158,12 @@ impl Imported {
     /// The column of the table of partials that holds the view's column at this position.
     pub fn column_id(position: usize) -> ColumnId {
         ColumnId(Imported::FIRST_COLUMN_ID + position as u32)
+    }
+
+    /// The name of that column. Readers go by its id, and only the sort order depends on its name.
+    pub fn column_name(position: usize, is_key: bool) -> String {
+        let prefix = if is_key { Imported::KEY_PREFIX } else { "imported_" };
+        format!("{prefix}{}", Imported::column_id(position))
     }
 
     /// The inverse of `column_id`. `None` for a column of the partials themselves.
@@ -238,6 +246,12 @@ impl TableDef {
                 != Some(*number)
         });
         keys.map(|(column, _)| column.id)
+    }
+
+    /// The keys of the imported and finished rows, in the order of the view's columns.
+    pub(crate) fn imported_keys(&self) -> impl Iterator<Item = ColumnId> {
+        let named = self.columns.iter().filter(|column| column.name.starts_with(Imported::KEY_PREFIX));
+        named.map(|column| column.id).filter(|id| Imported::position_of(*id).is_some())
     }
 }
 

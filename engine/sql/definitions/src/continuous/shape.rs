@@ -46,6 +46,12 @@ impl<'a> Shape<'a> {
         Some(Shape { select, grouping, bucket_key, bucket_column, source })
     }
 
+    /// Whether the view's column at this position is a key of the grouping.
+    pub fn shows_key(&self, position: usize) -> bool {
+        let shown = &self.select.outputs[position].value.kind;
+        self.grouping.keys.iter().any(|key| *shown == ExprKind::Column(key.column.id))
+    }
+
     /// `SELECT bucket FROM source GROUP BY 1`.
     pub fn buckets(&self) -> StoredQuery {
         let key = self.grouping.keys[self.bucket_key].clone();
