@@ -1,9 +1,16 @@
-//! An index in memory for scans that select series by their keys, as PromQL does. Queries build it for the metrics that they read.
+//! Scans that select series by their keys, as PromQL does.
+//!
+//! A segment of long series needs no other index than its directory of series. The manifest's ranges leave about one segment of a
+//! window, and a search in its directory finds the rows. An index for the whole chunk would save little more, and each compaction would
+//! have to rewrite it.
+//!
+//! The newest rows are in the delta and in segments of short series. Each of these has all keys, and may have no directory. For them,
+//! queries build an index in memory of the metrics that they read.
 //!
 //! 1. The sealed keys of a metric are kept once for the whole chunk, in a dictionary. For each segment, `runs` tell where the rows
 //!    of each key are. After that, a `scan` decodes no keys.
 //! 2. A selector is tested once for each entry of such a dictionary, or of the delta's. These `matches` are extended when it grows.
-//! 3. A listing needs one row of each class of keys. If it spans all metrics, `witnesses` has such rows for each segment.
+//! 3. A listing needs one row of each class of keys. `witnesses` has such rows for each segment that is read without runs.
 //!    The matches find them once for each block of the delta.
 //!
 //! All this lives in one bounded `cache`. It describes every stored row, so each scan still applies its own snapshot, removals and
@@ -27,6 +34,9 @@ use segment::address::is_address;
 use segment::projection::{ScanColumn, is_coded};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+
+/// Series that have so many rows together are long. Finding the key of one then costs less than reading its rows.
+const LONG_SERIES_ROWS: u32 = 64;
 
 /// The classes of which a listing has a row already.
 pub type Listed = foldhash::HashSet<u128>;
@@ -94,6 +104,11 @@ impl Selector {
             has_one_metric,
             is_listing,
         })
+    }
+
+    fn has_long_series(&self, segment: &SegmentRecord) -> bool {
+        segment.sort == [self.key.id, self.time.id]
+            && segment.series.as_ref().is_some_and(|series| series.run_length >= LONG_SERIES_ROWS)
     }
 
     fn covers(&self, segment: &SegmentRecord) -> bool {

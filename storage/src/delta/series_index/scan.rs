@@ -1,4 +1,5 @@
-//! Reads the segments of a chunk through the index of series. A segment that the index cannot serve is scanned as usual.
+//! Reads the segments of a chunk through the index of series. A segment that needs no index, or that it cannot serve, is scanned
+//! as usual.
 
 use super::runs::Run;
 use super::{Listed, Matches, Selector, position_column};
@@ -19,6 +20,7 @@ pub struct IndexScan {
     /// The same with positions in place of the keys, which are at `key_at`.
     keyless: Projection,
     key_at: usize,
+    time_at: usize,
     predicates: Vec<ColumnPredicate>,
     snapshot: CommitSeq,
     batch_rows: usize,
@@ -35,24 +37,33 @@ struct Current {
     rows: SegmentScan,
     /// If the rows are keyless: their runs in the order of the rows, and the keys by rank.
     keys: Option<(Vec<Run>, ArrayRef)>,
+    /// The classes of the rows count as listed. A range of time within a window has no witnesses, and would read all its segments.
+    notes_classes: bool,
 }
 
 impl IndexScan {
     pub fn new(
         selector: Selector,
-        segments: Vec<(Arc<OpenSegment>, PartView)>,
+        mut segments: Vec<(Arc<OpenSegment>, PartView)>,
         request: &ScanRequest,
         projection: &Projection,
         listed: Listed,
     ) -> IndexScan {
         let mut columns = request.columns.clone();
-        let key_at = columns.iter().position(|column| column.id == selector.key.id).expect("the request has the key");
+        let [key_at, time_at] = [selector.key.id, selector.time.id]
+            .map(|id| columns.iter().position(|column| column.id == id).expect("the request has the key and the time"));
         columns[key_at] = position_column();
+        if selector.is_listing {
+            // Where the range of time cuts a segment, all rows of the unlisted classes may be read. So those segments come last.
+            let is_outside = |time: i64| !selector.times.contains(&time);
+            segments.sort_by_key(|(it, _)| it.record.time.map(|(min, max)| (is_outside(max), is_outside(min))));
+        }
         IndexScan {
             selector,
             projection: projection.clone(),
             keyless: Projection::new(columns),
             key_at,
+            time_at,
             predicates: request.predicates.clone(),
             snapshot: request.snapshot,
             batch_rows: request.batch_rows,
@@ -76,7 +87,9 @@ impl IndexScan {
     /// `None` if the segment has no wanted rows.
     fn open(&mut self, segment: Arc<OpenSegment>, view: PartView) -> Result<Option<Current>> {
         let has_keys = segment.field(self.selector.key.id).is_some_and(|field| *field.data_type() == DataType::Utf8);
-        let keys = if has_keys && self.selector.has_one_metric { self.runs(&segment, &view)? } else { None };
+        let is_long = has_keys && self.selector.has_long_series(&segment.record);
+        let has_runs = has_keys && self.selector.has_one_metric && !is_long;
+        let keys = if has_runs { self.runs(&segment, &view)? } else { None };
         let has_witnesses = has_keys && self.selector.is_listing && segment.record.seq_max <= self.snapshot.0;
         let mut predicates = self.predicates.clone();
         let selection = if let Some((runs, _)) = &keys {
@@ -97,7 +110,7 @@ impl IndexScan {
         let tally = Arc::clone(&self.tally);
         let rows =
             SegmentScan::of(segment, view, projection, &predicates, selection, self.snapshot, self.batch_rows, tally)?;
-        Ok(Some(Current { rows, keys }))
+        Ok(Some(Current { rows, keys, notes_classes: is_long && self.selector.is_listing }))
     }
 
     fn runs(&mut self, segment: &Arc<OpenSegment>, view: &PartView) -> Result<Option<(Vec<Run>, ArrayRef)>> {
@@ -159,7 +172,11 @@ impl IndexScan {
     fn step(&mut self) -> Result<Option<RecordBatch>> {
         loop {
             if let Some(rows) = self.current.as_mut().and_then(|current| current.rows.next()) {
-                return self.with_keys(rows?).map(Some);
+                let rows = self.with_keys(rows?)?;
+                if self.current.as_ref().is_some_and(|current| current.notes_classes) {
+                    self.selector.note_classes(rows.column(self.key_at), rows.column(self.time_at), &mut self.listed);
+                }
+                return Ok(Some(rows));
             }
             self.current = None;
             if !self.segments.as_slice().is_empty() && !self.ahead.may_begin() {

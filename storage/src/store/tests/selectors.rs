@@ -119,3 +119,56 @@ fn a_listing_reads_one_row_for_each_class_however_many_segments_there_are() {
         }
     }
 }
+
+#[test]
+fn long_series_follow_snapshots_removals_and_times() {
+    for seed in 0..4 {
+        let (vfs, dice) = (SimVfs::new(seed), Dice::new(seed));
+        let windows = StoreOptions { window_segment_bytes: 8 << 10, ..options() };
+        let store = open_with(&vfs, StoreOptions { address_pin: Duration::ZERO, ..windows });
+        for seq in 1..=7 {
+            let mut rows = Vec::new();
+            for metric in ["a", "b", "b"] {
+                let (key, start) = (format!("{metric}{}", dice.below(20)), dice.below(900) as i64 - 500);
+                rows.extend((start..start + 64 + dice.below(32) as i64).map(|time| row(time, &key, 1.0, time)));
+            }
+            let found = addressed(&store, request(1, seq - 1)).unwrap().into_iter().map(|(_, address)| address);
+            let removed = found.filter(|_| seq % 3 == 0 && dice.below(8) == 0).collect::<Vec<_>>();
+            let change = if removed.is_empty() { write(1, &rows) } else { removal(1, &removed) };
+            store.stage(txn(seq), SubTxn::FIRST, vec![change]).unwrap();
+            store.commit(txn(seq), CommitSeq(seq), CommitMode::OnePhase).unwrap();
+            store.seal(ReplicaId(1)).unwrap();
+            store.merge_due().unwrap();
+            let cut = dice.below(1000) as i64 - 500;
+            for times in [-500..=500, -500..=cut, cut..=500, cut..=cut + 20] {
+                compare(&store, &request(1, seq - dice.below(2)), times, &format!("seed {seed}, commit {seq}"));
+            }
+        }
+    }
+}
+
+/// Four segments, as in a window. The nth has the 30 series from `b{n}00` on, at the times from 0 to 63.
+fn long_series() -> Store {
+    let store = open(&SimVfs::new(1));
+    for seq in 1..=4 {
+        let rows = (0..30 * 64).map(|at| row(at / 30, &format!("b{seq}{:02}", at % 30), 1.0, at));
+        insert(&store, seq, seq, 1, &rows.collect::<Vec<_>>()).unwrap();
+        store.seal(ReplicaId(1)).unwrap();
+    }
+    store
+}
+
+#[test]
+fn the_first_scan_of_long_series_decodes_no_other_series() {
+    let decoded_count = |wanted: Wanted, times: RangeInclusive<i64>| {
+        let asked = request(1, 4);
+        wanted.scan(&long_series(), asked.clone(), &times);
+        asked.tally.totals().rows_read
+    };
+    assert_eq!(decoded_count(SAMPLES, 0..=99), 4 * 27 * 64);
+    for wanted in LISTINGS {
+        assert_eq!(decoded_count(wanted, 10..=99), 9);
+        // No series ends within these times, but the first segment has all classes.
+        assert_eq!(decoded_count(wanted, 10..=20), 27 * 64);
+    }
+}
