@@ -385,7 +385,13 @@ pub(super) fn may_match(kind: &PredicateKind, bounds: &Bounds<'_>) -> bool {
     let not_above = |value: &Scalar| compare(value, high) != Some(Ordering::Greater);
     match kind {
         PredicateKind::Range { min, max } => min.as_ref().is_none_or(not_above) && max.as_ref().is_none_or(not_below),
-        PredicateKind::Test(_) | PredicateKind::AnyOf(_) => true,
+        PredicateKind::Test(test) => match (low, high) {
+            (ScalarRef::Bytes(low), ScalarRef::Bytes(high)) => {
+                str::from_utf8(low).ok().and_then(|low| test.skip_to(low)).is_none_or(|next| next.as_bytes() <= high)
+            }
+            _ => true,
+        },
+        PredicateKind::AnyOf(_) => true,
         PredicateKind::Within(ranges) => {
             !matches!((low, high), (ScalarRef::Int(low), ScalarRef::Int(high)) if !ranges.has_any_of(low, high))
         }

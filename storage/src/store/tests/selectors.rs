@@ -172,3 +172,28 @@ fn the_first_scan_of_long_series_decodes_no_other_series() {
         assert_eq!(decoded_count(wanted, 10..=20), 27 * 64);
     }
 }
+
+#[derive(Debug)]
+struct OneKey(&'static str);
+
+impl ValueTest for OneKey {
+    fn matches(&self, keys: &ArrayRef) -> Option<BooleanBuffer> {
+        Some(keys.as_string::<i32>().iter().map(|key| key == Some(self.0)).collect())
+    }
+
+    fn skip_to(&self, key: &str) -> Option<String> {
+        (key != self.0).then(|| String::from(if key < self.0 { self.0 } else { "c" }))
+    }
+}
+
+#[test]
+fn a_selector_skips_the_segments_of_its_metric_that_have_other_series() {
+    let store = long_series();
+    let segments = Arc::clone(&store.core.state.lock().chunks[&ReplicaId(1)].segments);
+    for (key, count) in [("b200", 1), ("b215", 1), ("b229", 1), ("b230", 0)] {
+        let predicates = vec![ColumnPredicate { column: HOST, kind: PredicateKind::Test(Arc::new(OneKey(key))) }];
+        assert_eq!(segments.iter().filter(|it| it.record.may_match(Some(TIME), &predicates)).count(), count, "{key}");
+        let batches = store.scan(ScanRequest { predicates, ..request(1, 4) }).unwrap();
+        assert_eq!(batches.map(|rows| rows.unwrap().num_rows()).sum::<usize>(), 64 * count, "{key}");
+    }
+}
