@@ -108,9 +108,9 @@ pub fn store_options(write_bytes: usize, stores_count: usize) -> StoreOptions {
         segment_bytes_max: share(largest.segment_bytes_max),
         // Memory is freed only when a seal ends, so it should not have many segments to write.
         seal_bytes: largest.seal_bytes.min(2 * share(largest.segment_bytes_max)),
-        open_bytes_max: share(largest.open_bytes_max as usize) as u64,
-        cache_bytes: budget::share(16 * stores_count, 0..=largest.cache_bytes) + spare_bytes / stores_count,
+        cache_bytes: 3 * share(largest.cache_bytes / 3) + spare_bytes / stores_count,
         borrowed_bytes_max: budget::share(2 * stores_count, 0..=usize::MAX),
+        sealed_keys_bytes_max: budget::share(128 * stores_count, 0..=largest.sealed_keys_bytes_max),
         // A start reads one file of the log at a time.
         log_segment_bytes_max: share(largest.log_segment_bytes_max as usize) as u64,
         ..largest

@@ -222,7 +222,7 @@ impl Segment {
         &self.path
     }
 
-    pub fn open(self: &Arc<Self>, vfs: &dyn Vfs, files: &OpenFiles, tally: &ScanTally) -> Result<Arc<OpenSegment>> {
+    pub fn open(self: &Arc<Self>, vfs: &dyn Vfs, cache: &SegmentCache, tally: &ScanTally) -> Result<Arc<OpenSegment>> {
         let mut opened = in_place::lock(&self.opened);
         let tail_bytes = (self.record.bytes - self.record.tail_offset) as usize;
         if let Some(open) = opened.as_ref() {
@@ -233,7 +233,7 @@ impl Segment {
         tally.bytes_read.add(tail_bytes);
         let indexes = Arc::clone(&self.indexes);
         let file = if self.is_in_bucket() { self.open_object(true) } else { self.open_uncached(vfs) }?;
-        let open = Arc::new(OpenSegment { indexes, pages: Some(files.pages.for_segment()), ..file });
+        let open = Arc::new(OpenSegment { indexes, pages: Some(cache.pages.for_segment()), ..file });
         *opened = Some(Arc::clone(&open));
         drop(opened);
         if let Some(pages) = &open.pages {
@@ -363,18 +363,35 @@ fn keeps_dictionary(column: &ColumnChunkMetaData, start: i64) -> bool {
         <= KEPT_DICTIONARY_BYTES_MAX
 }
 
-/// Bounds the file handles that segments keep open between scans, and the memory of all that was read of them.
-pub struct OpenFiles {
+/// Bounds the file handles that segments keep open between scans, and the memory of all that was read of them or derived from them.
+/// Clones are the same cache.
+#[derive(Clone)]
+pub struct SegmentCache {
     pages: Arc<PageCache>,
 }
 
-impl OpenFiles {
+impl SegmentCache {
     /// It has `bytes` of its own, and borrows up to `borrowed_bytes_max` while they are idle.
-    pub fn new(max: usize, bytes: usize, borrowed_bytes_max: usize) -> OpenFiles {
+    pub fn new(max: usize, bytes: usize, borrowed_bytes_max: usize) -> SegmentCache {
         let pages = PageCache::new(max, bytes..=bytes.saturating_add(borrowed_bytes_max), budget::borrow);
         let borrower: Weak<PageCache> = Arc::downgrade(&pages);
         budget::add_borrower(borrower);
-        OpenFiles { pages }
+        SegmentCache { pages }
+    }
+
+    /// The value of this type that was `put` under the key, unless it has been evicted.
+    pub fn get<K: Hash + Eq + 'static, V: Clone + 'static>(&self, key: &K) -> Option<V> {
+        self.pages.get_derived(key)
+    }
+
+    /// Replaces the key's value of this type. `bytes` is the memory of both. Beyond twice `value_bytes_max`, nothing is kept.
+    pub fn put<K: Hash + Send + 'static, V: Send + 'static>(&self, key: K, value: V, bytes: usize) {
+        self.pages.put_derived(key, value, bytes);
+    }
+
+    /// A value should stop growing at this size.
+    pub fn value_bytes_max(&self) -> usize {
+        self.pages.derived_bytes_max()
     }
 
     /// Whether `OpenSegment::preload` pays: for a plain table's segment of several pages, while that displaces no page.

@@ -1,5 +1,6 @@
 //! What queries have read of segments lately: pages that are verified and decompressed, and the open segments themselves with their
-//! footers, directories and dictionaries. Segments never change, so an entry is never out of date.
+//! footers, directories and dictionaries. Segments never change, so an entry is never out of date. It also keeps the values that readers
+//! derive from rows, such as indexes of series, under keys of their own.
 //!
 //! Eviction is by CLOCK. A full cache admits only a few of the pages that it is offered, so a scan of more than fits leaves most
 //! of it in place (bimodal insertion: Qureshi and others, "Adaptive insertion policies for high performance caching").
@@ -14,7 +15,9 @@ use crate::pages::CompactPage;
 use arrow::array::ArrayRef;
 use parking_lot::{Mutex, MutexGuard};
 use proto::budget::Borrower;
+use std::any::{Any, TypeId};
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Weak};
@@ -29,10 +32,12 @@ const PAGES_MIN: usize = 4;
 const LOAN_BYTES: usize = 4 << 20;
 /// Asking for a loan measures the process, so after a refusal the cache waits for so many offers.
 const OFFERS_PER_REFUSAL: u64 = 256;
-/// How often the hand passes an open segment that nobody uses. Every read of it needs its metadata.
-const SEGMENT_CHANCES: u8 = 3;
+/// How often the hand passes an open segment or a derived value that nobody uses. They cost more to make than a page.
+const COSTLY_CHANCES: u8 = 3;
 /// In place of the offset of a page: the open segment itself.
 const SEGMENT: i64 = -1;
+/// In place of the number of a segment: a derived value. The offset is then a hash of its key.
+const DERIVED: u64 = u64::MAX;
 
 #[derive(Clone)]
 pub(crate) enum CachedPage {
@@ -69,8 +74,8 @@ struct State {
     segments_count: u64,
     /// The numbers of the segments that have an entry. The first was opened first.
     open: BTreeSet<u64>,
-    /// Evicted segments, which `close_evicted` takes.
-    evicted: Vec<Weak<Segment>>,
+    /// Evicted segments and derived values, which `close_evicted` takes.
+    evicted: Vec<Content>,
 }
 
 struct Entry {
@@ -83,6 +88,8 @@ struct Entry {
 enum Content {
     Page(CachedPage),
     Segment(Weak<Segment>),
+    /// A pair of the key and the value.
+    Derived(Box<dyn Any + Send>),
 }
 
 /// The part of the cache that belongs to one open segment. Dropping it frees the pages.
@@ -107,6 +114,32 @@ impl PageCache {
         let mut state = self.state.lock();
         state.segments_count += 1;
         SegmentPages { cache: Arc::clone(self), segment: state.segments_count }
+    }
+
+    pub(crate) fn derived_bytes_max(&self) -> usize {
+        self.sizes.start() / PAGES_MIN
+    }
+
+    pub(crate) fn get_derived<K: Hash + Eq + 'static, V: Clone + 'static>(&self, key: &K) -> Option<V> {
+        let place = derived_key::<K, V>(key);
+        let mut state = self.state.lock();
+        let entry = state.entries.get_mut(&place)?;
+        let Content::Derived(pair) = &entry.content else { return None };
+        let (_, value) = pair.downcast_ref::<(K, V)>().filter(|(other, _)| other == key)?;
+        entry.chances = COSTLY_CHANCES;
+        Some(value.clone())
+    }
+
+    pub(crate) fn put_derived<K: Hash + Send + 'static, V: Send + 'static>(&self, key: K, value: V, bytes: usize) {
+        let (place, bytes) = (derived_key::<K, V>(&key), ENTRY_BYTES + bytes);
+        let is_admitted = bytes <= 2 * self.derived_bytes_max();
+        let mut state = self.lock_for_offer(if is_admitted { bytes } else { 0 });
+        state.remove(place);
+        if is_admitted {
+            let content = Content::Derived(Box::new((key, value)));
+            state.insert(place, Entry { content, bytes, chances: COSTLY_CHANCES });
+        }
+        close_evicted(state);
     }
 
     /// Locks the cache for an offer of so many bytes, and borrows room for them if it has none.
@@ -155,7 +188,7 @@ impl SegmentPages {
     pub(crate) fn keep_open(&self, segment: &Arc<Segment>, bytes: usize) {
         let mut state = self.cache.lock_for_offer(bytes);
         let content = Content::Segment(Arc::downgrade(segment));
-        state.insert((self.segment, SEGMENT), Entry { content, bytes, chances: SEGMENT_CHANCES });
+        state.insert((self.segment, SEGMENT), Entry { content, bytes, chances: COSTLY_CHANCES });
         state.open.insert(self.segment);
         while state.open.len() > self.cache.files_max
             && let Some(oldest) = state.open.pop_first()
@@ -169,7 +202,7 @@ impl SegmentPages {
     pub(crate) fn note_use(&self, more_bytes: usize) {
         let mut state = self.cache.state.lock();
         let Some(entry) = state.entries.get_mut(&(self.segment, SEGMENT)) else { return };
-        entry.chances = SEGMENT_CHANCES;
+        entry.chances = COSTLY_CHANCES;
         entry.bytes += more_bytes;
         state.bytes += more_bytes;
     }
@@ -202,13 +235,23 @@ impl SegmentPages {
     }
 }
 
+/// Keys with equal hashes displace each other.
+fn derived_key<K: Hash + 'static, V: 'static>(key: &K) -> Key {
+    let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one((TypeId::of::<(K, V)>(), key));
+    (DERIVED, hash as i64)
+}
+
 /// Releases the lock first. An evicted segment is open, so nobody holds its own lock for long.
 fn close_evicted(mut state: MutexGuard<'_, State>) {
     let evicted = std::mem::take(&mut state.evicted);
     drop(state);
-    for segment in evicted.iter().filter_map(Weak::upgrade) {
-        let open = segment.opened.lock().take();
-        drop(open);
+    for content in evicted {
+        if let Content::Segment(segment) = content
+            && let Some(segment) = segment.upgrade()
+        {
+            let open = segment.opened.lock().take();
+            drop(open);
+        }
     }
 }
 
@@ -223,9 +266,11 @@ impl State {
     fn remove(&mut self, key: Key) {
         let Some(entry) = self.entries.remove(&key) else { return };
         self.bytes -= entry.bytes;
-        if let Content::Segment(segment) = entry.content {
+        if key.1 == SEGMENT {
             self.open.remove(&key.0);
-            self.evicted.push(segment);
+        }
+        if !matches!(entry.content, Content::Page(_)) {
+            self.evicted.push(entry.content);
         }
     }
 
@@ -282,6 +327,25 @@ mod tests {
         assert_eq!(cache.state.lock().bytes, 100_000);
         drop(large);
         assert_eq!(cache.state.lock().bytes, 30_000);
+    }
+
+    #[test]
+    fn derived_values_share_the_memory_of_pages_and_stay_while_they_are_used() {
+        let cache = PageCache::new(0, 100_000..=100_000, |_| false);
+        let (pages, get) = (cache.for_segment(), |key: u8| cache.get_derived::<u8, char>(&key));
+        hits(&pages, 100);
+        for (key, value) in [(1_u8, 'a'), (2, 'b')] {
+            cache.put_derived(key, value, 20_000 - ENTRY_BYTES);
+        }
+        assert_eq!((get(1), get(2), cache.get_derived::<u8, bool>(&1)), (Some('a'), Some('b'), None));
+        assert_eq!(cache.state.lock().entries.len(), 2 + 60);
+        for _ in 0..50 {
+            hits(&pages, 200);
+            assert_eq!(get(1), Some('a'));
+        }
+        assert_eq!(get(2), None);
+        cache.put_derived(1_u8, 'c', 50_000);
+        assert_eq!(get(1), None, "one that is too large must not leave the former one behind");
     }
 
     #[test]

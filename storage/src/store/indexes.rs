@@ -236,9 +236,9 @@ impl Core {
     fn preload(&self, id: ReplicaId, segment: &Arc<Segment>) {
         let wanted_count = self.indexing.wanted.lock().keys.get(&id).map(|keys| keys.len());
         let is_complete = wanted_count == Some(segment.indexes.lock().len());
-        if is_complete && segment.record.place.is_local() && self.files.should_preload(&segment.record) {
+        if is_complete && segment.record.place.is_local() && self.cache.should_preload(&segment.record) {
             // The reader that needs a damaged page reports it.
-            segment.open(self.vfs.as_ref(), &self.files, &ScanTally::default()).and_then(|open| open.preload()).ok();
+            segment.open(self.vfs.as_ref(), &self.cache, &ScanTally::default()).and_then(|open| open.preload()).ok();
         }
     }
 

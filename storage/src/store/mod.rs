@@ -70,7 +70,7 @@ use crate::manifest::{Edit, ManifestFile};
 use headroom::{Allowance, Writer};
 use parking_lot::{Condvar, Mutex};
 use proto::{Clock, CommitSeq, NodeIdentity, NodeStatus, ReplicaId, Rng, ScanTally, TxnId, in_place};
-use segment::{OpenFiles, OpenSegment, Segment};
+use segment::{OpenSegment, Segment, SegmentCache};
 use state::State;
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -123,12 +123,13 @@ pub struct StoreOptions {
     pub reserve_bytes: usize,
     /// Segment files kept open between scans.
     pub open_files_max: usize,
-    /// Memory, about, for what is derived from them: indexes of series and of keys, and last points.
-    pub open_bytes_max: u64,
-    /// The size of the cache of what queries have read of them: metadata, directories of series and pages.
+    /// The size of the cache of what queries have read of them or derived from them: metadata, directories of series, pages, the
+    /// index of series and last points.
     pub cache_bytes: usize,
     /// That cache may borrow so much more while the process has idle memory.
     pub borrowed_bytes_max: usize,
+    /// Memory, about, for the indexes of sealed keys that writes search again and again.
+    pub sealed_keys_bytes_max: usize,
     /// Seal and merge in threads of the store's own; else only `seal`, `seal_due` and `merge_due` do it.
     pub background: bool,
     /// A slower disk for this store alone.
@@ -159,9 +160,9 @@ impl Default for StoreOptions {
             sync_delay: Duration::from_millis(200),
             reserve_bytes: RESERVE_BYTES,
             open_files_max: 1000,
-            open_bytes_max: 256 << 20,
-            cache_bytes: 512 << 20,
+            cache_bytes: 768 << 20,
             borrowed_bytes_max: 0,
+            sealed_keys_bytes_max: 64 << 20,
             background: true,
             tier_dir: None,
             bucket: None,
@@ -194,11 +195,10 @@ struct Core {
     rows_allowance: Allowance,
     /// The transactions whose rows may use the headroom and the reserve, the newest first.
     grants: Mutex<VecDeque<TxnId>>,
-    files: OpenFiles,
+    cache: SegmentCache,
     sealed_keys: Mutex<keys::sealed_keys::SealedKeys>,
     intakes: Intakes,
     series: Arc<SeriesCache>,
-    last_points: Mutex<read::last_points::LastPointCache>,
     /// It is locked before `state`.
     ctids: Mutex<segment::address::CtidMap>,
     indexing: indexes::Indexing,

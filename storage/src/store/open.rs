@@ -21,7 +21,7 @@ use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
 use proto::{Clock, CommitSeq, Rng, SubTxn, WriteKind, failpoint};
 use segment::address::Part;
-use segment::{OpenFiles, Segment};
+use segment::{Segment, SegmentCache};
 use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
@@ -78,9 +78,10 @@ pub(super) fn open(
     let (wake, woken) = crossbeam::channel::bounded(1);
     let (stopping, stopped) = crossbeam::channel::bounded(1);
     reserve.restore();
+    let cache = SegmentCache::new(options.open_files_max, options.cache_bytes, options.borrowed_bytes_max);
     let core = Arc::new(Core {
-        series: SeriesCache::new(options.open_bytes_max as usize / 2),
-        files: OpenFiles::new(options.open_files_max, options.cache_bytes, options.borrowed_bytes_max),
+        series: SeriesCache::new(cache.clone()),
+        cache,
         ctids: Mutex::new(segment::address::CtidMap::new(state.incarnation ^ clock.now_us() as u64)),
         rows_allowance: Allowance::new(&vfs, dir, Writer::Rows),
         grants: Mutex::default(),
@@ -95,7 +96,6 @@ pub(super) fn open(
         tiering: Mutex::new(()),
         indexing: super::indexes::Indexing::new(),
         intakes,
-        last_points: Mutex::default(),
         sealed_keys: Mutex::default(),
         seal_queue: Mutex::default(),
         merging: Mutex::default(),

@@ -111,7 +111,7 @@ impl Core {
         segment: &Arc<Segment>,
         tally: &ScanTally,
     ) -> Result<Option<Arc<OpenSegment>>> {
-        match segment.open(self.vfs.as_ref(), &self.files, tally) {
+        match segment.open(self.vfs.as_ref(), &self.cache, tally) {
             Err(StorageError::Io { path, source, .. }) if source.kind() == ErrorKind::NotFound => {
                 let number = segment.record.number;
                 let listed = self.state.lock().all_segments(id).find(|other| other.record.number == number).cloned();

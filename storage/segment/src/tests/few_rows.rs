@@ -31,8 +31,8 @@ fn closed(vfs: &SimVfs, rows: &RecordBatch) -> Arc<Segment> {
     Segment::new(record, Path::new("d"), CHUNK)
 }
 
-fn roomy() -> OpenFiles {
-    OpenFiles::new(10, 64 << 20, 0)
+fn roomy() -> SegmentCache {
+    SegmentCache::new(10, 64 << 20, 0)
 }
 
 fn projection_of(rows: &RecordBatch) -> Projection {
@@ -44,7 +44,7 @@ fn projection_of(rows: &RecordBatch) -> Projection {
 /// The rows of one sensor or of all, with the columns of `like`, and the bytes that were read for them.
 fn scan(
     vfs: &SimVfs,
-    files: &OpenFiles,
+    files: &SegmentCache,
     segment: &Arc<Segment>,
     like: &RecordBatch,
     sensor: Option<usize>,
@@ -158,7 +158,7 @@ fn only_the_wanted_columns_of_a_directory_are_read_and_only_once() {
 
 #[test]
 fn a_segment_that_is_in_use_stays_open_while_others_come_and_go() {
-    let (vfs, files, rows) = (SimVfs::new(1), OpenFiles::new(1000, 256 << 10, 0), readings(4, SERIES_ROWS));
+    let (vfs, files, rows) = (SimVfs::new(1), SegmentCache::new(1000, 256 << 10, 0), readings(4, SERIES_ROWS));
     let used = closed(&vfs, &rows);
     let others = Vec::from_iter((0..100).map(|_| Segment::new(used.record.clone(), Path::new("d"), CHUNK)));
     let first = Arc::downgrade(&used.open(&vfs, &files, &ScanTally::default()).unwrap());

@@ -328,10 +328,10 @@ fn what_is_read_of_open_segments_is_bounded_in_number_and_in_bytes() {
     };
     let segments = [segment(), segment(), segment()];
     let open = || segments.iter().map(|segment| segment.opened.lock().is_some()).collect::<Vec<_>>();
-    let roomy = OpenFiles::new(2, usize::MAX, 0);
+    let roomy = SegmentCache::new(2, usize::MAX, 0);
     segments.iter().for_each(|segment| drop(segment.open(&vfs, &roomy, &ScanTally::default()).unwrap()));
     assert_eq!(open(), [false, true, true]);
-    let narrow = OpenFiles::new(100, 1, 0);
+    let narrow = SegmentCache::new(100, 1, 0);
     drop(segments[0].open(&vfs, &narrow, &ScanTally::default()).unwrap());
     assert_eq!(open(), [true; 3], "one may be as large as it is");
     let other = Segment::new(segments[0].record.clone(), dir, ReplicaId(99));

@@ -1,9 +1,7 @@
-//! The memory of the index of series. The least recently used entry is evicted first.
+//! The keys under which the index of series is kept in the store's cache.
 
-use lru::LruCache;
-use parking_lot::Mutex;
-use segment::SegmentRecord;
-use std::any::{Any, TypeId};
+use segment::{SegmentCache, SegmentRecord};
+use std::any::Any;
 use std::sync::Arc;
 
 /// The memory of an entry beside its name and its value's buffers, roughly.
@@ -25,45 +23,23 @@ impl Subject {
     }
 }
 
-type Key = (TypeId, Arc<str>, Subject);
-type Value = Arc<dyn Any + Send + Sync>;
-
 pub struct SeriesCache {
+    /// No entry should be larger.
     pub(super) bytes_max: usize,
-    state: Mutex<State>,
-}
-
-struct State {
-    /// Each with its bytes.
-    entries: LruCache<Key, (Value, usize)>,
-    bytes: usize,
+    cache: SegmentCache,
 }
 
 impl SeriesCache {
-    pub fn new(bytes_max: usize) -> Arc<SeriesCache> {
-        Arc::new(SeriesCache { bytes_max, state: Mutex::new(State { entries: LruCache::unbounded(), bytes: 0 }) })
+    pub fn new(cache: SegmentCache) -> Arc<SeriesCache> {
+        Arc::new(SeriesCache { bytes_max: cache.value_bytes_max(), cache })
     }
 
     pub(super) fn get<T: Any + Send + Sync>(&self, name: &Arc<str>, subject: Subject) -> Option<Arc<T>> {
-        let key = (TypeId::of::<T>(), Arc::clone(name), subject);
-        let value = Arc::clone(&self.state.lock().entries.get(&key)?.0);
-        value.downcast().ok()
+        self.cache.get(&(Arc::clone(name), subject))
     }
 
     /// A value that would push out most others is not kept.
     pub(super) fn put<T: Any + Send + Sync>(&self, name: &Arc<str>, subject: Subject, value: &Arc<T>, bytes: usize) {
-        let (key, bytes) = ((TypeId::of::<T>(), Arc::clone(name), subject), ENTRY_BYTES + name.len() + bytes);
-        let mut state = self.state.lock();
-        if let Some((_, freed)) = state.entries.pop(&key) {
-            state.bytes -= freed;
-        }
-        if bytes <= self.bytes_max / 2 {
-            state.entries.put(key, (Arc::clone(value) as Value, bytes));
-            state.bytes += bytes;
-        }
-        while state.bytes > self.bytes_max {
-            let (_, (_, freed)) = state.entries.pop_lru().expect("only entries take memory");
-            state.bytes -= freed;
-        }
+        self.cache.put((Arc::clone(name), subject), Arc::clone(value), ENTRY_BYTES + name.len() + bytes);
     }
 }

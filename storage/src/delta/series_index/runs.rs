@@ -13,7 +13,7 @@ use segment::{OpenSegment, READ_ROWS, SegmentScan, selected_pages};
 use std::sync::{Arc, Weak};
 use wal::error::Result;
 
-/// The keys of one metric may take one part in so many of the cache.
+/// The keys of one metric may take one part in so many of the cache's largest entry.
 const DICTIONARY_PART: usize = 3;
 
 /// Neighbouring rows with the same key.

@@ -15,7 +15,7 @@ use segment::{OpenSegment, READ_ROWS, SegmentScan, selected_pages};
 use std::sync::Arc;
 use wal::error::Result;
 
-/// The witnesses of one segment may take one part in so many of the cache.
+/// The witnesses of one segment may take one part in so many of the cache's largest entry.
 const WITNESSES_PART: usize = 16;
 const CLASS_BYTES: usize = 96;
 

@@ -114,7 +114,7 @@ impl Core {
             }
             let mut cache = self.sealed_keys.lock();
             cache.forget_idle(now);
-            let has_room = (cache.bytes() as u64) < self.options.open_bytes_max / 4;
+            let has_room = cache.bytes() < self.options.sealed_keys_bytes_max;
             let slot = cache.slot(segment, &group, keys, now);
             slot.spent += cost as f64 / group.len() as f64;
             let is_due = has_room && slot.spent >= 1.0;

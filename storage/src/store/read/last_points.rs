@@ -26,6 +26,7 @@ use segment::{PAGE_ROWS, Segment, SegmentRecord, SegmentScan, Selection, selecte
 use std::cmp::Reverse;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -40,8 +41,8 @@ const SERIES_COST_ROWS: usize = 16;
 /// A segment whose series have fewer rows than that is examined only after it has been read so many times.
 const COSTLY_READS: usize = 8;
 const SERIES_BYTES: usize = 48;
-const SEGMENT_BYTES: usize = 256;
-/// A full cache starts again after this time. Until then it serves the segments that it has.
+const KEY_BYTES: usize = 128;
+/// When there are too many series, their numbers start again after this time. Until then they serve the segments that have them.
 const LIFETIME: Duration = Duration::from_secs(600);
 
 /// The chunk, the segment, the columns of the series followed by the time, and whether first rows are meant.
@@ -49,12 +50,11 @@ type Key = (ReplicaId, u64, Vec<ColumnId>, bool);
 /// The positions of the wanted rows in the segments that were searched, by their numbers.
 pub(super) type Found = HashMap<u64, Vec<u32>>;
 
-#[derive(Default)]
-pub(in crate::store) struct LastPointCache {
-    numbers: HashMap<u128, u32>,
-    segments: HashMap<Key, Entry>,
-    segments_bytes: usize,
-    /// When it was last emptied. Numbers from before then mean nothing.
+/// The numbers of the series in all bitmaps. It is one entry of the store's cache, beside those of the segments.
+struct SeriesNumbers {
+    numbers: Mutex<HashMap<u128, u32>>,
+    /// Numbers of different generations cannot be compared.
+    generation: u64,
     since: Duration,
 }
 
@@ -70,7 +70,7 @@ enum Entry {
 
 /// The last rows of one segment, removed ones included. A rank is a time, or its complement if first rows are meant.
 struct LastRows {
-    since: Duration,
+    generation: u64,
     series: RoaringBitmap,
     /// In the order of `series`.
     positions: Vec<u32>,
@@ -83,7 +83,7 @@ struct LastRows {
 /// Series of which a scan has seen a visible row, with a rank that these rows reach.
 #[derive(Default)]
 struct Seen {
-    since: Duration,
+    generation: u64,
     sets: Vec<(i64, RoaringBitmap)>,
 }
 
@@ -166,7 +166,7 @@ impl Core {
         if times.is_empty() || listed.as_ref().is_some_and(|listed| listed.lacking(record).is_none()) {
             return true;
         }
-        let entry = self.last_points.lock().segments.get(&key_of(record, request, wanted)).cloned();
+        let entry = self.remembered(&key_of(record, request, wanted));
         matches!(entry, Some(Entry::Known(last)) if seen.lock().unseen(&last).is_empty())
     }
 
@@ -227,24 +227,20 @@ impl Core {
     ) -> Result<Option<Arc<LastRows>>> {
         let (key, rows) = (key_of(&part.segment.record, request, wanted), part.segment.record.rows as usize);
         let Some(projection) = series_columns(part, &key.2, request) else { return Ok(None) };
-        let mut cache = self.last_points.lock();
-        let (read_before, is_costly) = match cache.segments.get(&key).cloned() {
+        let (read_before, is_costly) = match self.remembered(&key) {
             Some(Entry::Known(last)) => return Ok(Some(last)),
             Some(Entry::Useless) => return Ok(None),
             Some(Entry::Unexamined(read)) => (read, false),
             Some(Entry::Costly(read)) => (read, true),
             None => (0, false),
         };
-        if !cache.make_room(self.clock.elapsed(), self.options.open_bytes_max as usize / 2) {
-            return Ok(None);
-        }
-        drop(cache);
+        let Some(numbers) = self.numbers_with_room() else { return Ok(None) };
         let selected = selected(&part.segment, &request.predicates, &Arc::default())?.rows_count();
         let read = read_before + selected.next_multiple_of(PAGE_ROWS);
         let is_due = if is_costly { read >= rows * COSTLY_READS } else { read * READ_PART >= rows };
         if !is_due || *examined_rows >= EXAMINED_ROWS_MAX {
             part.last_only &= selected > PAGE_ROWS;
-            self.last_points.lock().insert(key, if is_costly { Entry::Costly(read) } else { Entry::Unexamined(read) });
+            self.remember(key, if is_costly { Entry::Costly(read) } else { Entry::Unexamined(read) });
             return Ok(None);
         }
         // Opening a chunk must not wait for rows from the bucket. A later scan may find them in the cache.
@@ -256,9 +252,9 @@ impl Core {
             false => (cheap_series_max(rows), Entry::Costly(read)),
         };
         let found = examine(part, projection, request, wanted, series_max, examined_rows)?;
-        let mut cache = self.last_points.lock();
-        let last = found.map(|found| Arc::new(cache.numbered(found)));
-        cache.insert(key, last.clone().map_or(otherwise, Entry::Known));
+        let last = found.map(|found| Arc::new(numbers.numbered(found)));
+        self.cache.put((), Arc::clone(&numbers), numbers.bytes());
+        self.remember(key, last.clone().map_or(otherwise, Entry::Known));
         Ok(last)
     }
 }
@@ -417,34 +413,54 @@ impl Search {
     }
 }
 
-impl LastPointCache {
-    fn make_room(&mut self, now: Duration, bytes_max: usize) -> bool {
-        let is_full = |cache: &LastPointCache| cache.numbers.len() * SERIES_BYTES + cache.segments_bytes > bytes_max;
-        if is_full(self) && now >= self.since + LIFETIME {
-            *self = LastPointCache { since: now, ..LastPointCache::default() };
-        }
-        !is_full(self)
+impl Core {
+    fn remembered(&self, key: &Key) -> Option<Entry> {
+        let generation = || self.cache.get::<(), Arc<SeriesNumbers>>(&()).map(|numbers| numbers.generation);
+        let is_outdated = |entry: &Entry| matches!(entry, Entry::Known(last) if generation() != Some(last.generation));
+        self.cache.get::<Key, Entry>(key).filter(|entry| !is_outdated(entry))
     }
 
-    fn insert(&mut self, key: Key, entry: Entry) {
-        if let Entry::Known(last) = &entry {
-            self.segments_bytes += size_of_val(&last.positions[..]) + last.series.serialized_size();
-        }
-        if self.segments.insert(key, entry).is_none() {
-            self.segments_bytes += SEGMENT_BYTES;
-        }
+    fn remember(&self, key: Key, entry: Entry) {
+        let bytes = match &entry {
+            Entry::Known(last) => size_of_val(&last.positions[..]) + last.series.serialized_size(),
+            _ => 0,
+        };
+        self.cache.put(key, entry, KEY_BYTES + bytes);
     }
 
-    fn numbered(&mut self, found: Search) -> LastRows {
+    /// `None` while no further series may get a number.
+    fn numbers_with_room(&self) -> Option<Arc<SeriesNumbers>> {
+        static GENERATIONS: AtomicU64 = AtomicU64::new(0);
+        let now = self.clock.elapsed();
+        match self.cache.get::<(), Arc<SeriesNumbers>>(&()) {
+            Some(known) if known.bytes() <= self.cache.value_bytes_max() => Some(known),
+            Some(full) if now < full.since + LIFETIME => None,
+            _ => {
+                let generation = GENERATIONS.fetch_add(1, Ordering::Relaxed);
+                let fresh = Arc::new(SeriesNumbers { numbers: Mutex::default(), generation, since: now });
+                self.cache.put((), Arc::clone(&fresh), 0);
+                Some(fresh)
+            }
+        }
+    }
+}
+
+impl SeriesNumbers {
+    fn bytes(&self) -> usize {
+        self.numbers.lock().len() * SERIES_BYTES
+    }
+
+    fn numbered(&self, found: Search) -> LastRows {
+        let mut numbers = self.numbers.lock();
         let rows = found.best.iter().map(|(hash, (_, position, _))| {
-            let next = self.numbers.len() as u32;
-            (*self.numbers.entry(*hash).or_insert(next), *position)
+            let next = numbers.len() as u32;
+            (*numbers.entry(*hash).or_insert(next), *position)
         });
         let mut rows = rows.collect::<Vec<_>>();
         rows.sort_unstable();
         let ranks = found.best.values().map(|(rank, ..)| *rank);
         LastRows {
-            since: self.since,
+            generation: self.generation,
             series: rows.iter().map(|(series, _)| *series).collect(),
             positions: rows.iter().map(|(_, position)| *position).collect(),
             rank_min: ranks.clone().min().unwrap_or(i64::MIN),
@@ -457,8 +473,8 @@ impl LastPointCache {
 impl Seen {
     /// The series that are not known to have a better row elsewhere.
     fn unseen(&mut self, last: &LastRows) -> RoaringBitmap {
-        if self.since != last.since {
-            *self = Seen { since: last.since, sets: Vec::new() };
+        if self.generation != last.generation {
+            *self = Seen { generation: last.generation, sets: Vec::new() };
         }
         // The segments to come are older still, so these sets can stay united.
         let better = self.sets.extract_if(.., |(rank, _)| *rank > last.rank_max);
@@ -469,7 +485,7 @@ impl Seen {
     }
 
     fn add(&mut self, last: &LastRows, series: RoaringBitmap) {
-        if self.since == last.since && !series.is_empty() {
+        if self.generation == last.generation && !series.is_empty() {
             self.sets.push((last.rank_min, series));
         }
     }

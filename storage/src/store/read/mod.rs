@@ -3,7 +3,7 @@
 mod ahead;
 pub(super) mod best_first;
 mod ctids;
-pub(super) mod last_points;
+mod last_points;
 mod listed_series;
 pub(super) mod scan;
 pub(super) mod visible;

@@ -107,9 +107,11 @@ fn compare(store: &Store, request: ScanRequest, context: &str) -> [usize; 2] {
 fn last_rows_are_those_of_all_rows_whatever_happened_to_them() {
     let (mut left_out, mut nearest_count) = ([0; 2], 0);
     let mut count = |by: [usize; 2]| left_out.iter_mut().zip(by).for_each(|(sum, by)| *sum += by);
-    for seed in 0..12 {
+    for seed in 0..14 {
         let (vfs, dice) = (SimVfs::new(seed), Dice::new(seed));
-        let store = open_with(&vfs, StoreOptions { address_pin: Duration::ZERO, ..options() });
+        // A small cache evicts the numbers of the series, also in the middle of a scan.
+        let cache_bytes = if seed < 12 { options().cache_bytes } else { 32 << 10 };
+        let store = open_with(&vfs, StoreOptions { address_pin: Duration::ZERO, cache_bytes, ..options() });
         let (mut made, mut seq, questions) = (0, 0, Dice::for_purpose(seed, "nearest rows"));
         for step in 0..14 {
             let context = format!("seed {seed}, step {step}");

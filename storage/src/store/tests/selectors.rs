@@ -73,9 +73,9 @@ fn compare(store: &Store, request: &ScanRequest, times: RangeInclusive<i64>, con
 
 #[test]
 fn the_index_of_series_follows_snapshots_removals_and_times() {
-    for (seed, open_bytes_max) in (0..9).zip([1 << 20, 8 << 10, 1 << 10].into_iter().cycle()) {
+    for (seed, cache_bytes) in (0..9).zip([2 << 20, 16 << 10, 2 << 10].into_iter().cycle()) {
         let (vfs, dice) = (SimVfs::new(seed), Dice::new(seed));
-        let store = open_with(&vfs, StoreOptions { address_pin: Duration::ZERO, open_bytes_max, ..options() });
+        let store = open_with(&vfs, StoreOptions { address_pin: Duration::ZERO, cache_bytes, ..options() });
         for seq in 1..=12 {
             let context = format!("seed {seed}, commit {seq}");
             let rows = (0..1 + dice.below(60)).map(|number| {
