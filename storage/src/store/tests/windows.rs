@@ -1,4 +1,4 @@
-//! Windows: compaction brings the rows of a series together, beside writers and through crashes.
+//! Windows: compaction brings the rows of a series together, beside writers and readers, and through the faults of a disk.
 
 use super::merging::{remove, stage_removal};
 use super::reordering::name_order;
@@ -60,7 +60,9 @@ fn one_series_opens_one_segment_of_each_window() {
     let vfs = SimVfs::new(1);
     let store = open_with(&vfs, StoreOptions { open_files_max: 0, ..small_windows() });
     let rows = seal_rounds(&store, 1..=32);
+    let long_read = store.scan(request(1, 32)).unwrap();
     assert_eq!((store.merge_due().unwrap(), counts(&store)), (2, (2, 0)));
+    assert_eq!(rows_of(long_read).unwrap().len(), rows.len());
     assert_eq!(store.usage().compaction_backlog_bytes, 0);
     assert_eq!((read(&store, 1, 32).unwrap(), read(&store, 1, 7).unwrap()), (rows.clone(), rows[..7 * 80].to_vec()));
     assert_eq!(crate::verify(&vfs, Path::new(DIR)), []);
@@ -155,6 +157,101 @@ fn removals_during_a_compaction_are_carried_and_survive_a_crash() {
             break;
         }
     }
+}
+
+/// Sixteen segments with some removed rows, which are due to become a window. Also returns the rows that are left.
+fn due_window(vfs: &SimVfs) -> (Store, Vec<Row>) {
+    let store = open_with(vfs, small_windows());
+    let rows = seal_rounds(&store, 1..=16);
+    remove(&store, 17, |row| row.time % 10 == 0);
+    store.seal(CHUNK).unwrap();
+    // Nobody holds an address after a restart.
+    drop(store);
+    (try_open_with(vfs, small_windows()).unwrap(), without(&rows, |time| time % 10 == 0))
+}
+
+fn files(store: &Store) -> BTreeSet<String> {
+    store.core.vfs.list(&store.core.segments_dir()).unwrap().into_iter().collect()
+}
+
+#[test]
+fn a_full_disk_or_a_power_cut_at_any_write_leaves_the_old_segments_or_the_window() {
+    let prepared = SimVfs::new(1);
+    let (store, rows) = due_window(&prepared);
+    let before = files(&store);
+    drop(store);
+    for is_full in [true, false] {
+        for at in 0.. {
+            let (vfs, context) = (prepared.fork(), format!("step {at}, full {is_full}"));
+            let mut store = try_open_with(&vfs, small_windows()).unwrap();
+            vfs.set_fault(if is_full { Fault::Full(at) } else { Fault::Crash(at) });
+            let outcome = store.merge_due();
+            if vfs.struck().is_empty() {
+                assert!(outcome.unwrap() == 1 && at > 8, "{context}");
+                break;
+            }
+            if is_full {
+                vfs.heal();
+                assert!(outcome.is_ok() || files(&store) == before, "{context}");
+            } else {
+                vfs.restart();
+                drop(store);
+                store = try_open_with(&vfs, small_windows()).unwrap();
+            }
+            assert!([(0, 16), (1, 0)].contains(&counts(&store)), "{context}");
+            assert_eq!(read(&store, 1, 17).unwrap(), rows, "{context}");
+            store.merge_due().unwrap();
+            assert_eq!((counts(&store), read(&store, 1, 17).unwrap()), ((1, 0), rows.clone()), "{context}");
+            assert_eq!(files(&store).len(), records(&store).len() + 1, "{context}: segments and a deletes file");
+            store.close().unwrap();
+            assert_eq!(crate::verify(&vfs, Path::new(DIR)), [], "{context}");
+        }
+    }
+}
+
+#[test]
+fn a_window_waits_until_it_leaves_room_for_new_rows() {
+    let vfs = SimVfs::new(1);
+    let (store, rows) = due_window(&vfs);
+    let (before, bytes) = (files(&store), records(&store).iter().map(|record| record.bytes).sum::<u64>());
+    let total_bytes = 1 << 30;
+    let needed_bytes = bytes + 2 * wal::DiskSpace { total_bytes, free_bytes: 0 }.headroom_bytes();
+    vfs.set_space(total_bytes, needed_bytes - 1);
+    store.seal_sorted(CHUNK, &layout()).unwrap();
+    assert_eq!((store.merge_due().unwrap(), store.usage().compaction_backlog_bytes, files(&store)), (0, bytes, before));
+    vfs.set_space(total_bytes, needed_bytes);
+    assert_eq!((store.merge_due().unwrap(), counts(&store), read(&store, 1, 17).unwrap()), (1, (1, 0), rows));
+}
+
+#[test]
+fn a_damaged_segment_is_never_copied_into_a_window() {
+    let vfs = SimVfs::new(1);
+    let (store, _) = due_window(&vfs);
+    let (before, damaged) = (files(&store), records(&store).swap_remove(9));
+    vfs.flip_bit(&store.core.segments_dir().join(damaged.file_name(CHUNK)), 8 * (damaged.tail_offset / 2));
+    assert_eq!(code(store.merge_due()), proto::SqlState::DATA_CORRUPTED);
+    assert_eq!((store.merge_due().unwrap(), counts(&store), files(&store)), (0, (0, 16), before));
+}
+
+/// `CHANGES SINCE` and slots read changes. Incremental backups and replicas that catch up read exports.
+#[test]
+fn changes_and_exports_open_only_the_window_that_has_their_commits() {
+    let vfs = SimVfs::new(1);
+    let store = open_with(&vfs, StoreOptions { open_files_max: 0, ..small_windows() });
+    seal_rounds(&store, 1..=48);
+    assert_eq!((store.merge_due().unwrap(), counts(&store)), (3, (3, 0)));
+    for apart in records(&store).iter().filter(|record| record.seq_max <= 16 || record.seq_min > 32) {
+        vfs.remove(&store.core.segments_dir().join(apart.file_name(CHUNK))).unwrap();
+    }
+    let expected = round(20).into_iter().map(|row| (20, true, row)).collect::<Vec<Change>>();
+    assert_eq!(changes(&store, request(1, 20), &window_after(19)).unwrap(), expected);
+
+    let (_, other) = new_store();
+    let mut frames = store.export(CHUNK, CommitSeq(19), CommitSeq(20)).unwrap();
+    let mut import = other.import(CHUNK, &frames.next().unwrap().unwrap()).unwrap();
+    frames.for_each(|frame| import.push(&frame.unwrap()).unwrap());
+    import.finish().unwrap();
+    assert_eq!(read(&other, 1, 20).unwrap(), round(20));
 }
 
 #[test]

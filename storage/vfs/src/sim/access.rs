@@ -115,6 +115,10 @@ impl Vfs for SimVfs {
         Ok(())
     }
 
+    fn space(&self, _dir: &Path) -> io::Result<(u64, u64)> {
+        self.0.lock().space.ok_or_else(|| io::ErrorKind::Unsupported.into())
+    }
+
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DirLock>> {
         let mut disk = self.0.lock();
         disk.alive()?;

@@ -26,6 +26,7 @@ pub(super) struct Disk {
     pub(super) files_synced: u64,
     pub(super) syncs_repeated: u64,
     pub(super) struck: Vec<Strike>,
+    pub(super) space: Option<(u64, u64)>,
     pub(super) before_sync: Option<Hook>,
     pub(super) before_remove: Option<Hook>,
 }

@@ -76,6 +76,11 @@ impl SimVfs {
         disk.struck.clear();
     }
 
+    /// The size and the free bytes that the disk reports from now on. Writes neither change nor obey them.
+    pub fn set_space(&self, total_bytes: u64, free_bytes: u64) {
+        self.0.lock().space = Some((total_bytes, free_bytes));
+    }
+
     /// Runs `hook` before each sync of a file, until the next restart. It may wait or use the disk, and its error fails the call.
     pub fn before_sync(&self, hook: impl Fn() -> io::Result<()> + Send + Sync + 'static) {
         self.0.lock().before_sync = Some(Arc::new(hook));
