@@ -208,6 +208,8 @@ struct Core {
     merging: Mutex<Sizes>,
     /// The bytes on disk that compaction has yet to rewrite. No other lock is taken under it.
     backlog: Mutex<Sizes>,
+    /// The windows that compaction has made since the start.
+    windows_count: AtomicU64,
     sealing: Mutex<()>,
     /// One spill at a time, as each needs a second copy of its rows.
     spilling: Mutex<()>,

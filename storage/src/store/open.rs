@@ -100,6 +100,7 @@ pub(super) fn open(
         seal_queue: Mutex::default(),
         merging: Mutex::default(),
         backlog: Mutex::default(),
+        windows_count: AtomicU64::new(0),
         sealing: Mutex::new(()),
         spilling: Mutex::new(()),
         resetting: Mutex::new(()),

@@ -1,6 +1,6 @@
 //! A data node: the real store, behind calls that may be late or lost. A task does the work of the store's threads.
 
-use crate::executor::{Host, Simulated, between, now, percent, sleep, sleep_ms, spawn};
+use crate::executor::{Host, Simulated, between, now, one_of, percent, sleep, sleep_ms, spawn};
 use crate::network::{Trouble, lost};
 use crate::workload::{TIER_KEEP, Workload};
 use crate::world::{Node, World};
@@ -31,6 +31,8 @@ use tokio::sync::oneshot;
 const SILENCE_MAX: Duration = Duration::from_millis(1000);
 
 pub fn start(world: &Arc<World>, index: usize) {
+    // Small segments are combined before they can make a window, unless that takes many of them. A window needs several seals.
+    let (merge_segments_min, sealing_percent, seal_age_ms) = if index == 1 { (1000, 50, 400) } else { (2, 15, 1500) };
     let options = StoreOptions {
         background: false,
         reserve_bytes: 0,
@@ -38,11 +40,10 @@ pub fn start(world: &Arc<World>, index: usize) {
         // In some runs of a node, every transaction spills.
         spill_bytes: if world.has_faults() && percent(10) { 64 } else { 1 << 20 },
         // In others, rows soon move into segments, and those are compacted.
-        seal_age: Duration::from_millis(if percent(15) { 1500 } else { 300_000 }),
+        seal_age: Duration::from_millis(if percent(sealing_percent) { seal_age_ms } else { 300_000 }),
         address_pin: Duration::from_millis(20),
-        // Small segments are combined before they can make a window, unless that takes many of them.
-        merge_segments_min: if index == 1 { 1000 } else { 2 },
-        window_length: 4,
+        merge_segments_min,
+        window_length: one_of(&[4, 16, 64]),
         window_segment_bytes: 512,
         sync_delay: Duration::from_millis(if percent(50) { 200 } else { 1000 }),
         stage_wait_max: Duration::ZERO,
@@ -79,7 +80,9 @@ async fn keep_up(world: Arc<World>, index: usize, interval: Duration) {
             world.history.lock().note_synced(index);
         }
         (0..store.seal_due().unwrap_or(0)).for_each(|_| world.count("seal"));
+        let windows_count = store.windows_count();
         (0..store.merge_due().unwrap_or(0)).for_each(|_| world.count("compaction"));
+        (windows_count..store.windows_count()).for_each(|_| world.count(&format!("window in {:?}", world.workload)));
     }
 }
 

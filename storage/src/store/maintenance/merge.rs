@@ -37,6 +37,11 @@ impl Store {
         self.core.check()?;
         self.core.merge_due()
     }
+
+    /// How many windows compaction has made since the store was opened.
+    pub fn windows_count(&self) -> u64 {
+        self.core.windows_count.load(Ordering::Relaxed)
+    }
 }
 
 /// Segments to rewrite, as they were when this was decided.
@@ -138,6 +143,9 @@ impl Core {
             Err(StorageError::Conflict(_)) => return Ok(false),
             Err(error) => Err(error),
         };
+        if matches!(outcome, Ok(true)) && compaction.plan.kind == Kind::Lengthen {
+            self.windows_count.fetch_add(1, Ordering::Relaxed);
+        }
         if !matches!(outcome, Ok(true))
             && let Some(chunk) = self.state.lock().chunks.get_mut(&compaction.chunk)
         {

@@ -1,7 +1,7 @@
 //! The events that lives count.
 
 /// All that must have happened in a run, or it says nothing about it.
-pub(super) const SEEN: [&str; 50] = [
+pub(super) const SEEN: [&str; 52] = [
     "spill of rows",
     "seal under pressure",
     "delete of rows that have moved",
@@ -33,6 +33,8 @@ pub(super) const SEEN: [&str; 50] = [
     "reorder",
     "merge",
     "window of several segments",
+    "window beside tiers",
+    "window beside an open transaction",
     "ranges from footers",
     "vacuum",
     "drop",

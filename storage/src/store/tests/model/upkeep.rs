@@ -45,7 +45,9 @@ impl Life {
         let order = |segment: &Arc<Segment>| (segment.record.number, segment.record.sort.clone());
         let segments = self.store().core.state.lock().chunks.get(&chunk).map(|chunk| Arc::clone(&chunk.segments));
         let before = segments.unwrap_or_default().iter().map(order).collect::<BTreeMap<_, _>>();
+        let windows_count = self.store().windows_count();
         self.store().seal_sorted(chunk, &wanted).unwrap();
+        self.count_windows(windows_count);
         let after = orders(&self.vfs, chunk);
         for (number, sort) in after.iter().filter(|(_, sort)| **sort != wanted.sort) {
             assert_eq!(before.get(number), Some(sort), "what is written is in the new order");
@@ -82,10 +84,11 @@ impl Life {
 
     pub(super) fn merge(&mut self) {
         self.age();
-        let lacked_ranges = self.lacks_ranges();
+        let (lacked_ranges, windows_count) = (self.lacks_ranges(), self.store().windows_count());
         for _ in 0..self.store().merge_due().unwrap() {
             self.counts.add("merge");
         }
+        self.count_windows(windows_count);
         if lacked_ranges && !self.lacks_ranges() {
             self.counts.add("ranges from footers");
         }
@@ -94,6 +97,17 @@ impl Life {
         let mut local = manifest.chunks.values().flat_map(|chunk| &chunk.segments).filter(|it| it.place.is_local());
         if self.bucket.is_none() && local.any(|it| it.window.is_some_and(|place| place.position > 0)) {
             self.counts.add("window of several segments");
+        }
+    }
+
+    fn count_windows(&mut self, count_before: u64) {
+        for _ in count_before..self.store().windows_count() {
+            if self.bucket.is_some() {
+                self.counts.add("window beside tiers");
+            }
+            if !self.twin.staged.is_empty() {
+                self.counts.add("window beside an open transaction");
+            }
         }
     }
 
