@@ -1,5 +1,5 @@
-//! Processes that die at named points of two-phase commit, of their logs and of recovery, under a workload of which every
-//! snapshot tells whether transactions are whole (`bank`). After each death: nothing is there in part, what was
+//! Processes that die at named points of two-phase commit, of their logs, of compaction and of recovery, under a workload of which
+//! every snapshot tells whether transactions are whole (`bank`). After each death: nothing is there in part, what was
 //! acknowledged is there, what was refused is not, and all of it can be read within `RECOVERY_MAX`, without a human.
 //!
 //! ```text
@@ -15,6 +15,9 @@
 //! c11  own snapshot written, log not cut
 //! c12  at a step of a node's handshake              d10  `abort` has come in
 //! g3   the gateway has sent its commit request      d11  ROLLBACK TO SAVEPOINT is logged
+//!                                                   d12  a segment of a new window is written
+//!                                                   d13  its removals are carried over, and it is not listed
+//!                                                   d14  it is listed, and an old segment is still there
 //!                                                   r1   a record is appended, before its fsync
 //!                                                   r2   half of a record is in the log's file
 //!                                                   r3   a snapshot has come in, and is not written
@@ -53,8 +56,8 @@ const ON_LEADERS: &[(&str, usize)] =
 const ON_GATEWAYS: &[(&str, usize)] = &[("c2", 30), ("c3", 30), ("c4", 30), ("g3", 15), ("c8", 30)];
 const ON_NODES: &[(&str, usize)] =
     &[("d1", 20), ("d2", 10), ("d3", 10), ("d4", 10), ("d5", 15), ("d8", 15), ("d10", 3), ("d11", 3), ("r2", 40)];
-/// They need chunks to be sealed.
-const SEALS: &[(&str, usize)] = &[("d6", 4), ("d7", 4)];
+/// They need chunks to be sealed, and the last three need windows to be merged.
+const SEALS: &[(&str, usize)] = &[("d6", 4), ("d7", 4), ("d12", 3), ("d13", 2), ("d14", 3)];
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "kill points: they time the recovery, so they need the machine to themselves"]
@@ -148,7 +151,7 @@ enum Load {
     Transactions,
     /// Transactions, all on this coordinator.
     Through(usize),
-    /// Transactions, and chunks that are sealed.
+    /// Transactions, and chunks that are sealed and compacted.
     Seals,
     /// Transactions, and definitions that fill the coordinator's log.
     Definitions,

@@ -153,6 +153,7 @@ impl Core {
             ..ChunkEdit::new(id, layout.clone())
         };
         let edit = Edit { chunks: vec![compacted], ..Edit::default() };
+        plan.pass("d13");
         // After any other failure the manifest on the disk may list the new files.
         self.edit_manifest(&mut durable, edit).inspect_err(|error| output.unlisted.retain(|_| error.is_disk_full()))?;
         output.unlisted.clear();
@@ -170,7 +171,10 @@ impl Core {
         self.follow_rows(&mut state, compaction, output);
         drop(state);
         drop(durable);
-        plan.segments.iter().for_each(|input| self.remove_later(input.path()));
+        for input in &plan.segments {
+            plan.pass("d14");
+            self.remove_later(input.path());
+        }
         former.into_iter().for_each(|file| self.remove_later(&dir.join(file.file_name(id))));
         Ok(true)
     }

@@ -194,6 +194,7 @@ impl Core {
                 merge.write(cut, &dir, number, window).inspect_err(|error| self.stop_unless_full(error))?;
             METRICS.segment_bytes.add(record.bytes);
             output.segments.push(record);
+            plan.pass("d12");
             output.carried.extend((!deletes.all().is_empty()).then(|| (Part::segment(number), Arc::new(deletes))));
             positions_bytes += positions.bytes();
             match &mut output.positions {

@@ -250,6 +250,13 @@ impl Plan {
         self.segments.iter().map(|segment| Part::segment(segment.record.number))
     }
 
+    /// A failpoint that only the merge of windows has.
+    pub(super) fn pass(&self, point: &str) {
+        if self.kind == Kind::Lengthen {
+            proto::failpoint::pass(point);
+        }
+    }
+
     /// On the disk.
     pub(super) fn bytes(&self) -> u64 {
         self.segments.iter().map(|segment| segment.record.bytes).sum()
