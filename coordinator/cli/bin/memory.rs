@@ -4,6 +4,7 @@
 use crate::{allocator, machine};
 use anyhow::{Context, bail, ensure};
 use proto::budget;
+use proto::test_mode::Threshold;
 use std::path::Path;
 use storage::StoreOptions;
 
@@ -11,6 +12,7 @@ pub const SPILL_MIB: u64 = 8192;
 
 /// The program's own code and an idle process take a good part of this.
 const BUDGET_BYTES_MIN: usize = 256 << 20;
+const HAS_SMALL_WINDOWS: Threshold<bool> = Threshold { usual: false, in_tests: true };
 /// More memory is of more use as the operating system's cache of segments.
 const DEFAULT_BUDGET_BYTES_MAX: usize = 8 << 30;
 /// A restart replays what write memory held, so more would mostly make that slower.
@@ -108,6 +110,7 @@ pub fn store_options(write_bytes: usize, stores_count: usize) -> StoreOptions {
         segment_bytes_max: share(largest.segment_bytes_max),
         // Memory is freed only when a seal ends, so it should not have many segments to write.
         seal_bytes: largest.seal_bytes.min(2 * share(largest.segment_bytes_max)),
+        has_small_windows: HAS_SMALL_WINDOWS.get(),
         cache_bytes: 3 * share(largest.cache_bytes / 3) + spare_bytes / stores_count,
         borrowed_bytes_max: budget::share(2 * stores_count, 0..=usize::MAX),
         sealed_keys_bytes_max: budget::share(128 * stores_count, 0..=largest.sealed_keys_bytes_max),

@@ -112,6 +112,8 @@ pub struct StoreOptions {
     pub window_length: usize,
     /// The usual size of a window's segments, counted as `segment_bytes_max` is. Half of that limits it.
     pub window_segment_bytes: usize,
+    /// For tests with few rows: even the shortest series get windows, and each window has several segments.
+    pub has_small_windows: bool,
     /// Snapshots that old may be refused: removed rows that only they see are left out by merges.
     pub snapshot_age_max: Duration,
     pub log_segment_bytes_max: u64,
@@ -154,6 +156,7 @@ impl Default for StoreOptions {
             merge_segments_min: 4,
             window_length: segment::WINDOW_LENGTH,
             window_segment_bytes: 64 << 20,
+            has_small_windows: false,
             snapshot_age_max: Duration::from_hours(24),
             log_segment_bytes_max: 64 << 20,
             log_buffer_bytes: 32 << 10,

@@ -144,6 +144,7 @@ impl Core {
             Err(error) => Err(error),
         };
         if matches!(outcome, Ok(true)) && compaction.plan.kind == Kind::Lengthen {
+            proto::mark!("compaction: windows are merged");
             self.windows_count.fetch_add(1, Ordering::Relaxed);
         }
         if !matches!(outcome, Ok(true))
@@ -165,10 +166,7 @@ impl Core {
             deletes: ChunkDeletes::clone(deletes),
             horizon: *horizon,
             until: CommitSeq::MAX,
-            segment_bytes: match is_window {
-                true => options.window_segment_bytes.min(options.segment_bytes_max / 2),
-                false => usize::MAX,
-            },
+            segment_bytes: plan.segment_bytes(options),
         };
         let left = plan.segments.iter().filter(|it| emptied_by(deletes, &it.record).is_none_or(|seq| seq > *horizon));
         let sources = left.cloned().map(Source::Listed).collect::<Vec<_>>();

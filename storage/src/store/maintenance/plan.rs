@@ -46,6 +46,8 @@ const LATE_PART: u64 = 10;
 const LENGTH_FACTOR_MAX: f64 = 4.0;
 /// About what `Positions` takes for rows that move together.
 const RUN_BYTES: f64 = 2.0;
+/// With `has_small_windows`, a window has about so many segments.
+const SMALL_WINDOW_SEGMENTS: u64 = 3;
 const POSITIONS_BYTES_MIN: usize = 1 << 20;
 
 pub(super) struct Plan {
@@ -171,7 +173,7 @@ impl Rules<'_> {
         profiled.sort_by_key(|it| it.window.times);
         let (all, wanted) = (profiled.iter().fold(Merged::default(), Merged::with), self.options.window_length as f64);
         let reach = all.length();
-        if reach * LENGTH_PART_MIN < wanted {
+        if reach * LENGTH_PART_MIN < wanted && !self.options.has_small_windows {
             return;
         }
         let is_short = |it: &&Profiled| it.run_length < wanted && it.run_length * GAIN_MIN <= reach;
@@ -254,6 +256,19 @@ impl Plan {
     pub(super) fn pass(&self, point: &str) {
         if self.kind == Kind::Lengthen {
             proto::failpoint::pass(point);
+        }
+    }
+
+    /// The usual size of a new segment, in memory.
+    pub(super) fn segment_bytes(&self, options: &StoreOptions) -> usize {
+        let usual = options.window_segment_bytes.min(options.segment_bytes_max / 2);
+        let raw_bytes = self.segments.iter().map(|segment| segment.record.raw_bytes).sum::<u64>();
+        match self.kind {
+            Kind::Lengthen if options.has_small_windows => {
+                usual.min(raw_bytes.div_ceil(SMALL_WINDOW_SEGMENTS) as usize)
+            }
+            Kind::Lengthen => usual,
+            Kind::Combine | Kind::Reorder => usize::MAX,
         }
     }
 
