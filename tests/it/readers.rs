@@ -1,6 +1,6 @@
 //! Segments are Parquet files that others read: they see in them what SQL says.
 
-use crate::cluster::{Cluster, Member, Shape, files_with_extension, required, stdout_of};
+use crate::cluster::{Cluster, Member, Shape, files_with, files_with_extension, required, stdout_of};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -65,11 +65,16 @@ async fn duckdb_and_pyarrow_read_what_sql_returns() {
     let session = cluster.connect().await;
     let columns = COLUMNS.map(|(name, data_type)| format!("{name} {data_type}")).join(", ");
     session.run(&format!("CREATE TABLE everything ({columns})")).await;
-    session.run("SELECT create_distributed_hypertable('everything', 'time', 'device')").await;
+    let chunks = "'everything', 'time', 'device', chunk_time_interval => interval '360 days'";
+    session.run(&format!("SELECT create_distributed_hypertable({chunks})")).await;
     session.run("ALTER TABLE everything SET (timescaledb.compress, timescaledb.compress_segmentby = 'device')").await;
-    let rows = (1..=100).map(row).collect::<Vec<_>>();
-    session.run(&format!("INSERT INTO everything VALUES {}", rows.join(", "))).await;
-    session.rows("SELECT compress_chunk(c) FROM show_chunks('everything') c").await;
+    // The segments of three rounds become a window, and those of the last one stay as they were sealed.
+    for rows in (1..=360).map(row).collect::<Vec<_>>().chunks(90) {
+        session.run(&format!("INSERT INTO everything VALUES {}", rows.join(", "))).await;
+        session.rows("SELECT compress_chunk(c, true) FROM show_chunks('everything') c").await;
+    }
+    let manifests = files_with(&cluster.data_dir(Member::Coordinator(0)), r#""window":{"#);
+    assert_eq!(manifests.len(), 2, "each node lists a window");
 
     let names = COLUMNS.map(|(name, _)| name).join(", ");
     let expected = session.rows(&format!("SELECT {names} FROM everything ORDER BY id")).await;
@@ -79,7 +84,7 @@ async fn duckdb_and_pyarrow_read_what_sql_returns() {
         values.join("|")
     });
     let expected = expected.collect::<Vec<_>>();
-    assert_eq!(expected.len(), 100);
+    assert_eq!(expected.len(), 360);
 
     let files = files_with_extension(&cluster.data_dir(Member::Coordinator(0)), "parquet");
     assert!(files.len() > 1, "{files:?}");

@@ -1,7 +1,9 @@
 //! Rolling upgrades, and the clean stop that they rest on. Each case runs from this build to one that poses as the next
 //! release, and from the binary of the previous release to this build.
 
-use crate::cluster::{Machines, Process, Session, binary_path, command_of, connect, required};
+use crate::cluster::{
+    Machines, Process, Session, binary_path, command_of, connect, files_with_extension, required, until_true,
+};
 use crate::continuous::finished::{check_bills, make_bills, refresh_bills};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -190,6 +192,49 @@ async fn collate_clauses_of_the_previous_release_work_before_the_upgrade_is_fina
     let session = machines.until(0, &format!("{FINALIZE} > 0")).await;
     session.run(linguistic).await;
     assert_eq!(session.value(lowest).await, "a|B");
+}
+
+/// Windows need no new format, so they are made before the upgrade is finalized.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs the previous release: set SERIATIM_PREVIOUS_BINARY"]
+async fn the_previous_release_copies_reads_and_compacts_windows() {
+    let (mut machines, session) = three_servers(&Release::previous()).await;
+    let table = "CREATE TABLE readings (time timestamptz NOT NULL, sensor int, n bigint, note text);
+        SELECT create_distributed_hypertable('readings', 'time', replication_factor => 2, data_nodes => '{dn1,dn2}');
+        ALTER TABLE readings SET (timescaledb.compress, timescaledb.compress_segmentby = 'sensor')";
+    let seal = "SELECT compress_chunk(c, true) FROM show_chunks('readings') c";
+    session.run(table).await;
+    for first in [0, 20_000, 40_000] {
+        let insert = format!(
+            "INSERT INTO readings SELECT to_timestamp(n), n % 200, n, repeat(md5(n::text), 8)
+             FROM generate_series({first}, {first} + 19999) n"
+        );
+        session.run(&insert).await;
+        session.run(seal).await;
+    }
+    // With little memory, the window has so many segments that the previous release combines them.
+    machines.variables = vec![("SERIATIM_MEMORY", "256MiB".to_owned())];
+    restart(&mut machines, 0, &Release::this()).await;
+    machines.variables.clear();
+    let (own_dir, copy_dir) = (machines.data_dir(0).join("dn1"), machines.data_dir(2).join("dn3"));
+    let manifest = || String::from_utf8_lossy(&std::fs::read(own_dir.join("MANIFEST")).unwrap()).into_owned();
+    until_true("a window of four segments", async || manifest().contains(r#""position":3"#)).await;
+
+    let session = machines.until(0, Machines::THREE_UP).await;
+    let chunk = session.value("SELECT show_chunks('readings')").await;
+    session.run("SELECT attach_data_node('dn3', 'readings')").await;
+    session.run("DELETE FROM readings WHERE sensor = 5").await;
+    session.run(seal).await;
+    session.run(&format!("CALL timescaledb_experimental.copy_chunk('{chunk}', 'dn1', 'dn3')")).await;
+    restart(&mut machines, 0, &Release::previous()).await;
+    for dir in [own_dir, copy_dir] {
+        until_true("a compaction", async || files_with_extension(&dir, "parquet").len() < 4).await;
+    }
+    let session = machines.until(0, Machines::THREE_UP).await;
+    let replicas = "SELECT num_rows FROM seriatim.verify_replicas('readings') WHERE problem IS NULL";
+    assert_eq!(session.lines(replicas).await, ["59700"; 3]);
+    let sum = session.number("SELECT sum(n)::bigint FROM readings WHERE sensor IN (5, 117)").await;
+    assert_eq!(sum, (117..60_000).step_by(200).sum::<i64>());
 }
 
 async fn three_servers(release: &Release) -> (Machines, Session) {
