@@ -1,9 +1,9 @@
 //! Last points without reading history. A scan goes through the segments from its bound on the time outwards, and reads only the
 //! series that it has not seen yet. It opens no segment that is known to have none. First points work in the same way, from old to new.
 //!
-//! A scan that lists its series searches for them (`listed_series`). For any other, an old segment may have a series that has
-//! stopped. So the store remembers which series each segment has, as a bitmap, and where the last row of each is. Most segments then
-//! cost one subtraction of bitmaps.
+//! `nearest_parts` is that walk. Two things tell it which series a segment may add. If the scan lists its series, these are the
+//! ones that still lack a row (`listed_series`). Otherwise an old segment may have a series that has stopped. So the store remembers
+//! which series each segment has, as a bitmap, and where the last row of each is. Most segments then cost one subtraction of bitmaps.
 //!
 //! A series is here a combination of values in the columns that the query groups by. It is known by a hash of 128 bits. All this
 //! is kept only in memory, so the first such query after a start reads the directory or those columns of each segment.
@@ -23,6 +23,7 @@ use roaring::RoaringBitmap;
 use segment::address::{Part, PartView, is_address};
 use segment::projection::{Projection, ScanColumn};
 use segment::{PAGE_ROWS, Segment, SegmentRecord, SegmentScan, Selection, selected, tells_last};
+use std::cell::LazyCell;
 use std::cmp::Reverse;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -47,8 +48,6 @@ const LIFETIME: Duration = Duration::from_secs(600);
 
 /// The chunk, the segment, the columns of the series followed by the time, and whether first rows are meant.
 type Key = (ReplicaId, u64, Vec<ColumnId>, bool);
-/// The positions of the wanted rows in the segments that were searched, by their numbers.
-pub(super) type Found = HashMap<u64, Vec<u32>>;
 
 /// The numbers of the series in all bitmaps. It is one entry of the store's cache, beside those of the segments.
 struct SeriesNumbers {
@@ -95,63 +94,62 @@ struct Progress {
 }
 
 impl Progress {
-    /// `None` if the scan shares nothing, or must give addresses.
-    fn of<'a>(request: &'a ScanRequest, wanted: &LastPoint) -> Option<&'a Progress> {
-        let shared = request.shared.as_ref().filter(|_| !request.columns.iter().any(|it| is_address(it.id)))?;
-        let memo = shared.memo.get_or_init(|| {
+    /// `None` unless the scan wants the last rows by `time`, which is the time column of its chunk, and no addresses.
+    fn of(request: &ScanRequest, time: Option<ColumnId>) -> Option<(&LastPoint, Arc<Progress>)> {
+        let wanted = request.last_point.as_ref().filter(|wanted| time == Some(wanted.time))?;
+        request.columns.iter().all(|column| !is_address(column.id)).then_some(())?;
+        let fresh = || {
             let times = wanted_times(wanted, &request.predicates);
             let listed = ListedSeries::of(request, wanted, times.clone());
-            Box::new(Progress { times, seen: Mutex::default(), listed })
-        });
-        memo.downcast_ref()
+            Arc::new(Progress { times, seen: Mutex::default(), listed })
+        };
+        let Some(shared) = &request.shared else { return Some((wanted, fresh())) };
+        let progress = shared.memo.get_or_init(|| Box::new(fresh())).downcast_ref::<Arc<Progress>>()?;
+        Some((wanted, Arc::clone(progress)))
     }
 }
 
 impl Core {
-    /// Drops the segments that have no last row, and searches for listed series. `None` if a segment has gone meanwhile.
-    pub(super) fn search_last_rows(
+    /// A scan for last rows takes the `segments`, and gets the parts that may have such rows. `None` if a segment has gone meanwhile.
+    /// The scan may then begin again, because no first or last row changes if a row is seen twice.
+    pub(super) fn nearest_parts(
         &self,
         segments: &mut Vec<&Arc<Segment>>,
         request: &ScanRequest,
         visible: &Visible,
-    ) -> Result<Option<Found>> {
-        let wanted = request.last_point.as_ref().filter(|wanted| visible.time == Some(wanted.time));
-        let Some((wanted, progress)) = wanted.and_then(|wanted| Some((wanted, Progress::of(request, wanted)?))) else {
-            return Ok(Some(Found::default()));
-        };
+    ) -> Result<Option<Vec<SegmentPart>>> {
+        let Some((wanted, progress)) = Progress::of(request, visible.time) else { return Ok(Some(Vec::new())) };
         if let Some(listed) = &progress.listed {
             listed.search_delta(request, visible)?;
         }
-        let (mut nearest_first, mut searched, mut read_count) = (std::mem::take(segments), Vec::new(), 0);
-        nearest_first.sort_by_key(|segment| Reverse(best_rank(&segment.record, wanted)));
-        for segment in nearest_first {
+        let projection = LazyCell::new(|| Projection::new(request.columns.clone()));
+        let (mut parts, mut examined_rows) = (Vec::new(), 0);
+        segments.sort_by_key(|segment| Reverse(best_rank(&segment.record, wanted)));
+        for segment in std::mem::take(segments) {
             let record = &segment.record;
-            if self.has_no_last_row(record, request, visible.time) {
+            if self.is_ruled_out(record, request, wanted, &progress) {
                 request.tally.rows_skipped_by_last.add(record.rows as usize);
                 continue;
             }
-            // Opening a chunk must not wait for rows from the bucket.
-            let may_search = !segment.is_in_bucket() && read_count < EXAMINED_ROWS_MAX;
-            let listed = progress.listed.as_ref().filter(|listed| may_search && listed.can_search(record));
-            let Some((listed, lacking)) = listed.and_then(|listed| Some((listed, listed.lacking(record)?))) else {
-                segments.push(segment);
-                continue;
-            };
             let Some(open) = self.open_segment(request.chunk, segment, &request.tally)? else { return Ok(None) };
             let view = visible.hidden.view(Part::segment(record.number));
-            searched.push((listed, segment, listed.search(&open, &view, &lacking, request, &mut read_count)?));
-        }
-        let mut found = Found::default();
-        for (listed, segment, candidates) in searched {
-            let positions = listed.positions(&candidates);
-            if positions.is_empty() {
-                request.tally.rows_skipped_by_last.add(segment.record.rows as usize);
-            } else {
-                found.insert(segment.record.number, positions);
-                segments.push(segment);
+            let is_whole = record.seq_max <= request.snapshot.0 && !is_cut(record.time, wanted, &progress.times);
+            let last_only =
+                is_whole && !wanted.earliest && tells_last(&open, &view, &projection, wanted, request.snapshot);
+            let mut part = SegmentPart { segment: open, view, selection: None, last_only };
+            // Opening a chunk must not wait for rows from the bucket.
+            let may_search = !segment.is_in_bucket() && examined_rows < EXAMINED_ROWS_MAX;
+            if let Some(listed) = progress.listed.as_ref().filter(|listed| may_search && listed.can_search(record)) {
+                let positions = listed.search(&part.segment, &part.view, request, &mut examined_rows)?;
+                read_only(&mut part, Selection::at(positions.into_iter()), request);
+            } else if !part.offer(request, &projection)? {
+                continue;
+            } else if is_whole && let Some(last) = self.last_rows(&mut part, request, wanted, &mut examined_rows)? {
+                keep_unseen(&mut part, &last, &progress.seen, request, wanted)?;
             }
+            parts.push(part);
         }
-        Ok(Some(found))
+        Ok(Some(parts))
     }
 
     /// Whether that is known without opening a segment that may match the predicates. `time` is the time column of its chunk.
@@ -161,61 +159,23 @@ impl Core {
         request: &ScanRequest,
         time: Option<ColumnId>,
     ) -> bool {
-        let Some(wanted) = request.last_point.as_ref().filter(|wanted| time == Some(wanted.time)) else { return false };
-        let Some(Progress { times, seen, listed }) = Progress::of(request, wanted) else { return false };
+        Progress::of(request, time)
+            .is_some_and(|(wanted, progress)| self.is_ruled_out(record, request, wanted, &progress))
+    }
+
+    fn is_ruled_out(
+        &self,
+        record: &SegmentRecord,
+        request: &ScanRequest,
+        wanted: &LastPoint,
+        progress: &Progress,
+    ) -> bool {
+        let Progress { times, seen, listed } = progress;
         if times.is_empty() || listed.as_ref().is_some_and(|listed| listed.lacking(record).is_none()) {
             return true;
         }
         let entry = self.remembered(&key_of(record, request, wanted));
         matches!(entry, Some(Entry::Known(last)) if seen.lock().unseen(&last).is_empty())
-    }
-
-    /// Narrows the parts to the rows that may be the last of their series.
-    pub(super) fn keep_last_rows(
-        &self,
-        parts: &mut [SegmentPart],
-        mut found: Found,
-        request: &ScanRequest,
-        wanted: &LastPoint,
-        projection: &Projection,
-    ) -> Result<()> {
-        let seen = Progress::of(request, wanted).map(|progress| &progress.seen);
-        let times = wanted_times(wanted, &request.predicates);
-        let mut parts = parts.iter_mut().collect::<Vec<_>>();
-        parts.sort_by_key(|part| Reverse(best_rank(&part.segment.record, wanted)));
-        let mut examined_rows = 0;
-        for part in parts {
-            let record = &part.segment.record;
-            let is_whole = record.seq_max <= request.snapshot.0 && !is_cut(record.time, wanted, &times);
-            part.last_only = is_whole
-                && !wanted.earliest
-                && tells_last(&part.segment, &part.view, projection, wanted, request.snapshot);
-            if let Some(positions) = found.remove(&record.number) {
-                read_only(part, Selection::at(positions.into_iter()), request);
-                continue;
-            }
-            let Some(seen) = seen.filter(|_| is_whole) else { continue };
-            let Some(last) = self.last_rows(part, request, wanted, &mut examined_rows)? else { continue };
-            let unseen = seen.lock().unseen(&last);
-            if unseen.len() as usize > cheap_series_max(part.segment.record.rows as usize) && part.view.hidden.is_none()
-            {
-                seen.lock().add(&last, unseen);
-                continue;
-            }
-            let mut positions = match unseen.len() == last.series.len() {
-                true => last.positions.clone(),
-                false => unseen.iter().map(|series| last.positions[last.series.rank(series) as usize - 1]).collect(),
-            };
-            if part.view.hidden.as_ref().is_some_and(|hidden| positions.iter().any(|row| hidden.contains(*row))) {
-                continue;
-            }
-            seen.lock().add(&last, unseen);
-            if !(wanted.ties && last.is_tied) || positions.is_empty() {
-                positions.sort_unstable();
-                narrow(part, positions, request)?;
-            }
-        }
-        Ok(())
     }
 
     fn last_rows(
@@ -259,6 +219,38 @@ impl Core {
     }
 }
 
+/// Narrows the part to the last rows of the series that have no better row elsewhere.
+fn keep_unseen(
+    part: &mut SegmentPart,
+    last: &LastRows,
+    seen: &Mutex<Seen>,
+    request: &ScanRequest,
+    wanted: &LastPoint,
+) -> Result<()> {
+    let unseen = seen.lock().unseen(last);
+    if unseen.len() as usize > cheap_series_max(part.segment.record.rows as usize) && part.view.hidden.is_none() {
+        seen.lock().add(last, unseen);
+        return Ok(());
+    }
+    let mut positions = match unseen.len() == last.series.len() {
+        true => last.positions.clone(),
+        false => unseen.iter().map(|series| last.positions[last.series.rank(series) as usize - 1]).collect(),
+    };
+    if part.view.hidden.as_ref().is_some_and(|hidden| positions.iter().any(|row| hidden.contains(*row))) {
+        return Ok(());
+    }
+    seen.lock().add(last, unseen);
+    if !(wanted.ties && last.is_tied) || positions.is_empty() {
+        positions.sort_unstable();
+        let mut selection = Selection::at(positions.into_iter());
+        if !selection.rows.is_empty() && !request.predicates.is_empty() {
+            selection.restrict(&selected(&part.segment, &request.predicates, &Arc::default())?.rows);
+        }
+        read_only(part, selection, request);
+    }
+    Ok(())
+}
+
 /// With more series, it is cheaper to read all rows of a segment than their last ones.
 fn cheap_series_max(rows: usize) -> usize {
     SERIES_MIN.max(rows / SERIES_COST_ROWS)
@@ -288,16 +280,6 @@ fn wanted_times(wanted: &LastPoint, predicates: &[ColumnPredicate]) -> RangeIncl
 fn is_cut(stored: Option<(i64, i64)>, wanted: &LastPoint, times: &RangeInclusive<i64>) -> bool {
     let (low, high) = stored.unwrap_or((i64::MIN, i64::MAX));
     if wanted.earliest { *times.start() > low } else { *times.end() < high }
-}
-
-/// Has the part read only those of these rows that may match.
-fn narrow(part: &mut SegmentPart, positions: Vec<u32>, request: &ScanRequest) -> Result<()> {
-    let mut selection = Selection::at(positions.into_iter());
-    if !selection.rows.is_empty() && !request.predicates.is_empty() {
-        selection.restrict(&selected(&part.segment, &request.predicates, &Arc::default())?.rows);
-    }
-    read_only(part, selection, request);
-    Ok(())
 }
 
 /// Has the part read only these rows, or its directory if that is less work.

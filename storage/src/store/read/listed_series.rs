@@ -45,13 +45,6 @@ pub(super) struct Lacking {
     predicates: Vec<ColumnPredicate>,
 }
 
-/// A row of a segment that was the best of its series when it was read.
-pub(super) struct Candidate {
-    series: usize,
-    rank: i64,
-    position: u32,
-}
-
 impl ListedSeries {
     /// `None` unless the predicates list a few texts or integers for each column of the series.
     pub(super) fn of(request: &ScanRequest, wanted: &LastPoint, times: RangeInclusive<i64>) -> Option<ListedSeries> {
@@ -113,15 +106,16 @@ impl ListedSeries {
         Ok(())
     }
 
-    /// Reads the pages with the nearest times first, until each series has a better row than the other pages can have.
+    /// The positions of the segment's rows that are the best so far, in ascending order. It reads the pages with the nearest times
+    /// first, until each series has a better row than the other pages can have.
     pub(super) fn search(
         &self,
         segment: &Arc<OpenSegment>,
         view: &PartView,
-        lacking: &Lacking,
         request: &ScanRequest,
         read_count: &mut usize,
-    ) -> Result<Vec<Candidate>> {
+    ) -> Result<Vec<u32>> {
+        let Some(lacking) = self.lacking(&segment.record) else { return Ok(Vec::new()) };
         let (wanted, predicates, mut columns) = (&self.wanted, &lacking.predicates, self.columns(request));
         let mut selection = selected(segment, predicates, &Arc::default())?;
         selection.skip_hidden(segment, view);
@@ -133,9 +127,8 @@ impl ListedSeries {
             selection.keep_last_rows(segment, predicates)?;
         }
         request.tally.segment(request.chunk, segment.record.number, !selection.rows.is_empty());
-        let mut candidates = Vec::new();
         if selection.rows.is_empty() {
-            return Ok(candidates);
+            return Ok(Vec::new());
         }
 
         let bound = MovingBound::new(wanted.time, SortOptions::new(!wanted.earliest, false), true);
@@ -143,7 +136,7 @@ impl ListedSeries {
         let pages = segment.ranked_pages(&bound, &ty).into_iter().filter(|(_, page)| selection.has_any_of(page));
         let mut pages = RankedParts::new(&bound, pages);
         columns.push(integer_column(ColumnId::ROW));
-        let projection = Projection::new(columns);
+        let (projection, mut candidates) = (Projection::new(columns), Vec::<(u32, usize, i64)>::new());
         while pages.best().is_some() {
             let (mut rows, mut portion) = (selection.clone(), pages.pop_portion());
             portion.sort_unstable_by_key(|page| page.start);
@@ -163,22 +156,14 @@ impl ListedSeries {
             for batch in if is_uncached { scan.uncached() } else { scan } {
                 let batch = batch?;
                 let positions = batch.column(batch.num_columns() - 1).as_primitive::<Int64Type>();
-                self.note(&batch, |row, series, rank| {
-                    candidates.push(Candidate { series, rank, position: positions.value(row) as u32 });
-                });
+                self.note(&batch, |row, series, rank| candidates.push((positions.value(row) as u32, series, rank)));
             }
             let worst = lacking.series.iter().map(|series| self.best_of(*series)).min();
             bound.move_to(bound.rank(worst.map(|rank| SortKey::integer(self.flipped(rank)))), None);
         }
-        Ok(candidates)
-    }
-
-    /// Of the candidates that are still the best, in ascending order.
-    pub(super) fn positions(&self, candidates: &[Candidate]) -> Vec<u32> {
-        let best = candidates.iter().filter(|row| row.rank == self.best_of(row.series));
-        let mut positions = best.map(|row| row.position).collect::<Vec<_>>();
-        positions.sort_unstable();
-        positions
+        candidates.retain(|(_, series, rank)| *rank == self.best_of(*series));
+        candidates.sort_unstable();
+        Ok(candidates.into_iter().map(|(position, ..)| position).collect())
     }
 
     /// The keys without dictionaries, and then the time. Each chunk has its own value for a column that no row stores.

@@ -1,6 +1,5 @@
 //! Reading a chunk at a snapshot: its segments and its delta, each followed by the reader's own staged rows.
 
-use super::last_points::Found;
 use super::visible::Visible;
 use crate::delta::series_index::{IndexScan, Listed, Selector};
 use crate::delta::{DeltaScan, DeltaView, ScanRequest};
@@ -69,7 +68,7 @@ impl SegmentPart {
     }
 
     /// Leaves out the row groups whose metadata serves the reader. `false`: none is left.
-    fn offer(&mut self, request: &ScanRequest, projection: &Projection) -> Result<bool> {
+    pub(super) fn offer(&mut self, request: &ScanRequest, projection: &Projection) -> Result<bool> {
         let (segment, tally) = (&self.segment, &request.tally);
         let sink = request.shared.as_ref().and_then(|shared| shared.sink.as_deref());
         let Some(sink) = sink.filter(|_| segment.record.seq_max <= request.snapshot.0) else { return Ok(true) };
@@ -96,7 +95,7 @@ impl Store {
         assert!(request.batch_rows > 0, "a batch has rows");
         let core = &self.core;
         core.check()?;
-        let (segments, selector, named, found, Visible { private, delta, mut hidden, key, pin, .. }) = loop {
+        let (mut parts, segments, selector, named, Visible { private, delta, mut hidden, key, pin, .. }) = loop {
             let mut visible = self.visible(&request)?;
             let named = core.named_rows(&request, &visible)?;
             let is_named = |number| named.as_ref().is_none_or(|rows| rows.contains_key(&Part::segment(number)));
@@ -108,11 +107,11 @@ impl Store {
             let shown = visible.segments.iter().filter(|it| !visible.hidden.covers(it) && is_named(it.record.number));
             let (mut in_range, skipped) =
                 shown.partition::<Vec<_>, _>(|it| it.record.may_match(visible.time, &request.predicates));
-            let found = match selector {
-                Some(_) => Some(Found::default()),
-                None => core.search_last_rows(&mut in_range, &request, &visible)?,
+            let nearest = match selector {
+                Some(_) => Some(Vec::new()),
+                None => core.nearest_parts(&mut in_range, &request, &visible)?,
             };
-            let Some(found) = found else { continue };
+            let Some(nearest) = nearest else { continue };
             let wanted = in_range.into_iter().chain(visible.private.iter().map(|private| &private.segment));
             let opened = core.open_segments(request.chunk, wanted, &request.tally)?;
             if let Some(opened) = opened {
@@ -120,10 +119,10 @@ impl Store {
                     request.tally.segment(request.chunk, segment.record.number, false);
                     request.tally.rows_skipped_by_statistics.add(segment.record.rows as usize);
                 }
-                break (opened, selector, named, found, visible);
+                break (nearest, opened, selector, named, visible);
             }
         };
-        if segments.is_empty() && delta.is_empty() {
+        if parts.is_empty() && segments.is_empty() && delta.is_empty() {
             request.tally.chunk(request.chunk, false);
             // It makes no batch, and only `best_first` asks for a column.
             let bound =
@@ -138,7 +137,6 @@ impl Store {
                 *Arc::make_mut(hidden.own.get_or_insert_default()).entry(private.part()).or_default() |= later;
             }
         }
-        let mut parts = Vec::with_capacity(segments.len());
         for segment in segments {
             let view = hidden.view(Part::segment(segment.record.number));
             let selection = named.as_ref().map(|rows| Selection::at(rows.get(&view.part).into_iter().flatten()));
@@ -146,9 +144,6 @@ impl Store {
             if part.offer(&request, &projection)? {
                 parts.push(part);
             }
-        }
-        if let Some(last_point) = request.last_point.as_ref().filter(|_| selector.is_none()) {
-            core.keep_last_rows(&mut parts, found, &request, last_point, &projection)?;
         }
         parts.retain(|part| {
             part.last_only || part.selection.as_ref().is_none_or(|selection| !selection.rows.is_empty())
