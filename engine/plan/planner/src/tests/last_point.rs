@@ -32,7 +32,8 @@ async fn scans_under_last_points_are_told_and_no_others() {
         ("SELECT device, last(time, temp) FROM conditions GROUP BY device", None),
         ("SELECT device, last(temp, time) FILTER (WHERE temp > 3) FROM conditions GROUP BY device", None),
         ("SELECT DISTINCT ON (device) * FROM conditions ORDER BY device, time", Some(1)),
-        ("SELECT DISTINCT ON (device) * FROM conditions ORDER BY device, time DESC, temp", None),
+        ("SELECT DISTINCT ON (device) * FROM conditions ORDER BY device, time DESC, temp", Some(1)),
+        ("SELECT DISTINCT ON (device) * FROM conditions ORDER BY device, temp, time DESC", None),
         ("SELECT device % 2, max(time) FROM conditions GROUP BY 1", None),
         ("SELECT * FROM conditions ORDER BY time DESC LIMIT 1", None),
         // Which rows of a series pass is not told by its last one.

@@ -8,6 +8,8 @@
 //! volatile. Conditions on the time must be constant bounds, and the scan must get an upper one as a predicate. The same goes for rows that
 //! are joined to groups without an upper bound by their keys and their time, as in `(k, time) IN (SELECT k, max(time) … GROUP BY k)`.
 //!
+//! If further keys follow the time in the order, the scan keeps all rows that tie in it.
+//!
 //! Joins may lie between the scan and the aggregate. The columns that they compare then tell series apart too, so all rows of a series
 //! meet the same rows.
 
@@ -181,10 +183,10 @@ fn with_last_point(path: &ScanPath<'_>, aggregate: &AggregateExec, earliest: boo
     let table = &scan.source.as_ref()?.table;
     let time = table.stored_time()?;
     groups.iter().all(|group| group.is::<Column>()).then_some(())?;
-    let column = |expr: &Arc<dyn PhysicalExpr>| path.column(expr);
-    let mut of = groups.iter().filter_map(column).collect::<BTreeSet<_>>();
-    if !aggregate.aggr_expr().iter().all(|function| takes_last(function, time, earliest, &of, &column)) {
-        return None;
+    let mut of = groups.iter().filter_map(|group| path.column(group)).collect::<BTreeSet<_>>();
+    let (is_time, mut ties) = (|expr: &Arc<dyn PhysicalExpr>| path.column(expr) == Some(time), false);
+    for function in aggregate.aggr_expr() {
+        ties |= needs_ties(function, earliest, &groups, &is_time)?;
     }
     for (part, columns) in path.conditions() {
         if is_volatile(part) {
@@ -201,7 +203,7 @@ fn with_last_point(path: &ScanPath<'_>, aggregate: &AggregateExec, earliest: boo
     if of.contains(&time) || scan.limit.is_some() || (path.has_joins() && !joins_series()) {
         return None;
     }
-    Some(scan.clone().with_last_point(Some(LastPoint { of: of.into_iter().collect(), time, ties: false, earliest })))
+    Some(scan.clone().with_last_point(Some(LastPoint { of: of.into_iter().collect(), time, ties, earliest })))
 }
 
 fn column_of(scan: &ChunkScan, column: &Column) -> Option<ColumnId> {
@@ -209,32 +211,30 @@ fn column_of(scan: &ChunkScan, column: &Column) -> Option<ColumnId> {
     Some(scan.columns[at].id)
 }
 
-/// Whether the function's result comes from a row with the largest time alone, or with the smallest if `earliest`.
-fn takes_last(
+/// Whether the function needs all rows with the largest time, or with the smallest if `earliest`, or any one of them. `None` if it
+/// needs other rows too.
+fn needs_ties(
     function: &AggregateFunctionExpr,
-    time: ColumnId,
     earliest: bool,
-    groups: &BTreeSet<ColumnId>,
-    column: &impl Fn(&Arc<dyn PhysicalExpr>) -> Option<ColumnId>,
-) -> bool {
-    let arguments = function.expressions();
-    let is_time = |expr: &Arc<dyn PhysicalExpr>| column(expr) == Some(time);
-    let ordered_by_time = |descending: bool| {
-        // Within a group, its own columns order nothing. Behind the time, ties would matter.
-        let in_group = |sort: &&PhysicalSortExpr| column(&sort.expr).is_some_and(|id| groups.contains(&id));
-        let order = function.order_bys().iter().skip_while(in_group).collect::<Vec<_>>();
-        matches!(order[..], [sort] if is_time(&sort.expr) && sort.options.descending == descending)
+    groups: &[Arc<dyn PhysicalExpr>],
+    is_time: &impl Fn(&Arc<dyn PhysicalExpr>) -> bool,
+) -> Option<bool> {
+    let by_argument = |at: usize| function.expressions().get(at).is_some_and(is_time).then_some(false);
+    let by_order = |descending: bool| {
+        // Within a group, its own columns order nothing.
+        let in_group = |sort: &&PhysicalSortExpr| groups.iter().any(|group| index(group) == index(&sort.expr));
+        let mut order = function.order_bys().iter().skip_while(in_group);
+        let first = order.next()?;
+        (is_time(&first.expr) && first.options.descending == descending).then_some(order.next().is_some())
     };
-    // A NULL in the last row would make way for an earlier value.
-    if function.ignore_nulls() {
-        return false;
-    }
     match (Kind::of(function.fun()), earliest) {
-        (Kind::FirstValue, _) => ordered_by_time(!earliest),
-        (Kind::LastValue, _) => ordered_by_time(earliest),
-        (Kind::Last, false) | (Kind::First, true) => arguments.get(1).is_some_and(is_time),
-        (Kind::Max, false) | (Kind::Min, true) => arguments.first().is_some_and(is_time),
-        _ => false,
+        // A NULL in the last row would make way for an earlier value.
+        _ if function.ignore_nulls() => None,
+        (Kind::FirstValue, _) => by_order(!earliest),
+        (Kind::LastValue, _) => by_order(earliest),
+        (Kind::Last, false) | (Kind::First, true) => by_argument(1),
+        (Kind::Max, false) | (Kind::Min, true) => by_argument(0),
+        _ => None,
     }
 }
 
