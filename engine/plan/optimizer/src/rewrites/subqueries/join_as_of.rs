@@ -16,11 +16,16 @@ use proto::{Error, SqlState};
 use semantics::as_of::within_marker;
 use std::sync::Arc;
 
-/// `join` must have a marker.
-///
+/// The conditions of a join with a marker. Each comparison has the left side first.
+pub struct Conditions {
+    pub on: Vec<(Expr, Expr)>,
+    pub times: AsOfMatch,
+    pub tolerance: Option<Expr>,
+}
+
 /// # Errors
 /// `42601` for conditions that are not those of an as-of join.
-pub fn join_as_of(join: &Join) -> Result<LogicalPlan> {
+pub fn conditions_of(join: &Join) -> Result<Conditions> {
     let invalid = |text| raise(Error::new(SqlState::SYNTAX_ERROR, text));
     let (mut on, mut marked) = (join.on.clone(), Vec::new());
     for condition in join.filter.iter().flat_map(split_conjunction) {
@@ -34,7 +39,16 @@ pub fn join_as_of(join: &Join) -> Result<LogicalPlan> {
         .filter(|times| matches!(times.op, Operator::Lt | Operator::LtEq | Operator::Gt | Operator::GtEq));
     let times =
         times.ok_or_else(|| invalid("MATCH_CONDITION must begin by comparing the two sides with >=, >, <= or <"))?;
-    let (is_found, tolerance) = (times.right.clone().is_not_null(), conjunction(marked[1..].iter().copied().cloned()));
+    Ok(Conditions { on, times, tolerance: conjunction(marked[1..].iter().copied().cloned()) })
+}
+
+/// `join` must have a marker.
+///
+/// # Errors
+/// Those of [`conditions_of`].
+pub fn join_as_of(join: &Join) -> Result<LogicalPlan> {
+    let Conditions { on, times, tolerance } = conditions_of(join)?;
+    let is_found = times.right.clone().is_not_null();
     let nearest = AsOfJoin::try_new(Arc::clone(&join.left), Arc::clone(&join.right), on, times, JoinConstraint::On)?;
     let nearest = LogicalPlan::AsOfJoin(nearest);
     match (join.join_type, tolerance) {

@@ -309,7 +309,15 @@ impl Lifter<'_> {
         let lateral = !used(&join.right, join.left.schema())?.is_empty();
         let nested = join.filter.as_ref().is_some_and(has);
         match (lateral, nested, join.join_type) {
-            (false, false, _) if as_of::is_marked(&join) => join_as_of(&join),
+            (false, false, _) if as_of::is_marked(&join) => {
+                // It checks the conditions, whichever form is taken.
+                let merged = join_as_of(&join)?;
+                let Some(right) = unnest::unmarked(&self.asking(&join.left, None, wanted), &join)? else {
+                    return Ok(merged);
+                };
+                let kind = Kind::Rows { left: join.join_type == JoinType::Left };
+                self.for_each_row(Arc::unwrap_or_clone(join.left), right, kind, wanted)
+            }
             _ if as_of::is_marked(&join) => Err(raise(
                 Error::unsupported("LATERAL or a sub-query in the conditions of an ASOF JOIN")
                     .hint("Use LEFT JOIN LATERAL (SELECT … ORDER BY time DESC LIMIT 1) ON true."),
@@ -404,6 +412,10 @@ impl Lifter<'_> {
         {
             return Ok(joined);
         }
+        self.for_each_row(left, right, kind, wanted)
+    }
+
+    fn for_each_row(&self, left: LogicalPlan, right: LogicalPlan, kind: Kind, wanted: &[Expr]) -> Result<LogicalPlan> {
         // The optimizer would leave a condition above if the right side has a column of the same name.
         let conditions = wanted.iter().filter(|it| reads_only(it, left.schema())).cloned().collect();
         Ok(self.apply(filtered(left, conditions)?, right, kind, None)?.node())

@@ -9,6 +9,7 @@ use datafusion::common::Result;
 use datafusion::logical_expr::utils::split_conjunction_owned;
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan};
 use functions::effects::Rewrite;
+use semantics::as_of::is_marked;
 use semantics::plans::effects::plan_may;
 use semantics::plans::{any_node, filtered, projected};
 use std::collections::BTreeSet;
@@ -23,20 +24,25 @@ pub(super) enum Sorted {
 /// Whether statistics may decide how the sub-queries of `plan` are lifted.
 pub fn needs_statistics(plan: &LogicalPlan, table_of: TableOf) -> bool {
     any_node(plan, |node| {
-        let LogicalPlan::Sort(sort) = node else { return false };
+        let LogicalPlan::Sort(sort) = node else { return matches!(node, LogicalPlan::Join(join) if is_marked(join)) };
         sort.expr.first().is_some_and(|key| is_stored_time(&key.expr, &sort.input, table_of))
             && correlated_filter(node).is_some()
     })
 }
 
 pub(super) fn prefers_join(asking: &Asking, inner: &LogicalPlan, sorted: Sorted) -> bool {
-    let by_cost = || (asking.tables.join_is_cheaper.as_ref()?)(sides(asking, correlated_filter(inner)?, sorted).ok()?);
+    let by_cost = || join_is_cheaper(asking, inner, sorted);
     // Batches keep the order of the outer rows, and compute little for old rows. Programs notice both, so neither is left to an estimate.
     let is_unnoticed = || plan_may(Rewrite::Move, inner) && matches!(is_sorted(asking.rows), Ok(false));
     match has_many_rows(asking.rows, asking.tables.table_of) {
         true => by_cost().unwrap_or(true),
         false => is_unnoticed() && by_cost().unwrap_or(false),
     }
+}
+
+/// `None` without statistics.
+pub(super) fn join_is_cheaper(asking: &Asking, inner: &LogicalPlan, sorted: Sorted) -> Option<bool> {
+    (asking.tables.join_is_cheaper.as_ref()?)(sides(asking, correlated_filter(inner)?, sorted).ok()?)
 }
 
 fn sides(asking: &Asking, filter: &Filter, sorted: Sorted) -> Result<[LogicalPlan; 2]> {

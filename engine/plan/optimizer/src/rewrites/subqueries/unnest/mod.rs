@@ -19,6 +19,7 @@ pub use asking::{Asking, Reach};
 pub use choice::needs_statistics;
 pub use listed::repeated;
 pub use matching::{mark, semi};
+pub use nearest::unmarked;
 pub use rows::{computed, join};
 pub use value::looked_up;
 

@@ -4,20 +4,26 @@
 //! SELECT … FROM r WHERE r.key = l.key AND r.time <= l.time [AND r.time > l.time - …] ORDER BY r.time DESC LIMIT 1
 //! ```
 //! A bound on the far side is a tolerance: if the nearest row is beyond it, all are.
+//!
+//! A query may be written in either form, and gets the cheaper one.
 
 use super::Asking;
-use super::choice::{Sorted, prefers_join};
-use crate::rewrites::subqueries::outer::{refers, used};
+use super::choice::{Sorted, join_is_cheaper, prefers_join};
+use crate::rewrites::subqueries::join_as_of::{Conditions, conditions_of};
+use crate::rewrites::subqueries::outer::{from_inside, refers, used};
+use crate::rewrites::subqueries::tables::is_stored_time;
 use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::common::{Column, DFSchema};
+use datafusion::common::{Column, DFSchema, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{
-    Between, BinaryExpr, Expr, ExprSchemable, FetchType, Filter, LogicalPlan, Operator, SkipType,
+    Between, BinaryExpr, Expr, ExprSchemable, FetchType, Filter, Join, LogicalPlan, LogicalPlanBuilder, Operator,
+    SkipType, Sort, binary_expr,
 };
 use functions::effects::Rewrite;
 use semantics::as_of::marker;
 use semantics::plans::effects::plan_may;
 use semantics::plans::filtered;
+use std::sync::Arc;
 
 /// What stands above an operator.
 enum Above {
@@ -31,6 +37,27 @@ enum Above {
 pub fn marked(asking: &Asking, right: &LogicalPlan) -> Option<LogicalPlan> {
     let marked = unlimited(right, Above::Nothing, asking.schema())?;
     (plan_may(Rewrite::Repeat, right) && prefers_join(asking, right, Sorted::All)).then_some(marked)
+}
+
+/// The right side of a join with a marker, in the LATERAL form. `None` unless batches of it are known to be quicker.
+pub fn unmarked(asking: &Asking, join: &Join) -> Result<Option<LogicalPlan>> {
+    let Conditions { on, times, tolerance } = conditions_of(join)?;
+    if !is_stored_time(&times.right, &join.right, asking.tables.table_of) {
+        return Ok(None);
+    }
+    let inside = |expr: Expr| from_inside(expr, asking.schema());
+    let ascends = matches!(times.op, Operator::Lt | Operator::LtEq);
+    let expr = vec![times.right.clone().sort(ascends, !ascends)];
+    let equations = on.into_iter().map(|(left, right)| right.eq(left));
+    let conditions = equations.chain([binary_expr(times.left, times.op, times.right)]).map(inside);
+    let rows = filtered(LogicalPlan::clone(&join.right), conditions.collect::<Result<Vec<_>>>()?)?;
+    let sorted = LogicalPlan::Sort(Sort { expr, input: Arc::new(rows), fetch: None });
+    let nearest = LogicalPlanBuilder::from(sorted).limit(0, Some(1))?.build()?;
+    // Whether a query fails is not left to an estimate.
+    if !plan_may(Rewrite::Move, &nearest) || join_is_cheaper(asking, &nearest, Sorted::All) != Some(false) {
+        return Ok(None);
+    }
+    filtered(nearest, Vec::from_iter(tolerance.map(inside).transpose()?)).map(Some)
 }
 
 fn unlimited(plan: &LogicalPlan, above: Above, outer: &DFSchema) -> Option<LogicalPlan> {
