@@ -5,6 +5,7 @@ use crate::cluster::{Cluster, Session, Shape};
 use dice::{Dice, rounds};
 
 const SEAL: &str = "SELECT count(compress_chunk(c, true)) FROM show_chunks('readings') c";
+const MOMENTS: &str = "SELECT id, to_timestamp(id * 36000) AS moment FROM sensors";
 
 /// Twelve sensors at three sites report each hour, and `value` is the number of the hour. A chunk has a day.
 async fn fill(session: &Session, days_count: usize, space: &str) {
@@ -37,6 +38,8 @@ async fn costs_the_same_in_ten_times_the_history(space: &str) {
         let nearest = format!("SELECT value FROM readings WHERE sensor = s.id AND {before} ORDER BY time DESC LIMIT 1");
         for (sql, value) in [
             (format!("SELECT DISTINCT ON (sensor) value {some} ORDER BY sensor, time DESC"), hour + 29),
+            (format!("SELECT DISTINCT ON (sensor) value {some} ORDER BY sensor, time DESC, status"), hour + 29),
+            (format!("SELECT DISTINCT ON (id) value {joined} ORDER BY id, time, status"), 0),
             (format!("SELECT last(value, time) {some} AND {before} GROUP BY sensor"), hour - 1),
             (format!("SELECT first(value, time) {some} AND time > '1970-01-02 05:00+00' GROUP BY sensor"), 30),
             (format!("SELECT DISTINCT ON (id) value {joined} AND {before} ORDER BY id, time DESC"), hour - 1),
@@ -67,19 +70,44 @@ async fn no_node_searches_its_history_for_the_series_of_another() {
     costs_the_same_in_ten_times_the_history("'sensor', 2,").await;
 }
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn an_as_of_join_of_few_rows_does_not_merge_the_history() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    // With the usual thresholds, a table as small as this one is quicker to merge.
+    let is_merged = proto::test_mode::thresholds() == "usual";
+    fill(&session, 4, "").await;
+    for (condition, values) in [
+        ("moment >= time", ["10", "40", "70", "95"]),
+        ("moment > time AND moment - time < interval '3 hours'", ["9", "39", "69", "-1"]),
+        ("moment < time", ["11", "41", "71", "-1"]),
+    ] {
+        let sql = format!(
+            "SELECT coalesce(value, -1) FROM ({MOMENTS} WHERE site = 1) s
+             ASOF JOIN readings MATCH_CONDITION ({condition}) ON sensor = id ORDER BY id"
+        );
+        assert_eq!(session.lines(&sql).await, values, "{sql}");
+        let plan = session.lines(&format!("EXPLAIN {sql}")).await.join("\n");
+        assert_eq!(plan.contains("As-Of Join"), is_merged, "{plan}");
+    }
+}
+
 /// A change, or a seal. It never makes two rows of a sensor with one time and different values.
 fn random_change(dice: &Dice) -> String {
     let (sensor, hour) = (dice.pick(&["1", "2", "4", "7", "13", "NULL"]), dice.below(110_u32));
     let (own, time) = (format!("sensor IS NOT DISTINCT FROM {sensor}"), format!("to_timestamp({hour} * 3600)"));
-    match dice.below(5_u32) {
+    match dice.below(6_u32) {
         0 => format!("DELETE FROM readings WHERE {own} AND time {} {time}", dice.pick(&["<", ">", "="])),
         1 => format!("UPDATE readings SET status = 'low' WHERE {own} AND time > {time}"),
         2 | 3 => format!("INSERT INTO readings VALUES ({time}, {sensor}, 'ok', {hour})"),
+        4 => format!(
+            "INSERT INTO readings SELECT time, sensor, 'tied', value FROM readings WHERE {own} AND time > {time}"
+        ),
         _ => SEAL.to_owned(),
     }
 }
 
-fn random_query(dice: &Dice) -> String {
+fn random_conditions(dice: &Dice) -> String {
     let mut conditions =
         vec![dice.pick(&["true", "true", "status = 'ok'", "status <> 'ok'", "value % 7 = 0"]).to_owned()];
     for operators in [["<", "<="], [">", ">="]] {
@@ -88,11 +116,31 @@ fn random_query(dice: &Dice) -> String {
             conditions.push(format!("time {} '1970-01-0{day} {hour}:00+00'", dice.pick(&operators)));
         }
     }
-    let (rest, site) = (conditions.join(" AND "), dice.below(3_u32));
+    conditions.join(" AND ")
+}
+
+/// An as-of join, and the same with a subquery that runs for each row.
+fn random_as_of_join(dice: &Dice) -> (String, String) {
+    let left = format!("SELECT id, value FROM ({MOMENTS} WHERE site = {}) s", dice.below(3_u32));
+    let right = format!("(SELECT * FROM readings WHERE {}) r", random_conditions(dice));
+    let (operator, order) = dice.pick(&[(">=", "DESC"), (">", "DESC"), ("<=", "ASC"), ("<", "ASC")]);
+    let tolerance = dice.pick(&["true", "moment - time < interval '3 hours'", "value % 2 = 0"]);
+    let nearest = format!("moment {operator} time");
+    let rows = format!("SELECT * FROM {right} WHERE sensor = id AND {nearest} AND random() < 2 ORDER BY time {order}");
+    (
+        format!("{left} ASOF JOIN {right} MATCH_CONDITION ({nearest} AND {tolerance}) ON sensor = id ORDER BY 1"),
+        format!("{left} LEFT JOIN LATERAL ({rows} LIMIT 1) r ON {tolerance} ORDER BY 1"),
+    )
+}
+
+fn random_query(dice: &Dice) -> String {
+    let (rest, site) = (random_conditions(dice), dice.below(3_u32));
     let series = dice.pick(&["true", "sensor = 4", "sensor IN (1, 2, 7, 13, 99)", "sensor < 5", "sensor IS NULL"]);
     let rows = format!("FROM readings WHERE {series} AND {rest}");
     let (order, end, extreme) = dice.pick(&[("DESC", "last", "max"), ("ASC", "first", "min")]);
-    match dice.below(8_u32) {
+    let own = format!("FROM readings WHERE sensor = s.id AND {rest} ORDER BY time {order}");
+    let then = dice.pick(&["status", "status DESC"]);
+    match dice.below(11_u32) {
         0 => format!("SELECT DISTINCT ON (sensor) sensor, time, value {rows} ORDER BY sensor, time {order}"),
         1 => format!("SELECT sensor, {end}(value, time) {rows} GROUP BY 1 ORDER BY 1"),
         2 => format!("SELECT {end}(value, time), {extreme}(time) {rows}"),
@@ -111,15 +159,19 @@ fn random_query(dice: &Dice) -> String {
              GROUP BY 1 ORDER BY 1",
             dice.pick(&["IN", "NOT IN"])
         ),
+        7 => format!("SELECT DISTINCT ON (sensor) sensor, time, status {rows} ORDER BY sensor, time {order}, {then}"),
+        8 => format!("SELECT id, (SELECT status {own}, {then} LIMIT 1) FROM sensors s WHERE site = {site} ORDER BY 1"),
         _ => format!(
-            "SELECT id, value FROM sensors s LEFT JOIN LATERAL
-                 (SELECT value FROM readings WHERE sensor = s.id AND {rest} ORDER BY time {order} LIMIT 1) r ON true
-             WHERE site = {site} ORDER BY 1"
+            "SELECT id, value FROM sensors s LEFT JOIN LATERAL (SELECT value {own} LIMIT {}) r ON true
+             WHERE site = {site} ORDER BY 1, 2",
+            dice.pick(&[1, 1, 3])
         ),
     }
 }
 
 async fn compare(session: &Session, dice: &Dice) {
+    let (joined, plain) = random_as_of_join(dice);
+    assert_eq!(session.rows(&joined).await, session.rows(&plain).await, "{joined}");
     for _ in 0..8 {
         let sql = random_query(dice);
         session.run("SET seriatim.disable_shortcuts = 'last_points'").await;
