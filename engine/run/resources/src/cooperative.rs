@@ -7,6 +7,8 @@
 //!   must be the fragment's turn;
 //! - a nested-loop join, and a hash join with a condition that leaves few pairs, holds each batch of its one side against
 //!   all rows of the other before it looks up. That side is given to it in slices so small that one takes milliseconds.
+//!   The time of the operators above the join does not count. Much of it is the same for a batch of any size, so smaller slices
+//!   would only multiply it.
 //!
 //! When the other side does not fit into memory, DataFusion's nested-loop join would read that side again. Here most
 //! inputs can be read once only (a scan's streams share a queue, an exchange its channels), and its outer joins would
@@ -30,10 +32,13 @@ use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
 };
 use futures::{StreamExt, TryStreamExt, stream};
+use parking_lot::Mutex;
 use proto::Clock;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Poll, ready};
 use std::time::Duration;
 
 /// The first slice; the others are made so large that they take between these times.
@@ -42,12 +47,18 @@ const SLICE_TIME_MIN: Duration = Duration::from_millis(2);
 const SLICE_TIME_MAX: Duration = Duration::from_millis(20);
 
 type Plan = Arc<dyn ExecutionPlan>;
+/// For each stream of a join, the time that its reader has spent since the last slice.
+type Pauses = Arc<Mutex<BTreeMap<usize, Duration>>>;
 
 /// # Errors
 /// None that a plan which can be executed would cause.
 pub fn interruptible(plan: Plan) -> Result<Plan> {
-    let scheduling = |input: &Plan, place| -> Plan { Arc::new(InterruptibleExec::new(Arc::clone(input), place)) };
     let joined = plan.transform_up(|node| {
+        if !node.is::<NestedLoopJoinExec>() && !node.is::<HashJoinExec>() && !node.is::<CrossJoinExec>() {
+            return Ok(Transformed::no(node));
+        }
+        let pauses = Pauses::default();
+        let scheduling = |input: &Plan, place| InterruptibleExec::plan(Arc::clone(input), place, Arc::clone(&pauses));
         if let Some(join) = node.downcast_ref::<NestedLoopJoinExec>() {
             let children = vec![scheduling(join.left(), Place::Kept), scheduling(join.right(), Place::Probing)];
             return Ok(Transformed::yes(scheduling(&replace_children_if_necessary(node, children)?, Place::Joined)));
@@ -58,20 +69,19 @@ pub fn interruptible(plan: Plan) -> Result<Plan> {
             let children = vec![Arc::clone(node.children()[0]), scheduling(node.children()[1], Place::Probing)];
             return Ok(Transformed::yes(scheduling(&replace_children_if_necessary(node, children)?, Place::Joined)));
         }
-        let joins = node.is::<HashJoinExec>() || node.is::<CrossJoinExec>();
-        Ok(if joins { Transformed::yes(scheduling(&node, Place::Joined)) } else { Transformed::no(node) })
+        Ok(Transformed::yes(scheduling(&node, Place::Joined)))
     });
     Ok(joined?.data)
 }
 
 /// The rows of `plan`, each in a batch of its own.
 pub fn one_row_at_a_time(plan: Plan) -> Plan {
-    Arc::new(InterruptibleExec::new(plan, Place::Calling { growth: 1 }))
+    InterruptibleExec::plan(plan, Place::Calling { growth: 1 }, Pauses::default())
 }
 
 /// The rows of `plan` in batches of 1, 2, 4 and more rows.
 pub fn in_growing_batches(plan: Plan) -> Plan {
-    Arc::new(InterruptibleExec::new(plan, Place::Calling { growth: 2 }))
+    InterruptibleExec::plan(plan, Place::Calling { growth: 2 }, Pauses::default())
 }
 
 /// Whether [`one_row_at_a_time`] or [`in_growing_batches`] has made this operator.
@@ -102,12 +112,14 @@ enum Place {
 pub struct InterruptibleExec {
     input: Plan,
     place: Place,
+    /// The operators around one join share them.
+    pauses: Pauses,
     read: AtomicBool,
 }
 
 impl InterruptibleExec {
-    fn new(input: Plan, place: Place) -> InterruptibleExec {
-        InterruptibleExec { input, place, read: AtomicBool::new(false) }
+    fn plan(input: Plan, place: Place, pauses: Pauses) -> Plan {
+        Arc::new(InterruptibleExec { input, place, pauses, read: AtomicBool::new(false) })
     }
 }
 
@@ -143,7 +155,7 @@ impl ExecutionPlan for InterruptibleExec {
 
     fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
         let input = children.pop().expect("it has one input");
-        Ok(Arc::new(InterruptibleExec::new(input, self.place)))
+        Ok(InterruptibleExec::plan(input, self.place, Arc::clone(&self.pauses)))
     }
 
     fn with_new_children(self: Arc<Self>, children: Vec<Plan>) -> Result<Plan> {
@@ -158,7 +170,9 @@ impl ExecutionPlan for InterruptibleExec {
         match self.place {
             Place::Joined => {
                 let scheduling = scheduling();
-                let joined = make_cooperative(self.input.execute(partition, context)?);
+                let (pauses, clock) = (Arc::clone(&self.pauses), Arc::clone(&scheduling.clock));
+                let joined = self.input.execute(partition, context)?;
+                let joined = make_cooperative(noting_pauses(joined, pauses, partition, clock));
                 Ok(match &scheduling.admission {
                     Some(admission) => when_admitted(joined, Arc::clone(admission), Arc::clone(&scheduling.clock)),
                     None => joined,
@@ -188,6 +202,8 @@ impl ExecutionPlan for InterruptibleExec {
                     rest: None,
                     rows: SLICE_ROWS,
                     given: None,
+                    pauses: Arc::clone(&self.pauses),
+                    partition,
                 };
                 let slices = stream::try_unfold(slices, |mut slices| async move {
                     Ok(slices.next().await.transpose()?.map(|slice| (slice, slices)))
@@ -204,6 +220,24 @@ fn copied(batch: &RecordBatch, rows: std::ops::Range<usize>) -> Result<RecordBat
         0 => Ok(batch.slice(rows.start, rows.len())),
         _ => Ok(take_record_batch(batch, &UInt64Array::from_iter_values(rows.map(|row| row as u64)))?),
     }
+}
+
+fn noting_pauses(
+    mut joined: SendableRecordBatchStream,
+    pauses: Pauses,
+    partition: usize,
+    clock: Arc<dyn Clock>,
+) -> SendableRecordBatchStream {
+    let (schema, mut given) = (joined.schema(), None::<Duration>);
+    let batches = stream::poll_fn(move |context| {
+        if let Some(since) = given.take() {
+            *pauses.lock().entry(partition).or_default() += clock.elapsed().saturating_sub(since);
+        }
+        let next = ready!(joined.poll_next_unpin(context));
+        given = Some(clock.elapsed());
+        Poll::Ready(next)
+    });
+    Box::pin(RecordBatchStreamAdapter::new(schema, batches))
 }
 
 fn when_admitted(
@@ -228,13 +262,16 @@ struct Slices {
     rows: usize,
     /// When the last slice was given out: whoever asks for the next is done with it.
     given: Option<Duration>,
+    pauses: Pauses,
+    partition: usize,
     clock: Arc<dyn Clock>,
 }
 
 impl Slices {
     async fn next(&mut self) -> Option<Result<RecordBatch>> {
+        let paused = self.pauses.lock().remove(&self.partition).unwrap_or_default();
         if let Some(given) = self.given.take() {
-            self.rows = fitted(self.rows, self.clock.elapsed().saturating_sub(given));
+            self.rows = fitted(self.rows, self.clock.elapsed().saturating_sub(given + paused));
             tokio::task::yield_now().await;
         }
         let batch = match self.rest.take() {
@@ -263,6 +300,32 @@ fn fitted(rows: usize, took: Duration) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use arrow::array::ArrayRef;
+    use proto::ManualClock;
+
+    #[tokio::test]
+    async fn slices_grow_although_the_reader_of_the_join_is_slow() {
+        let column: ArrayRef = Arc::new(UInt64Array::from_iter_values(0..112));
+        let batch = RecordBatch::try_from_iter([("n", column)]).unwrap();
+        let (schema, clock, pauses) = (batch.schema(), Arc::new(ManualClock::at(0)), Pauses::default());
+        let slices = Slices {
+            input: Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&schema), stream::iter([Ok(batch)]))),
+            rest: None,
+            rows: SLICE_ROWS,
+            given: None,
+            pauses: Arc::clone(&pauses),
+            partition: 0,
+            clock: clock.clone(),
+        };
+        let slices = stream::unfold(slices, |mut slices| async move { slices.next().await.map(|it| (it, slices)) });
+        let joined = Box::pin(RecordBatchStreamAdapter::new(schema, slices));
+        let (mut joined, mut sizes) = (noting_pauses(joined, pauses, 0, clock.clone()), Vec::new());
+        while let Some(slice) = joined.next().await {
+            sizes.push(slice.unwrap().num_rows());
+            clock.set_elapsed_secs(sizes.len() as u64);
+        }
+        assert_eq!(sizes, [16, 32, 64]);
+    }
 
     #[test]
     fn slices_shrink_when_they_take_long_and_never_to_nothing() {
