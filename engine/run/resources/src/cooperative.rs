@@ -45,6 +45,8 @@ use std::time::Duration;
 const SLICE_ROWS: usize = 16;
 const SLICE_TIME_MIN: Duration = Duration::from_millis(2);
 const SLICE_TIME_MAX: Duration = Duration::from_millis(20);
+/// So many calls share the cost of a batch. Their results are in memory together before an operator counts them.
+const SMALL_BATCH_ROWS: usize = 64;
 
 type Plan = Arc<dyn ExecutionPlan>;
 /// For each stream of a join, the time that its reader has spent since the last slice.
@@ -76,15 +78,20 @@ pub fn interruptible(plan: Plan) -> Result<Plan> {
 
 /// The rows of `plan`, each in a batch of its own.
 pub fn one_row_at_a_time(plan: Plan) -> Plan {
-    InterruptibleExec::plan(plan, Place::Calling { growth: 1 }, Pauses::default())
+    InterruptibleExec::plan(plan, Place::Calling { rows_max: 1 }, Pauses::default())
 }
 
 /// The rows of `plan` in batches of 1, 2, 4 and more rows.
 pub fn in_growing_batches(plan: Plan) -> Plan {
-    InterruptibleExec::plan(plan, Place::Calling { growth: 2 }, Pauses::default())
+    InterruptibleExec::plan(plan, Place::Calling { rows_max: usize::MAX }, Pauses::default())
 }
 
-/// Whether [`one_row_at_a_time`] or [`in_growing_batches`] has made this operator.
+/// The same, but the batches soon stop growing.
+pub fn in_small_batches(plan: Plan) -> Plan {
+    InterruptibleExec::plan(plan, Place::Calling { rows_max: SMALL_BATCH_ROWS }, Pauses::default())
+}
+
+/// Whether [`one_row_at_a_time`], [`in_growing_batches`] or [`in_small_batches`] has made this operator.
 pub fn is_row_by_row(plan: &Plan) -> bool {
     plan.downcast_ref::<InterruptibleExec>().is_some_and(|own| matches!(own.place, Place::Calling { .. }))
 }
@@ -104,8 +111,8 @@ enum Place {
     Probing,
     /// Below a nested-loop join: the side that is kept in memory.
     Kept,
-    /// Below an operator that calls the session. The first batch has one row, and each further one `growth` times as many.
-    Calling { growth: usize },
+    /// Below an operator that calls the session. The first batch has one row, and each further one twice as many, up to `rows_max`.
+    Calling { rows_max: usize },
 }
 
 #[derive(Debug)]
@@ -182,14 +189,14 @@ impl ExecutionPlan for InterruptibleExec {
                 "No side of a nested-loop join fits into the memory that is left.".to_owned(),
             )),
             Place::Kept => self.input.execute(partition, context),
-            Place::Calling { growth } => {
+            Place::Calling { rows_max } => {
                 let mut rows_count = 1_usize;
                 let rows = self.input.execute(partition, context)?.map_ok(move |batch| {
                     let (mut ranges, mut start) = (Vec::new(), 0);
                     while start < batch.num_rows() {
                         let end = start.saturating_add(rows_count).min(batch.num_rows());
                         ranges.push(start..end);
-                        (start, rows_count) = (end, rows_count.saturating_mul(growth));
+                        (start, rows_count) = (end, rows_count.saturating_mul(2).min(rows_max));
                     }
                     stream::iter(ranges).map(move |rows| copied(&batch, rows))
                 });

@@ -76,16 +76,16 @@ fn cut(plan: Plan, bare: Option<String>, scope: &Scope, options: &ConfigOptions)
         // Had the statement asked for an order, the plan would end in a merge.
         None => cutter.placed(plan)?,
     };
-    checked(plan, &options.optimizer)
+    checked(plan, &options.optimizer, scope.shortcuts().allows(proto::Shortcut::FunctionInlining))
 }
 
-/// Completes a plan that has been cut.
-pub(super) fn checked(plan: Plan, options: &OptimizerOptions) -> Result<Plan> {
+/// Completes a plan that has been cut. `may_batch` is as for [`row_by_row`].
+pub(super) fn checked(plan: Plan, options: &OptimizerOptions, may_batch: bool) -> Result<Plan> {
     let plan = add_missing_sorts(plan)?;
     scans_declare_no_hash(plan.as_ref())?;
     check_plan_tree_sanity(&plan, options)?;
     // Sorts that are seen were gathered as one stream.
-    row_by_row(without_in_order(plan)?)
+    row_by_row(without_in_order(plan)?, may_batch)
 }
 
 /// Cuts a fragment's plan anew after it was learnt which of its inputs stay on the coordinator; in one stream.

@@ -45,7 +45,8 @@ impl Cutter<'_> {
 
     /// The steps that the rest of the plan takes later, and that do not look into a leaf.
     fn finished(&self, plan: Plan) -> Result<Plan> {
-        let (plan, shortcuts) = (checked(self.told(plan)?, &OptimizerOptions::default())?, self.scope.shortcuts());
+        let (plan, shortcuts) =
+            (checked(self.told(plan)?, &OptimizerOptions::default(), false)?, self.scope.shortcuts());
         runnable(on_coordinator(conditions_in_turn(plan)?, shortcuts)?, shortcuts)
     }
 }

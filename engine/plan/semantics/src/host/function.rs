@@ -117,10 +117,14 @@ impl HostFunction {
         HostFunction { signature: Signature::user_defined(logical_expr::Volatility::Volatile), ..self.clone() }
     }
 
-    /// The same function for rows that perhaps nobody needs. `None` unless it is a routine that is not volatile.
+    /// Whether it is a routine that is not volatile.
+    pub fn is_stable_routine(&self) -> bool {
+        matches!(self.target.callee, Callee::Routine(_)) && self.body.is_none() && !self.has_effects()
+    }
+
+    /// The same function for rows that perhaps nobody needs. `None` unless it is a stable routine.
     pub fn speculative(&self) -> Option<HostFunction> {
-        let is_routine = matches!(self.target.callee, Callee::Routine(_)) && self.body.is_none();
-        (is_routine && !self.has_effects()).then(|| HostFunction { is_speculative: true, ..self.clone() })
+        self.is_stable_routine().then(|| HostFunction { is_speculative: true, ..self.clone() })
     }
 
     pub fn is_speculative(&self) -> bool {

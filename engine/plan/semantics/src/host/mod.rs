@@ -13,6 +13,7 @@
 //!    column and stands in a condition becomes a sub-query, which runs once and whose result reaches the scans.
 //! 2. The planner's `row_by_row` feeds the calling operator one row at a time. So the calls of one row come before those of the next, CASE, AND
 //!    and OR make only the calls that they need, and LIMIT stops them. `effects` says when calls of sequences need that too.
+//!    A plan's only call gets small batches, if it is of a stable routine and is made for all rows anyway.
 //! 3. The plan runs on the threads of `waiting`, not on the query workers. There the host sends the call to the session's task,
 //!    and blocks in [`wait`].
 //! 4. That task reads the plan to its end and answers its calls meanwhile. A call that runs a statement begins again at step 1.
