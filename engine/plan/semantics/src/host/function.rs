@@ -112,6 +112,10 @@ impl HostFunction {
         self.target.volatility == Volatility::Volatile
     }
 
+    pub fn is_set_config(&self) -> bool {
+        matches!(self.target.callee, Callee::Builtin(function) if function.implementation == "set_config")
+    }
+
     /// The same function, which is computed when its turn comes and never in advance.
     pub fn unfolded(&self) -> HostFunction {
         HostFunction { signature: Signature::user_defined(logical_expr::Volatility::Volatile), ..self.clone() }

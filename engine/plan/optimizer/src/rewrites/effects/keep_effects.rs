@@ -13,7 +13,7 @@ use arrow::datatypes::DataType;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, Result};
-use datafusion::logical_expr::{Expr, Filter, LogicalPlan, Projection, ScalarUDF};
+use datafusion::logical_expr::{Expr, Filter, LogicalPlan, Operator, Projection, ScalarUDF};
 use functions::scalar::{Function, Overload};
 use semantics::host::{HostFunction, calls};
 use semantics::plans::in_order::in_order;
@@ -26,6 +26,10 @@ pub fn keep_effects(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan>
     let needs_order = has_call(&plan, |expr| calls(expr, changes_session));
     let ordered = plan.transform_up_with_subqueries(|node| match node {
         LogicalPlan::Projection(projection) if needs_order => in_turn(projection).map(Transformed::yes),
+        LogicalPlan::Filter(filter) if needs_order => {
+            let is_set_below = has_call(&filter.input, sets_config);
+            LogicalPlan::Filter(filter).map_expressions(|condition| after_set_config(condition, is_set_below))
+        }
         node => Ok(Transformed::no(node)),
     });
     // Only the columns of a query in FROM can go unread.
@@ -59,15 +63,35 @@ fn must_be_computed(expr: &Expr) -> bool {
 /// A select list sees the settings that the calls before it have changed. If it has effects itself, it reads one stream.
 fn in_turn(projection: Projection) -> Result<LogicalPlan> {
     let Projection { expr, mut input, schema, .. } = projection;
-    let unfolded = |part: Expr| match (HostFunction::called_by(&part).map(HostFunction::unfolded), part) {
-        (Some(function), Expr::ScalarFunction(call)) => Ok(Transformed::yes(ScalarUDF::from(function).call(call.args))),
-        (_, part) => Ok(Transformed::no(part)),
-    };
     let exprs = expr.into_iter().map(|expr| expr.transform_up(unfolded).data()).collect::<Result<Vec<_>>>()?;
     if exprs.iter().any(|expr| calls(expr, changes_session)) && !matches!(*input, LogicalPlan::EmptyRelation(_)) {
         input = Arc::new(in_order(Arc::unwrap_or_clone(input)));
     }
     Projection::try_new_with_schema(exprs, input, schema).map(LogicalPlan::Projection)
+}
+
+fn sets_config(expr: &Expr) -> bool {
+    calls(expr, HostFunction::is_set_config)
+}
+
+/// The parts of a condition see a `set_config` of their own or of their input. The others keep their constants, by which they exclude
+/// chunks and go to the nodes. PostgreSQL orders the parts by their costs, so none can rely on another.
+fn after_set_config(condition: Expr, is_set_below: bool) -> Result<Transformed<Expr>> {
+    condition.transform_down(|part| {
+        if matches!(&part, Expr::BinaryExpr(both) if both.op == Operator::And) {
+            return Ok(Transformed::no(part));
+        }
+        let seen =
+            if is_set_below || sets_config(&part) { part.transform_up(unfolded)? } else { Transformed::no(part) };
+        Ok(Transformed::new(seen.data, seen.transformed, TreeNodeRecursion::Jump))
+    })
+}
+
+fn unfolded(part: Expr) -> Result<Transformed<Expr>> {
+    Ok(match (HostFunction::called_by(&part).map(HostFunction::unfolded), part) {
+        (Some(function), Expr::ScalarFunction(call)) => Transformed::yes(ScalarUDF::from(function).call(call.args)),
+        (_, part) => Transformed::no(part),
+    })
 }
 
 /// The optimizer drops the columns that nobody reads. So a filter that passes all rows reads those with effects.
