@@ -6,6 +6,7 @@ pub mod extensions;
 pub mod indexes;
 pub mod join_order;
 pub mod key_lists;
+pub mod lookups;
 pub mod many_groups;
 pub mod metadata;
 pub mod nearest_rows;

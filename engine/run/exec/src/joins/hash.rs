@@ -40,7 +40,9 @@ struct Probe {
     entries: Option<Entries>,
     unfinished: Option<Search>,
     batch_rows: usize,
-    rows_min: usize,
+    /// Without one, it waits for no more rows than it has already given, because its reader may need only the first ones.
+    limit: Option<usize>,
+    given_count: usize,
     busy: Time,
 }
 
@@ -97,8 +99,7 @@ impl HashJoin {
         }
         let ending = Arc::clone(&self.held).ending(batch_rows).try_filter(|rows| future::ready(rows.num_rows() > 0));
         let rows = (self.keys.is_some() || self.held.join.gives_alone(1 - self.held.side, false)).then_some(rows);
-        let rows_min = (batch_rows / GATHERED_PART).min(limit.unwrap_or(usize::MAX)).max(1);
-        let probe = Probe { of: self, rows, entries: None, unfinished: None, batch_rows, rows_min, busy };
+        let probe = Probe { of: self, rows, entries: None, unfinished: None, batch_rows, limit, given_count: 0, busy };
         stream::try_unfold(probe, Probe::next).chain(ending).boxed()
     }
 
@@ -174,7 +175,8 @@ impl HashJoin {
 impl Probe {
     async fn next(mut self) -> Result<Option<(RecordBatch, Probe)>> {
         let (mut parts, mut rows_count) = (Vec::new(), 0);
-        while rows_count < self.rows_min && parts.len() < GATHERED_MAX {
+        let rows_min = (self.batch_rows / GATHERED_PART).min(self.limit.unwrap_or(self.given_count)).max(1);
+        while rows_count < rows_min && parts.len() < GATHERED_MAX {
             let Some(mut search) = self.search().await? else { break };
             let _busy = self.busy.timer();
             let part = self.of.advance(&mut search, self.batch_rows)?;
@@ -186,6 +188,7 @@ impl Probe {
             let schema = &self.of.held.schema;
             parts = vec![batch_of(schema, (0..schema.fields().len()).map(|at| united(&parts, at)), rows_count)?];
         }
+        self.given_count += rows_count;
         Ok(parts.pop().map(|batch| (batch, self)))
     }
 

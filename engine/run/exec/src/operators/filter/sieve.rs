@@ -26,7 +26,8 @@ use semantics::{local_operator, operator_methods};
 use std::fmt;
 use std::sync::Arc;
 
-/// Batches that have less than this part of a full one's rows left are gathered.
+/// Batches that have less than this part of a full one's rows left are gathered. A filter without a limit waits for no more rows than
+/// it has already passed on, because its reader may need only the first ones.
 const GATHERED_PART: usize = 8;
 
 #[derive(Clone)]
@@ -72,16 +73,18 @@ impl Operator for Sieve {
             run.metrics.record_output(batch.num_rows());
             Ok(batch)
         });
-        let gathered = stream::try_unfold((batches.fuse(), self.rows_max), move |(mut batches, wanted)| async move {
+        let rows_max = self.rows_max;
+        let gathered = stream::try_unfold((batches.fuse(), 0_usize), move |(mut batches, given)| async move {
             let (mut few, mut rows) = (Vec::<RecordBatch>::new(), 0);
-            while rows < rows_min.min(wanted)
+            let enough = if rows_max == usize::MAX { given.max(1) } else { rows_max - given };
+            while rows < rows_min.min(enough)
                 && let Some(batch) = batches.try_next().await?
             {
                 rows += batch.num_rows();
                 few.extend(Some(batch).filter(|batch| batch.num_rows() > 0));
             }
             let batch = if few.len() > 1 { Some(concat_batches(few[0].schema_ref(), &few)?) } else { few.pop() };
-            Ok(batch.map(|batch| (batch, (batches, wanted - rows))))
+            Ok(batch.map(|batch| (batch, (batches, given + rows))))
         });
         Ok(Box::pin(RecordBatchStreamAdapter::new(schema, gathered)))
     }
