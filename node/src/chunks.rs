@@ -4,7 +4,7 @@ use crate::waiting::{BlockingRows, Opening};
 use arrow::array::RecordBatch;
 use exec::{Batches, ChunkPortions, ChunkRequest, ChunkRows, ChunkStore, ready_rows};
 use proto::bucket::Fetch;
-use proto::{ColumnId, CommitSeq, Error, Portion, ReplicaId, Result, TxnId};
+use proto::{ColumnId, ColumnPredicate, CommitSeq, Error, Portion, ReplicaId, Result, ScanTally, TxnId};
 use std::sync::Arc;
 use storage::{ChunkScan, ScanColumn, ScanRequest, StorageError, Store};
 
@@ -127,6 +127,17 @@ impl ChunkStore for Chunks {
 
     fn stored_rows(&self, chunk: ReplicaId) -> usize {
         self.0.stored_rows(chunk)
+    }
+
+    fn rules_out(
+        &self,
+        chunk: ReplicaId,
+        predicates: &[ColumnPredicate],
+        snapshot: CommitSeq,
+        txn: Option<TxnId>,
+        tally: &ScanTally,
+    ) -> bool {
+        self.0.rules_out(chunk, predicates, snapshot, txn, tally)
     }
 
     fn moves_rows(&self) -> bool {

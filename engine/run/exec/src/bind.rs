@@ -58,7 +58,6 @@ pub fn bind(
             return Err(raise(Error::new(SqlState::PROTOCOL_VIOLATION, message)));
         };
         let mut bound = BoundScan::new(scan, chunks, request, Arc::clone(store), Arc::clone(clock))?;
-        bound.tally.chunks_wanted.add(chunks.chunks.len());
         bound.order_for_last_point();
         bound.admission = admission.cloned();
         Ok(bound)
@@ -114,6 +113,24 @@ pub(crate) fn scan_columns(scan: &ChunkScan) -> Result<Vec<ScanColumn>> {
     columns.collect()
 }
 
+/// The chunks of a scan that are worth opening. `tally` learns of all.
+pub(crate) fn candidate_chunks(
+    scan: &ScanChunks,
+    columns: &[ScanColumn],
+    request: &FragmentRequest,
+    store: &dyn ChunkStore,
+    tally: &ScanTally,
+) -> Vec<ReplicaId> {
+    tally.chunks_wanted.add(scan.chunks.len());
+    let mut chunks = scan.chunks.clone();
+    if chunks.len() > 1 && !scan.predicates.is_empty() && scan.window.is_none() && !addresses(columns) {
+        let snapshot = scan.as_of.unwrap_or(request.snapshot);
+        let txn = request.txn.filter(|_| scan.as_of.is_none()).map(|own| own.txn);
+        chunks.retain(|chunk| !store.rules_out(*chunk, &scan.predicates, snapshot, txn, tally));
+    }
+    chunks
+}
+
 pub(crate) struct BoundScan {
     store: Arc<dyn ChunkStore>,
     clock: Arc<dyn Clock>,
@@ -152,10 +169,12 @@ impl BoundScan {
         store: Arc<dyn ChunkStore>,
         clock: Arc<dyn Clock>,
     ) -> Result<BoundScan> {
+        let (columns, tally) = (scan_columns(scan)?, Arc::<ScanTally>::default());
+        let candidates = candidate_chunks(chunks, &columns, request, store.as_ref(), &tally);
         Ok(BoundScan {
             store,
             admission: None,
-            columns: scan_columns(scan)?,
+            columns,
             table_oids: Arc::clone(&scan.table_oids),
             node_number: request.node_number,
             predicates: chunks.predicates.clone(),
@@ -171,13 +190,13 @@ impl BoundScan {
             snapshot: chunks.as_of.unwrap_or(request.snapshot),
             window: chunks.window.clone().map(Arc::new),
             txn: request.txn.filter(|_| chunks.as_of.is_none()),
-            chunks: chunks.chunks.clone(),
-            queue: Arc::new(ChunkQueue::new(chunks.chunks.iter().copied(), scan.streams())),
+            queue: Arc::new(ChunkQueue::new(candidates.iter().copied(), scan.streams())),
+            chunks: candidates,
             shared: Arc::new(SharedScan {
                 bypasses_page_cache: !request.shortcuts.takes_always(Shortcut::PageCache),
                 ..SharedScan::default()
             }),
-            tally: Arc::default(),
+            tally,
             // The same, so that operators above need not find out anew what they know of their rows.
             properties: Arc::clone(scan.properties()),
             metrics: ExecutionPlanMetricsSet::new(),

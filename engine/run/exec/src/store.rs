@@ -114,6 +114,19 @@ pub trait ChunkStore: Send + Sync + 'static {
         false
     }
 
+    /// Whether a scan with these predicates is known to find no row, which costs far less than the scan. The chunk is then counted
+    /// as skipped. It is not asked for addresses or for a window. Does not wait for the disk.
+    fn rules_out(
+        &self,
+        _chunk: ReplicaId,
+        _predicates: &[ColumnPredicate],
+        _snapshot: CommitSeq,
+        _txn: Option<TxnId>,
+        _tally: &ScanTally,
+    ) -> bool {
+        false
+    }
+
     /// Whether a scan for addresses may have to wait for rows that are being moved.
     fn moves_rows(&self) -> bool;
 

@@ -8,7 +8,7 @@ use crate::store::private_segment::PrivateSegment;
 use crate::store::state::State;
 use crate::store::{Core, ScanRequest, Store};
 use parking_lot::MutexGuard;
-use proto::{ColumnId, CommitSeq, ReplicaId, TxnId, in_place};
+use proto::{ColumnId, ColumnPredicate, CommitSeq, ReplicaId, ScanTally, TxnId, in_place};
 use segment::Segment;
 use segment::address::{Part, PartView, is_address};
 use std::sync::Arc;
@@ -28,6 +28,36 @@ impl Store {
     /// Whether a scan for addresses may have to wait for rows on their way into another segment.
     pub fn moves_rows(&self) -> bool {
         self.core.moves.load(Ordering::SeqCst) > 0
+    }
+
+    /// Whether the manifest shows that a scan with these predicates would find no row and not fail. The chunk is then counted as that
+    /// scan would count it. It does not hold for a scan of `ctid`s or of changes. Does not wait for the disk.
+    pub fn rules_out(
+        &self,
+        chunk: ReplicaId,
+        predicates: &[ColumnPredicate],
+        snapshot: CommitSeq,
+        txn: Option<TxnId>,
+        tally: &ScanTally,
+    ) -> bool {
+        if self.core.check().is_err() {
+            return false;
+        }
+        let state = self.core.state.lock();
+        if may_find_rows(&state, chunk, predicates, snapshot, txn)
+            || state.check_readable(chunk, txn).is_err()
+            || snapshot < state.horizon_of(chunk)
+        {
+            return false;
+        }
+        let segments = state.chunks.get(&chunk).map(|chunk| Arc::clone(&chunk.segments));
+        drop(state);
+        tally.chunk(chunk, false);
+        for segment in segments.iter().flat_map(|segments| segments.iter()) {
+            tally.segment(chunk, segment.record.number, false);
+            tally.rows_skipped_by_statistics.add(segment.record.rows as usize);
+        }
+        true
     }
 
     /// Between which times the rows lie that a scan of the chunk may return, both ends included; when there are none, the
@@ -131,7 +161,10 @@ impl Store {
         let (core, reads_ctids) = (&self.core, request.reads_ctids());
         // An attempt that was given up later would count as the query's first scan.
         let mut state = in_place::blocking_if(reads_ctids, || core.state.lock());
-        let gives_addresses = request.columns.iter().any(|it| is_address(it.id)) && may_find_rows(&state, request);
+        let txn = request.txn.map(|own| own.txn);
+        // A scan that gives no address need neither wait for a compaction nor hold one up.
+        let gives_addresses = request.columns.iter().any(|it| is_address(it.id))
+            && may_find_rows(&state, request.chunk, &request.predicates, request.snapshot, txn);
         if gives_addresses {
             core.pin(&mut state, request.chunk)?;
         }
@@ -151,7 +184,7 @@ impl Store {
             }
             private.extend(staged.segments_before(own.until).cloned());
         }
-        state.check_readable(request.chunk, request.txn.map(|own| own.txn))?;
+        state.check_readable(request.chunk, txn)?;
         let staged = request.txn.and_then(|own| state.staged(own.txn, request.chunk));
         let own = staged.zip(request.txn).map(|(staged, own)| staged.hidden(own.until));
         let chunk = state.chunks.get(&request.chunk);
@@ -175,11 +208,17 @@ impl Store {
     }
 }
 
-/// `false` if the manifest rules out all rows. Such a scan gives no address, so it need neither wait for a compaction nor hold one up.
-fn may_find_rows(state: &State, request: &ScanRequest) -> bool {
-    request.txn.is_some_and(|own| state.staged(own.txn, request.chunk).is_some())
-        || state.chunks.get(&request.chunk).is_some_and(|chunk| {
-            chunk.retired.removed_after(request.snapshot).chain(chunk.delta.blocks()).next().is_some()
-                || chunk.segments.iter().any(|it| it.record.may_match(chunk.layout.time, &request.predicates))
+/// `false` if the manifest rules out all rows.
+fn may_find_rows(
+    state: &State,
+    id: ReplicaId,
+    predicates: &[ColumnPredicate],
+    snapshot: CommitSeq,
+    txn: Option<TxnId>,
+) -> bool {
+    txn.is_some_and(|txn| state.staged(txn, id).is_some())
+        || state.chunks.get(&id).is_some_and(|chunk| {
+            chunk.retired.removed_after(snapshot).chain(chunk.delta.blocks()).next().is_some()
+                || chunk.segments.iter().any(|it| it.record.may_match(chunk.layout.time, predicates))
         })
 }

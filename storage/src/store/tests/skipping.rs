@@ -2,7 +2,7 @@
 
 use super::*;
 use arrow::array::ArrayRef;
-use proto::{PredicateKind, Scalar, ScanTally, SqlState, TimeRange, UniqueKey};
+use proto::{PredicateKind, Scalar, ScanTally, SqlState, TimeRange, TxnId, UniqueKey};
 use segment::{KeyRange, SegmentRecord};
 
 const CHUNK: ReplicaId = ReplicaId(1);
@@ -83,6 +83,21 @@ fn a_scan_opens_only_the_segments_whose_ranges_may_match() {
     }
     let with_unlisted = PredicateKind::AnyOf(vec![between(NUMBER, 5, 5), range(VALUE, Some(Scalar::Float(0.0)), None)]);
     assert_eq!(scanned(&vfs, of(ColumnId::ROW, with_unlisted)), (vec![0, 1, 2], 300));
+}
+
+#[test]
+fn a_chunk_is_ruled_out_only_if_its_segments_are_all_that_the_reader_sees() {
+    let (store, tally) = (open(&three_segments()), ScanTally::default());
+    let rules_out = |number: i64, snapshot: u64, own: Option<TxnId>| {
+        store.rules_out(CHUNK, &[between(NUMBER, number, number)], CommitSeq(snapshot), own, &tally)
+    };
+    assert!(!rules_out(299, 3, None) && rules_out(300, 3, None));
+    let totals = tally.totals();
+    assert_eq!((totals.chunks_opened, totals.segments_opened, totals.rows_skipped_by_statistics), (1, 3, 300));
+    store.stage(txn(4), SubTxn::FIRST, vec![write(1, &batch(3))]).unwrap();
+    assert!(!rules_out(300, 3, Some(txn(4))));
+    store.commit(txn(4), CommitSeq(4), CommitMode::OnePhase).unwrap();
+    assert!(!rules_out(300, 4, None));
 }
 
 #[test]

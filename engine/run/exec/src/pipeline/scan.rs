@@ -2,7 +2,7 @@
 
 use super::step::{Kind, Progress, through};
 use super::{BYTES_MAX, ROWS_MAX, Run, united};
-use crate::bind::scan_columns;
+use crate::bind::{candidate_chunks, scan_columns};
 use crate::cursor::may_wait;
 use crate::fragment::comparisons::of_subquery;
 use crate::fragment::scan::ChunkScan;
@@ -10,7 +10,7 @@ use crate::operators::{filter_ranges, hinted_values, scan_predicates};
 use crate::store::{ChunkRequest, ScanColumn};
 use arrow::array::RecordBatch;
 use datafusion::physical_expr::split_conjunction;
-use proto::{ColumnPredicate, PredicateKind, ReplicaId, ScanChunks, SharedScan, Shortcut};
+use proto::{ColumnPredicate, PredicateKind, ReplicaId, ScanChunks, ScanTally, SharedScan, Shortcut};
 use resources::bytes_of;
 use std::sync::Arc;
 
@@ -36,13 +36,13 @@ impl Scan {
         let (streaming, holding) = steps.split_at_mut(streaming_count);
         let may_skip_rows = holding.first().is_some_and(|it| it.step.may_skip_rows());
         let chunks = run.request.scans.iter().find(|chunks| chunks.scan == self.scan.scan);
-        let chunks =
-            chunks.filter(|it| !may_wait(run.store, &self.columns) && (it.chunks.len() <= 1 || !may_skip_rows))?;
-        let wanted = self.chunk_request(chunks, streaming, run);
-        wanted.tally.chunks_wanted.add(chunks.chunks.len());
+        let (chunks, tally) = (chunks.filter(|_| !may_wait(run.store, &self.columns))?, Arc::<ScanTally>::default());
+        let candidates = candidate_chunks(chunks, &self.columns, run.request, run.store, &tally);
+        (candidates.len() <= 1 || !may_skip_rows).then_some(())?;
+        let wanted = self.chunk_request(chunks, streaming, tally, run);
 
         let (mut answer, mut room) = (Vec::new(), BYTES_MAX);
-        'chunks: for chunk in &chunks.chunks {
+        'chunks: for chunk in &candidates {
             run.is_in_time().then_some(())?;
             for batch in run.store.scan(wanted.of_chunk(*chunk).ok()?, 1).ok()?.into_iter().flatten() {
                 let batch = through(&mut streaming[..1], batch.ok()?)?;
@@ -65,7 +65,13 @@ impl Scan {
     }
 
     /// The store learns only of a filter right above the scan. Another might lie above a row-level policy.
-    fn chunk_request(&self, chunks: &ScanChunks, steps: &[Progress<'_>], run: &Run<'_>) -> ChunkRequest {
+    fn chunk_request(
+        &self,
+        chunks: &ScanChunks,
+        steps: &[Progress<'_>],
+        tally: Arc<ScanTally>,
+        run: &Run<'_>,
+    ) -> ChunkRequest {
         let (request, own) = (run.request, steps[0].step);
         let allows = |shortcut: Shortcut| self.scan.limit.is_none() && request.shortcuts.allows(shortcut);
         let predicate = |at: usize, kind: PredicateKind| ColumnPredicate { column: self.columns[at].id, kind };
@@ -105,7 +111,7 @@ impl Scan {
             bound: None,
             shared: Some(Arc::new(shared)),
             batch_rows: BATCH_ROWS,
-            tally: Arc::default(),
+            tally,
         }
     }
 }

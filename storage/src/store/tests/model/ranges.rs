@@ -15,7 +15,11 @@ impl Life {
         for (predicate, time) in [(near, None), (ColumnPredicate { column: ColumnId::ROW, kind }, Some(-time))] {
             let is_wanted =
                 |row: &Row| row.number.is_some_and(|it| (low..=low + 3).contains(&it)) || Some(row.time) == time;
-            let scan = self.store().scan(ScanRequest { predicates: vec![predicate], ..request.clone() });
+            let (predicates, own) = (vec![predicate], request.txn.map(|own| own.txn));
+            if self.store().rules_out(request.chunk, &predicates, request.snapshot, own, &request.tally) {
+                assert!(!rows.iter().any(is_wanted), "{predicates:?}");
+            }
+            let scan = self.store().scan(ScanRequest { predicates, ..request.clone() });
             let mut found = rows_of(scan.unwrap()).unwrap();
             found.retain(is_wanted);
             found.sort();
