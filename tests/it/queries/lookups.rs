@@ -1,6 +1,7 @@
 //! Questions about a few orders read few of their many chunks, and conditions on documents look into few of them.
 
 use crate::cluster::{Cluster, Session, Shape};
+use crate::http::started;
 
 /// Order n has four events on day n / 10, so there are 60 chunks. Customer 3 has an order in each.
 async fn fill(session: &Session) {
@@ -33,4 +34,24 @@ async fn exists_over_joins_stops_after_its_first_match() {
         let read = counts(&session, &sql, "", "Read: chunks ").await;
         assert!(read.iter().all(|count| *count < 20), "{read:?} for {sql}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_repeated_search_for_old_ids_stops_asking_the_newest_chunks_first() {
+    let (_cluster, session, port) = started().await;
+    fill(&session).await;
+    let last_step = async |id: u64| {
+        session.number(&format!("SELECT step::bigint FROM events WHERE id = {id} ORDER BY time DESC LIMIT 1")).await
+    };
+    let mut before = 0;
+    for id in 0..30 {
+        if id == 20 {
+            before = port.metric("seriatim_fragment_seconds_count");
+        }
+        assert_eq!(last_step(id).await, 3);
+    }
+    // The plain plan has a fragment for each of the two nodes, and the guesses have three more.
+    let fragments_count = port.metric("seriatim_fragment_seconds_count") - before;
+    assert!(fragments_count <= 30, "{fragments_count} fragments in ten runs");
+    assert_eq!(last_step(599).await, 3);
 }

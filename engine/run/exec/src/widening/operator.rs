@@ -26,7 +26,10 @@ use semantics::plans::{Plan, unordered};
 use semantics::{local_operator, operator_methods};
 use std::any::Any;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+/// However often the guesses of a statement have missed, one run in so many tries them again.
+const RETRY_MISSES: usize = 32;
 
 /// One plan of a [`Widening`]. All runs of a cached statement share it.
 #[derive(Debug)]
@@ -60,6 +63,8 @@ pub struct WideningExec {
     estimated_rows: usize,
     /// Whether the latest plan, in any run of the statement, was expected to read little.
     is_small: Arc<AtomicBool>,
+    /// How many runs of the statement in a row have ended with the plain plan, after guesses or without trying them.
+    misses: Arc<AtomicUsize>,
     /// For EXPLAIN: how many plans were made, and the latest.
     latest: Arc<Mutex<Option<(u64, Plan)>>>,
     properties: Arc<PlanProperties>,
@@ -79,6 +84,7 @@ impl WideningExec {
             enough: widening.enough,
             estimated_rows: widening.estimated_rows(),
             is_small: Arc::default(),
+            misses: Arc::default(),
             latest: Arc::default(),
             properties: Arc::new(properties.with_scheduling_type(SchedulingType::Cooperative)),
             metrics: ExecutionPlanMetricsSet::new(),
@@ -113,6 +119,14 @@ impl WideningExec {
         self.guesses_count() - usize::from(matches!(self.enough, Enough::ReaderStops(_)))
     }
 
+    /// Whether this run begins with the plain plan, because that reads little and the last runs have needed it. The lookup of an id
+    /// is such a case. The guesses are tried ever more rarely, so a few misses leave out only a few.
+    fn skips_guesses(&self) -> bool {
+        let misses = self.misses.load(Ordering::Relaxed);
+        let is_retry = misses.is_power_of_two() || misses.is_multiple_of(RETRY_MISSES);
+        matches!(self.enough, Enough::Rows(_) | Enough::Values) && self.is_small() && !is_retry
+    }
+
     /// Plans the attempt with this number, or the last one in its place. Also tells whether the plan has a guess.
     async fn planned(&self, number: usize, found: &[ScalarValue], context: &TaskContext) -> Result<(Plan, bool)> {
         let (planner, plain) = (planner(context), self.guesses_count());
@@ -136,6 +150,7 @@ impl WideningExec {
         let (plan, is_guess) = self.planned(guess.unwrap_or(self.last_number()), &[], &context).await?;
         let rows = execute_stream(Arc::clone(&plan), Arc::clone(&context))?;
         if !is_guess || guess.is_none() {
+            self.misses.fetch_add(usize::from(guess != Some(0)), Ordering::Relaxed);
             return Ok((Some(after(given, rows.boxed())), Verdict::Enough));
         }
         let (batches, memory) = match collected(rows, &context).await.map_err(from_datafusion) {
@@ -158,7 +173,10 @@ impl WideningExec {
         });
         let rows = Some(after(given, rows.boxed()));
         Ok(match self.enough {
-            _ if is_enough || has_all_rows(&plan) => (rows, Verdict::Enough),
+            _ if is_enough || has_all_rows(&plan) => {
+                self.misses.store(0, Ordering::Relaxed);
+                (rows, Verdict::Enough)
+            }
             // All new rows tie, and those of the next guess probably would too.
             Enough::ReaderStops(_) if count <= given => (rows, Verdict::GiveUp(given)),
             Enough::ReaderStops(_) => (rows, Verdict::TooSmall(count)),
@@ -242,7 +260,13 @@ impl ExecutionPlan for WideningExec {
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let (own, shared, metrics) =
             (self.clone(), Arc::clone(&context), BaselineMetrics::new(&self.metrics, partition));
-        let runs = widen(self.last_number(), 0, move |given, guess| own.clone().run(guess, given, Arc::clone(&shared)));
+        let guesses_count = if self.skips_guesses() {
+            proto::mark!("query: guesses that keep missing are left out");
+            0
+        } else {
+            self.last_number()
+        };
+        let runs = widen(guesses_count, 0, move |given, guess| own.clone().run(guess, given, Arc::clone(&shared)));
         let mut rows = conforming(runs.try_flatten().boxed(), self.schema());
         if let Enough::ReaderStops(count) = self.enough {
             rows = self.clone().continued(rows, count, context);
