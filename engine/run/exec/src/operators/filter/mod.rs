@@ -3,6 +3,7 @@
 
 pub(super) mod first_of_group;
 pub(super) mod in_turn;
+mod json_substrings;
 pub(super) mod ranges;
 pub(super) mod scan_predicates;
 pub(super) mod sieve;

@@ -4,6 +4,7 @@
 //! The filter stays, and it alone reports errors: the store also has values that the statement does not see. Only the filter right
 //! above the scan is used, so a query's own conditions never pass the filter of a row-level policy.
 
+use super::json_substrings::JsonSubstrings;
 use crate::bind::BoundScan;
 use crate::operators::comparisons::vectorized;
 use crate::parameter::Values;
@@ -165,6 +166,7 @@ struct Condition {
     expr: Expr,
     schema: SchemaRef,
     json: Option<JsonCondition>,
+    substrings: Option<JsonSubstrings>,
     text: Option<TextCondition>,
     /// The matchers, if it applies a selector of PromQL.
     selector: Option<Arc<Compiled>>,
@@ -188,6 +190,7 @@ impl Condition {
             expr: vectorized(&alone.ok()?),
             schema,
             json: json(expr),
+            substrings: JsonSubstrings::of(expr),
             text: super::text_conditions::of(expr),
             selector,
             pause_rows: AtomicUsize::new(0),
@@ -219,6 +222,14 @@ impl ValueTest for Condition {
         if let Some(left) = self.pause_rows.load(Ordering::Relaxed).checked_sub(values.len()) {
             self.pause_rows.store(left, Ordering::Relaxed);
             return None;
+        }
+        // If that leaves at most half of the rows, only the filter looks into their documents.
+        if let Some((substrings, documents)) = self.substrings.as_ref().zip(values.as_string_opt::<i32>())
+            && let Some(found) = substrings.found_in(documents)
+            && found.count_set_bits() * 2 <= values.len()
+        {
+            proto::mark!("scan: documents were rejected by their text");
+            return Some(found);
         }
         let found = self.matches(values);
         let pays = found.as_ref().is_some_and(|found| found.count_set_bits() * PASSING_ONE_IN <= values.len());
