@@ -21,6 +21,8 @@ pub enum Shape {
     Fleet,
     /// As many rows, of about 500,000 series with uuids. Each lasts for 3 to 24 hours, and 5,000 report at a time.
     Churn,
+    /// No sensors, but 2,700 orders a day with 16 events each, for 372 days. `--series` is the number of orders in a day.
+    Orders,
 }
 
 /// Rows are numbered from zero in order of time, and the numbers go on after the end of the history.
@@ -62,7 +64,11 @@ impl Shape {
 
 impl Dataset {
     pub fn new(shape: Shape, slots: Option<u64>, days: Option<u64>) -> Dataset {
-        let (usual_slots, usual_days) = if shape == Shape::Dense { (50, 9) } else { (5000, 28) };
+        let (usual_slots, usual_days) = match shape {
+            Shape::Dense => (50, 9),
+            Shape::Fleet | Shape::Churn => (5000, 28),
+            Shape::Orders => (2700, 372),
+        };
         Dataset { shape, slots: slots.unwrap_or(usual_slots), days: days.unwrap_or(usual_days) }
     }
 
@@ -83,7 +89,7 @@ impl Dataset {
     pub fn schema(self) -> String {
         let (key, chunk) = match self.shape {
             Shape::Dense => ("text", ", chunk_time_interval => interval '1 day'"),
-            Shape::Fleet => ("int", ""),
+            Shape::Fleet | Shape::Orders => ("int", ""),
             Shape::Churn => ("uuid", ""),
         };
         format!(
@@ -150,7 +156,7 @@ impl Series {
     pub fn key(&self) -> String {
         match self.shape {
             Shape::Dense => format!("machine-{:08}", self.slot),
-            Shape::Fleet => self.slot.to_string(),
+            Shape::Fleet | Shape::Orders => self.slot.to_string(),
             Shape::Churn => format!("{:016x}{:016x}", self.hash(), mix(self.hash())),
         }
     }
@@ -188,7 +194,7 @@ impl Series {
 }
 
 /// A step of SplitMix64, which maps different numbers to different ones.
-fn mix(number: u64) -> u64 {
+pub fn mix(number: u64) -> u64 {
     let number = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let number = (number ^ (number >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

@@ -1,9 +1,11 @@
 //! An application that keeps weeks of readings, and asks for another sensor each time.
 //!
 //! `data` makes the rows and `queries` the statements. A `side` is one of the systems that are compared, and `traffic` has the clients
-//! that keep a rate. A run leaves the rows as they were loaded, so that the next one can use them.
+//! that keep a rate. A run leaves the rows as they were loaded, so that the next one can use them. `orders` is a shape with tables
+//! and statements of its own.
 
 mod data;
+mod orders;
 mod queries;
 mod side;
 mod traffic;
@@ -82,34 +84,43 @@ async fn measure(args: &ApplicationArgs, data: Dataset) -> Result<()> {
     if let Some(url) = &args.against {
         sides.push(Side::timescale(data, url).await?);
     }
+    match data.shape {
+        Shape::Orders => orders::measure(args, &mut sides).await?,
+        Shape::Dense | Shape::Fleet | Shape::Churn => measure_readings(args, &mut sides).await?,
+    }
+    for side in sides.iter().filter(|side| side.servers.is_none() && args.keep.is_none()) {
+        side.drop_schema().await?;
+    }
+    Ok(())
+}
+
+async fn measure_readings(args: &ApplicationArgs, sides: &mut [Side]) -> Result<()> {
+    let data = sides[0].data;
     let Dataset { shape, slots, days } = data;
     let title = format!("{shape:?}: {slots} series at a time over {days} days, {} rows", data.rows_count());
     print_header(&title, &sides.iter().map(|side| side.name).collect::<Vec<_>>());
     print_rows(
         ["loading with its compaction, µs a row", "bytes for a row"],
-        &on_each(&mut sides, async |side: &mut Side| side.load(args.keep.is_some()).await).await?,
+        &on_each(sides, async |side: &mut Side| side.load(args.keep.is_some()).await).await?,
     );
     let mut rng = StdRng::seed_from_u64(42);
     let few_series = FEW_SERIES.map(|(name, _, text)| (name, text));
-    print_summary("few series", &time(&sides, &few_series, args.seconds, &mut rng).await?);
-    print_summary("all series", &time(&sides, &ALL_SERIES, args.seconds, &mut rng).await?);
+    print_summary("few series", &time(sides, &few_series, args.seconds, &mut rng).await?);
+    print_summary("all series", &time(sides, &ALL_SERIES, args.seconds, &mut rng).await?);
     for (scanners, label) in [(0, "40 panels and 5,000 rows a second"), (2, "the same beside two scans")] {
         if args.traffic_seconds > 0 {
             let names = traffic::FIGURES.map(|figure| format!("{label}: {figure}"));
             let work = async |side: &mut Side| traffic::run(side, scanners, args.traffic_seconds).await;
-            print_rows(names.each_ref().map(String::as_str), &on_each(&mut sides, work).await?);
+            print_rows(names.each_ref().map(String::as_str), &on_each(sides, work).await?);
         }
     }
-    time(&sides, &OTHERS, args.seconds, &mut rng).await?;
+    time(sides, &OTHERS, args.seconds, &mut rng).await?;
     let peaks_mib = sides.iter().map(|side| side.servers.as_ref().map_or(f64::NAN, Servers::peak_mib));
     print_row("peak memory of a server, MiB", &peaks_mib.collect::<Vec<_>>());
     print_rows(
         ["288 readings without caches, KiB read", "288 readings without caches, ms"],
-        &on_each(&mut sides, async |side: &mut Side| without_caches(side, args.restarts).await).await?,
+        &on_each(sides, async |side: &mut Side| without_caches(side, args.restarts).await).await?,
     );
-    for side in sides.iter().filter(|side| side.servers.is_none() && args.keep.is_none()) {
-        side.drop_schema().await?;
-    }
     Ok(())
 }
 
@@ -176,7 +187,7 @@ mod tests {
     #[ignore = "slow"]
     async fn a_small_run_leaves_its_data_to_the_next() -> Result<()> {
         let (own, kept) = (std::env::current_exe()?, tempfile::tempdir()?);
-        let flags = "application --only churn --series 10 --days 8 --seconds 0 --traffic-seconds 1 --restarts 1";
+        let flags = "application --only churn,orders --series 10 --days 8 --seconds 0 --traffic-seconds 1 --restarts 1";
         let mut args = ApplicationArgs::parse_from(flags.split(' '));
         args.place.seriatim = own.ancestors().nth(2).map(|dir| dir.join("seriatim"));
         args.keep = Some(kept.path().to_owned());

@@ -1,6 +1,7 @@
 //! What the application asks, and the random parameters of each statement.
 
 use super::data::{DAY_S, Dataset, END_S, Series};
+use super::orders::{CUSTOMERS, depot, order_at};
 use crate::workload::{fill, time_text};
 use rand::Rng;
 use rand::rngs::StdRng;
@@ -144,6 +145,10 @@ impl Parameters {
             "hour" => self.during(3600),
             "day" => self.during(DAY_S),
             "week" => self.during(7 * DAY_S),
+            "month" => self.during(30 * DAY_S),
+            "order" => order_at(self.data, self.time_s).to_string(),
+            "customer" => (self.time_s % CUSTOMERS).to_string(),
+            "depot" => format!("'{}'", depot(self.time_s / CUSTOMERS)),
             _ => panic!("{word} is no parameter"),
         })
     }

@@ -76,8 +76,7 @@ impl Side {
     /// Returns the processor time in µs, which kept tables lack, and the bytes, each for one row.
     pub async fn load(&self, may_keep: bool) -> Result<[f64; 2]> {
         let (client, schema, rows_count) = (&self.clients[0], self.data.name(), self.data.rows_count());
-        let is_complete = value(client, &format!("SELECT to_regclass('{schema}.loaded') IS NOT NULL")).await? == "t";
-        let load_ms = if may_keep && is_complete {
+        let load_ms = if may_keep && self.is_loaded().await? {
             self.drop_new_rows().await?;
             self.settle("readings").await?;
             f64::NAN
@@ -96,9 +95,7 @@ impl Side {
     /// Returns the processor time in ms that `readings` took.
     async fn fill(&self) -> Result<f64> {
         let (client, data) = (&self.clients[0], self.data);
-        self.drop_schema().await?;
-        self.execute(&format!("CREATE SCHEMA {}", data.name())).await?;
-        self.execute(&data.schema()).await?;
+        self.create(&data.schema()).await?;
         for first in (0..data.slots).step_by(COPY_SLOTS as usize) {
             copy(client, "sensors", data.sensors(first..data.slots.min(first + COPY_SLOTS))).await?;
         }
@@ -114,11 +111,27 @@ impl Side {
         let load_ms = used_ms(&self.ids)? - before_ms;
         self.execute(HOURLY).await?;
         self.settle("hourly").await?;
-        self.execute("CREATE TABLE loaded (id int)").await?;
+        self.mark_loaded().await?;
         Ok(load_ms)
     }
 
-    async fn settle(&self, table: &str) -> Result<()> {
+    /// Replaces the schema by one with these tables.
+    pub async fn create(&self, tables: &str) -> Result<()> {
+        self.drop_schema().await?;
+        self.execute(&format!("CREATE SCHEMA {}", self.data.name())).await?;
+        self.execute(tables).await
+    }
+
+    pub async fn mark_loaded(&self) -> Result<()> {
+        self.execute("CREATE TABLE loaded (id int)").await
+    }
+
+    pub async fn is_loaded(&self) -> Result<bool> {
+        let sql = format!("SELECT to_regclass('{}.loaded') IS NOT NULL", self.data.name());
+        Ok(value(&self.clients[0], &sql).await? == "t")
+    }
+
+    pub async fn settle(&self, table: &str) -> Result<()> {
         self.execute(&format!("VACUUM ANALYZE {table}")).await?;
         match &self.servers {
             Some(servers) => servers.until_settled().await,
@@ -163,7 +176,7 @@ impl Side {
         Ok(())
     }
 
-    async fn execute(&self, sql: &str) -> Result<()> {
+    pub async fn execute(&self, sql: &str) -> Result<()> {
         self.clients[0].batch_execute(sql).await.with_context(|| sql.to_owned())
     }
 }
