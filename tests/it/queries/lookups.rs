@@ -29,11 +29,13 @@ async fn exists_over_joins_stops_after_its_first_match() {
     let cluster = Cluster::start(Shape::Embedded).await;
     let session = cluster.connect().await;
     fill(&session).await;
+    // Each node has 30 chunks, and each of its streams begins with one.
+    let streams_count = std::thread::available_parallelism().map_or(2, usize::from);
     for joins in ["JOIN orders USING (id)", "JOIN orders USING (id) JOIN steps USING (step)"] {
         let sql = format!("SELECT EXISTS (SELECT FROM events {joins} WHERE customer = 3 AND step > 1)");
         assert_eq!(session.value(&sql).await, "t");
         let read = counts(&session, &sql, "", "Read: chunks ").await;
-        assert!(read.iter().all(|count| *count < 20), "{read:?} for {sql}");
+        assert!(read.iter().all(|count| *count < 15 + streams_count), "{read:?} for {sql}");
     }
 }
 
