@@ -142,7 +142,7 @@ fn verify_segment(
     let time = layout.time.zip(record.time.map(|(low, high)| KeyRange::Int(low, high)));
     let keys = record.sort.first().copied().zip(record.keys.clone());
     let ranges = time.into_iter().chain(keys).map(|(column, range)| (column, Some(range)));
-    for (column, range) in ranges.chain(record.ranges.iter().flatten().cloned()) {
+    for (column, range) in ranges.chain(record.ranges.as_deref().unwrap_or_default().iter().cloned()) {
         if !is_within(&segment, &view, column, range.as_ref())? {
             return Err(wrong(format!("column {column} is not within its listed range {range:?}")));
         }
@@ -182,9 +182,10 @@ fn is_within(segment: &Arc<OpenSegment>, view: &PartView, id: ColumnId, range: O
         let is_inside = match range {
             None => values.null_count() == values.len(),
             Some(KeyRange::Int(min, max)) => extremes(&values)?.is_none_or(|(low, high)| *min <= low && high <= *max),
-            Some(KeyRange::Text(min, max)) => {
+            Some(KeyRange::Text(ends)) => {
                 let texts = cast(&values, &DataType::Utf8)?;
-                texts.as_string::<i32>().iter().flatten().all(|text| (min.as_str()..=max.as_str()).contains(&text))
+                let listed = ends.0.as_str()..=ends.1.as_str();
+                texts.as_string::<i32>().iter().flatten().all(|text| listed.contains(&text))
             }
         };
         if !is_inside {

@@ -68,7 +68,7 @@ pub use matching::{by_code, matches, matches_rows};
 pub use metadata::{last_rows, tells_last};
 pub use profile::{SKETCH_BUCKETS, SeriesProfile, WindowPlace};
 pub use prune::{Selection, selected_pages};
-pub use ranges::KeyRange;
+pub use ranges::{KeyRange, Ranges};
 pub use read::{SegmentScan, selected};
 pub use remote::ReadAhead;
 use series::check_series;
@@ -147,10 +147,9 @@ pub struct SegmentRecord {
     /// The range of the first sort column, in a segment that has series or belongs to a window.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<KeyRange>,
-    /// A few other columns, each with its range, or with `None` if it has only NULLs. Release 0.4.0 ignores this field and those
-    /// below, and may drop them.
+    /// Those of other columns. Release 0.4.0 ignores this field and those below, and may drop them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ranges: Option<Vec<(ColumnId, Option<KeyRange>)>>,
+    pub ranges: Option<Ranges>,
     /// `None`: it stands alone. No answer depends on this or on `series`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window: Option<WindowPlace>,

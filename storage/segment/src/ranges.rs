@@ -1,7 +1,10 @@
 //! The ranges of values that the manifest lists for a segment, by which readers skip it without opening it.
 //!
-//! A record has the range of the time, that of the first sort column in `keys`, and a few more in `ranges`. Those come from the
+//! A record has the range of the time, that of the first sort column in `keys`, and others in `ranges`. Those come from the
 //! footer and are judged as a row group's statistics are, so they skip nothing that `prune` would read.
+//!
+//! Each column of a type that `enable_chunk_skipping` is meant for is listed, so nobody has to name one, and a node needs nothing from
+//! the catalog. The price: of more than `RANGES_MAX` such columns, a guess picks the most useful ones.
 //!
 //! Invariants
 //! - A range encloses all values in the file, removed ones included. It does not count NULL, which satisfies no predicate.
@@ -14,32 +17,51 @@ use arrow::datatypes::{DataType, Schema};
 use parquet::file::metadata::RowGroupMetaData;
 use proto::{ColumnId, ColumnPredicate, PredicateKind, ScalarRef};
 use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
+use std::sync::Arc;
 
 /// So many columns have a place in `ranges`. In the manifest, one of integers takes 20 to 60 bytes, and one of uuids about 100.
-const RANGES_MAX: usize = 8;
+const RANGES_MAX: usize = 64;
 /// A range with a longer text is not worth its room in the manifest. Footers shorten their texts to about 64 bytes.
 const TEXT_BYTES_MAX: usize = 512;
+
+/// Columns with their ranges, or with `None` if they have only NULLs. All copies of a record share them.
+pub type Ranges = Arc<[(ColumnId, Option<KeyRange>)]>;
 
 /// No value of a column is outside of it. Both ends are included.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeyRange {
     Int(i64, i64),
-    Text(String, String),
+    /// Boxed, so that a range of integers takes half the memory.
+    Text(Box<(String, String)>),
 }
 
 impl KeyRange {
     /// `None` unless the texts are short.
     pub(super) fn of_texts(min: &str, max: &str) -> Option<KeyRange> {
-        (min.len().max(max.len()) <= TEXT_BYTES_MAX).then(|| KeyRange::Text(min.to_owned(), max.to_owned()))
+        (min.len().max(max.len()) <= TEXT_BYTES_MAX).then(|| KeyRange::Text(Box::new((min.into(), max.into()))))
     }
 
     fn bounds(&self) -> Bounds<'_> {
         match self {
             KeyRange::Int(min, max) => Bounds::Within(ScalarRef::Int(*min), ScalarRef::Int(*max)),
-            KeyRange::Text(min, max) => {
-                Bounds::Within(ScalarRef::Bytes(min.as_bytes()), ScalarRef::Bytes(max.as_bytes()))
+            KeyRange::Text(ends) => {
+                Bounds::Within(ScalarRef::Bytes(ends.0.as_bytes()), ScalarRef::Bytes(ends.1.as_bytes()))
             }
         }
+    }
+
+    /// How many ranges of this width fit between it and zero. For an id that grows with time, that is about the number of earlier
+    /// segments, which its lookup can skip. Measurements and random ids mostly have 0.
+    fn narrowness(&self) -> u128 {
+        let uuid = |text: &str| uuids::parse(text).map_or(0, |bytes| u128::from_be_bytes(bytes.to_le_bytes()));
+        let (distance, width) = match self {
+            KeyRange::Int(min, max) => {
+                (u128::from(0_i64.max(*min).min(*max).unsigned_abs()), u128::from(max.abs_diff(*min)))
+            }
+            KeyRange::Text(ends) => (uuid(&ends.0), uuid(&ends.1).abs_diff(uuid(&ends.0))),
+        };
+        distance / width.saturating_add(1)
     }
 }
 
@@ -59,15 +81,15 @@ impl SegmentRecord {
         if let Some(keys) = self.keys.as_ref().filter(|_| self.sort.first() == Some(&column)) {
             return keys.bounds();
         }
-        match self.ranges.iter().flatten().find(|(id, _)| *id == column) {
+        match self.ranges.as_deref().unwrap_or_default().iter().find(|(id, _)| *id == column) {
             Some((_, Some(range))) => range.bounds(),
             Some((_, None)) => Bounds::Null,
             None => Bounds::Unknown,
         }
     }
 
-    /// Fills in `ranges`: first the sort columns that have none yet, and then the first columns of integers, times and uuids. `schema`
-    /// has the stored types.
+    /// Fills in `ranges`: first the sort columns that have none yet, and then those of integers, times and uuids, narrowest first.
+    /// `schema` has the stored types.
     pub(super) fn with_ranges(
         mut self,
         time: Option<ColumnId>,
@@ -75,12 +97,15 @@ impl SegmentRecord {
         groups: &[RowGroupMetaData],
     ) -> SegmentRecord {
         self.ranges = None;
+        let leaves = groups.first().map(RowGroupMetaData::schema_descr).into_iter();
+        let roots = leaves.flat_map(|all| (0..all.num_columns()).map(move |leaf| all.get_column_root_idx(leaf)));
+        let roots = roots.collect::<Vec<_>>();
         let ranges = schema.fields().iter().enumerate().filter_map(|(root, field)| {
             let (column, ty) = (StoredColumn::of(field).ok()?, field.data_type());
             let id = column.id.filter(|id| matches!(self.bounds(time, *id), Bounds::Unknown))?;
             let is_integer = comparable(ty) && ty.is_primitive() && !ty.is_floating();
             (is_integer || *ty == DataType::Utf8).then_some(())?;
-            match hull(groups, root, &column) {
+            match hull(groups, roots.binary_search(&root).ok()?, &column) {
                 Bounds::Null if is_integer || self.sort.contains(&id) => Some((id, None)),
                 Bounds::Within(ScalarRef::Int(min), ScalarRef::Int(max)) => Some((id, Some(KeyRange::Int(min, max)))),
                 Bounds::Within(ScalarRef::Bytes(min), ScalarRef::Bytes(max)) => {
@@ -92,10 +117,9 @@ impl SegmentRecord {
             }
         });
         let mut ranges = ranges.collect::<Vec<_>>();
-        ranges.sort_by_key(|(id, _)| !self.sort.contains(id));
+        ranges.sort_by_key(|(id, range)| (!self.sort.contains(id), Reverse(range.as_ref().map(KeyRange::narrowness))));
         ranges.truncate(RANGES_MAX);
-        ranges.shrink_to_fit();
-        SegmentRecord { ranges: Some(ranges), ..self }
+        SegmentRecord { ranges: Some(ranges.into()), ..self }
     }
 }
 
@@ -106,11 +130,9 @@ impl OpenSegment {
     }
 }
 
-/// The bounds of a column in all row groups. `root` is its place in the file, and it is not nested.
-fn hull<'a>(groups: &'a [RowGroupMetaData], root: usize, column: &StoredColumn) -> Bounds<'a> {
-    let Some(schema) = groups.first().map(RowGroupMetaData::schema_descr) else { return Bounds::Unknown };
-    let leaf = (0..schema.num_columns()).find(|leaf| schema.get_column_root_idx(*leaf) == root);
-    let all = groups.iter().map(|group| match leaf.and_then(|leaf| group.column(leaf).statistics()) {
+/// The bounds of a column in all row groups. It is not nested, and `leaf` is its place in each.
+fn hull<'a>(groups: &'a [RowGroupMetaData], leaf: usize, column: &StoredColumn) -> Bounds<'a> {
+    let all = groups.iter().map(|group| match group.column(leaf).statistics() {
         Some(statistics) => of_row_group(statistics, group.num_rows() as usize, column),
         None => Bounds::Unknown,
     });

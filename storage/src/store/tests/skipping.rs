@@ -153,24 +153,65 @@ fn a_transaction_skips_its_own_segments_too() {
     }
 }
 
-#[test]
-fn a_wide_table_lists_its_sort_columns_and_its_first_integers_and_uuids() {
-    let uuid = "018f3c2e-7b1a-7000-8000-0123456789ab";
-    let text = |text: &str| Arc::new(StringArray::from(vec![text])) as ArrayRef;
-    let time: ArrayRef = Arc::new(TimestampMicrosecondArray::from(vec![1]).with_timezone("UTC"));
-    let mut columns = vec![(TIME, time), (ColumnId(5), text("a note")), (ColumnId(6), text(uuid))];
-    columns.extend((7..20).map(|id| (ColumnId(id), Arc::new(Int64Array::from(vec![3])) as ArrayRef)));
-    columns.push((HOST, text("a")));
+fn integers(ends: [i64; 2]) -> ArrayRef {
+    Arc::new(Int64Array::from(ends.to_vec()))
+}
+
+fn texts(ends: [&str; 2]) -> ArrayRef {
+    Arc::new(StringArray::from(ends.to_vec()))
+}
+
+/// Two rows for segment n, with a time, a host and these columns, whose ids begin at 5.
+fn wide(n: i64, others: impl IntoIterator<Item = ArrayRef>) -> ChunkWrite {
+    let time: ArrayRef = Arc::new(TimestampMicrosecondArray::from(vec![1000 * n, 1000 * n + 1]).with_timezone("UTC"));
+    let mut columns = vec![(TIME, time), (HOST, texts(["a", "a"]))];
+    columns.extend(others.into_iter().zip(5..).map(|(values, id)| (ColumnId(id), values)));
     let fields = columns
         .iter()
         .map(|(id, values)| field(*id).with_name(id.to_string()).with_data_type(values.data_type().clone()));
     let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
     let rows = RecordBatch::try_new(schema, columns.into_iter().map(|(_, values)| values).collect()).unwrap();
-    let sorted = ChunkLayout { sort: vec![ColumnId(7), HOST, TIME], ..layout() };
-    let vfs = sealed([ChunkWrite::new(CHUNK, sorted, WriteKind::Insert, proto::ipc::encode_body(&rows).unwrap())]);
-    let ranges = listed(&vfs).remove(0).ranges.unwrap();
-    assert_eq!(ranges.iter().map(|(id, _)| id.0).collect::<Vec<_>>(), [2, 6, 8, 9, 10, 11, 12, 13]);
-    assert_eq!(ranges[1].1, Some(KeyRange::Text(uuid.to_owned(), uuid.to_owned())));
+    ChunkWrite::new(CHUNK, layout(), WriteKind::Insert, proto::ipc::encode_body(&rows).unwrap())
+}
+
+/// For each segment, whether a search for the value has to open it.
+fn may_have(vfs: &SimVfs, column: ColumnId, value: i64) -> Vec<bool> {
+    listed(vfs).iter().map(|record| record.may_match(Some(TIME), &[between(column, value, value)])).collect()
+}
+
+#[test]
+fn the_last_columns_of_a_wide_table_have_ranges_in_new_and_old_segments() {
+    let timestamp = |zone: Option<&str>| DataType::Timestamp(TimeUnit::Microsecond, zone.map(Into::into));
+    let types =
+        [DataType::Int16, DataType::Int32, DataType::Int64, DataType::Date32, timestamp(None), timestamp(Some("UTC"))];
+    let vfs = sealed((0..3).map(|n| {
+        let last = types.iter().map(|ty| arrow::compute::cast(&integers([100 * n, 100 * n + 99]), ty).unwrap());
+        wide(n, (5..63).map(|_| integers([7, 7])).chain(last))
+    }));
+    let written = listed(&vfs);
+    change_records(&vfs, |record| record.ranges = None);
+    assert_eq!(open(&vfs).merge_due().unwrap(), 0);
+    assert_eq!(listed(&vfs), written);
+    for id in 63..69 {
+        assert_eq!(may_have(&vfs, ColumnId(id), 150), [false, true, false], "{id}");
+    }
+    assert_eq!(crate::verify(&vfs, Path::new(DIR)), []);
+}
+
+#[test]
+fn of_too_many_columns_the_sort_columns_and_the_narrowest_are_listed() {
+    let uuids = ["018f3c2e-7b1a-7000-8000-0123456789ff", "018f3c2e-9c2b-7000-8000-012345678900"];
+    let random = ["11111111-7b1a-4000-8000-0123456789ab", "eeeeeeee-7b1a-4000-8000-0123456789ab"];
+    let useless = [[0, 0], [1, 100], [i64::MIN, i64::MAX]].into_iter().cycle().take(295).map(integers);
+    let last = [texts(["a note", "a note"]), texts(random), integers([-299, -200]), integers([500, 599]), texts(uuids)];
+    let sorted = ChunkLayout { sort: vec![ColumnId(5), HOST, TIME], ..layout() };
+    let vfs = sealed([ChunkWrite { layout: sorted, ..wide(0, useless.chain(last)) }]);
+    let record = listed(&vfs).remove(0);
+    assert!(serde_json::to_vec(&record.ranges).unwrap().len() < 4096);
+    let ranges = record.ranges.unwrap();
+    let ids = ranges.iter().map(|(id, _)| id.0).collect::<Vec<_>>();
+    assert_eq!(ids, [2, 304, 303, 302].into_iter().chain(6..66).collect::<Vec<_>>());
+    assert_eq!(serde_json::to_value(&ranges[1].1).unwrap(), serde_json::json!({ "Text": uuids }));
     assert_eq!(crate::verify(&vfs, Path::new(DIR)), []);
 }
 
@@ -191,15 +232,15 @@ fn a_range_spans_all_row_groups_and_a_wrong_one_is_found() {
     // The rows are cut into two slices of time.
     let rows = (0..40_000).map(|time| row(time, &format!("host_{:02}", time % 200), 0.5, -time));
     let vfs = sealed([write(1, &rows.collect::<Vec<_>>())]);
-    assert_eq!(listed(&vfs)[0].ranges, Some(vec![(NUMBER, Some(KeyRange::Int(-39_999, 0)))]));
+    assert_eq!(listed(&vfs)[0].ranges, Some([(NUMBER, Some(KeyRange::Int(-39_999, 0)))].into()));
     assert_eq!(crate::verify(&vfs, Path::new(DIR)), []);
     for wrong in [
         (NUMBER, Some(KeyRange::Int(-39_998, 0))),
         (NUMBER, None),
-        (HOST, Some(KeyRange::Text("a".to_owned(), "b".to_owned()))),
+        (HOST, Some(KeyRange::Text(Box::new(("a".to_owned(), "b".to_owned()))))),
         (ColumnId(9), None),
     ] {
-        change_records(&vfs, |record| record.ranges = Some(vec![wrong.clone()]));
+        change_records(&vfs, |record| record.ranges = Some([wrong.clone()].into()));
         let problems = crate::verify(&vfs, Path::new(DIR));
         assert!(problems.len() == 1 && problems[0].message.contains("listed range"), "{wrong:?}: {problems:?}");
     }
