@@ -224,11 +224,10 @@ async fn start(
     is_alone: bool,
     texts: TextForm,
 ) -> Result<(RowStream, Option<DirectRows>)> {
-    let may_run_again = own.is_empty() && plan.prepared.dependencies().locks_rows();
-    let Session { txn, client, nesting, .. } = session;
-    let mut start = if may_run_again { Some(Start::from_here(txn, client, nesting, false).await?) } else { None };
+    let mut start = None::<Start>;
     loop {
-        match (start_once(session, plan, params, own, is_alone, texts).await, &mut start) {
+        let started = start_once(session, plan, params, own, is_alone, texts, &mut start).await;
+        match (started, &mut start) {
             (Err(error), Some(start)) => {
                 Box::pin(start.again(&mut session.txn, &mut session.client, error, false)).await?
             }
@@ -242,7 +241,7 @@ async fn start(
 }
 
 /// A stream cannot borrow the session, so a plan that calls it is run here for as long as it may do that. `is_alone`: the query
-/// is all that its statement does.
+/// is all that its statement does. `start` is set before the first row is locked.
 async fn start_once(
     session: &mut Session,
     plan: &QueryPlan,
@@ -250,6 +249,7 @@ async fn start_once(
     own: &LocalRelations,
     is_alone: bool,
     texts: TextForm,
+    start: &mut Option<Start>,
 ) -> Result<(RowStream, Option<DirectRows>)> {
     let (context, relations) = context(session, own).await?;
     let dependencies = plan.prepared.dependencies();
@@ -264,6 +264,12 @@ async fn start_once(
     // A cursor is read long after its statement. The context knows no more than a number, for plans keep it.
     let (snapshot, _) = session.nesting.snapshot(&mut session.txn).await?;
     if result.calls_session && !result.only_calls_first {
+        // Only this run's relations tell, because a view may have been replaced since the query was prepared.
+        let locks_rows = !relations.locked.lock().tables.is_empty();
+        if locks_rows && own.is_empty() && start.is_none() {
+            let here = Start::from_here(&mut session.txn, &session.client, &session.nesting, false);
+            *start = Some(Box::pin(here).await?);
+        }
         let runs_again = own.is_empty() && session.txn.block.reads_committed() && !session.nesting.parts.is_running();
         Box::pin(lock_calls::lock_tables(&mut session.txn, &relations, runs_again)).await?;
         let spooling = session.txn.spool().filled(result.stream);
