@@ -7,7 +7,11 @@
 //! ```
 //! `Packing::Bits` uses the fewest bits, a width for each mini-block. `Packing::Bytes` takes whole bytes and one smallest
 //! difference for a page: larger before compression, but zstd sees symbols where the bits would hide them, and comes
-//! close to the entropy (TSBS: 0.32 bytes for a metric instead of 0.41). Which one is better is tried per column.
+//! close to the entropy (TSBS: 0.32 bytes for a metric instead of 0.41).
+//!
+//! `Packing::Jumps` is for pages with many series. Times and counters jump back where a series ends, and that one difference would
+//! widen its whole block. So a block subtracts its *usual* smallest difference. A jump then wraps around, as Parquet's arithmetic
+//! does, and widens only its own short mini-block. Which packing is best is tried for each column.
 
 use kernels::Kernels;
 use std::ops::Range;
@@ -25,13 +29,15 @@ const VALUES_MAX: u64 = 1 << 24;
 pub enum Packing {
     Bits,
     Bytes,
+    Jumps,
 }
 
 /// Appends the values. `narrow`: they are 32 bits wide, and so are their differences.
 pub fn encode(values: &[i64], narrow: bool, packing: Packing, out: &mut Vec<u8>) {
-    let mini = if values.len() > MINI_LONG * MINI_BLOCKS { MINI_LONG } else { MINI_SHORT };
-    put_varint(out, (mini * MINI_BLOCKS) as u64);
-    put_varint(out, MINI_BLOCKS as u64);
+    let block_values = MINI_BLOCKS * if values.len() > MINI_LONG * MINI_BLOCKS { MINI_LONG } else { MINI_SHORT };
+    let mini = if packing == Packing::Jumps { MINI_SHORT } else { block_values / MINI_BLOCKS };
+    put_varint(out, block_values as u64);
+    put_varint(out, (block_values / mini) as u64);
     put_varint(out, values.len() as u64);
     put_varint(out, zigzag(values.first().copied().unwrap_or(0)));
     let difference = |pair: &[i64]| {
@@ -39,34 +45,44 @@ pub fn encode(values: &[i64], narrow: bool, packing: Packing, out: &mut Vec<u8>)
         if narrow { i64::from(wide as i32) } else { wide }
     };
     let differences = values.windows(2).map(difference).collect::<Vec<_>>();
-    let above = |value: i64, smallest: i64| {
-        let wide = value.wrapping_sub(smallest) as u64;
-        if narrow { u64::from(wide as u32) } else { wide }
+    let bounds = differences.chunks(mini).filter_map(|part| Kernels::best().bounds_i64(part)).collect::<Vec<_>>();
+    let mask = if narrow { u64::from(u32::MAX) } else { u64::MAX };
+    let bits = |(min, max): (i64, i64), smallest: i64| {
+        let largest = if min < smallest { mask } else { max.abs_diff(smallest) };
+        (u64::BITS - largest.leading_zeros()) as usize
     };
-    let bits = |values: &[i64], smallest: i64| {
-        values.iter().fold(0, |bits, value| bits | above(*value, smallest)).checked_ilog2().map_or(0, |log| log + 1)
-    };
-    let least = |values: &[i64]| Kernels::best().bounds_i64(values).map_or(0, |(min, _)| min);
-    let whole = least(&differences);
-    let bytes = bits(&differences, whole).div_ceil(8);
-    out.reserve(values.len() * bytes as usize + mini);
-    for block in differences.chunks(mini * MINI_BLOCKS) {
+    let rounded_bits = |bounds: (i64, i64), smallest: i64| bits(bounds, smallest).next_multiple_of(8);
+    let page = hull(&bounds);
+    out.reserve(values.len() * rounded_bits(page, page.0) / 8 + mini);
+    for (block, bounds) in differences.chunks(block_values).zip(bounds.chunks(block_values / mini)) {
         let smallest = match packing {
-            Packing::Bits => least(block),
-            Packing::Bytes => whole,
+            Packing::Bits => hull(bounds).0,
+            Packing::Bytes => page.0,
+            Packing::Jumps => {
+                let mut candidates = bounds.iter().map(|(min, _)| *min).collect::<Vec<_>>();
+                candidates.sort_unstable();
+                candidates.dedup();
+                let size = |smallest: &i64| bounds.iter().map(|part| rounded_bits(*part, *smallest)).sum::<usize>();
+                candidates.into_iter().min_by_key(size).expect("a block has a mini-block")
+            }
         };
         put_varint(out, zigzag(smallest));
         let widths = out.len();
-        out.resize(widths + MINI_BLOCKS, 0);
+        out.resize(widths + block_values / mini, 0);
         for (number, part) in block.chunks(mini).enumerate() {
             let width = match packing {
-                Packing::Bits => bits(part, smallest),
-                Packing::Bytes => bytes * 8,
+                Packing::Bits => bits(bounds[number], smallest),
+                Packing::Bytes => rounded_bits(page, smallest),
+                Packing::Jumps => rounded_bits(bounds[number], smallest),
             };
             out[widths + number] = width as u8;
-            pack(part.iter().map(|value| above(*value, smallest)), width as usize, mini, out);
+            pack(part.iter().map(|value| value.wrapping_sub(smallest) as u64 & mask), width, mini, out);
         }
     }
+}
+
+fn hull(bounds: &[(i64, i64)]) -> (i64, i64) {
+    bounds.iter().copied().reduce(|a, b| (a.0.min(b.0), a.1.max(b.1))).unwrap_or_default()
 }
 
 /// Appends `count` values of `width` bits, the missing ones as zeros.
@@ -245,7 +261,7 @@ mod tests {
     }
 
     fn round_trip(values: &[i64], narrow: bool) {
-        for packing in [Packing::Bits, Packing::Bytes] {
+        for packing in [Packing::Bits, Packing::Bytes, Packing::Jumps] {
             let mut bytes = Vec::new();
             encode(values, narrow, packing, &mut bytes);
             let bytes = padded(bytes);
@@ -273,6 +289,18 @@ mod tests {
         round_trip(&narrow.repeat(300), true);
     }
 
+    #[test]
+    fn the_end_of_a_series_widens_only_its_own_mini_block() {
+        for (narrow, step, value_bytes) in [(false, 300_000_000, 8), (true, 100_000, 4)] {
+            let times = (0..8192).map(|row| row % 512 * step).collect::<Vec<i64>>();
+            round_trip(&times, narrow);
+            let mut page = Vec::new();
+            encode(&times, narrow, Packing::Jumps, &mut page);
+            let (jumps_bytes, headers_bytes) = (15 * MINI_SHORT * value_bytes, 8 * (32 + 5) + 8);
+            assert!(page.len() <= jumps_bytes + headers_bytes, "{}", page.len());
+        }
+    }
+
     proptest! {
         #[test]
         fn any_values_come_back(values in prop::collection::vec(any::<i64>(), 0..600)) {
@@ -288,9 +316,13 @@ mod tests {
 
     #[test]
     fn some_rows_have_the_values_that_were_encoded() {
-        for (spread, packing) in
-            [(1, Packing::Bits), (7, Packing::Bits), (120, Packing::Bytes), (1 << 40, Packing::Bytes)]
-        {
+        for (spread, packing) in [
+            (1, Packing::Bits),
+            (7, Packing::Bits),
+            (120, Packing::Bytes),
+            (7, Packing::Jumps),
+            (1 << 40, Packing::Bytes),
+        ] {
             let values = (0..3001_i64).map(|row| row * row * 7919 % spread - 3 * row).collect::<Vec<_>>();
             let mut page = Vec::new();
             encode(&values, false, packing, &mut page);

@@ -40,10 +40,18 @@ struct Manner {
     repeats: bool,
 }
 
-const MANNERS: [Manner; 3] = [
+impl Manner {
+    /// One width for a whole page pays only with compression.
+    fn uncompressed(self) -> Packing {
+        if self.packing == Packing::Bytes { Packing::Bits } else { self.packing }
+    }
+}
+
+const MANNERS: [Manner; 4] = [
     Manner { packing: Packing::Bytes, repeats: false },
     Manner { packing: Packing::Bytes, repeats: true },
     Manner { packing: Packing::Bits, repeats: true },
+    Manner { packing: Packing::Jumps, repeats: true },
 ];
 
 /// Whether a column of the stored type can be packed.
@@ -81,16 +89,17 @@ impl ColumnPacker {
         let narrow = description.physical_type() == Type::INT32;
         let bytes = |value: i64| value.to_le_bytes()[..if narrow { 4 } else { 8 }].to_vec();
         let mut chunk = ColumnChunk::new(description, Encoding::DELTA_BINARY_PACKED);
-        let (mut chosen, mut all_bounds) = (None, Vec::new());
+        let (mut manner, mut compresses, mut all_bounds) = (MANNERS[0], false, Vec::new());
         for (number, start) in (0..array.len()).step_by(PAGE_ROWS).enumerate() {
             let rows = array.slice(start, PAGE_ROWS.min(array.len() - start));
             let values = integers(&rows);
-            let (manner, payload) = match chosen {
-                Some(manner) => (manner, self.pack(&values, narrow, manner)?),
-                None if number.is_multiple_of(RETRY_PAGES) => self.cheapest(&values, narrow)?,
-                None => (MANNERS[0], Payload::new(encoded(&values, narrow, Packing::Bits), None)?),
+            let payload;
+            (manner, payload) = match compresses {
+                true => (manner, self.pack(&values, narrow, manner)?),
+                false if number.is_multiple_of(RETRY_PAGES) => self.cheapest(&values, narrow)?,
+                false => (manner, Payload::new(encoded(&values, narrow, manner.uncompressed()), None)?),
             };
-            chosen = payload.is_compressed.then_some(manner);
+            compresses = payload.is_compressed;
             let bounds = Kernels::best().bounds_i64(&values);
             chunk.add_page(&rows, payload, bounds.map(|(min, max)| (bytes(min), bytes(max))))?;
             all_bounds.extend(bounds.into_iter().flat_map(|(min, max)| [min, max]));
