@@ -86,3 +86,27 @@ async fn a_chunk_that_nobody_writes_to_takes_a_new_order_in_the_background() {
     until_true("the new order", async || rows_decoded(&session, query).await == 600).await;
     assert_eq!(session.number(query).await, (7..60_000).step_by(100).sum::<i64>());
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn an_index_that_ends_in_the_time_names_the_series() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    for (table, more) in [
+        ("bare", ""),
+        ("numbered", ", id bigserial, PRIMARY KEY (id, time)"),
+        ("random", ", id uuid DEFAULT gen_random_uuid(), PRIMARY KEY (time, id)"),
+    ] {
+        let sql = format!(
+            "CREATE TABLE {table} (time int NOT NULL, device int, value int{more});
+            SELECT create_hypertable('{table}', 'time', chunk_time_interval => 600);
+            CREATE INDEX ON {table} (value); CREATE INDEX ON {table} (time, value);
+            CREATE INDEX ON {table} (value, time) WHERE value < 0; CREATE INDEX ON {table} (device, time DESC);
+            INSERT INTO {table} SELECT n / 10, n % 10, n FROM generate_series(0, 5999) n"
+        );
+        session.run(&sql).await;
+        session.run(&format!("SELECT reorder_chunk(c) FROM show_chunks('{table}') c")).await;
+        let query = format!("SELECT sum(value) FROM {table} WHERE device = 7");
+        assert_eq!(session.number(&query).await, (7..6000).step_by(10).sum::<i64>(), "{table}");
+        assert_eq!(rows_decoded(&session, &query).await, 600, "{table}");
+    }
+}

@@ -39,6 +39,6 @@ fn about_order(table: &TableDef, message: &str) -> Notice {
     let columns = table.layout().sort.into_iter().filter_map(|id| table.column_by_id(id));
     let order = columns.map(|column| column.name.as_str()).collect::<Vec<_>>().join(", ");
     Notice::notice(message)
-        .detail(format!("Rows are sorted when they are sealed: by ({order}), or by time first if series are short. No index changes that."))
+        .detail(format!("Rows are sorted when they are sealed: by ({order}), or by time first if series are short."))
         .hint("The options timescaledb.segmentby and timescaledb.orderby choose another order.")
 }

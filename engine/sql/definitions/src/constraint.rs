@@ -151,7 +151,7 @@ pub struct IndexDef {
     pub deferral: Option<Deferral>,
 }
 
-/// The order and the collation of an index's item. No index sorts rows, so only the system catalogs read them.
+/// The order and the collation of an index's item. Segments always ascend, so only the system catalogs read them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sorting {
     /// That of the item's COLLATE clause, unless the item had it anyway.

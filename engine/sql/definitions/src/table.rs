@@ -4,9 +4,9 @@
 use crate::computed_key::ComputedKey;
 use crate::{CheckDef, ColumnDomain, Hypertable, IndexDef, Sorting, TriggerDef};
 use arrow::array::ArrayRef;
-use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
-use proto::data_node::{FIELD_ID, UniqueKey};
-use proto::{ChunkLayout, ColumnId, TableId};
+use arrow::datatypes::{Field, Schema, SchemaRef};
+use proto::data_node::FIELD_ID;
+use proto::{ColumnId, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
@@ -335,58 +335,8 @@ impl TableDef {
         named.filter(is_needed).collect()
     }
 
-    /// How the nodes keep this table's chunks: sorted as its compression says, else by series and time, or by the primary key.
-    /// The series of a continuous aggregate are its groups.
-    pub fn layout(&self) -> ChunkLayout {
-        let unique = |key: &KeyDef| UniqueKey { name: key.name.clone(), columns: key.compared_columns().collect() };
-        let keys = self.keys.iter().map(unique).collect();
-        let Some(hypertable) = &self.hypertable else {
-            let primary = self.keys.iter().filter(|key| key.kind == KeyKind::Primary).flat_map(|key| &key.columns);
-            let sort = primary.copied().take_while(|id| self.is_found_by_order(*id)).collect();
-            return ChunkLayout { table: self.id, sort, time: None, keys };
-        };
-        let mut sort: Vec<ColumnId> = match &hypertable.compression {
-            Some(compression) if compression.columns().ne([hypertable.time_column]) => compression.columns().collect(),
-            // Sorted by time alone, the rows of one device would be everywhere.
-            Some(_) => self.series(hypertable).chain([hypertable.time_column]).collect(),
-            None if self.holds_partials() => {
-                let space = hypertable.space.as_ref().map(|space| space.column);
-                let others = self.grouping_columns().filter(|id| Some(*id) != space && self.is_found_by_order(*id));
-                space.into_iter().chain(others).chain([hypertable.time_column]).collect()
-            }
-            None if hypertable.space.is_some() => hypertable.dimensions().collect(),
-            None => {
-                let series = self.series(hypertable).filter(|id| self.is_found_by_order(*id));
-                series.chain([hypertable.time_column]).collect()
-            }
-        };
-        if self.holds_partials() {
-            // A row is NULL either in these keys or in those of the partials, so each kind is sorted by its own.
-            let bucket = sort.pop();
-            sort.extend(self.imported_keys().filter(|id| self.is_found_by_order(*id)).chain(bucket));
-        }
-        ChunkLayout { table: self.id, sort, time: self.stored_time(), keys }
-    }
-
-    /// Whether scans can bisect the column, so that sorting by it pays.
-    fn is_found_by_order(&self, column: ColumnId) -> bool {
-        use DataType::{Date32, Int16, Int32, Int64, Time64, Timestamp, Utf8};
-        let ty = self.column_by_id(column).map(|column| column.ty.arrow());
-        matches!(ty, Some(Int16 | Int32 | Int64 | Date32 | Time64(_) | Timestamp(..) | Utf8))
-    }
-
     /// The time column, if nodes keep it as numbers. To them a UUID is a text like any other.
     pub fn stored_time(&self) -> Option<ColumnId> {
         self.time_column().filter(|(_, time)| time.ty != PgType::Uuid).map(|(_, time)| time.id)
-    }
-
-    /// The columns that tell series apart, as far as the definition gives them away: the space column, else those of the
-    /// first unique key beside the time.
-    fn series(&self, hypertable: &Hypertable) -> impl Iterator<Item = ColumnId> {
-        let space = hypertable.space.as_ref().map(|space| vec![space.column]);
-        let key = self.keys.iter().find(|key| key.is_over_columns());
-        let columns = space.or_else(|| key.map(|key| key.columns.clone())).unwrap_or_default();
-        let time = hypertable.time_column;
-        columns.into_iter().filter(move |id| *id != time && !self.keys.iter().any(|key| key.has_text_of(self, *id)))
     }
 }
