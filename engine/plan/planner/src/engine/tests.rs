@@ -39,3 +39,8 @@ pub(crate) async fn physical_plan(engine: &Engine, prepared: &Prepared, context:
 pub(crate) fn cached(prepared: &Prepared) -> (bool, Vec<bool>) {
     prepared.cache.observed()
 }
+
+/// How many cuts the statement's templates keep.
+pub(crate) fn cuts_count(prepared: &Prepared) -> usize {
+    prepared.cache.cuts_count()
+}

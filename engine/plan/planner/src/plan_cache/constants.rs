@@ -3,7 +3,7 @@
 //!
 //! Invariant: the optimizer can compute nothing of a lifted plan that another run would compute differently.
 
-use super::Options;
+use super::{Options, lists};
 use crate::parameters::{map_expressions, position};
 use arrow::datatypes::{DataType, Field};
 use datafusion::common::metadata::ScalarAndMetadata;
@@ -44,6 +44,8 @@ pub(super) struct Constant {
 enum Role {
     /// The plan has a parameter of this type for it. They are numbered in the order of the constants.
     Parameter(DataType),
+    /// It is an array, and the plan has so many parameters of this type for its elements.
+    List(DataType, usize),
     /// The plan has this value as a literal, and is for no other.
     Key(ScalarValue),
 }
@@ -61,6 +63,9 @@ impl Evaluator<'_> {
         for Constant { expr, role } in constants {
             match (role, self.value(expr)?.value) {
                 (Role::Parameter(ty), value) if !value.is_null() && value.data_type() == *ty => values.push(value),
+                (Role::List(ty, length), array) => {
+                    values.extend(lists::items(&array, ty).filter(|items| items.len() == *length)?)
+                }
                 (Role::Key(key), value) if value == *key => {}
                 _ => return None,
             }
@@ -172,6 +177,9 @@ impl Lifter<'_> {
         if is_stable_call(&part, &place.schema) {
             return Ok(Transformed::yes(held(part)));
         }
+        if let Some(list) = self.list(&part, place) {
+            return Ok(Transformed::new(list, true, TreeNodeRecursion::Jump));
+        }
         let part = with_bare_column(part, &place.schema);
         let deciding = deciding_children(&part.data, &place.schema);
         let mut positions = 0..;
@@ -183,6 +191,19 @@ impl Lifter<'_> {
                 });
             part.map(|part| Transformed { tnr: TreeNodeRecursion::Continue, ..part })
         })
+    }
+
+    /// `column = ANY (array)` as a list of parameters.
+    fn list(&mut self, condition: &Expr, place: &Place) -> Option<Expr> {
+        let (column, ty, array) = lists::operands(condition, &place.schema)?;
+        (place.is_condition && !place.decides && is_constant(array) && varies(array)).then_some(())?;
+        let expr = self.evaluator.simplifier().coerce(array.clone(), &DFSchema::empty()).ok()?;
+        let (first, length) = (self.parameters_count, lists::items(&self.evaluator.value(&expr)?.value, &ty)?.len());
+        let field = Arc::new(Field::new("", ty.clone(), false));
+        self.constants.push(Constant { expr, role: Role::List(ty, length) });
+        self.parameters_count += length;
+        let items = (first..first + length).map(|number| parameter(number, Arc::clone(&field)));
+        Some(column.clone().in_list(items.collect(), false))
     }
 
     fn constant(&mut self, expr: Expr, decides: bool, place: &Place) -> Result<Transformed<Expr>> {

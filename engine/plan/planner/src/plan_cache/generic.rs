@@ -18,6 +18,7 @@ use optimizer::rewrites::stages;
 use optimizer::rewrites::subqueries::Apply;
 use parking_lot::Mutex;
 use proto::Shortcut;
+use semantics::gapfill::node::GapFill;
 use semantics::host::{self, HostFunction};
 use semantics::plans::{any_expr, any_node};
 use std::sync::Arc;
@@ -161,6 +162,7 @@ fn needs_its_run(plan: &LogicalPlan) -> bool {
             // The filter above has the same expressions.
             (LogicalPlan::TableScan(_), _) => false,
             (node, Expr::Placeholder(_)) if crate::prometheus::is_own(node) => false,
+            (LogicalPlan::Extension(own), Expr::Placeholder(_)) => !own.node.as_any().is::<GapFill>(),
             (node, Expr::Placeholder(_)) => !matches!(node, LogicalPlan::Filter(_) | LogicalPlan::Projection(_)),
             (LogicalPlan::Filter(_), Expr::ScalarFunction(call)) if locks_row(&call.func) => false,
             _ => part.is_volatile_node() || is_stable_call(part, schema),

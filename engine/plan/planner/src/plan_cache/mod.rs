@@ -2,14 +2,16 @@
 //!
 //! 1. `constants` finds the expressions that read no row and may differ from run to run: parameters, `now()`, `current_setting(…)`.
 //!    Most become parameters that no optimizer can look into. The value of one that decides the plan is part of the plan's key.
+//!    `lists` gives the elements of an array parameters of their own.
 //! 2. `generic` analyzes and optimizes the result once. `infer_join_conditions` adds what DataFusion infers only from literals.
-//! 3. `template` keeps the physical plan too, if a run can get its own copy of each operator, and the cut while the chunks stay.
+//! 3. `template` keeps the physical plan too, if a run can get its own copy of each operator, and a cut for each set of nodes.
 //!    Otherwise each run puts its values into the generic plan and has only the physical plan made.
 //!
 //! A run that fits no cached plan is planned with its values, which is always right.
 
 mod constants;
 mod generic;
+mod lists;
 mod template;
 
 pub(super) use constants::Evaluator;
@@ -89,5 +91,10 @@ impl PlanCache {
     pub fn observed(&self) -> (bool, Vec<bool>) {
         let cached = self.0.lock();
         (cached.misses == 0, cached.plans.iter().map(|plan| plan.template().is_some()).collect())
+    }
+
+    #[cfg(test)]
+    pub fn cuts_count(&self) -> usize {
+        self.0.lock().plans.iter().filter_map(|plan| plan.template()).map(|template| template.cuts_count()).sum()
     }
 }

@@ -1,7 +1,7 @@
 //! A template: the physical plan of a generic plan, with slots for its parameters. It is never executed. Each run excludes chunks
 //! with its own values, and gets a copy with these values and with fresh state in each operator.
 //!
-//! The cut and its encoded fragments are kept while the same chunks are left, unless the fragments wait for shuffles. A cut with a
+//! The cut and its encoded fragments are kept for all chunks on the same nodes, unless the fragments wait for shuffles. A cut with a
 //! broadcast serves only small runs. A large one is cut anew, and so decides again between broadcast and shuffle.
 
 use super::Options;
@@ -30,7 +30,7 @@ use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use definitions::ChunkDef;
 use exec::fragment::narrow::narrow;
 use exec::fragment::scan::ChunkScan;
-use exec::fragment::shards::home;
+use exec::fragment::shards::{Homes, home, homes};
 use exec::light::is_light;
 use exec::parameter::placeholder::slot_for;
 use exec::parameter::results::OwnResults;
@@ -46,8 +46,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use tree::stack::with_large_stack;
 
-/// Of one template, for other sets of chunks.
-const CUTS_MAX: usize = 3;
+/// Of one template, for other sets of nodes. Three nodes have eight such sets.
+const CUTS_MAX: usize = 8;
 /// Bounds the memory of a template, and the stack that copying it needs.
 const OPERATORS_MAX: usize = 200;
 /// Joins are planned again when an input has grown or shrunk by this factor. Fewer rows than `FEW_ROWS` are all alike.
@@ -91,11 +91,12 @@ struct Cut {
 }
 
 /// Where chunks lie, as far as the cut of a plan depends on it.
+#[derive(PartialEq)]
 enum Places {
     /// All on one node.
     One(NodeName),
     /// By scan.
-    Chunks(Vec<Vec<Arc<ChunkDef>>>),
+    Several(Vec<Homes>),
 }
 
 /// A plan to be run once.
@@ -217,6 +218,11 @@ impl Template {
         Ok(Some(Instance { plan, small }))
     }
 
+    #[cfg(test)]
+    pub fn cuts_count(&self) -> usize {
+        self.cuts.lock().len()
+    }
+
     fn is_small(&self, cut: &Cut, inputs: &Inputs) -> bool {
         let of_scan = |scan: &u32| most_on_a_node(&inputs.tables[scan].source.chunks);
         let chunks_count = cut.scans.iter().map(|scans| scans.iter().map(of_scan).sum::<usize>()).max().unwrap_or(0);
@@ -291,7 +297,7 @@ impl Template {
     fn cut(&self, inputs: &Inputs, scope: &Scope, options: Options<'_>) -> Result<Arc<Cut>> {
         let places = Places::of(inputs.tables.values().map(|table| &table.source.chunks));
         let mut cuts = self.cuts.lock();
-        if let Some(found) = cuts.iter().position(|cut| cut.places.same(&places)) {
+        if let Some(found) = cuts.iter().position(|cut| cut.places == places) {
             cuts[..=found].rotate_right(1);
             return Ok(Arc::clone(&cuts[0]));
         }
@@ -353,23 +359,11 @@ fn with_own_locks(plan: Plan, options: &ConfigOptions) -> Result<Plan> {
 impl Places {
     fn of<'a>(scans: impl Iterator<Item = &'a Vec<Arc<ChunkDef>>>) -> Places {
         let scans = scans.collect::<Vec<_>>();
-        let mut homes = scans.iter().flat_map(|chunks| chunks.iter()).map(|chunk| home(chunk));
-        let first = homes.next().filter(|_| scans.iter().all(|chunks| !chunks.is_empty()));
+        let mut nodes = scans.iter().flat_map(|chunks| chunks.iter()).map(|chunk| home(chunk));
+        let first = nodes.next().filter(|_| scans.iter().all(|chunks| !chunks.is_empty()));
         match first {
-            Some(first) if homes.all(|home| home == first) => Places::One(first.clone()),
-            _ => Places::Chunks(scans.into_iter().cloned().collect()),
-        }
-    }
-
-    fn same(&self, other: &Places) -> bool {
-        let same = |(a, b): (&Arc<ChunkDef>, &Arc<ChunkDef>)| {
-            Arc::ptr_eq(a, b) || (a.id == b.id && a.preferred() == b.preferred())
-        };
-        let all = |(a, b): (&Vec<_>, &Vec<_>)| a.len() == b.len() && a.iter().zip(b).all(same);
-        match (self, other) {
-            (Places::One(a), Places::One(b)) => a == b,
-            (Places::Chunks(a), Places::Chunks(b)) => a.len() == b.len() && a.iter().zip(b).all(all),
-            _ => false,
+            Some(first) if nodes.all(|node| node == first) => Places::One(first.clone()),
+            _ => Places::Several(scans.iter().map(|chunks| homes(chunks)).collect()),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The planner against a cluster of in-memory nodes.
 
 mod answers;
+mod array_parameters;
 mod best_first;
 mod check;
 mod cluster;

@@ -2,7 +2,7 @@
 
 use super::cluster::{Cluster, DAY_US, START_US, hypertable, rows, statement, text};
 use super::equality::QUERIES;
-use crate::engine::tests::cached;
+use crate::engine::tests::{cached, cuts_count};
 use crate::{Prepared, QueryContext, Relation};
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
@@ -13,14 +13,19 @@ use futures::TryStreamExt;
 use std::sync::Arc;
 use types::PgType;
 
-async fn run(cluster: &Cluster, prepared: &Prepared, values: &[ScalarValue], context: &QueryContext) -> RecordBatch {
+pub(super) async fn run(
+    cluster: &Cluster,
+    prepared: &Prepared,
+    values: &[ScalarValue],
+    context: &QueryContext,
+) -> RecordBatch {
     let result = cluster.engine.run(prepared, values, context).await.unwrap();
     let batches = result.stream.try_collect::<Vec<_>>().await.unwrap();
     let Some(first) = batches.first() else { return RecordBatch::new_empty(Arc::new(Schema::empty())) };
     concat_batches(&first.schema(), &batches).unwrap()
 }
 
-fn shared(cluster: &Arc<Cluster>, sql: &str) -> Prepared {
+pub(super) fn shared(cluster: &Arc<Cluster>, sql: &str) -> Prepared {
     let types = if sql.contains("LIMIT $2") { vec![None, Some(PgType::Int8)] } else { vec![] };
     cluster.engine.prepare(&statement(sql), &types, &cluster.context(true)).unwrap().shared()
 }
@@ -242,7 +247,7 @@ const SHAPES: &[(Kept, bool, &str, &[Draw])] = &[
         &[device],
     ),
     (
-        Kept::Logical,
+        Kept::Template,
         false,
         "SELECT time_bucket_gapfill('7 days', time) AS w, locf(max(temp)) AS t FROM conditions WHERE time >= \
          $1 AND time < $2 GROUP BY 1",
@@ -416,6 +421,20 @@ async fn today_is_not_kept() {
     }
     assert_ne!(counts[0], counts[1]);
     assert_eq!(templates_count(&prepared), 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn other_chunks_on_the_same_nodes_share_a_cut() {
+    let cluster = Cluster::empty(&["dn1", "dn2"]);
+    let def = hypertable(1, "conditions", &["dn1", "dn2"], 7);
+    cluster.load(def.clone(), &rows(&def, 600, 60, 1));
+    let cluster = Arc::new(cluster);
+    let prepared = shared(&cluster, "SELECT count(*) FROM conditions WHERE time >= $1");
+    for days in [40, 0, 24, 8, 32, 16] {
+        let answer = run(&cluster, &prepared, &[time(START_US + days * DAY_US)], &cluster.context(true)).await;
+        assert_eq!(text(&answer, true)[1], format!("| {:<5} |", 600 - days * 10));
+    }
+    assert_eq!(cuts_count(&prepared), 1);
 }
 
 /// Chunks are excluded for each run, and one that was made since is read.

@@ -24,11 +24,11 @@ use futures::{StreamExt, stream};
 use std::fmt;
 use std::sync::Arc;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct GapFillExec {
     input: Plan,
     filling: Arc<Filling>,
-    /// Gives start and finish in the place of `filling`, if they depend on subqueries.
+    /// Gives start and finish in the place of `filling`, if they depend on parameters or subqueries.
     extent: Option<Arc<Extent>>,
     /// Group keys, then the bucket.
     ordering: LexOrdering,
@@ -65,6 +65,21 @@ impl GapFillExec {
         GapFillExec { extent, ..self }
     }
 
+    /// The same with other expressions for start and finish. `None` if it has their values already.
+    ///
+    /// # Errors
+    /// Those of `change`.
+    pub fn with_bounds(
+        &self,
+        change: impl Fn(&Arc<dyn PhysicalExpr>) -> Result<Arc<dyn PhysicalExpr>>,
+    ) -> Result<Option<GapFillExec>> {
+        let Some(mut extent) = self.extent.as_deref().cloned() else { return Ok(None) };
+        for edge in extent.start.iter_mut().chain(&mut extent.finish) {
+            edge.value = change(&edge.value)?;
+        }
+        Ok(Some(self.clone().within(Some(Arc::new(extent)))))
+    }
+
     pub fn filling(&self) -> &Filling {
         &self.filling
     }
@@ -86,7 +101,7 @@ impl DisplayAs for GapFillExec {
 }
 
 // An extent cannot travel.
-classify!(GapFillExec: [KeepsColumns, Travels, CustomScan] if |gaps| gaps.extent.is_none());
+classify!(GapFillExec: [KeepsColumns, Travels, TakesParameters, CustomScan] if |gaps| gaps.extent.is_none());
 
 impl ExecutionPlan for GapFillExec {
     operator_methods!(name("GapFillExec"), properties, input(input), metrics, keeps_order);

@@ -1,4 +1,4 @@
-//! Where gap filling starts and finishes. That is known when the plan is made, or once its subqueries have run.
+//! Where gap filling starts and finishes. That is known when the plan is made, or once its parameters and subqueries have values.
 
 use super::grid::Grid;
 use super::{RANGE_HINT, invalid};
@@ -15,7 +15,7 @@ use std::sync::Arc;
 use types::is_finite;
 
 /// The tightest bound at each end counts.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Extent {
     pub start: Vec<Edge>,
     pub finish: Vec<Edge>,
@@ -24,7 +24,7 @@ pub(super) struct Extent {
 }
 
 /// A planned `Bound`.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Edge {
     pub value: Arc<dyn PhysicalExpr>,
     pub next: bool,

@@ -1,4 +1,4 @@
-//! From the logical node to the operator: constants are evaluated and checked, for every execution anew.
+//! From the logical node to the operator: constants are evaluated and checked. A range that is not known yet waits for the run.
 
 use super::exec::GapFillExec;
 use super::extent::{Edge, Extent, evaluated};
@@ -6,13 +6,13 @@ use super::filling::Filling;
 use super::grid::Grid;
 use super::invalid;
 use super::node::{Bound, GapFill};
-use super::range::is_simple;
 use crate::plans::Plan;
 use arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::{Expr, UserDefinedLogicalNode};
 use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_expr::expressions::Literal;
 use functions::raise;
 use functions::types::{Class, class};
 use proto::Error;
@@ -47,7 +47,7 @@ fn operator(fill: &GapFill, input: &Plan, compile: Compile<'_>, config: &ConfigO
         edges.collect::<Result<Vec<_>>>()
     };
     let extent = Extent { start: edges(&fill.start)?, finish: edges(&fill.finish)?, ty };
-    let waits = fill.start.iter().chain(&fill.finish).any(|bound| !is_simple(&bound.value));
+    let waits = extent.start.iter().chain(&extent.finish).any(|edge| !edge.value.is::<Literal>());
     let (start, finish) = if waits { (0, 0) } else { extent.start_and_finish(&grid, config)? };
     let filling =
         Filling { time: fill.time, groups: fill.groups.clone(), grid, start, finish, fills: fill.fills.clone() };

@@ -26,23 +26,15 @@ pub struct Shards {
     pub keys: Vec<BTreeSet<usize>>,
 }
 
-pub(crate) type Homes = BTreeMap<NodeName, SlotSet>;
+pub type Homes = BTreeMap<NodeName, SlotSet>;
 
 impl Shards {
     /// `None` when no chunk is left to scan.
     pub fn of(scan: &ChunkScan, source: &ScanSource) -> Option<Shards> {
-        let mut sets: BTreeSet<(&NodeName, SlotSet)> = BTreeSet::new();
-        for chunk in &source.chunks {
-            sets.insert((home(chunk), chunk.slots));
-        }
-        let nodes: BTreeSet<NodeName> = sets.iter().map(|(node, _)| (*node).clone()).collect();
+        let homes = homes(&source.chunks);
+        let nodes: BTreeSet<NodeName> = homes.keys().cloned().collect();
         if nodes.is_empty() {
             return None;
-        }
-        let mut homes = Homes::new();
-        for (node, slots) in sets {
-            let held = homes.entry(node.clone()).or_insert(SlotSet::EMPTY);
-            slots.iter().for_each(|slot| held.insert(slot));
         }
         let table = &source.table;
         let space = table.hypertable.as_ref().and_then(|hypertable| hypertable.space.as_ref());
@@ -73,7 +65,7 @@ impl Shards {
         for part in rest {
             spaces = &spaces & &part.spaces;
             homes = match (homes, &part.homes) {
-                (Ok(all), Ok(more)) if disjoint(&all, more) => Ok(Arc::new(merged(&all, more))),
+                (Ok(all), Ok(more)) if disjoint(&all, more) => Ok(Arc::new(united(all.iter().chain(more.iter())))),
                 (Ok(_), Ok(_)) => Err("the united tables are placed differently".to_owned()),
                 (Err(why), _) => Err(why),
                 (_, Err(why)) => Err(why.clone()),
@@ -136,6 +128,11 @@ fn mapped(columns: &BTreeSet<usize>, outputs: &[Option<usize>]) -> BTreeSet<usiz
 /// The node that reads a chunk.
 pub fn home(chunk: &definitions::ChunkDef) -> &NodeName {
     &chunk.preferred().node
+}
+
+/// The slots that each node reads of these chunks. That is all that [`Shards`] know of them.
+pub fn homes(chunks: &[Arc<definitions::ChunkDef>]) -> Homes {
+    united(chunks.iter().map(|chunk| (home(chunk), &chunk.slots)))
 }
 
 /// `name@3` as users know it. Quoted texts stay as they are.
@@ -205,11 +202,10 @@ fn disjoint(a: &Homes, b: &Homes) -> bool {
     a.iter().all(|(node, slots)| b.iter().all(|(other, others)| node == other || !slots.overlaps(others)))
 }
 
-fn merged(a: &Homes, b: &Homes) -> Homes {
-    let mut all = a.clone();
-    for (node, slots) in b {
-        let held = all.entry(node.clone()).or_insert(SlotSet::EMPTY);
-        slots.iter().for_each(|slot| held.insert(slot));
+fn united<'a>(parts: impl Iterator<Item = (&'a NodeName, &'a SlotSet)>) -> Homes {
+    let mut all = Homes::new();
+    for (node, slots) in parts.collect::<BTreeSet<_>>() {
+        all.entry(node.clone()).and_modify(|held| slots.iter().for_each(|slot| held.insert(slot))).or_insert(*slots);
     }
     all
 }

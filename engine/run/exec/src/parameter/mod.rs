@@ -4,7 +4,7 @@
 //! In a logical plan, a parameter is a [`placeholder`]. A run may also bring [`rows`], and has its own [`results`] of subqueries.
 //!
 //! Invariants
-//! - Only filters, projections and `SeriesExec` have slots; `planner::plan_cache::template` sees to that.
+//! - Only filters, projections, `GapFillExec` and `SeriesExec` have slots; `planner::plan_cache::template` sees to that.
 
 pub mod placeholder;
 pub mod results;
@@ -26,6 +26,7 @@ use functions::error::raise;
 use proto::{Error, Scalar, ipc};
 use results::OwnResults;
 use samples::SeriesExec;
+use semantics::gapfill::GapFillExec;
 use semantics::plans::Plan;
 use semantics::plans::class::{Classified, Property};
 use std::fmt;
@@ -93,6 +94,11 @@ pub fn replaced_in(plan: Plan, with: &Replace<'_>) -> Result<Transformed<Plan>> 
             let projection = ProjectionExec::try_new_with_schema_metadata(columns, Arc::clone(input), &plan.schema())?;
             return Ok(Transformed::yes(Arc::new(projection)));
         }
+    }
+    if let Some(gaps) = plan.downcast_ref::<GapFillExec>()
+        && let Some(gaps) = gaps.with_bounds(|bound| Ok(replaced(bound, &Schema::empty(), with)?.data))?
+    {
+        return Ok(Transformed::yes(Arc::new(gaps)));
     }
     if let Some(series) = plan.downcast_ref::<SeriesExec>()
         && let Some(task) = with(&series.task)?

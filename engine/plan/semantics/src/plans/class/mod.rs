@@ -85,7 +85,7 @@ fn bit(property: Property) -> u32 {
 }
 
 /// Gives types of operators their titles and properties: `classify!(UnnestExec as "ProjectSet": [Travels, Divisible]);`.
-/// With `if function` at the end, only the operators for which that function returns true have the properties.
+/// With `if function` at the end, only the operators for which that function returns true travel and are repeatable.
 #[macro_export]
 macro_rules! classify {
     ($($operator:ty $(as $title:literal)?: [$($property:ident),*] $(if $condition:expr)?);+ $(;)?) => {
@@ -96,7 +96,7 @@ macro_rules! classify {
                 None$(.or(Some($title)))?,
                 &[$($crate::plans::class::Property::$property),*],
             ),
-            applies: |_plan| true $(&& _plan.downcast_ref::<$operator>().is_some_and($condition))?,
+            travels: |_plan| true $(&& _plan.downcast_ref::<$operator>().is_some_and($condition))?,
         });)+
     };
 }
@@ -106,7 +106,7 @@ pub struct Entry {
     pub type_id: TypeId,
     pub type_name: &'static str,
     pub class: fn() -> Class,
-    pub applies: fn(&dyn ExecutionPlan) -> bool,
+    pub travels: fn(&dyn ExecutionPlan) -> bool,
 }
 
 inventory::collect!(Entry);
@@ -138,8 +138,10 @@ impl Classified for dyn ExecutionPlan {
         let found = CLASSES.get(&(self as &dyn Any).type_id());
         debug_assert!(found.is_some(), "{} has no class", self.name());
         match found {
-            Some((class, entry)) if (entry.applies)(self) => *class,
-            Some((class, _)) => Class { properties: class.properties & bit(Property::CustomScan), ..*class },
+            Some((class, entry)) if (entry.travels)(self) => *class,
+            Some((class, _)) => {
+                Class { properties: class.properties & !bit(Property::Travels) & !bit(Property::Repeatable), ..*class }
+            }
             None => Class::default(),
         }
     }
