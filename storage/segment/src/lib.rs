@@ -16,7 +16,7 @@
 //!
 //! `index` keeps Bloom filters of its pages in other files. `keys` compares unique keys, and makes the predicates that find them.
 //! `profile` describes its series for compaction, and `ranges` its values for readers that have not opened it.
-//! `uuids` has the compact form of texts that are uuids. `remote` reads segments from a bucket.
+//! `nearest` finds the rows of a series at a moment. `uuids` has the compact form of texts that are uuids. `remote` reads segments from a bucket.
 //!
 //! The crate knows nothing of transactions, the log or the manifest, which belong to `storage`.
 //!
@@ -41,6 +41,7 @@ mod encode;
 mod index;
 mod matching;
 mod metadata;
+mod nearest;
 mod page_cache;
 mod pages;
 mod profile;
@@ -66,6 +67,7 @@ pub use dump::dump_segment;
 pub use index::{PageIndex, ValueFilter, build_index, check_index, index_file_name};
 pub use matching::{by_code, matches, matches_rows};
 pub use metadata::{last_rows, tells_last};
+pub use nearest::{NearestRows, Split};
 pub use profile::{SKETCH_BUCKETS, SeriesProfile, WindowPlace};
 pub use prune::{Selection, selected_pages};
 pub use ranges::{KeyRange, Ranges};

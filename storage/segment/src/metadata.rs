@@ -9,7 +9,7 @@ use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, UInt64Ar
 use arrow::compute::{cast, nullif};
 use arrow::datatypes::{DataType, Float64Type};
 use parquet::arrow::arrow_reader::statistics::StatisticsConverter;
-use proto::{ColumnMetadata, ColumnPredicate, CommitSeq, LastPoint, MetadataSink, PartsMetadata, ScanTally};
+use proto::{ColumnMetadata, CommitSeq, LastPoint, MetadataSink, PartsMetadata, ScanTally};
 use std::ops::Range;
 
 impl OpenSegment {
@@ -140,25 +140,6 @@ impl Selection {
     /// Keeps only the rows in these ascending ranges.
     pub fn restrict(&mut self, rows: &[Range<u32>]) {
         self.rows = super::prune::intersect(&self.rows, rows);
-    }
-
-    /// Keeps only the last row of each series in each slice of time, if the predicates have selected by the directory.
-    ///
-    /// # Errors
-    /// When the directory of series cannot be read.
-    pub fn keep_last_rows(&mut self, segment: &OpenSegment, predicates: &[ColumnPredicate]) -> Result<()> {
-        if self.rows.is_empty() {
-            return Ok(());
-        }
-        let Some(series) = segment.series(predicates, &ScanTally::default())? else { return Ok(()) };
-        let ends: &[i64] = series.ends.values();
-        let after = |row: u32| ends.partition_point(|end| *end <= i64::from(row));
-        for rows in std::mem::take(&mut self.rows) {
-            for end in &ends[after(rows.start)..after(rows.end)] {
-                super::prune::append(&mut self.rows, *end as u32 - 1..*end as u32);
-            }
-        }
-        Ok(())
     }
 
     pub fn has_any_of(&self, rows: &Range<u32>) -> bool {

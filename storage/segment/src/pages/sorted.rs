@@ -1,4 +1,4 @@
-//! Bisection in the pages of the column that a segment is sorted by first. Their NULLs come last, and never qualify.
+//! Bisection in the pages of the column that a segment is sorted by first, or in the times of one series. Their NULLs come last, and never qualify.
 
 use super::{ColumnPages, Form, Loaded};
 use crate::columns::comparable;
@@ -14,6 +14,11 @@ impl ColumnPages {
     pub(crate) fn is_searchable(&self) -> bool {
         let stored_type = self.segment.metadata.schema().field(self.root).data_type();
         matches!(self.form, Form::Text | Form::Packed { .. }) && comparable(stored_type)
+    }
+
+    pub(crate) fn may_have_nulls(&self) -> bool {
+        let mut columns = self.segment.parquet().row_groups().iter().map(|group| group.column(self.leaf));
+        self.nullable && columns.any(|column| column.statistics().and_then(|it| it.null_count_opt()) != Some(0))
     }
 
     /// The rows that a search leaves. They lie in all ranges among `kinds`, but may fail the others. A compact page is not expanded.

@@ -5,8 +5,14 @@ use super::scan::{ChunkScan, SegmentPart};
 use crate::delta::{DeltaScan, DeltaView};
 use crate::error::Result;
 use arrow::datatypes::DataType;
-use proto::{MovingBound, Portion, Rank, RankedParts};
+use proto::{MovingBound, Portion, Rank, RankedParts, SortKey};
+use segment::{NearestRows, Selection, Split};
 use std::ops::Range;
+
+/// Most readers of a series want fewer rows, and a page has far more.
+const NEAREST_ROWS: u32 = if cfg!(test) { 2 } else { 128 };
+/// With more series, the best page is quicker to read than the times of each.
+const NEAREST_SERIES_MAX: usize = 4;
 
 /// The unread rows of a chunk. Its first step only tells their rank.
 pub struct BestFirst {
@@ -63,11 +69,12 @@ impl BestFirst {
             Part::Segment(part) if part.last_only => rows.segments.push_back(part),
             Part::Segment(mut part) => {
                 let selection = part.selection.take().map_or_else(|| part.select(&rows.predicates, &rows.tally), Ok)?;
-                if !selection.rows.is_empty() {
-                    let pages = part.segment.ranked_pages(&self.bound, &self.ty).into_iter();
-                    let pages = RankedParts::new(&self.bound, pages.filter(|(_, page)| selection.has_any_of(page)));
-                    part.selection = Some(selection);
-                    self.put_back(pages.best().cloned(), Part::Pages(part, pages));
+                match self.split(&part, &selection)? {
+                    Some(Split { nearest, others, others_time }) => {
+                        self.put_pages(part.clone(), nearest, Rank::Unknown);
+                        self.put_pages(part, others, self.bound.rank(others_time.map(SortKey::integer)));
+                    }
+                    None => self.put_pages(part, selection, Rank::Unknown),
                 }
                 return Ok(None);
             }
@@ -84,6 +91,32 @@ impl BestFirst {
             }
         }
         Ok(Some(rows))
+    }
+
+    /// Sets the first rows of a few long series apart, if the order is that of time.
+    fn split(&self, part: &SegmentPart, rows: &Selection) -> Result<Option<Split>> {
+        let search = NearestRows {
+            predicates: &self.template.predicates,
+            time: self.bound.column,
+            earliest: !self.bound.order.descending,
+            rows_max: NEAREST_ROWS,
+            series_max: NEAREST_SERIES_MAX.min(rows.rows_count() / (2 * NEAREST_ROWS as usize)),
+            is_cached: self.template.is_cached(),
+        };
+        let has_type = part.segment.field(search.time).is_some_and(|field| *field.data_type() == self.ty);
+        if has_type { search.split(&part.segment, rows, &self.template.tally) } else { Ok(None) }
+    }
+
+    /// None of the rows is better than `best`.
+    fn put_pages(&mut self, mut part: SegmentPart, rows: Selection, best: Rank) {
+        if rows.rows.is_empty() {
+            return;
+        }
+        let pages =
+            part.segment.ranked_pages(&self.bound, &self.ty).into_iter().filter(|(_, page)| rows.has_any_of(page));
+        let pages = RankedParts::new(&self.bound, pages.map(|(rank, page)| (rank.max(best.clone()), page)));
+        part.selection = Some(rows);
+        self.put_back(pages.best().cloned(), Part::Pages(part, pages));
     }
 
     fn put_back(&mut self, best: Option<Rank>, part: Part) {

@@ -12,15 +12,15 @@ use crate::delta::series_index::Listed;
 use crate::delta::{DeltaScan, DeltaView, integers, is_integer};
 use crate::error::Result;
 use crate::store::ScanRequest;
-use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
-use arrow::compute::SortOptions;
+use arrow::array::{Array, AsArray, RecordBatch};
+use arrow::compute::{SortOptions, partition};
 use arrow::datatypes::{DataType, Field, Int64Type};
 use proto::{
     ColumnId, ColumnPredicate, KeyList, LastPoint, MovingBound, PredicateKind, RankedParts, Scalar, ScalarRef, SortKey,
 };
 use segment::address::PartView;
 use segment::projection::{Projection, ScanColumn};
-use segment::{OpenSegment, SegmentRecord, SegmentScan, selected, tells_last};
+use segment::{NearestRows, OpenSegment, SegmentRecord, SegmentScan, selected, tells_last};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -101,7 +101,7 @@ impl ListedSeries {
         let alone = ScanRequest { bound: None, shared: None, tally: Arc::default(), ..request.clone() };
         let scan = DeltaScan::new(views, &alone, &projection, None, own, None, &mut Listed::default())?;
         for rows in scan.into_iter().flatten() {
-            self.note(&rows?, |_, _, _| ());
+            self.note(&rows?, |_, _, _| ())?;
         }
         Ok(())
     }
@@ -119,12 +119,16 @@ impl ListedSeries {
         let (wanted, predicates, mut columns) = (&self.wanted, &lacking.predicates, self.columns(request));
         let mut selection = selected(segment, predicates, &Arc::default())?;
         selection.skip_hidden(segment, view);
-        let is_within = segment.record.time.is_some_and(|(_, max)| max <= *self.times.end());
-        if is_within
-            && !wanted.earliest
+        let is_cached = !request.shared.as_ref().is_some_and(|shared| shared.bypasses_page_cache);
+        // The directory knows of ties only in the very last rows.
+        let is_at_end = !wanted.earliest && segment.record.time.is_some_and(|(_, max)| max <= *self.times.end());
+        let (time, earliest) = (wanted.time, wanted.earliest);
+        let search = NearestRows { predicates, time, earliest, rows_max: 1, series_max: usize::MAX, is_cached };
+        if (is_at_end || !wanted.ties)
             && tells_last(segment, view, &Projection::new(columns.clone()), wanted, request.snapshot)
+            && let Some(split) = search.split(segment, &selection, &request.tally)?
         {
-            selection.keep_last_rows(segment, predicates)?;
+            selection = split.nearest;
         }
         request.tally.segment(request.chunk, segment.record.number, !selection.rows.is_empty());
         if selection.rows.is_empty() {
@@ -152,11 +156,10 @@ impl ListedSeries {
                 request.batch_rows,
                 Arc::clone(&request.tally),
             )?;
-            let is_uncached = request.shared.as_ref().is_some_and(|shared| shared.bypasses_page_cache);
-            for batch in if is_uncached { scan.uncached() } else { scan } {
+            for batch in if is_cached { scan } else { scan.uncached() } {
                 let batch = batch?;
                 let positions = batch.column(batch.num_columns() - 1).as_primitive::<Int64Type>();
-                self.note(&batch, |row, series, rank| candidates.push((positions.value(row) as u32, series, rank)));
+                self.note(&batch, |row, series, rank| candidates.push((positions.value(row) as u32, series, rank)))?;
             }
             let worst = lacking.series.iter().map(|series| self.best_of(*series)).min();
             bound.move_to(bound.rank(worst.map(|rank| SortKey::integer(self.flipped(rank)))), None);
@@ -179,24 +182,29 @@ impl ListedSeries {
     }
 
     /// Calls `found` with the position, the series and the rank of each row that is the best of its series so far.
-    fn note(&self, rows: &RecordBatch, mut found: impl FnMut(usize, usize, i64)) {
-        let Some(times) = integers(rows.column(self.lists.len())) else { return };
-        let mut series = vec![Some(0_usize); rows.num_rows()];
-        for (list, keys) in self.lists.iter().zip(rows.columns()) {
-            for (series, place) in series.iter_mut().zip(places(list, keys)) {
-                *series = Option::zip(*series, place).map(|(series, place)| series * list.len() + place);
+    fn note(&self, rows: &RecordBatch, mut found: impl FnMut(usize, usize, i64)) -> Result<()> {
+        let Some(times) = integers(rows.column(self.lists.len())) else { return Ok(()) };
+        let keys = &rows.columns()[..self.lists.len()];
+        let numbers = keys.iter().map(integers).collect::<Vec<_>>();
+        let series_of = |row: usize| {
+            self.lists.iter().zip(keys).zip(&numbers).try_fold(0, |series, ((list, keys), numbers)| {
+                let key = keys.is_valid(row).then(|| match numbers {
+                    Some(numbers) => ScalarRef::Int(numbers.value(row)),
+                    None => ScalarRef::Bytes(keys.as_string::<i32>().value(row).as_bytes()),
+                })?;
+                Some(series * list.len() + list.between(key, key).next()?)
+            })
+        };
+        let is_wanted = |row: &usize| times.is_valid(*row) && self.times.contains(&times.value(*row));
+        for run in partition(keys)?.ranges() {
+            let Some(series) = series_of(run.start) else { continue };
+            let ranks = run.filter(is_wanted).map(|row| (self.flipped(times.value(row)), row));
+            let Some(best) = ranks.clone().map(|(rank, _)| rank).max() else { continue };
+            if best >= self.best[series].fetch_max(best, Ordering::Relaxed) {
+                ranks.filter(|(rank, _)| *rank == best).for_each(|(_, row)| found(row, series, best));
             }
         }
-        // Times mostly ascend, so this meets the best row of a run first.
-        let (count, is_reversed) = (series.len(), !self.wanted.earliest);
-        for row in (0..count).map(|row| if is_reversed { count - 1 - row } else { row }) {
-            let Some(series) = series[row].filter(|_| times.is_valid(row)) else { continue };
-            let rank = self.flipped(times.value(row));
-            if rank >= self.best_of(series) && self.times.contains(&times.value(row)) {
-                self.best[series].fetch_max(rank, Ordering::Relaxed);
-                found(row, series, rank);
-            }
-        }
+        Ok(())
     }
 
     fn best_of(&self, series: usize) -> i64 {
@@ -211,14 +219,4 @@ impl ListedSeries {
 
 fn integer_column(id: ColumnId) -> ScanColumn {
     ScanColumn { id, field: Field::new("", DataType::Int64, true), missing: None }
-}
-
-/// The position of each key in the list, if it has one. Equal keys mostly follow each other.
-fn places(list: &KeyList, keys: &ArrayRef) -> Vec<Option<usize>> {
-    let keys: Vec<Option<ScalarRef<'_>>> = match integers(keys) {
-        Some(integers) => integers.iter().map(|key| key.map(ScalarRef::Int)).collect(),
-        None => keys.as_string::<i32>().iter().map(|key| key.map(|text| ScalarRef::Bytes(text.as_bytes()))).collect(),
-    };
-    let runs = keys.chunk_by(|a, b| a == b);
-    runs.flat_map(|run| std::iter::repeat_n(run[0].and_then(|key| list.between(key, key).next()), run.len())).collect()
 }

@@ -243,6 +243,10 @@ impl ChunkScan {
         Ok(pieces)
     }
 
+    pub(super) fn is_cached(&self) -> bool {
+        !self.shared.as_ref().is_some_and(|shared| shared.bypasses_page_cache)
+    }
+
     pub(super) fn without_rows(&self) -> ChunkScan {
         ChunkScan {
             chunk: self.chunk,
@@ -325,8 +329,7 @@ impl ChunkScan {
                 let (predicates, tally) = (&self.predicates, Arc::clone(&self.tally));
                 let scan =
                     SegmentScan::of(segment, view, projection, predicates, rows, self.snapshot, batch_rows, tally)?;
-                let is_uncached = self.shared.as_ref().is_some_and(|shared| shared.bypasses_page_cache);
-                let scan = if is_uncached { scan.uncached() } else { scan };
+                let scan = if self.is_cached() { scan } else { scan.uncached() };
                 let ranges = self.shared.as_ref().and_then(|shared| shared.ranges.get());
                 Ok(scan.within(self.bound.as_ref()).filtered(ranges.map_or(&[], Vec::as_slice)))
             });
