@@ -87,8 +87,11 @@ impl Queries {
             known.note_given_up();
         }
         begun.flatten().unwrap_or_else(|| {
-            self.run(self.admission(), move |executor, admission| executor.start_in(&request, known, Some(admission)))
-                .messages()
+            let start = move |executor: &Executor, admission: &Arc<Admission>| {
+                let answer = known.as_ref().and_then(|known| executor.answer(&request, known));
+                answer.map_or_else(|| executor.start_in(&request, known, Some(admission)), Ok)
+            };
+            self.run(self.admission(), start).messages()
         })
     }
 

@@ -1,6 +1,7 @@
 //! The first or last row of each of some series costs the same in any history, and is the row that reading all rows finds.
 
 use super::explain::{analyzed, scans, sum};
+use super::key_lists::rows_decoded;
 use crate::cluster::{Cluster, Session, Shape};
 use dice::{Dice, rounds};
 
@@ -214,4 +215,67 @@ async fn random_queries_for_nearest_rows_answer_as_without_the_shortcut() {
         compare(&old, &dice).await;
         old.run("COMMIT").await;
     }
+}
+
+/// Applications repeat these for other sensors and times, so later runs take templates, kept cuts and pipelines.
+const PANELS: [&str; 9] = [
+    "SELECT value FROM readings WHERE sensor = {sensor} ORDER BY time DESC LIMIT 1",
+    "SELECT value FROM readings WHERE sensor = {sensor} AND time > {time} ORDER BY time LIMIT 30 OFFSET 2",
+    "SELECT sensor, status, value FROM readings WHERE time <= {time} ORDER BY time DESC, status DESC, sensor LIMIT 5",
+    "SELECT value FROM readings WHERE sensor = {sensor} AND status = 'low' AND time < {time} ORDER BY time DESC LIMIT 3",
+    "SELECT value FROM readings WHERE sensor = {sensor} AND time >= {time} ORDER BY time",
+    "SELECT sensor, first(value, time) FROM readings WHERE sensor = ANY ('{2,{sensor}}') AND time > {time} GROUP BY 1 ORDER BY 1",
+    "SELECT DISTINCT ON (sensor) sensor, value FROM readings WHERE time < {time} ORDER BY sensor, time DESC",
+    "SELECT id, value FROM sensors, LATERAL (SELECT value FROM readings WHERE sensor = id AND time <= {time}
+        ORDER BY time DESC LIMIT 1) r WHERE id >= {sensor} ORDER BY 1",
+    "SELECT time_bucket_gapfill('5 hours', time), locf(sum(value)) FROM readings
+        WHERE sensor = {sensor} AND time >= {time} AND time < '1970-01-07 00:00+00' GROUP BY 1 ORDER BY 1",
+];
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn repeated_panels_answer_as_without_shortcuts() {
+    let (cluster, dice) = (Cluster::start(Shape::Embedded).await, Dice::from_environment());
+    let (session, plain) = (cluster.connect().await, cluster.connect().await);
+    plain.run("SET seriatim.disable_shortcuts = 'all'").await;
+    for _ in 0..rounds() {
+        fill(&session, 4, dice.pick(&["", "'sensor', 3,"])).await;
+        for _ in 0..12 {
+            session.run(&random_change(&dice)).await;
+            for panel in PANELS {
+                let time = format!("'1970-01-0{} {}:00+00'", dice.between(1..6_u32), dice.below(24_u32));
+                let sql = panel.replace("{sensor}", dice.pick(&["1", "4", "7", "13"])).replace("{time}", &time);
+                let expected = plain.rows(&sql).await;
+                for _ in 0..2 {
+                    assert_eq!(session.rows(&sql).await, expected, "{sql}");
+                }
+            }
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_moment_of_a_long_series_decodes_a_few_rows() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    // Each sensor has two pages and a half, with the even times below 40,000.
+    let sql = "CREATE TABLE readings (time int NOT NULL, sensor int);
+        SELECT create_hypertable('readings', 'time', chunk_time_interval => 100000);
+        ALTER TABLE readings SET (timescaledb.compress, timescaledb.compress_segmentby = 'sensor');
+        INSERT INTO readings SELECT n / 3 * 2, n % 3 FROM generate_series(0, 59999) n";
+    session.run(sql).await;
+    session.run(SEAL).await;
+    let (one, two) = ("FROM readings WHERE sensor = 1", "FROM readings WHERE sensor IN (1, 2)");
+    for (sql, times) in [
+        (format!("SELECT time {one} AND time < 20000 ORDER BY time DESC LIMIT 2"), ["19998", "19996"]),
+        (format!("SELECT time {one} AND time > 20000 ORDER BY time LIMIT 2"), ["20002", "20004"]),
+        (format!("SELECT max(time) {two} AND time < 20000 GROUP BY sensor"), ["19998", "19998"]),
+        (format!("SELECT min(time) {two} AND time >= 19999 GROUP BY sensor"), ["20000", "20000"]),
+    ] {
+        assert_eq!(session.lines(&sql).await, times, "{sql}");
+        let decoded = rows_decoded(&session, &sql).await;
+        assert!((1..=128).contains(&decoded), "{decoded} rows for {sql}");
+    }
+    session.run("DELETE FROM readings WHERE time BETWEEN 1000 AND 30000").await;
+    assert_eq!(session.value(&format!("SELECT time {one} AND time < 20000 ORDER BY time DESC LIMIT 1")).await, "998");
+    assert_eq!(session.lines(&format!("SELECT min(time) {two} AND time > 999 GROUP BY sensor")).await, ["30002"; 2]);
 }

@@ -6,7 +6,7 @@ use crate::fragment::comparisons::{has_subquery, of_subquery};
 use crate::fragment::estimate::{FEW_KEYS, KEY_ROWS, equal_range};
 use crate::fragment::scan::{ChunkScan, FirstBuckets, leaves_declare_no_hash};
 use crate::fragment::shuffled_rows::ShuffledRows;
-use crate::operators::best_first::{BestFirstQueue, Bound};
+use crate::operators::best_first::{BestFirstQueue, Bound, ranked_chunks};
 use crate::operators::{self, SortBound, coded_type, stretches, with_schema};
 use crate::parameter::Values;
 use crate::parameter::rows::RowsSlot;
@@ -28,7 +28,7 @@ use parking_lot::Mutex;
 use proto::{
     Clock, ColumnPredicate, CommitSeq, Error, FragmentRequest, LastPoint, MetadataSink, MovingBound, OwnChanges,
     PredicateKind, QueryId, ReplicaId, Scalar, ScanChunks, ScanTally, ScanTotals, ScanWindow, SharedScan, Shortcut,
-    Shortcuts, SortKey, SqlState,
+    Shortcuts, SqlState,
 };
 use resources::admission::Admission;
 use samples::{SampleFilter, SeriesExec};
@@ -58,7 +58,6 @@ pub fn bind(
             return Err(raise(Error::new(SqlState::PROTOCOL_VIOLATION, message)));
         };
         let mut bound = BoundScan::new(scan, chunks, request, Arc::clone(store), Arc::clone(clock))?;
-        bound.order_for_last_point();
         bound.admission = admission.cloned();
         Ok(bound)
     };
@@ -113,20 +112,26 @@ pub(crate) fn scan_columns(scan: &ChunkScan) -> Result<Vec<ScanColumn>> {
     columns.collect()
 }
 
-/// The chunks of a scan that are worth opening. `tally` learns of all.
+/// The chunks of a scan that are worth opening, for last points from the nearest on. `tally` learns of all.
 pub(crate) fn candidate_chunks(
     scan: &ScanChunks,
     columns: &[ScanColumn],
+    last_point: Option<&LastPoint>,
     request: &FragmentRequest,
     store: &dyn ChunkStore,
     tally: &ScanTally,
 ) -> Vec<ReplicaId> {
     tally.chunks_wanted.add(scan.chunks.len());
-    let mut chunks = scan.chunks.clone();
+    let (mut chunks, snapshot) = (scan.chunks.clone(), scan.as_of.unwrap_or(request.snapshot));
     if chunks.len() > 1 && !scan.predicates.is_empty() && scan.window.is_none() && !addresses(columns) {
-        let snapshot = scan.as_of.unwrap_or(request.snapshot);
         let txn = request.txn.filter(|_| scan.as_of.is_none()).map(|own| own.txn);
         chunks.retain(|chunk| !store.rules_out(*chunk, &scan.predicates, snapshot, txn, tally));
+    }
+    if let Some(wanted) = last_point {
+        chunks.sort_by_cached_key(|chunk| {
+            let bounds = store.time_bounds(*chunk, wanted.time, snapshot, None);
+            bounds.map(|(min, max)| if wanted.earliest { min } else { !max })
+        });
     }
     chunks
 }
@@ -170,7 +175,7 @@ impl BoundScan {
         clock: Arc<dyn Clock>,
     ) -> Result<BoundScan> {
         let (columns, tally) = (scan_columns(scan)?, Arc::<ScanTally>::default());
-        let candidates = candidate_chunks(chunks, &columns, request, store.as_ref(), &tally);
+        let candidates = candidate_chunks(chunks, &columns, scan.last_point.as_ref(), request, store.as_ref(), &tally);
         Ok(BoundScan {
             store,
             admission: None,
@@ -253,18 +258,10 @@ impl BoundScan {
         if self.last_point.as_ref().is_some_and(|last| last.time != column.id || last.earliest == order.descending) {
             return None;
         }
-        let (bound, ty) = (MovingBound::new(column.id, order, keeps_ties), column.field.data_type());
-        let may_be_time = !column.field.is_nullable() && (ty.is_temporal() || ty.is_signed_integer());
-        let rank = |chunk: &ReplicaId| {
-            let txn = self.txn.map(|own| own.txn);
-            let times = may_be_time.then(|| self.store.time_bounds(*chunk, column.id, self.oldest(), txn)).flatten();
-            bound.rank(times.map(|(min, max)| SortKey::integer(if order.descending { max } else { min })))
-        };
-        let mut chunks = self.chunks.iter().map(|chunk| (rank(chunk), *chunk)).collect::<Vec<_>>();
-        // Only the time is known of a closed chunk. Other columns often grow with it.
-        if order.descending {
-            chunks.reverse();
-        }
+        let (bound, txn) = (MovingBound::new(column.id, order, keeps_ties), self.txn.map(|own| own.txn));
+        let times =
+            |chunk| column.may_be_time().then(|| self.store.time_bounds(chunk, column.id, self.oldest(), txn))?;
+        let chunks = ranked_chunks(&self.chunks, &bound, times);
         let queue = BestFirstQueue::new(Bound::new(bound, &self.predicates), sort, chunks);
         Some(BoundScan { best_first: Some(Arc::new(queue)), ..self.again() })
     }
@@ -324,17 +321,6 @@ impl BoundScan {
         let kind = PredicateKind::one_of([Scalar::Int(value)]);
         scan.predicates.insert(0, ColumnPredicate { column: self.columns[at].id, kind });
         scan
-    }
-
-    /// Begins with the newest chunks, so that the store can skip the history of their series; for first rows, with the oldest.
-    fn order_for_last_point(&mut self) {
-        let Some(wanted) = &self.last_point else { return };
-        let oldest = self.oldest();
-        self.chunks.sort_by_cached_key(|chunk| {
-            let bounds = self.store.time_bounds(*chunk, wanted.time, oldest, None);
-            bounds.map(|(min, max)| if wanted.earliest { min } else { !max })
-        });
-        self.queue = Arc::new(ChunkQueue::new(self.chunks.iter().copied(), self.queue.streams));
     }
 
     pub(crate) fn again(&self) -> BoundScan {

@@ -11,7 +11,6 @@ use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use functions::casts::cast::TIME_CASTS;
 use functions::types::{Class, class};
-use proto::in_place;
 use semantics::plans::Plan;
 use semantics::plans::class::{Classified, Property};
 use std::sync::Arc;
@@ -91,8 +90,7 @@ impl Decoded {
 
     pub(crate) fn in_pipeline<T>(&self, run: impl FnOnce(&Pipeline) -> Option<T>) -> Option<T> {
         let (pipeline, backoff) = self.pipeline.as_ref().filter(|(_, backoff)| backoff.allows())?;
-        // The operators may not need the page for which it would wait.
-        let answer = in_place::attempt(|| run(pipeline)).flatten();
+        let answer = run(pipeline);
         if answer.is_none() {
             backoff.start(RUNS_PER_FAILURE << self.failures_count.fetch_add(1, Ordering::Relaxed).min(DOUBLINGS_MAX));
         } else {

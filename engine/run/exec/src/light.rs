@@ -33,8 +33,10 @@ const FUNCTIONS: &str = "abs array_length array_subscript canonical_form cast_bo
 pub fn is_light(plan: &Plan) -> bool {
     let is_listed = match plan.downcast_ref::<AggregateExec>() {
         Some(aggregate) => {
+            let is_quick =
+                |kind: Kind| kind.has(aggregates::Property::Simple) || matches!(kind, Kind::First | Kind::Last);
             aggregate.group_expr().is_single()
-                && aggregate.aggr_expr().iter().all(|call| Kind::of(call.fun()).has(aggregates::Property::Simple))
+                && aggregate.aggr_expr().iter().all(|call| is_quick(Kind::of(call.fun())))
         }
         None => plan.has(Property::Light),
     };

@@ -49,6 +49,14 @@ pub struct ChunkRequest {
     pub tally: Arc<ScanTally>,
 }
 
+impl ScanColumn {
+    /// Whether it could be the time column of its chunks.
+    pub(crate) fn may_be_time(&self) -> bool {
+        let ty = self.field.data_type();
+        !self.field.is_nullable() && (ty.is_temporal() || ty.is_signed_integer())
+    }
+}
+
 impl ChunkRequest {
     /// The same request for another chunk of the scan.
     pub(crate) fn of_chunk(&self, chunk: ReplicaId) -> Result<ChunkRequest> {

@@ -130,6 +130,21 @@ impl BestFirstQueue {
     }
 }
 
+/// Ranks chunks by the `times` that they have in the bound's column, where that is known.
+pub(crate) fn ranked_chunks(
+    chunks: &[ReplicaId],
+    bound: &MovingBound,
+    times: impl Fn(ReplicaId) -> Option<(i64, i64)>,
+) -> Vec<(Rank, ReplicaId)> {
+    let first = |(min, max)| SortKey::integer(if bound.order.descending { max } else { min });
+    let mut ranked = chunks.iter().map(|chunk| (bound.rank(times(*chunk).map(first)), *chunk)).collect::<Vec<_>>();
+    // Only the time is known of a closed chunk. Other columns often grow with it.
+    if bound.order.descending {
+        ranked.reverse();
+    }
+    ranked
+}
+
 fn no_rows() -> ChunkRows {
     ready_rows(std::iter::empty())
 }

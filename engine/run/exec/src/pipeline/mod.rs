@@ -1,9 +1,9 @@
 //! A light fragment as chains of steps that all its runs share. A run makes no operator: it puts its values into the expressions, and
 //! takes the rows of each chain's source through its `step`s. A source is a `scan`, the rows of a broadcast, a `join` of two chains, or a
-//! chain that waits for subqueries. A join, a sort or an `aggregate` gets all rows as one batch.
+//! chain that waits for subqueries. A join, a sort or an `aggregate` gets all rows as one batch, unless only the `top_rows` are wanted.
 //!
 //! It is for few rows. A run that meets more, takes long or fails is given up, and the fragment's operators repeat it. So they alone
-//! report errors.
+//! report errors. A run that cannot stay in place, as for a page that is not cached, is repeated as a pipeline on a query thread.
 //!
 //! Invariants
 //! - A pipeline never changes. All that a run learns is in its `Run` or on its stack.
@@ -13,6 +13,7 @@ mod aggregate;
 mod join;
 mod scan;
 mod step;
+mod top_rows;
 
 use crate::fragment::metrics::{FragmentMetrics, OperatorMetrics};
 use crate::fragment::scan::ChunkScan;
@@ -36,10 +37,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use step::{Step, through};
 
-/// With more rows from a source, the kernels and dictionaries of the operators pay.
+/// With more rows from a join or a broadcast, the kernels and dictionaries of the operators pay.
 const ROWS_MAX: usize = 512;
 /// Of one chain. The rows in hand are not counted as memory of their query.
-const BYTES_MAX: usize = 32 << 10;
+const BYTES_MAX: usize = 256 << 10;
+/// A run on a query thread may take so many times as long as one in place.
+const QUERY_THREAD_FACTOR: u32 = 10;
 
 pub(crate) struct Pipeline {
     chain: Chain,
@@ -189,7 +192,8 @@ impl Run<'_> {
     }
 
     fn is_in_time(&self) -> bool {
-        self.elapsed() <= in_place::TIME_MAX.get()
+        let (elapsed, in_place_max) = (self.elapsed(), in_place::TIME_MAX.get());
+        in_place::blocking_if(elapsed > in_place_max, || elapsed <= QUERY_THREAD_FACTOR * in_place_max)
     }
 }
 

@@ -1,6 +1,7 @@
 //! The scan of a pipeline: what the store is told, and when it has given too many rows.
 
-use super::step::{Kind, Progress, through};
+use super::step::{Kind, Progress, may_skip_rows, through};
+use super::top_rows::TopRows;
 use super::{BYTES_MAX, ROWS_MAX, Run, united};
 use crate::bind::{candidate_chunks, scan_columns};
 use crate::cursor::may_wait;
@@ -10,7 +11,7 @@ use crate::operators::{filter_ranges, hinted_values, scan_predicates};
 use crate::store::{ChunkRequest, ScanColumn};
 use arrow::array::RecordBatch;
 use datafusion::physical_expr::split_conjunction;
-use proto::{ColumnPredicate, PredicateKind, ReplicaId, ScanChunks, ScanTally, SharedScan, Shortcut};
+use proto::{ColumnPredicate, PredicateKind, ReplicaId, ScanChunks, ScanTally, SharedScan, Shortcut, in_place};
 use resources::bytes_of;
 use std::sync::Arc;
 
@@ -18,6 +19,8 @@ use std::sync::Arc;
 const BATCH_ROWS: usize = 8 << 10;
 /// If a sort or an aggregate needs more rows of segments, its operator may save pages by their statistics.
 const ROWS_READ_MAX: u64 = 8 << 10;
+/// So many rows of a series take less time here than making operators does. They are more than a page.
+const SCANNED_ROWS_MAX: usize = 12 << 10;
 
 pub(super) struct Scan {
     scan: ChunkScan,
@@ -26,34 +29,50 @@ pub(super) struct Scan {
 
 impl Scan {
     pub fn of(scan: &ChunkScan) -> Option<Scan> {
-        let (columns, is_plain) = (scan_columns(scan).ok()?, scan.last_point.is_none() && scan.first_buckets.is_none());
-        is_plain.then(|| Scan { scan: scan.clone(), columns })
+        let columns = scan_columns(scan).ok()?;
+        scan.first_buckets.is_none().then(|| Scan { scan: scan.clone(), columns })
     }
 
     /// What the `steps` make of its rows. The first is its own. `None`: the run is given up.
     pub fn rows(&self, steps: &mut [Progress<'_>], run: &mut Run<'_>) -> Option<RecordBatch> {
         let streaming_count = steps.iter().take_while(|it| !it.step.holds_rows()).count();
         let (streaming, holding) = steps.split_at_mut(streaming_count);
-        let may_skip_rows = holding.first().is_some_and(|it| it.step.may_skip_rows());
         let chunks = run.request.scans.iter().find(|chunks| chunks.scan == self.scan.scan);
         let (chunks, tally) = (chunks.filter(|_| !may_wait(run.store, &self.columns))?, Arc::<ScanTally>::default());
-        let candidates = candidate_chunks(chunks, &self.columns, run.request, run.store, &tally);
-        (candidates.len() <= 1 || !may_skip_rows).then_some(())?;
-        let wanted = self.chunk_request(chunks, streaming, tally, run);
+        let last_point = self.scan.last_point.as_ref();
+        let candidates = candidate_chunks(chunks, &self.columns, last_point, run.request, run.store, &tally);
+        // A query thread must not wait for the bucket. An attempt in place is given up before it would.
+        (in_place::is_active() || !candidates.iter().any(|chunk| run.store.reads_bucket(*chunk))).then_some(())?;
+        let mut wanted = self.chunk_request(chunks, streaming, tally, run);
+        let top = || TopRows::of(streaming, holding.first()?, &candidates, &wanted, run.store);
+        let top = run.request.shortcuts.attempt(Shortcut::TimeLimits, top);
+        wanted.bound = top.as_ref().map(|top| top.queue.bound.rows.clone());
+        let may_skip_rows = top.is_none() && may_skip_rows(holding);
+        (!may_skip_rows || (candidates.len() <= 1 && last_point.is_none())).then_some(())?;
+        let rows_max = if may_skip_rows { ROWS_MAX } else { SCANNED_ROWS_MAX };
 
-        let (mut answer, mut room) = (Vec::new(), BYTES_MAX);
-        'chunks: for chunk in &candidates {
+        let (mut answer, mut room, mut unread) = (Vec::new(), BYTES_MAX, candidates.into_iter());
+        'parts: loop {
+            let part = match &top {
+                Some(top) => top.queue.take(run.store, &wanted, 1).ok()?,
+                None if let Some(chunk) = unread.next() => run.store.scan(wanted.of_chunk(chunk).ok()?, 1).ok()?.pop(),
+                None => None,
+            };
+            let Some(part) = part else { break };
             run.is_in_time().then_some(())?;
-            for batch in run.store.scan(wanted.of_chunk(*chunk).ok()?, 1).ok()?.into_iter().flatten() {
+            for batch in part {
                 let batch = through(&mut streaming[..1], batch.ok()?)?;
-                (streaming[0].rows_count <= ROWS_MAX && run.is_in_time()).then_some(())?;
-                let batch = through(&mut streaming[1..], batch)?;
+                (streaming[0].rows_count <= rows_max && run.is_in_time()).then_some(())?;
+                let mut batch = through(&mut streaming[1..], batch)?;
                 if batch.num_rows() > 0 {
+                    if let Some(top) = &top {
+                        (batch, room) = (top.merged(answer.pop(), &batch).ok()?, BYTES_MAX);
+                    }
                     room = room.checked_sub(bytes_of(&batch))?;
                     answer.push(batch);
                 }
                 if streaming.iter().any(|it| it.step.fetch == Some(it.rows_count)) {
-                    break 'chunks;
+                    break 'parts;
                 }
             }
         }
@@ -75,14 +94,18 @@ impl Scan {
         let (request, own) = (run.request, steps[0].step);
         let allows = |shortcut: Shortcut| self.scan.limit.is_none() && request.shortcuts.allows(shortcut);
         let predicate = |at: usize, kind: PredicateKind| ColumnPredicate { column: self.columns[at].id, kind };
-        let (mut predicates, mut shared) = (chunks.predicates.clone(), SharedScan::default());
+        let (mut predicates, last_point) = (chunks.predicates.clone(), self.scan.last_point.clone());
+        let mut shared =
+            SharedScan { bypasses_page_cache: !request.shortcuts.allows(Shortcut::PageCache), ..SharedScan::default() };
         if let Some(above) = steps.get(1).filter(|_| allows(Shortcut::ScanPredicates))
             && let Kind::Filter(output) = &above.step.kind
         {
             let condition = &above.exprs[0];
             predicates.extend(scan_predicates(condition, &self.columns, &chunks.predicates));
-            shared.ranges = filter_ranges(condition, &self.columns, output.as_deref()).into();
-            if run.results.is_some() && allows(Shortcut::RuntimeFilters) {
+            if last_point.is_none() {
+                shared.ranges = filter_ranges(condition, &self.columns, output.as_deref()).into();
+            }
+            if last_point.is_none() && run.results.is_some() && allows(Shortcut::RuntimeFilters) {
                 let found = split_conjunction(condition).into_iter().filter_map(|term| of_subquery(term, &own.schema));
                 predicates.extend(found.map(|(at, kind)| predicate(at, kind)));
             }
@@ -92,6 +115,7 @@ impl Scan {
             let has_keys = predicates.iter().any(|known| known.column == column && known.kind.keys().is_some());
             if allows(Shortcut::RuntimeFilters)
                 && !has_keys
+                && last_point.as_ref().is_none_or(|last_point| last_point.of.contains(&column))
                 && let Some(keys) = hinted_values(&key.expr, std::slice::from_ref(build))
             {
                 predicates.extend(PredicateKind::covering(&keys, usize::MAX).map(|kind| predicate(key.at, kind)));
@@ -107,7 +131,7 @@ impl Scan {
             table_oids: Arc::clone(&self.scan.table_oids),
             node_number: request.node_number,
             predicates,
-            last_point: None,
+            last_point,
             bound: None,
             shared: Some(Arc::new(shared)),
             batch_rows: BATCH_ROWS,

@@ -89,12 +89,16 @@ impl Step {
         matches!(self.kind, Kind::Sort(_) | Kind::Aggregate(_))
     }
 
-    /// Whether its operator may need far fewer rows than it would read.
-    pub fn may_skip_rows(&self) -> bool {
-        match &self.kind {
-            Kind::Aggregate(aggregate) => !aggregate.has_groups(),
-            kind => matches!(kind, Kind::Sort(_)),
-        }
+    pub fn has_limit(&self) -> bool {
+        self.fetch.is_some() || self.skip > 0
+    }
+}
+
+/// Whether the operator of the first step may need far fewer rows than the step would read.
+pub(super) fn may_skip_rows(steps: &[Progress<'_>]) -> bool {
+    match steps.first().map(|first| &first.step.kind) {
+        Some(Kind::Aggregate(aggregate)) => !aggregate.has_groups(),
+        _ => steps.iter().any(|it| it.step.has_limit()),
     }
 }
 
