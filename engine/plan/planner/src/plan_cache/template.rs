@@ -67,7 +67,7 @@ pub(crate) struct Template {
     equals: Option<Vec<usize>>,
     /// The last used first.
     cuts: Mutex<Vec<Arc<Cut>>>,
-    /// What the last runs with cuts of their own have read.
+    /// What its last runs have read, on whichever nodes.
     load: Arc<Load>,
 }
 
@@ -78,8 +78,6 @@ struct Cut {
     plan: Option<Plan>,
     /// The same in one stream.
     narrow: OnceLock<Plan>,
-    /// What its last runs have read.
-    load: Arc<Load>,
     /// So many answers in a row include one for each of its fragments.
     answers_count: usize,
     /// The numbers of the scans of each fragment.
@@ -210,7 +208,7 @@ impl Template {
             bindings: &own,
             encoded: exec::parameter::encode(values)?,
             rows: &|leaf| inputs.rows(leaf),
-            forecast: Forecast { load: Arc::clone(&cut.load), is_small: small },
+            forecast: Forecast { load: Arc::clone(&self.load), is_small: small },
             collected: Vec::new(),
         };
         let plan = rerun.copy(plan)?;
@@ -228,7 +226,7 @@ impl Template {
         let chunks_count = cut.scans.iter().map(|scans| scans.iter().map(of_scan).sum::<usize>()).max().unwrap_or(0);
         let only_widens = self.leaves.is_empty() && !self.widenings.is_empty();
         let is_light = cut.is_light && inputs.rows_count <= if self.has_joins { 1 } else { FEW_ROWS };
-        (only_widens || is_light || cut.load.are_small(cut.answers_count, chunks_count))
+        (only_widens || is_light || self.load.are_small(cut.answers_count, chunks_count))
             && self.widenings.iter().all(WideningExec::is_small)
     }
 
@@ -275,9 +273,14 @@ impl Template {
                     return Ok(None);
                 }
                 let sizes = [planned.estimated_rows(), table.source.estimated_rows()];
+                let has_same_size = planned.chunks_total > 1 && planned.chunks_total == table.source.chunks_total;
                 inputs.tables.insert(scan.scan, table);
                 // The cut numbers the inputs of shuffles after the scans.
                 scope.note_scan(scan.scan);
+                // Last points are about as many in any range of time.
+                if scan.last_point.is_some() && has_same_size {
+                    continue;
+                }
                 sizes
             } else {
                 let scan = leaf.downcast_ref::<RowsScan>().expect("there are two kinds of leaves");
@@ -315,10 +318,7 @@ impl Template {
         let scans = parts.map(|part| part.scans.iter().map(|chunks| chunks.scan).collect()).collect();
         let is_kept = remotes.into_iter().all(Rerun::can_copy);
         let plan = is_kept.then_some(plan);
-        // Its first runs are cut anew.
-        let load = if collects { Arc::clone(&self.load) } else { Arc::default() };
-        let cut =
-            Arc::new(Cut { places, plan, narrow: OnceLock::new(), load, answers_count, scans, collects, is_light });
+        let cut = Arc::new(Cut { places, plan, narrow: OnceLock::new(), answers_count, scans, collects, is_light });
         let mut cuts = self.cuts.lock();
         cuts.insert(0, Arc::clone(&cut));
         cuts.truncate(CUTS_MAX);
