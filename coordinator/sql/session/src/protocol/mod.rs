@@ -273,9 +273,7 @@ impl SqlSession for Session {
             Some(told) => self.txn.variables.reported_changes(told),
             None => self.txn.variables.reported(),
         };
-        if self.protocol.told.is_none() || !changes.is_empty() {
-            self.protocol.told = Some(self.txn.variables.clone());
-        }
+        self.protocol.told = Some(self.txn.variables.clone());
         changes
     }
 
