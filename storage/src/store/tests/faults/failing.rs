@@ -133,7 +133,8 @@ fn a_commit_in_one_round_whose_fsync_failed_has_an_unknown_outcome() {
 fn a_read_that_fails_fails_its_query_and_no_other() {
     let mut counts = Counts::new("failed reads");
     let key = |host: &str| {
-        let mut keyed = write(1, &[row(7, host, 1.0, 99)]);
+        // The key is new, but lies within a segment's ranges, so that its check has to read.
+        let mut keyed = write(1, &[row(8, host, 1.0, 2)]);
         keyed.layout.keys = vec![proto::UniqueKey { name: "key".to_owned(), columns: vec![TIME, HOST, NUMBER] }];
         vec![keyed]
     };
