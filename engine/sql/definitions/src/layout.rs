@@ -50,12 +50,12 @@ impl TableDef {
     /// index. A key of generated ids comes last, because each of its values has one row.
     fn series(&self, hypertable: &Hypertable) -> impl Iterator<Item = ColumnId> {
         let (time, space) = (hypertable.time_column, hypertable.space.as_ref().map(|space| vec![space.column]));
-        let keys = self.keys.iter().filter(|key| key.is_over_columns()).map(|key| &key.columns);
+        let mut keys = self.keys.iter().filter(|key| key.is_over_columns()).map(|key| &key.columns);
         let is_given = |id: &ColumnId| *id != time && !self.has_generated_ids(*id);
         let columns = space
             .or_else(|| keys.clone().find(|columns| columns.iter().any(is_given)).cloned())
             .or_else(|| self.indexed_series(time))
-            .or_else(|| keys.cloned().next());
+            .or_else(|| keys.next().cloned());
         let is_kept = move |id: &ColumnId| *id != time && !self.keys.iter().any(|key| key.has_text_of(self, *id));
         columns.into_iter().flatten().filter(is_kept)
     }
