@@ -5,7 +5,7 @@ use crate::QueryResult;
 use arrow::array::RecordBatch;
 use datafusion::common::ScalarValue;
 use futures::TryStreamExt;
-use proto::{Result, SqlState};
+use proto::Result;
 
 const RANGE: &str = "time >= '2019-01-03 00:00Z' AND time < '2019-01-08 00:00Z'";
 
@@ -69,11 +69,7 @@ async fn parameters_bound_the_range() {
     };
     assert_eq!(rows(0, 9).await.unwrap(), 10);
     assert_eq!(rows(1, 1).await.unwrap(), 1);
-    let error = rows(5, 4).await.unwrap_err();
-    assert_eq!(
-        (error.code, &*error.message),
-        (SqlState::INVALID_PARAMETER_VALUE, "invalid time_bucket_gapfill argument: start must be before finish")
-    );
+    assert_eq!(rows(5, 4).await.unwrap(), 0);
 }
 
 /// `count(*)` is never NULL but in a gap; nobody above may believe otherwise.

@@ -139,7 +139,7 @@ impl ExecutionPlan for GapFillExec {
         let mut filling = Arc::clone(&self.filling);
         if let Some(extent) = &self.extent {
             let own = Arc::make_mut(&mut filling);
-            (own.start, own.finish) = extent.start_and_finish(&own.grid, context.session_config().options())?;
+            (own.start, own.finish) = extent.start_and_finish(context.session_config().options())?;
         }
         let filler = Filler::new(filling, &self.input.schema(), self.schema(), rows_max)?;
         let metrics = BaselineMetrics::new(&self.metrics, partition);

@@ -1,6 +1,5 @@
 //! Where gap filling starts and finishes. That is known when the plan is made, or once its parameters and subqueries have values.
 
-use super::grid::Grid;
 use super::{RANGE_HINT, invalid};
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::{Result, ScalarValue};
@@ -31,7 +30,7 @@ pub(super) struct Edge {
 }
 
 impl Extent {
-    pub fn start_and_finish(&self, grid: &Grid, options: &ConfigOptions) -> Result<(i64, i64)> {
+    pub fn start_and_finish(&self, options: &ConfigOptions) -> Result<(i64, i64)> {
         let times = |edges: &[Edge], what| {
             edges.iter().map(|edge| time_of(edge, &self.ty, what, options)).collect::<Result<Vec<_>>>()
         };
@@ -40,10 +39,6 @@ impl Extent {
         let (Some(start), Some(finish)) = (start, finish) else {
             return Err(raise(Error::internal("a gap-filling query without a range")));
         };
-        let first = grid.starts(start, grid.zone().map_err(raise)?).map_err(raise)?.next();
-        if first.is_none_or(|first| first >= finish) {
-            return Err(raise(invalid("start must be before finish")));
-        }
         Ok((start, finish))
     }
 }

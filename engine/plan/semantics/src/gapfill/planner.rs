@@ -48,7 +48,7 @@ fn operator(fill: &GapFill, input: &Plan, compile: Compile<'_>, config: &ConfigO
     };
     let extent = Extent { start: edges(&fill.start)?, finish: edges(&fill.finish)?, ty };
     let waits = extent.start.iter().chain(&extent.finish).any(|edge| !edge.value.is::<Literal>());
-    let (start, finish) = if waits { (0, 0) } else { extent.start_and_finish(&grid, config)? };
+    let (start, finish) = if waits { (0, 0) } else { extent.start_and_finish(config)? };
     let filling =
         Filling { time: fill.time, groups: fill.groups.clone(), grid, start, finish, fills: fill.fills.clone() };
     Ok(Arc::new(GapFillExec::new(Arc::clone(input), filling)?.within(waits.then(|| Arc::new(extent)))))
