@@ -1,7 +1,7 @@
-//! Makes larger batches of rows that are scattered over time.
+//! Makes larger batches of rows that are scattered over time, or over many small batches.
 //!
 //! Each chunk's part of a batch is one write, which costs about 1 KiB on the wire and in the log, and 3 KiB in write memory. A batch
-//! that spans hundreds of chunks has only a few rows for each. Rows in order of time pass without delay.
+//! that spans hundreds of chunks has only a few rows for each. Large batches in order of time pass without delay.
 
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
@@ -19,6 +19,8 @@ const SAMPLED_ROWS: usize = 256;
 const SLICES_MIN: usize = 8;
 /// With so much for each time slice, the cost of a write no longer matters.
 const SLICE_BYTES: usize = 128 << 10;
+/// A query's batches are gathered until they have this many rows. A cross join gives a batch for each row of its left side.
+const QUERY_ROWS_MIN: usize = 1024;
 
 /// The batches have all columns of the table, in its order. Their rows keep their order.
 pub struct ScatteredRows {
@@ -26,6 +28,8 @@ pub struct ScatteredRows {
     time: Option<(usize, TimeSlicing)>,
     held: Vec<(RecordBatch, Buffered)>,
     held_bytes: usize,
+    held_rows: usize,
+    rows_min: usize,
 }
 
 impl ScatteredRows {
@@ -35,6 +39,8 @@ impl ScatteredRows {
             time: time.map(|((at, _), hypertable)| (at, hypertable.slicing)),
             held: Vec::new(),
             held_bytes: 0,
+            held_rows: 0,
+            rows_min: 0,
         }
     }
 
@@ -42,12 +48,15 @@ impl ScatteredRows {
     pub fn push(&mut self, batch: RecordBatch) -> Vec<Result<RecordBatch>> {
         let mut ready = Vec::new();
         let (wanted_bytes, bytes) = (self.wanted_bytes(&batch), batch.get_array_memory_size());
-        if self.held.last().is_some_and(|(last, _)| last.schema_ref() != batch.schema_ref()) {
+        let bytes_max = budget::share(64, 4 << 20..=16 << 20);
+        if bytes >= bytes_max || self.held.last().is_some_and(|(last, _)| last.schema_ref() != batch.schema_ref()) {
             ready.extend(self.take());
         }
+        self.held_rows += batch.num_rows();
         self.held.push((batch, Buffered::new(bytes)));
         self.held_bytes += bytes;
-        if self.held_bytes >= wanted_bytes || !Buffered::has_room() {
+        let is_enough = self.held_bytes >= wanted_bytes && self.held_rows >= self.rows_min;
+        if is_enough || self.held_bytes >= bytes_max || !Buffered::has_room() {
             ready.extend(self.take());
         }
         ready
@@ -55,7 +64,7 @@ impl ScatteredRows {
 
     /// All rows that are held.
     pub fn take(&mut self) -> Option<Result<RecordBatch>> {
-        self.held_bytes = 0;
+        (self.held_bytes, self.held_rows) = (0, 0);
         let mut held = std::mem::take(&mut self.held);
         if held.len() < 2 {
             return held.pop().map(|(batch, _)| Ok(batch));
@@ -64,8 +73,9 @@ impl ScatteredRows {
         Some(all.map_err(|error| Error::internal(error.to_string())))
     }
 
-    /// The rows of the stream in larger batches. An error comes after the rows that preceded it.
+    /// The rows of a query in larger batches. An error comes after the rows that preceded it.
     pub fn gather(mut self, rows: BoxStream<'static, Result<RecordBatch>>) -> BoxStream<'static, Result<RecordBatch>> {
+        self.rows_min = QUERY_ROWS_MIN;
         let with_end = rows.map(Some).chain(stream::iter([None]));
         let ready = with_end.flat_map(move |next| {
             stream::iter(match next {
@@ -83,7 +93,7 @@ impl ScatteredRows {
         let Ok(times) = times_of(&batch.column(at).slice(0, batch.num_rows().min(SAMPLED_ROWS))) else { return 0 };
         match times.iter().flatten().map(|time| slicing.slice(time).start()).collect::<HashSet<_>>().len() {
             ..SLICES_MIN => 0,
-            slices_count => budget::share(64, 4 << 20..=16 << 20).min(slices_count * SLICE_BYTES),
+            slices_count => slices_count * SLICE_BYTES,
         }
     }
 }
@@ -98,11 +108,19 @@ mod tests {
     async fn only_scattered_rows_are_held_and_an_error_does_not_overtake_them() {
         let table = conditions(20_000, &["dn1", "dn2"]);
         let batch =
-            |step_us: i64| readings(&table, &(0..20).map(|at| (NEW_YEAR_US + at * step_us, 1)).collect::<Vec<_>>());
+            |step_us: i64| readings(&table, &(0..1100).map(|at| (NEW_YEAR_US + at * step_us, 1)).collect::<Vec<_>>());
         let given = [1, 1, WEEK_US, WEEK_US, WEEK_US].map(|step_us| Ok(batch(step_us)));
         let given = stream::iter(given).chain(stream::iter([Err(Error::internal("failed"))]));
         let found =
             ScatteredRows::new(&table).gather(given.boxed()).map(|batch| batch.ok().map(|batch| batch.num_rows()));
-        assert_eq!(found.collect::<Vec<_>>().await, [Some(20), Some(20), Some(60), None]);
+        assert_eq!(found.collect::<Vec<_>>().await, [Some(1100), Some(1100), Some(3300), None]);
+    }
+
+    #[tokio::test]
+    async fn small_batches_of_a_query_are_written_together() {
+        let table = conditions(20_000, &["dn1", "dn2"]);
+        let given = (0..300).map(|at| Ok(readings(&table, &[(NEW_YEAR_US + at, 1); 4]))).collect::<Vec<_>>();
+        let found = ScatteredRows::new(&table).gather(stream::iter(given).boxed());
+        assert_eq!(found.map(|batch| batch.unwrap().num_rows()).collect::<Vec<_>>().await, [1024, 176]);
     }
 }
