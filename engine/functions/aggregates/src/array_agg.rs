@@ -3,13 +3,17 @@
 use crate::Kind;
 use arrow::array::{ArrayRef, AsArray};
 use arrow::compute::filter;
-use arrow::datatypes::{DataType, FieldRef};
+use arrow::datatypes::{DataType, Field, FieldRef, Schema};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::functions_aggregate::array_agg::array_agg_udaf;
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::utils::AggregateOrderSensitivity;
 use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, GroupsAccumulator, Signature, Volatility};
+use datafusion::physical_expr::PhysicalSortExpr;
+use datafusion::physical_expr::expressions::Column;
 use std::sync::Arc;
+
+const KEY: &str = "key";
 
 pub(crate) fn function(_: Kind) -> AggregateUDF {
     ArrayAgg(array_agg_udaf()).into()
@@ -18,6 +22,30 @@ pub(crate) fn function(_: Kind) -> AggregateUDF {
 /// `(value, condition)`, for a FILTER over a window. Other aggregates skip a row if its value is made NULL.
 pub(crate) fn filtered(_: Kind) -> AggregateUDF {
     Filtered(Signature::any(2, Volatility::Immutable)).into()
+}
+
+/// DataFusion names each sort key in a state by the text of its expression, which changes when a subquery gets its result. So the
+/// accumulator sees numbered columns instead.
+pub(crate) fn with_numbered_keys<T>(
+    args: AccumulatorArgs,
+    make: impl FnOnce(AccumulatorArgs) -> Result<T>,
+) -> Result<T> {
+    if args.is_distinct || args.order_bys.is_empty() {
+        return make(args);
+    }
+    let (mut fields, mut keys) = (Vec::new(), Vec::new());
+    for (at, key) in args.order_bys.iter().enumerate() {
+        fields.push(Field::new(KEY, key.expr.data_type(args.schema)?, true));
+        keys.push(PhysicalSortExpr::new(Arc::new(Column::new(KEY, at)), key.options));
+    }
+    make(AccumulatorArgs { schema: &Schema::new(fields), order_bys: &keys, ..args })
+}
+
+/// As [`with_numbered_keys`], for the fields of the state.
+pub(crate) fn with_numbered_fields<T>(args: StateFieldsArgs, make: impl FnOnce(StateFieldsArgs) -> T) -> T {
+    let fields = args.ordering_fields.iter().enumerate();
+    let fields = fields.map(|(at, field)| Arc::new(Field::clone(field).with_name(Column::new(KEY, at).to_string())));
+    make(StateFieldsArgs { ordering_fields: &fields.collect::<Vec<_>>(), ..args })
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
@@ -37,11 +65,11 @@ impl AggregateUDFImpl for ArrayAgg {
     }
 
     fn state_fields(&self, args: StateFieldsArgs) -> Result<Vec<FieldRef>> {
-        self.0.state_fields(args)
+        with_numbered_fields(args, |args| self.0.state_fields(args))
     }
 
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        self.0.accumulator(args)
+        with_numbered_keys(args, |args| self.0.accumulator(args))
     }
 
     fn groups_accumulator_supported(&self, args: AccumulatorArgs) -> bool {

@@ -1,6 +1,7 @@
 //! `string_agg`: DataFusion's for text, and the same for `bytea`, whose values are kept as an array until the end.
 
 use crate::Kind;
+use crate::array_agg::{with_numbered_fields, with_numbered_keys};
 use crate::signature::SIGNATURE;
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::{DataType, Field, FieldRef};
@@ -65,17 +66,17 @@ impl AggregateUDFImpl for StringAgg {
     }
 
     fn state_fields(&self, args: StateFieldsArgs) -> Result<Vec<FieldRef>> {
-        match is_bytes(args.input_fields) {
+        with_numbered_fields(args, |args| match is_bytes(args.input_fields) {
             true => array_agg_udaf().state_fields(StateFieldsArgs { return_field: array_of_bytes(), ..args }),
             false => self.texts.state_fields(args),
-        }
+        })
     }
 
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
         if !is_bytes(args.expr_fields) {
             let delimiter_bytes = args.exprs[1].downcast_ref::<Literal>().map_or(0, |it| value_bytes(it.value()));
             let joins_late = args.is_distinct || !args.order_bys.is_empty();
-            let inner = self.texts.accumulator(args)?;
+            let inner = with_numbered_keys(args, |args| self.texts.accumulator(args))?;
             if joins_late && delimiter_bytes > SHORT_DELIMITER_BYTES_MAX {
                 return Ok(Box::new(LongDelimiter { inner, delimiter_bytes, values_count: 0 }));
             }
@@ -93,7 +94,8 @@ impl AggregateUDFImpl for StringAgg {
         };
         let return_field = array_of_bytes();
         let (exprs, expr_fields) = (&args.exprs[..1], &args.expr_fields[..1]);
-        let values = array_agg_udaf().accumulator(AccumulatorArgs { return_field, exprs, expr_fields, ..args })?;
+        let args = AccumulatorArgs { return_field, exprs, expr_fields, ..args };
+        let values = with_numbered_keys(args, |args| array_agg_udaf().accumulator(args))?;
         Ok(Box::new(Bytes { values, delimiter }))
     }
 
