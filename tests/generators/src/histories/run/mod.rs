@@ -128,6 +128,8 @@ fn judge(kind: Kind, outcomes: &[(Side, Outcome)]) -> Verdict {
                 };
             }
             _ if code(expected) == code(found) => (),
+            // PostgreSQL cannot hash every type, and then has no answer to compare with.
+            (Err(error), Ok(_)) if error.message == "could not implement recursive UNION" => (),
             _ if kind == Kind::Write && is_violation(expected) && is_violation(found) => {
                 verdict = Verdict::OtherViolation;
             }
