@@ -1,6 +1,7 @@
 //! Puts rows together as series. Rows may come in any order; runs of one series and dictionary-encoded texts make it faster.
 
 use crate::account::Account;
+use crate::floats::{Floats, keep_last_of_each, milliseconds};
 use crate::key::{Members, labels_of_columns, labels_of_key};
 use crate::parts::{Part, in_pieces};
 use crate::task::{Identity, Listing};
@@ -15,13 +16,10 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 /// What a series takes beside its texts and samples, with its entries in the hash tables.
-const SERIES_BYTES: usize = 200;
-const SAMPLE_BYTES: usize = 16;
+const SERIES_BYTES: usize = 232;
 /// What a stored histogram takes beside its bytes, and by what factor the two together may grow when it is decoded.
 const HISTOGRAM_BYTES: usize = 64;
 const DECODING_FACTOR: usize = 16;
-/// A series starts with room for so many samples.
-const FIRST_SAMPLES: usize = 16;
 const RESERVED_SERIES_MAX: usize = 1 << 16;
 /// A part must fit into a message.
 const PART_SAMPLES_MAX: usize = 16_384;
@@ -34,8 +32,7 @@ struct Series {
     name: Arc<str>,
     /// `None` until its key is read.
     labels: Option<Labels>,
-    /// Times in microseconds, and values.
-    samples: Vec<(i64, f64)>,
+    samples: Floats,
     /// Times in microseconds, and native histograms as they are stored.
     histograms: Vec<(i64, Vec<u8>)>,
     /// The series that was looked up after it the last time. Each scrape and each segment has them in the same order.
@@ -154,7 +151,7 @@ impl Collector {
     }
 
     fn push(&mut self, series: Series) -> usize {
-        self.bytes += SERIES_BYTES + 2 * series.name.len() + series.samples.capacity() * SAMPLE_BYTES;
+        self.bytes += SERIES_BYTES + 2 * series.name.len() + series.samples.bytes();
         self.bytes += stored_bytes(&series.histograms);
         self.by_name.insert(Arc::clone(&series.name), self.series.len());
         self.series.push(Series { next: 0, ..series });
@@ -163,18 +160,20 @@ impl Collector {
 
     #[inline]
     fn append(&mut self, number: usize, times_us: &[i64], values: &[f64]) {
-        self.extend(number, times_us.iter().copied().zip(values.iter().copied()));
+        self.grow(number, |samples| samples.append(times_us, values));
     }
 
     #[inline]
     pub(crate) fn extend(&mut self, number: usize, more: impl Iterator<Item = (i64, f64)>) {
+        self.grow(number, |samples| samples.extend(more));
+    }
+
+    #[inline]
+    fn grow(&mut self, number: usize, add: impl FnOnce(&mut Floats)) {
         let samples = &mut self.series[number].samples;
-        let capacity = samples.capacity();
-        if capacity == 0 {
-            samples.reserve(FIRST_SAMPLES);
-        }
-        samples.extend(more);
-        self.bytes += (samples.capacity() - capacity) * SAMPLE_BYTES;
+        let before = samples.bytes();
+        add(samples);
+        self.bytes += samples.bytes() - before;
     }
 
     fn extend_histograms(&mut self, number: usize, more: impl Iterator<Item = (i64, Vec<u8>)>) {
@@ -198,9 +197,9 @@ impl Collector {
     /// Keeps the last float of each millisecond. Their times have `units_per_us` before, and are in microseconds afterwards.
     pub(crate) async fn thin(&mut self, units_per_us: i64) {
         for (number, Series { samples, .. }) in self.series.iter_mut().enumerate() {
-            samples.sort_by_key(|sample| sample.0);
+            let samples = samples.sorted();
             samples.iter_mut().for_each(|sample| sample.0 = sample.0.div_euclid(units_per_us * 1000) * 1000);
-            keep_last_of_each_time(samples);
+            keep_last_of_each(samples, |time| time);
             if (number + 1).is_multiple_of(SERIES_PER_TURN) {
                 tokio::task::yield_now().await;
             }
@@ -279,7 +278,7 @@ impl Collector {
         for series in other.series {
             match self.by_name.get(&series.name).copied() {
                 Some(number) => {
-                    self.extend(number, series.samples.into_iter());
+                    self.grow(number, |samples| samples.merge(series.samples));
                     self.extend_histograms(number, series.histograms.into_iter());
                 }
                 None => _ = self.push(series),
@@ -314,7 +313,7 @@ impl Collector {
         for (number, Series { labels, samples, histograms, .. }) in self.series.into_iter().enumerate() {
             let labels = labels.expect("the keys have been read");
             if histograms.is_empty() {
-                put_in_order(samples, &mut times_ms, &mut values);
+                samples.put_in_order(&mut times_ms, &mut values);
                 partial.add(&labels, &times_ms, &values, account)?;
             } else {
                 let decoded = account.another();
@@ -333,9 +332,9 @@ impl Collector {
 
     /// The items and the samples as they are.
     pub fn into_parts(self) -> impl Iterator<Item = Part> + Send {
-        let samples = self.series.into_iter().flat_map(|Series { labels, samples, histograms, .. }| {
+        let samples = self.series.into_iter().flat_map(|Series { labels, mut samples, histograms, .. }| {
             let labels = labels.expect("the keys have been read");
-            let parts = samples.chunks(PART_SAMPLES_MAX).map(|piece| {
+            let parts = samples.sorted().chunks(PART_SAMPLES_MAX).map(|piece| {
                 let (times_us, values) = piece.iter().copied().unzip();
                 Part::Samples { labels: labels.encoded().to_owned(), times_us, values }
             });
@@ -348,48 +347,19 @@ impl Collector {
     }
 }
 
-/// Sorts samples and converts their times to milliseconds. Of several in one millisecond, the last counts.
-fn put_in_order(mut samples: Vec<(i64, f64)>, times_ms: &mut Vec<i64>, values: &mut Vec<f64>) {
-    samples.sort_by_key(|(time_us, _)| *time_us);
-    times_ms.clear();
-    values.clear();
-    for (time_us, value) in samples {
-        let time_ms = time_us.div_euclid(1000);
-        if times_ms.last() == Some(&time_ms) {
-            values.pop();
-        } else {
-            times_ms.push(time_ms);
-        }
-        values.push(value);
-    }
-}
-
-/// The same for a series with native histograms, which are decoded.
-fn mixed_in_order(
-    labels: &Labels,
-    floats: Vec<(i64, f64)>,
-    histograms: Vec<(i64, Vec<u8>)>,
-) -> Result<Vec<(i64, Sample)>> {
+/// As [`Floats::put_in_order`], for a series with native histograms, which are decoded.
+fn mixed_in_order(labels: &Labels, mut floats: Floats, histograms: Vec<(i64, Vec<u8>)>) -> Result<Vec<(i64, Sample)>> {
     let mut samples = Vec::with_capacity(floats.len() + histograms.len());
-    samples.extend(floats.into_iter().map(|(time_us, value)| (time_us, Sample::Float(value))));
+    samples.extend(floats.sorted().drain(..).map(|(time_us, value)| (time_us, Sample::Float(value))));
     for (time_us, bytes) in histograms {
         let place = || format!("It is the sample of {labels} at {} ms.", time_us.div_euclid(1000));
         samples
             .push((time_us, Sample::Histogram(Histogram::from_bytes(&bytes).map_err(|error| error.detail(place()))?)));
     }
     samples.sort_by_key(|sample| sample.0);
-    samples.iter_mut().for_each(|sample| sample.0 = sample.0.div_euclid(1000));
-    keep_last_of_each_time(&mut samples);
+    samples.iter_mut().for_each(|sample| sample.0 = milliseconds(sample.0));
+    keep_last_of_each(&mut samples, |time| time);
     Ok(samples)
-}
-
-fn keep_last_of_each_time<T>(samples: &mut Vec<(i64, T)>) {
-    samples.dedup_by(|later, kept| {
-        if later.0 == kept.0 {
-            std::mem::swap(later, kept);
-        }
-        later.0 == kept.0
-    });
 }
 
 fn stored_bytes(histograms: &[(i64, Vec<u8>)]) -> usize {
@@ -423,9 +393,8 @@ impl<'a> Names<'a> {
     /// The first row after `start` that has other codes.
     #[inline]
     fn run_end(&self, start: usize) -> usize {
-        let length = |codes: &[u32]| codes.iter().take_while(|code| **code == codes[0]).count();
         match &self.second {
-            None => start + length(&self.first.codes[start..]),
+            None => self.first.run_end(start),
             Some(_) => {
                 start + (start..self.first.codes.len()).take_while(|row| self.codes(*row) == self.codes(start)).count()
             }

@@ -1,8 +1,9 @@
 //! The filter of a selector's scan without expressions. For the samples of a few series, preparing and evaluating those takes longer
-//! than reading the rows.
+//! than reading the rows. For long series, it tests a key once for a run of rows.
 
 use crate::conditions::{KEY_MATCHES, matching_keys};
 use crate::selection::{Compiled, Verdict};
+use crate::texts::Texts;
 use crate::{KEY, TIME};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch};
 use arrow::buffer::BooleanBuffer;
@@ -86,14 +87,18 @@ impl SampleFilter {
         let key_bytes = entries.value_data().len() / entries.len().max(1);
         in_place::blocking_if(key_bytes * entries.len().min(codes.len()) > IN_PLACE_BYTES_MAX, || ());
         let mut accepted = None;
-        let kept = BooleanBuffer::collect_bool(rows.num_rows(), |row| {
+        let mut keeps = |row: usize| {
             let code = codes[row] as usize;
-            self.times_us.contains(&times_us[row])
-                && *verdicts[code].get_or_insert_with(|| self.keeps(entries.value(code), &mut accepted))
-        });
-        if kept.count_set_bits() == rows.num_rows() {
+            *verdicts[code].get_or_insert_with(|| self.keeps(entries.value(code), &mut accepted))
+        };
+        // The store has usually left the other rows out.
+        if times_us.iter().all(|time| self.times_us.contains(time))
+            && Texts::of(rows.column(self.key_at)).runs().all(|(_, run)| keeps(run.start))
+        {
             return Ok(rows);
         }
+        let kept =
+            BooleanBuffer::collect_bool(rows.num_rows(), |row| self.times_us.contains(&times_us[row]) && keeps(row));
         Ok(filter_record_batch(&rows, &BooleanArray::new(kept, None))?)
     }
 

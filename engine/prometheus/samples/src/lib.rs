@@ -1,7 +1,7 @@
 //! Prometheus' samples as rows of a table: what runs between a scan of that table and the evaluator of PromQL.
 //!
 //! 1. A [`Selection`] has the matchers of one selector. The functions of `conditions` hold them against a column in an ordinary
-//!    filter, so a store tests each series once. In a small run, a [`SampleFilter`] takes the filter's place.
+//!    filter, so a store tests each series once. In a cached plan, a [`SampleFilter`] takes the filter's place.
 //! 2. [`SeriesExec`] puts the remaining rows together as series (`collector`), and computes a [`Task`] of them.
 //! 3. Its results are [`Part`]s, which the [`Reading`] of a `call` merges and evaluates. The HTTP API gets its answers in the same form.
 //!
@@ -22,6 +22,7 @@ mod collector;
 pub mod conditions;
 pub mod constraint;
 mod filter;
+mod floats;
 mod key;
 mod measurements;
 mod operator;

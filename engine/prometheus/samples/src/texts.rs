@@ -14,6 +14,8 @@ pub(crate) struct Texts<'a> {
 
 impl<'a> Texts<'a> {
     const NULL: u32 = u32::MAX;
+    /// So many are compared in a few vector instructions.
+    const COMPARED_CODES: usize = 16;
 
     pub fn of(column: &'a ArrayRef) -> Texts<'a> {
         let coded = column.as_dictionary_opt::<UInt32Type>();
@@ -43,10 +45,21 @@ impl<'a> Texts<'a> {
     /// The runs of rows with one code, each with its text.
     pub fn runs(&self) -> impl Iterator<Item = (&'a str, Range<usize>)> {
         let mut end = 0;
-        self.codes.chunk_by(|a, b| a == b).map(move |run| {
-            end += run.len();
-            (self.text(end - 1), end - run.len()..end)
+        std::iter::from_fn(move || {
+            let start = Some(end).filter(|start| *start < self.codes.len())?;
+            end = self.run_end(start);
+            Some((self.text(start), start..end))
         })
+    }
+
+    /// The first row after `start` that has another code.
+    #[inline]
+    pub fn run_end(&self, start: usize) -> usize {
+        let code = self.codes[start];
+        let blocks = self.codes[start..].as_chunks::<{ Texts::COMPARED_CODES }>().0.iter();
+        let equal = blocks.take_while(|block| block.iter().fold(0, |bits, other| bits | (other ^ code)) == 0);
+        let end = start + equal.count() * Self::COMPARED_CODES;
+        end + self.codes[end..].iter().take_while(|other| **other == code).count()
     }
 
     /// NULL is an empty text.
