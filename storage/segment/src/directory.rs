@@ -5,7 +5,7 @@ use super::blocks::Excerpt;
 use super::columns::restore;
 use super::page_cache::{CachedPage, SegmentPages};
 use super::series_search::Series;
-use super::{OpenSegment, parquet_error, series};
+use super::{OpenSegment, PAGE_ROWS, parquet_error, series};
 use crate::error::{Result, StorageError};
 use crate::projection::Projection;
 use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch, RecordBatchReader};
@@ -19,13 +19,23 @@ use proto::{ColumnId, ColumnPredicate, ScanTally};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// A Parquet file ends with the length of its footer and four letters.
 const END_BYTES: usize = 8;
 /// The footer of a narrow table is no longer, and takes one read.
 const FOOTER_GUESS_BYTES: u64 = 2 << 10;
+/// A smaller directory costs no more than the pages of a few rows.
+const LARGE_BYTES_MIN: u64 = 64 << 10;
 
 impl OpenSegment {
+    /// Whether to look for series in the directory, once statistics have left so many rows. The first reader of a page or two
+    /// searches those, because the segment may be closed again before a second one comes.
+    pub(super) fn is_worth_directory(&self, rows_count: usize) -> bool {
+        let is_small = || series::place(self.parquet()).is_none_or(|place| place.end - place.start < LARGE_BYTES_MIN);
+        rows_count > 0 && (self.was_searched.swap(true, Ordering::Relaxed) || rows_count > 2 * PAGE_ROWS || is_small())
+    }
+
     /// The keys of the series, if there is a directory and a predicate is about them.
     pub(super) fn series(&self, predicates: &[ColumnPredicate], tally: &ScanTally) -> Result<Option<Arc<Series>>> {
         let sort = &self.record.sort;

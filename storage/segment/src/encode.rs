@@ -26,6 +26,9 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
+/// The keys of a row group should take between this and twice as much.
+const KEY_DICTIONARY_BYTES: usize = 24 << 10;
+
 /// One column of all batches, unsorted.
 pub(super) struct Column<'a> {
     /// For texts, these are `UInt32` positions in `entries`.
@@ -47,6 +50,13 @@ impl<'a> Column<'a> {
     pub(super) fn entry_bytes(&self) -> usize {
         let entries = self.entries.as_deref().unwrap_or_default();
         entries.iter().map(|text| text.len()).sum::<usize>() / entries.len().max(1)
+    }
+
+    /// How long the row groups of a window should be if this is its first key. A reader of one series reads a whole dictionary.
+    pub(super) fn group_rows(&self) -> usize {
+        let bytes = self.entries.iter().flatten().map(|text| text.len()).sum::<usize>();
+        let rows = (self.values.len() * KEY_DICTIONARY_BYTES).checked_div(bytes).unwrap_or(ROW_GROUP_ROWS);
+        rows.clamp(ROW_GROUP_ROWS / 4, ROW_GROUP_ROWS).next_power_of_two()
     }
 
     /// The field and the column in the form that is written.
@@ -95,10 +105,10 @@ enum Pages {
 }
 
 impl Encoder {
-    pub(super) fn new(sliced: &Sliced, serves_lookups: bool) -> io::Result<Encoder> {
+    pub(super) fn new(sliced: &Sliced, group_rows: usize, serves_lookups: bool) -> io::Result<Encoder> {
         let slices = std::iter::once(&0).chain(&sliced.ends).zip(&sliced.ends);
         let groups = slices.flat_map(|(&start, &end): (&usize, &usize)| {
-            (start..end).step_by(ROW_GROUP_ROWS).map(move |first| first..end.min(first + ROW_GROUP_ROWS))
+            (start..end).step_by(group_rows).map(move |first| first..end.min(first + group_rows))
         });
         Ok(Encoder {
             packer: ColumnPacker::new()?,

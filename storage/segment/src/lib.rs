@@ -100,6 +100,7 @@ use series_search::Series;
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 use vfs::Vfs;
 use wal::error;
@@ -198,6 +199,7 @@ pub struct OpenSegment {
     pages: Option<SegmentPages>,
     /// Read by the first who asks for a series.
     series: OnceLock<Arc<Series>>,
+    was_searched: AtomicBool,
     /// Dictionaries of texts by row group and column: each read by the first who asks for it.
     dictionaries: Mutex<HashMap<(usize, usize), ArrayRef>>,
 }
@@ -283,6 +285,7 @@ impl OpenSegment {
             columns,
             group_starts,
             series,
+            was_searched: AtomicBool::new(false),
             dictionaries,
         })
     }

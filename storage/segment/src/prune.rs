@@ -133,7 +133,7 @@ fn select_counting(
         let (mut kept, mut indexed, mut cuts) = (Vec::new(), Vec::new(), Vec::new());
         kept.push(start..start + rows as u32);
         for (at, predicate, leaf, root) in &usable {
-            let (pages, mut left) = (pages(segment, number, &predicate.kind, *leaf, *root), Vec::new());
+            let (pages, mut left) = (pages(segment, number, &kept, &predicate.kind, *leaf, *root), Vec::new());
             pages.iter().for_each(|page| append(&mut left, page.rows.clone()));
             kept = intersect(&kept, &left);
             cuts.push((*at, pages));
@@ -162,7 +162,7 @@ fn select_counting(
         selected.extend(kept);
     }
     if uses_directory
-        && !selected.is_empty()
+        && segment.is_worth_directory(rows_in(&selected))
         && let Some(series) = segment.series(predicates, tally)?
     {
         let (rows, decided) = series.select(predicates, &selected);
@@ -259,8 +259,15 @@ fn filters_match<'a>(
     Ok(true)
 }
 
-/// The pages of one column of a row group that may hold a match.
-fn pages(segment: &OpenSegment, group: usize, kind: &PredicateKind, leaf: usize, root: usize) -> Vec<Candidate> {
+/// The pages of one column of a row group that may hold a match among the `rows`.
+fn pages(
+    segment: &OpenSegment,
+    group: usize,
+    rows: &[Range<u32>],
+    kind: &PredicateKind,
+    leaf: usize,
+    root: usize,
+) -> Vec<Candidate> {
     let (parquet, first) = (segment.parquet(), segment.group_starts[group]);
     let end = first + parquet.row_group(group).num_rows() as u32;
     let known =
@@ -269,6 +276,7 @@ fn pages(segment: &OpenSegment, group: usize, kind: &PredicateKind, leaf: usize,
     let starts = locations.iter().map(|page| first + page.first_row_index as u32);
     let ends = starts.clone().skip(1).chain([end]);
     let pages = starts.zip(ends).enumerate().filter_map(|(page, (start, end))| {
+        rows.get(rows.partition_point(|rows| rows.end <= start)).filter(|rows| rows.start < end)?;
         match (kind, of_page(index, page, &segment.columns[root])) {
             (PredicateKind::OneOf(keys), Bounds::Within(low, high)) => {
                 let cut = keys.between(low, high);

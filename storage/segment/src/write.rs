@@ -8,7 +8,7 @@ use super::profile::{SeriesProfile, WindowPlace, key_range, values_of};
 use super::series::{Directory, SeriesEnds};
 use super::slices::{Sliced, slice};
 use super::sort::sorted_rows;
-use super::{KeyRange, Place, SEQ_COLUMN, SegmentRecord, file_name, parquet_error};
+use super::{KeyRange, Place, ROW_GROUP_ROWS, SEQ_COLUMN, SegmentRecord, file_name, parquet_error};
 use crate::error::{Result, StorageError};
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, UInt32Array};
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
@@ -218,7 +218,8 @@ fn contents(
     let (sliced, profile, series) = arrange(&keys, series_keys, is_in_window, rows.count())?;
     let range = keys.first().filter(|_| is_in_window || series_keys > 0).and_then(key_range);
     let last_rows = series.as_ref().map_or_else(|| Vec::<u32>::new().into(), |series| series.last_rows.clone());
-    let mut encoder = Encoder::new(&sliced, serves_lookups).map_err(StorageError::io("compress", path))?;
+    let group_rows = if is_in_window && series.is_some() { keys[0].group_rows() } else { ROW_GROUP_ROWS };
+    let mut encoder = Encoder::new(&sliced, group_rows, serves_lookups).map_err(StorageError::io("compress", path))?;
     let (mut fields, mut done) = (rows.fields(), BTreeMap::new());
     fields.push(Field::new(SEQ_COLUMN, DataType::Int64, false));
     // The keys come first, which frees their memory for the others.

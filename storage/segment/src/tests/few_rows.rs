@@ -49,8 +49,18 @@ fn scan(
     like: &RecordBatch,
     sensor: Option<usize>,
 ) -> Result<(RecordBatch, u64)> {
+    scan_key(vfs, files, segment, like, sensor.map(|sensor| Scalar::Int(sensor as i64)))
+}
+
+fn scan_key(
+    vfs: &SimVfs,
+    files: &SegmentCache,
+    segment: &Arc<Segment>,
+    like: &RecordBatch,
+    key: Option<Scalar>,
+) -> Result<(RecordBatch, u64)> {
     let (tally, projection) = (Arc::new(ScanTally::default()), projection_of(like));
-    let kind = sensor.map(|sensor| PredicateKind::one_of([Scalar::Int(sensor as i64)]));
+    let kind = key.map(|key| PredicateKind::one_of([key]));
     let predicates = Vec::from_iter(kind.map(|kind| ColumnPredicate { column: ColumnId(1), kind }));
     let open = segment.open(vfs, files, &tally)?;
     let (rows, view) = (selected(&open, &predicates, &tally)?, PartView::whole(CHUNK, Part::segment(1)));
@@ -77,6 +87,36 @@ fn a_series_costs_its_pages_and_a_whole_scan_reads_the_file_once() {
     let (found, bytes) = cold(None).unwrap();
     assert!(found.columns() == rows.columns());
     assert!(bytes <= record.bytes + record.bytes / 3, "{bytes} of {} bytes", record.bytes);
+}
+
+#[test]
+fn the_first_read_of_a_series_takes_a_fraction_of_many_long_keys() {
+    let (vfs, dice, dir) = (SimVfs::new(1), Dice::new(1), Path::new("d"));
+    let mut keys = Vec::from_iter((0..8000).map(|_| format!("{:016x}{:016x}", dice.roll(), dice.roll())));
+    keys.sort();
+    let arrays: Vec<ArrayRef> = vec![
+        Arc::new(StringArray::from_iter_values(keys.iter().flat_map(|key| [key; 32]))),
+        Arc::new(TimestampMicrosecondArray::from_iter_values((0..256_000).map(|row| row % 32))),
+    ];
+    let fields = arrays.iter().zip(1..).map(|(array, id)| field(id, array.data_type())).collect::<Vec<_>>();
+    let rows = RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays).unwrap();
+    let ids = vec![ColumnId(1), ColumnId(2)];
+    let layout = ChunkLayout { table: TableId(1), sort: ids.clone(), time: Some(ColumnId(2)), keys: Vec::new() };
+    let sealed =
+        SegmentRows { batches: vec![(same_seq(CommitSeq(5), rows.num_rows()), rows.clone())], ids, time: None };
+    vfs.create_dir(dir).unwrap();
+    let (record, _) =
+        write_in(Some(WindowPlace { number: 1, position: 0 }), &vfs, dir, CHUNK, 1, &layout, sealed).unwrap();
+    let (files, segment) = (roomy(), Segment::new(record, dir, CHUNK));
+    let read = |at: usize| {
+        let (found, bytes) = scan_key(&vfs, &files, &segment, &rows, Some(Scalar::Text(keys[at].clone()))).unwrap();
+        assert_eq!(found.columns(), rows.slice(32 * at, 32).columns());
+        bytes
+    };
+    // The keys cannot be stored in less than 16 bytes each.
+    let first_bytes = read(3000);
+    assert!(first_bytes < 8000 * 16 * 3 / 4, "{first_bytes}");
+    assert!(read(3001) > 8000 * 12, "the second reader takes the directory");
 }
 
 #[test]

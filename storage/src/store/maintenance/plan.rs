@@ -41,6 +41,8 @@ const WINDOWS_MAX: usize = 16;
 const LENGTH_PART_MIN: f64 = 16.0;
 /// Nor are those that the whole chunk would lengthen by less than this factor. It is well beyond the error of the sketches.
 const GAIN_MIN: f64 = 2.5;
+/// Series that reach this part of it lose their slices however little they gain, because a reader of one must search every slice.
+const UNSLICED_PART: f64 = 4.0;
 /// Late rows enter a window when they are this part of it, unless it is already so many times as long as wanted.
 const LATE_PART: u64 = 10;
 const LENGTH_FACTOR_MAX: f64 = 4.0;
@@ -176,7 +178,9 @@ impl Rules<'_> {
         if reach * LENGTH_PART_MIN < wanted && !self.options.has_small_windows {
             return;
         }
-        let is_short = |it: &&Profiled| it.run_length < wanted && it.run_length * GAIN_MIN <= reach;
+        let gains =
+            |it: &Profiled| it.run_length * GAIN_MIN <= reach || it.slices_count > 1 && reach * UNSLICED_PART >= wanted;
+        let is_short = |it: &&Profiled| it.run_length < wanted && gains(it);
         let (short, finished) = profiled.iter().partition::<Vec<_>, _>(is_short);
         let mut rest = &short[..];
         while !rest.is_empty() {
@@ -206,7 +210,8 @@ impl Rules<'_> {
             end = if merged.count == 0 { next.window.times.1 } else { end.max(next.window.times.1) };
             merged = more;
             // Series that come and go are nearly as long in a part of the chunk as in all of it.
-            let is_saturated = 3.0 * merged.length() >= 2.0 * all.length() && 2 * merged.rows <= all.rows;
+            let is_saturated =
+                merged.count > 1 && 3.0 * merged.length() >= 2.0 * all.length() && 2 * merged.rows <= all.rows;
             if merged.grows() && (merged.length() >= self.options.window_length as f64 || is_saturated) {
                 return Some(merged.count);
             }

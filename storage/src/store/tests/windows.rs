@@ -345,6 +345,20 @@ fn series_that_never_come_again_are_not_merged() {
 }
 
 #[test]
+fn series_of_middling_length_lose_their_slices_at_rest() {
+    let (store, clock) = store_and_clock(&SimVfs::new(1), StoreOptions { window_length: 600, ..options() });
+    let rows = (0..40_000).map(|time| row(time, &host(time % 200), 0.5, time)).collect::<Vec<_>>();
+    insert(&store, 1, 1, 1, &rows).unwrap();
+    store.seal(CHUNK).unwrap();
+    let slices_count = || records(&store)[0].series.as_ref().unwrap().slices_count;
+    assert_eq!((store.merge_due().unwrap(), slices_count()), (0, 2));
+    clock.set_elapsed_secs(600);
+    assert_eq!((store.merge_due().unwrap(), slices_count()), (1, 1));
+    assert_eq!(store.merge_due().unwrap(), 0);
+    assert!(read(&store, 1, 1).unwrap() == rows);
+}
+
+#[test]
 fn a_segment_of_an_earlier_release_gets_its_profile_and_loses_its_slices() {
     let vfs = SimVfs::new(1);
     let store = open(&vfs);
