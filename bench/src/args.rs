@@ -139,34 +139,6 @@ pub struct ReplicasArgs {
 }
 
 #[derive(Parser)]
-pub struct CommitsArgs {
-    /// Coordinators of each cluster that is measured.
-    #[arg(long, value_delimiter = ',', default_value = "1,3")]
-    pub coordinators: Vec<u32>,
-    /// Connections that commit at the same time.
-    #[arg(long, value_delimiter = ',', default_value = "1,8,64")]
-    pub clients: Vec<u32>,
-    /// Seconds for each kind of transaction and number of clients.
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
-    pub seconds: u64,
-    /// How often the leader of several coordinators is killed.
-    #[arg(long, default_value_t = 5)]
-    pub failovers: u32,
-    /// Also this server, a PostgreSQL without nodes, e.g. `host=127.0.0.1 port=5432 user=postgres`. Its tables `a` and `b`
-    /// are dropped.
-    #[arg(long)]
-    pub against: Option<String>,
-    /// What it is called in the table.
-    #[arg(long, default_value = "postgres", requires = "against")]
-    pub against_name: String,
-    /// Where the numbers are written, for machines.
-    #[arg(long)]
-    pub json: Option<PathBuf>,
-    #[command(flatten)]
-    pub place: PlaceArgs,
-}
-
-#[derive(Parser)]
 pub struct ScaleArgs {
     /// Hours of data, one run for each; with 1,000 hosts: 1, 10 and 100 million rows.
     #[arg(long, value_delimiter = ',', default_value = "3,28,278")]

@@ -3,7 +3,6 @@
 use crate::load::{connect, retry, value};
 use crate::process::{Process, scratch_dir};
 use anyhow::{Context, Result, bail, ensure};
-use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
@@ -24,25 +23,18 @@ const IDLE_CHECKS_MAX: u32 = 30;
 pub enum Mode {
     /// A coordinator and so many nodes, a process each.
     Processes(u32),
-    /// The same with several coordinators.
-    Group { nodes: u32, coordinators: u32 },
     /// All in one process.
     Embedded,
 }
 
 impl fmt::Display for Mode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (coordinators, nodes) = match self {
-            Mode::Processes(nodes) => (1, *nodes),
-            Mode::Group { nodes, coordinators } => (*coordinators, *nodes),
-            Mode::Embedded => return f.write_str("one process"),
-        };
-        write!(f, "{coordinators} coordinator{}, {nodes} node{}", plural(coordinators), plural(nodes))
+        match self {
+            Mode::Processes(1) => f.write_str("1 coordinator, 1 node"),
+            Mode::Processes(nodes) => write!(f, "1 coordinator, {nodes} nodes"),
+            Mode::Embedded => f.write_str("one process"),
+        }
     }
-}
-
-fn plural(count: u32) -> &'static str {
-    if count == 1 { "" } else { "s" }
 }
 
 pub struct Cluster {
@@ -53,11 +45,8 @@ pub struct Cluster {
     variables: Vec<(&'static str, String)>,
     processes: Vec<(String, Process)>,
     node_addrs: Vec<SocketAddr>,
-    sql_addrs: Vec<SocketAddr>,
-    /// By the name of the process.
-    http_addrs: BTreeMap<String, SocketAddr>,
-    /// Where the coordinators of a group reach each other.
-    peers: String,
+    sql_addr: SocketAddr,
+    http_addr: Option<SocketAddr>,
     /// Where the processes have certificates, by their names.
     certificates: Option<PathBuf>,
     /// It comes last, so that it is removed after the processes have ended.
@@ -85,9 +74,8 @@ impl Cluster {
             variables,
             processes: Vec::new(),
             node_addrs: Vec::new(),
-            sql_addrs: Vec::new(),
-            http_addrs: BTreeMap::new(),
-            peers: String::new(),
+            sql_addr: ([127, 0, 0, 1], 0).into(),
+            http_addr: None,
             certificates: tls.then(|| dir.path().join("certificates")),
             dir,
         };
@@ -101,7 +89,6 @@ impl Cluster {
             ensure!(command.stdout(Stdio::null()).status()?.success(), "there are no certificates");
         }
         cluster.spawn_all()?;
-        // A group accepts connections once it has a leader.
         let client = retry(Duration::from_secs(30), 20, async || connect(&cluster.url()).await).await?;
         for (number, addr) in (1..).zip(&cluster.node_addrs) {
             let add = format!("SELECT add_data_node('dn{number}', host => '{}', port => {})", addr.ip(), addr.port());
@@ -150,49 +137,15 @@ impl Cluster {
 
     /// Data nodes keep the addresses of an earlier start.
     fn spawn_all(&mut self) -> Result<()> {
-        let (nodes, coordinators) = match self.mode {
-            Mode::Processes(nodes) => (nodes, 1),
-            Mode::Group { nodes, coordinators } => (nodes, coordinators),
-            Mode::Embedded => {
-                self.sql_addrs = vec![self.spawn("embedded", "embedded", &["--trust", "--sql-addr", "127.0.0.1:0"])?];
-                return Ok(());
-            }
+        let Mode::Processes(nodes) = self.mode else {
+            self.sql_addr = self.spawn("embedded", "embedded", &["--trust", "--sql-addr", "127.0.0.1:0"])?;
+            return Ok(());
         };
         self.node_addrs.resize(nodes as usize, ([127, 0, 0, 1], 0).into());
         (0..nodes as usize).try_for_each(|node| self.start_node_again(node))?;
-        self.peers = match coordinators {
-            1 => String::new(),
-            _ => free_addrs(coordinators)?.join(","),
-        };
-        self.sql_addrs = vec![([127, 0, 0, 1], 0).into(); coordinators as usize];
-        (0..coordinators as usize).try_for_each(|index| self.start_again(index))
-    }
-
-    /// A coordinator, on its directory and its address.
-    ///
-    /// # Errors
-    /// When it does not get ready.
-    pub fn start_again(&mut self, coordinator: usize) -> Result<()> {
-        let number = (coordinator + 1).to_string();
-        let name = if self.peers.is_empty() { "coordinator".to_owned() } else { coordinator_name(coordinator) };
-        let (addr, peers) = (self.sql_addrs[coordinator].to_string(), self.peers.clone());
-        let mut arguments = vec!["--trust", "--sql-addr", &addr, "--http-addr", "127.0.0.1:0"];
-        if !peers.is_empty() {
-            arguments.extend(["--peers", &peers, "--member", &number]);
-        }
-        self.sql_addrs[coordinator] = self.spawn("coordinator", &name, &arguments)?;
+        let arguments = ["--trust", "--sql-addr", "127.0.0.1:0", "--http-addr", "127.0.0.1:0"];
+        self.sql_addr = self.spawn("coordinator", "coordinator", &arguments)?;
         Ok(())
-    }
-
-    /// Kills the coordinator that leads, and tells which it was.
-    ///
-    /// # Errors
-    /// When there is none.
-    pub async fn kill_leader(&mut self) -> Result<usize> {
-        let all = (0..self.sql_addrs.len()).map(|coordinator| self.http_addrs[&coordinator_name(coordinator)]);
-        let leader = leader_among(all.collect()).await?;
-        self.kill_process(&coordinator_name(leader))?;
-        Ok(leader)
     }
 
     /// # Errors
@@ -224,20 +177,16 @@ impl Cluster {
         Ok(started.elapsed())
     }
 
-    /// Of the first coordinator.
     pub fn sql_addr(&self) -> SocketAddr {
-        self.sql_addrs[0]
+        self.sql_addr
     }
 
-    /// Of the first coordinator.
     pub fn http_addr(&self) -> SocketAddr {
-        *self.http_addrs.values().next().expect("a coordinator was started")
+        self.http_addr.expect("a coordinator was started")
     }
 
     pub fn url(&self) -> String {
-        let list = |part: &dyn Fn(&SocketAddr) -> String| self.sql_addrs.iter().map(part).collect::<Vec<_>>().join(",");
-        let (hosts, ports) = (list(&|addr| addr.ip().to_string()), list(&|addr| addr.port().to_string()));
-        format!("host={hosts} port={ports} user=postgres dbname=postgres")
+        format!("host={} port={} user=postgres dbname=postgres", self.sql_addr.ip(), self.sql_addr.port())
     }
 
     /// Returns the address the process prints when it is ready.
@@ -254,8 +203,9 @@ impl Cluster {
         let mut lines = BufReader::new(stdout).lines();
         let ready =
             lines.by_ref().map_while(|line| line.ok()).find_map(|line| match line.split_once(" listening on ")? {
+                ("http", _) if role == "node" => None,
                 ("http", address) => {
-                    self.http_addrs.insert(name.to_owned(), address.trim().parse().ok()?);
+                    self.http_addr = address.trim().parse().ok();
                     None
                 }
                 (_, address) => address.trim().parse().ok(),
@@ -335,16 +285,6 @@ fn status_mib(id: u32, label: &str) -> u64 {
     kib.unwrap_or(0) >> 10
 }
 
-fn coordinator_name(coordinator: usize) -> String {
-    format!("coordinator{}", coordinator + 1)
-}
-
-/// Free at the moment: coordinators are told of each other before any of them listens.
-pub fn free_addrs(count: u32) -> Result<Vec<String>> {
-    let listeners = (0..count).map(|_| std::net::TcpListener::bind("127.0.0.1:0")).collect::<Result<Vec<_>, _>>()?;
-    listeners.iter().map(|listener| Ok(listener.local_addr()?.to_string())).collect()
-}
-
 /// Of the files in all folders of this name.
 fn bytes_under(dir: &Path, folder: &str) -> Result<u64> {
     let mut bytes = 0;
@@ -371,7 +311,7 @@ mod tests {
     #[test]
     fn a_mode_says_how_many_processes_there_are() {
         assert_eq!(Mode::Processes(2).to_string(), "1 coordinator, 2 nodes");
-        assert_eq!(Mode::Group { nodes: 1, coordinators: 3 }.to_string(), "3 coordinators, 1 node");
+        assert_eq!(Mode::Processes(1).to_string(), "1 coordinator, 1 node");
         assert_eq!(Mode::Embedded.to_string(), "one process");
     }
 }

@@ -2,10 +2,11 @@
 
 use crate::application::ApplicationArgs;
 use crate::args::{
-    AggregatesArgs, CommitsArgs, EventsArgs, ForeignKeysArgs, LargeArgs, LinesArgs, LiveArgs, MetricsArgs, PgbenchArgs,
-    PlaceArgs, ReplicasArgs, ScaleArgs, ScaleOutArgs, ScansArgs, TsbsArgs,
+    AggregatesArgs, EventsArgs, ForeignKeysArgs, LargeArgs, LinesArgs, LiveArgs, MetricsArgs, PgbenchArgs, PlaceArgs,
+    ReplicasArgs, ScaleArgs, ScaleOutArgs, ScansArgs, TsbsArgs,
 };
 use crate::changes::ChangesArgs;
+use crate::commits::CommitsArgs;
 use crate::folder::{FolderArgs, TpchArgs};
 use crate::growth::GrowthArgs;
 use crate::lookups::LookupsArgs;
@@ -49,7 +50,7 @@ pub enum Command {
     Growth(GrowthArgs),
     /// What pages, queues, range joins, subqueries and short statements cost, in processor time.
     Lookups(LookupsArgs),
-    /// Commits per second and their latency, with one coordinator and with three.
+    /// What single rows and small batches cost on three servers, beside a PostgreSQL with a synchronous standby.
     Commits(CommitsArgs),
     /// Logical replication: its cost for commits, its delay and its rate; and the rate of `import --follow`.
     Changes(ChangesArgs),

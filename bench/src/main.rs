@@ -52,10 +52,11 @@ mod shortcuts;
 mod side_by_side;
 mod tiers;
 mod timing;
+mod wire;
 mod workload;
 
 use anyhow::{Context, Result};
-use args::{CommitsArgs, ComparisonArgs, EventsArgs, LiveArgs, ProfileArgs, ScaleArgs, ServerArgs, TsbsArgs};
+use args::{ComparisonArgs, EventsArgs, LiveArgs, ProfileArgs, ScaleArgs, ServerArgs, TsbsArgs};
 use clap::Parser;
 use cluster::{Cluster, Mode};
 use command::{Args, Command};
@@ -92,7 +93,7 @@ async fn main() -> Result<()> {
         Command::ScaleOut(args) => scale_out::run(&args).await,
         Command::Growth(args) => growth::run(&args).await,
         Command::Lookups(args) => lookups::run(&args).await,
-        Command::Commits(args) => commits(args).await,
+        Command::Commits(args) => commits::run(&args).await,
         Command::Changes(args) => changes::run(&args).await,
         Command::Pgbench(args) => pgbench::run(&args).await,
         Command::Replicas(args) => replicas::run(&args).await,
@@ -168,12 +169,6 @@ async fn scale(args: ScaleArgs) -> Result<()> {
     }
     print!("\n{}", report::growth(&reports));
     write_json(args.run.json.as_deref(), &reports)
-}
-
-async fn commits(args: CommitsArgs) -> Result<()> {
-    let commits = commits::run(&args).await?;
-    print!("\n{}", commits.markdown());
-    write_json(args.json.as_deref(), &commits)
 }
 
 fn announce(workload: &Workload) {

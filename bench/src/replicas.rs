@@ -40,7 +40,7 @@ pub async fn run(args: &ReplicasArgs) -> Result<()> {
     // In turn, so that what else the machine does hits both.
     for factor in [1, 2].repeat(args.rounds) {
         let mut cluster = args.place.start_cluster(Mode::Processes(2), &[]).await?;
-        writes(&cluster.url(), factor, &workload).await?;
+        writes(&cluster, factor, &workload).await?;
         if factor > 1 {
             catch_up(&mut cluster, &workload).await?;
         }
@@ -48,14 +48,15 @@ pub async fn run(args: &ReplicasArgs) -> Result<()> {
     bulk(&args.place, args.mib).await
 }
 
-async fn writes(url: &str, factor: u32, workload: &Workload) -> Result<()> {
+async fn writes(cluster: &Cluster, factor: u32, workload: &Workload) -> Result<()> {
+    let url = &cluster.url();
     let setup = format!(
         "SELECT seriatim.set_default_replication_factor({factor});
          CREATE TABLE a (time timestamptz NOT NULL, client integer, value float);
          SELECT create_distributed_hypertable('a', 'time', 'client')"
     );
     connect(url).await?.batch_execute(&setup).await?;
-    let commits = commits::of_one_row_per_s(url, 64, SAMPLE).await?;
+    let commits = commits::of_one_row_per_s(cluster.sql_addr(), 64, SAMPLE)?;
     let rows = load::load(url, Dialect::Timescale, workload, 2).await?.rows_per_s;
     println!("factor {factor}: COPY {rows} rows/s, {commits:.0} one-row commits/s by 64 clients");
     Ok(())

@@ -29,6 +29,7 @@ pub struct Server {
     command: Command,
     pub process: Process,
     pub url: String,
+    pub sql_addr: SocketAddr,
     pub http_addr: SocketAddr,
 }
 
@@ -95,7 +96,7 @@ impl Servers {
         }
         let process = Process::spawn(command.stdin(Stdio::null()).stdout(Stdio::null()))?;
         let url = format!("host={} port={} user=postgres dbname=postgres", sql_addr.ip(), sql_addr.port());
-        self.all.push(Server { command, process, url, http_addr });
+        self.all.push(Server { command, process, url, sql_addr, http_addr });
         Ok(())
     }
 
@@ -222,7 +223,7 @@ fn lasting_addr(dir: &Path, number: usize, role: &str) -> Result<SocketAddr> {
 }
 
 /// The port lies below those that the system gives to connections, so none of them takes it before the server listens.
-fn free_addr() -> Result<SocketAddr> {
+pub fn free_addr() -> Result<SocketAddr> {
     static NEXT: AtomicU16 = AtomicU16::new(16_000);
     let mut addrs = (0..1000).map(|_| SocketAddr::from(([127, 0, 0, 1], NEXT.fetch_add(1, Ordering::Relaxed))));
     addrs.find(|addr| TcpListener::bind(addr).is_ok()).context("no port is free")

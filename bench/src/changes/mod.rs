@@ -92,8 +92,7 @@ async fn cost(cluster: &Cluster, client: &Client) -> Result<()> {
     let mut rates = [0.0; 2];
     for turn in 0..2 * TURNS_COUNT {
         let consumer = (turn % 2 == 1).then(|| arrivals(cluster, &format!("turn_{turn}"))).transpose()?;
-        rates[turn as usize % 2] +=
-            of_one_row_per_s(&cluster.url(), WRITERS_COUNT, TURN).await? / f64::from(TURNS_COUNT);
+        rates[turn as usize % 2] += of_one_row_per_s(cluster.sql_addr(), WRITERS_COUNT, TURN)? / f64::from(TURNS_COUNT);
         client.batch_execute("TRUNCATE a").await?;
         if let Some(consumer) = consumer {
             consumer.await??;

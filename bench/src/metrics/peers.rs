@@ -1,9 +1,9 @@
 //! Prometheus and VictoriaMetrics as processes on loopback.
 
-use crate::cluster::free_addrs;
 use crate::http::Connection;
 use crate::load::retry;
 use crate::process::Process;
+use crate::servers::free_addr;
 use anyhow::{Context, Result};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -31,7 +31,7 @@ pub struct Peer {
 
 impl Peer {
     pub async fn start(program: &str, arguments: &str, dir: &Path) -> Result<Peer> {
-        let addr = free_addrs(1)?[0].parse()?;
+        let addr = free_addr()?;
         let mut command = Command::new(program);
         command.args(format!("{arguments}={addr}").split(' ')).current_dir(dir);
         let peer = Peer { process: Process::spawn(command.stdout(Stdio::null()).stderr(Stdio::null()))?, addr };
