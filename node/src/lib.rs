@@ -24,6 +24,7 @@ mod node;
 mod peers;
 mod queries;
 mod replicas;
+mod votes;
 mod waiting;
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use crate::disks::WatchedDisk;
 use crate::flight_tickets::Offers;
 use crate::imports::Imports;
 use crate::queries::Queries;
+use crate::votes::Votes;
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -65,6 +66,7 @@ pub struct Node {
     queries: Arc<Queries>,
     resolver: Arc<Resolve<'static>>,
     offers: Offers,
+    votes: Arc<Votes>,
     pub(crate) imports: Arc<Imports>,
     flight_addr: OnceLock<String>,
     disk: Option<Arc<WatchedDisk>>,
@@ -106,6 +108,7 @@ impl Node {
             queries: Arc::new(queries),
             resolver,
             offers,
+            votes: Arc::default(),
             imports: Arc::default(),
             flight_addr: OnceLock::new(),
             disk: None,
@@ -332,7 +335,10 @@ impl NodeTransactions for Node {
     }
 
     async fn prepare(&self, txn: TxnId) -> Result<()> {
-        self.stored(move |store| store.prepare(txn)).await
+        match self.stored_by(Way::InPlace, move |store| Ok(store.is_logged(txn))).await? {
+            true => self.votes.prepare(&self.store, txn).await,
+            false => self.stored(move |store| store.prepare(txn)).await,
+        }
     }
 
     async fn stage_and_prepare(&self, txn: TxnId, sub: SubTxn, writes: Vec<ChunkWrite>) -> Result<()> {
@@ -360,13 +366,16 @@ impl NodeTransactions for Node {
         match mode {
             CommitMode::OnePhase | CommitMode::Asynchronous => self.stored_by(self.commits, commit).await,
             // The caller of a prepared commit tells other participants at the same time.
-            _ => self.stored(commit).await,
+            CommitMode::Prepared => self.stored(commit).await,
+            CommitMode::Recorded => self.stored_by(Way::InPlace, commit).await,
         }
     }
 
     async fn step_all(&self, rounds: Vec<Round>) -> Vec<Result<bool>> {
         let (count, resolver) = (rounds.len(), Arc::clone(&self.resolver));
-        let outcomes = self.stored_by(Way::HandedOver, move |store| Ok(step_all(store, &*resolver, rounds))).await;
+        let needs_no_disk = |round: &Round| matches!(round.step, TxnStep::Commit(_, CommitMode::Recorded));
+        let way = if rounds.iter().all(needs_no_disk) { Way::InPlace } else { Way::Apart };
+        let outcomes = self.stored_by(way, move |store| Ok(step_all(store, &*resolver, rounds))).await;
         match outcomes {
             Ok(outcomes) => outcomes.into_iter().map(|outcome| outcome.map_err(Error::from)).collect(),
             Err(error) => vec![Err(error); count],

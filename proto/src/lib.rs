@@ -21,6 +21,7 @@ mod batch;
 pub mod bucket;
 pub mod budget;
 pub mod data_node;
+pub mod eager;
 pub mod env;
 pub mod error;
 pub mod failpoint;

@@ -139,7 +139,7 @@ shortcuts! {
     // Writes
     /// An `INSERT` of constants puts them straight into columns.
     ConstantInserts = "constant_inserts",
-    /// Pipelined runs of a prepared `INSERT` are written together.
+    /// Pipelined runs of one `INSERT`, or of one `UPDATE` or `DELETE` by key, are written together.
     PipelinedInserts = "pipelined_inserts",
     /// An `INSERT` of one row computes its expressions without a query.
     SingleRowInserts = "single_row_inserts",
@@ -155,7 +155,7 @@ shortcuts! {
     RowQueues = "row_queues",
     /// A data node stages a small write on the thread that receives it.
     InPlaceWrites = "in_place_writes",
-    /// A few rows are sent together with their commit.
+    /// A few rows are sent together with their commit, which may also take the lock of their table.
     RowsWithCommit = "rows_with_commit",
     /// A write by key is sent together with its commit.
     KeyedCommits = "keyed_commits",

@@ -48,8 +48,8 @@ pub fn step_all(store: &Store, resolve: &Resolve<'_>, rounds: Vec<Round>) -> Vec
     let mut steps = Vec::with_capacity(rounds.len());
     let staged = rounds.into_iter().map(|Round { txn, stage: rows, step }| {
         if let Some((sub, writes)) = rows {
-            // Whatever is committed later waits for the sequence that this one has.
-            if store.may_wait(&writes) {
+            // Whatever is committed later waits for the sequence that this one has. A vote only holds up those that came with it.
+            if !(step == TxnStep::Prepare && store.are_brief(&writes)) && store.may_wait(&writes) {
                 return Ok(false);
             }
             let seq = match step {

@@ -122,6 +122,19 @@ pub enum CommitMode {
     Asynchronous,
     /// After a yes vote.
     Prepared,
+    /// As `Prepared`, but durable only with the node's next fsync. After a crash, the transaction may be in doubt again.
+    Recorded,
+}
+
+impl CommitMode {
+    pub fn follows_vote(self) -> bool {
+        matches!(self, CommitMode::Prepared | CommitMode::Recorded)
+    }
+
+    /// Whether the commit is durable on return, with all that the node has committed before.
+    pub fn is_synced(self) -> bool {
+        matches!(self, CommitMode::OnePhase | CommitMode::Prepared)
+    }
 }
 
 /// A step of a transaction that is being committed.

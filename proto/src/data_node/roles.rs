@@ -145,7 +145,7 @@ pub trait NodeTransactions: Send + Sync + 'static {
     }
 
     /// Makes the rows visible to snapshots from `seq` on. Idempotent. Durable on return, and with it everything that was
-    /// committed here before; except under `CommitMode::Asynchronous`.
+    /// committed here before, if the mode [`is_synced`](CommitMode::is_synced).
     async fn commit(&self, txn: TxnId, seq: CommitSeq, mode: CommitMode) -> Result<()>;
 
     /// A step of each of several transactions that have nothing to do with each other, and the answers in the same order.

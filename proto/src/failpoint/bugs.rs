@@ -126,6 +126,16 @@ bugs! {
         UpBeforeTold (Appends, Nodes),
         /// A decision counts as told when a participant could not be reached.
         ForgetDecision (Appends, Nodes),
+        /// A decision is forgotten when its participants have applied it, although they have not synced it.
+        AppliedCountsAsDurable (Appends, PowerCuts),
+        /// The client is answered while the server of a participant has the decision in neither of its logs.
+        DecisionOnOtherServers (Appends, Gateways),
+        /// Rows that came with the request to vote count as prepared, although another transaction has their keys.
+        ConflictCountsAsVote (Appends, Delays),
+        /// A commit does not take the lock that its statement has left to it.
+        CommitTakesNoLock (Appends, Delays),
+        /// Such a commit does not compare the catalog with that of its statement.
+        CommitIgnoresCatalog (Appends, Delays),
         /// A statement takes the answer to a request that left before it arrived.
         SharedSync (Appends, Delays),
         /// A deposed leader goes on giving snapshots.

@@ -4,6 +4,7 @@ use super::error;
 use super::framed::FRAME_BYTES_MAX;
 use super::members::{CONNECT_TIMEOUT, Connector};
 use super::received::DivertingChannel;
+use super::tasks::Tasks;
 use crate::tls::{Encryption, Member};
 use crate::{Error, Result, SqlState};
 use hyper_util::client::legacy::connect::HttpConnector;
@@ -54,5 +55,6 @@ pub(super) fn channel(endpoint: &Endpoint, encryption: &Encryption) -> Diverting
     // Elsewhere a ping's own time has to pass.
     #[cfg(target_os = "linux")]
     connector.set_tcp_user_timeout(Some(UNACKNOWLEDGED_MAX));
+    let endpoint = endpoint.clone().executor(Tasks::shared());
     DivertingChannel(endpoint.connect_with_connector_lazy(Connector::new(connector, encryption, Member::Node)))
 }

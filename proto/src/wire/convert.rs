@@ -133,14 +133,15 @@ pub(super) fn stage_from(request: v1::StageRequest) -> Result<Stage> {
 }
 
 fn commit_to(seq: CommitSeq, mode: CommitMode) -> v1::Commit {
-    v1::Commit { seq: seq.0, one_phase: mode != CommitMode::Prepared, asynchronous: mode == CommitMode::Asynchronous }
+    v1::Commit { seq: seq.0, one_phase: !mode.follows_vote(), asynchronous: !mode.is_synced() }
 }
 
 fn commit_from(commit: &v1::Commit) -> TxnStep {
     let mode = match (commit.one_phase, commit.asynchronous) {
         (true, true) => CommitMode::Asynchronous,
         (true, false) => CommitMode::OnePhase,
-        (false, _) => CommitMode::Prepared,
+        (false, false) => CommitMode::Prepared,
+        (false, true) => CommitMode::Recorded,
     };
     TxnStep::Commit(CommitSeq(commit.seq), mode)
 }

@@ -15,7 +15,6 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::codegen::{Service, http::Uri};
-use tonic::transport::server::Connected;
 use tonic::{Request, Status};
 
 /// How long a connection attempt may take before a member counts as unreachable; its handshake may take as long again.
@@ -143,13 +142,5 @@ pub(super) fn only(member: Member) -> impl Fn(Request<()>) -> Result<Request<()>
             "not allowed by the node's pg_hba.conf, or not a certificate for {}",
             member.name()
         ))),
-    }
-}
-
-impl Connected for MemberConnection {
-    type ConnectInfo = Caller;
-
-    fn connect_info(&self) -> Caller {
-        self.caller
     }
 }

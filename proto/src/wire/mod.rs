@@ -13,6 +13,7 @@ mod framed;
 mod group_commit;
 mod health;
 mod lease;
+mod listener;
 mod members;
 mod multiplex;
 mod peers;
@@ -20,6 +21,7 @@ mod process;
 pub mod prometheus;
 mod received;
 mod server;
+mod tasks;
 
 pub use client::{GrpcNode, GrpcPublisher};
 pub use flight::{FlightConnection, serve_flight, serve_tickets};

@@ -192,19 +192,19 @@ pub(super) fn serve(
     replies.buffer_unordered(CALLS_MAX).map(Ok).boxed()
 }
 
-/// Calls of the store may block their task, so they get one apart. Stages that came together share it, because a second task
+/// Calls that may block their task get one apart. Stages that came together share it, because a second task
 /// would wake another thread, which takes longer than a stage.
 fn started(node: &Arc<dyn DataNode>, calls: Vec<Call>) -> impl Stream<Item = BoxFuture<'static, CallReply>> + use<> {
     let (mut replies, mut stages) = (Vec::with_capacity(calls.len()), Vec::new());
     let arrival = (calls.len() > 1).then(|| Arc::new(SystemClock::new()));
     for Call { id, request } in calls {
-        let (is_query, is_stage) = (
-            matches!(request, Some(call::Request::Execute(_))),
+        let (stays, is_stage) = (
+            matches!(request, Some(call::Request::Execute(_) | call::Request::StepAll(_))),
             matches!(request, Some(call::Request::Stage(_) | call::Request::Change(_))),
         );
         let mut answer =
             answer(Arc::clone(node), request, arrival.clone()).map(|answer| answer.unwrap_or_else(failure)).boxed();
-        if !is_query {
+        if !stays {
             let (done, outcome) = oneshot::channel();
             let work = answer.map(|answer| drop(done.send(answer)));
             if is_stage {

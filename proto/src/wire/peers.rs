@@ -1,7 +1,9 @@
 //! `Peer` over gRPC. Each coordinator opens one connection to each other one and speaks on it; what it hears comes on the
 //! connections that others opened. Both sides introduce themselves first, and either may refuse the other.
 
+use super::listener::serve;
 use super::members::{Connector, members, only};
+use super::tasks::Tasks;
 use super::v1::coordinator_client::CoordinatorClient;
 use super::v1::coordinator_server::{Coordinator as Service, CoordinatorServer};
 use super::{convert, error, health, lease, v1};
@@ -23,6 +25,7 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::codegen::InterceptedService;
+use tonic::service::Routes;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status, Streaming};
 
@@ -51,16 +54,16 @@ pub async fn serve_peer(
     shutdown: impl Future<Output = ()> + Send,
 ) -> io::Result<()> {
     let service = CoordinatorServer::new(Ear { peer, applicants }).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let serving = tonic::transport::Server::builder()
-        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
-        .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
-        .initial_stream_window_size(WINDOW_BYTES)
-        .initial_connection_window_size(WINDOW_BYTES)
-        .add_service(InterceptedService::new(service, only(Member::Coordinator)))
-        .serve_with_incoming(members(listener, encryption));
+    let routes = Routes::new(InterceptedService::new(service, only(Member::Coordinator)));
+    let serving = serve(members(listener, encryption), routes, Tasks::shared, |http| {
+        http.keep_alive_interval(KEEPALIVE_INTERVAL)
+            .keep_alive_timeout(KEEPALIVE_TIMEOUT)
+            .initial_stream_window_size(WINDOW_BYTES)
+            .initial_connection_window_size(WINDOW_BYTES)
+    });
     // Streams between coordinators have no end of their own to wait for.
     tokio::select! {
-        served = serving => served.map_err(io::Error::other),
+        served = serving => served,
         () = shutdown => Ok(()),
     }
 }
@@ -226,6 +229,7 @@ pub(super) async fn connect(address: &str, encryption: &Encryption) -> Result<Co
     let channel = endpoint
         .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
         .keep_alive_timeout(KEEPALIVE_TIMEOUT)
+        .executor(Tasks::shared())
         .connect_with_connector(Connector::new(connector, encryption, Member::Coordinator))
         .await
         .map_err(|e| Error::new(SqlState::CANNOT_CONNECT, error::causes(&e)).reaction(Reaction::Retry))?;

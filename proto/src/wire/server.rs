@@ -2,8 +2,10 @@
 
 use super::convert::Stage;
 use super::framed::{self, Framed, Pieces};
+use super::listener::serve;
 use super::members::{members, only};
 use super::process::ProcessId;
+use super::tasks::Tasks;
 use super::v1::data_node_server::{DataNode as Service, DataNodeServer};
 use super::v1::publisher_server::{Publisher as PublisherService, PublisherServer};
 use super::{convert, error, health, multiplex, v1};
@@ -15,6 +17,7 @@ use crate::{BATCH_BYTES_MAX, CommitSeq, Error, MESSAGE_BYTES_MAX, Publisher, Rea
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{FutureExt, Stream, StreamExt};
+use hyper::server::conn::http2::Builder;
 use prost::Message;
 use std::future::Future;
 use std::io;
@@ -23,6 +26,7 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tonic::codegen::InterceptedService;
+use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
 /// More streams than this on one connection wait at the client.
@@ -58,17 +62,18 @@ pub async fn serve_node<N: DataNode + Publisher>(
     let service = InterceptedService::new(Framed(service), process.clone());
     let publisher = PublisherServer::new(Adapter { node: node as Arc<dyn Publisher>, stopping, process })
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
-    tonic::transport::Server::builder()
-        .max_concurrent_streams(STREAMS_MAX)
-        .http2_max_pending_accept_reset_streams(Some(DROPPED_STREAMS_MAX))
-        .http2_max_header_list_size(HEADER_BYTES_MAX)
+    let routes = Routes::new(InterceptedService::new(service, only(Member::Coordinator)))
+        .add_service(InterceptedService::new(Framed(publisher), only(Member::Node)));
+    let connections = members(listener, encryption).take_until(shutdown.map(|()| drop(serving)));
+    serve(connections, routes, || Tasks::Separate, configure).await
+}
+
+fn configure(http: &mut Builder<Tasks>) -> &mut Builder<Tasks> {
+    http.max_concurrent_streams(STREAMS_MAX)
+        .max_pending_accept_reset_streams(DROPPED_STREAMS_MAX)
+        .max_header_list_size(HEADER_BYTES_MAX)
         .max_frame_size(framed::FRAME_BYTES_MAX)
-        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
-        .add_service(InterceptedService::new(service, only(Member::Coordinator)))
-        .add_service(InterceptedService::new(Framed(publisher), only(Member::Node)))
-        .serve_with_incoming_shutdown(members(listener, encryption), shutdown.map(|()| drop(serving)))
-        .await
-        .map_err(io::Error::other)
+        .keep_alive_interval(KEEPALIVE_INTERVAL)
 }
 
 struct Adapter<N: ?Sized> {

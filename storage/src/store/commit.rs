@@ -27,7 +27,7 @@ impl Store {
         self.step_all(&[(txn, TxnStep::Prepare)]).pop().expect("there is one")
     }
 
-    /// Makes the rows visible from `seq` on. Durable on return, or with `Asynchronous` about `sync_delay` later. Idempotent
+    /// Makes the rows visible from `seq` on. Durable on return, or in a mode that is not synced within `sync_delay`. Idempotent
     /// for the same `seq`.
     ///
     /// # Errors
@@ -35,6 +35,11 @@ impl Store {
     /// whether it is durable.
     pub fn commit(&self, txn: TxnId, seq: CommitSeq, mode: CommitMode) -> Result<(), StorageError> {
         self.step_all(&[(txn, TxnStep::Commit(seq, mode))]).pop().expect("there is one")
+    }
+
+    /// Whether its changes are in the log, so that its vote needs nothing but an fsync.
+    pub fn is_logged(&self, txn: TxnId) -> bool {
+        self.core.state.lock().txns.get(&txn).is_some_and(|entry| !entry.is_unlogged())
     }
 
     /// `prepare` or `commit` of each, and what came of it.
@@ -106,7 +111,7 @@ impl Core {
             let before = std::mem::replace(&mut entry.phase, Phase::Preparing);
             (before, entry.record(txn, Kind::Prepare))
         };
-        let lsn = self.append_step(txn, before, &head)?;
+        let lsn = self.append_step(txn, before, &head, 0)?;
         failpoint::pass("d2");
         Ok(Some(Logged { txn, step: TxnStep::Prepare, before, lsn }))
     }
@@ -119,7 +124,7 @@ impl Core {
             std::thread::yield_now();
         }
         failpoint::pass("d5");
-        if mode != CommitMode::Prepared {
+        if !mode.follows_vote() {
             self.see_epoch(txn)?;
         }
         let mut state = self.state.lock();
@@ -127,7 +132,7 @@ impl Core {
         match state.ended.get(txn) {
             Some(Some(at)) if at == seq => {
                 drop(state);
-                if mode != CommitMode::Asynchronous {
+                if mode.is_synced() {
                     self.sync_committed()?;
                 }
                 return Ok(None);
@@ -138,7 +143,7 @@ impl Core {
         }
         let entry = match mode {
             CommitMode::OnePhase | CommitMode::Asynchronous => self.logged(&mut state, txn)?,
-            CommitMode::Prepared => {
+            CommitMode::Prepared | CommitMode::Recorded => {
                 let entry = state.txns.get_mut(&txn).filter(|entry| entry.phase == Phase::Prepared);
                 entry.ok_or_else(|| refused(txn, "was not prepared here"))?
             }
@@ -147,13 +152,14 @@ impl Core {
         entry.phase = Phase::Committing { floor: self.log.end() };
         let head = entry.record(txn, Kind::Commit(seq));
         drop(state);
-        let lsn = self.append_step(txn, before, &head)?;
+        let buffer_bytes = if mode == CommitMode::Recorded { self.options.log_buffer_bytes } else { 0 };
+        let lsn = self.append_step(txn, before, &head, buffer_bytes)?;
         Ok(Some(Logged { txn, step: TxnStep::Commit(seq, mode), before, lsn }))
     }
 
     /// The transaction is where it was `before` when its step cannot be logged.
-    fn append_step(&self, txn: TxnId, before: Phase, head: &[u8]) -> Result<Lsn> {
-        self.append_log(&[head]).inspect_err(|_| {
+    fn append_step(&self, txn: TxnId, before: Phase, head: &[u8], buffer_bytes: usize) -> Result<Lsn> {
+        self.with_reserve(|| self.try_append(&[head], buffer_bytes)).inspect_err(|_| {
             if let Some(entry) = self.state.lock().txns.get_mut(&txn) {
                 entry.phase = before;
             }
@@ -164,7 +170,7 @@ impl Core {
     fn sync_step(&self, logged: &Logged) -> Result<()> {
         match logged.step {
             TxnStep::Prepare => self.sync_log(logged.lsn),
-            TxnStep::Commit(_, CommitMode::Asynchronous) => {
+            TxnStep::Commit(_, mode) if !mode.is_synced() => {
                 self.sync_later(logged.lsn);
                 Ok(())
             }

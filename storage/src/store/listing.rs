@@ -30,7 +30,7 @@ impl Core {
         durable.assert_allows(&edit);
         // The manifest names positions of the log. Were the log's unsynced tail lost in a power cut, later records would
         // come to lie before them, and be taken for sealed.
-        self.sync_log(edit.progress.log_end)?;
+        self.with_reserve(|| self.sync_log(edit.progress.log_end))?;
         durable.append(edit).inspect_err(|error| {
             if !error.is_disk_full() {
                 self.poison(error.to_string());

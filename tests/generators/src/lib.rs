@@ -13,6 +13,7 @@ pub mod connection;
 pub mod histories;
 pub mod interleavings;
 pub mod nesting;
+pub mod pipelines;
 pub mod rows;
 pub mod sessions;
 pub mod shrink;

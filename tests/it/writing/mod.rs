@@ -5,6 +5,8 @@ pub mod foreign_keys;
 pub mod hot_rows;
 pub mod keyed_writes;
 pub mod locks;
+pub mod messages;
+pub mod pipelines;
 pub mod ranges;
 pub mod redefinition;
 pub mod serializable;

@@ -17,6 +17,8 @@ pub enum Write {
     Insert,
     /// Others want the same unique keys.
     Contend,
+    /// One row, whose key others may want. It travels with the votes, and the commit takes the lock if it can.
+    Autocommit,
     /// It also removes a row.
     Replace,
     Idempotent(u64),
@@ -31,7 +33,7 @@ pub enum Write {
 
 /// One transaction. `refreshed` is the snapshot of the session's previous read.
 pub async fn run(session: &Session, cluster: &Arc<Cluster>, refreshed: &mut CommitSeq) -> Result<()> {
-    match between(0..22) {
+    match between(0..27) {
         0..4 => read(session, cluster, refreshed).await,
         4..8 => write(session, cluster, Write::Insert).await,
         8..10 => write(session, cluster, Write::Contend).await,
@@ -40,6 +42,7 @@ pub async fn run(session: &Session, cluster: &Arc<Cluster>, refreshed: &mut Comm
         12..16 => write(session, cluster, Write::UnderTransactionLock).await,
         16..18 => write(session, cluster, Write::Alter).await,
         18..20 => write(session, cluster, Write::UnderRowLock).await,
+        20..25 => write(session, cluster, Write::Autocommit).await,
         _ => with_session_lock(session, cluster).await,
     }
 }
@@ -89,7 +92,14 @@ fn advisory_lock(session: &Session, term: Term) -> Wanted {
 }
 
 pub async fn write(session: &Session, cluster: &Arc<Cluster>, write: Write) -> Result<()> {
-    let mut txn = session.begin(cluster).await?;
+    let unasked = (write == Write::Autocommit).then(|| cluster.begin_for(session.owner));
+    let mut txn = match unasked.and_then(|mut txn| txn.defer_lock(REPLICATED).then_some(txn)) {
+        Some(txn) => {
+            session.world.count("lock left to the commit");
+            txn
+        }
+        None => session.begin(cluster).await?,
+    };
     let number = match statements(session, cluster, &mut txn, write).await {
         Ok(number) => number,
         Err(error) => {
@@ -126,6 +136,7 @@ async fn statements(session: &Session, cluster: &Arc<Cluster>, txn: &mut Transac
     match write {
         Write::Alter => txn.change(tables::alter(txn.catalog(), number))?,
         Write::Idempotent(key) => txn.set_key(&[], &key.to_string())?,
+        Write::Autocommit => txn.set_last_statement(),
         Write::Replace => remove_row(session, txn, number, REPLICATED, None).await?,
         Write::Asynchronous => {
             txn.set_asynchronous();
@@ -137,7 +148,7 @@ async fn statements(session: &Session, cluster: &Arc<Cluster>, txn: &mut Transac
     }
     for (position, key) in rows.into_iter().enumerate() {
         let table = Arc::clone(txn.catalog().table_by_id(key.table).unwrap());
-        if position == 0 && write == Write::Insert && key.table == SINGLE {
+        if position == 0 && write == Write::Insert && (key.table == SINGLE || percent(50)) {
             txn.set_last_statement();
         }
         txn.write(&table, tables::batch(&table, &[(key, Row::appended((number, position)))])).await?;
@@ -165,6 +176,8 @@ fn note_attempt(session: &Session, txn: &Transaction, write: Write, locked: Opti
     let rows = match write {
         Write::Alter => Vec::new(),
         Write::Contend => one_of(&[[0, 1], [1, 0]]).map(tables::device).map(shared).to_vec(),
+        Write::Autocommit if percent(50) => vec![shared(tables::device(0))],
+        Write::Autocommit => vec![Key { table: REPLICATED, ..own(0) }],
         Write::Asynchronous => {
             let first = Key { table: SINGLE, ..own(0) };
             vec![first, Key { time_us: first.time_us + 1, ..first }]

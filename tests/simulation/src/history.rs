@@ -74,6 +74,8 @@ pub struct History {
     pub sequences: BTreeMap<TxnId, CommitSeq>,
     /// Each decision that was sent, with the index of its node.
     pub decisions: BTreeSet<(TxnId, usize)>,
+    /// Those that the node was not asked to sync, each with an entry that the raft log of its server must reach instead.
+    pub records_needed: BTreeMap<(TxnId, usize), u64>,
     /// The transactions that a node was asked to abort.
     pub aborted: BTreeSet<TxnId>,
     /// The newest commit that any client has heard of, or snapshot that it has read.

@@ -190,6 +190,7 @@ impl Connection {
         world.history.lock().decisions.insert((txn, index));
         world.count(match mode {
             CommitMode::Prepared => "decision told",
+            CommitMode::Recorded => "decision applied without an fsync",
             CommitMode::OnePhase => "one-round commit",
             CommitMode::Asynchronous => "asynchronous commit",
         });
@@ -204,6 +205,7 @@ impl Connection {
             match mode {
                 _ if !is_done || is_repeated => {}
                 CommitMode::Asynchronous => world.history.lock().note_unsynced(index, txn),
+                CommitMode::Recorded => {}
                 _ => world.history.lock().note_synced(index),
             }
             Ok(is_done)
@@ -327,7 +329,11 @@ impl NodeTransactions for Connection {
     }
 
     async fn commit(&self, txn: TxnId, seq: CommitSeq, mode: CommitMode) -> Result<()> {
-        self.commit_with(txn, None, seq, mode).await.map(drop)
+        let entry = self.world.committed_entry(txn.epoch).filter(|_| mode == CommitMode::Recorded);
+        self.world.history.lock().records_needed.remove(&(txn, self.index));
+        self.commit_with(txn, None, seq, mode).await?;
+        self.world.history.lock().records_needed.extend(entry.map(|entry| ((txn, self.index), entry)));
+        Ok(())
     }
 
     async fn abort(&self, txn: TxnId) -> Result<()> {

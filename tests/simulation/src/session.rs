@@ -8,7 +8,7 @@ use catalog::node_of_member;
 use cluster::locks::{Mode, Object, Owner, Term, Wanted};
 use definitions::ChunkDef;
 use gateway::{Cluster, Transaction};
-use proto::{ChunkId, CommitSeq, Error, Result, SqlState, TableId};
+use proto::{ChunkId, CommitSeq, Error, Result, SqlState, TableId, TxnId};
 use std::sync::Arc;
 
 /// The number of a session that the test itself starts.
@@ -58,6 +58,9 @@ impl Session {
         let outcome = txn.commit().await;
         tracing::info!(txn = %id, ?outcome, "a commit has ended");
         self.world.history.lock().note_answer(outcome.clone()?, began..now());
+        if cluster.check().is_ok() {
+            self.check_servers_have_decision(id);
+        }
         self.world.count(if cluster.check().is_ok() { "commit" } else { "commit that outlived its lease" });
         outcome
     }
@@ -82,6 +85,17 @@ impl Session {
         assert!(!detail.contains("the commit was cut short"), "a commit has panicked");
         assert!(!detail.contains("has lost commits"), "a node lacks a transaction that was decided: {detail}");
         self.world.count(&format!("error {}", error.code));
+    }
+
+    /// Any one machine may be all that is left, so each participant's has the decision in one of its logs.
+    fn check_servers_have_decision(&self, txn: TxnId) {
+        for index in self.world.machines() {
+            let needed = self.world.history.lock().records_needed.remove(&(txn, index));
+            if let Some((entry, server)) = needed.zip(self.world.server(index)) {
+                let last = server.coordinator.introduce().log.last.index;
+                assert!(last >= entry, "machine {index} has the decision of {txn} in neither of its logs");
+            }
+        }
     }
 
     /// A node that is up has been told every commit of the snapshot. A read would show that only if it came in time.

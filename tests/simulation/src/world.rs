@@ -217,6 +217,13 @@ impl World {
         self.server(index)?.cluster.lock().upgrade().filter(|cluster| cluster.check().is_ok())
     }
 
+    /// The last entry that the leader of this epoch has committed. Workloads with other entries than records get `None`.
+    pub fn committed_entry(&self, epoch: u64) -> Option<u64> {
+        let is_leader = |index: &usize| self.cluster(*index).is_some_and(|cluster| cluster.epoch() == epoch);
+        let leader = self.leader().filter(|index| matches!(self.workload, Workload::Appends) && is_leader(index))?;
+        Some(self.server(leader)?.coordinator.introduce().log.committed.index)
+    }
+
     /// The latest of the servers that believe they lead.
     pub fn leader(&self) -> Option<usize> {
         let leaders = (0..MACHINES_MAX)

@@ -85,7 +85,10 @@ impl Voting {
             }
             (State::Voting(mut votes), Input::Voted(node, vote)) => {
                 let is_lost = vote.as_ref().is_err_and(|error| error.code == SqlState::CONNECTION_FAILURE);
-                votes.insert(node, if is_lost && Bug::CommitWithoutVote.is_on() { Ok(()) } else { vote });
+                let is_blocked = vote.as_ref().is_err_and(|error| error.blocked_by().is_some());
+                let is_ignored =
+                    is_lost && Bug::CommitWithoutVote.is_on() || is_blocked && Bug::ConflictCountsAsVote.is_on();
+                votes.insert(node, if is_ignored { Ok(()) } else { vote });
                 self.count(votes)
             }
             (State::Voting(votes), Input::LeftOut(node)) => {

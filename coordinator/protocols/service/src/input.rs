@@ -5,9 +5,9 @@
 //! privileges.
 
 use super::{
-    BatchSink, Connector, Gathered, Inbox, KnownPoints, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn,
-    OwnSettings, PointTables, Points, Prepared, RowStream, SeriesQuery, SqlSession, Startup, Statement, Statements,
-    TcpSettings, TransactionStatus, Unlocked,
+    BatchSink, Connector, Inbox, KnownPoints, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn, OwnSettings,
+    PointTables, Points, Prepared, RowStream, SeriesQuery, SqlSession, Startup, Statement, Statements, TcpSettings,
+    TransactionStatus, Unlocked,
 };
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::DataType;
@@ -158,15 +158,12 @@ impl SqlSession for Checked {
         }
     }
 
-    fn gather<'a>(
-        &'a mut self,
-        prepared: &'a Prepared,
-        params: &'a [ScalarValue],
-    ) -> BoxFuture<'a, Result<Option<Gathered>>> {
-        match check_parameters(params) {
-            Ok(()) => self.0.gather(prepared, params),
-            Err(error) => Box::pin(ready(Err(error))),
-        }
+    fn gather(&mut self, prepared: &Prepared, params: &[ScalarValue]) -> bool {
+        check_parameters(params).is_ok() && self.0.gather(prepared, params)
+    }
+
+    fn may_gather(&self, statement: &Statement) -> bool {
+        self.0.may_gather(statement)
     }
 
     fn ingest<'a>(
@@ -205,8 +202,8 @@ impl SqlSession for Checked {
         self.0.end_copy()
     }
 
-    fn write_gathered(&mut self) -> BoxFuture<'_, Result<()>> {
-        self.0.write_gathered()
+    fn run_gathered(&mut self) -> BoxFuture<'_, Result<Vec<Outcome>>> {
+        self.0.run_gathered()
     }
 
     fn publish_endpoints(&mut self, wanted: OfferRequest) -> BoxFuture<'_, Option<Vec<OfferedRows>>> {
@@ -227,6 +224,10 @@ impl SqlSession for Checked {
 
     fn allow_dictionaries(&mut self) {
         self.0.allow_dictionaries();
+    }
+
+    fn announce_refreshed(&mut self) {
+        self.0.announce_refreshed();
     }
 
     fn announce_pipelined(&mut self) {

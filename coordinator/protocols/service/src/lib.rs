@@ -44,8 +44,8 @@ pub use points::{KnownPoints, PointTables, Points, SeriesQuery};
 pub use replication::{CopyBoth, REPLICATION, ReplicationSession, Reply, physical_replication};
 pub use resources::Spool;
 pub use sql_session::{
-    Authentication, Author, Connector, Gathered, Locker, OwnSettings, REPORTED_PARAMETERS, SqlSession, Startup,
-    TcpSettings, TransactionStatus, Unlocked,
+    Authentication, Author, Connector, Locker, OwnSettings, REPORTED_PARAMETERS, SqlSession, Startup, TcpSettings,
+    TransactionStatus, Unlocked,
 };
 pub use statement::{OutputColumn, Prepared, Statement, Statements};
 

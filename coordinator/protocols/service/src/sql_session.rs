@@ -155,6 +155,10 @@ pub trait SqlSession: Send {
     /// session need not ask the leader for news again.
     fn announce_pipelined(&mut self) {}
 
+    /// The client had asked for the next statement before [`Connector::refresh`](crate::Connector::refresh) was called for its login.
+    /// So the session need not ask the leader for news again.
+    fn announce_refreshed(&mut self) {}
+
     /// Says who has written the statements that are parsed, prepared and executed from now on. At first it is the user.
     fn set_author(&mut self, author: Author);
 
@@ -174,29 +178,24 @@ pub trait SqlSession: Send {
         Box::pin(async move { Ok(()) })
     }
 
-    /// Takes the row of a statement that adds one and may wait for those of the statements behind it. `None`: the statement
-    /// is to be executed, or gathered again after `write_gathered`. The caller tells the client nothing of it, and calls
-    /// nothing else that concerns the transaction, before `write_gathered` has returned.
-    ///
-    /// # Errors
-    /// The statement's own. What was gathered before it is still to be written.
-    fn gather<'a>(
-        &'a mut self,
-        prepared: &'a Prepared,
-        params: &'a [ScalarValue],
-    ) -> BoxFuture<'a, Result<Option<Gathered>>> {
-        Box::pin(async move {
-            let _ = (prepared, params);
-            Ok(None)
-        })
+    /// Keeps a write, to run it together with those that follow. `false`: it is to be executed, or gathered again, once those before
+    /// it have run. Until then, the caller calls nothing else that concerns the transaction.
+    fn gather(&mut self, _prepared: &Prepared, _params: &[ScalarValue]) -> bool {
+        false
     }
 
-    /// Runs the statements that were gathered, as one.
+    /// Whether the statement is like those that were gathered. Only then may it be prepared before they have run.
+    fn may_gather(&self, _statement: &Statement) -> bool {
+        false
+    }
+
+    /// Runs one or more of the statements that were gathered, in their order. It returns no outcome once all have run. The rows of
+    /// the outcomes must be read before the next call.
     ///
     /// # Errors
-    /// Of any of them.
-    fn write_gathered(&mut self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move { Ok(()) })
+    /// That of the next statement. The others are forgotten.
+    fn run_gathered(&mut self) -> BoxFuture<'_, Result<Vec<Outcome>>> {
+        Box::pin(async move { Ok(Vec::new()) })
     }
 
     /// Offers the rows of the SELECT that was executed last, instead of its stream, which is dropped. `None`: they are to be
@@ -381,14 +380,6 @@ pub trait SqlSession: Send {
 
     /// The client has gone: roll back and release everything.
     fn close(&mut self) -> BoxFuture<'_, ()>;
-}
-
-/// A statement that was gathered.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Gathered {
-    pub tag: String,
-    /// No more are to be gathered before these are written.
-    pub is_full: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

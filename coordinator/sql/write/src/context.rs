@@ -3,7 +3,7 @@
 use crate::rules::RowRules;
 use crate::rules::pending_keys::PendingKeys;
 use crate::triggers::{Fired, TriggerBody};
-use arrow::array::ArrayRef;
+use arrow::array::{ArrayRef, RecordBatch};
 use catalog::FunctionDef;
 use cluster::locks::Mode;
 use cluster::{Reads, Snapshot};
@@ -112,6 +112,15 @@ pub struct State {
     /// The rules of tables and the queries of constraints that the session has prepared, with the most recent first.
     pub rules: Vec<Arc<RowRules>>,
     pub(crate) queries: Vec<(Arc<TableDef>, Query, Arc<QueryPlan>)>,
+    /// Those of the next statement, which has been rolled back and runs again.
+    pub computed: Option<ComputedRows>,
+}
+
+/// The rows that an INSERT has proposed. If it runs again with these, it draws no second number from a sequence.
+#[derive(Clone)]
+pub struct ComputedRows {
+    pub(crate) table: Arc<TableDef>,
+    pub(crate) rows: RecordBatch,
 }
 
 impl dyn Context {

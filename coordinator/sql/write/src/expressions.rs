@@ -8,14 +8,16 @@ use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch, new_empty_array};
 use arrow::compute::{concat_batches, sort_to_indices};
 use arrow::datatypes::{FieldRef, Int64Type, Schema};
 use binder::{BoundQuery, inline_expression};
+use datafusion::scalar::ScalarValue;
 use definitions::{ColumnDef, TableDef};
+use functions::error::to_error;
 use futures::TryStreamExt;
 use lowering::Evaluator;
 use planner::Relation;
 use proto::{Error, Result};
 use resources::Spool;
 use std::sync::Arc;
-use tree::{Builder, Column, Expr, FromItem, RelationName, Stored, StoredColumn};
+use tree::{Builder, Column, Expr, ExprKind, FromItem, RelationName, Stored, StoredColumn, Volatility};
 use types::PgType;
 
 /// The name of a row's number. No column of a table can have it.
@@ -160,6 +162,48 @@ pub(crate) fn row_of(table: &TableDef, builder: &mut Builder) -> Vec<Column> {
 /// Reads a column that a definition of the table names from `row`.
 pub(crate) fn reader(table: &TableDef, row: &[Column]) -> impl Fn(StoredColumn) -> Expr {
     |column| row[table.position(column.id).expect("a definition reads the columns of its table")].read()
+}
+
+/// Expressions that read only the parameters of their statement.
+pub(crate) struct ParameterExpressions {
+    evaluator: Evaluator,
+    parameters: Arc<Schema>,
+    pub is_volatile: bool,
+}
+
+impl ParameterExpressions {
+    pub fn new(session: &Session, mut values: Vec<Expr>, parameters: &[PgType]) -> Result<ParameterExpressions> {
+        let mut builder = Builder::default();
+        let inputs = parameters.iter().map(|ty| builder.column("parameter", ty.clone())).collect::<Vec<_>>();
+        for value in &mut values {
+            value.visit_mut(&mut |part| {
+                if let ExprKind::Parameter(at) = part.kind {
+                    *part = inputs[at].read();
+                }
+            });
+        }
+        let is_volatile = values.iter().any(|value| value.volatility() == Volatility::Volatile);
+        let evaluator = Evaluator::new(&values, &inputs, &session.settings())?;
+        Ok(ParameterExpressions { evaluator, parameters: schema_of(&inputs), is_volatile })
+    }
+
+    /// Returns a column for each expression, with a row for each list of parameters.
+    pub async fn evaluate(&self, session: &mut Session, all: &[&[ScalarValue]]) -> Result<Vec<ArrayRef>> {
+        let mut inputs = Vec::with_capacity(self.parameters.fields().len());
+        for (at, field) in self.parameters.fields().iter().enumerate() {
+            let values = all.iter().map(|params| match params[at].data_type() == *field.data_type() {
+                true => Ok(params[at].clone()),
+                false => params[at].cast_to(field.data_type()),
+            });
+            let column = values.collect::<Result<Vec<_>, _>>().and_then(|values| match &values[..] {
+                [only] => only.to_array(),
+                _ => ScalarValue::iter_to_array(values),
+            });
+            inputs.push(column.map_err(to_error)?);
+        }
+        let inputs = proto::batch_of(Arc::clone(&self.parameters), inputs, all.len()).map_err(internal)?;
+        self.evaluator.evaluate(&inputs, &session.scope().await?.around)
+    }
 }
 
 /// The fields are numbered, since the names of columns may repeat.

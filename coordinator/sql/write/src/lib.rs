@@ -8,6 +8,8 @@
 //!    views), keeps them for `returning`, and stages them, through `change_buffer` if rows are removed.
 //! 4. `constraints/` checks foreign keys and exclusion constraints, and AFTER triggers fire.
 //!
+//! A `batch` takes the same way for many executions of one statement at once.
+//!
 //! Invariants
 //! - A statement does not see what it writes itself. Its queries read with the view of the transaction at its start, so it can
 //!   stage while it reads.
@@ -19,6 +21,8 @@
 
 mod assign;
 mod basis;
+mod batch;
+mod batching;
 mod change_buffer;
 mod constraints;
 mod context;
@@ -36,16 +40,20 @@ mod writer;
 
 pub use assign::{RowCoercion, fitted, target_columns};
 pub use basis::{Basis, bound};
+pub use batch::{Executions, JoinedPlans, ProposedRows, run_batch};
+pub use batching::Batching;
 pub use constraints::{
     check_deferred, check_staged, foreign_keys::check_pending, run_deferred_checks, timing::set_constraints, validate,
 };
-pub use context::{Circumstances, Context, DirectRead, LocalRelations, QueryPlan, Reply, Scope, State, Undo, View};
+pub use context::{
+    Circumstances, ComputedRows, Context, DirectRead, LocalRelations, QueryPlan, Reply, Scope, State, Undo, View,
+};
 pub use event::{Changes, Progress};
 pub use expressions::{RowExpressions, schema_of};
 pub use plan::{Action, WritePlan, inserted, is_current, is_unchanged, plan_again, plan_of, prepare, renew};
 pub use statements::change::{columns, identity_columns};
 pub use statements::insert::{Way, source_rows};
-pub use statements::{constants::Rows, fill::fill_column, reinsert::reinsert, row_key::RowKey};
+pub use statements::{fill::fill_column, reinsert::reinsert, row_key::RowKey};
 pub use target::{Target, for_binder, may_read, table_of, writable};
 pub use triggers::{Records, Selected, TriggerBody, fire_truncate};
 pub use view::updatable_columns;

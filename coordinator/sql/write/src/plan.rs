@@ -2,7 +2,8 @@
 
 use crate::assign::RowCoercion;
 use crate::basis::{Basis, bound};
-use crate::context::{QueryPlan, Session};
+use crate::batching::Batching;
+use crate::context::{ComputedRows, QueryPlan, Session};
 use crate::event::Writing;
 use crate::returning::{Returned, Returning};
 use crate::statements::change::{self, ChangePlan};
@@ -32,6 +33,8 @@ const RENEWALS_MAX: usize = 100;
 pub struct WritePlan {
     pub has_several_rows: bool,
     pub action: Action,
+    /// `None` if its executions must run one by one.
+    pub batching: Option<Batching>,
     /// The only rows that it may change.
     row_key: Option<RowKey>,
     returning: Option<Returning>,
@@ -50,6 +53,17 @@ pub enum Action {
     Insert(InsertPlan),
     Change(ChangePlan),
     Merge(MergePlan),
+}
+
+impl ComputedRows {
+    pub fn new(plan: &WritePlan, rows: RecordBatch) -> ComputedRows {
+        ComputedRows { table: Arc::clone(&plan.target().table), rows }
+    }
+
+    /// `None` if the table's columns have changed since.
+    pub fn for_plan(&self, plan: &WritePlan) -> Option<RecordBatch> {
+        ((self.table.id, &self.table.columns) == (plan.table().id, &plan.table().columns)).then(|| self.rows.clone())
+    }
 }
 
 /// In a routine, the parameters are its `variables`, and RETURNING gives values in their own types.
@@ -75,6 +89,7 @@ pub async fn prepare(
             has_several_rows: plain.is_some_and(|insert| rows_count(insert) > 1),
             params: constants.params().to_vec(),
             calls_session: defines_calls(&target.table),
+            batching: Batching::of_constants(&target.table),
             action: Action::Insert(InsertPlan::of_constants(target, constants)),
             row_key: None,
             returning: None,
@@ -99,7 +114,7 @@ pub async fn plan_of(session: &mut Session, bound: &BoundWrite, is_for_client: b
     let table = Arc::clone(&target.table);
     let mut action = match &bound.write.action {
         tree::Action::Insert(own) => Action::Insert(insert::prepare(session, bound, own, target, way).await?),
-        tree::Action::Change(own) => Action::Change(change::prepare(session, bound, own, target).await?),
+        tree::Action::Change(own) => Action::Change(change::prepare(session, bound, own, target, &[]).await?),
         tree::Action::Merge(own) => Action::Merge(merge::prepare(session, bound, own, target).await?),
     };
     let calls_session = defines_calls(&table) || action.queries().iter().any(|query| query.prepared.calls_session());
@@ -112,6 +127,7 @@ pub async fn plan_of(session: &mut Session, bound: &BoundWrite, is_for_client: b
     };
     let plan = WritePlan {
         row_key,
+        batching: Batching::of(&table, &bound.write),
         calls_session,
         returning: Returning::prepare(session, bound, &table, is_for_client).await?,
         action,
@@ -182,7 +198,15 @@ impl WritePlan {
         let (table, context) = (self.table(), session.times()?);
         let mut rows = Rows::new(table, context, rows_count(insert));
         constants.append(insert, table, params, &mut rows)?;
-        rows.take(RowCoercion::new(table, context).schema()).map(Some)
+        rows.finish(RowCoercion::new(table, context).schema()).map(Some)
+    }
+
+    /// The row of an INSERT that may be executed again, if computing it has effects.
+    pub async fn computed_rows(&self, session: &mut Session, params: &[ScalarValue]) -> Result<Option<ComputedRows>> {
+        let Action::Insert(plan) = &self.action else { return Ok(None) };
+        let Some(row) = plan.row().filter(|row| row.is_volatile) else { return Ok(None) };
+        let values = row.evaluate(session, &[params]).await?;
+        Ok(Some(ComputedRows::new(self, RowCoercion::new(self.table(), session.times()?).fit_columns(&values)?)))
     }
 
     /// Waits in the queue at the rows that it may change, if it names them.
@@ -201,10 +225,7 @@ impl WritePlan {
         given: Option<RecordBatch>,
         params: &[ScalarValue],
     ) -> Result<Writer> {
-        let mut writer = Writer::new(session, &self.target().table);
-        if let Some(returning) = &self.returning {
-            writer.returned = Some(Box::new(Returned::of(session, returning).await?));
-        }
+        let mut writer = self.writer(session).await?;
         match &self.action {
             Action::Insert(plan) => insert::run(session, plan, given, params, &mut writer).await?,
             Action::Change(plan) => Box::pin(change::run(session, plan, params, &mut writer)).await?,
@@ -213,10 +234,22 @@ impl WritePlan {
         writer.finish().await.map(|()| writer)
     }
 
+    pub(crate) async fn writer(&self, session: &mut Session) -> Result<Writer> {
+        let mut writer = Writer::new(session, &self.target().table);
+        if let Some(returning) = &self.returning {
+            writer.returned = Some(Box::new(Returned::of(session, returning).await?));
+        }
+        Ok(writer)
+    }
+
+    pub fn tag(&self, rows_count: u64) -> String {
+        let oid = if self.writing() == Writing::Insert { " 0" } else { "" };
+        format!("{}{oid} {rows_count}", self.writing().command())
+    }
+
     /// What the client is told of a run.
     pub async fn outcome(&self, session: &mut Session, params: &[ScalarValue], run: Writer) -> Result<Outcome> {
-        let oid = if self.writing() == Writing::Insert { " 0" } else { "" };
-        let tag = format!("{}{oid} {}", self.writing().command(), run.rows_count);
+        let tag = self.tag(run.rows_count);
         let Some((returning, kept)) = self.returning.as_ref().zip(run.returned) else {
             return Ok(Outcome::Done { tag });
         };
@@ -290,17 +323,14 @@ impl WritePlan {
         self.returning.is_none() && !self.calls_session && self.table().demands().all(is_handled)
     }
 
-    /// Whether the rows of several executions may be written as those of one.
-    pub fn can_be_batched(&self) -> bool {
-        let table = self.table();
-        !self.has_several_rows
-            && table.demands().all(|demand| match demand {
-                Demand::Constraint(Key(_)) | Demand::ReferencedBy(_) | Demand::Partitioning(_) => true,
-                // A row must not refer to that of a later execution.
-                Demand::Constraint(ForeignKey(key)) => key.references != table.id && table.partition.of.is_none(),
-                Demand::Trigger(trigger) => !trigger.on_insert,
-                _ => false,
-            })
+    /// Whether it inserts one row, reads none, and has no effect before its commit.
+    pub fn is_blind_insert(&self) -> bool {
+        matches!(&self.action, Action::Insert(plan) if plan.row().is_none_or(|row| !row.is_volatile))
+            && self.only_inserts_values()
+            && !self.has_several_rows
+            && self.batching.is_some()
+            && self.table().foreign_keys.is_empty()
+            && self.can_end_with_commit()
     }
 
     fn upserts(&self) -> bool {

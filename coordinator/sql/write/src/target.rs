@@ -290,8 +290,13 @@ impl Target {
     /// # Errors
     /// As [`Policies::of`].
     pub async fn own(&self, session: &mut Session) -> Result<LocalRelations> {
+        self.own_within(session, Vec::new()).await
+    }
+
+    /// As `own`, for a query that needs `only` some rows.
+    pub(crate) async fn own_within(&self, session: &mut Session, only: Vec<Narrowing>) -> Result<LocalRelations> {
         let catalog = session.catalog().await;
-        let (name, all) = self.relation(&catalog, Vec::new());
+        let (name, all) = self.relation(&catalog, only);
         let Some(policies) = self.policies(session, &catalog)? else { return Ok(vec![(name, all)]) };
         let own = if self.needs(Privilege::Delete) { PolicyCommand::Delete } else { PolicyCommand::Update };
         let source = RelationName::WholeTarget(self.table.id);

@@ -13,6 +13,7 @@ use catalog::row_security::Clause;
 use definitions::policy::PolicyCommand;
 use definitions::{Constraint, Demand, TableDef};
 use gateway::Transaction;
+use gateway::ingest::RowSet;
 use proto::upsert::{ColumnRule, Overwrite};
 use proto::{Result, Shortcut, TableId};
 use service::RowStream;
@@ -38,6 +39,8 @@ pub struct Writer {
     pub(crate) returned: Option<Box<Returned>>,
     /// The last rows that replaced others.
     pub successors: Option<RecordBatch>,
+    /// The incoming rows that ON CONFLICT has neither inserted nor used for an update, if there were several.
+    pub(crate) skipped: RowSet,
     pub rows_count: u64,
 }
 
@@ -70,6 +73,7 @@ impl Writer {
             fills_column: false,
             returned: None,
             successors: None,
+            skipped: RowSet::default(),
             rows_count: 0,
         }
     }

@@ -61,10 +61,8 @@ pub fn bind(
         bound.admission = admission.cloned();
         Ok(bound)
     };
-    if request.parallelism == 1
-        && let Some(series) = plan.downcast_ref::<SeriesExec>()
-        && let Some(own) =
-            request.shortcuts.attempt(Shortcut::SmallQueries, || small_selector(series, &values, &bound_scan))
+    if let Some(series) = plan.downcast_ref::<SeriesExec>()
+        && let Some(own) = request.shortcuts.attempt(Shortcut::SmallQueries, || selector(series, &values, &bound_scan))
     {
         return Ok(own);
     }
@@ -89,7 +87,7 @@ pub fn bind(
 }
 
 /// A selector of PromQL without its filter's operator. A plan with literals keeps that, because EXPLAIN may show its metrics.
-fn small_selector(
+fn selector(
     series: &SeriesExec,
     values: &dyn Values,
     bound_scan: &dyn Fn(&ChunkScan) -> Result<BoundScan>,

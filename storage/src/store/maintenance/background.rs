@@ -115,7 +115,8 @@ impl Core {
     pub(in crate::store) fn sync_committed(&self) -> Result<()> {
         let unsynced = self.unsynced.load(Ordering::SeqCst);
         let Some(lsn) = unsynced.checked_sub(1) else { return Ok(()) };
-        self.sync_log(Lsn(lsn))?;
+        // A commit may still be in the buffer.
+        self.with_reserve(|| self.sync_log(Lsn(lsn)))?;
         // A younger one stays noted.
         self.unsynced.compare_exchange(unsynced, 0, Ordering::SeqCst, Ordering::SeqCst).ok();
         Ok(())

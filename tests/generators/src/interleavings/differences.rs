@@ -145,12 +145,6 @@ const DOCUMENTED: &[Rule] = &[
         let writes_count = it.own().flat_map(|event| &event.step.statements).filter(|it| has_foreign_key(it)).count();
         it.is_held_up(it.theirs) && has(it.ours, updates_child) && writes_count > 1
     }),
-    ("the inserts pipelined just before it fail too", |it| {
-        let (ours, theirs) = (&it.ours.response.outputs, &it.theirs.response.outputs);
-        let only_lacks_inserts =
-            theirs.strip_prefix(&ours[..]).is_some_and(|rest| rest.iter().all(|it| it.tag == "INSERT 0 1"));
-        it.code(it.ours).is_some() && it.code(it.ours) == it.code(it.theirs) && only_lacks_inserts
-    }),
     ("If the commit at a Sync fails, its error replaces the answers that were not sent yet", |it| {
         let lacks_answers = it.theirs.response.outputs.starts_with(&it.ours.response.outputs);
         it.ours.is_autocommit

@@ -4,6 +4,7 @@ use crate::ReadSet;
 use crate::admin::Notifications;
 use crate::cells::Written;
 use crate::errors::replicas_changed;
+use crate::locks::Wanted;
 use catalog::{CatalogChange, CatalogState, ChunkKey, ReplicaChange};
 use definitions::{ChunkDef, KeyDef, Replica};
 use proto::failpoint::Bug;
@@ -41,6 +42,17 @@ pub struct CommitRequest {
     pub is_client_write: bool,
     /// They are sent when the commit is visible.
     pub notifications: Option<Notifications>,
+    /// It travels in `Request::LockAndCommit`, because release 0.4.0 does not know this field.
+    #[serde(skip)]
+    pub lock: Option<DeferredLock>,
+}
+
+/// The lock of a statement that has not asked the leader for anything before its commit.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct DeferredLock {
+    pub wanted: Wanted,
+    /// The version by which the statement was planned, and its rights were checked.
+    pub catalog: CommitSeq,
 }
 
 impl CommitRequest {

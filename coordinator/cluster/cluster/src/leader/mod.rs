@@ -7,7 +7,9 @@ mod commit_request;
 mod requests;
 mod update;
 
-pub use commit_request::{CommitRequest, Holders, Protocol, Stage, Touched, Verdict, check_held, outdated_holders};
+pub use commit_request::{
+    CommitRequest, DeferredLock, Holders, Protocol, Stage, Touched, Verdict, check_held, outdated_holders,
+};
 pub use requests::{Answer, Exporter, IdKind, Notice, Request, SharedSnapshot, Sites};
 pub use update::{CatalogUpdate, NodeState, Update, Welcome};
 

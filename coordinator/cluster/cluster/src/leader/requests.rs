@@ -1,6 +1,6 @@
 //! What a gateway asks of the leader, and the answers. Transactions of the lease are named by their numbers.
 
-use super::commit_request::{CommitRequest, Verdict};
+use super::commit_request::{CommitRequest, DeferredLock, Verdict};
 use crate::ReadSet;
 use crate::admin::{AdminAnswer, AdminRequest};
 use crate::locks::{KeyRange, Owner, Wanted};
@@ -139,6 +139,8 @@ pub enum Request {
         table: TableId,
         owner: Owner,
     },
+    /// As `Commit`, which fails with `40001` unless the lock is free and the catalog is the same.
+    LockAndCommit(DeferredLock, Box<CommitRequest>),
 }
 
 impl Request {

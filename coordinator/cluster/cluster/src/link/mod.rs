@@ -377,7 +377,7 @@ pub struct Acknowledged {
 impl Acknowledged {
     pub fn note_commit(&mut self, seq: CommitSeq, mode: CommitMode, succeeded: bool) {
         self.needs_marker = true;
-        if succeeded && mode != CommitMode::Asynchronous {
+        if succeeded && mode.is_synced() {
             self.raise(seq);
         }
     }

@@ -7,15 +7,18 @@
 mod simulated;
 
 #[cfg(feature = "testing")]
-pub use simulated::{Elapsed, SCHEDULER, Scheduler, block_on, sleep, spawn, spawn_blocking, task, timeout};
+pub use simulated::{Elapsed, SCHEDULER, Scheduler, block_on, sleep, spawn_blocking, task, timeout};
 #[cfg(not(feature = "testing"))]
 pub use {
     self::block_thread as block_on,
-    std::convert::identity as task,
-    tokio::spawn,
+    proto::eager::eager as task,
     tokio::task::spawn_blocking,
     tokio::time::{error::Elapsed, sleep, timeout},
 };
+
+pub fn spawn<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> tokio::task::JoinHandle<T> {
+    tokio::spawn(task(work))
+}
 
 /// Another thread takes over this one's tasks meanwhile.
 pub fn block_thread<T>(work: impl Future<Output = T>) -> T {

@@ -39,12 +39,8 @@ impl<F: Future> Future for Timeout<F> {
     }
 }
 
-pub fn spawn<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
-    tokio::spawn(task(work))
-}
-
 pub fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
-    if SCHEDULER.get().is_some() { spawn(async move { work() }) } else { tokio::task::spawn_blocking(work) }
+    if SCHEDULER.get().is_some() { super::spawn(async move { work() }) } else { tokio::task::spawn_blocking(work) }
 }
 
 /// Waits in synchronous code, while all other tasks go on.
@@ -61,7 +57,7 @@ pub fn task<T: Send + 'static>(
 ) -> impl Future<Output = T> + Send + 'static {
     match SCHEDULER.get() {
         Some(scheduler) => Either::Left(scheduler.run(work.boxed())),
-        None => Either::Right(work),
+        None => Either::Right(proto::eager::eager(work)),
     }
 }
 

@@ -381,7 +381,7 @@ impl NodeTransactions for FakeNode {
                 CommitMode::OnePhase | CommitMode::Asynchronous => {
                     state.staged.remove(&txn).map(Staged::whole).transpose()?
                 }
-                CommitMode::Prepared => state.disk.prepared.remove(&txn),
+                CommitMode::Prepared | CommitMode::Recorded => state.disk.prepared.remove(&txn),
             };
             let rows = rows.ok_or_else(|| Error::new(SqlState::SERIALIZATION_FAILURE, "unknown transaction"))?;
             state.disk.committed.insert(txn, (seq, rows));

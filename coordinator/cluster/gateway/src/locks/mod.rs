@@ -153,6 +153,11 @@ impl Locks {
         Ok(())
     }
 
+    /// The lock counts as held from now on. The commit of its transaction must take it.
+    pub(crate) fn assume(&self, wanted: &Wanted) {
+        self.with_held_locks(wanted, BTreeSet::insert);
+    }
+
     /// Gives back one that was taken; `false`: there was none.
     pub fn release(&self, owner: Owner, object: &Object, mode: Mode, term: Term) -> bool {
         let held = Wanted { owner, object: object.clone(), mode, term };

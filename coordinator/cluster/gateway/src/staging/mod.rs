@@ -3,7 +3,7 @@
 //! Invariants
 //! - A few rows without keys are not sent at once: mostly they are all that the transaction writes on their node, and its end
 //!   takes them along, which saves a call. Whatever else there is to do there sends them first. So may all that the last
-//!   statement writes, when one node gets it; its end then says whether somebody stood in its way.
+//!   statement writes, when one node gets it or it only inserts; its end then says whether somebody stood in its way.
 //! - A node's first block is acknowledged before the next is sent, which then says that it continues: so a node that
 //!   restarted in between refuses it, and no transaction commits by half.
 //! - At most `BLOCKS_IN_FLIGHT` blocks are under way to a node; the client waits for the oldest.
@@ -13,6 +13,7 @@
 //!   error here; whether each chunk has a replica left, the transaction looks after.
 
 mod keyed;
+mod ranks;
 mod waiter;
 
 pub(crate) use waiter::Waiter;
@@ -43,6 +44,8 @@ pub(crate) struct Staging {
     /// What is sent now belongs to it.
     sub: SubTxn,
     lanes: BTreeMap<NodeName, Lane>,
+    /// The nodes that have unsent keys to judge, in the order in which they are asked unless the votes come first.
+    judges: VecDeque<NodeName>,
     /// With the reason.
     left_out: BTreeMap<NodeName, Error>,
     waiter: Waiter,
@@ -55,11 +58,11 @@ pub(crate) struct Staging {
 
 /// Nobody else can stand in the way of its rows, so that nothing is to be told of them before the end; or the end comes
 /// next.
-fn may_stay_unsent(stage: &Stage, is_last_statement: bool) -> bool {
+fn may_stay_unsent(writes: &[ChunkWrite], is_last_statement: bool) -> bool {
     let plain = |write: &ChunkWrite| write.kind == WriteKind::Insert && write.layout.keys.is_empty();
     let changes = |write: &ChunkWrite| matches!(write.kind, WriteKind::Insert | WriteKind::Delete | WriteKind::Change);
-    stage.writes.iter().all(if is_last_statement { changes } else { plain })
-        && stage.writes.iter().map(|write| write.body.len()).sum::<usize>() <= UNSENT_BYTES_MAX
+    writes.iter().all(if is_last_statement { changes } else { plain })
+        && writes.iter().map(|write| write.body.len()).sum::<usize>() <= UNSENT_BYTES_MAX
 }
 
 struct Lane {
@@ -123,6 +126,7 @@ impl Lane {
         let (link, continues, waiter) = (self.link.clone(), self.started, waiter.clone());
         let Stage { sub, writes } = stage;
         let turn = waiter.turn(txn, &writes);
+        let is_brief = !waiter.waits && may_stay_unsent(&writes, true);
         let call = async move {
             let stage = || {
                 let (link, writes) = (link.clone(), writes.clone());
@@ -134,13 +138,22 @@ impl Lane {
             }
         };
         if continues {
-            self.under_way.push_back(Call::Spawned(spawn(call)));
+            self.under_way.push_back(if is_brief { Call::Awaited(call.boxed()) } else { Call::Spawned(spawn(call)) });
             return Ok(());
         }
         self.under_way.push_back(Call::Awaited(call.boxed()));
         self.wait_oldest().await?;
         failpoint::pass("c2");
         Ok(())
+    }
+
+    /// Returns the errors.
+    async fn wait_all(&mut self) -> Vec<(NodeName, Error)> {
+        let mut errors = Vec::new();
+        while !self.under_way.is_empty() {
+            errors.extend(self.wait_oldest().await.err().map(|error| (self.link.name().clone(), error)));
+        }
+        errors
     }
 
     async fn wait_oldest(&mut self) -> Result<()> {
@@ -210,6 +223,7 @@ impl Staging {
             txn,
             sub: SubTxn::FIRST,
             lanes: BTreeMap::new(),
+            judges: VecDeque::new(),
             left_out: BTreeMap::new(),
             waiter,
             is_last_statement: false,
@@ -351,6 +365,7 @@ impl Staging {
     }
 
     pub(crate) async fn send(&mut self, link: Link, mut block: Block) -> Result<()> {
+        self.ask_judges().await?;
         self.attach_shortcuts(&mut block.writes);
         let (txn, sub, Block { node, is_replicated, writes, .. }) = (self.txn, self.sub, block);
         if self.left_out.contains_key(&node) {
@@ -362,7 +377,7 @@ impl Staging {
         lane.subs = Some((lane.subs.map_or(sub, |(first, _)| first), sub));
         let stage = Stage { sub, writes };
         // Where the node is down, the statement is to fail, not its commit.
-        if is_first && lane.link.is_up() && may_stay_unsent(&stage, self.is_last_statement) {
+        if is_first && lane.link.is_up() && may_stay_unsent(&stage.writes, self.is_last_statement) {
             lane.unsent = Some(stage);
             return Ok(());
         }
@@ -392,17 +407,12 @@ impl Staging {
     /// All blocks that were sent are on their nodes.
     pub(crate) async fn arrived(&mut self) -> Result<()> {
         let changed = self.finish_change().await.map(drop);
-        let mut errors = Vec::new();
-        for (node, lane) in &mut self.lanes {
-            while !lane.under_way.is_empty() {
-                errors.extend(lane.wait_oldest().await.err().map(|error| (node.clone(), error)));
-            }
-        }
+        let errors = join_all(self.lanes.values_mut().map(Lane::wait_all)).await.concat();
         self.tolerate_all(errors).and(changed)
     }
 
     /// As `flush`, at the end of a statement: what it wrote may stay for the end of the transaction that comes next, if that
-    /// is a matter of one node, or of replicas whose primaries have judged it.
+    /// is a matter of one node, or of replicas.
     pub(crate) async fn end_statement(&mut self) -> Result<()> {
         match self.is_last_statement && (self.lanes.len() == 1 || self.lanes.values().all(|lane| lane.is_replicated)) {
             true => self.arrived().await,
@@ -415,6 +425,7 @@ impl Staging {
         if self.is_empty() {
             return Ok(());
         }
+        self.ask_judges().await?;
         let mut errors = Vec::new();
         for (node, lane) in &mut self.lanes {
             errors.extend(lane.send_unsent(self.txn, &self.waiter).await.err().map(|error| (node.clone(), error)));

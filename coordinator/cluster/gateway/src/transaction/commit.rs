@@ -15,13 +15,15 @@ use catalog::CatalogChange;
 use chrono::DateTime;
 use cluster::Link;
 use cluster::errors::{cut_short, not_decided, wrong_answer};
-use cluster::leader::{Answer, CommitRequest, Protocol, Request, Stage, Verdict};
+use cluster::leader::{Answer, CommitRequest, DeferredLock, Protocol, Request, Stage, Verdict};
+use cluster::locks::{Mode, Object, Term, Wanted};
 use cluster::running::Phase;
 use cluster::tasks::the_living;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use proto::failpoint::Bug;
+use proto::version::SHORT_COMMITS_VERSION;
 use proto::{ChunkId, CommitSeq, Error, NodeName, NodeTransactions, Result, Shortcut, SqlState, TableId, failpoint};
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
@@ -69,6 +71,25 @@ impl Transaction {
             Ended::Answered(answer) => answer,
             Ended::InDoubt(error) => Box::pin(cluster.ask_outcome(id, before)).await.unwrap_or(Err(error)),
         }
+    }
+
+    /// For a transaction that reads nothing, and only inserts into this table. It need not catch up with the leader or lock the table
+    /// first, because its commit fails with `40001` if that would have made a difference. `false`: it must do both.
+    pub fn defer_lock(&mut self, table: TableId) -> bool {
+        let (catalog, cluster) = (&self.base, &self.cluster);
+        // The leader may be gone, and only a commit with a record can find out afterwards how it has ended.
+        let needs_record = catalog.table_by_id(table).is_some_and(|table| catalog.placement(table).factor > 1);
+        // A node may be back, and its replica would fall behind for nothing.
+        let has_all_nodes = catalog.nodes().all(|node| cluster.node_up(&node.name));
+        if !(needs_record && has_all_nodes && cluster.is_remote() && catalog.cluster_version() >= SHORT_COMMITS_VERSION)
+        {
+            return false;
+        }
+        let (object, term) = (Object::Table(catalog.root_of(table)), Term::Transaction(self.id.number));
+        let wanted = Wanted { owner: self.owner, object, mode: Mode::RowExclusive, term };
+        cluster.locks.assume(&wanted);
+        self.deferred_lock = Some(DeferredLock { wanted, catalog: catalog.seq() });
+        true
     }
 
     /// Forgets everything, here and on the nodes.
@@ -165,8 +186,8 @@ async fn send_rows(txn: &mut Transaction, rows: Rows) -> Result<bool> {
         txn.staging.arrived().await?;
         return Err(Error::new(SqlState::SERIALIZATION_FAILURE, "the transaction was aborted"));
     }
-    let needs_record =
-        !txn.staging.shortcuts.takes(Shortcut::OnePhaseCommits, txn.changes.is_empty() && txn.key.is_none());
+    let has_only_rows = txn.changes.is_empty() && txn.key.is_none() && txn.deferred_lock.is_none();
+    let needs_record = !txn.staging.shortcuts.takes(Shortcut::OnePhaseCommits, has_only_rows);
     let is_too_large = !needs_record && txn.cluster.is_remote() && txn.staging.sole_unsent_bytes() > RELAYED_BYTES_MAX;
     if rows == Rows::All || is_too_large || !txn.staging.shortcuts.allows(Shortcut::RowsWithCommit) {
         txn.staging.flush().await?;
@@ -279,7 +300,10 @@ impl<'a> Ending<'a> {
         if self.cluster.check().is_err() {
             return Input::Answered(Verdict::Ended(Err(not_decided())));
         }
-        let request = Request::Commit(Box::new(self.request(protocol)));
+        let request = match (self.txn.deferred_lock.clone(), Box::new(self.request(protocol))) {
+            (Some(lock), request) => Request::LockAndCommit(lock, request),
+            (None, request) => Request::Commit(request),
+        };
         // Nobody here may abort it any more, not even a panic.
         self.txn.ended = true;
         let answer = self.cluster.leader.call(request);
@@ -334,6 +358,7 @@ impl<'a> Ending<'a> {
             key: txn.key.clone(),
             is_client_write: txn.is_client_write,
             notifications: txn.notifications.clone(),
+            lock: None,
         }
     }
 }

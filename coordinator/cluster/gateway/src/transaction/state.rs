@@ -11,7 +11,7 @@ use crate::{Cluster, RowName, RowTurn};
 use catalog::{CatalogChange, CatalogState};
 use cluster::admin::Notifications;
 use cluster::cells::Written;
-use cluster::leader::{Notice, Request, Touched, wait};
+use cluster::leader::{DeferredLock, Notice, Request, Touched, wait};
 use cluster::locks::Owner;
 use cluster::running::Phase;
 use cluster::{Reads, Snapshot};
@@ -82,6 +82,7 @@ pub struct Transaction {
     pub(crate) free_keys: FreeKeys,
     /// Under which it happens once, however often it is tried.
     pub(crate) key: Option<String>,
+    pub(crate) deferred_lock: Option<DeferredLock>,
     pub(crate) ended: bool,
     /// It was dropped and is being aborted. When that is cut short (the runtime ends), nothing more is tried.
     pub(super) dropped: bool,
@@ -127,6 +128,7 @@ impl Transaction {
             reads: None,
             free_keys: FreeKeys::default(),
             key: None,
+            deferred_lock: None,
             ended: false,
             unchecked: Vec::new(),
             deferred: Vec::new(),
@@ -185,6 +187,12 @@ impl Transaction {
     /// Its statement has failed: what is on its way waits for nobody any more.
     pub fn give_up_waiting(&mut self) {
         self.staging.give_up_waiting();
+        self.set_waiting(true);
+    }
+
+    /// Whether the writes of its statement wait for a transaction that holds their rows or keys. Otherwise they fail at once.
+    pub fn set_waiting(&mut self, waits: bool) {
+        self.staging.waiter().waits = waits;
     }
 
     /// A place at the end of the queue at these rows.

@@ -1,8 +1,8 @@
 //! A transaction's rows, removals and locks on their way to the replicas of their chunks.
 //!
 //! Each replica judges unique keys and conflicting removals by itself. Where there is something to judge, they are asked one
-//! after the other, the primary first, so that two writers do not each win on one. Only `write_all` asks in another order, and
-//! so it gives way to whomever it meets.
+//! after the other, the primary first, so that two writers do not each win on one. Only `write_all` and the votes on the rows of a
+//! last statement ask in another order, and so they give way to whomever they meet.
 
 use super::journal::Noted;
 use super::migration::Effect;
@@ -25,6 +25,8 @@ use std::sync::Arc;
 
 /// Chunks one transaction may write to. More is a wrong chunk interval, and would exhaust nodes and catalog.
 const CHUNKS_MAX: usize = 10_000;
+/// Up to so many rows go to all replicas at once, since little is lost if they must be sent again.
+const AT_ONCE_ROWS_MAX: u64 = 16;
 
 /// New rows with all columns of their table, in its order.
 pub struct TableRows<'a> {
@@ -42,9 +44,11 @@ impl Transaction {
     /// 23502 for NULL where none may be, the nodes' errors. After one, go back to a savepoint or abort.
     pub async fn write(&mut self, table: &TableDef, batch: RecordBatch) -> Result<u64> {
         let rows_count = batch.num_rows() as u64;
-        self.send_rows(&[TableRows { table, rows: batch, overwrite: None }], table.checks_keys())
-            .await
-            .map(|()| rows_count)
+        let rows = [TableRows { table, rows: batch, overwrite: None }];
+        if table.checks_keys() && rows_count <= AT_ONCE_ROWS_MAX && self.staging.may_ask_at_once() {
+            return Box::pin(self.write_all(&rows)).await.map(|()| rows_count);
+        }
+        self.send_rows(&rows, table.checks_keys()).await.map(|()| rows_count)
     }
 
     /// Whether `upsert` may be called. Cursors follow rows by their addresses, which it does not learn.
@@ -66,7 +70,7 @@ impl Transaction {
     /// its rows. If another transaction holds one of the keys, the rows are rolled back and sent again, to the primaries first.
     ///
     /// # Errors
-    /// As `upsert`. If the future is dropped, the transaction must be aborted.
+    /// As `upsert`. If the future is dropped, call `give_up_waiting`, and go back to a savepoint or abort.
     pub async fn write_all(&mut self, tables: &[TableRows<'_>]) -> Result<()> {
         if !self.staging.shortcuts.takes(Shortcut::CombinedWrites, true) {
             for one in tables.chunks(1) {
@@ -171,13 +175,8 @@ impl Transaction {
     /// Rank by rank.
     pub(super) async fn send(&mut self, blocks: Vec<Block>) -> Result<()> {
         self.lend_reads();
-        let mut rank = 0;
-        for block in blocks {
-            if std::mem::replace(&mut rank, block.rank) < block.rank {
-                self.staging.flush().await?;
-            }
-            self.staging.send(self.cluster.nodes.link(&block.node)?, block).await?;
-        }
+        let blocks = blocks.into_iter().map(|block| Ok((self.cluster.nodes.link(&block.node)?, block)));
+        self.staging.send_ranked(blocks.collect::<Result<_>>()?).await?;
         self.check_holders()
     }
 

@@ -6,12 +6,19 @@ use futures::Stream;
 use proto::tls::Encryption;
 use proto::wire::PeerClient;
 use proto::{Error, Peer, PeerIdentity, Result};
+use std::sync::LazyLock;
+use tokio::runtime::{Builder, Handle, Runtime};
 
 /// What the log has to say to one member.
 pub type PeerMessages = dyn Stream<Item = Bytes> + Send + Unpin;
 
 #[async_trait]
 pub trait PeerConnector: Send + Sync + 'static {
+    /// Where `share` runs.
+    fn runtime(&self) -> Handle {
+        Handle::current()
+    }
+
     /// As [`proto::wire::share`].
     async fn share(&self, address: &str, member: u64, own: &dyn Peer, messages: &mut PeerMessages) -> Error;
 
@@ -28,6 +35,15 @@ pub trait PeerConnection: Send {
 /// Over gRPC, with this encryption.
 #[async_trait]
 impl PeerConnector for Encryption {
+    /// The raft thread wakes it for each message. In a runtime with several threads, that would wake two of them.
+    fn runtime(&self) -> Handle {
+        static SENDER: LazyLock<Runtime> = LazyLock::new(|| {
+            let built = Builder::new_multi_thread().worker_threads(1).thread_name("raft-sender").enable_all().build();
+            built.expect("the system has a thread for it")
+        });
+        SENDER.handle().clone()
+    }
+
     async fn share(&self, address: &str, member: u64, own: &dyn Peer, mut messages: &mut PeerMessages) -> Error {
         proto::wire::share(address, member, self, own, &mut messages).await
     }

@@ -84,7 +84,7 @@ impl Peers {
         queues.retain(|member, queue| {
             if let Some(line) = queue.line.take() {
                 let speaking = speak(*member, line, Arc::clone(&self.connector), Arc::clone(coordinator));
-                queue.task = Some(tasks.spawn(task(speaking)));
+                queue.task = Some(tasks.spawn_on(task(speaking), &self.connector.runtime()));
             }
             queue.idle_reviews += 1;
             let is_idle = queue.idle_reviews > IDLE_REVIEWS_MAX;

@@ -139,6 +139,11 @@ impl Core {
         self.checks_quorum = checks_quorum;
     }
 
+    /// For a leader: the last of its entries that each member has on its disk.
+    pub(super) fn stored(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.node.raft.prs().iter().map(|(member, progress)| (*member, progress.matched))
+    }
+
     pub(super) fn is_sole_voter(&self) -> bool {
         self.entries().voters() == [self.options.member]
     }

@@ -6,6 +6,7 @@ use crate::core::PROPOSAL_BYTES_MAX;
 use crate::step::Proposal;
 use bytes::Bytes;
 use proto::{Clock, Error, Reaction, Result, SqlState};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,6 +23,8 @@ pub struct Leadership {
     pub(super) term: u64,
     pub(super) shared: Arc<Shared>,
     pub(super) progress: Arc<watch::Sender<Progress>>,
+    /// The index of the last entry that each member has on its disk.
+    pub(super) stored: watch::Sender<BTreeMap<u64, u64>>,
     pub(super) clock: Arc<dyn Clock>,
 }
 
@@ -35,6 +38,8 @@ pub(super) struct LeadershipEnd {
 pub(super) struct Progress {
     /// All proposals up to this one are committed and applied.
     pub(super) committed: u64,
+    /// None of them is in a later entry.
+    pub(super) committed_index: u64,
     /// On the leader's clock: until then nobody else leads. See `assurance`.
     pub(super) assured_until: Duration,
     /// The leadership is over: nothing more will be known here.
@@ -117,6 +122,15 @@ impl Leadership {
     /// All proposals up to this one are committed.
     pub fn last_committed(&self) -> u64 {
         self.progress.borrow().committed
+    }
+
+    /// Waits until the member has on its disk all proposals that were committed at this call. That may never happen.
+    pub fn stored_by(&self, member: u64) -> impl Future<Output = ()> + use<> {
+        let (index, stored) = (self.progress.borrow().committed_index, self.stored.clone());
+        async move {
+            let has_all = |stored: &BTreeMap<u64, u64>| stored.get(&member).is_some_and(|last| *last >= index);
+            stored.subscribe().wait_for(has_all).await.map(drop).expect("the sender lives in this future");
+        }
     }
 
     /// Waits until it is certain that no other member leads, as it is most of the time: whatever was acknowledged by

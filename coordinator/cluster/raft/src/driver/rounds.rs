@@ -277,6 +277,11 @@ impl<M: StateMachine> Rounds<M> {
 
     /// Lets other threads see how far the log has come, and which members contradict it.
     fn publish(&self) {
+        if let Some(leadership) =
+            self.leadership.as_ref().filter(|it| self.core.role() == Role::Leader { term: it.term })
+        {
+            leadership.stored.send_replace(self.core.stored().collect());
+        }
         let mut divergence = self.core.divergence();
         let mut waiting = self.shared.waiting.lock();
         // A verdict does not hold for a report that has arrived since.
@@ -372,7 +377,9 @@ impl<M: StateMachine> Rounds<M> {
         // Nothing is counted any more when the leadership was ended by others.
         waiting.undecided_bytes = waiting.undecided_bytes.saturating_sub(bytes);
         drop(waiting);
-        leadership.progress.send_modify(|progress| progress.committed = last);
+        leadership
+            .progress
+            .send_modify(|progress| (progress.committed, progress.committed_index) = (last, self.applied.0));
     }
 
     /// The core's role has changed: a leadership that was is over.
@@ -400,7 +407,13 @@ impl<M: StateMachine> Rounds<M> {
         let progress = Arc::new(watch::Sender::new(Progress { assured_until, ..Progress::default() }));
         self.heard = Heard::default();
         let machine = Handover::new(self.machine.read().clone());
-        let leadership = Leadership { term, shared: Arc::clone(&self.shared), progress: Arc::clone(&progress), clock };
+        let leadership = Leadership {
+            term,
+            shared: Arc::clone(&self.shared),
+            progress: Arc::clone(&progress),
+            stored: Default::default(),
+            clock,
+        };
         self.leadership = Some(leadership.clone());
         let mut waiting = self.shared.waiting.lock();
         waiting.leadership = Some(LeadershipEnd { term, progress });

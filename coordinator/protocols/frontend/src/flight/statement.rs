@@ -389,7 +389,7 @@ pub(super) async fn update(
     }
 }
 
-/// Runs for each row of parameters. Rows of an INSERT are gathered and written together.
+/// Runs for each row of parameters. The session gathers the executions of a write into batches.
 async fn changed(
     sql_session: &mut dyn SqlSession,
     sql: &str,
@@ -414,47 +414,53 @@ async fn changed(
         return Ok((ran.rows_count, ran.tag));
     }
     let Some(prepared) = prepared(sql_session, sql).await? else { return Ok((0, String::new())) };
-    let (context, mut rows_count, mut tag, mut waits) = (sql_session.time_context(), 0, String::new(), false);
+    let (context, mut done) = (sql_session.time_context(), (0, String::new()));
     while let Some(batch) = next {
         for values in parameters(&prepared, &batch, &context)? {
-            let mut gathered = sql_session.gather(&prepared, &values).await?;
-            if gathered.is_none() && std::mem::take(&mut waits) {
-                sql_session.write_gathered().await?;
-                gathered = sql_session.gather(&prepared, &values).await?;
-            }
-            if let Some(gathered) = gathered {
-                rows_count += counted(&gathered.tag);
-                waits = true;
-                if gathered.is_full {
-                    sql_session.write_gathered().await?;
-                    waits = false;
-                }
-                tag = gathered.tag;
+            if sql_session.gather(&prepared, &values) {
                 continue;
             }
-            match sql_session.execute(&prepared, values).await? {
-                Outcome::Done { tag: done } => {
-                    rows_count += counted(&done);
-                    tag = done;
-                }
-                Outcome::Rows { mut stream, tag: done, .. } => {
-                    while let Some(batch) = stream.try_next().await? {
-                        rows_count += batch.num_rows() as u64;
-                    }
-                    tag = done.with_count(rows_count);
-                }
-                Outcome::CopyIn(_) | Outcome::CopyOut { .. } => {
-                    return Err(Error::unsupported("COPY over Arrow Flight")
-                        .hint("Use bulk ingestion to write rows, and SELECT to read them."));
-                }
+            run_gathered(sql_session, &mut done).await?;
+            if !sql_session.gather(&prepared, &values) {
+                count(sql_session.execute(&prepared, values).await?, &mut done).await?;
             }
         }
         next = rows.try_next().await?;
     }
-    if waits {
-        sql_session.write_gathered().await?;
+    run_gathered(sql_session, &mut done).await.map(|()| done)
+}
+
+async fn run_gathered(sql_session: &mut dyn SqlSession, done: &mut (u64, String)) -> Result<()> {
+    loop {
+        let outcomes = sql_session.run_gathered().await?;
+        if outcomes.is_empty() {
+            return Ok(());
+        }
+        for outcome in outcomes {
+            count(outcome, done).await?;
+        }
     }
-    Ok((rows_count, tag))
+}
+
+/// Adds its rows to the count, and keeps its tag.
+async fn count(outcome: Outcome, (rows_count, last_tag): &mut (u64, String)) -> Result<()> {
+    *last_tag = match outcome {
+        Outcome::Done { tag } => {
+            *rows_count += counted(&tag);
+            tag
+        }
+        Outcome::Rows { mut stream, tag, .. } => {
+            while let Some(batch) = stream.try_next().await? {
+                *rows_count += batch.num_rows() as u64;
+            }
+            tag.with_count(*rows_count)
+        }
+        Outcome::CopyIn(_) | Outcome::CopyOut { .. } => {
+            return Err(Error::unsupported("COPY over Arrow Flight")
+                .hint("Use bulk ingestion to write rows, and SELECT to read them."));
+        }
+    };
+    Ok(())
 }
 
 /// All rows of a query of our own, as text.

@@ -190,6 +190,7 @@ impl Http {
                     Endpoint::Otlp => prometheus::export(&mut client, &context, &body).await,
                     Endpoint::RemoteRead => prometheus::read(&mut client, &body).await,
                     Endpoint::Promql(api) | Endpoint::Console(Call::Promql(api)) => {
+                        client.worker.sql_session().announce_refreshed();
                         prometheus::query(&mut client, api, &request, &body, clock.now_us(), lines).await
                     }
                     Endpoint::Console(Call::Sql) => {

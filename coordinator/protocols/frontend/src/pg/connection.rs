@@ -1,9 +1,9 @@
 //! One client's conversation from the first ReadyForQuery to its end: reads a message, answers it, and decides what an
-//! error means for what follows. Simple queries are here; `extended`, `copy`, `rows` and `replication` add their parts.
+//! error means for what follows. Simple queries are here; `extended`, `pipeline`, `copy`, `rows` and `replication` add their parts.
 //!
 //! Invariants
 //! - An answer that has not gone out when its implicit transaction fails to commit never does.
-//! - Answers of statements whose rows were gathered are held back until the rows are written; nothing flushes till then.
+//! - Nothing is flushed while statements are held for a batch.
 //! - Output is flushed at ReadyForQuery, Flush, an error, before waiting for COPY data, and when much has gathered; never per
 //!   message.
 //! - After an error in an extended message nothing is answered until Sync.
@@ -16,6 +16,7 @@ use super::extended::Portals;
 use super::failure::{End, Failure};
 use super::interrupts::Interrupts;
 use super::large::Reservation;
+use super::pipeline::{Held, may_overtake};
 use super::report::{Gravity, error_response, notice_response, ready_for_query, row_description};
 use super::rows::{Progress, RowSource};
 use super::wire::{Inlet, Outlet};
@@ -48,8 +49,7 @@ pub(super) struct Connection {
     message_bytes_max: usize,
     pub(super) unnamed: Option<Prepared>,
     pub(super) portals: Portals,
-    /// Where the answers begin that wait until the rows of their statements are written.
-    pub(super) held: Option<usize>,
+    pub(super) held: Vec<Held>,
     /// Where, after how many flushes, the first statement of an implicit transaction was answered that is not committed.
     pub(super) promised: Option<(u64, usize)>,
     /// Changes were committed since the last ReadyForQuery, as far as the session has been asked.
@@ -88,7 +88,7 @@ impl Connection {
             message_bytes_max,
             unnamed: None,
             portals: Portals::default(),
-            held: None,
+            held: Vec::new(),
             promised: None,
             has_committed: false,
         }
@@ -103,6 +103,7 @@ impl Connection {
             }
             Err(end) => end,
         };
+        self.drop_held();
         self.take_promises_back();
         // Streams first: they may hold what `close` wants to release.
         self.portals.clear();
@@ -186,12 +187,7 @@ impl Connection {
 
     /// `memory` is that of the message.
     async fn answer(&mut self, message: Frontend, memory: Option<Reservation>) -> Result<Then, Failure> {
-        // What a pipeline of one statement consists of; Execute looks for itself.
-        let goes_on = matches!(
-            message,
-            Frontend::Bind(_) | Frontend::Describe(_) | Frontend::Close(_) | Frontend::Execute { .. }
-        );
-        if !goes_on {
+        if !may_overtake(&message) {
             self.release().await?;
         }
         match message {
@@ -216,18 +212,6 @@ impl Connection {
             }
             Frontend::CopyData(_) | Frontend::CopyDone | Frontend::CopyFail { .. } => Ok(Then::Continue),
         }
-    }
-
-    /// Writes the rows that were gathered; from then on their statements are answered.
-    ///
-    /// # Errors
-    /// None of them is answered: the error takes the place of the first.
-    pub(super) async fn release(&mut self) -> Result<(), Failure> {
-        let Some(mark) = self.held.take() else { return Ok(()) };
-        let mut interrupts = self.interrupts();
-        let written = interrupts.watch(&mut self.inlet, self.sql_session.write_gathered()).await;
-        let written = written.and_then(|written| Ok(written?));
-        written.inspect_err(|_| self.outlet.take_back(mark))
     }
 
     /// A statement that failed does so after those before it.

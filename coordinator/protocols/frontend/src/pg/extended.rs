@@ -15,7 +15,7 @@ use pgwire::messages::data::{NoData, ParameterDescription};
 use pgwire::messages::extendedquery::{BindComplete, CloseComplete, ParseComplete, PortalSuspended};
 use pgwire::messages::response::{CommandComplete, EmptyQueryResponse};
 use proto::{Error, Result, SqlState};
-use service::{Gathered, Outcome, OutputColumn, Prepared, Statement, Tag, TransactionStatus};
+use service::{Outcome, OutputColumn, Prepared, Statement, Tag, TransactionStatus};
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -114,6 +114,9 @@ impl Connection {
         let prepared = match statement.is_empty() {
             true => Prepared::empty(),
             false => {
+                if !self.held.is_empty() && !self.sql_session.may_gather(&statement) {
+                    self.release().await?;
+                }
                 let mut interrupts = self.interrupts();
                 self.inlet.is_pipelined = true;
                 let preparation = self.sql_session.prepare(&statement, param_types);
@@ -223,21 +226,18 @@ impl Connection {
             self.portals.insert(name, Portal { generation, prepared, formats, state, memory })?;
             return Ok(Then::Continue);
         }
-        // Then there is nothing to gather, and nothing before it that its commit would end too.
-        let alone = self.held.is_none() && self.promised.is_none() && self.inlet.is_next(b'S');
         if let State::Bound(params) = &state
-            && !alone
-            && let Some(Gathered { tag, is_full }) = self.gather(&prepared, params).await?
+            && (rows_max.is_none() || prepared.columns.is_none())
+            && memory.is_none()
+            && self.hold(&prepared, params, &formats).await?
         {
-            let status = self.sql_session.transaction_status();
-            self.complete(tag, status)?;
             let state = State::Finished(None);
-            self.portals.insert(name, Portal { generation, prepared, formats, state, memory: None })?;
-            if is_full {
-                self.release().await?;
-            }
+            self.portals.insert(name, Portal { generation, prepared, formats, state, memory })?;
             return Ok(Then::Continue);
         }
+        self.release().await?;
+        // Then there is nothing before it that its commit would end too.
+        let alone = self.promised.is_none() && self.inlet.is_next(b'S');
         let mut interrupts = self.interrupts();
         if self.inlet.is_pipelined && matches!(state, State::Bound(_)) {
             self.sql_session.announce_pipelined();
@@ -328,22 +328,8 @@ impl Connection {
         Ok(Then::Continue)
     }
 
-    /// `None`: the statement is to be run, and nothing is held back.
-    async fn gather(&mut self, prepared: &Prepared, params: &[ScalarValue]) -> Result<Option<Gathered>, Failure> {
-        let mark = self.outlet.mark();
-        let mut gathered = self.sql_session.gather(prepared, params).await?;
-        if gathered.is_none() && self.held.is_some() {
-            self.release().await?;
-            gathered = self.sql_session.gather(prepared, params).await?;
-        }
-        if gathered.is_some() {
-            self.held.get_or_insert(mark);
-        }
-        Ok(gathered)
-    }
-
     /// Outside a block before and behind it: what the statement did is not committed yet.
-    fn complete(&mut self, tag: String, status_before: TransactionStatus) -> Result<()> {
+    pub(super) fn complete(&mut self, tag: String, status_before: TransactionStatus) -> Result<()> {
         self.feed_notices()?;
         match (status_before, self.sql_session.transaction_status()) {
             (TransactionStatus::Idle, TransactionStatus::Idle) => {
@@ -374,7 +360,7 @@ impl Connection {
 }
 
 /// The client was told the columns when the statement was described; a change since then would be misread.
-fn check_plan_kept(prepared: &Prepared, columns: &[OutputColumn]) -> Result<()> {
+pub(super) fn check_plan_kept(prepared: &Prepared, columns: &[OutputColumn]) -> Result<()> {
     match OutputColumn::are_alike(prepared.columns.as_deref().unwrap_or_default(), columns) {
         true => Ok(()),
         false => Err(Error::result_changed()),

@@ -26,6 +26,7 @@ mod failure;
 mod interrupts;
 mod large;
 mod negotiation;
+mod pipeline;
 mod replication;
 mod report;
 mod rows;

@@ -65,7 +65,6 @@ impl Connection {
         interrupts: &mut Interrupts,
     ) -> Result<(), Failure> {
         let Some(unlocked) = source.unlocked.take() else { return Ok(()) };
-        self.release().await?;
         let position = source.sent_in_all_count.saturating_add(rows_max.unwrap_or(u64::MAX));
         source.unlocked = interrupts.watch(&mut self.inlet, self.sql_session.lock_until(unlocked, position)).await??;
         Ok(())

@@ -98,7 +98,7 @@ pub async fn serve(
             Some(ended) = clients.join_next() => report_panic(ended),
             accepted = listener.accept() => match accepted {
                 Ok((socket, peer)) => {
-                    clients.spawn(Arc::clone(&server).client(socket, peer, shutdown.child_token()));
+                    clients.spawn(proto::eager::eager(Arc::clone(&server).client(socket, peer, shutdown.child_token())));
                 }
                 Err(error) => {
                     tracing::error!(%error, "cannot accept a connection");

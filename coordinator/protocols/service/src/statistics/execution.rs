@@ -60,12 +60,6 @@ impl Execution {
         }
     }
 
-    /// As [`Execution::finish`], for a statement that inserts rows.
-    pub fn finish_inserts(&self, calls: u64, rows: u64) {
-        self.count(Some(Counter::Inserted), rows);
-        self.finish(calls, rows);
-    }
-
     fn count(&self, counter: Option<Counter>, rows: u64) {
         if let Some(counter) = counter {
             self.statistics.databases.add(self.key.database_oid, counter, rows);
@@ -84,9 +78,14 @@ impl Execution {
 
     /// The statement has succeeded with this command tag.
     pub fn finish_with(&self, tag: &str) {
+        self.finish_batch(1, tag);
+    }
+
+    /// It has succeeded `calls` times, and the tag counts the rows of all.
+    pub fn finish_batch(&self, calls: u64, tag: &str) {
         let rows = tag.rsplit_once(' ').and_then(|(_, count)| count.parse().ok()).unwrap_or(0);
         self.count(Counter::of_tag(tag), rows);
-        self.finish(1, rows);
+        self.finish(calls, rows);
     }
 
     /// The same outcome, which counts the statement when it ends.
@@ -140,7 +139,8 @@ impl Execution {
     async fn end_writing(self, ending: BoxFuture<'static, Result<u64>>) -> Result<u64> {
         self.wait.set(None);
         let rows = ending.await?;
-        self.finish_inserts(1, rows);
+        self.count(Some(Counter::Inserted), rows);
+        self.finish(1, rows);
         Ok(rows)
     }
 }

@@ -1,5 +1,5 @@
 //! The session's part in a statement that writes: locks, repetition and the commit. The crate `write` plans it and stages its rows.
-//! `with` runs writes within a WITH, `current_of` connects writes and cursors, and `insert_batching` joins pipelined inserts.
+//! `with` runs writes within a WITH, and `current_of` connects writes and cursors.
 //!
 //! Invariants
 //! - Who meets a row that an open transaction changes waits for its end (`cluster::locks`). A statement that lost against it
@@ -7,7 +7,6 @@
 //! - Each run has a plan for the table as it is once the statement has its lock: a row keeps columns that were added meanwhile.
 
 mod current_of;
-pub mod insert_batching;
 #[cfg(test)]
 mod tests;
 mod with;
@@ -24,7 +23,7 @@ use proto::{Error, Result};
 use service::Outcome;
 use std::sync::Arc;
 use syntax::ast::Statement;
-use write::{Action, Way, WritePlan, Writer, renew};
+use write::{Action, ComputedRows, Way, WritePlan, Writer, renew};
 
 /// # Errors
 /// The transaction is then to be rolled back.
@@ -56,6 +55,7 @@ async fn run_plan(
     params: &[ScalarValue],
 ) -> Result<Outcome> {
     let plan = renewed.as_ref().unwrap_or(prepared);
+    let mut computed = session.writes.computed.take();
     session.txn.check_writable(plan.writing().command())?;
     if let Err(error) = plan.target().check_rights(session).await {
         // The name may stand for another table by now, or for none.
@@ -77,9 +77,13 @@ async fn run_plan(
     let mut start = Start::from_here(&mut session.txn, &session.client, &session.nesting, plan.never_races()).await?;
     start.turn = turn;
     session.autocommit.begin(&mut session.txn, plan).await;
+    if session.autocommit.is_untried() && !session.nesting.parts.is_running() {
+        computed = plan.computed_rows(session, params).await?;
+        session.autocommit.computed.clone_from(&computed);
+    }
     loop {
         let plan = renewed.as_ref().unwrap_or(prepared);
-        match attempt(session, statement, plan, params).await {
+        match attempt(session, statement, plan, computed.as_ref(), params).await {
             Ok(mut run) => {
                 if run.rows_count > 0 && !session.cursors.is_empty() {
                     let Session { cursors, txn, .. } = session;
@@ -115,10 +119,14 @@ async fn attempt(
     session: &mut Session,
     of: Option<&Statement>,
     plan: &WritePlan,
+    computed: Option<&ComputedRows>,
     params: &[ScalarValue],
 ) -> Result<Writer> {
     let first_write = session.txn.handle().lock().await.unchecked_count();
-    let constants = of.map_or(Ok(None), |statement| plan.constant_rows(session, statement, params))?;
+    let constants = match computed.and_then(|rows| rows.for_plan(plan)) {
+        None => of.map_or(Ok(None), |statement| plan.constant_rows(session, statement, params))?,
+        computed => computed,
+    };
     let params = current_of::parameters(&mut session.cursors, plan, params)?;
     let outer = std::mem::replace(&mut session.nesting.written, plan.has_several_rows.then(|| plan.table().id));
     let run = plan.run(session, constants, &params).await;

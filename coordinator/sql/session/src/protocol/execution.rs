@@ -56,25 +56,9 @@ impl Session {
         parsed: Arc<Parsed>,
         params: Vec<ScalarValue>,
     ) -> Result<Outcome> {
-        if !kinds::leaves_failed_block(&parsed.statement) {
-            self.txn.check_held_roles().await;
-            // The rows of a load that was no COPY are still unchecked.
-            self.check_staged().await?;
-        }
-        if !kinds::leaves_failed_block(&parsed.statement) && !self.writes.fired.lock().is_empty() {
-            // Of such a load, which the session had no part in.
-            Box::pin(write::run_deferred_checks(self, false)).await?;
-        }
-        self.protocol.direct_rows = None;
-        self.txn.block.queried |= kinds::reads(&parsed.statement);
-        if !self.txn.block.reads_committed() && kinds::fixes_snapshot(&parsed.statement) {
-            // The snapshot is taken when the transaction is first asked for.
-            self.txn.handle();
-            self.txn.block.has_fixed_snapshot = true;
-        }
-        self.txn.note_activity(prepared.statement.shown());
+        self.begin_statement(prepared, &parsed).await?;
         audit_statement(&self.txn, &parsed.statement, prepared.statement.shown());
-        assert!(self.protocol.group.is_none(), "what was gathered is written before anything else");
+        assert!(self.protocol.batch.is_empty(), "what was gathered runs before anything else");
         let mut plan = Plan::of(prepared);
         let (mut own, mut own_plan) = (parsed, None);
         if let Some(Plan::Shared { shape, unshared, .. }) = plan
@@ -108,6 +92,28 @@ impl Session {
             other => other,
         };
         measure.of(outcome).map(|outcome| self.autocommit.count(execution, outcome))
+    }
+
+    /// Finishes what earlier statements have left, and notes that this one runs.
+    pub(super) async fn begin_statement(&mut self, prepared: &Prepared, parsed: &Parsed) -> Result<()> {
+        if !kinds::leaves_failed_block(&parsed.statement) {
+            self.txn.check_held_roles().await;
+            // The rows of a load that was no COPY are still unchecked.
+            self.check_staged().await?;
+        }
+        if !kinds::leaves_failed_block(&parsed.statement) && !self.writes.fired.lock().is_empty() {
+            // Of such a load, which the session had no part in.
+            Box::pin(write::run_deferred_checks(self, false)).await?;
+        }
+        self.protocol.direct_rows = None;
+        self.txn.block.queried |= kinds::reads(&parsed.statement);
+        if !self.txn.block.reads_committed() && kinds::fixes_snapshot(&parsed.statement) {
+            // The snapshot is taken when the transaction is first asked for.
+            self.txn.handle();
+            self.txn.block.has_fixed_snapshot = true;
+        }
+        self.txn.note_activity(prepared.statement.shown());
+        Ok(())
     }
 
     /// The plan that statements of this shape share, with the values of this one.

@@ -8,7 +8,7 @@ use crate::kinds::leaves_failed_block;
 use crate::session::Session;
 use crate::state::{BlockState, Client, Freshness, TransactionState};
 use crate::statements::cache::parsed_of;
-use crate::statements::plan::Plan;
+use crate::statements::plan::{Plan, write_of};
 use datafusion::scalar::ScalarValue;
 use proto::{Error, Result};
 use registry::failover::{explained, guarded, is_lease_lost, lease_lost, started};
@@ -27,6 +27,10 @@ impl Session {
     pub async fn prepare_with_failover(&mut self, statement: &Statement, param_types: &[u32]) -> Result<Prepared> {
         let (is_first, mut reruns) = (self.txn.block.state == BlockState::Idle, 0..RERUNS_MAX);
         let Some(parsed) = parsed_of(statement) else { return Ok(Prepared::empty()) };
+        // The batch asks the leader when it runs, and checks its plans then.
+        if !self.protocol.batch.is_empty() {
+            return self.prepare_once(statement, &parsed, param_types).await;
+        }
         loop {
             let has_asked = catch_up_for(&mut self.txn, &self.client, &mut self.writes, &parsed.statement).await?;
             let error = match self.prepare_once(statement, &parsed, param_types).await {
@@ -51,10 +55,14 @@ impl Session {
         loop {
             let Some(params) = attempts.next() else { return Err(lease_lost()) };
             match self.attempt(prepared, params).await {
-                Err(error) if is_lease_lost(&error) && self.txn.failover.is_repeatable => {}
+                Err(error) if is_lease_lost(&error) && self.txn.failover.is_repeatable => {
+                    proto::mark!("retry: a statement lost its lease");
+                }
+                Err(_) if self.autocommit.has_deferred_lock() => {
+                    proto::mark!("retry: an insert has failed without news from the leader");
+                }
                 done => return done,
             }
-            proto::mark!("retry: a statement lost its lease");
             self.client.notices.truncate(notices_count);
             self.fail_before_rerun().await;
         }
@@ -67,16 +75,27 @@ impl Session {
         self.txn.variables.set_own(IDEMPOTENCY_KEY, key);
     }
 
+    /// An outdated plan would be renewed, and might then read rows or have effects.
+    async fn defer_lock(&mut self, prepared: &Prepared) -> bool {
+        let Some((plan, _)) = write_of(prepared) else { return false };
+        if self.autocommit.defer_lock(&mut self.txn, plan) && !write::is_current(self, plan).await {
+            self.autocommit.take_lock_back(&mut self.txn);
+        }
+        self.autocommit.has_deferred_lock()
+    }
+
     /// The statement is given up when the lease ends, because nobody then tells it that a node it waits for is down.
     async fn attempt(&mut self, prepared: &Prepared, params: Vec<ScalarValue>) -> Result<Outcome> {
         let Some(parsed) = parsed_of(&prepared.statement) else {
             return Err(Error::internal("an empty statement cannot be executed"));
         };
         self.txn.failover.is_repeatable = false;
-        if let Some(Plan::Write(plan, _)) = Plan::of(prepared) {
-            self.txn.catch_up_to_write(&self.client, &mut self.writes, plan.table().id).await?;
-        } else {
-            catch_up_for(&mut self.txn, &self.client, &mut self.writes, &parsed.statement).await?;
+        match Plan::of(prepared) {
+            _ if self.defer_lock(prepared).await => {}
+            Some(Plan::Write(plan, _)) => {
+                self.txn.catch_up_to_write(&self.client, &mut self.writes, plan.table().id).await?
+            }
+            _ => _ = catch_up_for(&mut self.txn, &self.client, &mut self.writes, &parsed.statement).await?,
         }
         let is_first = self.txn.block.state == BlockState::Idle;
         self.enter();

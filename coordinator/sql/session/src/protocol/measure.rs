@@ -35,6 +35,12 @@ impl Measure {
         self.server.clock.elapsed().saturating_sub(self.started)
     }
 
+    /// Counts the statements of a batch, each with its share of the time.
+    pub fn of_batch(self, tag: &str, count: u32) {
+        let share = self.elapsed() / count;
+        (0..count).for_each(|_| METRICS.statement(tag, share));
+    }
+
     /// Counts the statement: at once, or when its last row is taken.
     pub fn of(self, outcome: Result<Outcome>) -> Result<Outcome> {
         match outcome {

@@ -1,8 +1,10 @@
 //! The session as the wire talks to it: parse, prepare, execute, sync.
 //!
-//! `failover` repeats the `execution` of a statement that has lost its lease, and `measure` times it. `points` takes columns that come
+//! `failover` repeats the `execution` of a statement that has lost its lease, and `measure` times it. `batch` runs pipelined writes together.
+//! `points` takes columns that come
 //! without a statement, and `console` and `replication` have what their clients need beyond SQL.
 
+mod batch;
 mod console;
 mod execution;
 mod failover;
@@ -10,6 +12,7 @@ mod measure;
 mod points;
 mod replication;
 
+use crate::kinds;
 use crate::parse_memory::{parse_counted, reserve};
 use crate::query::portal_locks::LimitedPortal;
 use crate::query::{cursor_locks, endpoints};
@@ -17,17 +20,16 @@ use crate::session::Session;
 use crate::state::{BlockState, Freshness, ServerState, check_carried};
 use crate::statements::cache::{Cacheable, parsed_of};
 use crate::statements::prepared;
-use crate::{dml, kinds};
 use datafusion::scalar::ScalarValue;
 use execution::placed;
 use futures::future::BoxFuture;
 use planner::{Memory, TextForm};
 use proto::serving::polled;
 use proto::{Result, Shortcuts, SqlState};
-use registry::failover::{explained, is_lease_lost, unless_ended};
+use registry::failover::{is_lease_lost, unless_ended};
 use service::{
-    BatchSink, Gathered, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn, OwnSettings, Prepared,
-    SqlSession, Statement, Statements, TcpSettings, TransactionStatus, Unlocked,
+    BatchSink, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn, OwnSettings, Prepared, SqlSession,
+    Statement, Statements, TcpSettings, TransactionStatus, Unlocked,
 };
 use std::pin::pin;
 use std::sync::Arc;
@@ -65,7 +67,9 @@ impl SqlSession for Session {
     }
 
     fn prepare<'a>(&'a mut self, statement: &'a Statement, param_types: &'a [u32]) -> BoxFuture<'a, Result<Prepared>> {
-        self.txn.failover.freshness = Freshness::Stale;
+        if self.txn.failover.freshness == Freshness::Prepared {
+            self.txn.failover.freshness = Freshness::Stale;
+        }
         Box::pin(async move {
             let _memory = reserve_for(&self.server, statement)?;
             polled(pin!(self.prepare_with_failover(statement, param_types))).await
@@ -88,6 +92,10 @@ impl SqlSession for Session {
         if self.txn.failover.freshness == Freshness::Prepared {
             self.txn.failover.freshness = Freshness::Fresh;
         }
+    }
+
+    fn announce_refreshed(&mut self) {
+        self.txn.failover.freshness = Freshness::Fresh;
     }
 
     fn execute<'a>(&'a mut self, prepared: &'a Prepared, params: Vec<ScalarValue>) -> BoxFuture<'a, Result<Outcome>> {
@@ -132,25 +140,16 @@ impl SqlSession for Session {
         if self.client.is_replication { Some(self) } else { None }
     }
 
-    fn gather<'a>(
-        &'a mut self,
-        prepared: &'a Prepared,
-        params: &'a [ScalarValue],
-    ) -> BoxFuture<'a, Result<Option<Gathered>>> {
-        Box::pin(async move {
-            match dml::insert_batching::gather(self, prepared, params).await {
-                // Without a transaction, it has found no lease.
-                Err(error) if self.txn.open.is_some() => Err(explained(&self.txn.cluster, error).await),
-                gathered => gathered,
-            }
-        })
+    fn gather(&mut self, prepared: &Prepared, params: &[ScalarValue]) -> bool {
+        self.add_to_batch(prepared, params)
     }
 
-    fn write_gathered(&mut self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move {
-            let cluster = Arc::clone(&self.txn.cluster);
-            unless_ended(&cluster, dml::insert_batching::write(self)).await.map_err(|error| placed(&self.txn, error))
-        })
+    fn may_gather(&self, statement: &Statement) -> bool {
+        self.protocol.batch.has_shape_of(statement)
+    }
+
+    fn run_gathered(&mut self) -> BoxFuture<'_, Result<Vec<Outcome>>> {
+        Box::pin(async move { polled(pin!(self.run_batch())).await })
     }
 
     fn announce_sync(&mut self) {
@@ -161,10 +160,12 @@ impl SqlSession for Session {
         Box::pin(async move {
             let is_repeatable = self.txn.failover.is_repeatable;
             let committed = polled(pin!(self.commit_implicit())).await;
-            match self.autocommit.end(committed) {
+            let ended = match self.autocommit.end(committed) {
                 Err(error) if is_repeatable && is_lease_lost(&error) => Ok(false),
                 ended => ended,
-            }
+            };
+            self.writes.computed = self.autocommit.computed.take().filter(|_| ended == Ok(false));
+            ended
         })
     }
 

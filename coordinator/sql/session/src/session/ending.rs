@@ -128,7 +128,8 @@ impl Session {
     pub async fn fail_statement(&mut self) {
         self.autocommit.forget();
         self.protocol.direct_rows = None;
-        self.protocol.group = None;
+        self.protocol.batch = Default::default();
+        self.writes.computed = None;
         self.txn.failover.freshness = Freshness::Stale;
         match self.txn.block.state {
             BlockState::Implicit => {

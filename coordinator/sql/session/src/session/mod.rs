@@ -3,12 +3,12 @@
 
 mod ending;
 
-use crate::dml::insert_batching::Group;
 use crate::query::endpoints::DirectRows;
 use crate::query::portal_locks::LimitedPortal;
 use crate::routines::bodies::Bodies;
 use crate::state::{Autocommit, Client, Cursors, Nesting, ServerState, TransactionState, log_in};
 use crate::statements::cache::StatementCache;
+use crate::statements::gathered::Batch;
 use crate::statements::restore_chunks::Upload;
 use gateway::Cluster;
 use planner::TextForm;
@@ -18,7 +18,7 @@ use service::{Startup, Unlocked, audit};
 use settings::Variables;
 use std::any::Any;
 use std::sync::Arc;
-use write::Context;
+use write::{Context, JoinedPlans};
 
 pub struct Session {
     pub server: Arc<ServerState>,
@@ -39,8 +39,8 @@ pub struct ProtocolState {
     pub texts: TextForm,
     /// What the client was last told of the reported settings.
     pub told: Option<Variables>,
-    /// Rows of statements that are not written yet.
-    pub group: Option<Group>,
+    pub batch: Batch,
+    pub joined_plans: JoinedPlans,
     /// Of the last SELECT, until its transaction ends.
     pub direct_rows: Option<DirectRows>,
     /// Exports the snapshot of a new slot until the next query string.
@@ -61,13 +61,14 @@ impl Session {
         startup: Startup,
     ) -> Result<Session> {
         let (client, txn) = log_in(server, cluster, startup)?;
-        let (texts, (told, group, direct_rows, slot_exporter, upload)) = (TextForm::Plain, Default::default());
+        let (texts, (told, batch, direct_rows, slot_exporter, upload)) = (TextForm::Plain, Default::default());
         let (limited_portal, unlocked) = (None, None);
         let protocol = ProtocolState {
             statement_cache,
             texts,
             told,
-            group,
+            batch,
+            joined_plans: JoinedPlans::default(),
             direct_rows,
             slot_exporter,
             upload,

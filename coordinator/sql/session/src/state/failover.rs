@@ -42,6 +42,19 @@ impl TransactionState {
         if was_open { self.refresh().await } else { Ok(()) }
     }
 
+    /// Instead of `catch_up_to_write`, if [`gateway::Transaction::defer_lock`] agrees.
+    pub fn begin_with_deferred_lock(&mut self, table: TableId) -> bool {
+        if self.open.is_some() || !self.cluster.is_remote() || self.cluster.has_ended() {
+            return false;
+        }
+        let mut transaction = self.cluster.begin_for(self.lock_owner());
+        if transaction.defer_lock(table) {
+            self.open = Some(Arc::new(tokio::sync::Mutex::new(transaction.confined_to(&self.database))));
+            self.failover.freshness = Freshness::Stale;
+        }
+        self.open.is_some()
+    }
+
     async fn sync_and_try_lock(&mut self, table: TableId) -> Result<()> {
         let (owner, root) = (self.lock_owner(), self.cluster.catalog().root_of(table));
         let wanted = |term| Wanted { owner, object: Object::Table(root), mode: Mode::RowExclusive, term };

@@ -9,6 +9,7 @@ mod cursor_statements;
 mod ddl_statements;
 pub mod dispatch;
 mod explain;
+pub mod gathered;
 pub mod plan;
 pub mod prepared;
 pub mod restore_chunks;

@@ -1,6 +1,6 @@
 //! The plan of a statement of any kind, with the types of its parameters and results.
 
-use super::cache::Shape;
+use super::cache::{Shape, SharedPlan, lacks_constants, parsed_of};
 use super::explain::ExplainPlan;
 use crate::dml;
 use crate::query::locking::LockingPlan;
@@ -39,6 +39,16 @@ impl Plan {
     pub fn of(prepared: &Prepared) -> Option<&Plan> {
         prepared.body.as_ref()?.downcast_ref()
     }
+}
+
+/// The plan of a write, and the statement that it was made of. `None` if it causes a warning or names a database.
+pub fn write_of(prepared: &Prepared) -> Option<(&Arc<WritePlan>, Arc<Parsed>)> {
+    let found = match Plan::of(prepared)? {
+        Plan::Write(plan, _) if !lacks_constants(&prepared.statement) => (plan, parsed_of(&prepared.statement)?),
+        Plan::Shared { shape, .. } if let SharedPlan::Write(plan) = &shape.plan => (plan, Arc::clone(&shape.parsed)),
+        _ => return None,
+    };
+    Some(found).filter(|(_, parsed)| parsed.warnings.is_empty() && parsed.databases.is_empty())
 }
 
 pub struct Typed {

@@ -4,16 +4,21 @@
 use crate::assign::{RowCoercion, internal, taken};
 use crate::context::{QueryPlan, Session, View};
 use crate::event::{Changes, Event, Writing};
+use crate::expressions::{schema_of, spooled};
+use crate::statements::conflict::VALUES_FEW;
 use crate::statements::keyed::{KeyedPlan, KeyedStatement};
-use crate::statements::new_row::{NewRow, updated};
+use crate::statements::new_row::{Constants, NewRow, updated};
 use crate::target::Target;
 use crate::writer::Writer;
+use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch};
+use arrow::datatypes::{Int64Type, SchemaRef};
 use binder::BoundWrite;
 use datafusion::scalar::ScalarValue;
 use definitions::TableDef;
 use exec::change::KeyedWrite;
 use futures::StreamExt;
 use gateway::ingest::{Addresses, Met};
+use planner::target::Narrowing;
 use planner::{PlanNode, Title};
 use proto::{ColumnId, Result};
 use std::sync::Arc;
@@ -34,9 +39,31 @@ pub struct ChangePlan {
     /// Of WHERE CURRENT OF.
     pub cursor: Option<tree::CursorName>,
     new: NewRow,
+    incoming: SchemaRef,
 }
 
 impl ChangePlan {
+    /// What is to be done with rows that the query has found.
+    fn changes(&self, batch: &RecordBatch, coercion: &RowCoercion<'_>, constants: &Constants) -> Result<Changes> {
+        let (writing, has_time) = (self.event.writing, self.target.table.hypertable.is_some());
+        let old_from = ADDRESS + usize::from(has_time);
+        let new_from = old_from + self.old.len();
+        let mut addresses = Addresses::of(batch)?;
+        if has_time {
+            addresses = addresses.at_times(batch.column(ADDRESS))?;
+        }
+        let from = |first: usize| batch.project(&(first..batch.num_columns()).collect::<Vec<_>>()).map_err(internal);
+        Ok(Changes {
+            addresses: Some(addresses.into_batch()),
+            old: coercion.partial(&self.old, &batch.columns()[old_from..])?,
+            new: (writing != Writing::Delete)
+                .then(|| self.new.rows(coercion, &from(new_from)?, constants))
+                .transpose()?,
+            carried: Some(from(new_from + self.new.read())?).filter(|carried| carried.num_columns() > 0),
+            ..Changes::of(writing)
+        })
+    }
+
     /// For EXPLAIN.
     pub fn node(&self) -> PlanNode {
         let table = &self.target.table;
@@ -59,6 +86,8 @@ impl ChangePlan {
     }
 }
 
+/// `incoming` are the columns of `RelationName::INCOMING`, if the statement reads that. The last one has the numbers of its rows.
+///
 /// # Errors
 /// Of planning its query, and of the policies.
 pub(crate) async fn prepare(
@@ -66,6 +95,7 @@ pub(crate) async fn prepare(
     bound: &BoundWrite,
     change: &Change,
     target: Target,
+    incoming: &[Column],
 ) -> Result<ChangePlan> {
     let (table, row) = (&target.table, &bound.write.target.columns);
     let set = change.set.as_deref().unwrap_or_default();
@@ -80,10 +110,16 @@ pub(crate) async fn prepare(
     let (new, read) = NewRow::of(if is_update { updated(table, row, set) } else { Vec::new() });
     values.extend(old.iter().map(|at| row[*at].read()).chain(read));
     values.extend(bound.write.drawn().iter().map(|number| number.value.clone()));
-    values.extend(returning.iter().flat_map(|returning| &returning.carried).map(Column::read));
-    let select =
-        Builder::after(&bound.write.target.address).select(values, Some(change.from.clone()), change.filter.clone());
-    let own = target.own(session).await?;
+    values.extend(returning.iter().flat_map(|returning| &returning.carried).chain(incoming.last()).map(Column::read));
+    let select = Builder::after(&[&bound.write.target.address, incoming].concat()).select(
+        values,
+        Some(change.from.clone()),
+        change.filter.clone(),
+    );
+    let (mut own, incoming) = (target.own(session).await?, schema_of(incoming));
+    if !incoming.fields().is_empty() {
+        own.extend(spooled(Arc::clone(&incoming), &session.spool()));
+    }
     let mut select = bound.query(select);
     if change.cursor.is_some() {
         let identity = identity_columns(table).into_iter().filter_map(|id| table.position(id));
@@ -103,6 +139,7 @@ pub(crate) async fn prepare(
         old,
         event,
         new,
+        incoming,
         target,
     })
 }
@@ -133,25 +170,40 @@ pub async fn run(session: &mut Session, plan: &ChangePlan, params: &[ScalarValue
     let own = plan.target.own(session).await?;
     let mut stream = writer.input(session.query(&plan.query, params, &own, View::Statement).await?).await?;
     let (coercion, mut met) = (RowCoercion::new(table, context), Met::default());
-    let old_from = ADDRESS + usize::from(table.hypertable.is_some());
-    let new_from = old_from + plan.old.len();
     while let Some(mut batch) = stream.next().await.transpose()? {
         if plan.joined {
             batch = taken(&batch, &met.first(&Addresses::of(&batch)?))?;
         }
-        let mut addresses = Addresses::of(&batch)?;
-        if table.hypertable.is_some() {
-            addresses = addresses.at_times(batch.column(ADDRESS))?;
-        }
-        let from = |first: usize| batch.project(&(first..batch.num_columns()).collect::<Vec<_>>()).map_err(internal);
-        let rows = Changes {
-            addresses: Some(addresses.into_batch()),
-            old: coercion.partial(&plan.old, &batch.columns()[old_from..])?,
-            new: (!is_delete).then(|| plan.new.rows(&coercion, &from(new_from)?, &constants)).transpose()?,
-            carried: Some(from(new_from + plan.new.read())?).filter(|carried| carried.num_columns() > 0),
-            ..Changes::of(writing)
-        };
+        let rows = plan.changes(&batch, &coercion, &constants)?;
         writer.write(Some(session), vec![rows]).await?;
     }
     Ok(())
+}
+
+/// For a plan that reads incoming rows, which have these `inputs`. `key` pairs positions in the table with the inputs that they equal.
+/// Returns the number of the incoming row of each changed row.
+pub(crate) async fn run_joined(
+    session: &mut Session,
+    plan: &ChangePlan,
+    mut inputs: Vec<ArrayRef>,
+    key: &[(usize, usize)],
+    writer: &mut Writer,
+) -> Result<Vec<u32>> {
+    let (table, context, mut incoming) = (&plan.target.table, session.times()?, session.spool());
+    let only =
+        key.iter().filter_map(|(at, input)| Narrowing::to(&table.columns[*at].name, &inputs[*input], VALUES_FEW));
+    let only = only.collect();
+    inputs.push(Arc::new(Int64Array::from_iter_values(0..inputs[0].len() as i64)));
+    incoming.push(&RecordBatch::try_new(Arc::clone(&plan.incoming), inputs).map_err(internal)?)?;
+    writer.begin(session, &plan.target, std::slice::from_ref(&plan.event)).await?;
+    let own = [plan.target.own_within(session, only).await?, spooled(Arc::clone(&plan.incoming), &incoming)].concat();
+    let mut stream = writer.input(session.query(&plan.query, &[], &own, View::Statement).await?).await?;
+    let (coercion, constants) = (RowCoercion::new(table, context), plan.new.constants(table, &[], &context)?);
+    let mut numbers = Vec::new();
+    while let Some(batch) = stream.next().await.transpose()? {
+        let own = batch.column(batch.num_columns() - 1).as_primitive::<Int64Type>();
+        numbers.extend(own.values().iter().map(|number| *number as u32));
+        writer.write(Some(session), vec![plan.changes(&batch, &coercion, &constants)?]).await?;
+    }
+    Ok(numbers)
 }

@@ -104,7 +104,7 @@ impl Constants {
     /// Adds the statement's rows. `params` has a value for each of [`Constants::params`].
     ///
     /// # Errors
-    /// Of the first value that does not fit its column. Rows before the one at fault are then there, and can be taken.
+    /// Of the first value that does not fit its column.
     pub fn append(&self, insert: &InsertStmt, table: &TableDef, params: &[ScalarValue], into: &mut Rows) -> Result<()> {
         let rows = rows(insert).ok_or_else(|| Error::internal("an INSERT of constants has other rows than before"))?;
         for row in rows {
@@ -113,9 +113,8 @@ impl Constants {
                 let expr = source.position.map_or(Some(Cell::Default), |position| cell(&row[position], &column.ty));
                 let value = expr.ok_or_else(|| Error::internal("a constant that was none before"))?;
                 let value = if matches!(value, Cell::Default) { &source.default } else { &value };
-                into.append_cell(place, &column.ty, value, params)?;
+                append(&mut into.columns[place], &column.ty, value, params, &into.context)?;
             }
-            into.count += 1;
         }
         Ok(())
     }
@@ -293,77 +292,30 @@ fn number<'a>(signed: &'a str, ty: &PgType) -> Option<Cell<'a>> {
 pub struct Rows {
     context: TimeContext,
     columns: Vec<ColumnBuilder>,
-    count: usize,
-    /// What the texts among them take, about.
-    text_bytes: usize,
-    /// Which columns of the last row are NULL.
-    nulls: Vec<bool>,
 }
 
 impl Rows {
     /// Room is made for `capacity` rows.
     pub fn new(table: &TableDef, context: TimeContext, capacity: usize) -> Rows {
         let builder = |column: &ColumnDef| ColumnBuilder::new(&column.ty, context, capacity);
-        Rows {
-            context,
-            columns: table.columns.iter().map(builder).collect(),
-            count: 0,
-            text_bytes: 0,
-            nulls: vec![false; table.columns.len()],
-        }
+        Rows { context, columns: table.columns.iter().map(builder).collect() }
     }
 
-    pub fn count(&self) -> usize {
-        self.count
-    }
-
-    /// The last row is not wanted. Nothing can be added then; the others can be taken.
-    pub fn retract(&mut self) {
-        self.count -= 1;
-    }
-
-    pub fn text_bytes(&self) -> usize {
-        self.text_bytes
-    }
-
-    /// Whether the last row has NULL in the column at this place.
-    pub fn is_null(&self, place: usize) -> bool {
-        self.nulls[place]
-    }
-
-    fn append_cell(&mut self, place: usize, ty: &PgType, cell: &Cell<'_>, params: &[ScalarValue]) -> Result<()> {
-        self.text_bytes += match cell {
-            Cell::Text(text) => text.len(),
-            Cell::Param(number) => params.get(*number).map_or(0, bytes_of),
-            Cell::Null | Cell::Default | Cell::Value(_) | Cell::Now => 0,
-        };
-        self.nulls[place] = append(&mut self.columns[place], ty, cell, params, &self.context)?;
-        Ok(())
-    }
-
-    /// All whole rows, under the schema of `RowCoercion`; none are left.
-    pub fn take(&mut self, schema: SchemaRef) -> Result<RecordBatch> {
-        let count = std::mem::take(&mut self.count);
-        self.text_bytes = 0;
-        // The columns before a value that did not fit are longer by it.
-        let columns = self.columns.iter_mut().map(|column| column.finish().slice(0, count)).collect();
-        crate::assign::table_rows(schema, columns)
+    /// The schema is that of `RowCoercion`.
+    pub fn finish(mut self, schema: SchemaRef) -> Result<RecordBatch> {
+        crate::assign::table_rows(schema, self.columns.iter_mut().map(|column| column.finish()).collect())
     }
 }
 
-/// Whether it was NULL.
 fn append(
     builder: &mut ColumnBuilder,
     ty: &PgType,
     cell: &Cell<'_>,
     params: &[ScalarValue],
     context: &TimeContext,
-) -> Result<bool> {
+) -> Result<()> {
     match cell {
-        Cell::Null | Cell::Default => {
-            builder.append_null();
-            return Ok(true);
-        }
+        Cell::Null | Cell::Default => builder.append_null(),
         Cell::Text(text) => builder.append_text(text.as_bytes())?,
         Cell::Value(value) => append_scalar(builder, value)?,
         Cell::Now if *ty.unlimited() == PgType::Timestamp => {
@@ -379,10 +331,9 @@ fn append(
                 true => append_scalar(builder, value)?,
                 false => append_scalar(builder, &assigned(value, ty, context)?)?,
             }
-            return Ok(value.is_null());
         }
     }
-    Ok(false)
+    Ok(())
 }
 
 fn without_assignment(expr: &tree::Expr) -> &tree::Expr {
@@ -417,13 +368,4 @@ pub fn value(expr: &tree::Expr, ty: &PgType, params: &[ScalarValue], context: &T
     let mut builder = ColumnBuilder::new(ty, *context, 1);
     append(&mut builder, ty, &Cell::Param(0), &[given], context)?;
     Ok(builder.finish())
-}
-
-fn bytes_of(value: &ScalarValue) -> usize {
-    match value {
-        ScalarValue::Utf8(Some(text)) => text.len(),
-        ScalarValue::Binary(Some(bytes)) => bytes.len(),
-        ScalarValue::List(list) => proto::footprint::array_bytes(list.value(0).as_ref()),
-        _ => 0,
-    }
 }

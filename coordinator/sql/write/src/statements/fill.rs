@@ -30,7 +30,7 @@ pub async fn fill_column(session: &mut Session, table: &TableDef, column: Column
 
     let target = Target::of_system(Arc::clone(&table), &table.name);
     target.check_rights(session).await?;
-    let plan = change::prepare(session, &bound, &update, target).await?;
+    let plan = change::prepare(session, &bound, &update, target, &[]).await?;
     let mut writer = Writer::new(session, &table);
     writer.fills_column = true;
     change::run(session, &plan, &[], &mut writer).await?;

@@ -1,20 +1,18 @@
 //! INSERT: its source yields every column of the table, in its order and of its type. The batches go straight to the
 //! transaction, or through `conflict`. VALUES of constants need no binder (`constants`), and a single row needs no query.
 
-use crate::assign::{RowCoercion, carried, internal};
+use crate::assign::{RowCoercion, carried};
 use crate::context::{LocalRelations, QueryPlan, Session, View};
 use crate::event::{Changes, Event, Progress};
-use crate::expressions::schema_of;
+use crate::expressions::ParameterExpressions;
 use crate::statements::conflict::{Conflict, Upsert};
 use crate::statements::constants::Constants;
 use crate::target::Target;
 use crate::writer::Writer;
 use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
-use arrow::datatypes::SchemaRef;
 use binder::BoundWrite;
 use datafusion::scalar::ScalarValue;
 use definitions::TableDef;
-use functions::error::to_error;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 use gateway::ingest::ScatteredRows;
@@ -24,8 +22,8 @@ use proto::{Error, Result, Shortcut};
 use service::RowStream;
 use std::sync::Arc;
 use tree::signatures::Place;
-use tree::{Body, Builder, Expr, ExprKind, Query};
-use types::{PgType, TimeContext};
+use tree::{Body, Expr, ExprKind, Query};
+use types::TimeContext;
 
 pub struct InsertPlan {
     pub target: Target,
@@ -36,8 +34,7 @@ pub struct InsertPlan {
 
 enum InsertInput {
     Constants(Constants),
-    /// One row. The inputs of its expressions are the parameters, which have this schema.
-    Row(Evaluator, SchemaRef),
+    Row(ParameterExpressions),
     Query(QueryPlan),
 }
 
@@ -67,6 +64,40 @@ impl InsertPlan {
         if let InsertInput::Query(plan) = &self.source { Some(plan) } else { None }
     }
 
+    pub(crate) fn row(&self) -> Option<&ParameterExpressions> {
+        if let InsertInput::Row(row) = &self.source { Some(row) } else { None }
+    }
+
+    pub(crate) async fn begin(&self, session: &mut Session, writer: &mut Writer) -> Result<()> {
+        writer.begin(session, &self.target, std::slice::from_ref(&self.event)).await
+    }
+
+    /// It follows `begin`.
+    pub(crate) async fn write(
+        &self,
+        session: &mut Session,
+        conflict: Option<&Conflict>,
+        mut stream: BoxStream<'static, Result<Changes>>,
+        params: &[ScalarValue],
+        writer: &mut Writer,
+    ) -> Result<()> {
+        if let Some(conflict) = conflict {
+            let incoming = Box::pin(conflict.propose(session, &self.target.table, stream, writer)).await?;
+            return Box::pin(Upsert { conflict, target: &self.target, incoming, params }.run(session, writer)).await;
+        }
+        while let Some(rows) = stream.next().await.transpose()? {
+            if writer.needs_single_rows() {
+                for at in 0..rows.count() as u32 {
+                    let row = rows.chosen(&UInt32Array::from(vec![at]))?;
+                    writer.write(Some(session), vec![row]).await?;
+                }
+            } else {
+                writer.write(Some(session), vec![rows]).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// For EXPLAIN.
     pub fn node(&self) -> PlanNode {
         let mut node = PlanNode::new(Title::new("Insert").on(&self.target.table.name));
@@ -93,14 +124,14 @@ pub(crate) async fn prepare(
     }
     let row = || plain_row(&rows).filter(|_| way == Way::Shortest);
     let source = match session.shortcuts().attempt(Shortcut::SingleRowInserts, row) {
-        Some(values) => row_source(session, values, &bound.parameters)?,
+        Some(values) => InsertInput::Row(ParameterExpressions::new(session, values, &bound.parameters)?),
         None => {
             let query = Arc::new(bound.query(rows));
             InsertInput::Query(session.prepare(query, &LocalRelations::default()).await?)
         }
     };
     let conflict = match &insert.conflict {
-        Some(conflict) => Some(Box::pin(Conflict::prepare(session, bound, conflict, &target)).await?),
+        Some(conflict) => Some(Box::pin(Conflict::prepare(session, bound, conflict, &target, &[])).await?),
         None => None,
     };
     Ok(InsertPlan { target, source, event: Event::INSERT.of_statement(bound), conflict })
@@ -117,19 +148,6 @@ fn plain_row(rows: &Query) -> Option<Vec<Expr>> {
     (is_plain && values.iter().all(|value| Evaluator::serves(value) && !value.needs_inlining())).then_some(values)
 }
 
-fn row_source(session: &Session, mut values: Vec<Expr>, parameters: &[PgType]) -> Result<InsertInput> {
-    let mut builder = Builder::default();
-    let inputs = parameters.iter().map(|ty| builder.column("parameter", ty.clone())).collect::<Vec<_>>();
-    for value in &mut values {
-        value.visit_mut(&mut |part| {
-            if let ExprKind::Parameter(at) = part.kind {
-                *part = inputs[at].read();
-            }
-        });
-    }
-    Ok(InsertInput::Row(Evaluator::new(&values, &inputs, &session.settings())?, schema_of(&inputs)))
-}
-
 /// `constants` are the rows of a plan that has such. They are read before any trigger fires.
 pub async fn run(
     session: &mut Session,
@@ -138,26 +156,12 @@ pub async fn run(
     params: &[ScalarValue],
     writer: &mut Writer,
 ) -> Result<()> {
-    writer.begin(session, &plan.target, std::slice::from_ref(&plan.event)).await?;
-    let mut stream = match constants {
+    plan.begin(session, writer).await?;
+    let stream = match constants {
         Some(rows) => stream::iter([Ok(Changes::inserted(rows, Progress::Proposed))]).boxed(),
         None => proposed_rows(session, plan, params).await?,
     };
-    if let Some(conflict) = &plan.conflict {
-        let incoming = Box::pin(conflict.propose(session, &plan.target.table, stream, writer)).await?;
-        return Box::pin(Upsert { conflict, target: &plan.target, incoming, params }.run(session, writer)).await;
-    }
-    while let Some(rows) = stream.next().await.transpose()? {
-        if writer.needs_single_rows() {
-            for at in 0..rows.count() as u32 {
-                let row = rows.chosen(&UInt32Array::from(vec![at]))?;
-                writer.write(Some(session), vec![row]).await?;
-            }
-        } else {
-            writer.write(Some(session), vec![rows]).await?;
-        }
-    }
-    Ok(())
+    plan.write(session, plan.conflict.as_ref(), stream, params, writer).await
 }
 
 /// The rows of a plan that the binder has seen, in their stored form.
@@ -172,19 +176,15 @@ async fn proposed_rows(
     params: &[ScalarValue],
 ) -> Result<BoxStream<'static, Result<Changes>>> {
     let (table, context) = (Arc::clone(&plan.target.table), session.times()?);
-    let (evaluator, schema) = match &plan.source {
+    let values = match &plan.source {
         InsertInput::Constants(_) => return Err(Error::internal("constants are read from their statement")),
         InsertInput::Query(query) => {
             let rows = session.query(query, params, &Vec::new(), View::Statement).await?;
             let rows = ScatteredRows::new(&table).gather(rows);
             return Ok(rows.map(move |batch| proposed(&table, context, batch?.columns())).boxed());
         }
-        InsertInput::Row(evaluator, schema) => (evaluator, schema),
+        InsertInput::Row(row) => row.evaluate(session, &[params]).await?,
     };
-    let inputs = params.iter().zip(schema.fields()).map(|(value, field)| value.cast_to(field.data_type())?.to_array());
-    let inputs = inputs.collect::<datafusion::common::Result<_>>().map_err(to_error)?;
-    let inputs = proto::batch_of(Arc::clone(schema), inputs, 1).map_err(internal)?;
-    let values = evaluator.evaluate(&inputs, &session.scope().await?.around)?;
     Ok(stream::iter([proposed(&table, context, &values)]).boxed())
 }
 

@@ -1,7 +1,7 @@
 //! How each kind of statement finds or makes its rows. All hand them to the `Writer`.
 
 pub mod change;
-mod conflict;
+pub mod conflict;
 pub mod constants;
 pub mod fill;
 pub mod insert;

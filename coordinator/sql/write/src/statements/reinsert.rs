@@ -35,7 +35,7 @@ pub async fn reinsert(session: &mut Session, former: &TableDef, rows: &RecordBat
         let clause = tree::Conflict { arbiters, means_all: false, update: None };
         let insert = Insert { rows: Builder::default().select(Vec::new(), None, None), conflict: None };
         let bound = system_write(system_target(&table), Action::Insert(Box::new(insert)));
-        let conflict = Box::pin(Conflict::prepare(session, &bound, &clause, &target)).await?;
+        let conflict = Box::pin(Conflict::prepare(session, &bound, &clause, &target, &[])).await?;
         let incoming = Box::pin(conflict.propose(session, &table, stream::iter([Ok(rows)]).boxed(), &writer)).await?;
         let upsert = Upsert { conflict: &conflict, target: &target, incoming, params: &[] };
         Box::pin(upsert.insert_free(session, &mut writer)).await?;

@@ -52,7 +52,7 @@ impl KeyedWrite {
         let naming = |at: usize| equalities.iter().position(|found| found.as_ref().is_some_and(|found| found.0 == at));
         let used = table
             .valid_keys()
-            .find_map(|key| positions(table, key)?.into_iter().map(naming).collect::<Option<Vec<_>>>())?;
+            .find_map(|key| key_positions(table, key)?.into_iter().map(naming).collect::<Option<Vec<_>>>())?;
         let key = used.iter().filter_map(|at| equalities[*at].clone()).collect();
         let rest = conditions.into_iter().enumerate().filter(|(at, _)| !used.contains(at));
         let rest = rest.map(|(_, part)| part.clone()).collect::<Vec<_>>();
@@ -63,7 +63,7 @@ impl KeyedWrite {
     /// For an INSERT with ON CONFLICT, whenever it has a single row. `None` if it needs a query.
     pub fn of_upsert(table: &TableDef, target: &Target, conflict: &Conflict) -> Option<KeyedWrite> {
         let key = table.valid_keys().find(|key| conflict.arbiters == [key.oid])?;
-        let key = positions(table, key)?.into_iter().map(|at| (at, KeyValue::Proposed)).collect();
+        let key = key_positions(table, key)?.into_iter().map(|at| (at, KeyValue::Proposed)).collect();
         let parts = match &conflict.update {
             Some(update) => {
                 let (proposed, condition) = (update.excluded.clone(), update.condition.clone());
@@ -125,7 +125,7 @@ fn compiled(table: &TableDef, target: &Target, parts: Parts<'_>) -> Option<Keyed
 }
 
 /// `None` unless equal values of all columns have equal bytes.
-pub(super) fn positions(table: &TableDef, key: &KeyDef) -> Option<Vec<usize>> {
+pub fn key_positions(table: &TableDef, key: &KeyDef) -> Option<Vec<usize>> {
     let is_exact = |at: &usize| {
         let ty = table.columns[*at].ty.unlimited();
         matches!(ty, PgType::Int2 | PgType::Int4 | PgType::Int8 | PgType::Text | PgType::Varchar(_) | PgType::Uuid)
@@ -172,7 +172,8 @@ fn is_cheap(expr: &Expr, inputs: &[Column]) -> bool {
     is_cheap
 }
 
-fn conjuncts<'a>(condition: &'a Expr, found: &mut Vec<&'a Expr>) {
+/// Adds the operands of all its nested ANDs to `found`.
+pub fn conjuncts<'a>(condition: &'a Expr, found: &mut Vec<&'a Expr>) {
     match &condition.kind {
         ExprKind::And(parts) => parts.iter().for_each(|part| conjuncts(part, found)),
         _ => found.push(condition),

@@ -15,7 +15,7 @@ mod overwrite;
 mod request;
 mod resolve;
 
-pub use compile::KeyedWrite;
+pub use compile::{KeyedWrite, conjuncts, key_positions};
 pub use overwrite::{conflict_rules, point_rules};
 pub use request::{KeyedRun, RunOptions};
 pub use resolve::Resolver;

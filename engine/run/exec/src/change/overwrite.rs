@@ -1,7 +1,7 @@
 //! Which upserts of many rows a node's store can do by itself (`proto::upsert`): those that only choose, for each column, between
 //! the new value and the stored one.
 
-use super::compile::positions;
+use super::compile::key_positions;
 use definitions::Constraint::{Check, ForeignKey, Key};
 use definitions::{ColumnDef, Demand, TableDef};
 use proto::ColumnId;
@@ -45,7 +45,7 @@ fn rule_of(value: &Expr, new: &Column, stored: &Column) -> Option<ColumnRule> {
 /// The rules, if the checks that the session makes of a new row also hold for the row that is stored in its place.
 fn checked(table: &TableDef, mut rules: Vec<ColumnRule>) -> Option<Vec<ColumnRule>> {
     let key = table.valid_keys().next()?;
-    for at in positions(table, key)? {
+    for at in key_positions(table, key)? {
         rules[at] = ColumnRule::New;
     }
     let kept = || table.columns.iter().zip(&rules).filter(|(_, rule)| **rule != ColumnRule::New).map(|(own, _)| own);

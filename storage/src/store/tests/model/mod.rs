@@ -376,8 +376,8 @@ impl Life {
         committed.unwrap();
         self.counts.add(match mode {
             CommitMode::OnePhase | CommitMode::Asynchronous => "one-phase commit",
-            CommitMode::Prepared if self.twin.in_doubt.contains(&id) => "commit after a restart",
-            CommitMode::Prepared => "commit of a prepared transaction",
+            _ if self.twin.in_doubt.contains(&id) => "commit after a restart",
+            _ => "commit of a prepared transaction",
         });
         self.twin.commit(id, self.seq);
         self.store().commit(txn(id), CommitSeq(self.seq), mode).unwrap();

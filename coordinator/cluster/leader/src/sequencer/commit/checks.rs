@@ -6,7 +6,7 @@ use crate::sequencer::replicas::CommitHints;
 use catalog::{CatalogChange, CatalogState};
 use cluster::Link;
 use cluster::errors::replicas_changed;
-use cluster::leader::CommitRequest;
+use cluster::leader::{CommitRequest, DeferredLock};
 use cluster::runtime::sleep;
 use consensus::ELECTION_TICKS;
 use definitions::{ChunkDef, KeyDef};
@@ -23,6 +23,17 @@ pub(crate) struct Appended {
 }
 
 impl Sequencer {
+    /// # Errors
+    /// `40001` if the statement would have waited for the lock, or would have had another catalog.
+    pub(crate) fn take_deferred(&self, lock: &DeferredLock) -> Result<()> {
+        let is_taken = Bug::CommitTakesNoLock.is_on() || self.locks.try_acquire(&lock.wanted)?;
+        if is_taken && (self.catalog().seq() == lock.catalog || Bug::CommitIgnoresCatalog.is_on()) {
+            return Ok(());
+        }
+        let text = "could not serialize access due to a concurrent change of definitions";
+        Err(Error::new(SqlState::SERIALIZATION_FAILURE, text).reaction(Reaction::Abort))
+    }
+
     /// Only the leader says that a node is down. Otherwise one gateway with a broken route would throw replicas away.
     ///
     /// # Errors

@@ -37,6 +37,8 @@ pub(crate) enum Input {
     Recorded(Result<()>),
     /// A participant of a decision has it, or could not be told.
     Told(NodeName, Result<()>),
+    /// Instead of `Told`: its readers see the commit, and its server has the record on disk. Its own log is not synced.
+    Applied(NodeName),
     /// What the only participant answered.
     Committed {
         outcome: Result<()>,
@@ -70,10 +72,12 @@ pub(crate) enum Output {
     Owe(CommitSeq),
     /// Show the catalog the transaction made.
     Publish,
-    /// Answered by `Told`, or by `Committed` or `Declined` unless the mode is `Prepared`.
+    /// Answered by `Told` or `Applied`, or by `Committed` or `Declined` unless the mode is `Prepared`.
     Commit(NodeName, CommitSeq, CommitMode),
     /// The node was told, and owes nothing any more.
     Acknowledged(NodeName),
+    /// The node must be told again if it restarts before its next fsync.
+    Applied(NodeName),
     /// The node must not serve readers: it holds the transaction undecided.
     TakeDown(NodeName, Error),
     /// The node may commit on its own, and must be asked how that ended before it is up again.
@@ -156,7 +160,13 @@ impl Deciding {
             (State::Placing, Input::Placed(Ok(seq))) => self.placed(seq),
             (State::Recording(seq), Input::Recorded(Ok(()))) => self.recorded(seq),
             (State::Recording(_), Input::Recorded(Err(error))) => self.record_lost(error),
-            (State::Telling { seq, waiting }, Input::Told(node, told)) => self.on_told(seq, waiting, node, told),
+            (State::Telling { seq, waiting }, Input::Told(node, told)) => {
+                self.on_told(seq, waiting, node.clone(), told.map(|()| Output::Acknowledged(node)))
+            }
+            (State::Telling { seq, waiting }, Input::Applied(node)) => {
+                let note = if Bug::AppliedCountsAsDurable.is_on() { Output::Acknowledged } else { Output::Applied };
+                self.on_told(seq, waiting, node.clone(), Ok(note(node)))
+            }
             (State::Committing(seq), Input::Committed { outcome, node_up }) => self.committed(seq, outcome, node_up),
             (State::Committing(seq), Input::Declined) => {
                 vec![Output::Close(seq), Output::OutcomeKnown, Output::HandBack(Verdict::Declined)]
@@ -232,12 +242,12 @@ impl Deciding {
         seq: CommitSeq,
         mut waiting: BTreeSet<NodeName>,
         node: NodeName,
-        told: Result<()>,
+        told: Result<Output>,
     ) -> Vec<Output> {
         let known = waiting.remove(&node);
         let mut outputs = match told {
             _ if !known => Vec::new(),
-            Ok(()) => vec![Output::Acknowledged(node)],
+            Ok(note) => vec![note],
             Err(_) if Bug::ForgetDecision.is_on() => vec![Output::Acknowledged(node)],
             Err(error) => vec![Output::TakeDown(node, error)],
         };

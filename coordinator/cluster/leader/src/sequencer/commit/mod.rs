@@ -17,7 +17,7 @@ pub(crate) mod core;
 use self::core::{Deciding, Input, Output, unknown};
 use crate::sequencer::Sequencer;
 use crate::sequencer::census::Taken;
-use crate::sequencer::decisions::take_down;
+use crate::sequencer::decisions::{take_down, tell};
 use crate::sequencer::holdings::Holdings;
 use crate::sequencer::log::{Logged, Record};
 use crate::sequencer::replicas::CommitHints;
@@ -159,6 +159,10 @@ impl Ending {
     /// Returns its sequence, or `None` if it needs votes. It never waits once the sequence is taken.
     async fn place(&mut self) -> Result<Option<CommitSeq>> {
         let (sequencer, request) = (&self.sequencer, &mut *self.request);
+        if let Some(lock) = &request.lock {
+            self.holdings.as_ref().ok_or_else(not_decided)?.with(request.txn, |_| ())?;
+            sequencer.take_deferred(lock)?;
+        }
         sequencer.check_unreached(request).await?;
         sequencer.secure_positions().await?;
         if self.passage.is_none() && !Bug::NoBarrier.is_on() {
@@ -227,6 +231,9 @@ impl Ending {
                 self.call(async move {
                     the_living().await;
                     failpoint::soon("c9");
+                    if mode == CommitMode::Prepared {
+                        return tell(&sequencer, id, seq, &link).await;
+                    }
                     let outcome = match unsent {
                         Some(Stage { sub, writes }) => match link.stage_and_commit(id, sub, writes, seq, mode).await {
                             Ok(false) => return Input::Declined,
@@ -234,13 +241,11 @@ impl Ending {
                         },
                         None => link.commit(id, seq, mode).await,
                     };
-                    match mode {
-                        CommitMode::Prepared => Input::Told(node, outcome),
-                        _ => Input::Committed { outcome, node_up: link.is_up() },
-                    }
+                    Input::Committed { outcome, node_up: link.is_up() }
                 });
             }
             Output::Acknowledged(node) => sequencer.owed.lock().acknowledged(&id, &node),
+            Output::Applied(node) => sequencer.owed.lock().applied(&id, &node),
             Output::TakeDown(node, error) => take_down(&self.links[&node], id, error),
             Output::OweOutcome(node) => sequencer.owed.lock().owe_outcome(id, node),
             Output::OutcomeKnown => sequencer.owed.lock().outcome_known(&id),

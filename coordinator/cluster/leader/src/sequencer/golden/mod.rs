@@ -152,6 +152,7 @@ fn leaders_input(words: &[&str]) -> Input {
         }),
         "recorded" => Input::Recorded(answer(words.get(1))),
         "told" => Input::Told(node(), answer(words.get(2))),
+        "applied" => Input::Applied(node()),
         "committed" => Input::Committed {
             outcome: answer(words.get(1).filter(|word| **word != "down")),
             node_up: words.last() != Some(&"down"),
@@ -176,6 +177,7 @@ fn shown(output: Output) -> String {
         Output::Publish => "publish the catalog".to_owned(),
         Output::Commit(node, seq, mode) => format!("commit {node} at {seq}, {mode:?}"),
         Output::Acknowledged(node) => format!("{node} has acknowledged"),
+        Output::Applied(node) => format!("{node} has applied it, and is owed it until its next fsync"),
         Output::TakeDown(node, error) => format!("take {node} down: {}", error.message),
         Output::OweOutcome(node) => format!("{node} decides"),
         Output::OutcomeKnown => "the outcome is known".to_owned(),

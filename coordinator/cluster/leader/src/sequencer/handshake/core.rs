@@ -13,6 +13,8 @@
 //!
 //! Doubtful cases
 //! - A transaction was decided after the node gave its status. `Owed` is consulted again just before each abort.
+//! - The node has applied a decision, and lost it in a crash. It has the transaction in doubt, and is told again. That is looked at last,
+//!   because the answer of the former process may arrive during the handshake.
 //! - A commit in one round may have happened. The node then refuses the abort, and is asked for the outcome.
 
 use crate::sequencer::census::Census;
@@ -49,6 +51,7 @@ pub(crate) enum Action {
 pub(crate) struct Recovery {
     node: NodeName,
     epoch: u64,
+    in_doubt: Vec<TxnId>,
     undecided: VecDeque<TxnId>,
     /// One-round commits whose outcome nobody knows; looked up when it is their turn.
     outcomes: Option<VecDeque<TxnId>>,
@@ -77,6 +80,7 @@ impl Recovery {
         Recovery {
             node: node.clone(),
             epoch,
+            in_doubt: status.in_doubt.clone(),
             undecided: over(&status.in_doubt, before, cluster, epoch).collect(),
             outcomes: None,
             waiting: Waiting::Nothing,
@@ -143,6 +147,7 @@ impl Recovery {
             self.waiting = Waiting::AbortOpen(txn);
             return Action::Abort(txn);
         }
+        owed.tell_again(&self.node, &self.in_doubt);
         match owed.commits_of(&self.node).first().filter(|_| !Bug::UpBeforeTold.is_on()) {
             Some((txn, seq)) => {
                 self.waiting = Waiting::Commit(*txn, *seq);

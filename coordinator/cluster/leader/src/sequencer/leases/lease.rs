@@ -133,6 +133,10 @@ impl Lease {
 impl Leader for Lease {
     fn call(&self, request: Request) -> BoxFuture<'static, Result<Answer>> {
         match (self.holdings(), request) {
+            (_, Request::LockAndCommit(lock, mut request)) => {
+                request.lock = Some(lock);
+                self.call(Request::Commit(request))
+            }
             (Err(_), Request::Commit(_)) if !Bug::EndedLeaseCommits.is_on() => {
                 Box::pin(ready(Ok(Answer::Verdict(Verdict::Ended(Err(not_decided()))))))
             }

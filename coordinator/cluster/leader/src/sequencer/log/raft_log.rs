@@ -6,16 +6,15 @@ use super::record::{Machine, Record};
 use async_trait::async_trait;
 use catalog::node_of_member;
 use cluster::runtime::spawn;
-use consensus::{Driver, Leadership, SNAPSHOT_FILE, StateMachine, read_only, with_hint};
+use consensus::{Configuration, Driver, Leadership, SNAPSHOT_FILE, StateMachine, read_only, with_hint};
+use futures::future::BoxFuture;
 use proto::{Error, NodeName, Result};
 use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 use vfs::Vfs;
 use wal::StorageError;
-
-/// The raft thread wakes so many waiting commits itself. A task wakes the others, so that this cost is not serial.
-const DIRECT_WAITERS_MAX: u64 = 2;
 
 /// A record's place in the order of all records of this leadership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,6 +36,12 @@ pub trait DecisionLog: Send + Sync + 'static {
     /// # Errors
     /// Whether the record is durable is not known, and nothing more can be logged.
     async fn sync(&self, position: Position) -> Result<()>;
+
+    /// Waits until the node's server has on its own disk all records that were durable at this call. That may never happen.
+    /// `None`: the node belongs to no voter, so a recovery would not read that log.
+    fn stored_beside(&self, _node: &NodeName) -> Option<BoxFuture<'static, ()>> {
+        None
+    }
 
     /// Begins to write what was noted.
     fn flush(&self);
@@ -68,21 +73,32 @@ pub struct RaftLog {
     pub(crate) driver: Arc<Driver<Machine>>,
     /// The members are servers: member N has the data node `dnN` in its process and its directory.
     pub(crate) has_nodes: bool,
-    /// The last committed position, as that task passes it on. The task ends with the leadership.
+    /// The last committed position, as a task passes it on. So the raft thread wakes only that task, and one thread.
     relayed: watch::Receiver<u64>,
+    /// The task has ended, with the leadership.
+    is_over: CancellationToken,
 }
 
 impl RaftLog {
     pub fn new(leadership: Leadership, driver: Arc<Driver<Machine>>, has_nodes: bool) -> RaftLog {
         let ((relay, relayed), watched) = (watch::channel(0), leadership.clone());
+        let is_over = CancellationToken::new();
+        let running = is_over.clone().drop_guard();
         drop(spawn(async move {
+            let _running = running;
             let mut last = 0;
             while watched.committed(last + 1).await.is_ok() {
                 last = watched.last_committed();
                 relay.send_replace(last);
             }
         }));
-        RaftLog { leadership, driver, has_nodes, relayed }
+        RaftLog { leadership, driver, has_nodes, relayed, is_over }
+    }
+
+    /// The server that has the node in its process and its directory.
+    fn server_of(&self, node: &NodeName, configuration: &Configuration) -> Option<u64> {
+        let listed = self.driver.look(|machine| machine.catalog.servers().of_node(node).map(|server| server.number));
+        listed.or_else(|| configuration.members().find(|member| self.has_nodes && *node == node_of_member(*member)))
     }
 }
 
@@ -100,11 +116,14 @@ impl DecisionLog for RaftLog {
     }
 
     async fn sync(&self, position: Position) -> Result<()> {
-        if position.0 > self.leadership.last_committed() + DIRECT_WAITERS_MAX {
-            let mut relayed = self.relayed.clone();
-            let _ = relayed.wait_for(|last| *last >= position.0).await;
-        }
+        let _ = self.relayed.clone().wait_for(|last| *last >= position.0).await;
         self.leadership.committed(position.0).await
+    }
+
+    fn stored_beside(&self, node: &NodeName) -> Option<BoxFuture<'static, ()>> {
+        let configuration = self.driver.configuration();
+        let member = self.server_of(node, &configuration).filter(|member| configuration.voters.contains(member))?;
+        Some(Box::pin(self.leadership.stored_by(member)))
     }
 
     fn flush(&self) {
@@ -120,15 +139,13 @@ impl DecisionLog for RaftLog {
     }
 
     async fn ended(&self) -> Error {
+        self.is_over.cancelled().await;
         self.leadership.ended().await
     }
 
     fn has_diverged(&self, node: &NodeName) -> Option<bool> {
         let configuration = self.driver.configuration();
-        let listed = self.driver.look(|machine| machine.catalog.servers().of_node(node).map(|server| server.number));
-        let member = listed
-            .or_else(|| configuration.members().find(|member| self.has_nodes && *node == node_of_member(*member)));
-        match member.filter(|member| *member != self.driver.member()) {
+        match self.server_of(node, &configuration).filter(|member| *member != self.driver.member()) {
             Some(member) if configuration.contains(member) => self.driver.has_diverged(member),
             // It does not report any more, but a verdict from its time as a voter holds.
             Some(member) => self.driver.has_diverged(member).or(Some(false)),

@@ -33,13 +33,16 @@ pub(crate) struct Expected {
     pub(crate) seq: CommitSeq,
     /// Decisions that it has voted for and not acknowledged yet.
     decisions: Vec<(TxnId, CommitSeq)>,
+    /// Those that it has applied, but perhaps not synced.
+    unsynced: Vec<(TxnId, CommitSeq)>,
 }
 
 impl Sequencer {
     pub(crate) fn expected_of(&self, link: &Link) -> Expected {
         let recorded = self.tip.lock().acknowledged_by(link.name());
         let seq = recorded.max(link.acknowledged().lock().seq);
-        Expected { seq, decisions: self.owed.lock().commits_of(link.name()) }
+        let owed = self.owed.lock();
+        Expected { seq, decisions: owed.commits_of(link.name()), unsynced: owed.unsynced_on(link.name()) }
     }
 
     /// Whether the node that gave `status` has lost a commit or a vote.
@@ -47,7 +50,10 @@ impl Sequencer {
     /// # Errors
     /// The node's.
     pub(crate) async fn is_stale(&self, node: &dyn DataNode, status: &NodeStatus, expected: &Expected) -> Result<bool> {
-        if status.commit_seq_max < expected.seq {
+        // A vote is durable before its sequence is taken, so a log with that sequence or a later one has the vote.
+        let lacks_vote =
+            |(txn, seq): &(TxnId, CommitSeq)| *seq > status.commit_seq_max && !status.in_doubt.contains(txn);
+        if status.commit_seq_max < expected.seq || expected.unsynced.iter().any(lacks_vote) {
             return Ok(true);
         }
         for (txn, seq) in &expected.decisions {
@@ -71,7 +77,10 @@ impl Sequencer {
 
     pub async fn mark_changed_nodes(self: &Arc<Self>) {
         let mut changed = self.nodes.all();
-        changed.retain(|link| link.is_up() && std::mem::take(&mut link.acknowledged().lock().needs_marker));
+        let has_changed = |link: &Link| std::mem::take(&mut link.acknowledged().lock().needs_marker);
+        changed.retain(|link| {
+            link.is_up() && (has_changed(link) || !self.owed.lock().unsynced_on(link.name()).is_empty())
+        });
         let marks = changed.into_iter().map(|link| async move {
             // Its next commit asks for another.
             if let Err(error) = self.mark(&link).await {
@@ -88,9 +97,11 @@ impl Sequencer {
     pub async fn mark(self: &Arc<Self>, link: &Link) -> Result<()> {
         let taken = self.own_txn();
         let (txn, seq) = (taken.id, self.unused_sequence());
+        let earlier = self.owed.lock().unsynced_on(link.name());
         match link.commit_marker(txn, seq).await {
             Ok(true) => {
                 link.acknowledged().lock().raise(seq);
+                self.owed.lock().synced(link.name(), &earlier);
                 self.record_acknowledged_by(link).map(drop)
             }
             Ok(false) => {

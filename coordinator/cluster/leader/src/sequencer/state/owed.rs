@@ -10,19 +10,48 @@ const ABORTS_OWED_MAX: usize = 10_000;
 /// What nodes must still be told, as far as it is not only in the log.
 #[derive(Default)]
 pub(crate) struct Owed {
-    /// Durable decisions, each with the participants that have not acknowledged it.
-    commits: BTreeMap<TxnId, (CommitSeq, BTreeSet<NodeName>)>,
+    /// Durable decisions, each with the participants that do not have it on disk for certain.
+    commits: BTreeMap<TxnId, (CommitSeq, BTreeMap<NodeName, Told>)>,
     /// Transactions to forget that a node could not be told of.
     aborts: BTreeMap<NodeName, BTreeSet<TxnId>>,
     /// One-round commits without an answer yet; `false` when nobody waits for it any more.
     one_phase: BTreeMap<TxnId, (NodeName, bool)>,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Told {
+    No,
+    /// Readers of the node see the commit. It may lose that in a crash, and has the transaction in doubt then.
+    Applied,
+}
+
 impl Owed {
     pub(crate) fn owe_commit(&mut self, txn: TxnId, seq: CommitSeq, participants: impl IntoIterator<Item = NodeName>) {
-        self.commits.insert(txn, (seq, participants.into_iter().collect()));
+        self.commits.insert(txn, (seq, participants.into_iter().map(|node| (node, Told::No)).collect()));
     }
 
+    pub(crate) fn applied(&mut self, txn: &TxnId, node: &NodeName) {
+        self.set(txn, node, Told::Applied);
+    }
+
+    /// The node has these in doubt, whatever it has applied before.
+    pub(crate) fn tell_again(&mut self, node: &NodeName, in_doubt: &[TxnId]) {
+        in_doubt.iter().for_each(|txn| self.set(txn, node, Told::No));
+    }
+
+    fn set(&mut self, txn: &TxnId, node: &NodeName, now: Told) {
+        if let Some(told) = self.commits.get_mut(txn).and_then(|(_, waiting)| waiting.get_mut(node)) {
+            *told = now;
+        }
+    }
+
+    /// The node has synced its log, in a call that began after `unsynced_on` gave these. A process that had lost one of them got no
+    /// call before it was told again.
+    pub(crate) fn synced(&mut self, node: &NodeName, earlier: &[(TxnId, CommitSeq)]) {
+        earlier.iter().for_each(|(txn, _)| self.acknowledged(txn, node));
+    }
+
+    /// The commit is durable there.
     pub(crate) fn acknowledged(&mut self, txn: &TxnId, node: &NodeName) {
         if let Some((_, waiting)) = self.commits.get_mut(txn) {
             waiting.remove(node);
@@ -33,9 +62,18 @@ impl Owed {
         self.commits.contains_key(txn)
     }
 
-    /// Decisions the node has not acknowledged.
+    /// Decisions the node has not applied.
     pub(crate) fn commits_of(&self, node: &NodeName) -> Vec<(TxnId, CommitSeq)> {
-        let waiting = self.commits.iter().filter(|(_, (_, waiting))| waiting.contains(node));
+        self.commits_with(node, Told::No)
+    }
+
+    /// Those that it has applied, and may not have synced.
+    pub(crate) fn unsynced_on(&self, node: &NodeName) -> Vec<(TxnId, CommitSeq)> {
+        self.commits_with(node, Told::Applied)
+    }
+
+    fn commits_with(&self, node: &NodeName, told: Told) -> Vec<(TxnId, CommitSeq)> {
+        let waiting = self.commits.iter().filter(|(_, (_, waiting))| waiting.get(node) == Some(&told));
         waiting.map(|(txn, (seq, _))| (*txn, *seq)).collect()
     }
 
@@ -51,7 +89,7 @@ impl Owed {
 
     /// Nodes that were deleted, or have lost their disks, cannot be told anything.
     pub(crate) fn forget_nodes(&mut self, is_gone: impl Fn(&NodeName) -> bool) {
-        self.commits.values_mut().for_each(|(_, waiting)| waiting.retain(|node| !is_gone(node)));
+        self.commits.values_mut().for_each(|(_, waiting)| waiting.retain(|node, _| !is_gone(node)));
         self.aborts.retain(|node, _| !is_gone(node));
         self.one_phase.retain(|_, (node, _)| !is_gone(node));
     }
@@ -105,10 +143,9 @@ impl Owed {
 
     /// Who must still be told or asked about what.
     pub(crate) fn everything(&self) -> Vec<(TxnId, Phase, NodeName)> {
-        let commits = self
-            .commits
-            .iter()
-            .flat_map(|(txn, (_, nodes))| nodes.iter().map(|node| (*txn, Phase::Committing, node.clone())));
+        let commits = self.commits.iter().flat_map(|(txn, (_, nodes))| {
+            nodes.iter().filter(|(_, told)| **told == Told::No).map(|(node, _)| (*txn, Phase::Committing, node.clone()))
+        });
         let aborts =
             self.aborts.iter().flat_map(|(node, txns)| txns.iter().map(|txn| (*txn, Phase::Aborting, node.clone())));
         let outcomes = self.one_phase.iter().map(|(txn, (node, _))| (*txn, Phase::Unknown, node.clone()));

@@ -15,21 +15,22 @@ pub(super) struct Sides<'a> {
     keyed: &'a TableDef,
     builder: Builder,
     incoming: Vec<Column>,
+    inputs: &'a [Column],
     pub number: Column,
     stored: Vec<Column>,
 }
 
 impl<'a> Sides<'a> {
     /// `excluded` are the first columns of the incoming rows, if expressions read them.
-    pub fn new(bound: &'a BoundWrite, keyed: &'a TableDef, excluded: &[Column]) -> Sides<'a> {
-        let mut builder = Builder::after(&bound.write.target.address);
+    pub fn new(bound: &'a BoundWrite, keyed: &'a TableDef, excluded: &[Column], inputs: &'a [Column]) -> Sides<'a> {
+        let mut builder = Builder::after(&[&bound.write.target.address, inputs].concat());
         let mut completed = |known: &[Column]| {
             let further =
                 keyed.columns[known.len()..].iter().map(|own: &ColumnDef| builder.column(&own.name, own.ty.clone()));
             known.iter().cloned().chain(further).collect()
         };
         let (incoming, stored) = (completed(excluded), completed(&bound.write.target.columns));
-        Sides { bound, keyed, number: builder.column(NUMBER, PgType::Int8), builder, incoming, stored }
+        Sides { bound, keyed, number: builder.column(NUMBER, PgType::Int8), builder, incoming, inputs, stored }
     }
 
     /// `SELECT values FROM incoming JOIN stored ON <the keys are equal>`.
@@ -39,7 +40,7 @@ impl<'a> Sides<'a> {
         let equalities = places.map(|at| equal(self.incoming[at].read(), self.stored[at].read()));
         let condition = Some(Expr::all(equalities.collect::<Result<_>>()?));
         let drawn = self.bound.write.drawn().iter().map(|number| &number.column);
-        let incoming = self.incoming.iter().chain(drawn).chain([&self.number]).cloned().collect();
+        let incoming = self.incoming.iter().chain(drawn).chain(self.inputs).chain([&self.number]).cloned().collect();
         let left = FromItem::relation("excluded", RelationName::INCOMING, incoming);
         let right = FromItem::relation(
             &target.alias,

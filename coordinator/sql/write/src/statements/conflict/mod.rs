@@ -47,10 +47,9 @@ use resources::Spool;
 use service::RowStream;
 use std::sync::Arc;
 use tree::{Column, Expr, Volatility};
-use types::PgType;
 
 /// So many different values of a column are looked for one by one; of more, their range.
-const VALUES_FEW: usize = 16;
+pub(super) const VALUES_FEW: usize = 16;
 
 pub struct Conflict {
     /// Each with the query that finds the rows it meets.
@@ -73,8 +72,9 @@ pub struct Conflict {
     screen: Option<QueryPlan>,
     /// The table with the columns that its computed keys store.
     keyed: Arc<TableDef>,
-    /// Of the incoming rows: the columns of `keyed`, those of [`tree::Returning::drawn`], and their numbers.
+    /// Of the incoming rows: the columns of `keyed`, those of [`tree::Returning::drawn`], the inputs, and their numbers.
     schema: SchemaRef,
+    drawn_count: usize,
     updates: bool,
     sets_key: bool,
     /// What DO UPDATE is to triggers.
@@ -88,6 +88,8 @@ pub struct Conflict {
 }
 
 impl Conflict {
+    /// `inputs` are further columns that the incoming rows carry, and that DO UPDATE may read.
+    ///
     /// # Errors
     /// Of planning its queries.
     pub async fn prepare(
@@ -95,18 +97,19 @@ impl Conflict {
         bound: &BoundWrite,
         conflict: &tree::Conflict,
         target: &Target,
+        inputs: &[Column],
     ) -> Result<Conflict> {
         let (table, update) = (&target.table, conflict.update.as_ref());
         let keyed = with_key_columns(table);
         let mut fields = keyed.schema().fields().to_vec();
-        for at in 0..bound.write.drawn().len() {
-            fields.push(Arc::new(PgType::Int8.field(&format!("{NUMBER}{at}"), true)));
+        for (at, column) in bound.write.drawn().iter().map(|number| &number.column).chain(inputs).enumerate() {
+            fields.push(Arc::new(column.ty.field(&format!("{NUMBER}{at}"), true)));
         }
         let schema = numbered(&RecordBatch::new_empty(Arc::new(Schema::new(fields))), 0)?.schema();
         let incoming = spooled(Arc::clone(&schema), &session.spool());
         let catalog = session.catalog().await;
         let own = own(&catalog, target, &keyed, incoming, Vec::new());
-        let mut sides = Sides::new(bound, &keyed, update.map_or(&[], |update| &update.excluded));
+        let mut sides = Sides::new(bound, &keyed, update.map_or(&[], |update| &update.excluded), inputs);
         let set = update.iter().flat_map(|update| &update.set).map(|(id, _)| *id).collect::<Vec<_>>();
         let event = Event::update(table, set).of_statement(bound);
         let sets_key = update.is_some() && table.keys.iter().any(|key| event.set.iter().any(|id| key.reads(*id)));
@@ -162,6 +165,7 @@ impl Conflict {
             screen,
             keyed,
             schema,
+            drawn_count: bound.write.drawn().len(),
             updates: update.is_some(),
             sets_key,
             event,
@@ -326,6 +330,8 @@ impl Upsert<'_> {
                         keys.iter_mut().for_each(|key| key.claim(row));
                         exclusions.iter_mut().for_each(|arbiter| arbiter.admit(row));
                         wanted.push(row as u32);
+                    } else {
+                        writer.skipped.insert(first + row as i64);
                     }
                 }
                 first += rows.num_rows() as i64;
@@ -354,7 +360,7 @@ impl Upsert<'_> {
 
     /// The columns of [`tree::Returning::drawn`], for the incoming rows at these places.
     fn drawn(&self, incoming: &RecordBatch, places: &UInt32Array) -> Result<Vec<ArrayRef>> {
-        let columns = &incoming.columns()[self.conflict.keyed.columns.len()..incoming.num_columns() - 1];
+        let columns = &incoming.columns()[self.conflict.keyed.columns.len()..][..self.conflict.drawn_count];
         columns.iter().map(|column| take(column, places, None).map_err(internal)).collect()
     }
 

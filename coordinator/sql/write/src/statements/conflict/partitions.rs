@@ -55,7 +55,7 @@ impl Leaf {
         let insert = Insert { rows: Builder::default().select(Vec::new(), None, None), conflict: None };
         let bound = system_write(system_target(&self.table), Action::Insert(Box::new(insert)));
         let target = Target::of_system(Arc::clone(&self.table), &self.table.name);
-        let conflict = Conflict::prepare(session, &bound, &clause, &target).await?;
+        let conflict = Conflict::prepare(session, &bound, &clause, &target, &[]).await?;
 
         let (mut portions, mut incoming) =
             (filtered(&parent.incoming, &self.rows, true).await?.portions(), session.spool());

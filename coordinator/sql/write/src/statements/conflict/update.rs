@@ -31,16 +31,16 @@ pub(super) async fn run(session: &mut Session, upsert: &Upsert<'_>, writer: &mut
     if let Some(guard) = &conflict.guard {
         Box::pin(permitted(session, upsert, key, guard)).await?;
     }
-    let mut skipped = RowSet::default();
     if let Some(screen) = &conflict.screen {
         let found = Box::pin(permitted(session, upsert, key, screen)).await?;
-        skipped = Box::pin(lock_skipped(session, &target.table, &found)).await?;
+        writer.skipped = Box::pin(lock_skipped(session, &target.table, &found)).await?;
     }
-    let left = if skipped.is_empty() { incoming.clone() } else { filtered(incoming, &skipped, false).await? };
+    let left =
+        if writer.skipped.is_empty() { incoming.clone() } else { filtered(incoming, &writer.skipped, false).await? };
     let found = incoming.new_empty().filled(upsert.found(session, &left, key, query).await?).await?;
     drop(left);
     if conflict.screen.is_none() && !conflict.always_writes {
-        Box::pin(lock_skipped(session, &target.table, &found)).await?;
+        writer.skipped = Box::pin(lock_skipped(session, &target.table, &found)).await?;
     }
     let mut found = ByNumber::of(found).await?;
     let mut keys = Repeats::of(incoming, &conflict.places(key)).await?;
@@ -53,7 +53,7 @@ pub(super) async fn run(session: &mut Session, upsert: &Upsert<'_>, writer: &mut
             let (met, end) = found.next_below(all.end).await?;
             let rows = portion.slice((start - all.start) as usize, (end - start) as usize);
             keys.advance(start..end).await?;
-            let choice = Choice::of(start..end, met.as_ref(), &skipped, &mut keys)?;
+            let choice = Choice::of(start..end, met.as_ref(), &writer.skipped, &mut keys)?;
             writer.write(Some(session), choice.changes(upsert, &coercion, &rows, met.as_ref())?).await?;
             start = end;
         }

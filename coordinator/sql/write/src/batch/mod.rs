@@ -1,0 +1,176 @@
+//! Consecutive executions of one statement, run as a single write. `batching` says which statements allow that, and `inputs` makes a
+//! relation of their parameters.
+//!
+//! A batch that fails says nothing about its statements: one of them may have an error, or two may name the same row. Its caller
+//! rolls it back, and runs them one by one.
+
+mod inputs;
+
+pub use inputs::JoinedPlans;
+
+use crate::assign::{RowCoercion, carried, concat, internal, taken};
+use crate::batching::Batching;
+use crate::context::Session;
+use crate::event::{Changes, Progress};
+use crate::plan::{Action, WritePlan, inserted};
+use crate::statements::constants::{Rows, rows_count};
+use crate::statements::{change, insert};
+use crate::writer::Writer;
+use arrow::array::{ArrayRef, RecordBatch};
+use arrow::row::{RowConverter, SortField};
+use datafusion::scalar::ScalarValue;
+use futures::{StreamExt, TryStreamExt, stream};
+use inputs::JoinedAction;
+use proto::footprint::bytes_of;
+use proto::{Error, Result, SqlState};
+use service::{Outcome, OutputColumn, Tag};
+use std::collections::HashSet;
+use std::sync::Arc;
+use syntax::ast::Statement;
+
+/// The rows that a batch proposes are in memory together, and so are those that it returns.
+const BYTES_MAX: usize = 32 << 20;
+
+/// Consecutive executions of one plan. A driver that types each parameter by its value has several plans for one text.
+pub struct Executions<'a> {
+    pub plan: Arc<WritePlan>,
+    pub statement: &'a Statement,
+    pub params: Vec<&'a [ScalarValue]>,
+}
+
+/// The rows of a batch of inserts.
+pub struct ProposedRows {
+    rows: RecordBatch,
+    /// The statement of each.
+    owners: Vec<u32>,
+}
+
+impl ProposedRows {
+    /// `None` unless the statements are inserts.
+    ///
+    /// # Errors
+    /// Of a value, or they are too large.
+    pub async fn of(session: &mut Session, batch: &[Executions<'_>]) -> Result<Option<ProposedRows>> {
+        let (table, context) = (batch[0].plan.table(), session.times()?);
+        let schema = RowCoercion::new(table, context).schema();
+        let (mut parts, mut counts, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let mut add = |rows: RecordBatch| count_bytes(&mut bytes, &rows).map(|()| parts.push(rows));
+        for Executions { plan, statement, params } in batch {
+            let Action::Insert(plan) = &plan.action else { return Ok(None) };
+            if let Some((constants, insert)) = plan.constants().zip(inserted(statement)) {
+                let mut rows = Rows::new(table, context, params.len() * rows_count(insert));
+                params.iter().try_for_each(|params| constants.append(insert, table, params, &mut rows))?;
+                add(rows.finish(Arc::clone(&schema))?)?;
+                counts.resize(counts.len() + params.len(), rows_count(insert));
+            } else if let Some(row) = plan.row() {
+                let values = row.evaluate(session, params).await?;
+                add(RowCoercion::new(table, context).fit_columns(&values)?)?;
+                counts.resize(counts.len() + params.len(), 1);
+            } else {
+                for params in params {
+                    let rows = insert::source_rows(session, plan, params).await?.try_collect::<Vec<_>>().await?;
+                    counts.push(rows.iter().map(RecordBatch::num_rows).sum());
+                    rows.into_iter().try_for_each(&mut add)?;
+                }
+            }
+        }
+        let owners = (0..).zip(counts).flat_map(|(owner, count)| std::iter::repeat_n(owner, count)).collect();
+        Ok(Some(ProposedRows { rows: concat(&schema, &parts)?, owners }))
+    }
+
+    /// Those of the statement at this position.
+    pub fn of_statement(&self, at: u32) -> RecordBatch {
+        let [start, end] = [at, at + 1].map(|bound| self.owners.partition_point(|owner| *owner < bound));
+        self.rows.slice(start, end - start)
+    }
+}
+
+/// Stages the rows, and returns the outcome of each statement with the number of its rows. As after [`WritePlan::run`], the caller
+/// runs the deferred checks. With [`Batching::Joined`], all statements have the same plan.
+///
+/// # Errors
+/// The batch is to be rolled back.
+pub async fn run_batch(
+    session: &mut Session,
+    batch: &[Executions<'_>],
+    proposed: Option<&ProposedRows>,
+    plans: &mut JoinedPlans,
+) -> Result<Vec<(u64, Outcome)>> {
+    let Executions { plan, statement, params } = &batch[0];
+    let mut writer = plan.writer(session).await?;
+    let (mut joined, mut inputs) = (None, Vec::new());
+    if plan.batching == Some(Batching::Joined) {
+        assert_eq!(batch.len(), 1, "the inputs have the types of one plan");
+        inputs = joined.insert(plans.of(session, statement, plan).await?).inputs.evaluate(session, params).await?;
+    }
+    let owners = match (joined.as_ref().map(|joined| &joined.action), &plan.action, proposed) {
+        (Some(JoinedAction::Change(change, key)), ..) => {
+            check_distinct(&key.iter().map(|(_, at)| Arc::clone(&inputs[*at])).collect::<Vec<_>>())?;
+            change::run_joined(session, change, inputs, key, &mut writer).await?
+        }
+        (joined, Action::Insert(own), Some(ProposedRows { rows, owners })) => {
+            let (conflict, params) = match joined {
+                Some(JoinedAction::Upsert(conflict)) => (Some(&**conflict), &[][..]),
+                _ => (own.conflict.as_ref(), params[0]),
+            };
+            let carried = carried(inputs)?.map(|inputs| taken(&inputs, &owners.clone().into())).transpose()?;
+            let rows = Changes { carried, ..Changes::inserted(rows.clone(), Progress::Proposed) };
+            own.begin(session, &mut writer).await?;
+            own.write(session, conflict, stream::iter([Ok(rows)]).boxed(), params, &mut writer).await?;
+            (0..).zip(owners).filter(|(row, _)| !writer.skipped.contains(*row)).map(|(_, owner)| *owner).collect()
+        }
+        _ => return Err(Error::internal("a batch has neither rows nor a join")),
+    };
+    writer.finish().await?;
+    outcomes(session, batch, writer, &owners).await
+}
+
+/// `owners` has the statement of each row, in the order in which they were written.
+async fn outcomes(
+    session: &mut Session,
+    batch: &[Executions<'_>],
+    writer: Writer,
+    mut owners: &[u32],
+) -> Result<Vec<(u64, Outcome)>> {
+    let Executions { plan, params, .. } = &batch[0];
+    assert_eq!(writer.rows_count, owners.len() as u64, "each row belongs to a statement");
+    let mut all = vec![(0, Vec::<RecordBatch>::new()); batch.iter().map(|it| it.params.len()).sum()];
+    owners.iter().for_each(|owner| all[*owner as usize].0 += 1);
+    let (mut returned, mut bytes) = (None::<Arc<[OutputColumn]>>, 0);
+    if let Outcome::Rows { columns, mut stream, .. } = plan.outcome(session, params[0], writer).await? {
+        while let Some(rows) = stream.try_next().await? {
+            count_bytes(&mut bytes, &rows)?;
+            let (own, mut start) = (owners.split_off(..rows.num_rows()).expect("each row is returned once"), 0);
+            for run in own.chunk_by(|a, b| a == b) {
+                all[run[0] as usize].1.push(rows.slice(start, run.len()));
+                start += run.len();
+            }
+        }
+        returned = Some(columns);
+    }
+    let outcome = |tag: String, rows: Vec<RecordBatch>| match returned.clone() {
+        Some(columns) => {
+            Outcome::Rows { columns, stream: stream::iter(rows).map(Ok).boxed(), tag: Tag::Bare(tag.into()) }
+        }
+        None => Outcome::Done { tag },
+    };
+    Ok(all.into_iter().map(|(count, rows)| (count, outcome(plan.tag(count), rows))).collect())
+}
+
+/// A statement must see what an earlier one has done to its row, even if only one of them would find the row as it is now.
+fn check_distinct(key: &[ArrayRef]) -> Result<()> {
+    let converter = RowConverter::new(key.iter().map(|it| SortField::new(it.data_type().clone())).collect());
+    let keys = converter.and_then(|converter| converter.convert_columns(key)).map_err(internal)?;
+    match keys.iter().collect::<HashSet<_>>().len() == keys.num_rows() {
+        true => Ok(()),
+        false => Err(Error::new(SqlState::CARDINALITY_VIOLATION, "two statements of a batch name the same row")),
+    }
+}
+
+fn count_bytes(bytes: &mut usize, rows: &RecordBatch) -> Result<()> {
+    *bytes += bytes_of(rows);
+    match *bytes <= BYTES_MAX {
+        true => Ok(()),
+        false => Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "the rows of a batch are too large")),
+    }
+}

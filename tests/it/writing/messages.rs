@@ -1,0 +1,66 @@
+//! The messages and fsyncs of the usual statements, on three servers with two replicas, through one that does not lead.
+
+use crate::cluster::Machines;
+use generators::connection::Connection;
+use std::time::Instant;
+
+/// Calls to data nodes other than votes and commits, requests to the leader, and fsyncs of all logs.
+const COUNTERS: [&str; 3] = ["node_calls_total", "lease_frames_total", "log_syncs_total"];
+/// The lowest count of so many runs is taken, because timers add to some of them.
+const RUNS: usize = 12;
+/// On a machine where all runs take so long, timers may add to every one of them.
+const SLOW_RUN_MS: u64 = 100;
+const INSERT: &str = "INSERT INTO t VALUES ($1, '2024-01-01', 1)";
+const BY_KEY: &str = "WHERE sensor = $1 AND time = '2024-01-01'";
+
+fn counts(machines: &Machines) -> [u64; 3] {
+    COUNTERS.map(|name| (0..3).map(|machine| machines.metric(machine, name)).sum())
+}
+
+/// What a pipeline of `length` statements costs. Each has the next sensor, and is parsed anew unless it is alone.
+fn cost(machines: &Machines, client: &mut Connection, sql: &str, length: usize) -> [u64; 3] {
+    let mut least = [u64::MAX; 3];
+    for run in 0..RUNS {
+        let (started, before) = (Instant::now(), counts(machines));
+        for sensor in run * length..(run + 1) * length {
+            if length > 1 || run == 0 {
+                client.parse("", sql);
+            }
+            client.execute("", &[Some(sensor.to_string())]);
+        }
+        client.sync();
+        let tags = client.receive().unwrap().tags;
+        assert_eq!(tags.iter().filter(|tag| tag.ends_with(" 1")).count(), length, "{sql}");
+        let after = counts(machines);
+        let by_timers = 2 * (started.elapsed().as_millis() as u64 / SLOW_RUN_MS);
+        let excused = [0, by_timers, 3 * by_timers];
+        least = [0, 1, 2].map(|at| least[at].min((after[at] - before[at]).saturating_sub(excused[at])));
+    }
+    least
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_few_rows_cost_a_few_messages() {
+    let (machines, [_, follower, _]) = Machines::three(&["--trust"]).await;
+    let mut client = Connection::open(&machines.sql_addr(follower).into(), "postgres").unwrap();
+    client.run("CREATE TABLE t (sensor int, time timestamptz, v float8 CHECK (v > 0), PRIMARY KEY (sensor, time))");
+    client.run("SELECT create_hypertable('t', 'time')");
+    let mut excesses = Vec::new();
+    for (sql, length, most) in [
+        (INSERT.to_owned(), 1, [0, 1, 5]),
+        (format!("SELECT v FROM t {BY_KEY}"), 1, [1, 1, 0]),
+        (format!("UPDATE t SET v = v + 1 {BY_KEY}"), 1, [1, 2, 5]),
+        (format!("DELETE FROM t {BY_KEY}"), 1, [1, 2, 5]),
+        (format!("{INSERT} RETURNING v"), 50, [2, 3, 5]),
+        (format!("{INSERT} ON CONFLICT (sensor, time) DO UPDATE SET v = excluded.v"), 50, [2, 3, 5]),
+        (format!("UPDATE t SET v = v + 1 {BY_KEY}"), 50, [4, 3, 5]),
+        (format!("DELETE FROM t {BY_KEY}"), 50, [4, 3, 5]),
+        (format!("{INSERT} ON CONFLICT DO NOTHING"), 50, [3, 3, 5]),
+    ] {
+        let counted = cost(&machines, &mut client, &sql, length);
+        if counted.iter().zip(&most).any(|(counted, most)| counted > most) {
+            excesses.push(format!("{length} of {sql}: {counted:?} instead of {most:?}"));
+        }
+    }
+    assert!(excesses.is_empty(), "{COUNTERS:?}\n{}", excesses.join("\n"));
+}
