@@ -172,7 +172,11 @@ struct Trial {
 impl Trial {
     async fn start(shape: Shape) -> Trial {
         let cluster = Cluster::start(shape).await;
-        let bank = Arc::new(Bank::open(&cluster.connect().await).await);
+        let session = cluster.connect().await;
+        let bank = Arc::new(Bank::open(&session).await);
+        // A node that dies at its first rows would get none of the busy chunks, and never have anything to compact.
+        session.run("INSERT INTO ledger SELECT '2024-01-01', account FROM generate_series(0, 19) account").await;
+        session.run("DELETE FROM ledger").await;
         let dice = Dice::from_environment();
         Trial { cluster, bank, dice, deaths: BTreeMap::new(), recoveries: Vec::new(), snapshots: 0 }
     }
