@@ -9,7 +9,7 @@ const COUNTERS: [&str; 3] = ["node_calls_total", "lease_frames_total", "log_sync
 /// The lowest count of so many runs is taken, because timers add to some of them.
 const RUNS: usize = 12;
 /// On a machine where all runs take so long, timers may add to every one of them.
-const SLOW_RUN_MS: u64 = 100;
+const SLOW_RUN_MS: u64 = 30;
 const INSERT: &str = "INSERT INTO t VALUES ($1, '2024-01-01', 1)";
 const BY_KEY: &str = "WHERE sensor = $1 AND time = '2024-01-01'";
 
@@ -19,7 +19,7 @@ fn counts(machines: &Machines) -> [u64; 3] {
 
 /// What a pipeline of `length` statements costs. Each has the next sensor, and is parsed anew unless it is alone.
 fn cost(machines: &Machines, client: &mut Connection, sql: &str, length: usize) -> [u64; 3] {
-    let mut least = [u64::MAX; 3];
+    let (mut least, mut quickest_ms) = ([u64::MAX; 3], u64::MAX);
     for run in 0..RUNS {
         let (started, before) = (Instant::now(), counts(machines));
         for sensor in run * length..(run + 1) * length {
@@ -32,11 +32,11 @@ fn cost(machines: &Machines, client: &mut Connection, sql: &str, length: usize) 
         let tags = client.receive().unwrap().tags;
         assert_eq!(tags.iter().filter(|tag| tag.ends_with(" 1")).count(), length, "{sql}");
         let after = counts(machines);
-        let by_timers = 2 * (started.elapsed().as_millis() as u64 / SLOW_RUN_MS);
-        let excused = [0, by_timers, 3 * by_timers];
-        least = [0, 1, 2].map(|at| least[at].min((after[at] - before[at]).saturating_sub(excused[at])));
+        quickest_ms = quickest_ms.min(started.elapsed().as_millis() as u64);
+        least = [0, 1, 2].map(|at| least[at].min(after[at] - before[at]));
     }
-    least
+    let ([calls, frames, syncs], by_timers) = (least, quickest_ms / SLOW_RUN_MS);
+    [calls, frames.saturating_sub(by_timers), syncs.saturating_sub(3 * by_timers)]
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
