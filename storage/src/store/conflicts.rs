@@ -26,6 +26,8 @@ pub(super) struct Staging {
     pub(super) writes: Vec<(usize, StagedWrite)>,
     pub(super) removals: Vec<(ReplicaId, Arc<Removal>)>,
     pub(super) locks: Vec<RowLock>,
+    /// Each new row has all its keys from rows that `removals` has. The check of the keys finds that out.
+    pub(super) keeps_keys: bool,
     pub(super) bytes: usize,
 }
 
@@ -37,12 +39,12 @@ impl Staging {
 
     /// The last commit that may have held its rows or keys. It is known by chunks, so it may have held only others.
     ///
-    /// Whoever has read a row sees the commit that wrote it, and an update keeps its keys. So updates of different rows never wait
+    /// Whoever has read a row sees the commit that wrote it. So updates of different rows that keep their keys never wait
     /// for each other's commits.
     pub(super) fn predecessor(&self, state: &State) -> CommitSeq {
         let claimed = self.removals.iter().map(|(chunk, _)| *chunk).chain(self.locks.iter().map(|lock| lock.chunk));
         let locked = claimed.filter_map(|id| Some(state.chunks.get(&id)?.last_locked.max(state.last_recovered)));
-        let keyed = self.writes.iter().filter(|(_, write)| self.removals.is_empty() && !write.layout.keys.is_empty());
+        let keyed = self.writes.iter().filter(|(_, write)| !self.keeps_keys && !write.layout.keys.is_empty());
         let removed = keyed.filter_map(|(_, write)| Some(state.chunks.get(&write.chunk)?.last_removed));
         locked.chain(removed).fold(CommitSeq::ZERO, CommitSeq::max)
     }

@@ -310,7 +310,7 @@ impl Core {
                 }
                 outdated =
                     probes.iter().any(|probe| probe.unsearched(state, &staging.writes[probe.write].1).next().is_some());
-                if outdated { Ok(None) } else { self.keys_busy(state, txn, &staging, &probes) }
+                if outdated { Ok(None) } else { self.keys_busy(state, txn, &mut staging, &probes) }
             })?;
             if staging.is_overtaken(&state) {
                 proto::mark!("retry: a later commit overtook one that came with its rows");
@@ -426,7 +426,8 @@ impl Core {
 }
 
 pub(super) fn decode(sub: SubTxn, seq: Option<CommitSeq>, writes: &[ChunkWrite], intakes: &Intakes) -> Result<Staging> {
-    let mut staging = Staging { sub, seq, writes: Vec::new(), removals: Vec::new(), locks: Vec::new(), bytes: 0 };
+    let mut staging =
+        Staging { sub, seq, writes: Vec::new(), removals: Vec::new(), locks: Vec::new(), keeps_keys: false, bytes: 0 };
     for (index, write) in writes.iter().enumerate() {
         match write.kind {
             WriteKind::Insert => {

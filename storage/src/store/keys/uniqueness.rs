@@ -17,6 +17,7 @@ use crate::store::staged::StagedChunk;
 use crate::store::state::{StagedWrite, State, Txn};
 use proto::TxnId;
 use segment::address::Part;
+use std::cell::Cell;
 
 impl Core {
     /// `None`: no key stands in the way. The probes are current.
@@ -24,23 +25,25 @@ impl Core {
         &self,
         state: &State,
         txn: TxnId,
-        staging: &Staging,
+        staging: &mut Staging,
         probes: &[Probe],
     ) -> Result<Option<Busy>> {
         let mut of_chunks = foldhash::HashMap::<_, Vec<&Removal>>::default();
         for (chunk, removal) in &staging.removals {
             of_chunks.entry(*chunk).or_default().push(removal);
         }
+        staging.keeps_keys = true;
         for probe in probes {
             let (_, write) = &staging.writes[probe.write];
             let removals = of_chunks.get(&write.chunk).map_or(&[][..], Vec::as_slice);
-            let look = Look { state, txn, removals, write, probe };
+            let look = Look { state, txn, removals, write, probe, kept_count: Cell::new(0) };
             if let Some(busy) = look.staged()? {
                 return Ok(Some(busy));
             }
             if let Some(busy) = look.committed()? {
                 return Ok(Some(busy));
             }
+            staging.keeps_keys &= look.kept_count.get() == write.rows.len();
         }
         Ok(None)
     }
@@ -54,6 +57,8 @@ struct Look<'a> {
     removals: &'a [&'a Removal],
     write: &'a StagedWrite,
     probe: &'a Probe,
+    /// The new rows that have this key from a row that the same call removes.
+    kept_count: Cell<usize>,
 }
 
 impl Look<'_> {
@@ -141,9 +146,11 @@ impl Look<'_> {
         entry.staged.get(&self.write.chunk).is_some_and(|staged| staged.removes(part, row))
     }
 
-    /// By the same `stage` call.
+    /// By the same `stage` call. The row has the key of a new one.
     fn removed_now(&self, part: Part, row: u32) -> bool {
-        self.removals.iter().any(|removal| removal.contains(part, row))
+        let is_removed = self.removals.iter().any(|removal| removal.contains(part, row));
+        self.kept_count.update(|count| count + usize::from(is_removed));
+        is_removed
     }
 
     fn busy(&self, holder: TxnId) -> Busy {

@@ -59,3 +59,16 @@ fn rows_that_the_snapshot_does_not_show_are_not_replaced() {
     assert!(matches!(upsert(&store, 5, 1, &rows), Err(StorageError::LockTimeout { .. })));
     assert!(matches!(upsert(&store, 4, 1, &rows), Err(StorageError::Duplicate { .. })));
 }
+
+#[test]
+fn a_call_that_also_adds_a_key_names_the_commit_that_may_have_freed_it() {
+    let (store, [a, b, c]) = (open(&SimVfs::new(1)), ["a", "b", "c"].map(|host| row(1, host, 1.0, 1)));
+    for seq in [1, 2] {
+        upsert(&store, seq, seq - 1, &[a.clone(), b.clone()]).unwrap();
+        store.commit(txn(seq), CommitSeq(seq), CommitMode::OnePhase).unwrap();
+    }
+    upsert(&store, 3, 2, &[a]).unwrap();
+    assert_eq!(store.predecessor(txn(3)), CommitSeq::ZERO);
+    upsert(&store, 4, 2, &[b, c]).unwrap();
+    assert_eq!(store.predecessor(txn(4)), CommitSeq(2));
+}
