@@ -23,7 +23,7 @@ pub(crate) struct Effects {
     /// Each removed row gets a successor with the same unique keys. Otherwise a new row may take the key of a row that the
     /// statement has yet to remove, so all new rows wait.
     pub keeps_keys: bool,
-    /// Triggers, checks or policies may run queries on the way. These must not see a part of the changes, so everything waits.
+    /// Triggers, checks or policies may run queries on the way. What they see must not depend on sizes, so everything waits for `finish`.
     pub runs_queries: bool,
 }
 

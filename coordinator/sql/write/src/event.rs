@@ -1,8 +1,9 @@
 //! What a statement does to a table, and the batches of changes in which it does that.
 
 use crate::assign::{concat, internal, taken};
-use arrow::array::{RecordBatch, UInt32Array};
+use arrow::array::{AsArray, RecordBatch, UInt32Array};
 use arrow::compute::sort_to_indices;
+use arrow::datatypes::UInt32Type;
 use binder::BoundWrite;
 use definitions::{ColumnDef, ColumnSource, Demand, TableDef, TriggerDef};
 use proto::{ColumnId, Result};
@@ -184,6 +185,18 @@ impl Changes {
         };
         let (addresses, carried) = (of(|it| &it.addresses)?, of(|it| &it.carried)?);
         Ok(Changes { addresses, old: of(|it| &it.old)?, new: of(|it| &it.new)?, carried, ..Changes::of(writing) })
+    }
+
+    /// Each row by itself. Those of several parts come in the order of their last carried column.
+    pub(crate) fn singly(parts: &[Changes]) -> impl Iterator<Item = Result<Changes>> + Send {
+        let mut rows = Vec::new();
+        for part in parts {
+            let order = part.carried.as_ref().filter(|_| parts.len() > 1).and_then(|carried| carried.columns().last());
+            let place = |row: usize| order.map(|order| order.as_primitive::<UInt32Type>().value(row));
+            rows.extend((0..part.count()).map(|row| (place(row), part, row as u32)));
+        }
+        rows.sort_by_key(|(place, ..)| *place);
+        rows.into_iter().map(|(_, part, row)| part.chosen(&UInt32Array::from(vec![row])))
     }
 
     /// Sorts the new rows of both by their last carried column. The addresses are no longer beside their rows.

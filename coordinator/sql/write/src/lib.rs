@@ -28,6 +28,7 @@ mod constraints;
 mod context;
 mod event;
 mod expressions;
+mod nested_removals;
 mod plan;
 mod returning;
 mod row_checks;

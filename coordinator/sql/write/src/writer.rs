@@ -3,17 +3,19 @@
 use crate::change_buffer::{ChangeBuffer, Effects};
 use crate::context::{QueryPlan, Session};
 use crate::event::{Changes, Event, Progress, Writing};
+use crate::nested_removals::NestedRemovals;
 use crate::returning::Returned;
 use crate::row_checks::RowChecks;
 use crate::rules::RowRules;
 use crate::target::Target;
+use crate::triggers::Triggers;
 use arrow::array::RecordBatch;
 use catalog::CatalogState;
 use catalog::row_security::Clause;
 use definitions::policy::PolicyCommand;
 use definitions::{Constraint, Demand, TableDef};
 use gateway::Transaction;
-use gateway::ingest::RowSet;
+use gateway::ingest::{Addresses, RowSet};
 use proto::upsert::{ColumnRule, Overwrite};
 use proto::{Result, Shortcut, TableId};
 use service::RowStream;
@@ -27,6 +29,7 @@ pub struct Writer {
     transaction: Arc<Mutex<Transaction>>,
     events: Vec<EventRules>,
     staging: Staging,
+    nested_removals: Option<Arc<NestedRemovals>>,
     /// Rows whose keys a node has yet to check may be on their way.
     needs_flush: bool,
     /// Queries may run between two batches.
@@ -67,6 +70,7 @@ impl Writer {
             transaction: session.transaction(),
             events: Vec::new(),
             staging: Staging::Direct,
+            nested_removals: None,
             needs_flush: false,
             runs_queries: false,
             is_merge: false,
@@ -114,6 +118,7 @@ impl Writer {
             let keeps_keys = self.events.iter().all(|event| event.keeps_keys);
             let effects = Effects { keeps_keys, runs_queries: self.runs_queries };
             self.staging = Staging::Buffered(Box::new(ChangeBuffer::new(session, Arc::clone(&self.table), effects)));
+            self.nested_removals = Some(session.state().removers.begin(self.table.id));
         }
         Ok(())
     }
@@ -148,7 +153,9 @@ impl Writer {
         rules: Option<Vec<ColumnRule>>,
         query: Option<&QueryPlan>,
     ) -> Result<bool> {
-        let is_plain = !session.statement().is_part && session.state().unstored.is_empty() && self.returned.is_none();
+        let is_plain = !session.statement().is_part
+            && session.state().allows_changes_on_nodes(&self.table)
+            && self.returned.is_none();
         let mut overwrite = None;
         if let Some(rules) = rules.filter(|_| is_plain) {
             let (snapshot, _, reads) = session.read_directly(query).await?;
@@ -165,14 +172,38 @@ impl Writer {
         if let Staging::Buffered(buffer) = &self.staging { buffer.input(rows).await } else { Ok(rows) }
     }
 
-    /// Whether each row must be staged before the triggers of the next one run.
-    pub(crate) fn needs_single_rows(&self) -> bool {
-        self.events.iter().flat_map(|event| &event.rules).any(|rules| rules.triggers().see_earlier_rows())
+    fn triggers(&self) -> impl Iterator<Item = &Triggers> {
+        self.events.iter().flat_map(|event| &event.rules).map(|rules| rules.triggers())
     }
 
     /// Carries rows from their BEFORE triggers to staging. Several `parts` are returned and staged in the order of their last
     /// carried column. Without a session, foreign keys are checked at the commit.
     pub async fn write(&mut self, session: Option<&mut Session>, parts: Vec<Changes>) -> Result<()> {
+        let see_earlier_rows = self.triggers().any(Triggers::see_earlier_rows);
+        let may_show_order = see_earlier_rows || parts.len() > 1 && self.triggers().any(Triggers::runs_before_rows);
+        match session {
+            Some(session) if may_show_order => Box::pin(self.write_singly(session, &parts, see_earlier_rows)).await,
+            session => self.write_together(session, parts).await,
+        }
+    }
+
+    /// If triggers `see_earlier_rows`, each row is staged before they run for the next. Where it cannot be, their read is refused.
+    async fn write_singly(&mut self, session: &mut Session, parts: &[Changes], see_earlier_rows: bool) -> Result<()> {
+        // MERGE writes clause by clause, and policies must see the table as it was before the statement.
+        let stages_each = see_earlier_rows
+            && !self.is_merge
+            && !self.events.iter().any(|event| event.policies.run_queries() || event.check_options.run_queries());
+        for row in Changes::singly(parts) {
+            if stages_each && let Staging::Buffered(buffer) = &mut self.staging {
+                buffer.finish(&mut *self.transaction.lock().await).await?;
+                session.state().fired.lock().has_unstored_rows = false;
+            }
+            self.write_together(Some(session), vec![row?]).await?;
+        }
+        Ok(())
+    }
+
+    async fn write_together(&mut self, session: Option<&mut Session>, parts: Vec<Changes>) -> Result<()> {
         match self.pass(session, parts).await? {
             Some(rows) if rows.progress != Progress::Staged => self.stage(rows).await,
             _ => Ok(()),
@@ -204,8 +235,14 @@ impl Writer {
             }
             all = Some(if let Some(earlier) = all { earlier.interleaved(rows)? } else { rows });
         }
-        if let (Some(session), Staging::Direct) = (session, &self.staging) {
-            session.state().fired.lock().has_unstored_rows = false;
+        if let Some(state) = session.map(|session| session.state()) {
+            state.fired.lock().has_unstored_rows =
+                matches!(self.staging, Staging::Buffered(_)) && (all.is_some() || self.rows_count > 0);
+            if let Some((own, removed)) =
+                self.nested_removals.as_ref().zip(all.as_ref().and_then(|rows| rows.addresses.as_ref()))
+            {
+                state.removers.note(own, &Addresses::of(removed)?)?;
+            }
         }
         let Some(rows) = all else { return Ok(None) };
         self.rows_count += rows.count() as u64;
@@ -294,6 +331,7 @@ impl Writer {
 
     /// Stages the rest, and waits until the nodes have taken all removals and checked all keys.
     pub async fn finish(&mut self) -> Result<()> {
+        self.nested_removals = None;
         match &mut self.staging {
             Staging::Buffered(buffer) => buffer.finish(&mut *self.transaction.lock().await).await,
             _ if std::mem::take(&mut self.needs_flush) => self.transaction.lock().await.flush().await,

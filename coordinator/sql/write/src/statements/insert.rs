@@ -9,7 +9,7 @@ use crate::statements::conflict::{Conflict, Upsert};
 use crate::statements::constants::Constants;
 use crate::target::Target;
 use crate::writer::Writer;
-use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
+use arrow::array::{ArrayRef, RecordBatch};
 use binder::BoundWrite;
 use datafusion::scalar::ScalarValue;
 use definitions::TableDef;
@@ -86,14 +86,7 @@ impl InsertPlan {
             return Box::pin(Upsert { conflict, target: &self.target, incoming, params }.run(session, writer)).await;
         }
         while let Some(rows) = stream.next().await.transpose()? {
-            if writer.needs_single_rows() {
-                for at in 0..rows.count() as u32 {
-                    let row = rows.chosen(&UInt32Array::from(vec![at]))?;
-                    writer.write(Some(session), vec![row]).await?;
-                }
-            } else {
-                writer.write(Some(session), vec![rows]).await?;
-            }
+            writer.write(Some(session), vec![rows]).await?;
         }
         Ok(())
     }

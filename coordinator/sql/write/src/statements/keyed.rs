@@ -75,7 +75,7 @@ impl KeyedPlan {
         run: KeyedStatement<'_>,
     ) -> Result<Option<Outcome>> {
         let KeyedStatement { table, query, params, proposed, is_delete, wants_row } = run;
-        if session.statement().is_part || !session.state().unstored.is_empty() {
+        if session.statement().is_part || !session.state().allows_changes_on_nodes(table) {
             return Ok(None);
         }
         let Some(run) = self.write.with_values(table, params, proposed) else { return Ok(None) };
