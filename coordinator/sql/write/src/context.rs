@@ -1,6 +1,5 @@
 //! What a write asks of the session that runs it, and what the session keeps for its writes.
 
-use crate::nested_removals::Removers;
 use crate::rules::RowRules;
 use crate::rules::pending_keys::PendingKeys;
 use crate::triggers::{Fired, TriggerBody};
@@ -110,19 +109,11 @@ pub struct State {
     pub transition: LocalRelations,
     /// Tables whose trigger runs while earlier rows of its statement are not stored yet. In PostgreSQL it would see them.
     pub unstored: Vec<TableId>,
-    pub(crate) removers: Removers,
     /// The rules of tables and the queries of constraints that the session has prepared, with the most recent first.
     pub rules: Vec<Arc<RowRules>>,
     pub(crate) queries: Vec<(Arc<TableDef>, Query, Arc<QueryPlan>)>,
     /// Those of the next statement, which has been rolled back and runs again.
     pub computed: Option<ComputedRows>,
-}
-
-impl State {
-    /// Whether the statements around the current one allow that a node finds and replaces the table's rows by itself.
-    pub(crate) fn allows_changes_on_nodes(&self, table: &TableDef) -> bool {
-        self.unstored.is_empty() && !self.removers.watch(table)
-    }
 }
 
 /// The rows that an INSERT has proposed. If it runs again with these, it draws no second number from a sequence.

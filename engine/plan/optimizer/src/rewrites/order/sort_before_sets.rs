@@ -10,9 +10,11 @@ use crate::rewrites::subqueries::used;
 use datafusion::common::{Column, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, Sort, SortExpr, SubqueryAlias, Unnest};
+use functions::effects::Rewrite;
 use proto::budget::allowance;
+use semantics::plans::effects::plan_may;
 use semantics::plans::size::expr_bytes;
-use semantics::plans::{any_expr, any_node, replace_columns, replace_nodes};
+use semantics::plans::{any_node, replace_columns, replace_nodes};
 use std::sync::Arc;
 
 pub fn sort_before_sets(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
@@ -50,7 +52,7 @@ fn below(sort: &Sort) -> Result<Option<LogicalPlan>> {
         }
     };
     let reads_sets = keys.iter().flat_map(|key| key.expr.column_refs()).any(|column| !is_plain(column, unnest));
-    if reads_sets || any_node(&alone(&keys), |node| any_expr(node, Expr::is_volatile)) {
+    if reads_sets || !plan_may(Rewrite::Repeat, &alone(&keys)) {
         return Ok(None);
     }
     let sorted = Sort { expr: keys, input: Arc::clone(&unnest.input), fetch: None };
