@@ -1,7 +1,7 @@
 //! Finds what an optimized inner plan reads of its outer row. Each such value becomes a reference to a position among the outer values.
 
 use super::Stage;
-use super::numbered::Rewriter;
+use super::numbered::{Rewriter, named};
 use crate::rewrites::subqueries::node::Apply;
 use crate::rewrites::subqueries::outer::{outer_position, reads_row};
 use arrow::datatypes::Field;
@@ -22,6 +22,10 @@ impl Rewriter<'_> {
             if let LogicalPlan::TableScan(scan) = &mut node {
                 // They are hints, and the filter above has them too.
                 scan.filters.retain(|filter| !filter.contains_scalar_subquery());
+            }
+            if let LogicalPlan::Projection(list) = &mut node {
+                // Its schema is derived again from its expressions.
+                list.expr = list.expr.drain(..).zip(list.schema.columns()).map(named).collect();
             }
             let node = node.map_expressions(|expr| expr.transform_up(|part| self.referred(part)))?;
             Ok(Transformed::yes(match node.data {
