@@ -1,5 +1,6 @@
 //! What a write asks of the session that runs it, and what the session keeps for its writes.
 
+use crate::nested_removals::NestedRemovals;
 use crate::rules::RowRules;
 use crate::rules::pending_keys::PendingKeys;
 use crate::triggers::{Fired, TriggerBody};
@@ -34,6 +35,7 @@ pub type Undo = Box<dyn FnOnce(&mut Session) + Send>;
 /// The session, as a write sees it. Its identity, catalog and transaction are those that DDL sees.
 pub trait Context: ddl::Context + Any {
     fn state(&mut self) -> &mut State;
+    fn nested_removals(&mut self) -> &mut NestedRemovals;
     fn statement(&self) -> Circumstances;
     fn settings(&self) -> Settings;
     /// Its memory counts against the role's limit.
@@ -114,6 +116,13 @@ pub struct State {
     pub(crate) queries: Vec<(Arc<TableDef>, Query, Arc<QueryPlan>)>,
     /// Those of the next statement, which has been rolled back and runs again.
     pub computed: Option<ComputedRows>,
+}
+
+/// Whether the statements around the current one allow that a node finds and replaces the table's rows by itself.
+pub(crate) fn allows_changes_on_nodes(session: &mut Session, table: &TableDef) -> bool {
+    !session.statement().is_part
+        && session.state().unstored.is_empty()
+        && session.nested_removals().removers_count(table) == 0
 }
 
 /// The rows that an INSERT has proposed. If it runs again with these, it draws no second number from a sequence.

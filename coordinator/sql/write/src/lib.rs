@@ -13,7 +13,7 @@
 //! Invariants
 //! - A statement does not see what it writes itself. Its queries read with the view of the transaction at its start, so it can
 //!   stage while it reads.
-//! - Whatever a statement keeps for each row is in a `resources::Spool`, or is a single bit.
+//! - Whatever a statement keeps for each row is in a `resources::Spool`, or is a single bit. Only `nested_removals` has a limit instead.
 //! - Rows are removed before their successors are added.
 //! - A statement returns when the nodes have taken all of its removals, and all of its rows where keys are checked; one that
 //!   is alone in its transaction may leave that to the commit.
@@ -51,6 +51,7 @@ pub use context::{
 };
 pub use event::{Changes, Progress};
 pub use expressions::{RowExpressions, schema_of};
+pub use nested_removals::{NestedRemovals, Remover};
 pub use plan::{Action, WritePlan, inserted, is_current, is_unchanged, plan_again, plan_of, prepare, renew};
 pub use statements::change::{columns, identity_columns};
 pub use statements::insert::{Way, source_rows};

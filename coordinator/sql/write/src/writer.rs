@@ -1,9 +1,9 @@
 //! The one way from a statement's rows to the transaction: [`Writer::write`].
 
 use crate::change_buffer::{ChangeBuffer, Effects};
-use crate::context::{QueryPlan, Session};
+use crate::context::{QueryPlan, Session, allows_changes_on_nodes};
 use crate::event::{Changes, Event, Progress, Writing};
-use crate::nested_removals::NestedRemovals;
+use crate::nested_removals::Remover;
 use crate::returning::Returned;
 use crate::row_checks::RowChecks;
 use crate::rules::RowRules;
@@ -17,7 +17,7 @@ use definitions::{Constraint, Demand, TableDef};
 use gateway::Transaction;
 use gateway::ingest::{Addresses, RowSet};
 use proto::upsert::{ColumnRule, Overwrite};
-use proto::{Result, Shortcut, TableId};
+use proto::{Result, Shortcut, TableId, WriteKind};
 use service::RowStream;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,7 +29,9 @@ pub struct Writer {
     transaction: Arc<Mutex<Transaction>>,
     events: Vec<EventRules>,
     staging: Staging,
-    nested_removals: Option<Arc<NestedRemovals>>,
+    remover: Option<Arc<Remover>>,
+    /// A BEFORE trigger sees the earlier rows, so each is staged before the next one comes. Without this, its read is refused.
+    stages_each: bool,
     /// Rows whose keys a node has yet to check may be on their way.
     needs_flush: bool,
     /// Queries may run between two batches.
@@ -70,7 +72,8 @@ impl Writer {
             transaction: session.transaction(),
             events: Vec::new(),
             staging: Staging::Direct,
-            nested_removals: None,
+            remover: None,
+            stages_each: false,
             needs_flush: false,
             runs_queries: false,
             is_merge: false,
@@ -114,13 +117,27 @@ impl Writer {
                 || check_options.run_queries();
             self.events.push(EventRules { writing, keeps_keys, rules, policies, check_options });
         }
+        let see_earlier_rows = self.triggers().any(Triggers::see_earlier_rows);
+        self.stages_each = see_earlier_rows;
         if self.is_merge || events.iter().any(|event| event.writing != Writing::Insert) {
             let keeps_keys = self.events.iter().all(|event| event.keeps_keys);
             let effects = Effects { keeps_keys, runs_queries: self.runs_queries };
             self.staging = Staging::Buffered(Box::new(ChangeBuffer::new(session, Arc::clone(&self.table), effects)));
-            self.nested_removals = Some(session.state().removers.begin(self.table.id));
+            self.remover = Some(session.nested_removals().begin(vec![Arc::clone(&self.table)]));
+            self.stages_each &= self.may_stage_early(events);
         }
         Ok(())
+    }
+
+    /// Policies, views and stable triggers must see the table as it was before the statement. An UPDATE, whose rows come in any
+    /// order, may set keys that its later rows give up.
+    fn may_stage_early(&self, events: &[Event]) -> bool {
+        let sets_key =
+            events.iter().flat_map(|event| &event.set).any(|id| self.table.keys.iter().any(|key| key.reads(*id)));
+        let is_upsert = self.events.len() > events.len();
+        (is_upsert || !sets_key)
+            && !self.triggers().any(Triggers::need_stable_view)
+            && !self.events.iter().any(|event| event.policies.run_queries() || event.check_options.run_queries())
     }
 
     /// As `begin`, for new rows that will come without a session. Returns how far they have come by then. They `have_series_keys`
@@ -153,9 +170,7 @@ impl Writer {
         rules: Option<Vec<ColumnRule>>,
         query: Option<&QueryPlan>,
     ) -> Result<bool> {
-        let is_plain = !session.statement().is_part
-            && session.state().allows_changes_on_nodes(&self.table)
-            && self.returned.is_none();
+        let is_plain = allows_changes_on_nodes(session, &self.table) && self.returned.is_none();
         let mut overwrite = None;
         if let Some(rules) = rules.filter(|_| is_plain) {
             let (snapshot, _, reads) = session.read_directly(query).await?;
@@ -176,25 +191,38 @@ impl Writer {
         self.events.iter().flat_map(|event| &event.rules).map(|rules| rules.triggers())
     }
 
+    /// Whether BEFORE triggers can tell in which order the rows of different events come.
+    pub(crate) fn shows_order(&self) -> bool {
+        self.events.len() > 1 && self.triggers().any(Triggers::runs_before_rows)
+    }
+
     /// Carries rows from their BEFORE triggers to staging. Several `parts` are returned and staged in the order of their last
     /// carried column. Without a session, foreign keys are checked at the commit.
     pub async fn write(&mut self, session: Option<&mut Session>, parts: Vec<Changes>) -> Result<()> {
-        let see_earlier_rows = self.triggers().any(Triggers::see_earlier_rows);
-        let may_show_order = see_earlier_rows || parts.len() > 1 && self.triggers().any(Triggers::runs_before_rows);
         match session {
-            Some(session) if may_show_order => Box::pin(self.write_singly(session, &parts, see_earlier_rows)).await,
+            Some(session) if self.stages_each || parts.len() > 1 && self.shows_order() => {
+                Box::pin(self.write_singly(session, parts)).await
+            }
             session => self.write_together(session, parts).await,
         }
     }
 
-    /// If triggers `see_earlier_rows`, each row is staged before they run for the next. Where it cannot be, their read is refused.
-    async fn write_singly(&mut self, session: &mut Session, parts: &[Changes], see_earlier_rows: bool) -> Result<()> {
-        // MERGE writes clause by clause, and policies must see the table as it was before the statement.
-        let stages_each = see_earlier_rows
-            && !self.is_merge
-            && !self.events.iter().any(|event| event.policies.run_queries() || event.check_options.run_queries());
-        for row in Changes::singly(parts) {
-            if stages_each && let Staging::Buffered(buffer) = &mut self.staging {
+    async fn write_singly(&mut self, session: &mut Session, mut parts: Vec<Changes>) -> Result<()> {
+        parts.retain(|rows| rows.count() > 0);
+        let mut is_read = false;
+        if self.stages_each && matches!(self.staging, Staging::Buffered(_)) {
+            for rows in &parts {
+                if let Some(rules) = self.event(rows.writing).and_then(|event| event.rules.as_ref()) {
+                    is_read |=
+                        rows.progress == Progress::Proposed && rules.triggers().readers_fire(session, rows).await?;
+                }
+            }
+        }
+        if matches!(self.staging, Staging::Buffered(_)) && !is_read && parts.len() < 2 {
+            return self.write_together(Some(session), parts).await;
+        }
+        for row in Changes::singly(&parts) {
+            if is_read && let Staging::Buffered(buffer) = &mut self.staging {
                 buffer.finish(&mut *self.transaction.lock().await).await?;
                 session.state().fired.lock().has_unstored_rows = false;
             }
@@ -223,7 +251,10 @@ impl Writer {
     async fn pass(&mut self, mut session: Option<&mut Session>, parts: Vec<Changes>) -> Result<Option<Changes>> {
         let mut all: Option<Changes> = None;
         for rows in parts {
-            let rows = self.admit(session.as_deref_mut(), rows).await?;
+            let rows = match session.as_deref_mut() {
+                Some(session) if rows.writing != Writing::Insert => Box::pin(self.admit_removal(session, rows)).await?,
+                session => self.admit(session, rows).await?,
+            };
             if rows.count() == 0 {
                 continue;
             }
@@ -235,14 +266,9 @@ impl Writer {
             }
             all = Some(if let Some(earlier) = all { earlier.interleaved(rows)? } else { rows });
         }
-        if let Some(state) = session.map(|session| session.state()) {
-            state.fired.lock().has_unstored_rows =
+        if let Some(session) = session {
+            session.state().fired.lock().has_unstored_rows =
                 matches!(self.staging, Staging::Buffered(_)) && (all.is_some() || self.rows_count > 0);
-            if let Some((own, removed)) =
-                self.nested_removals.as_ref().zip(all.as_ref().and_then(|rows| rows.addresses.as_ref()))
-            {
-                state.removers.note(own, &Addresses::of(removed)?)?;
-            }
         }
         let Some(rows) = all else { return Ok(None) };
         self.rows_count += rows.count() as u64;
@@ -272,6 +298,30 @@ impl Writer {
             rejected.map_or(Ok(()), |(_, error)| Err(error.clone()))?;
         }
         Ok(Changes { progress: Progress::Admitted, ..rows })
+    }
+
+    /// As `admit`, for updates and deletes.
+    async fn admit_removal(&self, session: &mut Session, rows: Changes) -> Result<Changes> {
+        let addresses = |rows: &Changes| rows.addresses.as_ref().map(Addresses::of).transpose();
+        let Some(proposed) = addresses(&rows)? else { return self.admit(Some(session), rows).await };
+        session.nested_removals().check(&proposed)?;
+        let rows = self.admit(Some(session), rows).await?;
+        // A trigger may have acted on a row that it skips. The lock fails if another transaction has changed that row meanwhile.
+        if rows.count() < proposed.len() && self.runs_queries {
+            let (unclaimed, mut transaction) =
+                (session.nested_removals().others(&proposed)?, self.transaction.lock().await);
+            transaction.claim(&self.table, &unclaimed, WriteKind::Lock).await?;
+            transaction.flush().await?;
+        }
+        if let Some(removed) = addresses(&rows)? {
+            // A WITH is a remover too, beside its part.
+            let (own_count, nested) = (1 + usize::from(session.statement().is_part), session.nested_removals());
+            nested.check(&removed)?;
+            if nested.removers_count(&self.table) > own_count {
+                nested.note(&removed)?;
+            }
+        }
+        Ok(rows)
     }
 
     /// Keeps what foreign keys and AFTER triggers need at the end of the statement.
@@ -331,7 +381,7 @@ impl Writer {
 
     /// Stages the rest, and waits until the nodes have taken all removals and checked all keys.
     pub async fn finish(&mut self) -> Result<()> {
-        self.nested_removals = None;
+        self.remover = None;
         match &mut self.staging {
             Staging::Buffered(buffer) => buffer.finish(&mut *self.transaction.lock().await).await,
             _ if std::mem::take(&mut self.needs_flush) => self.transaction.lock().await.flush().await,

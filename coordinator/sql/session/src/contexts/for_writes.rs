@@ -17,6 +17,10 @@ use std::sync::Arc;
 use write::{Circumstances, Context, DirectRead, LocalRelations, QueryPlan, Reply, Scope, State, Undo, View};
 
 impl Context for Session {
+    fn nested_removals(&mut self) -> &mut write::NestedRemovals {
+        &mut self.txn.block.effects.nested_removals
+    }
+
     fn state(&mut self) -> &mut State {
         &mut self.writes
     }

@@ -224,6 +224,9 @@ async fn renewed(
 }
 
 async fn run_parts(session: &mut Session, plan: &WithPlan, params: &[ScalarValue]) -> Result<Outcome> {
+    // The triggers of one part may change rows that a later one still sees.
+    let tables = plan.writes().map(|part| Arc::clone(&part.target().table)).collect();
+    let _remover = session.txn.block.effects.nested_removals.begin(tables);
     for (part, columns) in &plan.parts[..plan.parts.len() - 1] {
         let outcome = run_one(session, part, params).await?;
         let (schema, context, mut rows) = (schema_of(columns), session.txn.times()?, session.txn.spool());

@@ -1,7 +1,7 @@
 //! UPDATE, DELETE and upsert of one row by a unique key, in one call to the row's node (`exec::change`). Wherever that declines,
 //! nothing has happened, and the statement runs its query.
 
-use crate::context::{QueryPlan, Session};
+use crate::context::{QueryPlan, Session, allows_changes_on_nodes};
 use crate::event::{Changes, Progress, Writing};
 use crate::writer::Writer;
 use arrow::array::RecordBatch;
@@ -75,7 +75,7 @@ impl KeyedPlan {
         run: KeyedStatement<'_>,
     ) -> Result<Option<Outcome>> {
         let KeyedStatement { table, query, params, proposed, is_delete, wants_row } = run;
-        if session.statement().is_part || !session.state().allows_changes_on_nodes(table) {
+        if !allows_changes_on_nodes(session, table) {
             return Ok(None);
         }
         let Some(run) = self.write.with_values(table, params, proposed) else { return Ok(None) };

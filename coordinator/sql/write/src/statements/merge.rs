@@ -116,27 +116,46 @@ pub async fn run(session: &mut Session, plan: &MergePlan, params: &[ScalarValue]
     let mut stream = writer.input(session.query(&plan.query, params, &own, View::Statement).await?).await?;
     let (coercion, mut met) = (RowCoercion::new(table, session.times()?), Met::default());
     while let Some(batch) = stream.next().await.transpose()? {
-        for (number, action) in plan.actions.iter().enumerate() {
-            let Some(writing) = *action else { continue };
-            let (chosen, mut rows) = (chosen(&batch, number)?, Changes::of(writing));
-            let (new, old) = chosen.columns()[HEAD..].split_at(table.columns.len());
-            if chosen.num_rows() == 0 {
-                continue;
-            }
-            if writing != Writing::Insert {
-                let addresses = Addresses::of(&chosen)?;
-                if met.first(&addresses).len() < chosen.num_rows() {
-                    let hint = "Ensure that not more than one source row matches any one target row.";
-                    let text = "MERGE command cannot affect row a second time";
-                    return Err(Error::new(SqlState::CARDINALITY_VIOLATION, text).hint(hint));
+        // Rows are written clause by clause, unless triggers can tell.
+        let step = if writer.shows_order() { 1 } else { batch.num_rows().max(1) };
+        for start in (0..batch.num_rows()).step_by(step) {
+            for number in 0..plan.actions.len() {
+                if let Some(rows) = plan.changes(&batch.slice(start, step), number, &coercion, &mut met)? {
+                    writer.write(Some(session), vec![rows]).await?;
                 }
-                (rows.addresses, rows.old) = (Some(addresses.into_batch()), coercion.partial(&plan.old_columns, old)?);
             }
-            rows.new = (writing != Writing::Delete).then(|| coercion.fit_columns(new)).transpose()?;
-            writer.write(Some(session), vec![rows]).await?;
         }
     }
     Ok(())
+}
+
+impl MergePlan {
+    /// What the clause with this number does to its rows of the batch, if anything.
+    fn changes(
+        &self,
+        batch: &RecordBatch,
+        number: usize,
+        coercion: &RowCoercion<'_>,
+        met: &mut Met,
+    ) -> Result<Option<Changes>> {
+        let Some(writing) = self.actions[number] else { return Ok(None) };
+        let (chosen, mut rows) = (chosen(batch, number)?, Changes::of(writing));
+        let (new, old) = chosen.columns()[HEAD..].split_at(self.target.table.columns.len());
+        if chosen.num_rows() == 0 {
+            return Ok(None);
+        }
+        if writing != Writing::Insert {
+            let addresses = Addresses::of(&chosen)?;
+            if met.first(&addresses).len() < chosen.num_rows() {
+                let hint = "Ensure that not more than one source row matches any one target row.";
+                let text = "MERGE command cannot affect row a second time";
+                return Err(Error::new(SqlState::CARDINALITY_VIOLATION, text).hint(hint));
+            }
+            (rows.addresses, rows.old) = (Some(addresses.into_batch()), coercion.partial(&self.old_columns, old)?);
+        }
+        rows.new = (writing != Writing::Delete).then(|| coercion.fit_columns(new)).transpose()?;
+        Ok(Some(rows))
+    }
 }
 
 /// The rows for one clause.

@@ -38,6 +38,7 @@ pub trait TriggerBody: Send + Sync {
     /// Whether it still means what it was bound to.
     fn is_current<'a>(&'a self, session: &'a mut Session) -> BoxFuture<'a, bool>;
     fn needs_session(&self) -> bool;
+    fn condition_needs_session(&self) -> bool;
     /// Whether it may change what `currval` or `lastval` gives.
     fn may_draw(&self) -> bool;
     /// Rows of the table as values of NEW or OLD.
@@ -81,6 +82,11 @@ impl RowFunction {
         words
             .windows(2)
             .any(|pair| ["from", "join", "update", "using", "only"].contains(&&*pair[0]) && pair[1] == self.table.name)
+    }
+
+    /// Whether it or its condition may read tables, and must then see them as they were before the statement.
+    pub fn needs_stable_view(&self) -> bool {
+        self.body.needs_session() && self.function.volatility != 'v' || self.body.condition_needs_session()
     }
 
     /// NEW and OLD.

@@ -124,6 +124,23 @@ impl Triggers {
         self.before.iter().any(RowFunction::sees_earlier_rows)
     }
 
+    /// Whether a BEFORE trigger must not see the earlier rows.
+    pub fn need_stable_view(&self) -> bool {
+        self.before.iter().any(RowFunction::needs_stable_view)
+    }
+
+    /// Whether one that sees earlier rows fires for any of these, unless another changes them first. No condition may need the session.
+    pub async fn readers_fire(&self, session: &mut Session, rows: &Changes) -> Result<bool> {
+        for function in self.before.iter().filter(|function| function.sees_earlier_rows()) {
+            // An error of the condition is raised when its row is reached.
+            let selected = function.body.selected(session, &function.records(rows)?, rows.count()).await;
+            if selected.ok().flatten().is_none_or(|selected| selected.true_count() > 0) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Runs the BEFORE triggers of rows. They may change the new rows, and leave rows out.
     ///
     /// # Errors

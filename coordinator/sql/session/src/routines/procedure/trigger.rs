@@ -145,6 +145,10 @@ impl write::TriggerBody for TriggerBody {
         self.routine.is_none()
     }
 
+    fn condition_needs_session(&self) -> bool {
+        self.condition.as_ref().is_some_and(|condition| condition.calls_session())
+    }
+
     fn may_draw(&self) -> bool {
         self.may_draw
     }
