@@ -113,7 +113,9 @@ pub async fn comment(session: &mut dyn Context, statement: &CommentStmt) -> Resu
                 Some(_) => {
                     return Err(wrong_object(format!("\"{}\" is not a {wanted}", name.1)));
                 }
-                None => return skip_or(session, if_exists, no_relation(&name)).map(|()| "COMMENT"),
+                None => {
+                    return session.skip_missing(&catalog, &name, if_exists, no_relation(&name)).map(|()| "COMMENT");
+                }
             }
         }
         ObjectType::Index => {
@@ -121,7 +123,7 @@ pub async fn comment(session: &mut dyn Context, statement: &CommentStmt) -> Resu
             index::store_defaults_beside(session, &name).await?;
             let catalog = session.catalog().await;
             let Some(table) = table_with(session, &catalog, &name) else {
-                return skip_or(session, if_exists, no_relation(&name)).map(|()| "COMMENT");
+                return session.skip_missing(&catalog, &name, if_exists, no_relation(&name)).map(|()| "COMMENT");
             };
             session.check_owner_of("index", &name.1, &table.owner).await?;
             let key = table.key(&name.1).map(|key| key.oid);

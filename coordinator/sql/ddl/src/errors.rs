@@ -1,6 +1,7 @@
 //! PostgreSQL's errors that several statements and functions raise.
 
-use crate::caller::Name;
+use crate::caller::{Caller, Name};
+use catalog::CatalogState;
 use definitions::TableDef;
 use proto::{Error, SqlState};
 
@@ -29,6 +30,24 @@ errors!(
 
 pub fn no_relation(name: &Name) -> Error {
     Error::new(SqlState::UNDEFINED_TABLE, format!("relation \"{}\" does not exist", shown(name)))
+}
+
+impl Caller<'_> {
+    /// The error of a command for an object that it has not found: `3F000` if the named schema is missing too, and else `error`.
+    pub fn not_found(&self, catalog: &CatalogState, (schema, _): &Name, error: Error) -> Error {
+        let is_missing = |schema: &&str| {
+            let is_built_in =
+                pgcatalog::is_system_schema(schema) || schema.starts_with("_timescaledb_") || *schema == "pg_temp";
+            !is_built_in
+                && catalog.database(self.database).is_ok_and(|database| !database.schemas.contains_key(*schema))
+        };
+        schema.as_deref().filter(is_missing).map_or(error, no_schema)
+    }
+
+    /// The same for a relation. Queries and writes give [`no_relation`] instead, as in PostgreSQL.
+    pub fn no_relation(&self, catalog: &CatalogState, name: &Name) -> Error {
+        self.not_found(catalog, name, no_relation(name))
+    }
 }
 
 /// Of a relation that is to be changed, and is none of a user's.

@@ -3,7 +3,7 @@
 use crate::Context;
 use crate::caller::Name;
 use crate::context::done;
-use crate::errors::{invalid_value, no_relation, wrong_object};
+use crate::errors::{invalid_value, wrong_object};
 use crate::hypertable::new_hypertable::NewHypertable;
 use crate::view::continuous;
 use catalog::Relation;
@@ -22,7 +22,7 @@ pub async fn set(session: &mut dyn Context, provider: Option<&str>, table: &Name
         return done("SECURITY LABEL");
     }
     let (label, catalog) = (HypertableLabel::parse(label)?, session.catalog().await);
-    let table = match session.find(&catalog, table).ok_or_else(|| no_relation(table))? {
+    let table = match session.find(&catalog, table).ok_or_else(|| session.caller().no_relation(&catalog, table))? {
         Relation::Table(table) => table,
         _ => return Err(wrong_object(format!("\"{}\" is not a table", table.1))),
     };

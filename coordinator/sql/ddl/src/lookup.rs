@@ -2,7 +2,7 @@
 
 use crate::Context;
 use crate::caller::Name;
-use crate::errors::{no_column, no_relation, not_changeable, unchangeable_chunk, undefined_object, wrong_object};
+use crate::errors::{no_column, not_changeable, unchangeable_chunk, undefined_object, wrong_object};
 use catalog::{CatalogState, Relation, Tag, errors};
 use cluster::locks::Mode;
 use definitions::{ColumnDef, TableDef};
@@ -19,6 +19,20 @@ pub fn skip_or(session: &mut dyn Context, if_exists: bool, missing: Error) -> Re
             Ok(())
         }
         false => Err(missing),
+    }
+}
+
+impl dyn Context {
+    /// As [`skip_or`], for a name whose schema may be missing too.
+    pub(crate) fn skip_missing(
+        &mut self,
+        catalog: &CatalogState,
+        name: &Name,
+        if_exists: bool,
+        missing: Error,
+    ) -> Result<()> {
+        let missing = self.caller().not_found(catalog, name, missing);
+        skip_or(self, if_exists, missing)
     }
 }
 
@@ -39,7 +53,7 @@ pub async fn check_exist(session: &mut dyn Context, names: &[Name]) -> Result<()
             && session.find(&catalog, name).is_none()
             && session.caller().find_chunk(&catalog, name).is_none()
     }) {
-        Some(missing) => Err(no_relation(missing)),
+        Some(missing) => Err(session.caller().no_relation(&catalog, missing)),
         None => Ok(()),
     }
 }
@@ -55,7 +69,7 @@ pub async fn owned(session: &mut dyn Context, name: &Name, if_exists: bool) -> R
         }
         Some(_) => Err(wrong_object(format!("\"{}\" is not a table", name.1))),
         None if let Some((table, _)) = session.caller().find_chunk(&catalog, name) => Err(unchangeable_chunk(table)),
-        None => skip_or(session, if_exists, not_changeable(name)).map(|()| None),
+        None => session.skip_missing(&catalog, name, if_exists, not_changeable(name)).map(|()| None),
     }
 }
 

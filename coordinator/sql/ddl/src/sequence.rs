@@ -3,7 +3,7 @@
 use crate::Context;
 use crate::caller::Name;
 use crate::errors::{invalid_value, no_relation, syntax_error, wrong_object};
-use crate::lookup::{column_of, owned, skip_or};
+use crate::lookup::{column_of, owned};
 use crate::names::{checked_name, free_name};
 use crate::new_relation::schema_for;
 use crate::removal::dependents;
@@ -277,7 +277,7 @@ pub async fn owned_sequence(
             Ok(Some(sequence))
         }
         Some(_) => Err(wrong_object(format!("\"{}\" is not a sequence", name.1))),
-        None => skip_or(session, if_exists, no_relation(name)).map(|()| None),
+        None => session.skip_missing(&catalog, name, if_exists, no_relation(name)).map(|()| None),
     }
 }
 
@@ -312,7 +312,7 @@ pub async fn drop(session: &mut dyn Context, name: &Name, if_exists: bool, casca
     let catalog = session.catalog().await;
     if session.find(&catalog, name).is_none() {
         let missing = Error::new(SqlState::UNDEFINED_TABLE, format!("sequence \"{}\" does not exist", name.1));
-        return skip_or(session, if_exists, missing);
+        return session.skip_missing(&catalog, name, if_exists, missing);
     }
     let Some(sequence) = owned_sequence(session, name, false).await? else { return Ok(()) };
     if sequence.is_identity {

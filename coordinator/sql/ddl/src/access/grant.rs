@@ -4,7 +4,7 @@
 use super::{rights, type_usage};
 use crate::Context;
 use crate::context::done;
-use crate::errors::{no_privilege, no_relation, no_schema, not_allowed, syntax_error, undefined_column, wrong_object};
+use crate::errors::{no_privilege, no_schema, not_allowed, syntax_error, undefined_column, wrong_object};
 use crate::routine::function;
 use catalog::{CatalogChange, CatalogState, DATABASE_OWNER, Grant, Grantee, Privilege, Relation, Securable, Tag};
 use proto::{ColumnId, Error, NodeName, Result, SqlState};
@@ -237,7 +237,7 @@ async fn securables(session: &mut dyn Context, objects: &PrivTarget) -> Result<V
         PrivTarget::Named(kind, names) => {
             for written in names {
                 let name = &written.schema_and_name();
-                match session.find(&catalog, name).ok_or_else(|| no_relation(name))? {
+                match session.find(&catalog, name).ok_or_else(|| session.caller().no_relation(&catalog, name))? {
                     Relation::Table(_) | Relation::View(_) if *kind == "sequence" => return Err(is_not(&name.1, kind)),
                     relation => found.push(Securable::Relation(relation.id())),
                 }

@@ -3,7 +3,7 @@
 use super::alter_table::change_object;
 use crate::constraint::index;
 use crate::errors::{no_relation, wrong_object};
-use crate::lookup::skip_or;
+
 use crate::routine::function;
 use crate::user_types::{domain, user_type};
 use crate::{Context, database, publication, sequence};
@@ -48,7 +48,7 @@ async fn alter_relation(session: &mut dyn Context, alter: &AlterObjectStmt) -> R
     let (kind, name, wanted) = (alter.kind, &alter.object.name.schema_and_name(), &alter.change);
     let catalog = session.catalog().await;
     let Some(found) = session.find(&catalog, name) else {
-        return skip_or(session, alter.if_exists, no_relation(name));
+        return session.skip_missing(&catalog, name, alter.if_exists, no_relation(name));
     };
     if kind == ObjectType::View && !matches!(found, Relation::View(_)) {
         return Err(wrong_object(format!("\"{}\" is not a view", name.1)));

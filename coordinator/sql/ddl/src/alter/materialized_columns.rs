@@ -20,7 +20,7 @@ pub async fn alter(session: &mut dyn Context, alter: &AlterTableStmt) -> Result<
     session.check_writable("ALTER MATERIALIZED VIEW")?;
     let (name, catalog) = (alter.name.schema_and_name(), session.catalog().await);
     let Some(found) = session.find(&catalog, &name) else {
-        return skip_or(session, alter.if_exists, no_relation(&name));
+        return session.skip_missing(&catalog, &name, alter.if_exists, no_relation(&name));
     };
     let is_continuous = catalog.aggregates().contains_key(&found.id());
     if !is_continuous && found.kind() != "materialized view" {

@@ -1,8 +1,6 @@
 //! FOREIGN KEY constraints: what a statement asks for, and what becomes of them when the other table goes.
 
-use crate::errors::{
-    constraint_exists, no_privilege, no_relation, not_allowed, undefined_column, undefined_object, wrong_object,
-};
+use crate::errors::{constraint_exists, no_privilege, not_allowed, undefined_column, undefined_object, wrong_object};
 use crate::names::{checked_name, free_name};
 use crate::{Context, validation};
 use binder::{Violation, are_comparable};
@@ -53,7 +51,7 @@ pub async fn resolved(
         Some(_) => {
             return Err(wrong_object(format!("referenced relation \"{}\" is not a table", name.1)));
         }
-        None => return Err(no_relation(&name)),
+        None => return Err(session.caller().no_relation(&catalog, &name)),
     };
     if referenced.hypertable.is_some() {
         return Err(not_allowed(format!("cannot have FOREIGN KEY constraints to hypertable \"{}\"", referenced.name))

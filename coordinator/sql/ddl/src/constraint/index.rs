@@ -254,7 +254,7 @@ pub async fn rename(session: &mut dyn Context, name: &Name, if_exists: bool, new
     store_defaults_beside(session, name).await?;
     let catalog = session.catalog().await;
     let Some(table) = table_with(session, &catalog, name) else {
-        return skip_or(session, if_exists, no_relation(name));
+        return session.skip_missing(&catalog, name, if_exists, no_relation(name));
     };
     session.check_owner_of("index", &name.1, &table.owner).await?;
     for change in renamed_part(table, &name.1, new)?.into_iter().flatten() {
@@ -269,7 +269,7 @@ pub async fn drop(session: &mut dyn Context, name: &Name, if_exists: bool, casca
     let catalog = session.catalog().await;
     let Some(table) = table_with(session, &catalog, name) else {
         let missing = undefined_object(format!("index \"{}\" does not exist", name.1));
-        return skip_or(session, if_exists, missing);
+        return session.skip_missing(&catalog, name, if_exists, missing);
     };
     session.check_owner_of("index", &name.1, &table.owner).await?;
     if table.constraints().any(|constraint| constraint.has_index() && constraint.name() == name.1) {

@@ -324,7 +324,7 @@ pub(super) async fn detach(session: &mut dyn Context, parent: &TableDef, name: &
     }
     locked(session, parent).await?;
     let catalog = session.catalog().await;
-    let id = session.find(&catalog, name).ok_or_else(|| no_relation(name))?.id();
+    let id = session.find(&catalog, name).ok_or_else(|| session.caller().no_relation(&catalog, name))?.id();
     let Some(table) = catalog.table_by_id(id).filter(|table| table.partition.parent() == Some(parent.id)) else {
         let text = format!("relation \"{}\" is not a partition of relation \"{}\"", name.1, parent.name);
         return Err(Error::new(SqlState::UNDEFINED_TABLE, text));

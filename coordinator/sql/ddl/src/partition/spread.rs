@@ -226,7 +226,7 @@ pub(super) async fn attach_index(session: &mut dyn Context, parent: &Name, name:
 
 async fn owned_index(session: &mut dyn Context, name: &Name) -> Result<(Arc<TableDef>, Piece)> {
     let catalog = session.catalog().await;
-    let table = table_with(session, &catalog, name).ok_or_else(|| no_relation(name))?;
+    let table = table_with(session, &catalog, name).ok_or_else(|| session.caller().no_relation(&catalog, name))?;
     session.check_owner_of("index", &name.1, &table.owner).await?;
     let table = locked(session, table).await?;
     let found = Piece::all_of(&table).into_iter().find(|piece| piece.is_index() && piece.name() == name.1);

@@ -4,7 +4,7 @@ use super::dependents;
 use crate::caller::Name;
 use crate::constraint::foreign_keys;
 use crate::errors::{not_allowed, wrong_object};
-use crate::lookup::{locked, skip_or};
+use crate::lookup::locked;
 use crate::{Commits, Context, Upkeep};
 use catalog::{CatalogChange, CatalogState, Object, Relation};
 use cluster::locks::Mode;
@@ -59,7 +59,7 @@ pub async fn relation(
     }
     let Some(relation) = session.find(&catalog, name) else {
         let message = format!("{} \"{}\" does not exist", kind.name(), name.1);
-        return skip_or(session, if_exists, Error::new(SqlState::UNDEFINED_TABLE, message));
+        return session.skip_missing(&catalog, name, if_exists, Error::new(SqlState::UNDEFINED_TABLE, message));
     };
     let (id, found) = (relation.id(), Kind::of(&catalog, relation));
     if kind == Kind::View && catalog.aggregates().contains_key(&id) {

@@ -3,7 +3,7 @@
 use crate::Context;
 use crate::column::{column_domain, query_domains};
 use crate::constraint::{checks, computed_key, keys};
-use crate::errors::{constraint_exists, no_privilege, no_relation, wrong_object};
+use crate::errors::{constraint_exists, no_privilege, wrong_object};
 use crate::names::name_with;
 use crate::new_relation::{id_at, new_table};
 use crate::sequence::{self, Numbered};
@@ -39,7 +39,9 @@ impl Like {
             let source = TableDef { columns: columns.collect(), ..new_table(session, String::new(), String::new()) };
             return Ok(Like { source, copied: written.including.clone(), first });
         }
-        let found = session.find(catalog, &name).ok_or_else(|| written.source.location().mark(no_relation(&name)))?;
+        let found = session
+            .find(catalog, &name)
+            .ok_or_else(|| written.source.location().mark(session.caller().no_relation(catalog, &name)))?;
         if !catalog.may(session.current_user(), found.id(), Privilege::Select) {
             return Err(no_privilege(format!("permission denied for {} {}", found.kind(), found.name())));
         }

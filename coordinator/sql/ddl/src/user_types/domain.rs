@@ -92,7 +92,11 @@ pub(super) fn check_name(def: &DomainDef, wanted: Option<String>) -> Result<Stri
 
 pub(crate) async fn found(session: &mut dyn Context, name: &Name) -> Result<Arc<DomainDef>> {
     let catalog = session.catalog().await;
-    let def = session.caller().find_domain(&catalog, name).cloned().ok_or_else(|| no_type(name))?;
+    let def = session
+        .caller()
+        .find_domain(&catalog, name)
+        .cloned()
+        .ok_or_else(|| session.caller().not_found(&catalog, name, no_type(name)))?;
     session.check_owner_of("type", &def.name, &def.owner).await?;
     Ok(def)
 }

@@ -56,7 +56,11 @@ fn insert(own: &mut UserType, place: usize, label: &str) -> Result<()> {
 
 pub(super) async fn found(session: &mut dyn Context, name: &Name) -> Result<Arc<TypeDef>> {
     let catalog = session.catalog().await;
-    let def = session.caller().find_user_type(&catalog, name).cloned().ok_or_else(|| no_type(name))?;
+    let def = session
+        .caller()
+        .find_user_type(&catalog, name)
+        .cloned()
+        .ok_or_else(|| session.caller().not_found(&catalog, name, no_type(name)))?;
     session.check_owner_of("type", &def.ty.name, &def.owner).await?;
     Ok(def)
 }

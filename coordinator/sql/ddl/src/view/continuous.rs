@@ -8,7 +8,7 @@ use super::plain_view;
 use crate::caller::Name;
 use crate::errors::{no_relation, not_allowed, wrong_object, wrong_state};
 use crate::hypertable::options::{OptionKey, TimescaleOptions};
-use crate::lookup::skip_or;
+
 use crate::{Context, Partials, Refresh, Upkeep};
 use arrow::array::new_null_array;
 use catalog::{CatalogChange, CatalogState, ChunkKey, Relation, Tag, ViewDef, temporary};
@@ -126,7 +126,7 @@ pub async fn adopt(session: &mut dyn Context, name: &Name, label: AggregateLabel
     let AggregateLabel { materialized_only, has_values, reading } = label;
     session.check_writable("SECURITY LABEL")?;
     let catalog = session.catalog().await;
-    let found = session.find(&catalog, name).ok_or_else(|| no_relation(name))?;
+    let found = session.find(&catalog, name).ok_or_else(|| session.caller().no_relation(&catalog, name))?;
     session.check_owner_of(found.kind(), found.name(), found.owner()).await?;
     if let (Relation::View(view), Some(reading)) = (found, reading)
         && !reading.is_of(&session.query_context().await?.settings)
@@ -414,7 +414,9 @@ pub(super) async fn put(session: &mut dyn Context, aggregate: ContinuousDef, par
 pub async fn alter(session: &mut dyn Context, name: &Name, if_exists: bool, options: &[DefElem]) -> Result<()> {
     session.check_writable("ALTER MATERIALIZED VIEW")?;
     let (options, catalog) = (Options::parse(options)?, session.catalog().await);
-    let Some(found) = session.find(&catalog, name) else { return skip_or(session, if_exists, no_relation(name)) };
+    let Some(found) = session.find(&catalog, name) else {
+        return session.skip_missing(&catalog, name, if_exists, no_relation(name));
+    };
     let now = locked(session, &catalog, found).await?;
     if options.continuous == Some(false) {
         return Err(not_allowed("cannot disable continuous aggregates").hint("Drop the aggregate with DROP MATERIALIZED VIEW, or stop its refreshes with remove_continuous_aggregate_policy."));

@@ -4,7 +4,7 @@
 use super::plain_view;
 use crate::Context;
 use crate::caller::Name;
-use crate::errors::{no_relation, not_allowed, syntax_error};
+use crate::errors::{not_allowed, syntax_error};
 use crate::names::checked_name;
 use crate::new_relation::{check_columns, new_table};
 use binder::{BoundQuery, Environment};
@@ -82,7 +82,7 @@ pub async fn refresh(
             return Err(not_allowed(format!("\"{}\" is not a materialized view", name.1))
                 .hint("Only a materialized view needs a refresh. Query other relations directly."));
         }
-        None => return Err(no_relation(name)),
+        None => return Err(session.caller().no_relation(&catalog, name)),
     };
     session.check_owner_of("materialized view", &view.name, &view.owner).await?;
     if concurrently && !view.query.as_ref().is_some_and(|query| query.is_populated) {

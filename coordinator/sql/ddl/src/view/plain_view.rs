@@ -5,7 +5,7 @@ use crate::column::{column_domain, query_domains};
 use crate::errors::{
     invalid_table, invalid_value, no_relation, not_allowed, syntax_error, undefined_column, wrong_object,
 };
-use crate::lookup::skip_or;
+
 use crate::names::checked_name;
 use crate::new_relation::{id_at, schema_for};
 use catalog::{CatalogChange, CatalogState, Relation, ViewDef, errors, temporary};
@@ -123,7 +123,9 @@ pub async fn alter(session: &mut dyn Context, alter: &AlterTableStmt) -> Result<
     let mut view = match session.find(&catalog, name) {
         Some(Relation::View(view)) if !catalog.aggregates().contains_key(&view.id) => ViewDef::clone(view),
         Some(_) => return Err(wrong_object(format!("\"{}\" is not a view", name.1))),
-        None => return skip_or(session, if_exists, no_relation(name)).map(|()| "ALTER VIEW"),
+        None => {
+            return session.skip_missing(&catalog, name, if_exists, no_relation(name)).map(|()| "ALTER VIEW");
+        }
     };
     session.check_owner_of("view", &view.name, &view.owner).await?;
     match &alter.commands[..] {

@@ -3,7 +3,6 @@
 use crate::state::{Nesting, TransactionState};
 use catalog::{CatalogState, Privilege, Relation};
 use cluster::locks::{Mode, Object, Wanted};
-use ddl::no_relation;
 use definitions::TableDef;
 use proto::{Error, Result, SqlState, TableId};
 use service::Outcome;
@@ -80,7 +79,7 @@ fn lockable(
             return Err(Error::unsupported(format!("LOCK TABLE of {} \"{}\"", found.kind(), name.1))
                 .hint("Lock the underlying tables, or use an advisory lock."));
         }
-        None => return Err(no_relation(name)),
+        None => return Err(txn.caller().no_relation(catalog, name)),
     };
     let enough = match mode {
         Mode::AccessShare => &[Privilege::Select, Privilege::Update, Privilege::Delete][..],
