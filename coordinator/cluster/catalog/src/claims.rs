@@ -449,7 +449,11 @@ impl Claims {
                 self.expressions(&membership.filter);
                 (membership.publication, vec![*table])
             }
-            PublicationChange::DropTable(table, oid) => (*oid, vec![*table]),
+            PublicationChange::DropTable(table, oid) => {
+                // Its memberships are part of its definition.
+                self.assume(Subject::Relation(*table), &[Definition]);
+                (*oid, vec![*table])
+            }
             PublicationChange::SetIdentity(table, _) => {
                 return self.claim(Subject::Relation(*table), Access::Amend, &[Definition]);
             }

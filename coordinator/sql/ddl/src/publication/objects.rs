@@ -3,9 +3,9 @@
 use super::{change, has_schemas, membership};
 use crate::Context;
 use crate::errors::{
-    duplicate_object, invalid_value, no_privilege, no_relation, no_schema, syntax_error, undefined_object, wrong_state,
+    duplicate_object, invalid_value, no_privilege, no_schema, syntax_error, undefined_object, wrong_state,
 };
-use catalog::{CatalogState, Publication, PublicationChange, Relation, temporary};
+use catalog::{CatalogChange, CatalogState, Publication, PublicationChange, Relation, temporary};
 use definitions::TableDef;
 use proto::{Error, Result, SqlState, TableId};
 use std::collections::BTreeMap;
@@ -40,7 +40,7 @@ pub async fn alter(
     }
     alter_schemas(session, &mut publication, action, schemas)?;
 
-    let mut changes = vec![PublicationChange::Put(publication.clone())];
+    let (mut changes, mut kept) = (vec![PublicationChange::Put(publication.clone())], Vec::new());
     if action == Set {
         let leaving = catalog.members(oid).filter(|(table, _)| !tables.contains_key(&table.id));
         changes.extend(leaving.map(|(table, _)| PublicationChange::DropTable(table.id, oid)));
@@ -52,7 +52,7 @@ pub async fn alter(
         }
         let new = membership::read(session, &publication, table, written).await?;
         match table.membership(oid).filter(|_| action == Set) {
-            Some(old) if old.columns == new.columns && old.filter == new.filter => {}
+            Some(old) if old.columns == new.columns && old.filter == new.filter => kept.push(table.id),
             old => {
                 changes.extend(old.map(|_| PublicationChange::DropTable(table.id, oid)));
                 changes.push(PublicationChange::AddTable(table.id, new));
@@ -61,6 +61,10 @@ pub async fn alter(
     }
     for one in changes {
         change(session, one).await?;
+    }
+    // A table that stays must still be a member, just as one that leaves.
+    for table in kept {
+        Box::pin(session.claim(&CatalogChange::Publication(PublicationChange::DropTable(table, oid)))).await?;
     }
     Ok(())
 }
@@ -140,7 +144,7 @@ fn find_table<'a>(
         Some(other) => other.kind(),
         None if session.caller().find_chunk(catalog, &name).is_some() => "chunk",
         None if pgcatalog::relation_exists(name.0.as_deref(), &name.1) => "system table",
-        None => return Err(no_relation(&name)),
+        None => return Err(session.caller().no_relation(catalog, &name)),
     };
     let error = invalid_value(format!("cannot add relation \"{}\" to publication", name.1));
     Err(error.detail(format!("This operation is not supported for {kind}s.")))
